@@ -1,6 +1,6 @@
 /**
  * Holds the group images that a process has read from disk until the map decides what each is good for
- * (docs/internals/replication.md, I29): resuming an incarnation, avoiding a transfer, or nothing. Until then the node
+ * (docs/internals/persistence.md, I29): resuming an incarnation, avoiding a transfer, or nothing. Until then the node
  * has no replica of that group, and so answers nothing about it.
  */
 import type { ClusterId } from '../../base/ids.js';

@@ -1,4 +1,4 @@
-/** Decides whether a group has enough in-sync members to accept writes (docs/internals/replication.md, I61 b and I64). */
+/** Decides whether a group has enough in-sync members to accept writes (docs/internals/recovery.md, I61 b and I64). */
 import { DcacheError } from '../../base/errors.js';
 import type { Group } from '../../core/cluster/map/cluster-map.js';
 import { isWrite, type KeyWrite, type KvRequest } from '../../core/store/requests.js';

@@ -1,4 +1,4 @@
-/** The log time of raft mode as this node sees it (docs/internals/replication.md, I34). */
+/** The log time of raft mode as this node sees it (docs/internals/clocks.md, I34). */
 import { CLOCK_ENTRY_INTERVAL_MS, LogClock, type LogClockDeps, type LogTime } from '../../core/store/log/log-clock.js';
 import type { KvStore } from '../../core/store/store.js';
 

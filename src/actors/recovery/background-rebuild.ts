@@ -1,5 +1,5 @@
 /**
- * Proactively rebuilds, on the acting primary, the segments of a holder that stays down (docs/internals/replication.md,
+ * Proactively rebuilds, on the acting primary, the segments of a holder that stays down (docs/internals/recovery.md,
  * "Failover"). Most outages are restarts, so it starts after a delay. It rebuilds one segment at a time while no
  * request is waiting for one, and stops when its memory budget is exhausted. It is abandoned with the primary role when
  * the holder returns. There is one instance per group.

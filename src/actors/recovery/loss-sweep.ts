@@ -1,6 +1,6 @@
 /**
  * After a declared loss, discards the undecodable segments of the partitions for which this node is acting primary
- * (docs/internals/replication.md). One log entry (`lose`) removes those segments and all their keys on every member,
+ * (docs/internals/recovery.md). One log entry (`lose`) removes those segments and all their keys on every member,
  * and their parity shards start afresh. Until then such keys can be neither read nor written. Afterwards they are
  * misses, and the map records the loss.
  *

@@ -1,6 +1,6 @@
 /**
  * Decodes ranges of the segments that this node has folded, and serves the terms for other nodes' ranges
- * (docs/internals/replication.md, I58). There is one instance per group.
+ * (docs/internals/recovery.md, I58). There is one instance per group.
  *
  * An attempt takes the term of the local parity shard immediately, and names the other shards by the checksums that it
  * records at that moment, so later folds do not affect it. The requests of one event-loop iteration share a message per

@@ -1,5 +1,5 @@
 /**
- * Detects a disk that hangs instead of returning an error (docs/internals/replication.md, I38). It is pure: flushes and
+ * Detects a disk that hangs instead of returning an error (docs/internals/persistence.md, I38). It is pure: flushes and
  * the time are passed in.
  *
  * After an overdue flush the disk is on probation until another flush completes in time. Otherwise a disk that is

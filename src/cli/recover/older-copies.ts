@@ -23,7 +23,7 @@ export function preparingNodes(losses: readonly GroupLossReport[]): readonly str
 
 /**
  * Returns the losses whose copies can be used now, and a notice about those whose copies cannot. One group must not keep
- * the others from rolling back, because its copy may never be ready (docs/internals/replication.md, I62 c).
+ * the others from rolling back, because its copy may never be ready (docs/internals/recovery.md, I62 c).
  */
 export function splitByReadiness(losses: readonly GroupLossReport[]): {
   readonly ready: readonly GroupLossReport[];

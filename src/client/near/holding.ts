@@ -1,5 +1,5 @@
 /**
- * Tracks what a near cache holds from one node over one link (docs/internals/replication.md, I30). It has no socket or
+ * Tracks what a near cache holds from one node over one link (docs/internals/near-caches.md, I30). It has no socket or
  * timer, so the simulator can run it too. A promise counts from when it was requested, so it expires here before it
  * does at the node, however long the reply takes.
  */

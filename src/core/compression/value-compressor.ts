@@ -5,7 +5,7 @@
  *
  * The dictionary determines the format of the block: Zstandard (zstandard.ts) from cluster version 10 on, and LZ4
  * (lz4-block.ts) before, which is only read. Reading needs every dictionary that some value is compressed with;
- * docs/internals/replication.md (I20 to I22) specifies when a node may drop one.
+ * docs/internals/dictionaries.md (I20 to I22) specifies when a node may drop one.
  */
 import { assert } from '../../base/assert.js';
 import { ByteSlab } from '../../base/bytes.js';

@@ -1,6 +1,6 @@
 /**
  * The control thread's view of the Raft log in ecc mode: an in-memory copy, whose writes another thread makes durable
- * in order. The control thread renews leases, so it must never block on a disk (docs/internals/replication.md, I38). In
+ * in order. The control thread renews leases, so it must never block on a disk (docs/internals/persistence.md, I38). In
  * this mode the log holds only cluster metadata and is small.
  */
 import { assert } from '../../base/assert.js';

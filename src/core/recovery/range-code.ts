@@ -1,5 +1,5 @@
 /**
- * Decodes a range of a sealed segment from equally long ranges of other shards (docs/internals/replication.md, I58).
+ * Decodes a range of a sealed segment from equally long ranges of other shards (docs/internals/recovery.md, I58).
  *
  * The code works column by column: a word of one packet is the XOR of the words in the same column of certain other
  * packets. Each holder XORs those of its own shard into one *term*, and the range is the XOR of all terms.

@@ -1,7 +1,7 @@
 /**
  * Defines a group image: everything that a node held of one group when it was stopped, detached from its roles. The
  * image is written to disk (image-codec.ts), and the next process holds it until the map decides how it can be used
- * (docs/internals/replication.md, I29). An image owns its memory.
+ * (docs/internals/persistence.md, I29). An image owns its memory.
  */
 import type { ClusterId, Incarnation, NodeId } from '../../base/ids.js';
 import { formerMember, type Group, type GroupMember, shardPositionOf } from '../cluster/map/cluster-map.js';

@@ -1,5 +1,5 @@
 /**
- * The interface through which the roles in a group use their node's journal (docs/internals/replication.md, I31 and
+ * The interface through which the roles in a group use their node's journal (docs/internals/persistence.md, I31 and
  * I32). The impure implementation is in actors/ecc/disk/.
  */
 import type { PartitionLog } from './partition-log.js';

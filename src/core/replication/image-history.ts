@@ -1,6 +1,6 @@
 /**
  * Counts the events after which an older state of a partition may no longer be rolled back to
- * (docs/internals/replication.md, I60). Images and journals record the counts that their states have outlasted, and the
+ * (docs/internals/recovery.md, I60). Images and journals record the counts that their states have outlasted, and the
  * dictionaries that their values may need (I77).
  */
 import type { ByteReader } from '../../base/byte-reader.js';

@@ -1,6 +1,6 @@
 /**
  * Replays the journal onto the images that a process finds on its disk, to restore what its predecessor held at its
- * last flush (docs/internals/replication.md, I31).
+ * last flush (docs/internals/persistence.md, I31).
  *
  * The journal covers a group from the record that begins it or names its image, until a record revokes that or a part
  * of the journal is missing. Entries are applied as far as they were on the disks of all members, and later ones stay

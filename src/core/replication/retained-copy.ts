@@ -1,6 +1,6 @@
 /**
  * Holds the partition states that a node had when it left its group, so that an operator can roll an orphaned partition
- * back to them (docs/internals/replication.md, I60 and I62). GroupRoles owns it, and the shards that the states refer to
+ * back to them (docs/internals/recovery.md, I60 and I62). GroupRoles owns it, and the shards that the states refer to
  * (reusable-segments.ts).
  */
 import type { RetainedPartition } from '../cluster/leases/heartbeat.js';

@@ -1,6 +1,6 @@
 /**
  * Reports a Raft log whose disk hangs. It runs on the main thread, because the thread that writes the log is blocked in
- * that case (docs/internals/replication.md, I38).
+ * that case (docs/internals/persistence.md, I38).
  */
 import { LogWatch, newLogActivityMemory } from '../../actors/control/raft/log-watch.js';
 import type { Logger } from '../../base/log.js';

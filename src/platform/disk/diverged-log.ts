@@ -1,5 +1,5 @@
 /**
- * Sets aside a Raft log that has committed entries which the cluster has lost (docs/internals/replication.md, I77 d).
+ * Sets aside a Raft log that has committed entries which the cluster has lost (docs/internals/persistence.md, I77 d).
  * The process that finds this out still has the log open, so it leaves a marker for the next one.
  */
 import { existsSync, mkdirSync, renameSync, writeFileSync } from 'node:fs';

@@ -1,5 +1,5 @@
 /**
- * This module defines the messages between a near cache and a node (docs/internals/replication.md, I30). One link
+ * This module defines the messages between a near cache and a node (docs/internals/near-caches.md, I30). One link
  * carries both directions in order, and the protocol relies on that: each `read` and `renew` is answered or deferred
  * before the next, and a holder that receives a renewal has already received all earlier invalidations.
  */

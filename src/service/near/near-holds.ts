@@ -1,5 +1,5 @@
 /**
- * Tracks which near caches hold which keys of one partition, and until when (docs/internals/replication.md, I30). The
+ * Tracks which near caches hold which keys of one partition, and until when (docs/internals/near-caches.md, I30). The
  * table belongs to the node's shard position and not to one tenure as primary: its holds also bind this node's next
  * tenure, which waits for no lease.
  *

@@ -1,6 +1,6 @@
 /**
  * This module is a node's state for one near cache, which lasts as long as its link is open or its holds are valid
- * (docs/internals/replication.md, I30). A key is read synchronously or not at all, so that the reply, its hold and
+ * (docs/internals/near-caches.md, I30). A key is read synchronously or not at all, so that the reply, its hold and
  * later invalidations leave in the order in which they were decided.
  */
 import { assertNever } from '../../base/assert.js';

@@ -1,7 +1,7 @@
 /**
  * This module is the primary's record of the keys and prefixes that one node tracks for its clients' client-side
  * caches. A key is reported once, and a prefix for as long as it is tracked. In ecc mode, replies wait until that node
- * has notified its clients, as they wait for near caches (docs/internals/replication.md, I30). These clients have no
+ * has notified its clients, as they wait for near caches (docs/internals/near-caches.md, I30). These clients have no
  * lease, however, so the wait for a hung node simply times out.
  */
 import { copyBytes, toLatin1, fromLatin1 } from '../../base/bytes.js';

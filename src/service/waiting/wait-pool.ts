@@ -1,5 +1,5 @@
 /**
- * Holds what the clients of one node share while they are blocked in equal commands (docs/internals/replication.md,
+ * Holds what the clients of one node share while they are blocked in equal commands (docs/internals/blocking.md,
  * I95): the registrations of waits that have timed out, and the check that their keys are empty.
  */
 

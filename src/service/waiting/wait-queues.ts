@@ -1,6 +1,6 @@
 /**
  * This module holds the queues in which the blocked clients of all nodes wait for the keys for which this node is
- * primary (docs/internals/replication.md, I24). A queue hands out wake-ups, not elements: the woken client tries to pop
+ * primary (docs/internals/blocking.md, I24). A queue hands out wake-ups, not elements: the woken client tries to pop
  * with an ordinary request. No failure here can therefore lose an element or deliver it twice.
  *
  * Invariant: a queue is due for a wake-up, or a client is awake, or a client has found nothing in a wake-up that began

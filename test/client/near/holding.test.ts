@@ -1,6 +1,6 @@
 /**
  * Tests a near cache against a primary's table of cached keys, message by message in virtual time
- * (docs/internals/replication.md, I30).
+ * (docs/internals/near-caches.md, I30).
  */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { ByteWriter } from '../../../src/base/byte-writer.js';

@@ -1,4 +1,4 @@
-/** Runs range reads against folds, cleaning, corruption and failovers (docs/internals/replication.md, I58). */
+/** Runs range reads against folds, cleaning, corruption and failovers (docs/internals/recovery.md, I58). */
 import { assert } from '../../../src/base/assert.js';
 import { fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';

@@ -1,4 +1,4 @@
-/** Sends requests between a push and the pop of the client that it wakes (docs/internals/replication.md, I56). */
+/** Sends requests between a push and the pop of the client that it wakes (docs/internals/blocking.md, I56). */
 import { fromLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { ALWAYS, type KvRequest } from '../../../src/core/store/requests.js';

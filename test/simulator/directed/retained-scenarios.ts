@@ -1,4 +1,4 @@
-/** Removes nodes for a pause, and crashes others before those have resynced (docs/internals/replication.md, I60 to I64). */
+/** Removes nodes for a pause, and crashes others before those have resynced (docs/internals/recovery.md, I60 to I64). */
 import { reportLoss } from '../../../src/core/cluster/loss/loss-report.js';
 import { atLeader } from '../administrator.js';
 import { faultFreeEcc } from './calm-parameters.js';

@@ -1,4 +1,4 @@
-/** Rolls back to copies that nodes have read from their disks (docs/internals/replication.md, I60, I62 and I77). */
+/** Rolls back to copies that nodes have read from their disks (docs/internals/invariants.md, I60, I62 and I77). */
 import { encodeDictionaryCommand } from '../../../src/core/cluster/dictionaries/dictionary-codec.js';
 import { reportLoss } from '../../../src/core/cluster/loss/loss-report.js';
 import { inSyncMember } from '../../../src/core/cluster/map/cluster-map.js';

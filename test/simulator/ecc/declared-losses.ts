@@ -1,6 +1,6 @@
 /**
  * Handles runs that deliberately exceed the fault tolerance: more nodes of a group lose their memory at the same time
- * than parity can cover. Such a run continues, with these checks (docs/internals/replication.md):
+ * than parity can cover. Such a run continues, with these checks (docs/internals/recovery.md):
  *
  * - A loss is declared only for a group that has lost too many incarnations, and it increments the generation by one.
  * - No key is reported missing before the declaration. In the history, every key of a partition whose holder is lost

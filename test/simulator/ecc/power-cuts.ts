@@ -1,6 +1,6 @@
 /**
  * Handles runs in which nodes keep journals: the setting changes, disks fill up, and more than m machines lose power.
- * It checks (docs/internals/replication.md):
+ * It checks (docs/internals/persistence.md):
  *
  * - I31: whenever a member exits, a disk that marks its incarnation as whole has every committed entry; no node comes
  *   in sync before its state is on its disk; and no journal file is deleted while an image needs it.

@@ -1,5 +1,5 @@
 /**
- * Lists the bugs to inject into the state that running ecc mode nodes keep on disk (docs/internals/replication.md, I31,
+ * Lists the bugs to inject into the state that running ecc mode nodes keep on disk (docs/internals/persistence.md, I31,
  * I32, I35, I36 and I38).
  */
 

@@ -1,4 +1,4 @@
-/** Lists the bugs to inject into range reads (docs/internals/replication.md, I58). */
+/** Lists the bugs to inject into range reads (docs/internals/recovery.md, I58). */
 
 const RANGE_READS = 'src/actors/recovery/range-reads.ts';
 

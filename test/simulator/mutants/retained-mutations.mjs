@@ -1,4 +1,4 @@
-/** Lists the bugs to inject into the use of retained copies (docs/internals/replication.md, I60 to I64). */
+/** Lists the bugs to inject into the use of retained copies (docs/internals/recovery.md, I60 to I64). */
 
 /** @type {readonly import('./mutations.mjs').Mutation[]} */
 export const RETAINED_MUTATIONS = [

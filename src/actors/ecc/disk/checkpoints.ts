@@ -1,6 +1,6 @@
 /**
  * Keeps a running node's data on disk under `--persist always` and `everysec`, as an image of each group plus the
- * journal since that image was taken (docs/internals/replication.md, I31 and I32). It starts and stops the journal as
+ * journal since that image was taken (docs/internals/persistence.md, I31 and I32). It starts and stops the journal as
  * the setting changes. It takes images one at a time, oldest first, which allows old journal files to be removed.
  *
  * An image contains only committed state, and replaces its predecessor once all members have flushed that far, so no

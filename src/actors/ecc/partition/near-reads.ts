@@ -1,4 +1,4 @@
-/** Serves the reads of near caches at a partition's primary (docs/internals/replication.md, I30 a). */
+/** Serves the reads of near caches at a partition's primary (docs/internals/near-caches.md, I30 a). */
 import { areComplete, NO_INVALIDATIONS, type Invalidation } from '../../../core/store/watch/invalidations.js';
 import type { Holdable } from '../../../service/near/near-holds.js';
 import type { PartitionServiceDeps, Serving } from './partition-deps.js';

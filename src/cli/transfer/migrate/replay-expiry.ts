@@ -1,6 +1,6 @@
 /**
  * Keeps keys and hash fields from expiring until a replay has ended. The log has the deletions of all that expired at
- * its source, and any later command may read a key or extend its TTL (docs/internals/replication.md, I67).
+ * its source, and any later command may read a key or extend its TTL (docs/internals/clocks.md, I67).
  */
 import { DcacheError } from '../../../base/errors.js';
 import { featuresOf } from '../../../base/features.js';

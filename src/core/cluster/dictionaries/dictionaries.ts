@@ -4,7 +4,7 @@
  * index.
  *
  * Values are compressed with the newest dictionary and can be read with any. A dictionary's number is never reused. See
- * docs/internals/replication.md, I20 to I22.
+ * docs/internals/dictionaries.md, I20 to I22.
  */
 import { LIMITS } from '../../../base/limits.js';
 import type { ClusterMap, GroupMember } from '../map/cluster-map.js';

@@ -1,6 +1,6 @@
 /**
  * This module detects groups that have lost more than the code tolerates, and plans the command that declares the loss
- * (docs/internals/replication.md). It is pure: its inputs are the map and the Raft leader's observations.
+ * (docs/internals/recovery.md). It is pure: its inputs are the map and the Raft leader's observations.
  *
  * A group is *unavailable* while fewer of its in-sync members are up than it needs (`neededMembers`). No member can
  * leave it then, so all stay in. A member *may return* while no newer incarnation of its node has been heard and the

@@ -1,5 +1,5 @@
 /**
- * This module decides which process resumes the incarnation of a stopped one (docs/internals/replication.md, I29). It
+ * This module decides which process resumes the incarnation of a stopped one (docs/internals/persistence.md, I29). It
  * is pure: its inputs are the map and the Raft leader's observations.
  *
  * The *successor* of a member is a newer incarnation of its node that has read from disk everything that the member

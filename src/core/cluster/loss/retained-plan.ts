@@ -1,6 +1,6 @@
 /**
  * This module decides what the copies that removed nodes have retained can do for a group with too few members
- * (docs/internals/replication.md, I61 and I62). It is pure.
+ * (docs/internals/recovery.md, I61 and I62). It is pure.
  */
 import { featuresOf } from '../../../base/features.js';
 import type { RetainedPartition, RetainedReport, UnavailableGroup } from '../leases/heartbeat.js';

@@ -1,6 +1,6 @@
 /**
  * This module determines what the copies that nodes have read from their disks can be used for
- * (docs/internals/replication.md, I29, I32, I36, I37 and I77). Nodes describe their copies in heartbeats; resume-plan.ts and
+ * (docs/internals/persistence.md, I29, I32, I36, I37 and I77). Nodes describe their copies in heartbeats; resume-plan.ts and
  * loss-plan.ts decide on them. It is pure.
  */
 import { featuresOf } from '../../../base/features.js';

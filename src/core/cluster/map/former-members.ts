@@ -1,5 +1,5 @@
 /**
- * This module decides when the map starts and stops listing a former member (docs/internals/replication.md, I35). It is
+ * This module decides when the map starts and stops listing a former member (docs/internals/persistence.md, I35). It is
  * pure.
  *
  * A node that hands over before it shuts down is out of sync, but its image has every committed entry until the group

@@ -1,5 +1,5 @@
 /**
- * The primary's side of a learner's stream (docs/internals/replication.md, I12). It first sends the list of sealed
+ * The primary's side of a learner's stream (docs/internals/recovery.md, I12). It first sends the list of sealed
  * segments together with the open ones, cut at one index. Once the learner has reported which segments it retains, it
  * sends one sealed segment after another between the Appends: first the facts of the retained ones, then the others
  * with their bytes. A stream is never resumed. If any part may have been lost, the learner rejoins under a new

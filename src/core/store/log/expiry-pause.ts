@@ -1,5 +1,5 @@
 /**
- * Defines the pause of expiry, during which the log of another server is replayed (docs/internals/replication.md, I67).
+ * Defines the pause of expiry, during which the log of another server is replayed (docs/internals/clocks.md, I67).
  *
  * The store's clock decides which keys and fields exist, and stops at `sinceMs`. The log time advances, and TTLs count
  * from it. An expiry time that the store's clock has reached, or will reach before it stops, is stored as the first one

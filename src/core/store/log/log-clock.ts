@@ -1,6 +1,6 @@
 /**
  * This module keeps the log time, by which keys expire, at the node that decides the log's writes
- * (docs/internals/replication.md, I34).
+ * (docs/internals/clocks.md, I34).
  *
  * The log time never goes back and never stands still. Once the wall clock has been set back, the log time is therefore
  * ahead of it by the clock offset, which converts between the absolute times of clients and the expiry times in

@@ -1,5 +1,5 @@
 /**
- * A verified copy of one record of a segment whose bytes are not local (docs/internals/replication.md, I58). The store
+ * A verified copy of one record of a segment whose bytes are not local (docs/internals/recovery.md, I58). The store
  * reads it in place of the segment for as long as it is retained. Sealed segments never change, so it cannot be stale.
  */
 import { hashWords } from './byte-hash.js';

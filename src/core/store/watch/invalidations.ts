@@ -1,6 +1,6 @@
 /**
  * This module tracks keys that have changed while a client may still answer from a cached copy
- * (docs/internals/replication.md, I30). Until each such holder has dropped its copy or its promise has expired, the
+ * (docs/internals/near-caches.md, I30). Until each such holder has dropped its copy or its promise has expired, the
  * primary sends nothing that could reveal the change, so to all observers it has not happened yet.
  */
 

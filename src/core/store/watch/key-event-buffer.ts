@@ -2,7 +2,7 @@
  * This module reports one store's changes to its node's watch table (key-watch.ts). A key's watchers are notified
  * immediately that it has changed, and then read it like any client. Events are buffered here until the log entry that
  * caused them is committed, and only the node that decided that entry publishes them. Each event is therefore published
- * at most once, and never for a change that a later primary lacks (docs/internals/replication.md, I25).
+ * at most once, and never for a change that a later primary lacks (docs/internals/blocking.md, I25).
  */
 import { copyBytes, toLatin1 } from '../../../base/bytes.js';
 import type { KeyEvent, KvReply, KvRequest } from '../requests.js';

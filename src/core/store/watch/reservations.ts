@@ -1,5 +1,5 @@
 /**
- * Defines when a request waits for the blocked clients of a key (docs/internals/replication.md, I56). A key is
+ * Defines when a request waits for the blocked clients of a key (docs/internals/blocking.md, I56). A key is
  * *reserved* while it may hold elements that such a client has yet to pop. The age of the reservation is how long the
  * oldest of these clients has been in the wait queue.
  */

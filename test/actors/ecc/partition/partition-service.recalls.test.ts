@@ -1,6 +1,6 @@
 /**
  * Tests what a partition service withholds while a client still caches a key that has changed
- * (docs/internals/replication.md, I30).
+ * (docs/internals/near-caches.md, I30).
  */
 import { beforeEach, expect, test } from 'vitest';
 import { ByteSlab } from '../../../../src/base/bytes.js';
