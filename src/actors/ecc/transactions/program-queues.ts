@@ -9,7 +9,7 @@ export const MAX_SHARED_REQUESTS = 32;
 /** With this many programs in progress, sharing attempts saves more time than waiting for them takes. */
 const BUSY_PROGRAMS = 16;
 /** A queue that has not advanced for this long may be waiting for a node, which unrelated programs need not. */
-const STALLED_MS = 100;
+const STALLED_MS = 500;
 
 export interface ProgramQueue<Program> {
   /** A program that has keys of several queues joins the oldest, so that the others drain. */

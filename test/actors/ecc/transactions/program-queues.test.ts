@@ -67,7 +67,7 @@ test('unrelated programs share attempts only on a busy node, and not behind a st
   for (let i = 0; i < 19; i++) addAny(String(i));
   expect(running.size).toBe(16);
   add('x');
-  nowMs = 100;
+  nowMs = 500;
   addAny('late');
   expect((await finish('0')).slice(15)).toEqual(['x', 'late', '16 17 18']);
 });
