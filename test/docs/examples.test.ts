@@ -75,6 +75,14 @@ function checkScript(text: string): string[] {
   return diagnostics.map(({ messageText }) => ts.flattenDiagnosticMessageText(messageText, '\n'));
 }
 
+/** Java and C# cannot be compiled without their client libraries, so only strings and brackets are checked. */
+function checkBrackets(text: string): string[] {
+  const pairs = /\(\)|\[]|\{}/;
+  let rest = text.replaceAll(/"[^"\n]*"/g, '').replaceAll(/[^"()[\]{}]/g, '');
+  while (pairs.test(rest)) rest = rest.replace(pairs, '');
+  return rest === '' ? [] : [`unmatched: ${rest}`];
+}
+
 function checkPorts(text: string): string[] {
   return (text.match(/\b7\d{3}\b/g) ?? []).filter((port) => !DEFAULT_PORT.test(port));
 }
@@ -88,6 +96,8 @@ const CHECKS: Readonly<Record<string, (text: string) => string[]>> = {
   ruby: (text) => syntaxProblems(text, 'ruby', '-c'),
   php: (text) => syntaxProblems(`<?php\n${text}`, 'php', '-l'),
   go: (text) => syntaxProblems(text, 'gofmt', '-e'),
+  java: checkBrackets,
+  csharp: checkBrackets,
   haproxy: (text) => (text.includes('httpchk GET /healthz') ? [] : ['the health check is missing']),
   yaml: (text) => (Object.keys(parseConfig('node.yaml', text)).length > 0 ? [] : ['the file sets nothing']),
   // Diagrams have only their ports checked.

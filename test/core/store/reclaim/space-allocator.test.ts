@@ -17,8 +17,8 @@ class FullStore {
 
   constructor(maxBytes: number, valueBytes: number, policy: EvictionPolicy, protectsKeys: boolean) {
     const store = (this.store = new SegmentStore({ hash: new SipKeyHash({ low: 1, high: 2 }), maxBytes, policy }));
-    for (const rule of FORMAT_RULES) store.limiter[rule] = true;
-    store.limiter.protectsKeys = protectsKeys;
+    const rules = FORMAT_RULES.slice(0, protectsKeys ? undefined : FORMAT_RULES.indexOf('protectsKeys'));
+    for (const rule of rules) store.limiter[rule] = true;
     this.value = new Uint8Array(valueBytes);
     while (store.partition.table.liveBytes + 2 * valueBytes < store.limiter.liveLimitBytes) this.set(this.keys++);
   }
