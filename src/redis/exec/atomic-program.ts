@@ -1,5 +1,5 @@
 /**
- * Runs a command, a script or a list of commands on the first tier that accepts it. On each, the owner of its first key
+ * Runs a command, a script or a list of commands on the first tier that accepts it. On each, a coordinator
  * uses two-phase commit if it spans partitions.
  */
 import type { DcacheError } from '../../base/errors.js';

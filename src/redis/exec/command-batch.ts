@@ -28,7 +28,7 @@ import type { Tier } from './plan-route.js';
 
 /** A command or script that may be batched. */
 export interface BatchedCall {
-  /** At least one key. A program whose keys span partitions runs at the primary of the first. */
+  /** At least one key. The first one routes the request. */
   readonly keys: readonly Uint8Array[];
   /** Whether it uses only its first key, so that requests for other keys may overtake it. */
   readonly usesOneKey: boolean;
