@@ -15,7 +15,7 @@ export const RESERVATION_MUTATIONS = [
     breaks: 'I56: no request sees a reserved element',
     scenario: 'requests follow a push that wakes a client in ecc mode',
     file: 'src/actors/data/fetched-keys.ts',
-    find: 'snapshot.reservedMs !== undefined',
+    find: 'snapshot?.reservedMs !== undefined',
     put: 'false',
   },
   {
