@@ -10,6 +10,7 @@ import type { CompressedPart } from '../compression/value-compressor.js';
 import type { Collection } from './collection.js';
 import { type Field, hasExpiry } from './collections/fields.js';
 import type { WriteId } from './completions/write-ids.js';
+import { DATA_TYPES } from './data-types.js';
 import type { OtherDbCounts } from './databases.js';
 
 /** The condition that must hold on the key's newest value for a write to happen. */
@@ -550,16 +551,7 @@ export function wrongTypeError(held: Collection | undefined): DcacheError {
   return new DcacheError(code, message);
 }
 
-const TYPE_MISMATCHES: Readonly<Record<Collection, string>> = {
-  hash: 'a hash, not a string: use a Redis client, with commands such as HGET and HSET',
-  set: 'a set: use a Redis client, with commands such as SMEMBERS and SADD',
-  zset: 'a sorted set: use a Redis client, with commands such as ZRANGE and ZADD',
-  list: 'a list: use a Redis client, with commands such as LRANGE and LPUSH',
-  stream: 'a stream: use a Redis client, with commands such as XRANGE and XADD',
-};
-
 /** @param held The kind of collection that the key holds, or undefined for a string. */
 export function wrongType(held: Collection | undefined): Rejection {
-  const message = `the key holds ${held === undefined ? 'a string, not a hash' : TYPE_MISMATCHES[held]}`;
-  return rejected('WRONG_TYPE', message);
+  return rejected('WRONG_TYPE', `the key holds ${DATA_TYPES[held ?? 'string'].mismatch}`);
 }

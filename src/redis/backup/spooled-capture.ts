@@ -17,10 +17,11 @@ import {
 import type { Collected, Spool } from '../../service/collect-capture.js';
 import { isPartialCopy } from '../../service/whole-collections.js';
 import { librarySourcesOf } from '../program/library.js';
+import { writeValue } from '../rdb/codecs.js';
 import type { BackLengths } from '../rdb/packed-lists.js';
 import { RdbWriter } from '../rdb/rdb-writer.js';
 import type { CapturedKey, RdbFormat, RdbSource } from '../rdb/write-rdb.js';
-import { ENCODINGS, type ValueSource, writeValue } from '../rdb/write-values.js';
+import { ENCODINGS, type ValueSource } from '../rdb/write-values.js';
 import { isComplete, largeString, SpooledCollection } from './spooled-values.js';
 
 export class SpooledCapture implements RdbSource {

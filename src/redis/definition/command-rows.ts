@@ -1,66 +1,16 @@
 /** Describes a command for COMMAND and ACL: its categories, key positions and subcommands. */
 import type { Reply } from '../resp/replies.js';
-import type { Command, CommandGroup } from './command.js';
+import type { Command } from './command.js';
+import { CATEGORIES, type Category, COMMAND_GROUPS } from './command-groups.js';
 
-/** The Redis ACL categories that have commands here, in Redis's order. */
-export const CATEGORIES = [
-  'keyspace',
-  'read',
-  'write',
-  'set',
-  'sortedset',
-  'list',
-  'hash',
-  'string',
-  'bitmap',
-  'hyperloglog',
-  'geo',
-  'stream',
-  'pubsub',
-  'fast',
-  'slow',
-  'dangerous',
-  'connection',
-  'transaction',
-  'scripting',
-] as const;
-type Category = (typeof CATEGORIES)[number];
-
-const BY_GROUP: Readonly<Partial<Record<CommandGroup, Category>>> = {
-  generic: 'keyspace',
-  hash: 'hash',
-  set: 'set',
-  zset: 'sortedset',
-  list: 'list',
-  stream: 'stream',
-  string: 'string',
-  bitmap: 'bitmap',
-  hyperloglog: 'hyperloglog',
-  geo: 'geo',
-  connection: 'connection',
-  transactions: 'transaction',
-  scripting: 'scripting',
-  pubsub: 'pubsub',
-};
-const KEYSPACE_GROUPS: readonly CommandGroup[] = [
-  'string',
-  'hash',
-  'set',
-  'zset',
-  'list',
-  'stream',
-  'bitmap',
-  'hyperloglog',
-  'geo',
-  'generic',
-];
 const DANGEROUS: readonly string[] = ['keys', 'flushdb', 'flushall', 'swapdb', 'restore', 'info'];
 /** The commands whose subcommands have their own categories. */
 const CONTAINERS: readonly string[] = ['client', 'function', 'object', 'script'];
 
 export function categoriesOf({ name, group, flags }: Command): readonly Category[] {
-  const isKeyCommand = KEYSPACE_GROUPS.includes(group);
-  const ofGroup = CONTAINERS.includes(name) ? undefined : BY_GROUP[group];
+  const { storage, aclCategory } = COMMAND_GROUPS[group];
+  const isKeyCommand = storage !== undefined;
+  const ofGroup = CONTAINERS.includes(name) ? undefined : aclCategory;
   return CATEGORIES.filter((category) => {
     if (category === 'read') return isKeyCommand && flags.includes('readonly');
     if (category === 'write') return isKeyCommand && flags.includes('write');

@@ -1,6 +1,5 @@
 /** Defines a Redis command, and the functions that parse its arguments. */
 import { DcacheError } from '../../base/errors.js';
-import type { Feature } from '../../base/features.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Role } from '../../core/cluster/users/users.js';
 import { NO_EXPIRY, type KeyRequest, type Lifetime, type LifetimeCondition } from '../../core/store/requests.js';
@@ -11,6 +10,7 @@ import type { SlotOwners } from '../client/slot-owners.js';
 import { textOf } from '../program/program.js';
 import type { Reply } from '../resp/replies.js';
 import type { CommandSpec, CommandFlag, CommandGroup } from '../spec/command-spec.js';
+import { COMMAND_GROUPS } from './command-groups.js';
 
 export type { CommandFlag, CommandGroup };
 
@@ -67,19 +67,8 @@ export const COUNTED_ELEMENTS: RepeatedElements = { start: () => 1, width: 1, re
 /** A row of a command table. */
 export type CommandRow = Omit<Command, 'group' | 'keys'> & Partial<Pick<Command, 'keys'>>;
 
-const FEATURES_BY_GROUP: Readonly<Partial<Record<CommandGroup, Feature>>> = {
-  hash: 'hashes',
-  set: 'collections',
-  zset: 'collections',
-  list: 'collections',
-  stream: 'collections',
-  bitmap: 'valkey9Commands',
-  hyperloglog: 'valkey9Commands',
-  geo: 'valkey9Commands',
-};
-
 export function toCommand(group: CommandGroup, row: CommandRow): Command {
-  return { keys: ONE_KEY, needs: FEATURES_BY_GROUP[group], ...row, group };
+  return { keys: ONE_KEY, needs: COMMAND_GROUPS[group].feature, ...row, group };
 }
 
 /** @param words The number of arguments including the name. */

@@ -2,9 +2,8 @@
 import { LIMITS } from '../../base/limits.js';
 import { ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import { LARGE_ELEMENTS_UNSUPPORTED } from '../../service/compat/version-gate.js';
-import { type Command, CommandError, type CommandGroup } from './command.js';
-
-const COLLECTION_GROUPS: readonly CommandGroup[] = ['hash', 'set', 'list', 'zset', 'geo', 'stream'];
+import { type Command, CommandError } from './command.js';
+import { COMMAND_GROUPS } from './command-groups.js';
 
 /**
  * @param allowsLarge Whether the cluster has the feature `largeElements`.
@@ -15,7 +14,7 @@ export function checkElementSizes(
   args: readonly Buffer[],
   allowsLarge: boolean,
 ): void {
-  if (!COLLECTION_GROUPS.includes(group) || !flags.includes('denyoom')) return;
+  if (COMMAND_GROUPS[group].storage !== 'fields' || !flags.includes('denyoom')) return;
   const max = allowsLarge ? LIMITS.maxElementBytes : LIMITS.maxTransactionBytes;
   let bytes = 0;
   for (const { length } of args) {
@@ -32,7 +31,7 @@ export function checkElementSizes(
 
 /** Works like `checkElementSizes` in a cluster that allows large elements. */
 export function* checkElementSizesPaced(command: Command, args: readonly Buffer[]): Paced<void> {
-  if (!COLLECTION_GROUPS.includes(command.group)) return;
+  if (COMMAND_GROUPS[command.group].storage !== 'fields') return;
   // The arguments of XADD form one element.
   if (args.length <= ITEMS_PER_SLICE || command.name === 'xadd') return checkElementSizes(command, args, true);
   for (let at = 0; at < args.length; at += ITEMS_PER_SLICE) {

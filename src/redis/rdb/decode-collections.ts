@@ -4,18 +4,16 @@
  */
 import { ByteSlab, EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { groupsOf } from '../../base/groups.js';
-import { finished, ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
+import { ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import type { Collection } from '../../core/store/collection.js';
-import { type Field, fieldBytes } from '../../core/store/collections/fields.js';
+import type { Field } from '../../core/store/collections/fields.js';
 import { FieldQueue, type PacedFields } from '../../core/types/fields.js';
 import { List } from '../../core/types/list.js';
 import { scoreBytes, SortedSet } from '../../core/types/sorted-set.js';
-import type { Entry } from '../../core/types/stream.js';
 import { ExternalSort } from '../scratch/external-sort.js';
 import type { ScratchSpace } from '../scratch/scratch.js';
-import { isExpiringHash, readExpiringHash } from './dump-expiring-hashes.js';
-import { type DecodeOptions, fieldsOfEntries, readEntries, readStream, STREAM_TYPES } from './dump-streams.js';
-import { badFormat, DumpError, type DumpReader, decodePackedList, parseScore } from './dump-strings.js';
+import type { DecodeOptions } from './dump-streams.js';
+import { badFormat, type DumpReader, decodePackedList, parseScore } from './dump-strings.js';
 import { itemsOfIntset, itemsOfListpack, itemsOfZiplist, itemsOfZipmap } from './packed-lists.js';
 import { TYPE } from './rdb-types.js';
 
@@ -64,84 +62,41 @@ const ENCODINGS = new Map<number, readonly [Collection, Items]>([
   [TYPE['list of ziplists'], ['list', ziplists]],
   [TYPE['list of listpacks'], ['list', listpacks]],
 ]);
-const STREAMS: ReadonlySet<number> = new Set(Object.values(STREAM_TYPES));
 
-/** @throws DumpError if the type is not that of a collection. */
-export function collectionOfType(type: number): Collection {
-  if (isExpiringHash(type)) return 'hash';
-  if (type === TYPE.zset || type === TYPE['zset with doubles']) return 'zset';
-  const of = STREAMS.has(type) ? 'stream' : ENCODINGS.get(type)?.[0];
-  if (of !== undefined) return of;
-  throw new DumpError('ERR only strings, hashes, sets, sorted sets, lists and streams can be restored');
-}
+/** Returns whether `itemsOf` reads this type byte, and it is one of that collection. */
+export const hasItemsOf = (of: Collection, type: number): boolean => ENCODINGS.get(type)?.[0] === of;
 
-/**
- * Decodes a collection that fills `body`.
- * @throws DumpError if it is invalid, possibly after some fields.
- */
-export function decodeFields(type: number, body: DumpReader, options: DecodeOptions): PacedFields {
-  const of = collectionOfType(type);
-  if (of === 'stream') return readStream(body, type, options);
-  if (of === 'zset') return sortedSetFields(membersOf(type, body), options);
-  if (isExpiringHash(type)) return readExpiringHash(body, type);
-  const items = itemsOf(type, body);
-  return of === 'list' ? listFields(items) : of === 'set' ? setFields(items) : hashFields(items);
-}
+/** Reads elements until they have about `maxBytes`, so that the cost does not depend on the collection's size. */
+export class HeadReader {
+  /** The share of the encoded value that was taken, from 0 to 1. */
+  share = 1;
+  readonly body: DumpReader;
+  /** Returns another reader, at the start of the value. */
+  readonly open: () => DumpReader;
+  private readonly totalBytes: number;
+  private readonly maxBytes: number;
 
-/** The first elements of a collection, as the fields of a collection of their own. */
-export interface CollectionHead {
-  readonly fields: readonly Field[];
-  /** Their share of the encoded value, from 0 to 1. */
-  readonly share: number;
-}
+  constructor(open: () => DumpReader, maxBytes: number) {
+    this.open = open;
+    this.body = open();
+    this.totalBytes = this.body.remaining;
+    this.maxBytes = maxBytes;
+  }
 
-/**
- * Decodes elements until they have about `maxBytes`, so that the cost does not depend on the collection's size.
- * @throws DumpError if they are invalid.
- */
-export function decodeHead(
-  type: number,
-  open: () => DumpReader,
-  options: DecodeOptions,
-  maxBytes: number,
-): CollectionHead {
-  const body = open();
-  const totalBytes = body.remaining;
-  let share = 1;
-  /** A packed list is read at once, so the share is known only where the reader moves on to the next. */
-  function* head<Item>(items: Iterable<Item>, bytesOf: (item: Item) => number): Generator<Item, void> {
+  /** A packed list is read at once, so the share is known only where `body` moves on to the next. */
+  *take<Item>(items: Iterable<Item>, bytesOf: (item: Item) => number): Generator<Item, void> {
+    const { body, totalBytes, maxBytes } = this;
     let [bytes, remaining] = [0, totalBytes];
     for (const item of items) {
-      if (bytes >= maxBytes && body.remaining < remaining) return void (share = 1 - remaining / totalBytes);
+      if (bytes >= maxBytes && body.remaining < remaining) return void (this.share = 1 - remaining / totalBytes);
       bytes += bytesOf(item) + ELEMENT_COST_BYTES;
       remaining = body.remaining;
       yield item;
     }
   }
-  const decode = (): Iterable<Field | undefined> => {
-    const of = collectionOfType(type);
-    if (of === 'list') return listFields(head(itemsOf(type, body), ({ length }) => length));
-    if (of === 'stream') {
-      const bytesOf = ({ content }: Entry): number => content.reduce((sum, { length }) => sum + length, 0);
-      const entries = [...head(readEntries(body, body.length()), bytesOf)];
-      // A short stream is decoded again, with its consumer groups.
-      return share < 1 ? fieldsOfEntries(entries) : readStream(open(), type, options);
-    }
-    if (of !== 'zset') return head(decodeFields(type, body, options), (field) => (field ? fieldBytes(field) : 0));
-    const members = head(membersOf(type, body), ([member]) => member.length);
-    return sortedSetFields(members, options);
-  };
-  const fields = [...decode()].filter((field) => field !== undefined);
-  return { fields, share };
 }
 
-/** Throws what `decodeFields` would for a list or sorted set, without building its tree. */
-export function validateElements(type: number, body: DumpReader, scratch: ScratchSpace): void {
-  if (collectionOfType(type) === 'zset') finished(requireDistinct(membersOf(type, body), scratch));
-  else for (const _ of itemsOf(type, body));
-}
-
-function* itemsOf(type: number, body: DumpReader): Iterable<Uint8Array> {
+export function* itemsOf(type: number, body: DumpReader): Iterable<Uint8Array> {
   let isEmpty = true;
   for (const item of ENCODINGS.get(type)?.[1](body) ?? []) {
     isEmpty = false;
@@ -151,11 +106,11 @@ function* itemsOf(type: number, body: DumpReader): Iterable<Uint8Array> {
   body.expectEnd();
 }
 
-function* setFields(members: Iterable<Uint8Array>): Generator<Field, void> {
+export function* setFields(members: Iterable<Uint8Array>): Generator<Field, void> {
   for (const name of members) yield { name, value: EMPTY_BYTES };
 }
 
-function* hashFields(items: Iterable<Uint8Array>): Generator<Field, void> {
+export function* hashFields(items: Iterable<Uint8Array>): Generator<Field, void> {
   let name: Uint8Array | undefined;
   for (const item of items) {
     if (name !== undefined) yield { name, value: item };
@@ -168,7 +123,7 @@ function piecesOf<Item extends Uint8Array | string>(items: Iterable<Item>): Iter
   return groupsOf(items, ITEMS_PER_SLICE, BYTES_PER_PIECE, ({ length }) => length);
 }
 
-function* listFields(elements: Iterable<Uint8Array>): PacedFields {
+export function* listFields(elements: Iterable<Uint8Array>): PacedFields {
   const fields = new FieldQueue();
   const list = new List(fields);
   for (const piece of piecesOf(elements)) {
@@ -180,7 +135,7 @@ function* listFields(elements: Iterable<Uint8Array>): PacedFields {
   yield* fields.takeAll();
 }
 
-function* membersOf(type: number, body: DumpReader): Members {
+export function* membersOf(type: number, body: DumpReader): Members {
   if (ENCODINGS.has(type)) {
     for (const { name, value } of hashFields(itemsOf(type, body))) yield [name, parseScore(value)];
     return;
@@ -195,7 +150,7 @@ function* membersOf(type: number, body: DumpReader): Members {
  * Rejects duplicate members, which would leave unreachable elements in the B-tree.
  * @param elements Receives each member behind its encoded score.
  */
-function* requireDistinct(members: Members, scratch: ScratchSpace, elements?: ExternalSort): Paced<void> {
+export function* requireDistinct(members: Members, scratch: ScratchSpace, elements?: ExternalSort): Paced<void> {
   const names = new ExternalSort(scratch);
   try {
     for (const [member, score] of members) {
@@ -215,7 +170,10 @@ function* requireDistinct(members: Members, scratch: ScratchSpace, elements?: Ex
   }
 }
 
-function* sortedSetFields(members: Members, { scratch, shortensSeparators = false }: DecodeOptions): PacedFields {
+export function* sortedSetFields(
+  members: Members,
+  { scratch, shortensSeparators = false }: DecodeOptions,
+): PacedFields {
   const elements = new ExternalSort(scratch);
   try {
     yield* requireDistinct(members, scratch, elements);

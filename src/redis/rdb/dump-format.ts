@@ -10,19 +10,13 @@ import { finished, ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import type { Collection } from '../../core/store/collection.js';
 import { eachFieldIn, type Field } from '../../core/store/collections/fields.js';
 import { IN_MEMORY } from '../scratch/scratch.js';
+import { dataTypeOf, RDB_CODECS, writeValue } from './codecs.js';
 import { Crc64 } from './crc64.js';
-import { collectionOfType, decodeFields } from './decode-collections.js';
-import {
-  CANDIDATE_HASH_VERSION,
-  EXPIRING_HASH_TYPES,
-  EXPIRING_HASH_VERSION,
-  typeOfRedis,
-} from './dump-expiring-hashes.js';
-import { streamVersionOf } from './dump-streams.js';
+import { CANDIDATE_HASH_VERSION, typeOfRedis } from './dump-expiring-hashes.js';
 import { DumpError, DumpReader, lengthBytes } from './dump-strings.js';
 import { TYPE } from './rdb-types.js';
 import { RdbWriter } from './rdb-writer.js';
-import { ENCODINGS, writeValue } from './write-values.js';
+import { ENCODINGS } from './write-values.js';
 
 export { DumpError };
 
@@ -59,8 +53,7 @@ export function* dumpPaced(of: Collection | undefined, value: Uint8Array): Gener
   const { buffer, length } = out.skip(FOOTER_BYTES).finishView();
   const dump = Buffer.from(buffer, 0, length);
   const end = dump.length - FOOTER_BYTES;
-  const version = dump[0] === EXPIRING_HASH_TYPES.valkey ? EXPIRING_HASH_VERSION : VERSION;
-  dump.writeUInt16LE(of === 'stream' ? streamVersionOf(dump[0]) : version, end);
+  dump.writeUInt16LE(RDB_CODECS[of ?? 'string'].versionOf?.(dump[0]) ?? VERSION, end);
   const checksum = new Crc64();
   yield* checksumPaced(checksum, dump.subarray(0, end + 2));
   dump.writeBigUInt64LE(checksum.value, end + 2);
@@ -108,7 +101,8 @@ export function* decodeDumpPaced(
 ): Generator<undefined, DumpedValue, undefined> {
   const { type, body: bytes } = yield* openDump(dump);
   const body = new DumpReader(bytes, maxBytes);
-  if (type === TYPE.string) {
+  const of = dataTypeOf(type, bytes);
+  if (of === 'string') {
     const value = yield* body.stringPaced();
     body.expectEnd();
     return { of: undefined, value };
@@ -116,9 +110,9 @@ export function* decodeDumpPaced(
   const fields: Field[] = [];
   const changes: string[] = [];
   const onChange = (change: string): void => void changes.push(change);
-  for (const field of decodeFields(type, body, { indexesGroups, scratch: IN_MEMORY, onChange }))
+  for (const field of RDB_CODECS[of].decode(type, body, { indexesGroups, scratch: IN_MEMORY, onChange }))
     if (field === undefined || fields.push(field) % ITEMS_PER_SLICE === 0) yield;
-  return { of: collectionOfType(type), fields, ...(changes.length > 0 && { changes }) };
+  return { of, fields, ...(changes.length > 0 && { changes }) };
 }
 
 /**

@@ -1,19 +1,16 @@
 /** Represents a value of an RDB file that is decoded only while it is used, so that it may exceed the memory. */
+import { assert } from '../../base/assert.js';
 import { bytesEqual } from '../../base/bytes.js';
 import type { Collection } from '../../core/store/collection.js';
+import type { Field } from '../../core/store/collections/fields.js';
+import { type DataType, isCollection } from '../../core/store/data-types.js';
 import { MAX_48_BITS } from '../../core/store/segments/record.js';
 import type { PacedFields } from '../../core/types/fields.js';
 import type { Scratch } from '../scratch/scratch.js';
-import {
-  type CollectionHead,
-  collectionOfType,
-  decodeFields,
-  decodeHead,
-  validateElements,
-} from './decode-collections.js';
+import { type CollectionCodec, dataTypeOf, RDB_CODECS, type StringCodec } from './codecs.js';
+import { HeadReader } from './decode-collections.js';
 import type { DecodeOptions } from './dump-streams.js';
 import { badFormat, DumpReader } from './dump-strings.js';
-import { TYPE } from './rdb-types.js';
 
 export interface EncodedValueDeps extends Omit<DecodeOptions, 'onChange'> {
   readonly type: number;
@@ -26,8 +23,16 @@ export interface EncodedValueDeps extends Omit<DecodeOptions, 'onChange'> {
   readonly explain: (error: unknown) => unknown;
 }
 
+/** The first elements of a collection, as the fields of a collection of their own. */
+interface CollectionHead {
+  readonly fields: readonly Field[];
+  /** Their share of the encoded value, from 0 to 1. */
+  readonly share: number;
+}
+
 export class EncodedValue {
-  /** Undefined for a string. */
+  readonly dataType: DataType;
+  /** Undefined unless the value is a collection. */
   readonly of: Collection | undefined;
   /** What the store's form cannot keep. It is complete once the value has been decoded. */
   readonly changes = new Set<string>();
@@ -36,7 +41,8 @@ export class EncodedValue {
 
   constructor(deps: EncodedValueDeps) {
     this.deps = deps;
-    this.of = deps.type === TYPE.string ? undefined : collectionOfType(deps.type);
+    this.dataType = dataTypeOf(deps.type, deps.body);
+    this.of = isCollection(this.dataType) ? this.dataType : undefined;
     if (deps.fieldExpiry !== undefined && this.of !== 'hash') throw badFormat();
     const { indexesGroups, shortensSeparators, scratch } = deps;
     this.options = { indexesGroups, shortensSeparators, scratch, onChange: (change) => this.changes.add(change) };
@@ -58,7 +64,7 @@ export class EncodedValue {
   /** The length of a string. */
   get length(): number {
     try {
-      return this.open().stringInParts().length;
+      return this.openString().length;
     } catch (error) {
       throw this.deps.explain(error);
     }
@@ -67,7 +73,7 @@ export class EncodedValue {
   /** Yields the bytes of a string. */
   *parts(): Generator<Uint8Array, void> {
     try {
-      yield* this.open().stringInParts().parts;
+      yield* this.openString().parts;
     } catch (error) {
       throw this.deps.explain(error);
     }
@@ -77,7 +83,7 @@ export class EncodedValue {
   *fields(): PacedFields {
     const { type, fieldExpiry, explain } = this.deps;
     try {
-      const fields = decodeFields(type, this.open(), this.options);
+      const fields = this.codec.decode(type, this.open(), this.options);
       yield* fieldExpiry === undefined ? fields : withExpiry(fields, new DumpReader(fieldExpiry, Infinity));
     } catch (error) {
       throw explain(error);
@@ -87,7 +93,9 @@ export class EncodedValue {
   /** Decodes about `maxBytes` of a collection. The field TTLs of a backup are left out. */
   head(maxBytes: number): CollectionHead {
     try {
-      return decodeHead(this.deps.type, () => this.open(), this.options, maxBytes);
+      const head = new HeadReader(() => this.open(), maxBytes);
+      const fields = [...this.codec.decodeHead(this.deps.type, head, this.options)];
+      return { fields: fields.filter((field) => field !== undefined), share: head.share };
     } catch (error) {
       throw this.deps.explain(error);
     }
@@ -95,13 +103,23 @@ export class EncodedValue {
 
   /** Throws what decoding would. */
   validate(): void {
-    const { type, scratch, explain } = this.deps;
+    const { type, explain } = this.deps;
     try {
-      if (this.of === 'list' || this.of === 'zset') validateElements(type, this.open(), scratch);
-      else for (const _ of this.of === undefined ? this.parts() : this.fields());
+      if (this.of === undefined) for (const _ of this.parts());
+      else for (const _ of this.codec.validate?.(type, this.open(), this.options) ?? this.fields());
     } catch (error) {
       throw explain(error);
     }
+  }
+
+  private get codec(): CollectionCodec {
+    assert(this.of !== undefined, 'only a collection has fields');
+    return RDB_CODECS[this.of];
+  }
+
+  private openString(): ReturnType<StringCodec['open']> {
+    assert(!isCollection(this.dataType), 'a collection is read by its fields');
+    return RDB_CODECS[this.dataType].open(this.open());
   }
 
   private open(): DumpReader {

@@ -11,6 +11,7 @@ import { formatLine, toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { yieldIfDue } from '../../base/scheduling/slices.js';
 import { Scratch, type ScratchSpace } from '../scratch/scratch.js';
+import { tryDataTypeOf } from './codecs.js';
 import { typeOfRedis } from './dump-expiring-hashes.js';
 import { LIBRARY_OPCODE } from './dump-functions.js';
 import { DumpError } from './dump-strings.js';
@@ -231,7 +232,7 @@ export class RdbReader {
   }
 
   private valueOf(type: number, body: Buffer | Scratch, fieldExpiry: Scratch | undefined): RdbKey['value'] {
-    if (type === TYPE.module) return moduleNameOf(body);
+    if (type === TYPE.module && tryDataTypeOf(type, body) === undefined) return moduleNameOf(body);
     if (type === TYPE.array) return 'array';
     const { indexesGroups, shortensSeparators, scratch, name } = this;
     const { entryOffset, maxStringBytes } = this.input;

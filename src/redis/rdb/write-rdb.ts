@@ -12,13 +12,14 @@ import { OmissionReport } from '../../base/omission-report.js';
 import type { Paced } from '../../base/paced.js';
 import { yieldIfDue } from '../../base/scheduling/slices.js';
 import { keyIn, displayName } from '../../core/store/databases.js';
+import { writeValue } from './codecs.js';
 import { Crc64 } from './crc64.js';
 import { LIBRARY_OPCODE } from './dump-functions.js';
 import type { BackLengths } from './packed-lists.js';
 import { FIELD_EXPIRY_AUX, OPCODE } from './rdb-types.js';
 import { RdbWriter } from './rdb-writer.js';
 import { needsActiveTimes } from './write-streams.js';
-import { type CollectionSource, type Encoding, ENCODINGS, type ValueSource, writeValue } from './write-values.js';
+import { type CollectionSource, type Encoding, ENCODINGS, type ValueSource } from './write-values.js';
 
 export const RDB_FORMATS = ['redis7', 'redis7.4', 'redis8.8', 'valkey9', 'valkey9.1'] as const;
 export type RdbFormat = (typeof RDB_FORMATS)[number];

@@ -7,6 +7,7 @@ import { fromLatin1 } from '../../base/bytes.js';
 import type { Paced } from '../../base/paced.js';
 import type { Collection } from '../../core/store/collection.js';
 import type { Field } from '../../core/store/collections/fields.js';
+import type { StringLike } from '../../core/store/data-types.js';
 import type { CollectionFields } from '../../core/store/keyspace.js';
 import { MemoryFields } from '../../core/types/fields.js';
 import { List } from '../../core/types/list.js';
@@ -17,10 +18,11 @@ import { INFINITE_SCORES } from './dump-strings.js';
 import type { BackLengths } from './packed-lists.js';
 import { TYPE } from './rdb-types.js';
 import type { RdbWriter } from './rdb-writer.js';
-import { writeStream } from './write-streams.js';
 
 export interface StringSource {
   readonly of: undefined;
+  /** The default is a string. */
+  readonly type?: StringLike;
   readonly length: number;
   parts(): Iterable<Uint8Array>;
 }
@@ -53,19 +55,23 @@ export const ENCODINGS = {
   dump: { expiringHash: EXPIRING_HASH_TYPES.valkey, hasActiveTimes: false },
 } as const satisfies Record<string, Encoding>;
 
+export function* writeString(out: RdbWriter, value: StringSource): Paced<void> {
+  out.count(value.length);
+  for (const part of value.parts()) if (out.raw(part).isPauseDue(part.length)) yield;
+}
+
+export function* fieldsByName(value: CollectionSource): Paced<CollectionFields> {
+  return value.byName ?? (yield* MemoryFields.of(value.fields()));
+}
+
 /** Writes the type byte, the key's name if it is given, and the value. */
-export function* writeValue(out: RdbWriter, value: ValueSource, encoding: Encoding, name?: Uint8Array): Paced<void> {
-  if (value instanceof Uint8Array) return void out.begin(TYPE.string, name).string(value);
-  if (value.of === undefined) {
-    out.begin(TYPE.string, name).count(value.length);
-    for (const part of value.parts()) if (out.raw(part).isPauseDue(part.length)) yield;
-  } else if (value.of === 'list' || value.of === 'stream') {
-    const fields = value.byName ?? (yield* MemoryFields.of(value.fields()));
-    if (value.of === 'list') yield* writeList(out.begin(TYPE.list, name), fields);
-    else yield* writeStream(out, fields, encoding, name);
-  } else {
+export type WriteValue<Source> = (out: RdbWriter, value: Source, encoding: Encoding, name?: Uint8Array) => Paced<void>;
+
+/** Returns the writer for a collection whose fields can be written in any order. */
+export const unorderedWriter = (of: 'hash' | 'set' | 'zset'): WriteValue<CollectionSource> =>
+  function* (out, value, encoding, name) {
     const { count, earliestMs } = yield* scanFields(out, value);
-    const type = earliestMs < Infinity ? encoding.expiringHash : TYPE[value.of];
+    const type = earliestMs < Infinity ? encoding.expiringHash : TYPE[of];
     out.begin(type, name);
     if (type === EXPIRING_HASH_TYPES.redisTable) out.time(earliestMs);
     out.count(count);
@@ -75,8 +81,7 @@ export function* writeValue(out: RdbWriter, value: ValueSource, encoding: Encodi
       if (out.isPauseDue(field.name.length + field.value.length)) yield;
     }
     assert(written === count, 'a collection has as many elements as it states');
-  }
-}
+  };
 
 function* scanFields(out: RdbWriter, source: CollectionSource): Paced<{ count: number; earliestMs: number }> {
   const { count: known } = source;
@@ -112,7 +117,7 @@ function writeScore(out: RdbWriter, score: number): void {
   out.uint8(text.length).raw(fromLatin1(text));
 }
 
-function* writeList(out: RdbWriter, fields: CollectionFields): Paced<void> {
+export function* writeList(out: RdbWriter, fields: CollectionFields): Paced<void> {
   let list = new List(fields);
   out.count(list.length);
   for (let index = 0; index < list.length;) {

@@ -3,18 +3,14 @@
  * node that owns its keys.
  */
 import type { Feature } from '../../base/features.js';
+import type { DataType } from '../../core/store/data-types.js';
 import type { Handler } from './handler.js';
 
 /** The Redis version that dcache reports. Clients use it to decide which commands they may send. */
 export const REDIS_VERSION = '7.2.4';
 
 export type CommandGroup =
-  | 'string'
-  | 'hash'
-  | 'set'
-  | 'zset'
-  | 'list'
-  | 'stream'
+  | DataType
   | 'bitmap'
   | 'hyperloglog'
   | 'geo'

@@ -11,12 +11,13 @@ import { fieldsOfNew } from '../../../src/core/types/elements.js';
 import { MemoryFields } from '../../../src/core/types/fields.js';
 import { inOrder, SortedSet } from '../../../src/core/types/sorted-set.js';
 import { Stream } from '../../../src/core/types/stream.js';
+import { writeValue } from '../../../src/redis/rdb/codecs.js';
 import { DumpReader } from '../../../src/redis/rdb/dump-strings.js';
 import type { EncodedValue } from '../../../src/redis/rdb/encoded-value.js';
 import { OPCODE, TYPE } from '../../../src/redis/rdb/rdb-types.js';
 import { RdbWriter } from '../../../src/redis/rdb/rdb-writer.js';
 import { RdbReader } from '../../../src/redis/rdb/read-rdb.js';
-import { ENCODINGS, type ValueSource, writeValue } from '../../../src/redis/rdb/write-values.js';
+import { ENCODINGS, type ValueSource } from '../../../src/redis/rdb/write-values.js';
 import { inChunks } from './rdb-samples.js';
 
 setFlagsFromString('--expose-gc');

@@ -6,7 +6,7 @@ import type { Field } from '../../../core/store/collections/fields.js';
 import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
 import { patternHint, prefixArg } from '../../flags/kv-flags.js';
 import { isStdoutClosed } from '../../output/output.js';
-import { formatCollection } from '../../transfer/records/collections.js';
+import { formatCollection } from '../../transfer/types/table.js';
 
 export default class KvScan extends BaseCommand {
   static override summary = 'List keys, with --values also their values';

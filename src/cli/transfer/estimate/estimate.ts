@@ -1,9 +1,10 @@
 /** Compares the memory of a sampled data set on some cluster shapes with that of Redis. */
 import type { CompressionRules } from '../../../actors/compression/compressed-writes.js';
 import type { Mode } from '../../../base/ids.js';
+import type { DataType } from '../../../core/store/data-types.js';
 import { type ClusterMemory, memoryOn, PROCESS_BYTES, type Shape } from './cluster-memory.js';
 import { measure } from './measure.js';
-import type { DataSample, KeyType } from './sample.js';
+import type { DataSample } from './sample.js';
 
 export const USUAL_SHAPES: readonly Shape[] = [
   { nodes: 3, code: { k: 2, m: 1 } },
@@ -42,7 +43,7 @@ export interface Estimate {
   readonly sampledKeys: number;
   /** One copy of the records: in all, by type, and without compression. */
   readonly storedBytes: number;
-  readonly types: Readonly<Partial<Record<KeyType, TypeEstimate>>>;
+  readonly types: Readonly<Partial<Record<DataType, TypeEstimate>>>;
   readonly uncompressedBytes: number;
   readonly compression: 'on' | 'off';
   /** The memory of Redis without replicas. */
@@ -62,7 +63,7 @@ export async function estimate(
   const size = await measure(sample, rules);
   const { counts, redisBytes, expired } = sample;
   const types = [...counts]
-    .map(([type, keys]): [KeyType, TypeEstimate] => {
+    .map(([type, keys]): [DataType, TypeEstimate] => {
       const bytes = size.bytesByType.get(type);
       return [type, { keys, storedBytes: bytes === undefined ? null : Math.round(bytes) }];
     })

@@ -14,6 +14,7 @@ import { counted, OmissionReport } from '../../../base/omission-report.js';
 import { finished } from '../../../base/paced.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../core/cluster/cluster-version.js';
 import { encodeFields, fieldBytes } from '../../../core/store/collections/fields.js';
+import type { DataType } from '../../../core/store/data-types.js';
 import { type RdbKey, RdbReader } from '../../../redis/rdb/read-rdb.js';
 import type { ScratchSpace } from '../../../redis/scratch/scratch.js';
 import type { Progress } from '../../output/progress.js';
@@ -23,7 +24,7 @@ import { patchesOf } from '../records/long-strings.js';
 import { storableOf } from '../restore/load-rdb.js';
 import { type Input, visitFiles } from '../restore/redis-files.js';
 import { PrioritySample } from './priority-sample.js';
-import { type DataSample, KEY_COST_BYTES, type KeyType, partOf, SAMPLE_BYTES, type SampledKey } from './sample.js';
+import { type DataSample, KEY_COST_BYTES, partOf, SAMPLE_BYTES, type SampledKey } from './sample.js';
 
 const FEATURES = featuresOf(NEWEST_CLUSTER_VERSION);
 /** About what a record's header and index entry add to a key. It only affects the probability of being sampled. */
@@ -110,7 +111,7 @@ export function* allPartsOf(entry: RdbKey, maxSetBytes: number): Generator<Sampl
 
 export class FileKeys {
   seen = 0;
-  readonly counts = new Map<KeyType, number>();
+  readonly counts = new Map<DataType, number>();
   readonly expired = { before: 0, since: 0 };
   readonly leftOut = new OmissionReport();
   readonly sample = new PrioritySample<SampledKey>(

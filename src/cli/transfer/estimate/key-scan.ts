@@ -1,27 +1,19 @@
 /** Scans one database of a Redis for the types and sizes of its keys, without reading values. */
 import { LIMITS } from '../../../base/limits.js';
-import { COLLECTIONS } from '../../../core/store/collection.js';
+import { DATA_TYPES, type DataType, isCollection, typeNamed } from '../../../core/store/data-types.js';
 import type { RedisConnection } from '../redis-source/connection.js';
 import { memoryUsageOf } from '../redis-source/key-sizes.js';
 import { type Keyspace, scanKeys } from '../redis-source/primaries.js';
 import { replyProblem } from '../redis-source/problems.js';
-import type { KeyType } from './sample.js';
+import { TRANSFER_TYPES } from '../types/table.js';
 
-export const LENGTH_COMMANDS: Readonly<Record<KeyType, string>> = {
-  string: 'strlen',
-  hash: 'hlen',
-  set: 'scard',
-  zset: 'zcard',
-  list: 'llen',
-  stream: 'xlen',
-};
 /** The sizes that are assumed without MEMORY USAGE. They only affect the probability of being sampled. */
 const ASSUMED_KEY_BYTES = 64;
 const ASSUMED_ELEMENT_BYTES = 64;
 
 export interface SizedKey {
   readonly name: Buffer;
-  /** As TYPE replies. */
+  /** A data type, or the reply to TYPE if dcache lacks it. */
   readonly type: string;
   /** The key's memory in Redis. It is a guess from its length unless `isMeasured`. */
   readonly bytes: number;
@@ -30,8 +22,9 @@ export interface SizedKey {
   readonly stringBytes: number | undefined;
 }
 
-export const isSupportedType = (type: string): type is KeyType =>
-  type === 'string' || COLLECTIONS.some((known) => known === type);
+export const isSupportedType = (type: string): type is DataType => Object.hasOwn(DATA_TYPES, type);
+
+const isStringLike = (type: string): boolean => isSupportedType(type) && !isCollection(type);
 
 export class KeyScan {
   readonly keyspace: Keyspace;
@@ -83,20 +76,20 @@ async function sizesOf(connection: RedisConnection, names: readonly Buffer[]): P
   const keys = names.flatMap((name, i) => {
     const type = types[i];
     if (type instanceof Error) throw replyProblem(connection.name, type);
-    return type === 'none' ? [] : { name, type: String(type), usage: usages[i] ?? 0 };
+    return type === 'none' ? [] : { name, type: typeNamed(type) ?? String(type), usage: usages[i] ?? 0 };
   });
   const asked = keys.flatMap(({ name, type, usage }) => {
-    const needsLength = usage === 0 || (type === 'string' && usage > LIMITS.maxValueBytes);
-    return needsLength && isSupportedType(type) ? [[LENGTH_COMMANDS[type], name] as const] : [];
+    const needsLength = usage === 0 || (isStringLike(type) && usage > LIMITS.maxValueBytes);
+    return needsLength && isSupportedType(type) ? [[TRANSFER_TYPES[type].lengthCall(name), name] as const] : [];
   });
-  const replies = await connection.sendAll(asked);
+  const replies = await connection.sendAll(asked.map(([redisCall]) => redisCall));
   const lengths = new Map(asked.map(([, name], i) => [name, replies[i]]));
   return keys.map(({ name, type, usage }) => {
     const reply = lengths.get(name);
     if (reply instanceof Error && !isWrongType(reply)) throw replyProblem(connection.name, reply);
     const length = typeof reply === 'number' ? reply : undefined;
-    const guess = ASSUMED_KEY_BYTES + name.length + (length ?? 0) * (type === 'string' ? 1 : ASSUMED_ELEMENT_BYTES);
-    const stringBytes = type === 'string' ? length : undefined;
+    const guess = ASSUMED_KEY_BYTES + name.length + (length ?? 0) * (isStringLike(type) ? 1 : ASSUMED_ELEMENT_BYTES);
+    const stringBytes = isStringLike(type) ? length : undefined;
     return { name, type, bytes: usage || guess, isMeasured: usage > 0, stringBytes };
   });
 }

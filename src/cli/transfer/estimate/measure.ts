@@ -19,6 +19,7 @@ import type { Zstandard } from '../../../core/compression/zstandard.js';
 import { fieldsIn } from '../../../core/store/collections/fields.js';
 import { Recompression } from '../../../core/store/compression/recompression.js';
 import { type SampledValue, sampleValues, withOwners } from '../../../core/store/compression/sample-values.js';
+import type { DataType } from '../../../core/store/data-types.js';
 import { ALL_DATABASES } from '../../../core/store/databases.js';
 import { type MemoryRules, NO_LIMIT } from '../../../core/store/reclaim/memory-limiter.js';
 import { requestBytes } from '../../../core/store/request-sizes.js';
@@ -28,7 +29,7 @@ import { compacted } from '../../../core/types/elements.js';
 import { sharedZstandard } from '../../../platform/system/zstandard.js';
 import { chunksOf } from '../../../service/whole-collections.js';
 import type { Weighted } from './priority-sample.js';
-import { type DataSample, type KeyType, PART_BYTES, type SampledKey } from './sample.js';
+import { type DataSample, PART_BYTES, type SampledKey } from './sample.js';
 
 /** The formats of a new cluster. The type makes a format that is added later a compile error here. */
 const FORMATS: Required<Omit<MemoryRules, 'maxBytes' | 'policy' | 'ceilingBytes' | 'usesSlack' | 'keepsLarge'>> = {
@@ -62,7 +63,7 @@ export interface DataSize extends Stored {
   /** The most that one write has in the log at a time, if all keys were measured. */
   readonly largestEntryBytes?: number;
   readonly dictionary?: Uint8Array | undefined;
-  readonly bytesByType: ReadonlyMap<KeyType, number>;
+  readonly bytesByType: ReadonlyMap<DataType, number>;
   /** The data that is known to be in certain hash slots, such as large keys and hash tags. The rest is spread evenly. */
   readonly bySlot: ReadonlyMap<number, Stored>;
 }
@@ -81,7 +82,7 @@ export async function measure(
   const dictionary = trains ? plain.train() : undefined;
   const measured = dictionary === undefined ? uncompressed : new SampleStore(zstandard, rules, dictionary).addAll(keys);
 
-  const bytesByType = new Map<KeyType, number>();
+  const bytesByType = new Map<DataType, number>();
   const slots = new Map<number, { bytes: number; records: number; variance: number }>();
   for (const { item, weight, bytes, records } of measured) {
     bytesByType.set(item.type, (bytesByType.get(item.type) ?? 0) + bytes);

@@ -2,22 +2,18 @@
  * Reads the sampled part of a value from a Redis. DUMP blocks the server in proportion to a value's size, so it is used
  * only for keys that are known to be small. Of the others, a bounded range is requested.
  */
-import { concatBytes, EMPTY_BYTES } from '../../../base/bytes.js';
+import { concatBytes } from '../../../base/bytes.js';
 import { finished } from '../../../base/paced.js';
-import type { Collection } from '../../../core/store/collection.js';
-import type { Field } from '../../../core/store/collections/fields.js';
-import { fieldsOfNew } from '../../../core/types/elements.js';
-import type { Entry } from '../../../core/types/stream.js';
-import { idOf } from '../../../core/types/stream-id.js';
+import { type DataType, isCollection } from '../../../core/store/data-types.js';
 import { DumpError, openDump } from '../../../redis/rdb/dump-format.js';
-import { fieldsOfEntries } from '../../../redis/rdb/dump-streams.js';
 import { EncodedValue } from '../../../redis/rdb/encoded-value.js';
-import { parseDouble } from '../../../redis/resp/doubles.js';
 import { IN_MEMORY } from '../../../redis/scratch/scratch.js';
 import type { RedisCall, RedisConnection } from '../redis-source/connection.js';
 import { replyProblem } from '../redis-source/problems.js';
-import { isWrongType, LENGTH_COMMANDS, type SizedKey } from './key-scan.js';
-import { type KeyType, PART_BYTES, partOf, partOfFields, rangesOf, type ValuePart } from './sample.js';
+import type { AskSource } from '../types/paged-reads.js';
+import { TRANSFER_TYPES } from '../types/table.js';
+import { isWrongType, type SizedKey } from './key-scan.js';
+import { PART_BYTES, partOf, partOfFields, rangesOf, type ValuePart } from './sample.js';
 
 const MAX_DUMPED_BYTES = 2 * PART_BYTES;
 const MAX_ELEMENTS = 2_000;
@@ -27,7 +23,7 @@ const BLIND_ELEMENTS = 200;
 const MAX_ELEMENT_BYTES = 1024 * 1024;
 const NO_KEY = -2;
 
-export type SupportedKey = SizedKey & { readonly type: KeyType };
+export type SupportedKey = SizedKey & { readonly type: DataType };
 
 /** `gone` means that the key has expired, or was deleted or replaced, since the scan. */
 export type PartRead = (ValuePart & { readonly hasExpiry: boolean }) | 'gone' | 'too large';
@@ -73,72 +69,18 @@ async function ask(connection: RedisConnection, redisCalls: readonly RedisCall[]
 
 async function readRange(connection: RedisConnection, key: SupportedKey): Promise<ValuePart | 'gone' | 'too large'> {
   const { name, type, bytes, isMeasured } = key;
-  const [length] = (await ask(connection, [[LENGTH_COMMANDS[type], name]])) ?? [];
+  const askSource: AskSource = (redisCalls) => ask(connection, redisCalls);
+  const [length] = (await askSource([TRANSFER_TYPES[type].lengthCall(name)])) ?? [];
   if (typeof length !== 'number') return 'gone';
-  if (type === 'string') {
-    const redisCalls = rangesOf(length).map(([start, end]): RedisCall => ['getrangeBuffer', name, start, end - 1]);
-    const blocks = (await ask(connection, redisCalls)) as Buffer[] | undefined;
+  if (!isCollection(type)) {
+    const blocks = await TRANSFER_TYPES[type].sample(askSource, name, rangesOf(length));
     if (blocks === undefined) return 'gone';
     return { type, bytes: concatBytes(blocks), scale: Math.max(1, length / PART_BYTES) };
   }
-  // Only a stream can exist without elements, and its size is then that of its consumer groups.
-  if (length === 0) return type === 'stream' ? partOfFields(type, fieldsOfEntries([]), 1) : 'gone';
+  const { sample, emptyFields } = TRANSFER_TYPES[type];
+  if (length === 0) return emptyFields === undefined ? 'gone' : partOfFields(type, emptyFields(), 1);
   if (bytes / length > MAX_ELEMENT_BYTES) return 'too large';
   const wanted = isMeasured ? Math.min(MAX_ELEMENTS, Math.ceil((PART_BYTES * length) / bytes)) : BLIND_ELEMENTS;
-  const { fields, count } = await readElements(connection, name, type, wanted);
+  const { fields, count } = await sample(askSource, name, wanted);
   return count === 0 ? 'gone' : partOfFields(type, fields, Math.min(1, count / length));
-}
-
-/** Returns about `wanted` elements as the fields of a collection of their own, and how many they are. */
-async function readElements(
-  connection: RedisConnection,
-  name: Buffer,
-  type: Collection,
-  wanted: number,
-): Promise<{ readonly fields: readonly Field[]; readonly count: number }> {
-  if (type === 'stream') {
-    const [entries = []] = ((await ask(connection, [['xrangeBuffer', name, '-', '+', 'COUNT', wanted]])) ??
-      []) as StreamEntry[][];
-    return { fields: fieldsOfEntries(entries.map(entryOf)), count: entries.length };
-  }
-  if (type === 'list') {
-    const [items = []] = ((await ask(connection, [['lrangeBuffer', name, 0, wanted - 1]])) ?? []) as Buffer[][];
-    const elements = items.map((bytes) => ({ bytes }));
-    return { fields: finished(fieldsOfNew(type, elements)), count: items.length };
-  }
-  const fields = await scanElements(connection, name, type, wanted);
-  if (type !== 'zset') return { fields, count: fields.length };
-  const members = fields.map((field) => ({ bytes: field.name, score: parseDouble(String(field.value)) ?? 0 }));
-  return { fields: finished(fieldsOfNew(type, members)), count: fields.length };
-}
-
-const SCAN_COMMANDS = { hash: 'hscanBuffer', set: 'sscanBuffer', zset: 'zscanBuffer' } as const;
-
-/** Returns distinct names or members, with their values or scores. */
-async function scanElements(
-  connection: RedisConnection,
-  key: Buffer,
-  type: keyof typeof SCAN_COMMANDS,
-  wanted: number,
-): Promise<readonly Field[]> {
-  const fields = new Map<string, Field>();
-  let cursor = '0';
-  do {
-    const [page] = (await ask(connection, [[SCAN_COMMANDS[type], key, cursor, 'COUNT', wanted - fields.size]])) ?? [];
-    if (page === undefined) return [];
-    const [next, items] = page as [Buffer, Buffer[]];
-    for (let i = 0; i < items.length; i += type === 'set' ? 1 : 2) {
-      const [name = Buffer.of(), value = EMPTY_BYTES] = items.slice(i, type === 'set' ? i + 1 : i + 2);
-      fields.set(name.toString('latin1'), { name, value });
-    }
-    cursor = next.toString();
-  } while (cursor !== '0' && fields.size < wanted);
-  return [...fields.values()];
-}
-
-type StreamEntry = readonly [id: Buffer, content: readonly Buffer[]];
-
-function entryOf([id, content]: StreamEntry): Entry {
-  const [ms = '0', number = '0'] = id.toString().split('-');
-  return { id: idOf(BigInt(ms), BigInt(number)), content };
 }

@@ -2,6 +2,7 @@
 import type { OmissionReport } from '../../../base/omission-report.js';
 import type { Collection } from '../../../core/store/collection.js';
 import { encodeFields, type Field, fieldBytes } from '../../../core/store/collections/fields.js';
+import type { DataType } from '../../../core/store/data-types.js';
 import type { EncodedValue } from '../../../redis/rdb/encoded-value.js';
 import type { LargeString } from '../records/record.js';
 import type { Weighted } from './priority-sample.js';
@@ -15,10 +16,8 @@ export const PART_BYTES = 80 * 1024;
 /** The part of a large string consists of evenly spaced blocks. The store compresses it in pages of this size. */
 export const BLOCK_BYTES = 4096;
 
-export type KeyType = Collection | 'string';
-
 export interface ValuePart {
-  readonly type: KeyType;
+  readonly type: DataType;
   /** A string, or fields in the encoding of fields.ts. The bytes are copied, so they keep no input buffer alive. */
   readonly bytes: Uint8Array;
   /** The size of the whole value, as a multiple of this part. */
@@ -34,7 +33,7 @@ export interface SampledKey extends ValuePart {
 export interface DataSample {
   readonly keys: readonly Weighted<SampledKey>[];
   /** The number of keys that dcache can hold, by type. */
-  readonly counts: ReadonlyMap<KeyType, number>;
+  readonly counts: ReadonlyMap<DataType, number>;
   /** The memory that Redis uses for data which no sampled key stands for. */
   readonly unsampledBytes: number;
   /** The memory of Redis without replicas, if the source reports it. A note says why it does not. */
@@ -69,7 +68,7 @@ export function partOf(value: EncodedValue): ValuePart {
     const { fields, share } = value.head(PART_BYTES);
     return partOfFields(value.of, fields, share);
   }
-  return partOfString(value);
+  return { ...partOfString(value), type: value.dataType };
 }
 
 export function partOfString(value: LargeString): ValuePart {

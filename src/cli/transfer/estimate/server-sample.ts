@@ -10,6 +10,7 @@ import { DcacheError } from '../../../base/errors.js';
 import { groupsOf } from '../../../base/groups.js';
 import { LIMITS } from '../../../base/limits.js';
 import { OmissionReport } from '../../../base/omission-report.js';
+import type { DataType } from '../../../core/store/data-types.js';
 import { DATABASES, keyIn } from '../../../core/store/databases.js';
 import type { Progress } from '../../output/progress.js';
 import { problemOf } from '../redis-source/read-entries.js';
@@ -17,7 +18,7 @@ import type { RedisSource } from '../redis-source/redis-source.js';
 import { isSupportedType, KeyScan, type SizedKey } from './key-scan.js';
 import { type PartRead, PartReader, type SupportedKey } from './part-reader.js';
 import { PrioritySample, type Weighted } from './priority-sample.js';
-import { type DataSample, KEY_COST_BYTES, type KeyType, PART_BYTES, SAMPLE_BYTES, type SampledKey } from './sample.js';
+import { type DataSample, KEY_COST_BYTES, PART_BYTES, SAMPLE_BYTES, type SampledKey } from './sample.js';
 
 const SCAN_BOUNDS = [100_000, 1_000_000];
 /** MEMORY USAGE ignores some of the allocator's rounding, so it may explain only this share of the data's memory. */
@@ -74,7 +75,7 @@ class ServerSampler {
   private readonly options: ServerSampleOptions;
   private readonly scans: readonly KeyScan[];
   private readonly sample = new PrioritySample(SAMPLE_BYTES, costOf);
-  private readonly counts = new Map<KeyScan, Map<KeyType, number>>();
+  private readonly counts = new Map<KeyScan, Map<DataType, number>>();
   private readonly leftOut = new OmissionReport();
   private readonly notes: string[] = [];
   /** Whether MEMORY USAGE has answered for any key. */
@@ -107,7 +108,7 @@ class ServerSampler {
       notes.push(`the server denies ${denied}, so consumer groups and the TTLs of hash fields are not counted`);
     if (unreadBytes > 0)
       notes.push(`${formatBytes(unreadBytes)} in very large elements were not read, and count as incompressible`);
-    const counts = new Map<KeyType, number>();
+    const counts = new Map<DataType, number>();
     for (const scan of scans)
       for (const [type, count] of this.counts.get(scan) ?? [])
         counts.set(type, (counts.get(type) ?? 0) + Math.round(count * scan.factor));
@@ -214,7 +215,7 @@ class ServerSampler {
         ? `the value has ${stringBytes} bytes, at most ${LIMITS.maxStringBytes} are allowed`
         : problemOf(name, 0);
     if (problem !== undefined) return leftOut.addRefused(name, problem);
-    const counts = this.counts.get(scan) ?? new Map<KeyType, number>();
+    const counts = this.counts.get(scan) ?? new Map<DataType, number>();
     this.counts.set(scan, counts.set(type, (counts.get(type) ?? 0) + 1));
     this.sample.offer(bytes, () => {
       // The name is a view of a whole reply.

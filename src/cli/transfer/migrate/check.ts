@@ -16,7 +16,7 @@ import { sampleServer } from '../estimate/server-sample.js';
 import type { RedisConnection } from '../redis-source/connection.js';
 import { problemOf } from '../redis-source/read-entries.js';
 import type { RedisSource } from '../redis-source/redis-source.js';
-import { fieldIn } from '../redis-source/topology.js';
+import { fieldIn } from '../redis-source/reply-fields.js';
 import { followProblem } from './follow-probe.js';
 
 const MAX_NAMED = 20;

@@ -2,7 +2,7 @@
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { OmissionReport } from '../../../base/omission-report.js';
-import { COLLECTIONS } from '../../../core/store/collection.js';
+import { isCollection, typeNamed } from '../../../core/store/data-types.js';
 import type { RedisCall, RedisConnection } from '../redis-source/connection.js';
 import { memoryUsageOf } from '../redis-source/key-sizes.js';
 import { replyProblem } from '../redis-source/problems.js';
@@ -95,10 +95,10 @@ export async function installCopies(
   for (const [i, { key, type, dump }] of copies.entries()) {
     const reply = replies[i];
     if (!(reply instanceof Error) || dump === null) continue;
-    const isCollection = COLLECTIONS.some((known) => known === type);
-    if (isCollection && dump.length > LARGE_DUMP_BYTES)
+    const known = typeNamed(type);
+    if (isCollection(known) && dump.length > LARGE_DUMP_BYTES)
       throw new ResyncNeeded('a write to a large collection has failed');
-    if (isCollection || type === 'string') omissions.add('limit', key, reply.message);
+    if (known !== undefined) omissions.add('limit', key, reply.message);
     else omissions.add('type', key, `it has the type ${type}`);
     await target.ask(database, [['del', key]]);
   }

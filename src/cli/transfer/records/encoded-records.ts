@@ -38,7 +38,7 @@ export function* contentOf(value: EncodedValue, options: ContentOptions): Paced<
   const refuse = (what: string, bytes: number, max: number): undefined =>
     void leftOut.addRefused(name, `${what} has ${bytes} bytes, at most ${max} are allowed`);
   if (key.length > LIMITS.maxKeyBytes) return refuse('the key', key.length, LIMITS.maxKeyBytes);
-  if (value.of === undefined) {
+  if (value.dataType === 'string') {
     const { length } = value;
     const mayBeLong = features.longStrings && key.length <= longestPatchedKey(STANDARD_LAYOUT);
     const max = mayBeLong ? LIMITS.maxStringBytes : LIMITS.maxValueBytes;
@@ -47,9 +47,9 @@ export function* contentOf(value: EncodedValue, options: ContentOptions): Paced<
     return { value: Buffer.concat([...value.parts()]) };
   }
 
-  const of = value.of === 'hash' ? undefined : { of: value.of };
+  const of: Pick<Content, 'of'> | undefined = value.dataType === 'hash' ? undefined : { of: value.dataType };
   const max = maxFieldBytes(key);
-  const refusesExpiry = value.of === 'hash' && !features.valkey9Commands;
+  const refusesExpiry = value.dataType === 'hash' && !features.valkey9Commands;
   const decoded: Field[] | undefined = value.encodedBytes <= EAGER_DECODE_BYTES ? [] : undefined;
   // A large value takes this extra pass only if it may be refused, which must leave an existing key as it is.
   if (decoded !== undefined || refusesExpiry || mayExceedLimit(value, key)) {

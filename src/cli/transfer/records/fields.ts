@@ -1,7 +1,6 @@
 /**
  * Defines the fields of the records that `kv load` reads and `kv dump` writes, and how problems with them are reported.
  */
-import { formatValue } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import type { Omission } from '../../../base/omission-report.js';
 import type { Field } from '../../../core/store/collections/fields.js';
@@ -121,20 +120,9 @@ export function locate<T>(file: string, line: number, work: () => T): T {
   }
 }
 
-type Json = Readonly<Record<string, unknown>>;
-
-/**
- * Formats a hash's fields for the files of `kv load` and `kv dump`: an object of strings, with all names and values in
- * base64 if any of them is not text.
- */
-export function formatFields(fields: readonly Field[]): { hash: Json } | { hashBase64: Json } {
-  const texts = fields.flatMap(({ name, value }) => {
-    const [shownName, shownValue] = [formatValue(name), formatValue(value)];
-    return 'value' in shownName && 'value' in shownValue ? [[shownName.value, shownValue.value] as const] : [];
-  });
-  if (texts.length === fields.length) return { hash: Object.fromEntries(texts) };
-  return { hashBase64: toBase64Json(fields) };
-}
+export type Json = Readonly<Record<string, unknown>>;
+/** Decodes the file's text at the given path. */
+export type Decode = (path: readonly string[], text: unknown) => Buffer;
 
 export function toBase64Json(fields: readonly Field[]): Json {
   const base64 = (bytes: Uint8Array): string => Buffer.from(bytes).toString('base64');
@@ -144,13 +132,8 @@ export function toBase64Json(fields: readonly Field[]): Json {
 /**
  * Parses a hash's fields. Throws RecordError.
  * @param name The JSON member, hash or hashBase64.
- * @param decode Decodes the file's text at the given path.
  */
-export function fieldsOfJson(
-  name: string,
-  hash: unknown,
-  decode: (path: readonly string[], text: unknown) => Buffer,
-): readonly Field[] {
+export function fieldsOfJson(name: string, hash: unknown, decode: Decode): readonly Field[] {
   if (typeof hash !== 'object' || hash === null || Array.isArray(hash)) {
     throw new RecordError(`${name} is not an object, like {"field": "value"}`);
   }
@@ -160,4 +143,48 @@ export function fieldsOfJson(
   }));
   if (fields.length === 0) throw new RecordError(`${name} has no fields`);
   return fields;
+}
+
+/** The member of a record that holds a collection. */
+export interface Member {
+  readonly name: string;
+  readonly content: unknown;
+  readonly decode: Decode;
+  readonly others: Json;
+}
+
+/** Separates the member with this name, or its base64 form, from the others. */
+export function takeMember(json: Json, plainName: string): Member | undefined {
+  const name = json[plainName] === undefined ? `${plainName}Base64` : plainName;
+  if (json[name] === undefined) return undefined;
+  const { [name]: content, ...others } = json;
+  return { name, content, decode: name === plainName ? textBytes : base64Field, others };
+}
+
+/** Also matches numbers as spreadsheets write them, such as 60000.0 or 6.0E+04, but not the ambiguous 60.000. */
+const NUMBER = /^\s*(?:\d+(?:\.\d{1,2})?|\d(?:\.\d+)?e\+?\d+)\s*$/i;
+
+/** Parses a number, and returns NaN for anything else. */
+export function numberOf(value: unknown): number {
+  if (typeof value === 'number') return value;
+  return typeof value === 'string' && NUMBER.test(value) ? Number(value) : NaN;
+}
+
+export function base64Field(path: readonly string[], base64: unknown): Buffer {
+  if (typeof base64 !== 'string') throw new NotTextError(path, base64);
+  return base64Bytes(path.toReversed().join(' in '), base64.replace(/\s/g, ''));
+}
+
+export function textBytes(path: readonly string[], text: unknown): Buffer {
+  if (typeof text !== 'string') throw new NotTextError(path, text);
+  if (!/\p{Surrogate}/u.test(text)) return Buffer.from(text);
+  const name = path.toReversed().join(' in ');
+  throw new RecordError(`${name} contains a lone surrogate, which UTF-8 cannot encode; give it as ${name}Base64`);
+}
+
+function base64Bytes(name: string, text: string): Buffer {
+  if (!/^[A-Za-z0-9+/]*={0,2}$/.test(text)) throw new RecordError(`${name} is not valid base64`);
+  const bytes = Buffer.from(text, 'base64');
+  if (bytes.toString('base64') === text) return bytes;
+  throw new RecordError(`${name} is truncated, or lacks its = padding`);
 }

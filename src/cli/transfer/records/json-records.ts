@@ -1,6 +1,7 @@
 /** Interprets the JSON objects of a file as dcache records, as records of other tools, or as plain key-value maps. */
 import { OmissionReport } from '../../../base/omission-report.js';
 import { quoted } from '../../../base/shell-words.js';
+import { typeNamed } from '../../../core/store/data-types.js';
 import { locate, malformed, NotTextError, type OnNote } from './fields.js';
 import { withExcerpt } from './json-source.js';
 import { type KvRecord, recordOf, recordOfJson } from './record.js';
@@ -109,9 +110,6 @@ function jqPath(member: string): string {
 
 const BASE64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/;
 
-/** The type names that Redis's TYPE returns. */
-const TYPES = new Set<unknown>(['string', 'hash', 'list', 'set', 'zset', 'stream']);
-
 /**
  * Returns the record for an object, or undefined if it holds neither a string nor a hash. Throws RecordError. Other
  * tools write these forms:
@@ -122,7 +120,7 @@ const TYPES = new Set<unknown>(['string', 'hash', 'list', 'set', 'zset', 'stream
  */
 function recordOfObject(json: Json, { leftOut, unknown, notes }: ImportNotes): KvRecord | undefined {
   const { key, value, type, ttl, db } = json;
-  if (TYPES.has(type) && key !== undefined && value !== undefined) {
+  if (typeNamed(type) !== undefined && key !== undefined && value !== undefined) {
     const record = { key, ...(db === undefined ? { ttl } : { db, ttlSeconds: ttl }) };
     if (type === 'string') return recordOf({ ...record, value });
     if (type === 'hash') return recordOfJson({ ...record, hash: value }, unknown);

@@ -3,24 +3,23 @@
  * table.
  */
 import { durationMs } from '../../../base/amounts.js';
-import { formatKey, formatValue } from '../../../base/bytes.js';
+import { formatKey } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { ItemOrHash } from '../../../client/hashes.js';
 import type { Collection } from '../../../core/store/collection.js';
-import { fieldBytes, type Field, hasExpiry } from '../../../core/store/collections/fields.js';
+import { fieldBytes, type Field } from '../../../core/store/collections/fields.js';
 import { databaseOf, DATABASES, keyIn, nameOf } from '../../../core/store/databases.js';
-import { MAX_48_BITS } from '../../../core/store/segments/record.js';
-import { elementsOfJson, KINDS_WITH_ELEMENTS, formatCollection } from './collections.js';
+import { parseValue, TRANSFER_TYPES } from '../types/table.js';
 import {
   type FieldName,
   fieldOf,
-  fieldsOfJson,
   looksLikeTtl,
-  NotTextError,
-  RecordError,
   TIME_FIELDS,
+  base64Field,
+  numberOf,
+  RecordError,
+  textBytes,
 } from './fields.js';
-import { checkStoredStream, formatStream, streamOfJson } from './stream-json.js';
 
 export interface KvRecord {
   /** The key in the store's form, including its database marker. */
@@ -63,19 +62,22 @@ export type Fields = Partial<Record<FieldName, unknown>>;
 /**
  * Formats one line for `kv load`, as text if the bytes are UTF-8 and otherwise as base64. U+2028 and U+2029 are escaped
  * because some programs treat them as line breaks. Earlier releases read `ttlMs` and skip `endsAtMs`; they would refuse
- * a field whose name contains "expir". They also need `streamBase64`, and would misread a field named `stream`.
+ * a field whose name contains "expir".
  * @param nowMs The time from which `ttlMs` counts.
  * @param marks Further fields (trailer.ts).
  */
-export function writeJsonLine({ key, value, fields, of, ttlMs }: ItemOrHash, nowMs: number, marks?: object): string {
-  const shown = fields === undefined ? formatValue(value) : formatCollection(fields, of);
+export function writeJsonLine(
+  { key, value, fields, of = 'hash', ttlMs }: ItemOrHash,
+  nowMs: number,
+  marks?: object,
+): string {
+  const { format, formatDump = format } = TRANSFER_TYPES[of];
+  const shown = fields === undefined ? TRANSFER_TYPES.string.format(value) : formatDump(fields);
   const database = databaseOf(key);
   const name = { ...formatKey(nameOf(key)), ...(database === 0 ? undefined : { db: database }) };
   const record = {
     ...name,
-    ...(of === 'stream' && fields && { streamJson: formatStream(fields) }),
     ...shown,
-    ...fieldExpiryOf(fields),
     ...(ttlMs === null ? undefined : { ttlMs, endsAtMs: nowMs + ttlMs, dumpedMs: ttlMs }),
     ...marks,
   };
@@ -83,31 +85,12 @@ export function writeJsonLine({ key, value, fields, of, ttlMs }: ItemOrHash, now
   return `${line}\n`;
 }
 
-/** Lists the expiry times of a hash's fields, by their names in base64. */
-function fieldExpiryOf(fields: readonly Field[] = []): object | undefined {
-  const times = fields
-    .filter(hasExpiry)
-    .map(({ name, expiresAtMs }) => [Buffer.from(name).toString('base64'), expiresAtMs] as const);
-  return times.length === 0 ? undefined : { fieldExpiry: Object.fromEntries(times) };
-}
-
-function withFieldExpiry(fields: readonly Field[], times: unknown): readonly Field[] {
-  if (times === undefined) return fields;
-  const byName = new Map<string, unknown>(Object.entries(times ?? {}));
-  const expiring = fields.map((field) => {
-    const atMs = numberOf(byName.get(Buffer.from(field.name).toString('base64')));
-    return Number.isInteger(atMs) && atMs >= 1 && atMs <= MAX_48_BITS ? { ...field, expiresAtMs: atMs } : field;
-  });
-  if (typeof times === 'object' && expiring.filter(hasExpiry).length === byName.size) return expiring;
-  throw new RecordError('fieldExpiry must map fields of the hash, in base64, to Unix times in milliseconds');
-}
-
 /**
  * Converts a JSON object into a record. Throws RecordError.
  * @param unknown Receives the names of members that are not record fields.
  */
 export function recordOfJson(json: Readonly<Record<string, unknown>>, unknown: Set<string>): KvRecord {
-  const { found, others } = collectionIn(json);
+  const { type, fields: found, others } = parseValue(json);
   const fields: Fields = found === undefined ? {} : { value: '' };
   for (const [name, value] of Object.entries(others)) {
     const field = fieldOf(name);
@@ -120,53 +103,8 @@ export function recordOfJson(json: Readonly<Record<string, unknown>>, unknown: S
     fields[field] = value;
   }
   const record = recordOf(fields);
-  return found === undefined ? record : { ...withFields(record, found.fields), ...(found.of && { of: found.of }) };
-}
-
-interface FoundCollection {
-  readonly fields: readonly Field[];
-  readonly of?: Collection;
-}
-
-/** Separates the collection member, if any, from the other members. Throws RecordError. */
-function collectionIn(json: Readonly<Record<string, unknown>>): {
-  readonly found?: FoundCollection;
-  readonly others: Readonly<Record<string, unknown>>;
-} {
-  if ('stream' in json || 'streamJson' in json || 'streamBase64' in json) return streamIn(json);
-  for (const name of ['hash', ...KINDS_WITH_ELEMENTS] as const) {
-    for (const [field, decode] of [
-      [name, textBytes],
-      [`${name}Base64`, base64Field],
-    ] as const) {
-      const { [field]: content, ...others } = json;
-      if (content === undefined) continue;
-      if (name === 'hash') {
-        const { fieldExpiry, ...rest } = others;
-        return { found: { fields: withFieldExpiry(fieldsOfJson(field, content, decode), fieldExpiry) }, others: rest };
-      }
-      return { found: { fields: elementsOfJson(field, name, content, decode), of: name }, others };
-    }
-  }
-  return { others: json };
-}
-
-/** The readable form takes precedence, since it is the one that a user may have edited. */
-function streamIn({
-  stream,
-  streamJson,
-  streamBase64,
-  ...others
-}: Readonly<Record<string, unknown>>): ReturnType<typeof collectionIn> {
-  if (stream !== undefined && streamJson !== undefined) throw new RecordError('it has stream and streamJson');
-  const stored = streamBase64 === undefined ? undefined : fieldsOfJson('streamBase64', streamBase64, base64Field);
-  const indexesGroups = stored !== undefined && checkStoredStream(stored);
-  const readable = stream ?? streamJson;
-  const fields =
-    readable === undefined && stored !== undefined
-      ? stored
-      : streamOfJson(readable, { text: textBytes, base64: base64Field }, indexesGroups);
-  return { found: { fields, of: 'stream' }, others };
+  if (type === 'string') return record;
+  return { ...withFields(record, found ?? []), ...(type !== 'hash' && { of: type }) };
 }
 
 /** Converts an expiry time in the future to a TTL, for nodes of release 0.1.0, which ignore absolute times. */
@@ -242,15 +180,6 @@ function isNoExpiry(value: unknown): boolean {
   return value === undefined || value === null || value === '' || value === -1 || value === '-1';
 }
 
-/** Also matches numbers as spreadsheets write them, such as 60000.0 or 6.0E+04, but not the ambiguous 60.000. */
-const NUMBER = /^\s*(?:\d+(?:\.\d{1,2})?|\d(?:\.\d+)?e\+?\d+)\s*$/i;
-
-/** Parses a number, and returns NaN for anything else. */
-function numberOf(value: unknown): number {
-  if (typeof value === 'number') return value;
-  return typeof value === 'string' && NUMBER.test(value) ? Number(value) : NaN;
-}
-
 function bytesOf(fields: Fields, name: 'key' | 'value'): Buffer {
   const text = fields[name];
   const base64 = fields[`${name}Base64`];
@@ -258,23 +187,4 @@ function bytesOf(fields: Fields, name: 'key' | 'value'): Buffer {
   if (text !== undefined) return textBytes([name], text);
   if (base64 === undefined) throw new RecordError(`it has no ${name}`);
   return base64Field([`${name}Base64`], base64);
-}
-
-function base64Field(path: readonly string[], base64: unknown): Buffer {
-  if (typeof base64 !== 'string') throw new NotTextError(path, base64);
-  return base64Bytes(path.toReversed().join(' in '), base64.replace(/\s/g, ''));
-}
-
-function textBytes(path: readonly string[], text: unknown): Buffer {
-  if (typeof text !== 'string') throw new NotTextError(path, text);
-  if (!/\p{Surrogate}/u.test(text)) return Buffer.from(text);
-  const name = path.toReversed().join(' in ');
-  throw new RecordError(`${name} contains a lone surrogate, which UTF-8 cannot encode; give it as ${name}Base64`);
-}
-
-function base64Bytes(name: string, text: string): Buffer {
-  if (!/^[A-Za-z0-9+/]*={0,2}$/.test(text)) throw new RecordError(`${name} is not valid base64`);
-  const bytes = Buffer.from(text, 'base64');
-  if (bytes.toString('base64') === text) return bytes;
-  throw new RecordError(`${name} is truncated, or lacks its = padding`);
 }

@@ -11,11 +11,9 @@ import { MemoryFields } from '../../../core/types/fields.js';
 import { stampIn, Stream } from '../../../core/types/stream.js';
 import type { Group } from '../../../core/types/stream-group.js';
 import { idOf, idText, MAX_HALF, MAX_ID } from '../../../core/types/stream-id.js';
-import { RecordError } from './fields.js';
+import { RecordError, type Decode, type Json } from './fields.js';
 
-type Json = Readonly<Record<string, unknown>>;
 type FormatBytes = (bytes: Uint8Array) => string;
-type Decode = (path: readonly string[], text: unknown) => Buffer;
 
 const EXAMPLE = '{"entries": [{"id": "1-0", "fields": ["item", "pears"]}]}';
 

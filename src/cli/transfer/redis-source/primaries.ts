@@ -5,7 +5,8 @@ import { SLOT_COUNT, slotOf } from '../../../base/slots.js';
 import { DATABASES } from '../../../core/store/databases.js';
 import { nameOf } from './address.js';
 import type { RedisCall, RedisConnection } from './connection.js';
-import { fieldIn, type Shard, type Topology } from './topology.js';
+import { fieldIn } from './reply-fields.js';
+import type { Shard, Topology } from './topology.js';
 
 /** One database of one primary. */
 export interface Keyspace {

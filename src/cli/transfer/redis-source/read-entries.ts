@@ -8,8 +8,8 @@ import { LIMITS } from '../../../base/limits.js';
 import type { OmissionReport } from '../../../base/omission-report.js';
 import { inSlices } from '../../../base/scheduling/slices.js';
 import { maxFieldBytes } from '../../../client/hashes.js';
-import { type Collection, COLLECTIONS } from '../../../core/store/collection.js';
 import { type Field, fieldBytes } from '../../../core/store/collections/fields.js';
+import { type DataType, typeNamed } from '../../../core/store/data-types.js';
 import { DumpError, openDump } from '../../../redis/rdb/dump-format.js';
 import { DumpReader } from '../../../redis/rdb/dump-strings.js';
 import { EncodedValue } from '../../../redis/rdb/encoded-value.js';
@@ -78,7 +78,7 @@ export async function* readEntries(
 
 interface CollectionKey {
   readonly key: Buffer;
-  readonly of: Collection;
+  readonly of: Exclude<DataType, 'string'>;
 }
 
 async function readCollection(
@@ -172,8 +172,8 @@ async function classifyTypes(
   for (const [i, key] of keys.entries()) {
     const type = types[i];
     if (type instanceof Error) throw replyProblem(connection.name, type);
-    const of = COLLECTIONS.find((known) => known === type);
-    if (of !== undefined) collections.push({ key, of });
+    const of = typeNamed(type);
+    if (of !== undefined && of !== 'string') collections.push({ key, of });
     // Otherwise the key has expired, or has become a string.
     else if (type !== 'none' && type !== 'string') omissions.addType(String(type));
   }
@@ -212,7 +212,7 @@ async function readDump(
       explain,
     });
     // The key may have changed its type.
-    if (value.of === undefined || value.of === 'hash') return undefined;
+    if (value.dataType === 'string' || value.dataType === 'hash') return undefined;
     const features = { longStrings: false, valkey9Commands: false };
     return await inSlices(contentOf(value, { key, name: key, features, leftOut }));
   } catch (error) {

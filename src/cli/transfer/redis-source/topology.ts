@@ -4,6 +4,7 @@ import { SLOT_COUNT } from '../../../base/slots.js';
 import { nameOf, type RedisAddress } from './address.js';
 import { RedisConnection } from './connection.js';
 import { replyProblem } from './problems.js';
+import { fieldIn } from './reply-fields.js';
 
 export interface Shard {
   readonly address: RedisAddress;
@@ -119,13 +120,6 @@ export class Topology {
       this.addSeed({ ...this.address, host: String(fieldIn(other, 'ip')), port: Number(fieldIn(other, 'port')) });
     return { ...this.address, host, port: Number(port) };
   }
-}
-
-/** Returns a value of a reply in which names and values alternate. */
-export function fieldIn(reply: unknown, name: string): unknown {
-  if (!Array.isArray(reply)) return undefined;
-  const at = reply.findIndex((item, i) => i % 2 === 0 && String(item) === name);
-  return at < 0 ? undefined : reply[at + 1];
 }
 
 /** Returns a text that changes when slots move between shards, but not at a failover. */

@@ -9,7 +9,7 @@ import { MalformedBytes, type ByteReader, readText } from '../../../base/byte-re
 import type { ByteWriter } from '../../../base/byte-writer.js';
 import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import { DcacheError, isErrorCode } from '../../../base/errors.js';
-import { type Collection, collectionNumber, COLLECTIONS } from '../collection.js';
+import { type Collection, collectionNumber, tryCollectionOf } from '../collection.js';
 import { DATABASES } from '../databases.js';
 import { collectionEntry, asRejection, type KeyReply, type ScanEntry, type KvReply } from '../requests.js';
 import { flags, readTime, REQUEST, SCRIPTED, writeTime } from './request-codec.js';
@@ -46,7 +46,7 @@ const IS_COLLECTION = 4;
 const COLLECTION_STEP = 8;
 
 function readCollection(number: number): Collection {
-  const of = COLLECTIONS[number];
+  const of = tryCollectionOf(number);
   if (of === undefined) throw new MalformedBytes(`a collection of unknown kind ${number}`);
   return of;
 }

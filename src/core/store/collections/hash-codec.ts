@@ -2,7 +2,7 @@
 import { readByteStrings, type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import { writeByteStrings, type ByteWriter } from '../../../base/byte-writer.js';
 import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
-import { type Collection, collectionNumber, COLLECTIONS } from '../collection.js';
+import { type Collection, collectionNumber, tryCollectionOf } from '../collection.js';
 import type { HashChange, FieldQuery } from '../requests.js';
 import { MAX_48_BITS } from '../segments/record.js';
 import { type Field, hasExpiry } from './fields.js';
@@ -28,7 +28,7 @@ function decodeCollectionKind(reader: ByteReader): Collection | undefined {
   const number = (reader.peek() ?? 0) - OF_COLLECTION;
   if (number < 0) return undefined;
   reader.uint8();
-  const of = COLLECTIONS[number];
+  const of = tryCollectionOf(number);
   if (of === undefined || of === 'hash') throw new MalformedBytes(`a collection of unknown kind ${number}`);
   return of;
 }

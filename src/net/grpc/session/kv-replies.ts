@@ -2,7 +2,7 @@
 import { assert } from '../../../base/assert.js';
 import { EMPTY_BYTES } from '../../../base/bytes.js';
 import { DcacheError, isErrorCode } from '../../../base/errors.js';
-import { type Collection, collectionNumber, COLLECTIONS } from '../../../core/store/collection.js';
+import { type Collection, collectionNumber, tryCollectionOf } from '../../../core/store/collection.js';
 import { asRejection, type KeyReply, type KvReply } from '../../../core/store/requests.js';
 import type { ErrorReply as WireError, KvReply as WireEnvelope } from '../generated/dcache/v1/kv.js';
 
@@ -65,7 +65,7 @@ export function writeReply(reply: InlineReply): WireReply {
 
 /** Converts a collection type. An unknown type is read as a hash, since this version can do nothing more with it. */
 function ofCollection(number: number | undefined): { readonly of?: Collection } {
-  const of = number === undefined ? undefined : COLLECTIONS[number];
+  const of = number === undefined ? undefined : tryCollectionOf(number);
   return of === undefined || of === 'hash' ? {} : { of };
 }
 

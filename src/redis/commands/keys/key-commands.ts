@@ -3,7 +3,7 @@ import { EMPTY_BYTES } from '../../../base/bytes.js';
 import { literalPrefix, matchesGlob } from '../../../base/glob.js';
 import { LIMITS } from '../../../base/limits.js';
 import { SLOT_COUNT, slotOf } from '../../../base/slots.js';
-import { COLLECTIONS } from '../../../core/store/collection.js';
+import { DATA_TYPE_NAMES, DATA_TYPES } from '../../../core/store/data-types.js';
 import { ALL_DATABASES, FIRST_SINGLE_SLOT, markOf } from '../../../core/store/databases.js';
 import { ALWAYS, NO_EXPIRY, type Lifetime } from '../../../core/store/requests.js';
 import { numberAt } from '../../../service/numbered-scan.js';
@@ -44,7 +44,7 @@ const countExisting: Handler = ({ keyspace }, keys) =>
 
 const typeOf: Handler = ({ keyspace }, args) => {
   const { found, fieldCount, of = 'hash' } = keyspace.ask({ type: 'inspect', key: arg(args, 0) });
-  return { type: 'status', text: !found ? 'none' : fieldCount === undefined ? 'string' : of };
+  return { type: 'status', text: found ? DATA_TYPES[fieldCount === undefined ? 'string' : of].typeName : 'none' };
 };
 
 /**
@@ -90,8 +90,8 @@ async function scan(client: RedisClient, args: readonly Buffer[]): Promise<Reply
       if (count < 1) throw syntaxError();
     } else throw syntaxError();
   }
-  const isKnown = type === undefined || type === 'string' || COLLECTIONS.some((known) => known === type);
-  if (!isKnown) return ['0', []];
+  const wantedType = DATA_TYPE_NAMES.find((known) => DATA_TYPES[known].typeName.toLowerCase() === type);
+  if (type !== undefined && wantedType === undefined) return ['0', []];
   const limit = Math.min(count, LIMITS.maxScanPage);
   const { database } = client;
   const { entries, next } = await client.requests.runAsBarrier(() => {
@@ -99,7 +99,7 @@ async function scan(client: RedisClient, args: readonly Buffer[]): Promise<Reply
   });
   const wanted = entries.filter((entry) => {
     const found = entry.isHash === true ? (entry.of ?? 'hash') : 'string';
-    return (type === undefined || found === type) && (pattern === MATCH_ALL || matchesGlob(pattern, entry.key));
+    return (type === undefined || found === wantedType) && (pattern === MATCH_ALL || matchesGlob(pattern, entry.key));
   });
   if (wanted.length < MIN_ENCODED_KEYS) return [String(next), wanted.map(({ key }) => key)];
   const list = new StringList();

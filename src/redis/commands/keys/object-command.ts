@@ -1,4 +1,5 @@
 /** Implements OBJECT, which reports the encoding that Redis would use for a value, for tools that inspect it. */
+import { assertNever } from '../../../base/assert.js';
 import type { Paced } from '../../../base/paced.js';
 import type { Collection } from '../../../core/store/collection.js';
 import { FieldCursor } from '../../../core/store/collections/fields.js';
@@ -83,8 +84,12 @@ function* collectionEncodingOf(
       const members = yield* set.slice(0, set.count);
       return members.some(({ member }) => member.length > MAX_LISTPACK_BYTES) ? 'skiplist' : 'listpack';
     }
+    case 'list':
+      return 'quicklist';
+    case 'stream':
+      return 'stream';
     default:
-      return of === 'list' ? 'quicklist' : of;
+      return assertNever(of, 'collection');
   }
 }
 

@@ -2,7 +2,8 @@
 import { hasRole, type User } from '../../../core/cluster/users/users.js';
 import type { RedisClient } from '../../client/redis-client.js';
 import { arg, CommandError, NO_KEYS, word, type Command } from '../../definition/command.js';
-import { CATEGORIES, categoriesOf } from '../../definition/command-rows.js';
+import { CATEGORIES } from '../../definition/command-groups.js';
+import { categoriesOf } from '../../definition/command-rows.js';
 import type { Reply } from '../../resp/replies.js';
 
 const USE_CLI_ERROR = 'ERR users are managed with `dcache user set` and `dcache user remove`';

@@ -1,9 +1,9 @@
 /** Tests reading from Redis servers that hold data which dcache cannot store, or that fail midway. */
 import { afterEach, expect, test } from 'vitest';
-import { formatCollection } from '../../../../src/cli/transfer/records/collections.js';
 import type { KvRecord } from '../../../../src/cli/transfer/records/record.js';
 import { parseRedisAddress } from '../../../../src/cli/transfer/redis-source/address.js';
 import { RedisSource } from '../../../../src/cli/transfer/redis-source/redis-source.js';
+import { formatCollection } from '../../../../src/cli/transfer/types/table.js';
 import { databaseOf, nameOf } from '../../../../src/core/store/databases.js';
 import { IN_MEMORY } from '../../../../src/redis/scratch/scratch.js';
 import { bulk, FakeRedis, type FakeKey } from '../../../support/fake-redis.js';

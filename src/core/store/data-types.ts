@@ -1,0 +1,103 @@
+/**
+ * This module lists the data types. Each higher layer has a `PerType` table for what the store may not import, so a new
+ * row does not compile until it has an RDB codec (redis/rdb/codecs.ts), and a dump form, a digest and a size estimate
+ * (cli/transfer/types/).
+ */
+import type { Feature } from '../../base/features.js';
+
+/**
+ * A record header has three bits for the type. 5 is `EXPIRING_HASH` (collection.ts). 7 is reserved as an escape: once
+ * the others are taken, it will announce a further byte with the number.
+ */
+type TypeNumber = 0 | 1 | 2 | 3 | 4 | 6;
+
+interface DataTypeRow {
+  /** Whether a value is stored like a string or like a hash. The record kind tells these apart (segments/record.ts). */
+  readonly storage: 'bytes' | 'fields';
+  /** Identifies the type among those with its storage, in records, logs and messages. It must never change. */
+  readonly number: TypeNumber;
+  /** The reply to TYPE. */
+  readonly typeName: string;
+  /** The feature that its commands need. Their group has the name of the row. */
+  readonly feature: Feature | undefined;
+  readonly aclCategory: string;
+  /** Completes "the key holds" in the error for a request that expects another type. */
+  readonly mismatch: string;
+}
+
+const ROWS = {
+  string: {
+    storage: 'bytes',
+    number: 0,
+    typeName: 'string',
+    feature: undefined,
+    aclCategory: 'string',
+    mismatch: 'a string, not a hash',
+  },
+  hash: {
+    storage: 'fields',
+    number: 0,
+    typeName: 'hash',
+    feature: 'hashes',
+    aclCategory: 'hash',
+    mismatch: 'a hash, not a string: use a Redis client, with commands such as HGET and HSET',
+  },
+  set: {
+    storage: 'fields',
+    number: 1,
+    typeName: 'set',
+    feature: 'collections',
+    aclCategory: 'set',
+    mismatch: 'a set: use a Redis client, with commands such as SMEMBERS and SADD',
+  },
+  zset: {
+    storage: 'fields',
+    number: 2,
+    typeName: 'zset',
+    feature: 'collections',
+    aclCategory: 'sortedset',
+    mismatch: 'a sorted set: use a Redis client, with commands such as ZRANGE and ZADD',
+  },
+  list: {
+    storage: 'fields',
+    number: 3,
+    typeName: 'list',
+    feature: 'collections',
+    aclCategory: 'list',
+    mismatch: 'a list: use a Redis client, with commands such as LRANGE and LPUSH',
+  },
+  stream: {
+    storage: 'fields',
+    number: 4,
+    typeName: 'stream',
+    feature: 'collections',
+    aclCategory: 'stream',
+    mismatch: 'a stream: use a Redis client, with commands such as XRANGE and XADD',
+  },
+} as const satisfies Record<string, DataTypeRow>;
+
+type Rows = typeof ROWS;
+export type DataType = keyof Rows;
+type StoredAs<Storage> = { [Type in DataType]: Rows[Type]['storage'] extends Storage ? Type : never }[DataType];
+export type Collection = StoredAs<'fields'>;
+export type StringLike = StoredAs<'bytes'>;
+
+/** A table with an entry for every type. */
+export type PerType<ForStringLike, ForCollection> = Readonly<
+  Record<StringLike, ForStringLike> & Record<Collection, ForCollection>
+>;
+
+type NumbersOfOthers<Type extends DataType> = Rows[Exclude<StoredAs<Rows[Type]['storage']>, Type>]['number'];
+type DistinctNumbers = { [Type in DataType]: { number: Exclude<TypeNumber, NumbersOfOthers<Type>> } };
+
+export const DATA_TYPES: Rows = ROWS satisfies DistinctNumbers;
+export const DATA_TYPE_NAMES = Object.keys(ROWS) as readonly DataType[];
+
+export function isCollection(type: DataType | undefined): type is Collection {
+  return type !== undefined && ROWS[type].storage === 'fields';
+}
+
+/** Returns the type for a reply to TYPE, or undefined if dcache lacks it. */
+export function typeNamed(typeName: unknown): DataType | undefined {
+  return DATA_TYPE_NAMES.find((type) => ROWS[type].typeName === typeName);
+}

@@ -1,0 +1,49 @@
+/** Describes what the commands of a group have in common. Every data type is a group. */
+import type { Feature } from '../../base/features.js';
+import { DATA_TYPES } from '../../core/store/data-types.js';
+import type { CommandGroup } from '../spec/command-spec.js';
+
+/** The Redis ACL categories that have commands here, in Redis's order. */
+export const CATEGORIES = [
+  'keyspace',
+  'read',
+  'write',
+  'set',
+  'sortedset',
+  'list',
+  'hash',
+  'string',
+  'bitmap',
+  'hyperloglog',
+  'geo',
+  'stream',
+  'pubsub',
+  'fast',
+  'slow',
+  'dangerous',
+  'connection',
+  'transaction',
+  'scripting',
+] as const;
+export type Category = (typeof CATEGORIES)[number];
+
+interface GroupRow {
+  readonly aclCategory?: Category;
+  readonly feature?: Feature | undefined;
+  /** How the values of its keys are stored. It is absent unless its commands read or write keys themselves. */
+  readonly storage?: 'bytes' | 'fields' | 'any';
+}
+
+export const COMMAND_GROUPS: Readonly<Record<CommandGroup, GroupRow>> = {
+  ...DATA_TYPES,
+  bitmap: { aclCategory: 'bitmap', feature: 'valkey9Commands', storage: 'bytes' },
+  hyperloglog: { aclCategory: 'hyperloglog', feature: 'valkey9Commands', storage: 'bytes' },
+  geo: { aclCategory: 'geo', feature: 'valkey9Commands', storage: 'fields' },
+  generic: { aclCategory: 'keyspace', storage: 'any' },
+  connection: { aclCategory: 'connection' },
+  transactions: { aclCategory: 'transaction' },
+  scripting: { aclCategory: 'scripting' },
+  pubsub: { aclCategory: 'pubsub' },
+  server: {},
+  cluster: {},
+};
