@@ -441,6 +441,8 @@ export interface FieldReader {
    * it may expire, is not local and intact, or is in overflow records and exceeds `LIMITS.largeElementBytes`.
    */
   field(name: Uint8Array): Uint8Array | null | undefined;
+  /** Works like `field` for a hash, and includes the expiry time, even if that has passed. */
+  fieldWithExpiry(name: Uint8Array): Field | null | undefined;
   /** Returns a view of the fields of the bucket at a scan position, or undefined if they need a query. */
   sample(at: number): Uint8Array | undefined;
 }

@@ -38,6 +38,7 @@ import { toEncodedReply } from '../resp/encode-reply.js';
 import type { Protocol, Reply } from '../resp/replies.js';
 import { type CommandContext, isPaced } from '../spec/handler.js';
 import type { BranchCache } from './branch-cache.js';
+import { LiveFields } from './live-fields.js';
 import { SmallString } from './small-string.js';
 
 /** The limits of a small command. They keep it far below those of a transaction. */
@@ -137,8 +138,8 @@ export function executeSingle(
 ): SingleCommandResult | undefined {
   const calls = commandsOf(script, setting.table);
   if (calls === undefined || (script.bytes ?? 0) > MAX_BYTES) return undefined;
-  // An abandoned attempt costs an exception, and no command on a hash or set would succeed.
-  if (calls.some(isOnFields)) return undefined;
+  // An abandoned attempt costs an exception, and no other command on a hash or set would succeed.
+  if (calls.some(isOnFields) && !(calls.length === 1 && calls.every(isOnFieldTtls))) return undefined;
   const { features, watch } = setting;
   const hasConsumers = features.reservations && watch !== undefined && watch.consumersOf(key) > 0;
   if (hasConsumers && mayNeedToWait(calls, watch.reservedMs(key) !== undefined)) return undefined;
@@ -171,8 +172,12 @@ function isOnFields({ command: { group } }: SingleCommand): boolean {
   return group === 'hash' || group === 'set';
 }
 
+function isOnFieldTtls({ command: { name, usage }, args }: SingleCommand): boolean {
+  return usage.includes('FIELDS numfields') && name !== 'hgetdel' && args.length <= MAX_CHANGES;
+}
+
 function isPush({ command: { group, flags } }: SingleCommand): boolean {
-  return group !== 'stream' && flags.includes('denyoom');
+  return group !== 'stream' && group !== 'hash' && flags.includes('denyoom');
 }
 
 /** It is thrown often enough that a stack trace would cost more than the command. */
@@ -215,9 +220,9 @@ class SingleKeyContext implements CommandContext, Keyspace, CollectionFields {
   branches: BranchMemo | undefined;
   private readonly branchCache: BranchCache | undefined;
   private readonly read: ReadKey;
-  /** The key is used either as a string or as a collection. Only the overlay emits all events of a string. */
-  private mayUseString = false;
-  private string: SmallString | undefined;
+  /** The key is used either through requests or as an open collection. Only the overlay emits all events of requests. */
+  private asked: SmallString | LiveFields | undefined;
+  private call: SingleCommand | undefined;
   private of: Collection | undefined;
   /** Undefined if the key does not exist. */
   private reader: FieldReader | undefined;
@@ -249,16 +254,18 @@ class SingleKeyContext implements CommandContext, Keyspace, CollectionFields {
       events === undefined ? ignoreEvent : (of, name, changed) => void events.push({ of, name, key: changed });
   }
 
-  /** No command of this path sets an expiry time. */
+  /** A command that sets an earlier expiry time needs an overlay. */
   get expiredUpToMs(): number {
     return this.nowMs;
   }
 
   /** Returns the encoded reply. */
-  execute({ command: { handler, isDirect, group }, args, protocol }: SingleCommand): Uint8Array {
+  execute(call: SingleCommand): Uint8Array {
+    const { args, protocol } = call;
+    const { handler, isDirect } = call.command;
     if (handler === undefined || isDirect === true) throw NEEDS_OVERLAY;
     this.isOpen = false;
-    this.mayUseString = (group === 'bitmap' || group === 'hyperloglog') && (this.of ?? this.events) === undefined;
+    this.call = call;
     this.wasEmptied = this.root === null;
     const result = handler(this, args);
     const step = isPaced(result) ? result.next() : undefined;
@@ -270,22 +277,29 @@ class SingleKeyContext implements CommandContext, Keyspace, CollectionFields {
   }
 
   ask<Type extends KeyRequest['type']>(request: RequestOfType<Type>): AnswerTo<Type> {
-    if (!this.mayUseString || !bytesEqual(request.key, this.key)) throw NEEDS_OVERLAY;
-    const string = (this.string ??= SmallString.tryRead(this.read, this.key));
-    const answer = string?.answer(request);
-    if (string === undefined || answer === undefined) throw NEEDS_OVERLAY;
-    this.charge(string.sizeBytes);
+    if ((this.of ?? this.events) !== undefined || !bytesEqual(request.key, this.key)) throw NEEDS_OVERLAY;
+    const answer = (this.asked = this.tryRead())?.answer(request);
+    if (answer === undefined) throw NEEDS_OVERLAY;
+    if (this.asked instanceof SmallString) this.charge(this.asked.costBytes);
     // A request is answered in kind.
     return answer as AnswerTo<Type>;
   }
 
+  private tryRead(): SmallString | LiveFields | undefined {
+    const { asked, call, read, key } = this;
+    const group = call?.command.group;
+    if (group === 'hash') return asked ?? LiveFields.tryRead(read, key, this.nowMs, (bytes) => this.count(bytes));
+    if (group !== 'bitmap' && group !== 'hyperloglog') return undefined;
+    return asked ?? SmallString.tryRead(read, key, call?.readsOnly === true);
+  }
+
   /** The bytes of a string are handled in bulk, and so cost less than those of fields. */
   charge(bytes: number): void {
-    if (this.string !== undefined) this.count(bytes / 8);
+    if (this.asked !== undefined) this.count(bytes / 8);
   }
 
   open<Open extends OpenCollection>(key: Uint8Array, of: Collection, decode: (fields: CollectionFields) => Open): Open {
-    if (this.isOpen || this.string !== undefined || (key !== this.key && !bytesEqual(key, this.key)))
+    if (this.isOpen || this.asked !== undefined || (key !== this.key && !bytesEqual(key, this.key)))
       throw NEEDS_OVERLAY;
     if (this.of === undefined) this.lookUp(of);
     else if (this.of !== of) throw NEEDS_OVERLAY;
@@ -333,7 +347,7 @@ class SingleKeyContext implements CommandContext, Keyspace, CollectionFields {
 
   get write(): SingleCommandResult['write'] {
     const { key, of, root, changes } = this;
-    if (of === undefined || (changes === undefined && root === undefined)) return this.string?.write;
+    if (of === undefined || (changes === undefined && root === undefined)) return this.asked?.write;
     const fields: Field[] = [];
     const names: Uint8Array[] = [];
     changes?.forEach((value, text) => {

@@ -1,4 +1,7 @@
-/** Holds a string of one record for the bitmap and HyperLogLog commands that run without an overlay (single-command.ts). */
+/**
+ * Holds a string of one record for the bitmap and HyperLogLog commands that run without an overlay (single-command.ts).
+ * Of a larger string, they can only read short ranges.
+ */
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import type { AnswerTo, KeyAnswer, RequestOfType } from '../../core/store/keyspace.js';
 import { overwritten } from '../../core/store/operations/append.js';
@@ -13,28 +16,38 @@ export class SmallString {
   /** The write that stores the current value, if that has been changed. */
   write: RequestOfType<'set'> | undefined;
   private readonly stored: AnswerTo<'inspect'>;
-  private value: Uint8Array | null;
+  private readonly read: ReadKey;
+  /** It is undefined for a larger string. */
+  private value: Uint8Array | null | undefined;
 
-  private constructor(stored: AnswerTo<'inspect'>, value: Uint8Array | null) {
+  private constructor(read: ReadKey, stored: AnswerTo<'inspect'>, value?: Uint8Array | null) {
+    this.read = read;
     this.stored = stored;
     this.value = value;
   }
 
-  /** Returns undefined if the key holds a collection or a larger string. */
-  static tryRead(read: ReadKey, key: Uint8Array): SmallString | undefined {
+  /** Returns undefined if the key holds a collection, or a larger string that may be written to. */
+  static tryRead(read: ReadKey, key: Uint8Array, readsOnly: boolean): SmallString | undefined {
     const stored = read({ type: 'inspect', key });
-    if (stored.type !== 'inspect' || stored.fieldCount !== undefined || stored.valueBytes > MAX_BYTES) return undefined;
+    if (stored.type !== 'inspect' || stored.fieldCount !== undefined) return undefined;
+    if (stored.valueBytes > MAX_BYTES) return readsOnly ? new SmallString(read, stored) : undefined;
     const reply = read({ type: 'get', key });
-    return reply.type === 'get' ? new SmallString(stored, reply.value) : undefined;
+    return reply.type === 'get' ? new SmallString(read, stored, reply.value) : undefined;
   }
 
-  get sizeBytes(): number {
+  /** The most bytes that the last request has handled. */
+  get costBytes(): number {
+    return this.value === undefined ? MAX_BYTES : this.sizeBytes;
+  }
+
+  private get sizeBytes(): number {
     return this.value?.length ?? 0;
   }
 
   /** Returns undefined if the request needs an overlay. */
   answer(request: KeyRequest): KeyAnswer | undefined {
     const { value, stored } = this;
+    if (value === undefined) return request.type === 'inspect' ? stored : this.tryRange(request);
     const { version, ttlMs, expiresAtMs } = stored;
     switch (request.type) {
       case 'inspect':
@@ -56,6 +69,13 @@ export class SmallString {
       default:
         return undefined;
     }
+  }
+
+  private tryRange(request: KeyRequest): KeyAnswer | undefined {
+    if (request.type !== 'get' || request.range === undefined) return undefined;
+    const [from, end] = partOf(this.stored.valueBytes, request.range);
+    const reply = end - from > MAX_BYTES ? undefined : this.read(request);
+    return reply?.type === 'get' ? reply : undefined;
   }
 
   private put(key: Uint8Array, value: Uint8Array): void {

@@ -11,7 +11,7 @@ import { largeBytesFor, weightOf } from './bucket-sizes.js';
 import { bucketAt, bucketCount, bucketsWith, hashedBucketOf, pagedBucketOf, ROOT_BUCKET } from './bucket-tables.js';
 import { bucketOf, scanPositionOf } from './buckets.js';
 import { expiryIn, scheduleWith, soonestExpiryIn, type SweepSchedule } from './field-expiry.js';
-import { FieldCursor, valueIn } from './fields.js';
+import { type Field, FieldCursor, valueIn } from './fields.js';
 import type { StoredValue } from './hash-answers.js';
 import type { BucketSource } from './hash-draft.js';
 import { decodeHashHead, type HashHead } from './hash-head.js';
@@ -98,6 +98,15 @@ export class StoredHash implements BucketSource, FieldReader {
     if (this.sweep !== undefined || (this.overflowBytes > 0 && this.mayBeLarge(name))) return undefined;
     const value = this.storedValue(name);
     return value && !(value instanceof Uint8Array) ? concatBytes(value) : value;
+  }
+
+  fieldWithExpiry(name: Uint8Array): Field | null | undefined {
+    const fields = this.overflowBytes > 0 ? undefined : this.readIntact(hashedBucketOf(this, this, name));
+    if (fields === undefined) return undefined;
+    const cursor = new FieldCursor(fields);
+    if (!cursor.find(name)) return null;
+    const { value, expiresAtMs } = cursor;
+    return { name, value, expiresAtMs: expiresAtMs === Infinity ? undefined : expiresAtMs };
   }
 
   sample(at: number): Uint8Array | undefined {

@@ -25,6 +25,8 @@ import { bitfield, bitOffset, checkWritable } from './bitfield.js';
 const PIECE_BYTES = 512 * 1024;
 /** A source of BITOP costs as much as this many of its bytes. */
 const SOURCE_BYTES = 64;
+/** Fewer bytes are combined faster than views of their words are created. */
+const MIN_WORDWISE_BYTES = 128;
 
 const getBit: Handler = ({ keyspace }, args) => {
   const offset = bitOffset(arg(args, 1));
@@ -77,7 +79,11 @@ function popCount(bits: number): number {
   return Math.imul((nibbles + (nibbles >>> 4)) & 0x0f0f0f0f, 0x01010101) >>> 24;
 }
 
-const viewOf = (bytes: Uint8Array): DataView => new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+/** Returns the whole words of some bytes. They are a view if the bytes are aligned, and otherwise a copy. */
+function wordsOf(bytes: Uint8Array): Int32Array {
+  const { buffer, byteOffset } = bytes.byteOffset % 4 === 0 ? bytes : copyBytes(bytes);
+  return new Int32Array(buffer, byteOffset, bytes.length >>> 2);
+}
 
 /** Adds three words bitwise before it counts (a carry-save adder), and skips the zeros of a sparse bitmap. */
 function countInTriples(words: Int32Array): number {
@@ -91,12 +97,12 @@ function countInTriples(words: Int32Array): number {
   return count;
 }
 
-/** A native comparison with this block skips the unwritten ranges of a bitmap. */
+/** A native comparison with these blocks skips the uniform ranges of a bitmap. */
 const ZEROS = new Uint8Array(12 * 1024);
+const ONES = new Uint8Array(ZEROS.length).fill(0xff);
 
 function countOnes(bytes: Uint8Array): number {
-  const { buffer, byteOffset } = bytes.byteOffset % 4 === 0 ? bytes : copyBytes(bytes);
-  const words = new Int32Array(buffer, byteOffset, 3 * Math.floor(bytes.length / 12));
+  const words = wordsOf(bytes).subarray(0, 3 * Math.floor(bytes.length / 12));
   let count = 0;
   for (let at = 0; at < words.byteLength; at += ZEROS.length) {
     if (!bytesEqual(bytes.subarray(at, at + ZEROS.length), ZEROS))
@@ -126,7 +132,14 @@ function* bitCount({ keyspace, canBeStaged, isStaged }: CommandContext, args: re
 /** Returns the offset of the first bit with this value, or -1. It ignores the first `skipped` bits, at most seven. */
 function findBit(bytes: Uint8Array, bit: number, skipped: number): number {
   const flip = bit === 1 ? 0 : 0xff;
-  for (let at = 0, mask = 0xff >> skipped; at < bytes.length; at++, mask = 0xff) {
+  const uniform = bit === 1 ? ZEROS : ONES;
+  let at = 0;
+  while (
+    at < bytes.length &&
+    bytesEqual(bytes.subarray(at, at + uniform.length), uniform.subarray(0, bytes.length - at))
+  )
+    at += uniform.length;
+  for (let mask = at === 0 ? 0xff >> skipped : 0xff; at < bytes.length; at++, mask = 0xff) {
     const matches = ((bytes[at] ?? 0) ^ flip) & mask;
     if (matches !== 0) return 8 * at + Math.clz32(matches) - 24;
   }
@@ -161,12 +174,15 @@ function apply(operator: Operator, a: number, b: number): number {
   return operator === 'xor' ? a ^ b : ~b;
 }
 
+/** @param target Its bytes must be aligned. */
 function combineInto(target: Uint8Array, source: Uint8Array, operator: Operator): void {
-  const [to, from] = [viewOf(target), viewOf(source)];
-  let at = 0;
-  for (; at + 4 <= source.length; at += 4)
-    to.setInt32(at, apply(operator, to.getInt32(at, true), from.getInt32(at, true)), true);
-  for (; at < source.length; at++) target[at] = apply(operator, to.getUint8(at), from.getUint8(at));
+  const wordBytes = source.length < MIN_WORDWISE_BYTES ? 0 : source.length & ~3;
+  if (wordBytes > 0) combineWords(wordsOf(target), wordsOf(source), operator);
+  for (let at = wordBytes; at < source.length; at++) target[at] = apply(operator, target[at] ?? 0, source[at] ?? 0);
+}
+
+function combineWords(to: Int32Array, from: Int32Array, operator: Operator): void {
+  for (let i = 0; i < from.length; i++) to[i] = apply(operator, to[i] ?? 0, from[i] ?? 0);
 }
 
 function* bitOperation(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {

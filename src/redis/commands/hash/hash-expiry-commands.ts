@@ -96,11 +96,12 @@ function changeExpiry(
   const stored = readFields(keyspace, key, names);
   const changed = new Map<string, Field>();
   const replies = names.map((name, i) => {
-    const earlier = changed.get(toLatin1(name));
+    const text = toLatin1(name);
+    const earlier = changed.get(text);
     const field = earlier !== undefined && atMs <= expiredUpToMs ? undefined : (earlier ?? stored[i]);
     const [reply, changes] = visit(field);
     if (changes && field !== undefined)
-      changed.set(toLatin1(name), { name, value: field.value, expiresAtMs: atMs === Infinity ? undefined : atMs });
+      changed.set(text, { name, value: field.value, expiresAtMs: atMs === Infinity ? undefined : atMs });
     return reply;
   });
   const fields = [...changed.values()];

@@ -1,4 +1,4 @@
-/** Compares bitmap and HyperLogLog commands that run without an overlay with the same commands on one. */
+/** Compares commands that run without an overlay with the same commands on one. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { toLatin1 } from '../../../src/base/bytes.js';
 import { SegmentStore } from '../../../src/core/store/segments/segment-store.js';
@@ -8,7 +8,9 @@ import { CommandFixture } from '../commands/commands-on-a-store.js';
 import { CountedCluster } from '../complexity/counted-cluster.js';
 
 /** Returns the reply, or undefined if the command needs an overlay. */
-function runSingle({ cache: { engine, store, nowMs } }: CommandFixture, line: string): string | undefined {
+function runSingle({ cache }: CommandFixture, line: string, laterMs = 0): string | undefined {
+  const { engine, store } = cache;
+  const nowMs = cache.nowMs + laterMs;
   const [name = '', ...args] = line.split(' ');
   const script = new SingleCommand(
     COMMANDS.get(name)!,
@@ -39,10 +41,40 @@ test.each([
   ['setbit k 200000 1', 'setbit k 0 1'],
   ['set k a', 'setbit k 200000 1'],
   ['set k a', 'pfadd k a'],
+  ['setbit k 900000 1', 'bitcount k'],
+  ['set k a', 'httl k fields 1 a'],
+  ['sadd k a', 'hexpire k 9 fields 1 a'],
+  ['hset k a 1', 'hexpire k 0 fields 1 a'],
+  ['hset k a 1', 'hsetex k px 0 fields 1 a 2'],
 ])('after %s, %s needs an overlay', (setup, line) => {
   const redis = new CommandFixture();
   redis.line(setup);
   expect(runSingle(redis, line)).toBeUndefined();
+});
+
+test('field expiry commands need no overlay until a field has expired', () => {
+  const [single, overlay] = [new CommandFixture(), new CommandFixture()];
+  for (const line of [
+    'hexpire k 9 fields 1 a',
+    'hsetex k xx fields 1 a 1',
+    'hsetex k fields 3 a 1 b 2 a 3',
+    'hexpire k 9 nx fields 3 a c a',
+    'hsetex k fxx keepttl fields 1 a 4',
+    'hgetex k ex 20 fields 2 b c',
+    'hpttl k fields 3 a b c',
+    'hpersist k fields 2 b b',
+  ]) {
+    expect(runSingle(single, line)).toBe(overlay.run(line.split(' ')));
+    for (const next of ['hgetall k', 'hpexpiretime k fields 2 a b', 'pexpiretime k', 'pexpireat k 9000000'])
+      expect(single.line(next)).toBe(overlay.line(next));
+  }
+  expect(runSingle(single, 'hpersist k fields 1 a', 9_000)).toBeUndefined();
+});
+
+test('a short range of a large bitmap needs no overlay', () => {
+  const redis = new CommandFixture();
+  redis.line('bitfield k set u1 900000 1 set u1 31 1');
+  expect(runSingle(redis, 'bitpos k 1')).toBe(':31\r\n');
 });
 
 test('a primary writes the string on its fast path, and keeps the TTL', async () => {
