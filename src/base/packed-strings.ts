@@ -17,7 +17,20 @@ export interface StringSink {
   shortStrings?(span: Span, skippedBytes: number): number;
 }
 
-export class PackedStrings {
+/** Byte strings in any stored form. */
+export interface StoredStrings {
+  readonly count: number;
+  readonly bytes: number;
+  writeTo(sink: StringSink): void;
+}
+
+/** Appends a view of each string to `found`, and returns it. */
+export function viewsOf(strings: StoredStrings, found: Uint8Array[] = []): Uint8Array[] {
+  strings.writeTo({ bulk: (block, start, end) => found.push(block.subarray(start, end)) });
+  return found;
+}
+
+export class PackedStrings implements StoredStrings {
   /** The number of strings and their encoded size. Callers only read them. */
   count = 0;
   bytes = 0;
@@ -55,9 +68,7 @@ export class PackedStrings {
     }
   }
 
-  /** Appends a view of each string to `found`, and returns it. */
-  toViews(found: Uint8Array[] = []): Uint8Array[] {
-    this.writeTo({ bulk: (block, start, end) => found.push(block.subarray(start, end)) });
-    return found;
+  toViews(found?: Uint8Array[]): Uint8Array[] {
+    return viewsOf(this, found);
   }
 }

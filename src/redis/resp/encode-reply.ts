@@ -20,7 +20,7 @@ export interface ReplySink {
 export function writeReply(sink: ReplySink, reply: Reply, protocol: Protocol): void {
   if (reply === null) return sink.text(protocol === 3 ? '_\r\n' : '$-1\r\n');
   if (typeof reply === 'number' || typeof reply === 'bigint') return sink.text(`:${reply}\r\n`);
-  if (typeof reply === 'string') return sink.bulk(Buffer.from(reply));
+  if (typeof reply === 'string') return writeText(sink, reply);
   if (reply instanceof Uint8Array) return sink.bulk(reply);
   if (isList(reply)) return writeItems(sink, '*', reply, protocol);
   switch (reply.type) {
@@ -30,25 +30,25 @@ export function writeReply(sink: ReplySink, reply: Reply, protocol: Protocol): v
       return sink.text('\r\n');
     case 'double': {
       const text = reply.text ?? doubleText(reply.value);
-      return sink.text(protocol === 3 ? `,${text}\r\n` : `$${text.length}\r\n${text}\r\n`);
+      return protocol === 3 ? sink.text(`,${text}\r\n`) : writeText(sink, text);
     }
     case 'error':
       // An error must be one line, whatever its message quotes.
       return writeLine(sink, '-', reply.text.replace(/[\r\n]+/g, ' '));
     case 'map':
-      if (reply.isNested && protocol === 2) return writeItems(sink, '*', reply.entries, protocol);
+    case 'pairs':
+      if (reply.type === 'pairs' ? protocol === 3 : reply.isNested && protocol === 2)
+        return writeItems(sink, '*', reply.entries, protocol);
       sink.text(protocol === 3 ? `%${reply.entries.length}\r\n` : `*${2 * reply.entries.length}\r\n`);
       for (const [name, value] of reply.entries) {
         writeReply(sink, name, protocol);
         writeReply(sink, value, protocol);
       }
       return;
-    case 'pairs':
-      return writeItems(sink, '*', protocol === 3 ? reply.entries : reply.entries.flat(), protocol);
     case 'set':
       return writeItems(sink, protocol === 3 ? '~' : '*', reply.items, protocol);
     case 'packed':
-      sink.text(`*${reply.strings.count}\r\n`);
+      sink.text(aggregateHeader(reply.of, reply.strings.count, protocol));
       return reply.strings.writeTo(sink);
     case 'push':
       return writeItems(sink, protocol === 3 ? '>' : '*', reply.items, protocol);
@@ -74,18 +74,34 @@ export function writeReply(sink: ReplySink, reply: Reply, protocol: Protocol): v
       sink.text(`$${reply.value.bytes}\r\n`);
       sink.pinned(reply.value);
       return sink.text('\r\n');
-    case 'bulks': {
-      const { of, count, parts } = reply;
-      const head = protocol === 2 || of === 'array' ? `*${count}` : of === 'map' ? `%${count / 2}` : `~${count}`;
-      sink.text(`${head}\r\n`);
-      for (const part of parts) sink.bytes(part);
+    case 'bulks':
+      sink.text(aggregateHeader(reply.of, reply.count, protocol));
+      for (const part of reply.parts) sink.bytes(part);
       return;
-    }
     case 'large':
       return writeReply(sink, wholeOrError(reply), protocol);
     default:
       return assertNever(reply, 'reply');
   }
+}
+
+/** @param count The number of items, of which each entry of a map has two. */
+export function aggregateHeader(of: 'map' | 'set' | 'array' | undefined, count: number, protocol: Protocol): string {
+  if (protocol === 3 && of === 'map') return `%${count / 2}\r\n`;
+  return `${protocol === 3 && of === 'set' ? '~' : '*'}${count}\r\n`;
+}
+
+/** The headers of short bulk strings, such as scores and stream IDs. */
+const BULK_HEADERS = Array.from({ length: 48 }, (_, length) => `$${length}\r\n`);
+
+/** Writes a bulk string. Short ASCII text needs neither a buffer nor a concatenation. */
+function writeText(sink: ReplySink, text: string): void {
+  let header = BULK_HEADERS[text.length];
+  for (let i = 0; header !== undefined && i < text.length; i++) if (text.charCodeAt(i) >= 0x80) header = undefined;
+  if (header === undefined) return sink.bulk(Buffer.from(text));
+  sink.text(header);
+  sink.text(text);
+  sink.text('\r\n');
 }
 
 /** Replies are short-lived, so consecutive ones share a block. */

@@ -3,6 +3,7 @@
  * each of a million strings would take ten times as long and block other clients.
  */
 import { finished, forEachPaced, ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
+import type { StringSink } from '../../base/packed-strings.js';
 import { FieldCursor } from '../../core/store/collections/fields.js';
 import type { PinnedValue } from '../../core/store/requests.js';
 import { MAX_FRAMING_BYTES, writeBulkAt, writeReply } from './encode-reply.js';
@@ -51,17 +52,24 @@ export class StringList {
   }
 }
 
-/**
- * @param fields The fields of a hash, in the encoding of fields.ts.
- * @param toReply Builds the same reply without pausing.
- */
-export function fieldsReply(
-  fields: Uint8Array | PinnedValue,
-  part: FieldPart,
-  toReply: (fields: Uint8Array) => Reply,
-): Reply {
+/** Returns a reply that is copied straight from the fields, without an object for each. */
+function packedFields(fields: Uint8Array, part: FieldPart): Reply {
+  const [hasNames, hasValues] = [part !== 'values', part === 'values' || part === 'both'];
+  let count = 0;
+  for (const cursor = new FieldCursor(fields); cursor.next();) count += part === 'both' ? 2 : 1;
+  const writeTo = (sink: StringSink): void => {
+    for (const cursor = new FieldCursor(fields); cursor.next();) {
+      if (hasNames) sink.bulk(fields, cursor.nameStart, cursor.valueStart);
+      if (hasValues) sink.bulk(fields, cursor.valueStart, cursor.valueEnd);
+    }
+  };
+  return { type: 'packed', of: AGGREGATES[part], strings: { count, bytes: fields.length, writeTo } };
+}
+
+/** @param fields The fields of a hash, in the encoding of fields.ts. */
+export function fieldsReply(fields: Uint8Array | PinnedValue, part: FieldPart): Reply {
   const isContiguous = fields instanceof Uint8Array;
-  if (isContiguous && fields.length < LARGE_BYTES) return toReply(fields);
+  if (isContiguous && fields.length < LARGE_BYTES) return packedFields(fields, part);
   return {
     type: 'large',
     listing: {
@@ -70,7 +78,7 @@ export function fieldsReply(
         return decodeStrings(isContiguous ? fields : yield* joined(fields), part);
       },
     },
-    whole: () => toReply(isContiguous ? fields : finished(joined(fields))),
+    whole: () => packedFields(isContiguous ? fields : finished(joined(fields)), part),
     inPieces: function* () {
       return yield* partOf(isContiguous ? fields : yield* joined(fields), part);
     },

@@ -1,7 +1,8 @@
 /** Encodes replies of any size into one array, with a pause after every few milliseconds of work. */
 import { ByteWriter } from '../../base/byte-writer.js';
 import { ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
-import { toEncodedReply } from './encode-reply.js';
+import { viewsOf } from '../../base/packed-strings.js';
+import { aggregateHeader, toEncodedReply } from './encode-reply.js';
 import { joined } from './large-replies.js';
 import { isLarge, isList, type Protocol, type Reply } from './replies.js';
 
@@ -118,7 +119,11 @@ export class PacedOutput {
         this.bytes(toEncodedReply({ ...reply, parts: [] }, protocol));
         return reply.parts.forEach((part) => this.bytes(part));
       case 'packed':
-        return yield* this.composite(reply.strings.toViews(), protocol);
+        return yield* this.list(
+          aggregateHeader(reply.of, reply.strings.count, protocol),
+          viewsOf(reply.strings),
+          protocol,
+        );
       case 'encoded':
         return this.bytes(reply.bytes);
       default:

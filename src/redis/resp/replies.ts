@@ -1,7 +1,7 @@
 /** Defines command replies, and what each of them holds until it is sent. */
 import { copyText } from '../../base/bytes.js';
 import type { Paced } from '../../base/paced.js';
-import type { PackedStrings } from '../../base/packed-strings.js';
+import type { StoredStrings } from '../../base/packed-strings.js';
 import type { PinnedValue } from '../../core/store/requests.js';
 
 export type Protocol = 2 | 3;
@@ -24,8 +24,8 @@ export type Reply =
   /** An array of two-element arrays, flattened in RESP2. */
   | { readonly type: 'pairs'; readonly entries: readonly (readonly [Reply, Reply])[] }
   | { readonly type: 'set'; readonly items: readonly Reply[] }
-  /** An array of bulk strings. */
-  | { readonly type: 'packed'; readonly strings: PackedStrings }
+  /** Bulk strings in their stored form, by default as an array. The names and values of a map alternate. */
+  | { readonly type: 'packed'; readonly strings: StoredStrings; readonly of?: 'map' | 'set' | 'array' }
   /** An out-of-band message, or the confirmation that such messages will follow. Sent as an array in RESP2. */
   | { readonly type: 'push'; readonly items: readonly Reply[] }
   /** Several consecutive replies, as if each had its own request. */

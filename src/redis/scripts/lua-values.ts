@@ -1,5 +1,6 @@
 /** Converts the replies of commands to Lua values in both protocol versions, by Redis's rules. */
-import { chained, ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
+import { chained, finished, ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
+import { viewsOf } from '../../base/packed-strings.js';
 import { bytesOf } from '../../core/store/requests.js';
 import { LuaTable, type Value } from '../lua/values.js';
 import { textOf } from '../program/program.js';
@@ -39,7 +40,7 @@ function compositeValue(reply: Exclude<Extract<Reply, object>, Uint8Array>, scri
       return LuaTable.of({ map });
     }
     case 'packed':
-      return list(reply.strings.toViews());
+      return scriptProtocol === 2 ? list(viewsOf(reply.strings)) : finished(luaValuePaced(reply, scriptProtocol));
     case 'pairs':
       return list(scriptProtocol === 2 ? reply.entries.flat() : reply.entries);
     case 'set': {
@@ -105,7 +106,7 @@ class PacedConversion {
         if (reply.listing === undefined) return yield* this.value(yield* reply.inPieces());
         return yield* this.table(reply.listing.of, yield* reply.listing.strings());
       case 'packed':
-        return yield* this.table('array', reply.strings.toViews());
+        return yield* this.table(reply.of ?? 'array', viewsOf(reply.strings));
       case 'set':
         return yield* this.table('set', reply.items);
       case 'pairs':

@@ -1,14 +1,12 @@
 /** Implements the reads that hashes, sets and the other collections share. */
 import { EMPTY_BYTES } from '../../../base/bytes.js';
 import type { Collection } from '../../../core/store/collection.js';
-import { type Field, fieldsIn as decodeFields } from '../../../core/store/collections/fields.js';
 import { decodeValues } from '../../../core/store/collections/hash-answers.js';
 import type { Keyspace } from '../../../core/store/keyspace.js';
 import type { FieldQuery } from '../../../core/store/requests.js';
 import { ROOT_NAME, TreeRoot } from '../../../core/types/tree-root.js';
 import { arg, wrongType } from '../../definition/command.js';
 import { type FieldPart, fieldsReply } from '../../resp/large-replies.js';
-import type { Reply } from '../../resp/replies.js';
 import type { Handler } from '../../spec/handler.js';
 
 /** Reads some fields, with null for missing ones. */
@@ -22,16 +20,12 @@ export function fieldValues(
   return decodeValues(keyspace.ask({ type: 'get', key, hash }).value, names.length);
 }
 
-/** Builds a handler that replies with `part` of all fields. `toReply` builds the same reply from decoded fields. */
-export function listAllHandler(
-  of: 'hash' | 'set',
-  part: FieldPart,
-  toReply: (fields: readonly Field[]) => Reply,
-): Handler {
+/** Builds a handler that replies with `part` of all fields. */
+export function listAllHandler(of: 'hash' | 'set', part: FieldPart): Handler {
   const hash: FieldQuery = of === 'hash' ? { type: 'all' } : { type: 'all', of };
   return ({ keyspace }, args) => {
     const { value } = keyspace.ask({ type: 'get', key: arg(args, 0), hash, pin: true });
-    return fieldsReply(value ?? EMPTY_BYTES, part, (fields) => toReply(decodeFields(fields)));
+    return fieldsReply(value ?? EMPTY_BYTES, part);
   };
 }
 

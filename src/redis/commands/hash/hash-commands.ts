@@ -157,10 +157,7 @@ const ROWS: readonly CommandRow[] = [
     usage: 'key',
     summary: 'Returns all fields and values',
     isDirect: true,
-    handler: listAllHandler('hash', 'both', (fields) => ({
-      type: 'map',
-      entries: fields.map(({ name, value }) => [name, value] as const),
-    })),
+    handler: listAllHandler('hash', 'both'),
   },
   {
     name: 'hkeys',
@@ -170,7 +167,7 @@ const ROWS: readonly CommandRow[] = [
     usage: 'key',
     summary: 'Returns all field names',
     isDirect: true,
-    handler: listAllHandler('hash', 'names', (fields) => fields.map(({ name }) => name)),
+    handler: listAllHandler('hash', 'names'),
   },
   {
     name: 'hvals',
@@ -180,7 +177,7 @@ const ROWS: readonly CommandRow[] = [
     usage: 'key',
     summary: 'Returns all values',
     isDirect: true,
-    handler: listAllHandler('hash', 'values', (fields) => fields.map(({ value }) => value)),
+    handler: listAllHandler('hash', 'values'),
   },
   {
     name: 'hdel',

@@ -12,7 +12,7 @@ import type { Handler } from '../../spec/handler.js';
 const DEFAULT_COUNT = 10;
 
 /** Returns the reply items of each element that a field holds, name first. */
-type ItemsOf = (field: Field) => readonly (readonly [Uint8Array, ...Uint8Array[]])[];
+type ItemsOf = (field: Field) => readonly (readonly [name: Uint8Array, value?: Reply])[];
 
 export function scanHandler(of: Collection, itemsOf: ItemsOf): Handler {
   return ({ keyspace }, args) => scan(keyspace, args, of, itemsOf);
@@ -40,9 +40,13 @@ function scan(keyspace: Keyspace, args: readonly Buffer[], of: Collection, items
   const from = Math.min(Number(cursor), 2 ** 32);
   const hash = { type: 'page', from, limit: Math.min(count, LIMITS.maxScanPage), of } as const;
   const { next, fields } = decodePage(keyspace.ask({ type: 'get', key: arg(args, 0), hash }).value);
-  const found = fields
-    .flatMap(itemsOf)
-    .filter(([name]) => pattern === undefined || matchesGlob(pattern, name))
-    .flatMap((items) => (omitsValues ? [items[0]] : items));
+  const found: Reply[] = [];
+  for (const field of fields) {
+    for (const [name, value] of itemsOf(field)) {
+      if (pattern !== undefined && !matchesGlob(pattern, name)) continue;
+      found.push(name);
+      if (value !== undefined && !omitsValues) found.push(value);
+    }
+  }
   return [String(next), found];
 }

@@ -313,7 +313,7 @@ const ROWS: readonly CommandRow[] = [
     usage: 'key',
     summary: 'Returns all members',
     isDirect: true,
-    handler: listAllHandler('set', 'members', (fields) => setOf(fields.map(({ name }) => name))),
+    handler: listAllHandler('set', 'members'),
   },
   {
     name: 'sscan',
