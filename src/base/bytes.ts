@@ -12,6 +12,16 @@ export function bytesEqual(a: Uint8Array, b: Uint8Array): boolean {
   return true;
 }
 
+/** Orders like `Buffer.compare`, whose call costs more than comparing a short prefix. */
+export function compareBytes(a: Uint8Array, b: Uint8Array): number {
+  const shared = Math.min(a.length, b.length);
+  for (let i = 0; i < shared; i++) {
+    if (a[i] !== b[i]) return (a[i] ?? 0) - (b[i] ?? 0);
+    if (i === 32) return Buffer.compare(a, b);
+  }
+  return a.length - b.length;
+}
+
 /** Returns a copy with its own memory. `slice` is unsuitable because it returns a view for a Buffer. */
 export function copyBytes(bytes: Uint8Array): Uint8Array<ArrayBuffer> {
   return new Uint8Array(bytes);

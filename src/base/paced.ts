@@ -20,6 +20,18 @@ export function* forEachPaced<Item>(items: Iterable<Item>, take: (item: Item) =>
   }
 }
 
+/** Works like `forEachPaced`, but passes the `size` items between two pauses at once. */
+export function* forEachSlice<Item>(
+  items: readonly Item[],
+  size: number,
+  take: (some: readonly Item[]) => unknown,
+): Paced<void> {
+  for (let at = 0; at < items.length; at += size) {
+    take(items.slice(at, at + size));
+    if (at + size <= items.length) yield;
+  }
+}
+
 /**
  * Pauses as often as work on this many items would, before any is done, so that a caller with a multi-step fallback can
  * give up at no cost.

@@ -49,6 +49,8 @@ export const ONE_PAGE_BYTES = 1024;
 const MIN_PAGE_ITEMS = 4;
 /** An element above this size is large. */
 const LARGE_BYTES = 16 * 1024;
+/** Elements are merged into a leaf up to this size before it is split. */
+const MAX_MERGED_BYTES = 3 * 1024;
 /** The bytes that are read between two pauses, which take a few milliseconds. */
 const BYTES_PER_PIECE = 128 * 1024;
 /** With more pages in memory, a command could do much work that its script is not charged for. */
@@ -250,7 +252,7 @@ export class CountedBTree {
         this.appendedBytes += length + 1;
       }
       if (at === first) continue;
-      page.push(elements.slice(first, at));
+      page.insertAll(elements.slice(first, at), () => page.length);
       this.addToCounts(path, at - first);
       this.markChanged(number, 0);
     }
@@ -264,10 +266,54 @@ export class CountedBTree {
 
   /** Removes an element of a sorted tree, which must be present. */
   delete(element: Uint8Array): void {
-    const path: Step[] = [];
-    const leaf = this.search(element, path);
-    if (leaf.index === leaf.page.length) throw pageMissing();
-    this.discardAt(path, leaf, rankAt(path, leaf), 1);
+    this.deleteAll([element]);
+  }
+
+  /** Works like `add` for ascending elements, with one descent for all that belong in the same leaf. */
+  addAll(elements: readonly Uint8Array[]): void {
+    for (let at = 0; at < elements.length;) {
+      const path: Step[] = [];
+      const first = elements[at] ?? EMPTY_BYTES;
+      const leaf = this.search(first, path);
+      const { page } = leaf;
+      const bound = path.findLast((step) => step.index + 1 < step.page.length);
+      let end = at;
+      for (let bytes = page.sizeBytes; end < elements.length; end++) {
+        const element = elements[end] ?? EMPTY_BYTES;
+        bytes += 1 + element.length;
+        if (bytes > MAX_MERGED_BYTES || bound?.page.startsAfter(bound.index + 1, element) === false) break;
+      }
+      if (end - at <= 1) this.insertAt(path, leaf, first);
+      else {
+        this.maybeSavePages();
+        page.insertAll(elements.slice(at, end), (element) => page.rankOf(element));
+        this.addToCounts(path, end - at);
+        this.markChanged(leaf.number, 0);
+        this.split(path, page, page.middle, 0);
+      }
+      at = Math.max(at + 1, end);
+    }
+  }
+
+  /** Works like `delete` for ascending elements, with one descent for all that are in the same leaf. */
+  deleteAll(elements: readonly Uint8Array[]): void {
+    for (let at = 0; at < elements.length; at++) {
+      const path: Step[] = [];
+      const leaf = this.search(elements[at] ?? EMPTY_BYTES, path);
+      const { page } = leaf;
+      if (leaf.index === page.length) throw pageMissing();
+      const later: number[] = [];
+      for (let index = leaf.index + 1; index < page.length && at + 1 < elements.length; index++) {
+        if (!page.equals(index, elements[at + 1] ?? EMPTY_BYTES)) continue;
+        later.push(index);
+        at++;
+      }
+      if (later.length > 0) {
+        page.removeAll(later);
+        this.addToCounts(path, -later.length);
+      }
+      this.discardAt(path, leaf, rankAt(path, leaf), 1);
+    }
   }
 
   removeAt(rank: number): void {

@@ -104,8 +104,11 @@ export class Page {
 
   /** Returns whether the element at `index` has these bytes. */
   equals(index: number, element: Uint8Array): boolean {
+    const end = this.startOf(index + 1);
+    // Neighbours often share a prefix, and rarely their last byte.
+    if (element.length > 0 && this.content[end - 1] !== element[element.length - 1]) return false;
     const start = this.itemAt(index);
-    return this.startOf(index + 1) - start === element.length && this.compare(start, index, element) === 0;
+    return end - start === element.length && this.compare(start, index, element) === 0;
   }
 
   /** Returns the index of the element that has these bytes after its first `skippedBytes`, or -1 if there is none. */
@@ -160,7 +163,12 @@ export class Page {
    * Returns the last of the sorted children that does not start after `key`. The first child's start is never examined.
    */
   childFor(key: Uint8Array): number {
-    return this.search(1, (index) => this.compare(this.firstStart(index), index, key) > 0) - 1;
+    return this.search(1, (index) => this.startsAfter(index, key)) - 1;
+  }
+
+  /** Returns whether one of the sorted children starts after `key`. */
+  startsAfter(index: number, key: Uint8Array): boolean {
+    return this.compare(this.firstStart(index), index, key) > 0;
   }
 
   /** The index of the item that reaches the midpoint of the bytes, but never the first item. */
@@ -199,21 +207,47 @@ export class Page {
     return upper;
   }
 
-  /** Appends copies of the items. */
-  push(items: readonly Uint8Array[]): void {
-    const bytes = SLAB.take(items.reduce((sum, { length }) => sum + varintBytes(length) + length, 0));
-    let at = 0;
+  /**
+   * Inserts copies of the items, and copies the page only once.
+   * @param indexOf Returns the index of the old item before which a new one belongs. It must not decrease.
+   */
+  insertAll(items: readonly Uint8Array[], indexOf: (item: Uint8Array) => number): void {
+    const { view } = this;
+    const bytes = SLAB.take(items.reduce((sum, { length }) => sum + varintBytes(length) + length, view.length));
+    let [from, at] = [0, 0];
     for (const item of items) {
-      at = writeVarint(bytes, at, item.length);
+      const to = this.startOf(indexOf(item));
+      copyPart(view, from, to, bytes, at);
+      at = writeVarint(bytes, at + to - from, item.length);
       copyPart(item, 0, item.length, bytes, at);
       at += item.length;
+      from = to;
     }
-    this.append(new Page(bytes));
+    copyPart(view, from, view.length, bytes, at);
+    this.adopt(bytes);
+  }
+
+  /** Removes the items with these ascending indexes, and copies the page only once. */
+  removeAll(indexes: readonly number[]): void {
+    const { view } = this;
+    const bytes = SLAB.take(indexes.reduce((sum, i) => sum - this.startOf(i + 1) + this.startOf(i), view.length));
+    let [from, at] = [0, 0];
+    for (const index of indexes) {
+      copyPart(view, from, this.startOf(index), bytes, at);
+      at += this.startOf(index) - from;
+      from = this.startOf(index + 1);
+    }
+    copyPart(view, from, view.length, bytes, at);
+    this.adopt(bytes);
   }
 
   append(other: Page): void {
     const bytes = SLAB.take(this.sizeBytes + other.sizeBytes);
     other.writeTo(bytes, this.writeTo(bytes, 0));
+    this.adopt(bytes);
+  }
+
+  private adopt(bytes: Uint8Array): void {
     this.content = bytes;
     this.starts = startsIn(bytes, 0);
     this.pendingCount = 0;

@@ -8,8 +8,17 @@
  *
  * Encoded scores compare bytewise as the numbers do, because a double without its sign compares like an integer.
  */
-import { bytesEqual, ByteSlab, fromLatin1, toLatin1 } from '../../base/bytes.js';
-import { announced, finished, forEachPaced, ITEMS_PER_SLICE, mapPaced, type Paced } from '../../base/paced.js';
+import { bytesEqual, ByteSlab, compareBytes, fromLatin1, toLatin1 } from '../../base/bytes.js';
+import {
+  announced,
+  finished,
+  forEachPaced,
+  forEachSlice,
+  ITEMS_PER_SLICE,
+  mapPaced,
+  type Paced,
+  sortPaced,
+} from '../../base/paced.js';
 import { PackedStrings } from '../../base/packed-strings.js';
 import type { Field } from '../store/collections/fields.js';
 import type { CollectionFields, Keyspace, OpenCollection } from '../store/keyspace.js';
@@ -22,6 +31,14 @@ export interface ScoredMember {
   readonly member: Uint8Array;
   readonly score: number;
 }
+
+export interface ScoreChange extends ScoredMember {
+  /** The member's stored score. */
+  readonly old: number | undefined;
+}
+
+/** Each member may need a bucket and a page of its own, so fewer than usual are handled between two pauses. */
+export const MEMBERS_PER_SLICE = ITEMS_PER_SLICE / 4;
 
 const SCORE_BYTES = 8;
 const MEMBER = 'm';
@@ -110,7 +127,7 @@ const decode = (fields: CollectionFields): SortedSet => new SortedSet(fields);
 
 /** Compares members by score, then by their bytes. */
 export function inOrder(a: ScoredMember, b: ScoredMember): number {
-  return a.score === b.score ? Buffer.compare(a.member, b.member) : a.score - b.score;
+  return a.score === b.score ? compareBytes(a.member, b.member) : a.score - b.score;
 }
 
 export class SortedSet implements OpenCollection {
@@ -196,10 +213,48 @@ export class SortedSet implements OpenCollection {
     const wasCompact = tree.form === 'compact';
     tree.add(elementOf(scored));
     if (!wasCompact) this.index(scored);
-    else if (!tree.isOnePage) {
-      if (tree.form === 'compact') tree.convertTo('separated');
-      for (const each of finished(this.slice(0, this.count))) this.index(each);
-    }
+    else this.maybeIndexAll();
+  }
+
+  /** Works like `put` for distinct members, page by page. */
+  *putAll(changes: readonly ScoreChange[]): Paced<void> {
+    if (changes.length === 0) return;
+    this.maybeConvert();
+    const outdated: ScoredMember[] = [];
+    yield* forEachPaced(changes, ({ member, old }) => old === undefined || outdated.push({ member, score: old }));
+    yield* this.deleteAll(outdated);
+    const sorted = yield* sortPaced<ScoredMember>(changes, inOrder);
+    yield* this.count === 0 ? this.fill(sorted) : forEachSlice(sorted, MEMBERS_PER_SLICE, (some) => this.addAll(some));
+  }
+
+  /** @param members In sorted order. None of them is in the tree. */
+  private addAll(members: readonly ScoredMember[]): void {
+    const wasCompact = this.tree.form === 'compact';
+    const elements = members.map(elementOf);
+    this.tree.addAll(elements);
+    if (wasCompact) this.maybeIndexAll();
+    else this.indexAll(elements);
+  }
+
+  /** Removes distinct members from the tree, and leaves their fields. */
+  private *deleteAll(members: readonly ScoredMember[]): Paced<void> {
+    const { tree } = this;
+    if (members.length === tree.count) return void (yield* tree.discard(0, tree.count));
+    const sorted = yield* sortPaced(members, inOrder);
+    yield* forEachSlice(sorted, MEMBERS_PER_SLICE, (some) => tree.deleteAll(some.map(elementOf)));
+  }
+
+  /** Gives each member its field once a compact set has outgrown its page. */
+  private maybeIndexAll(): void {
+    const { tree } = this;
+    if (tree.isOnePage) return;
+    if (tree.form === 'compact') tree.convertTo('separated');
+    this.indexAll(finished(tree.slice(0, this.count)));
+  }
+
+  private indexAll(elements: readonly Uint8Array[]): void {
+    for (const element of elements)
+      this.fields.set(MEMBER + toLatin1(element.subarray(SCORE_BYTES)), element.subarray(0, SCORE_BYTES));
   }
 
   private index({ member, score }: ScoredMember): void {
@@ -224,14 +279,14 @@ export class SortedSet implements OpenCollection {
    * @param members The members in sorted order.
    */
   *fill(members: readonly ScoredMember[]): Paced<void> {
-    let at = 0;
+    if (members.length === 0) return;
+    this.maybeConvert();
     // The form of the set is settled once it has outgrown one page.
-    for (let next = members[0]; next !== undefined && this.tree.isOnePage; next = members[++at])
-      this.put(next, undefined);
-    for (; at < members.length; at += ITEMS_PER_SLICE) {
-      this.appendAll(members.slice(at, at + ITEMS_PER_SLICE).map(elementOf));
-      if (at + ITEMS_PER_SLICE <= members.length) yield;
-    }
+    let count = 0;
+    for (let bytes = 0; count < members.length && bytes <= 2 * ONE_PAGE_BYTES; count++)
+      bytes += Math.min(ONE_PAGE_BYTES, SCORE_BYTES + (members[count]?.member.length ?? 0));
+    this.addAll(members.slice(0, count));
+    yield* forEachSlice(members.slice(count), ITEMS_PER_SLICE, (some) => this.appendAll(some.map(elementOf)));
   }
 
   /**
@@ -254,13 +309,24 @@ export class SortedSet implements OpenCollection {
     if (converts) tree.convertTo('separated');
     tree.appendAll(elements);
     if (converts && tree.isOnePage) tree.convertTo('plain');
-    for (const element of elements)
-      this.fields.set(MEMBER + toLatin1(element.subarray(SCORE_BYTES)), element.subarray(0, SCORE_BYTES));
+    this.indexAll(elements);
   }
 
-  removeOne(scored: ScoredMember): void {
-    this.tree.delete(elementOf(scored));
-    this.unindex(scored.member);
+  /** Removes those of the members that exist, page by page. */
+  *removeAll(members: readonly Uint8Array[]): Paced<void> {
+    const found: ScoredMember[] = [];
+    yield* forEachSlice(members, MEMBERS_PER_SLICE, (some) => {
+      this.readAhead(() => some);
+      for (const member of some) {
+        const score = this.scoreOf(member);
+        if (score === undefined) continue;
+        // A repeated member must not be found again, and a single page is searched instead of the fields.
+        if (this.tree.isOnePage) this.tree.delete(elementOf({ member, score }));
+        else found.push({ member, score });
+        this.unindex(member);
+      }
+    });
+    if (found.length > 0) yield* this.deleteAll(found);
   }
 
   /** Removes and returns the members from rank `from` up to but excluding `to`. */

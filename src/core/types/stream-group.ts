@@ -16,7 +16,7 @@
 import { ByteReader } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
 import { bytesEqual, concatBytes, EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
-import type { Paced } from '../../base/paced.js';
+import { forEachSlice, ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import type { Fields } from '../store/keyspace.js';
 import { CountedBTree } from './counted-btree.js';
 import { fieldsWith } from './fields.js';
@@ -30,8 +30,11 @@ import {
 } from './stream-consumers.js';
 import { idBytes, idIn, MAX_ID } from './stream-id.js';
 
-export interface Pending {
+export interface Pending extends Delivery {
   readonly id: bigint;
+}
+
+interface Delivery {
   readonly consumer: Consumer;
   readonly deliveredMs: number;
   readonly deliveries: number;
@@ -104,6 +107,22 @@ export class Group {
     if (++this.changes % BATCH_SIZE === 0) yield;
   }
 
+  /** Works like `deliver` for ascending IDs. Those that follow all pending ones are added page by page. */
+  *deliverAll(ids: readonly bigint[], delivery: Delivery): Paced<void> {
+    const { pending, index, writesIndex } = this.deps;
+    if (ids.length <= 1 || !writesIndex || this.locate(ids[0] ?? 0n).rank < pending.count) {
+      for (const id of ids) yield* this.deliver({ id, ...delivery });
+      return;
+    }
+    const [prefix, suffix] = [consumerKey(delivery.consumer.number), encodeDelivery(delivery)];
+    yield* forEachSlice(ids, ITEMS_PER_SLICE, (some) => {
+      const keys = some.map(idBytes);
+      pending.appendAll(keys.map((key) => concatBytes([key, suffix])));
+      index.addAll(keys.map((key) => concatBytes([prefix, key])));
+      delivery.consumer.pending += some.length;
+    });
+  }
+
   /** Fills a new group, in ID order. `appendToIndex` must follow for every entry. */
   appendPending(entry: Pending): void {
     this.insertPending(this.pendingCount, entry);
@@ -115,10 +134,11 @@ export class Group {
     if (writesIndex) index.insert(index.count, key);
   }
 
-  private insertPending(rank: number, { id, consumer, deliveredMs, deliveries }: Pending): void {
+  private insertPending(rank: number, entry: Pending): void {
+    const { id, consumer } = entry;
     const { fields, pending, writesIndex } = this.deps;
     consumer.pending++;
-    const delivery = new ByteWriter(16).varint(consumer.number).varint(deliveredMs).varint(deliveries).finish();
+    const delivery = encodeDelivery(entry);
     pending.insert(rank, writesIndex ? concatBytes([idBytes(id), delivery]) : idBytes(id));
     if (!writesIndex) fields.set(this.deliveryName(idBytes(id)), delivery);
   }
@@ -305,6 +325,10 @@ export class Group {
     this.entriesRead = read === 0 ? undefined : read - 1;
     this.consumers.decodeInline(reader);
   }
+}
+
+function encodeDelivery({ consumer, deliveredMs, deliveries }: Delivery): Uint8Array {
+  return new ByteWriter(16).varint(consumer.number).varint(deliveredMs).varint(deliveries).finish();
 }
 
 const isBareId = (element: Uint8Array): boolean => element.length === ID_BYTES;

@@ -27,3 +27,13 @@ export function idIn(bytes: Uint8Array): bigint {
   for (let i = 0; i < ID_BYTES; i++) BYTES[i] = bytes[i] ?? 0;
   return idOf(HALVES.getBigUint64(0), HALVES.getBigUint64(8));
 }
+
+/** Works like `idText(idIn(bytes))`, without BigInt arithmetic for the usual IDs. */
+export function idTextIn(bytes: Uint8Array): string {
+  let [ms, number] = [0, 0];
+  for (let i = 0; i < ID_BYTES / 2; i++) {
+    ms = 256 * ms + (bytes[i] ?? 0);
+    number = 256 * number + (bytes[ID_BYTES / 2 + i] ?? 0);
+  }
+  return Math.max(ms, number) <= Number.MAX_SAFE_INTEGER ? `${ms}-${number}` : idText(idIn(bytes));
+}

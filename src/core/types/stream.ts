@@ -12,16 +12,47 @@ import { ByteReader } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
 import { bytesEqual, ByteSlab, EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { announce, ITEMS_PER_SLICE, mapPaced, type Paced } from '../../base/paced.js';
+import { PackedStrings } from '../../base/packed-strings.js';
 import { STATE_FIELD } from '../store/collections/bucket-tables.js';
 import type { CollectionFields, Keyspace, OpenCollection } from '../store/keyspace.js';
 import { CountedBTree, ONE_PAGE_BYTES, SEQUENCE_PAGE_BYTES } from './counted-btree.js';
 import { Group } from './stream-group.js';
-import { idBytes, idIn, MAX_ID } from './stream-id.js';
+import { idBytes, idIn, idTextIn, MAX_ID } from './stream-id.js';
 
 export interface Entry {
   readonly id: bigint;
   /** The entry's fields, each followed by its value. */
   readonly content: readonly Uint8Array[];
+}
+
+/** An entry that is decoded on demand, because most are only copied to a reply. */
+export class StoredEntry implements Entry {
+  private readonly element: Uint8Array;
+
+  constructor(element: Uint8Array) {
+    this.element = element;
+  }
+
+  get id(): bigint {
+    return idIn(this.element);
+  }
+
+  get idText(): string {
+    return idTextIn(this.element);
+  }
+
+  get content(): readonly Uint8Array[] {
+    return this.packedContent.toViews();
+  }
+
+  get packedContent(): PackedStrings {
+    const { element } = this;
+    let count = 0;
+    for (const reader = new ByteReader(element, ID_BYTES); reader.remaining > 0; count++) reader.skip(reader.varint());
+    const content = new PackedStrings();
+    content.add(element, ID_BYTES, element.length, count);
+    return content;
+  }
 }
 
 export const STATE_NAME = Buffer.from(STATE_FIELD);
@@ -52,6 +83,12 @@ export interface StreamWriter {
   readonly random: () => number;
 }
 
+interface GroupList {
+  nextNumber: number;
+  /** The numbers by name in Latin-1. */
+  readonly numbers: Map<string, number>;
+}
+
 const BY_ID = { isSorted: true, keyBytes: ID_BYTES, pageBytes: SEQUENCE_PAGE_BYTES, rootBytes: ONE_PAGE_BYTES };
 const decode = (fields: CollectionFields): Stream => new Stream(fields);
 
@@ -65,8 +102,7 @@ export class Stream implements OpenCollection {
   exists = false;
   private readonly fields: CollectionFields;
   private readonly tree: CountedBTree;
-  private readonly groupNumbers = new Map<string, number>();
-  private nextGroup = 0;
+  private decodedGroups: GroupList | undefined;
   private writer: StreamWriter | undefined;
 
   constructor(fields: CollectionFields, writer?: StreamWriter) {
@@ -80,8 +116,6 @@ export class Stream implements OpenCollection {
     const reader = new ByteReader(state);
     [this.lastId, this.deletedId] = [idIn(reader.raw(ID_BYTES)), idIn(reader.raw(ID_BYTES))];
     this.added = reader.varint();
-    const groups = fields.get(GROUPS_FIELD);
-    if (groups !== undefined) this.readGroups(new ByteReader(groups));
   }
 
   /** @param writer A read-only command omits it. */
@@ -123,7 +157,7 @@ export class Stream implements OpenCollection {
    * Returns up to `count` entries with IDs from `from` to `to` inclusive. If reversed, it returns the last ones, newest
    * first.
    */
-  *range(from: bigint, to: bigint, count = Infinity, isReversed = false): Paced<Entry[]> {
+  *range(from: bigint, to: bigint, count = Infinity, isReversed = false): Paced<StoredEntry[]> {
     const first = this.rankOf(from);
     const end = to >= MAX_ID ? this.length : this.rankOf(to + 1n);
     const [begin, endRank] = isReversed ? [Math.max(first, end - count), end] : [first, Math.min(end, first + count)];
@@ -136,8 +170,8 @@ export class Stream implements OpenCollection {
    * Returns up to `count` entries from a position on. It stops with the entry that reaches `maxBytes`, so it returns at
    * least one if there is one.
    */
-  *entriesAt(from: number, count: number, maxBytes: number): Paced<Entry[]> {
-    const entries: Entry[] = [];
+  *entriesAt(from: number, count: number, maxBytes: number): Paced<StoredEntry[]> {
+    const entries: StoredEntry[] = [];
     const end = Math.min(from + count, this.length);
     for (let rank = from, bytes = 0; rank < end;) {
       const { page, first } = this.tree.pageAt(rank);
@@ -153,7 +187,7 @@ export class Stream implements OpenCollection {
   }
 
   /** Returns undefined if there is no such entry. */
-  find(id: bigint): Entry | undefined {
+  find(id: bigint): StoredEntry | undefined {
     const rank = this.rankOf(id);
     const element = this.tree.at(rank);
     return element !== undefined && idIn(element) === id ? entryIn(element) : undefined;
@@ -193,17 +227,17 @@ export class Stream implements OpenCollection {
   }
 
   get groupNames(): readonly Uint8Array[] {
-    return [...this.groupNumbers.keys()].map((name) => Buffer.from(name, 'latin1'));
+    return [...this.groups.numbers.keys()].map((name) => Buffer.from(name, 'latin1'));
   }
 
   group(name: Uint8Array): Group | undefined {
-    const number = this.groupNumbers.get(toLatin1(name));
+    const number = this.groups.numbers.get(toLatin1(name));
     return number === undefined ? undefined : Group.open(this.fields, number, this.indexesGroups);
   }
 
   createGroup(name: Uint8Array): Group {
-    const number = this.nextGroup++;
-    this.groupNumbers.set(toLatin1(name), number);
+    const number = this.groups.nextNumber++;
+    this.groups.numbers.set(toLatin1(name), number);
     this.writeGroups();
     return Group.open(this.fields, number, this.indexesGroups);
   }
@@ -212,7 +246,7 @@ export class Stream implements OpenCollection {
     const group = this.group(name);
     if (group === undefined) return false;
     yield* group.clear();
-    this.groupNumbers.delete(toLatin1(name));
+    this.groups.numbers.delete(toLatin1(name));
     this.writeGroups();
     return true;
   }
@@ -233,25 +267,23 @@ export class Stream implements OpenCollection {
     this.fields.save();
   }
 
-  private readGroups(reader: ByteReader): void {
-    this.nextGroup = reader.varint();
+  /** Only commands on groups read the list, which may have thousands of names. */
+  private get groups(): GroupList {
+    if (this.decodedGroups !== undefined) return this.decodedGroups;
+    const reader = new ByteReader(this.fields.get(GROUPS_FIELD) ?? Uint8Array.of(0));
+    const groups: GroupList = { nextNumber: reader.varint(), numbers: new Map() };
     while (reader.remaining > 0) {
       const number = reader.varint();
-      this.groupNumbers.set(toLatin1(reader.lengthAndBytes()), number);
+      groups.numbers.set(toLatin1(reader.lengthAndBytes()), number);
     }
+    return (this.decodedGroups = groups);
   }
 
   private writeGroups(): void {
-    const writer = new ByteWriter().varint(this.nextGroup);
-    for (const [name, number] of this.groupNumbers) writer.varint(number).lengthAndBytes(Buffer.from(name, 'latin1'));
+    const writer = new ByteWriter().varint(this.groups.nextNumber);
+    for (const [name, number] of this.groups.numbers) writer.varint(number).lengthAndBytes(Buffer.from(name, 'latin1'));
     this.fields.set(GROUPS_FIELD, writer.finish());
   }
 }
 
-function entryIn(element: Uint8Array): Entry {
-  const reader = new ByteReader(element);
-  const id = idIn(reader.raw(ID_BYTES));
-  const parts: Uint8Array[] = [];
-  while (reader.remaining > 0) parts.push(reader.lengthAndBytes());
-  return { id, content: parts };
-}
+const entryIn = (element: Uint8Array): StoredEntry => new StoredEntry(element);

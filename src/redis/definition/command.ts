@@ -57,6 +57,8 @@ export interface RepeatedElements {
   readonly check?: (args: readonly Buffer[], at: number) => unknown;
   /** The factor by which the write of one large element typically exceeds its size, before cluster version 9. The default is 1. */
   readonly copies?: number;
+  /** Whether the handler sorts the elements to work page by page. It pauses, and so gets many more at a time. */
+  readonly isSorted?: true;
   /** Whether the reply is the sum of the replies to the steps, or the largest or last of them. */
   readonly reply: 'sum' | 'max' | 'last';
 }

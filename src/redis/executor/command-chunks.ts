@@ -6,6 +6,8 @@ import { isList, type Reply } from '../resp/replies.js';
 /** The size of a chunk: a few milliseconds of work. */
 const CHUNK_ARGS = 1_000;
 const CHUNK_BYTES = 1024 * 1024;
+/** Sorted elements share pages only if a chunk has many of them. Its bytes still bound the work between two pauses. */
+const SORTED_CHUNK_ARGS = 128_000;
 
 export interface Chunking {
   /** The number of leading arguments, which every chunk repeats. */
@@ -15,6 +17,7 @@ export interface Chunking {
   readonly check?: RepeatedElements['check'];
   /** Whether the last leading argument is the number of elements. */
   readonly isCounted?: true;
+  readonly isSorted?: true;
   readonly reply: RepeatedElements['reply'] | 'list';
 }
 
@@ -65,11 +68,12 @@ export function chunkingOf(command: Command, args: readonly Buffer[]): Chunking 
 
 export function* chunksOf(
   args: readonly Buffer[],
-  { start, width, isCounted }: Chunking,
+  { start, width, isCounted, isSorted }: Chunking,
 ): Generator<readonly Buffer[], void> {
+  const maxArgs = start + (isSorted ? SORTED_CHUNK_ARGS : CHUNK_ARGS);
   for (let at = start; at < args.length;) {
     const chunk = args.slice(0, start);
-    for (let bytes = 0; at < args.length && chunk.length < start + CHUNK_ARGS && bytes < CHUNK_BYTES;) {
+    for (let bytes = 0; at < args.length && chunk.length < maxArgs && bytes < CHUNK_BYTES;) {
       for (const end = at + width; at < end; at++) {
         chunk.push(arg(args, at));
         bytes += arg(args, at).length;

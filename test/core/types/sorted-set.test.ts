@@ -60,7 +60,7 @@ test('after random operations, members have their scores and are in score order'
         run((set) => {
           expect(set.scoreOf(member)).toBe(old?.score === 0 ? 0 : old?.score);
           if (step.type === 'put') set.put({ member, score: step.score }, old?.score);
-          else if (old !== undefined) set.removeOne(old);
+          else if (old !== undefined) finished(set.removeAll([member]));
         });
         plain = plain.filter((other) => other !== old);
         if (step.type === 'put') plain.push({ member, score: step.score });
@@ -142,7 +142,7 @@ test.each([0, 150])(
       const scored = { member: fromLatin1(prefix + prng.below(200)), score: prng.below(2) };
       runOn(fields, (set) => {
         if (model.length > 0 && prng.chance(step % 450 < 250 ? 1 : 9, 10))
-          for (const removed of model.splice(prng.below(model.length), 2)) set.removeOne(removed);
+          for (const removed of model.splice(prng.below(model.length), 2)) finished(set.removeAll([removed.member]));
         else if (set.scoreOf(scored.member) === undefined) {
           set.put(scored, undefined);
           model.splice(model.findLastIndex((other) => inOrder(other, scored) < 0) + 1, 0, scored);
@@ -155,3 +155,39 @@ test.each([0, 150])(
     }
   },
 );
+
+test.each([
+  ['short members', true, [0], 3_000],
+  ['few members', true, [0], 90],
+  ['the plain form', false, [0, 30], 1_500],
+  ['long members', true, [0, 0, 0, 300, 1_015, 2_000, 20_000], 200],
+])('changes of many members at once agree with a model, with %s', (_, isCurrent, prefixes, size) => {
+  const [fields, prng] = [new PlainFields(), new Prng(size)];
+  fields.allowsCompactTrees = fields.allowsLargeElements = isCurrent;
+  const names = Array.from({ length: size }, (_, i) => `${'5'.repeat(prng.pick(prefixes))}.${i}`);
+  const model = new Map<string, number>();
+  const textOf = (all: ScoredMember[]): string => all.map(({ member, score }) => toLatin1(member) + score).join();
+  for (let step = 0; step < 60; step++) {
+    const some = Array.from({ length: prng.pick([3, size / 10, size, 9 * size]) }, () => prng.pick(names));
+    if (prng.chance(2, 5)) {
+      runOn(fields, (set) => finished(set.removeAll(some.map(fromLatin1))));
+      for (const name of some) model.delete(name);
+    } else {
+      const [base, spread] = [prng.below(9), prng.pick([1, 9])];
+      const changes = [...new Set(some)].map((name) => {
+        const change = { member: fromLatin1(name), score: base + prng.below(spread), old: model.get(name) };
+        model.set(name, change.score);
+        return change;
+      });
+      runOn(fields, (set) => finished(set.putAll(changes)));
+    }
+    const sorted = Array.from(model, ([name, score]) => ({ member: fromLatin1(name), score })).sort(inOrder);
+    const indexed = [...fields.fields].flatMap(([name, value]) => membersIn({ name: fromLatin1(name), value }));
+    const set = new SortedSet(fields);
+    expect(textOf(finished(set.slice(0, Infinity)))).toBe(textOf(sorted));
+    expect(textOf(indexed.sort(inOrder))).toBe(textOf(sorted));
+    expect(sorted.findIndex((scored, rank) => set.rankOf(scored) !== rank)).toBe(-1);
+  }
+  runOn(fields, (set) => finished(set.removeAll(names.map(fromLatin1))));
+  expect(fields.fields.size).toBe(0);
+});

@@ -1,6 +1,7 @@
 /** Compares the work of each command at two sizes with the complexity that Redis documents. */
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { Page } from '../../../src/core/types/page.js';
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
 import { LINEAR, LINEAR_ACROSS_PARTITIONS, LINEAR_UNLIKE_REDIS, SUBLINEAR, WITHOUT_CASE } from './cases.js';
 import { CaseRunner, type Route, routesOf } from './case-runner.js';
@@ -78,6 +79,38 @@ describe('a command on many elements works by page', () => {
 
   test.each(['srandmember $set', 'hrandfield $hash'])('%s 100 reads about one bucket per element', async (text) => {
     expect((await runner.count(`${text} 100`, 'within', LARGE)).records).toBeLessThan(250);
+  });
+
+  test('ZADD and ZREM descend once for the members of a leaf', async () => {
+    const scored = members.map((member, i) => [`${(i * 7_919) % LARGE}`, member]);
+    await cluster.run([['zadd', 'paged', ...scored.slice(LARGE / 2).flat()]]);
+    for (const words of [
+      ['zadd', 'paged', ...scored.slice(0, LARGE / 2).flat()],
+      ['zrem', 'paged', ...members.slice(LARGE / 2)],
+    ]) {
+      // A descent passes three branches.
+      expect((await cluster.countCalls(Page.prototype, 'childFor', [words])) / 3).toBeLessThan(LARGE / 2 / 4);
+    }
+  });
+
+  test('SMEMBERS and XRANGE create no view of each string', async () => {
+    const some = members.slice(0, 1_000);
+    await cluster.run([
+      ['sadd', 'viewed', ...some],
+      ['xadd', 'wide', '*', ...some],
+    ]);
+    for (const text of ['smembers viewed', 'xrange wide - +'])
+      expect(await cluster.countCalls(Uint8Array.prototype, 'subarray', [text.split(' ')])).toBeLessThan(some.length);
+  });
+
+  test('XREADGROUP copies a page once for several pending entries', async () => {
+    await cluster.run(members.slice(0, 300).map((member) => ['xadd', 'jobs', '*', 'job', member]));
+    await cluster.run([['xgroup', 'create', 'jobs', 'g', '0']]);
+    for (const consumer of ['a', 'b', 'a']) {
+      const words = `xreadgroup group g ${consumer} count 100 streams jobs >`.split(' ');
+      expect(await cluster.countCalls(Page.prototype, 'splice', [words])).toBeLessThan(70);
+    }
+    expect(await cluster.run(['xpending jobs g - + 999 a'.split(' ')])).toMatch(/^\*200\r/);
   });
 
   // A bucket has over 200 bytes, so rewriting one for each member would exceed these bytes per member.

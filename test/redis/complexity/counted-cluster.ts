@@ -147,6 +147,21 @@ export class CountedCluster {
     };
   }
 
+  /** Returns how often the commands call a method. */
+  async countCalls<Target extends object>(
+    target: Target,
+    name: keyof Target & string,
+    commands: Parameters<CountedCluster['run']>[0],
+  ): Promise<number> {
+    let calls = 0;
+    this.intercept(target, name, (call) => {
+      calls++;
+      return call();
+    });
+    await this.run(commands).finally(this.restorers.pop());
+    return calls;
+  }
+
   async stop(): Promise<void> {
     for (const restore of this.restorers) restore();
     await this.port.close();

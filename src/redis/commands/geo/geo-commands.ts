@@ -6,7 +6,7 @@ import { arg, type Command, type CommandRow, syntaxError, toCommand, word } from
 import type { Reply } from '../../resp/replies.js';
 import type { CommandContext, Handler } from '../../spec/handler.js';
 import { fieldValues } from '../hash/field-reads.js';
-import { addAll } from '../zset/sorted-set-commands.js';
+import { addAll, pacedIfLarge } from '../zset/sorted-set-commands.js';
 import { destinationFrom, searchHandler } from './geo-search.js';
 import { distanceReply, pointAt, pointReply, unitAt } from './geo-values.js';
 import { geohashOf, metersBetween, type Point, pointOf, scoreOf } from './geohash.js';
@@ -87,7 +87,7 @@ const ROWS: readonly CommandRow[] = [
     usage: 'key [NX | XX] [CH] longitude latitude member [longitude latitude member ...]',
     summary: 'Adds members with their positions to a sorted set',
     elements: { start: (args) => parseAddOptions(args)[1], width: 3, check: pointAt, reply: 'sum' },
-    handler: add,
+    handler: pacedIfLarge(add),
   },
   {
     name: 'geopos',

@@ -3,7 +3,7 @@
  * any slot, which are then read one after another. In scripts and transactions those keys must be declared like any
  * others.
  */
-import { EMPTY_BYTES, toLatin1 } from '../../../base/bytes.js';
+import { compareBytes, EMPTY_BYTES, toLatin1 } from '../../../base/bytes.js';
 import { ITEMS_PER_SLICE, mapPaced, type Paced, sortPaced } from '../../../base/paced.js';
 import { databaseOf, keyIn } from '../../../core/store/databases.js';
 import type { Keyspace } from '../../../core/store/keyspace.js';
@@ -20,6 +20,7 @@ import {
   ONE_KEY,
   syntaxError,
   toCommand,
+  tryParseSmallInt,
   unlessWrongType,
   word,
   wrongType,
@@ -80,7 +81,7 @@ function* elementsOf(
     isDescending ? [Math.max(0, length - from - count), Math.max(0, length - from)] : [from, from + count];
   let elements: Uint8Array[];
   if (of === 'set') {
-    const all = yield* sortPaced(yield* readAll(keyspace, key), (a, b) => Buffer.compare(a, b));
+    const all = yield* sortPaced(yield* readAll(keyspace, key), compareBytes);
     elements = all.slice(...rankRange(all.length));
   } else if (of === 'list') {
     const list = List.open(keyspace, key);
@@ -123,6 +124,8 @@ interface WeightedElement {
 
 function withWeight(element: Uint8Array, text: Uint8Array | null, isAlpha: boolean): WeightedElement {
   if (isAlpha || text === null) return { element, text, number: 0 };
+  const small = tryParseSmallInt(text);
+  if (small !== undefined) return { element, text, number: small };
   // Redis 7.0 parses a C string, so a weight ends at a zero byte, such as the padding of SETRANGE.
   const end = text.indexOf(0);
   const written = hexToDecimal(toLatin1(end < 0 ? text : text.subarray(0, end)));
@@ -134,9 +137,9 @@ function withWeight(element: Uint8Array, text: Uint8Array | null, isAlpha: boole
 }
 
 function compare(a: WeightedElement, b: WeightedElement, isAlpha: boolean): number {
-  if (!isAlpha) return a.number === b.number ? Buffer.compare(a.element, b.element) : a.number < b.number ? -1 : 1;
+  if (!isAlpha) return a.number === b.number ? compareBytes(a.element, b.element) : a.number < b.number ? -1 : 1;
   if (a.text === null || b.text === null) return Number(a.text !== null) - Number(b.text !== null);
-  return Buffer.compare(a.text, b.text);
+  return compareBytes(a.text, b.text);
 }
 
 function* sortedElements(keyspace: Keyspace, source: Uint8Array, options: Options): Paced<readonly Uint8Array[]> {

@@ -1,6 +1,6 @@
 /** Implements the commands for stream entries. */
 import { announce, forEachPaced, mapPaced, type Paced } from '../../../base/paced.js';
-import { type Entry, Stream } from '../../../core/types/stream.js';
+import { type StoredEntry, Stream } from '../../../core/types/stream.js';
 import { idOf, idText, MAX_HALF, MAX_ID, msOf } from '../../../core/types/stream-id.js';
 import {
   arg,
@@ -28,7 +28,10 @@ const DEFAULT_LIMIT = 10_000;
 /** The minimum number trimmed at a time with `~`, so that the first page is not rewritten for every new entry. */
 const TRIM_BATCH = 100;
 
-export const entryReply = ({ id, content }: Entry): Reply => [idText(id), content];
+export const entryReply = (entry: StoredEntry): Reply => [
+  entry.idText,
+  { type: 'packed', strings: entry.packedContent },
+];
 
 interface Trim {
   /** The number of entries to keep, or the lowest ID to keep. */

@@ -2,7 +2,7 @@
 import { LIMITS } from '../../../base/limits.js';
 import { ITEMS_PER_SLICE, mapPaced, type Paced } from '../../../base/paced.js';
 import { nameOf } from '../../../core/store/databases.js';
-import { type Entry, entryBytes, Stream } from '../../../core/types/stream.js';
+import { entryBytes, type StoredEntry, Stream } from '../../../core/types/stream.js';
 import type { Group } from '../../../core/types/stream-group.js';
 import { idText, MAX_ID } from '../../../core/types/stream-id.js';
 import {
@@ -140,7 +140,7 @@ function* claim(context: CommandContext, args: readonly Buffer[]): Paced<Reply> 
   const consumer = consumerOf(context, stream, group, arg(args, 2));
   consumer.seenMs = nowMs;
   if (options.lastId > group.lastId) group.lastId = options.lastId;
-  const claimed: Entry[] = [];
+  const claimed: StoredEntry[] = [];
   const granted = context.quota.grant(options.ids.length);
   let bytes = 0;
   for (const [i, id] of options.ids.entries()) {
@@ -185,7 +185,7 @@ function* autoClaim(context: CommandContext, args: readonly Buffer[]): Paced<Rep
   const consumer = consumerOf(context, stream, group, arg(args, 2));
   consumer.seenMs = nowMs;
   const granted = context.quota.grant(Math.min(count, group.pendingCount, maxGroupEntries(context)));
-  const claimed: Entry[] = [];
+  const claimed: StoredEntry[] = [];
   const deleted: bigint[] = [];
   let attempts = SCAN_FACTOR * granted;
   let bytes = 0;

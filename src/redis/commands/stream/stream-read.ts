@@ -245,11 +245,9 @@ function* deliverNew(
   const first = stream.rankOf(group.lastId + 1n);
   const entries = yield* stream.entriesAt(first, quota.grant(Math.min(count, stream.length - first)), maxBytes);
   const firstId = stream.firstId();
-  for (const [i, { id }] of entries.entries()) {
-    if ((i + 1) % ITEMS_PER_SLICE === 0) yield;
-    countRead(stream, group, id, firstId);
-    if (!isSettled) yield* group.deliver({ id, consumer, deliveredMs: nowMs, deliveries: 1 });
-  }
+  const ids = yield* mapPaced(entries, ({ id }) => id);
+  yield* forEachPaced(ids, (id) => countRead(stream, group, id, firstId));
+  if (!isSettled) yield* group.deliverAll(ids, { consumer, deliveredMs: nowMs, deliveries: 1 });
   return yield* mapPaced(entries, entryReply);
 }
 

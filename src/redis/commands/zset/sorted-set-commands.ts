@@ -1,10 +1,17 @@
 /** Implements the sorted-set commands for single members and for the members at either end. */
 import { groupsOf } from '../../../base/groups.js';
 import { LargeMap } from '../../../base/large-map.js';
-import { forEachPaced, ITEMS_PER_SLICE, mapPaced, type Paced, sortPaced } from '../../../base/paced.js';
+import { ITEMS_PER_SLICE, mapPaced, type Paced } from '../../../base/paced.js';
 import { nameOf } from '../../../core/store/databases.js';
 import type { Keyspace } from '../../../core/store/keyspace.js';
-import { inOrder, membersIn, readScores, type ScoredMember, SortedSet } from '../../../core/types/sorted-set.js';
+import {
+  MEMBERS_PER_SLICE,
+  membersIn,
+  readScores,
+  type ScoreChange,
+  type ScoredMember,
+  SortedSet,
+} from '../../../core/types/sorted-set.js';
 import {
   arg,
   type Command,
@@ -26,7 +33,7 @@ import {
 import { textOf } from '../../program/program.js';
 import { doubleText, parseDouble } from '../../resp/doubles.js';
 import type { Reply } from '../../resp/replies.js';
-import { type CommandContext, type Handler, notifyRemoval } from '../../spec/handler.js';
+import { type CommandContext, type Handler, notifyRemoval, replyOf } from '../../spec/handler.js';
 import { elementCountHandler, fieldValues } from '../hash/field-reads.js';
 import { below, maxRandomBytes } from '../hash/random-fields.js';
 import { scanHandler } from '../hash/scan-fields.js';
@@ -82,32 +89,34 @@ const SCORED_MEMBERS: RepeatedElements = {
   width: 2,
   check: (args, at) => scoreArg(arg(args, at)),
   copies: 4,
+  isSorted: true,
   reply: 'sum',
 };
 
-const add: Handler = (context, args) => {
+function* add(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const [options, at] = parseAddOptions(args);
   const members: ScoredMember[] = [];
-  for (let i = at; i < args.length; i += 2) members.push({ score: scoreArg(arg(args, i)), member: arg(args, i + 1) });
-  return addAll(context, arg(args, 0), members, options);
-};
+  for (let i = at; i < args.length; i += 2)
+    if (members.push({ score: scoreArg(arg(args, i)), member: arg(args, i + 1) }) % ITEMS_PER_SLICE === 0) yield;
+  return yield* addAll(context, arg(args, 0), members, options);
+}
 
 const increment: Handler = (context, args) =>
   addAll(context, arg(args, 0), [{ score: scoreArg(arg(args, 1)), member: arg(args, 2) }], INCREMENT);
 
-/** From this number of members on, sorting them costs less than inserting each into a new set. */
-const MIN_SORTED_MEMBERS = 64;
+/** From this number of members on, sorting them costs less than inserting each. */
+const MIN_SORTED_MEMBERS = 8;
 
-/** Fills an empty set page by page. The last score of a member counts. */
-function* create(context: CommandContext, set: SortedSet, members: readonly ScoredMember[]): Paced<Reply> {
-  const distinct = new LargeMap<ScoredMember>();
-  yield* forEachPaced(members, (scored) => distinct.set(textOf(scored.member), scored));
-  const kept = distinct.size === members.length ? members : yield* mapPaced(distinct.values(), (scored) => scored);
-  yield* set.fill(yield* sortPaced(kept, inOrder));
-  set.save();
-  context.notify('z', 'zadd', set.key);
-  return set.count;
-}
+/** With more arguments, a command never fits in one step. */
+const MAX_UNPACED_ARGS = 16_384;
+
+/** Drops the pauses of a command that runs in one step. Its fields are charged, and each pause would be charged again. */
+export const pacedIfLarge =
+  (handler: Handler): Handler =>
+  (context, args) =>
+    context.isStaged === true || args.length > MAX_UNPACED_ARGS
+      ? handler(context, args)
+      : replyOf(handler(context, args));
 
 /** @param options Those of ZADD, in lower case. */
 export function* addAll(
@@ -117,16 +126,20 @@ export function* addAll(
   options: ReadonlySet<string>,
 ): Paced<Reply> {
   const set = SortedSet.open(context.keyspace, key);
-  if (set.count === 0 && options.size === 0 && members.length >= MIN_SORTED_MEMBERS)
-    return yield* create(context, set, members);
-  set.readAhead(() => members.map(({ member }) => member));
+  const deferred = members.length < MIN_SORTED_MEMBERS ? undefined : new LargeMap<ScoreChange>();
   const increments = options.has('incr');
   const isConditional = options.size > 0;
   let [added, changed, seen] = [0, 0, 0];
   let lastScore: number | undefined;
   for (const { member, score: given } of members) {
-    if (++seen % ITEMS_PER_SLICE === 0) yield;
-    const old = set.scoreOf(member);
+    if (seen % MEMBERS_PER_SLICE === 0) {
+      if (seen > 0) yield;
+      set.readAhead(() => members.slice(seen, seen + MEMBERS_PER_SLICE).map((each) => each.member));
+    }
+    seen++;
+    const text = deferred === undefined ? '' : textOf(member);
+    const earlier = deferred?.get(text);
+    const old = earlier?.score ?? set.scoreOf(member);
     const score = increments ? (old ?? 0) + given : given;
     if (Number.isNaN(score)) throw new CommandError('ERR resulting score is not a number (NaN)');
     const isRefused =
@@ -137,10 +150,12 @@ export function* addAll(
     if (isRefused) continue;
     lastScore = score;
     if (score === old) continue;
-    set.put({ member, score }, old);
+    if (deferred === undefined) set.put({ member, score }, old);
+    else deferred.set(text, { member, score, old: earlier === undefined ? old : earlier.old });
     if (old === undefined) added++;
     else changed++;
   }
+  if (deferred !== undefined) yield* set.putAll(yield* mapPaced(deferred.values(), (change) => change));
   set.save();
   if (added + changed > 0) context.notify('z', increments ? 'zincr' : 'zadd', key);
   if (increments) return scoreReply(lastScore);
@@ -150,11 +165,7 @@ export function* addAll(
 function* remove(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const set = SortedSet.open(context.keyspace, arg(args, 0));
   const before = set.count;
-  set.readAhead(() => args.slice(1));
-  yield* forEachPaced(args.slice(1), (member) => {
-    const score = set.scoreOf(member);
-    if (score !== undefined) set.removeOne({ member, score });
-  });
+  yield* set.removeAll(args.slice(1));
   set.save();
   if (set.count < before) notifyRemoval(context, 'z', 'zrem', set.key, set.count);
   return before - set.count;
@@ -312,9 +323,7 @@ const ROWS: readonly CommandRow[] = [
     usage: 'key cursor [MATCH pattern] [COUNT count] [NOSCORES]',
     summary: 'Iterates over the members and scores; a member that exists throughout the scan is returned once',
     isDirect: true,
-    handler: scanHandler('zset', (field) =>
-      membersIn(field).map(({ member, score }) => [member, Buffer.from(doubleText(score))]),
-    ),
+    handler: scanHandler('zset', (field) => membersIn(field).map(({ member, score }) => [member, doubleText(score)])),
   },
   {
     name: 'zadd',
@@ -324,7 +333,7 @@ const ROWS: readonly CommandRow[] = [
     usage: 'key [NX | XX] [GT | LT] [CH] [INCR] score member [score member ...]',
     summary: 'Adds members or updates their scores, and returns the number of new ones',
     elements: SCORED_MEMBERS,
-    handler: add,
+    handler: pacedIfLarge(add),
   },
   {
     name: 'zincrby',
@@ -342,8 +351,8 @@ const ROWS: readonly CommandRow[] = [
     since: '1.2.0',
     usage: 'key member [member ...]',
     summary: 'Removes members, and returns how many existed; an empty sorted set is deleted',
-    elements: COUNTED_ELEMENTS,
-    handler: remove,
+    elements: { ...COUNTED_ELEMENTS, isSorted: true },
+    handler: pacedIfLarge(remove),
   },
   {
     name: 'zrank',

@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { NULL_LOGGER } from '../../../../src/base/log.js';
+import { finished } from '../../../../src/base/paced.js';
 import { SortedSet } from '../../../../src/core/types/sorted-set.js';
 import { COMMANDS as TABLE } from '../../../../src/redis/commands/command-table.js';
 import { arg, CommandError } from '../../../../src/redis/definition/command.js';
@@ -61,7 +62,7 @@ test.each(COMMANDS)('commands like %s have the same result in one script as in s
 const failsHalfway: Handler = ({ keyspace }, args) => {
   const set = SortedSet.open(keyspace, arg(args, 0));
   const first = set.at(0);
-  if (first !== undefined) set.removeOne(first);
+  if (first !== undefined) finished(set.removeAll([first.member]));
   for (let score = 0; score < 500; score++) set.put({ member: Buffer.from(`unsaved ${score}`), score }, undefined);
   throw new CommandError('ERR halfway');
 };

@@ -107,3 +107,15 @@ test.each(['sadd', 'zadd'])('a limited intersection is exact, whether or not a s
     expect(replies).toEqual([':5', ':5', ':7', ':7']);
   }
 });
+
+test.each(['ch', 'nx', 'xx ch', 'gt ch', 'lt'])(
+  'ZADD %s of many repeated members equals one ZADD for each',
+  (options) => {
+    const [bulk, single] = [new CommandFixture(), new CommandFixture()];
+    const pairs = Array.from({ length: 300 }, (_, i) => `${(i * 7) % 5} m${(i * 11) % 131}`);
+    for (const each of [bulk, single]) each.line(`zadd z ${pairs.slice(150, 190).join(' ')}`);
+    const sum = pairs.reduce((total, pair) => total + Number(single.line(`zadd z ${options} ${pair}`).slice(1)), 0);
+    expect(bulk.line(`zadd z ${options} ${pairs.join(' ')}`)).toBe(`:${sum}`);
+    expect(bulk.line('zrange z 0 -1 withscores')).toBe(single.line('zrange z 0 -1 withscores'));
+  },
+);
