@@ -120,6 +120,7 @@ async function measure(socket, words) {
     ...resources,
     frames: callsOf('net/link/frame.js', 'sealFrame'),
     messages: callsOf('actors/ecc/transactions/messages.js', 'requestWith'),
+    requestFrames: callsOf('net/protocols/forwarding/kv-frames.js', 'requestsIn'),
     encodings: callsOf('redis/program/program.js', 'encodeProgram'),
   };
 }

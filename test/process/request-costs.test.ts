@@ -18,7 +18,7 @@ const BOUNDS = {
   'forwarded EVAL': { calls: 2_820, bytes: 60_500, promises: 9, tasks: 0, frames: 4, encodings: 1 },
   // These count transaction messages. The applies of an MSET outlast its reply, so it has a wider margin.
   'ten-key MGET': { calls: 4_650, bytes: 135_000, promises: 72, frames: 8, messages: 4 },
-  'ten-key MSET': { calls: 36_000, bytes: 950_000, messages: 26 },
+  'ten-key MSET': { calls: 36_000, bytes: 950_000, messages: 26, requestFrames: 6 },
 };
 
 test('requests stay within their bounds', { timeout: 300_000 }, async () => {

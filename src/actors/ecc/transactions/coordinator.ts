@@ -25,7 +25,7 @@ import type { BatchReads } from './batch-reads.js';
 import { BLIND_WRITES, usesAllKeys } from './home-choice.js';
 import { Lane } from './lane.js';
 import type { LockMode } from './messages.js';
-import { MAX_SHARED_REQUESTS } from './program-queues.js';
+import { MAX_MIXED_REQUESTS, MAX_SHARED_REQUESTS } from './program-queues.js';
 import type { Resolver } from './resolver.js';
 import { StagedAttempt } from './staged-attempt.js';
 import type { QueuedProgram } from './transaction-deps.js';
@@ -334,11 +334,12 @@ async function completeNext(waiting: QueuedProgram[]): Promise<readonly QueuedPr
 
 /** Returns how many of the first programs share an attempt. A time-sliced one runs alone. */
 function sharingCount(queue: readonly QueuedProgram[]): number {
-  let [count, keys, bytes] = [0, 0, 0];
-  for (const { pending, request, names } of queue) {
+  let [count, keys, bytes, maxCount] = [0, 0, 0, MAX_MIXED_REQUESTS];
+  for (const { pending, request, names, joinsAny } of queue) {
+    if (joinsAny !== true) maxCount = MAX_SHARED_REQUESTS;
     keys += names.length;
     bytes += pending.bytes;
-    if (count === MAX_SHARED_REQUESTS || keys > MAX_SHARED_KEYS || bytes > MAX_SHARED_BYTES) break;
+    if (count >= maxCount || keys > MAX_SHARED_KEYS || bytes > MAX_SHARED_BYTES) break;
     if (isLongScript(request) || isStaged(request)) break;
     count++;
   }

@@ -5,9 +5,11 @@
  * The grouping affects only speed: programs of different queues that meet at a key are ordered by its lock.
  */
 
+/** The most programs in an attempt. Scripts often run several times, and each then costs a run of all. */
 export const MAX_SHARED_REQUESTS = 32;
-/** With this many programs in progress, sharing attempts saves more time than waiting for them takes. */
-const BUSY_PROGRAMS = 16;
+export const MAX_MIXED_REQUESTS = 128;
+/** With this many keys in progress, sharing attempts saves more time than waiting for them takes. */
+const BUSY_KEYS = 32;
 /** A queue that has not advanced for this long may be waiting for a node, which unrelated programs need not. */
 const STALLED_MS = 500;
 
@@ -34,9 +36,9 @@ export class ProgramQueues<Program extends Contender> {
   /** By key in Latin-1. */
   private readonly uses = new Map<string, KeyUse<Program>>();
   private readonly open = new Set<ProgramQueue<Program>>();
-  /** The open queues whose first program had `joinsAny`, oldest first, and the number of all such programs. */
+  /** The open queues whose first program had `joinsAny`, oldest first, and the number of keys of all such programs. */
   private readonly mixed = new Set<ProgramQueue<Program>>();
-  private mixedPrograms = 0;
+  private mixedKeys = 0;
   private lastSerial = 0;
   private readonly nowMs: () => number;
 
@@ -58,7 +60,7 @@ export class ProgramQueues<Program extends Contender> {
    */
   async add(program: Program, run: (waiting: Program[]) => Promise<readonly Program[]>): Promise<void> {
     const joined = this.oldestQueueOf(program) ?? (program.joinsAny === true ? this.mixedQueue() : undefined);
-    if (program.joinsAny === true) this.mixedPrograms++;
+    if (program.joinsAny === true) this.mixedKeys += program.names.length;
     const queue = joined ?? { serial: ++this.lastSerial, waiting: [], advancedAtMs: 0 };
     queue.waiting.push(program);
     for (const name of program.names) {
@@ -78,10 +80,10 @@ export class ProgramQueues<Program extends Contender> {
   }
 
   private mixedQueue(): ProgramQueue<Program> | undefined {
-    if (this.mixedPrograms < BUSY_PROGRAMS) return undefined;
+    if (this.mixedKeys < BUSY_KEYS) return undefined;
     const sinceMs = this.nowMs() - STALLED_MS;
     for (const queue of this.mixed)
-      if (queue.waiting.length < MAX_SHARED_REQUESTS && queue.advancedAtMs > sinceMs) return queue;
+      if (queue.waiting.length < MAX_MIXED_REQUESTS && queue.advancedAtMs > sinceMs) return queue;
     return undefined;
   }
 
@@ -95,7 +97,7 @@ export class ProgramQueues<Program extends Contender> {
   }
 
   private remove({ names, joinsAny }: Program): void {
-    if (joinsAny === true) this.mixedPrograms--;
+    if (joinsAny === true) this.mixedKeys -= names.length;
     for (const name of names) {
       const use = this.uses.get(name);
       if (use !== undefined && --use.count === 0) this.uses.delete(name);

@@ -63,11 +63,11 @@ test('finished programs leave no state behind', async () => {
 });
 
 test('unrelated programs share attempts only on a busy node, and not behind a stalled one', async () => {
-  const addAny = (name: string): void => void queues.add({ names: [name], joinsAny: true }, run);
+  const addAny = (name: string): void => void queues.add({ names: [name, `/${name}`], joinsAny: true }, run);
   for (let i = 0; i < 19; i++) addAny(String(i));
   expect(running.size).toBe(16);
   add('x');
   nowMs = 500;
   addAny('late');
-  expect((await finish('0')).slice(15)).toEqual(['x', 'late', '16 17 18']);
+  expect((await finish('0/0')).slice(15)).toEqual(['x', 'late/late', '16/16 17/17 18/18']);
 });
