@@ -26,7 +26,7 @@ export function parseFlags<Given extends Defaults>(defaults: Given): Flags<Given
 export function positive(flag: string, text: string): number {
   const number = Number(text);
   if (number > 0 && Number.isFinite(number)) return number;
-  throw new RangeError(`--${flag} is "${text}"; it must be a number above 0`);
+  return refuse(`--${flag} is "${text}"; it must be a number above 0`);
 }
 
 /** Writes to stderr, because stdout carries the results. */
