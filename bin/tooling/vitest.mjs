@@ -8,7 +8,12 @@ import { allFiles, isReleaseTest } from './test-plan.mjs';
 import { rerunCommands, unexplainedSkips } from './test-report.mjs';
 
 const MAX_LISTED = 20;
-const REPORTERS = ['--reporter=default', '--reporter=./bin/tooling/results-reporter.mjs'];
+
+/** The short run prints only failures. The others take long enough to need a line for each file. */
+const reporters = () => [
+  `--reporter=${process.env.TEST_ALL === '1' ? 'default' : 'minimal'}`,
+  '--reporter=./bin/tooling/results-reporter.mjs',
+];
 
 /** @param {string} heading @param {string[]} lines */
 function listed(heading, lines) {
@@ -48,7 +53,7 @@ export class VitestRuns {
     const resultsFile = join(directory, 'results.json');
     Object.assign(process.env, { TEST_COMPILED: '1', TEST_RESULTS: resultsFile });
     const exitCode = await runAttached(
-      installedTool('vitest/vitest.mjs', 'run', '--config', config, '--root', '.', ...REPORTERS, ...args),
+      installedTool('vitest/vitest.mjs', 'run', '--config', config, '--root', '.', ...reporters(), ...args),
     );
     const results = existsSync(resultsFile) ? JSON.parse(readFileSync(resultsFile, 'utf8')) : [];
     rmSync(directory, { recursive: true });
