@@ -11,7 +11,7 @@ import { LIMITS } from '../../base/limits.js';
 import { Prng } from '../../base/prng.js';
 import type { Collection } from '../../core/store/collection.js';
 import { PAGE_FIELD, pageTagOf } from '../../core/store/collections/bucket-tables.js';
-import { type Field, fieldsIn } from '../../core/store/collections/fields.js';
+import { type Field, FieldCursor, fieldsIn } from '../../core/store/collections/fields.js';
 import { encodeNamedFields, decodeNamedFields } from '../../core/store/collections/hash-answers.js';
 import { partOf } from '../../core/store/operations/get.js';
 import type { ReadKey, RemoteKeys } from '../../core/store/overlay/overlay-key.js';
@@ -36,6 +36,8 @@ const MAX_FULL_FETCH_BYTES = LIMITS.maxTransactionBytes;
 const MAX_ROUND_TRIPS = 128;
 /** Pages are fetched unasked only if they are this small on average. */
 const SMALL_PAGE_BYTES = 1024;
+/** This many scans of a collection cost less than its index. */
+const MAX_SCANS = 16;
 
 /** Its maps are created on demand, because most keys are small strings that need none. */
 export class FetchedKey {
@@ -49,12 +51,16 @@ export class FetchedKey {
   protected missedFields: LargeMap<Uint8Array> | undefined;
   protected missedReads: Map<string, GetRequest> | undefined;
   protected roundTrips = 0;
+  /** Undefined unless the snapshot is a whole collection that `fields` lacks. */
+  private scansLeft: number | undefined;
 
   constructor(key: Uint8Array, snapshot: KeySnapshot) {
     this.key = key;
     this.snapshot = snapshot;
     if (snapshot.isWhole) this.fullValue = snapshot.content;
-    if (snapshot.of !== undefined) this.addFields(fieldsIn(snapshot.content));
+    if (snapshot.of === undefined) return;
+    if (snapshot.isWhole) this.scansLeft = MAX_SCANS;
+    else this.addFields(fieldsIn(snapshot.content));
   }
 
   get hasMisses(): boolean {
@@ -130,7 +136,13 @@ export class FetchedKey {
   }
 
   private valuesOf(names: readonly Uint8Array[]): Uint8Array | undefined {
-    const { of } = this.snapshot;
+    const { of, content } = this.snapshot;
+    if (this.scansLeft !== undefined) {
+      if ((this.scansLeft -= names.length) >= 0)
+        return encodeNamedFields(names.map((name) => findField(content, name)));
+      this.scansLeft = undefined;
+      this.addFields(fieldsIn(content));
+    }
     let canGuess = true;
     const values: (Field | undefined)[] = [];
     for (const name of names) {
@@ -146,6 +158,11 @@ export class FetchedKey {
   protected addFields(fields: readonly Field[]): void {
     for (const field of fields) (this.fields ??= new LargeMap()).set(toLatin1(field.name), field);
   }
+}
+
+function findField(fields: Uint8Array, name: Uint8Array): Field | undefined {
+  const cursor = new FieldCursor(fields);
+  return cursor.find(name) ? cursor.field : undefined;
 }
 
 /**
