@@ -100,7 +100,9 @@ describe('a command on many elements works by page', () => {
       ['xadd', 'wide', '*', ...some],
     ]);
     for (const text of ['smembers viewed', 'xrange wide - +'])
-      expect(await cluster.countCalls(Uint8Array.prototype, 'subarray', [text.split(' ')])).toBeLessThan(some.length);
+      expect(await cluster.countCalls(Uint8Array.prototype, 'subarray', [text.split(' ')]), text).toBeLessThan(
+        some.length,
+      );
   });
 
   test('XREADGROUP copies a page once for several pending entries', async () => {

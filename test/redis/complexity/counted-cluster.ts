@@ -153,6 +153,7 @@ export class CountedCluster {
     name: keyof Target & string,
     commands: Parameters<CountedCluster['run']>[0],
   ): Promise<number> {
+    await this.settle();
     let calls = 0;
     this.intercept(target, name, (call) => {
       calls++;
