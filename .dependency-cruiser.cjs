@@ -45,7 +45,7 @@ const mayImport = {
 
 /** The folders of src/redis/. Each may import only those before it, types included. */
 const redisLayers = [
-  ...'lua scratch resp rdb program spec backup ordering client definition executor scripts'.split(' '),
+  ...'json lua scratch resp rdb program spec backup ordering client definition executor scripts'.split(' '),
   ...'requests fallback exec tracking'.split(' '),
   ...'string server bitmap hash hyperloglog scripting list set keys zset transactions blocking geo stream'
     .split(' ')

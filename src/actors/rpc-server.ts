@@ -23,6 +23,7 @@ import {
   type KvRequest,
   type ScanEntry,
   ALWAYS,
+  isDocumentRequest,
 } from '../core/store/requests.js';
 import type { ScanReply } from '../core/store/scan/scan-page.js';
 import { type FastRequest, isScripted } from '../core/store/scripts.js';
@@ -45,6 +46,7 @@ import {
   LONGEST_PAUSE_MS,
 } from './data/request-retries.js';
 import { WorkingMemory } from './data/working-memory.js';
+import { type NormalizeDocument, withValidDocument } from '../service/client-documents.js';
 
 /** The executor of requests: the shard store, or its counterpart in raft mode. */
 export interface KvPlane extends Pick<
@@ -92,6 +94,8 @@ export class RpcServer {
   isolation: Isolation | undefined;
   /** Retires the compression dictionaries. The node sets it (service/dictionary-retirement.ts). */
   retireDictionaries: (() => Promise<unknown>) | undefined;
+  /** The node sets it. Without it, documents are accepted only on the Redis port. */
+  normalizeDocument: NormalizeDocument | undefined;
   /** Delays the replies to writes while their events have a backlog. The node sets it (pubsub/send-window.ts). */
   throttle = (_: KvRequest, caller: Caller): Caller => caller;
   private readonly outcomes = new Outcomes(this);
@@ -209,6 +213,30 @@ export class RpcServer {
       return caller.onFailure(new DcacheError('INVALID_ARGUMENT', 'scripts are accepted only on the Redis port'));
     }
     if (this.rejectIfInvalid(authContext, request, caller)) return;
+    if (forwarded || request.type === 'get' || !isDocumentRequest(request))
+      this.dispatch(authContext, request, timeoutMs, forwarded, caller);
+    else this.dispatchDocument(authContext, request, timeoutMs, caller);
+  }
+
+  private dispatchDocument(
+    authContext: AuthContext,
+    request: KvRequest,
+    timeoutMs: number,
+    caller: Caller<KvAnswer>,
+  ): void {
+    withValidDocument(request, this.normalizeDocument).then(
+      (valid) => this.dispatch(authContext, valid, timeoutMs, false, caller),
+      (error: unknown) => caller.onFailure(asDcacheError(error)),
+    );
+  }
+
+  private dispatch(
+    authContext: AuthContext,
+    request: KvRequest,
+    timeoutMs: number,
+    forwarded: boolean,
+    caller: Caller<KvAnswer>,
+  ): void {
     const current = this.normalize(request);
     const pending = this.outcomes.begin(
       current,
@@ -439,7 +467,9 @@ export class RpcServer {
         if (this.rejectIfInvalid(authContext, request, pending)) return;
         let entries: readonly ScanEntry[];
         try {
-          entries = authContext.visible(reply.entries).map((entry) => toPortable(entry, request.withFieldExpiry));
+          entries = authContext
+            .visible(reply.entries)
+            .map((entry) => toPortable(entry, request.withFieldExpiry, request.withDocuments));
         } catch (error) {
           return pending.onFailure(asDcacheError(error));
         }

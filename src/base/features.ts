@@ -140,6 +140,8 @@ export const FEATURE_VERSIONS = {
   localCoordination: 12,
   /** `cluster-port-events` is `local` by default. This depends on the version at which the cluster was founded. */
   localEventsByDefault: 12,
+  /** Keys may hold JSON documents. */
+  json: 12,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

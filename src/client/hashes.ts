@@ -7,11 +7,13 @@ import { readInPages } from '../service/whole-collections.js';
 import type { DcacheClient } from './client.js';
 import { copyOf } from './codec.js';
 import { scanEntries, type ScanItem, type ScanOptions } from './scan.js';
+import type { DocumentKind } from '../core/store/data-types.js';
 
 /** A scanned item. A collection has an empty value, and `of` gives its type, which defaults to a hash. */
 export type ItemOrHash = ScanItem<Buffer, Buffer> & {
   readonly fields?: readonly Field[];
   readonly of?: Collection;
+  readonly as?: DocumentKind;
   /** When the item was read, in ms since 1970. `ttlMs` counts from then. */
   readonly readAtMs?: number;
 };
@@ -21,14 +23,14 @@ export function maxFieldBytes(key: Uint8Array): number {
   return LIMITS.maxFieldBytes - 3 * key.length - 1024;
 }
 
-/** Works like `scan`, but includes hashes. */
+/** Works like `scan`, but includes collections and documents. */
 export async function* scanWithHashes(client: DcacheClient<Buffer>, options: ScanOptions): AsyncGenerator<ItemOrHash> {
   let readAtMs = 0;
   for await (const entry of scanEntries(client['requester'], options, true, true, () => (readAtMs = Date.now()))) {
-    const { key, value, version, ttlMs, isHash, of } = entry;
+    const { key, value, version, ttlMs, isHash, of, as } = entry;
     const item = { key: copyOf(key), value: copyOf(value), version, ttlMs, readAtMs };
     if (isHash !== true) {
-      yield item;
+      yield as === undefined ? item : { as, ...item };
       continue;
     }
     const fields =

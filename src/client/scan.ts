@@ -40,7 +40,9 @@ export async function* scanEntries(
   const limit = options.pageSize ?? LIMITS.defaultScanPage;
   let cursor = EMPTY_BYTES;
   do {
-    const what = withHashes ? ({ withValues, withHashes, withFieldExpiry: true } as const) : { withValues };
+    const what = withHashes
+      ? ({ withValues, withHashes, withFieldExpiry: true, withDocuments: true } as const)
+      : { withValues };
     const page = await requester.execute({ type: 'scan', prefix, cursor, limit, ...what }, options);
     onPage?.();
     yield* page.entries;

@@ -50,6 +50,7 @@ import { RaftPlane } from './raft-plane.js';
 import { ClientFailover } from './redis/client-failover.js';
 import { PeerScripts } from './redis/peer-scripts.js';
 import { RedisPorts } from './redis/redis-ports.js';
+import { importJson } from '../redis/rdb/dump-json.js';
 
 /** The reply to a client that speaks plaintext to a TLS port. */
 const REDIS: PortProtocol = {
@@ -174,6 +175,7 @@ export class NodeParts implements ControlEventsDeps {
     });
     this.service = new RpcServer(store, this.topology, this.metrics, new Access(logins, false), workingMemory);
     const { service } = this;
+    service.normalizeDocument = importJson;
     service.throttle = (request, caller) => this.pubSub.window.throttle(request, caller);
     this.activity = new ActivityWatch(
       config.nodeId,

@@ -15,12 +15,12 @@ export interface KeyService {
 export interface KeyPreview {
   readonly key: string;
   /** The key's type, or `none` if it does not exist. */
-  readonly type: 'string' | 'hash' | 'none';
+  readonly type: 'string' | 'hash' | 'json' | 'none';
   /** The size of the value. */
   readonly bytes: number;
   /** The remaining TTL, or null if the key does not expire. */
   readonly ttlMs: number | null;
-  /** For a string, its beginning as text or as base64 with a prefix that marks it. */
+  /** For a string or document, its beginning as text or as base64 with a prefix that marks it. */
   readonly value: string;
   /** For a hash, some of its fields. */
   readonly fields: readonly { readonly name: string; readonly value: string }[];
@@ -30,7 +30,11 @@ export interface KeyPreview {
 }
 
 export interface KeyPage {
-  readonly keys: readonly { readonly key: string; readonly type: 'string' | 'hash'; readonly ttlMs: number | null }[];
+  readonly keys: readonly {
+    readonly key: string;
+    readonly type: 'string' | 'hash' | 'json';
+    readonly ttlMs: number | null;
+  }[];
   /** The cursor of the next page, or 0 if this was the last. */
   readonly next: number;
 }
@@ -58,7 +62,7 @@ export class KeyLookup {
     const found = await this.ask(authContext, { type: 'inspect', key });
     const missing = { key: typed, type: 'none', bytes: 0, ttlMs: null, value: '', fields: [], fieldCount: 0 } as const;
     if (found.type !== 'inspect' || !found.found) return { ...missing, isWhole: true };
-    const { valueBytes: bytes, ttlMs, fieldCount = 0 } = found;
+    const { valueBytes: bytes, ttlMs, fieldCount = 0, as } = found;
     if (found.fieldCount !== undefined) {
       const hash = { type: 'page', from: 0, limit: PREVIEW_FIELDS } as const;
       const { next, fields: page } = decodePage(valueOf(await this.ask(authContext, { type: 'get', key, hash })));
@@ -67,8 +71,8 @@ export class KeyLookup {
       return { ...missing, type: 'hash', bytes, ttlMs, fieldCount, fields, isWhole };
     }
     const range = { first: 0, last: PREVIEW_BYTES - 1 };
-    const value = textOf(valueOf(await this.ask(authContext, { type: 'get', key, range })) ?? new Uint8Array(0));
-    return { ...missing, type: 'string', bytes, ttlMs, value, isWhole: bytes <= PREVIEW_BYTES };
+    const value = textOf(valueOf(await this.ask(authContext, { type: 'get', key, as, range })) ?? new Uint8Array(0));
+    return { ...missing, type: as ?? 'string', bytes, ttlMs, value, isWhole: bytes <= PREVIEW_BYTES };
   }
 
   /**
@@ -81,9 +85,9 @@ export class KeyLookup {
     do {
       const page = await this.service.scanFrom(authContext, next, Buffer.from(parseKeyArgument(prefix)), PAGE_SIZE);
       ({ next } = page);
-      const keys = page.entries.map(({ key, ttlMs, isHash }) => ({
+      const keys = page.entries.map(({ key, ttlMs, isHash, as }) => ({
         key: formatLine(key),
-        type: isHash === true ? ('hash' as const) : ('string' as const),
+        type: isHash === true ? ('hash' as const) : (as ?? ('string' as const)),
         ttlMs,
       }));
       if (keys.length > 0) return { keys, next };

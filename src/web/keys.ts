@@ -85,10 +85,10 @@ async function findKey(key: string): Promise<readonly Child[]> {
   const { type, bytes, ttlMs, value, fields, fieldCount, isWhole } = await ask<KeyPreview>('/key.json', { key });
   const name = element('code', {}, sanitizeText(key, MAX_KEY_LENGTH));
   if (type === 'none') return [element('p', {}, 'There is no key ', name, '.')];
-  const what = type === 'hash' ? `a hash of ${fieldCount} fields, ` : '';
+  const what = type === 'hash' ? `a hash of ${fieldCount} fields, ` : type === 'json' ? 'a JSON document, ' : '';
   const summary = element('p', {}, name, `: ${what}${formatBytes(bytes)}, TTL ${presentTtl(ttlMs)}`);
   const rest = isWhole ? undefined : element('p', { class: 'soft' }, 'The value is truncated.');
-  if (type === 'string') return [summary, element('pre', { tabindex: '0' }, sanitizeText(value)), rest];
+  if (type !== 'hash') return [summary, element('pre', { tabindex: '0' }, sanitizeText(value)), rest];
   const rows = fields.map((field) => [
     sanitizeText(field.name, MAX_KEY_LENGTH),
     sanitizeText(field.value, 10 * MAX_KEY_LENGTH),

@@ -73,7 +73,8 @@ export class FetchedKey {
 
   /** The overlay computes the remaining TTL itself. */
   inspect(): ReadReply {
-    const { version, valueBytes, expiresAtMs, of, fieldCount } = this.snapshot;
+    const { version, valueBytes, expiresAtMs, of, as, fieldCount } = this.snapshot;
+    if (as !== undefined) return { type: 'inspect', found: true, version, valueBytes, ttlMs: null, expiresAtMs, as };
     if (of === undefined) return { type: 'inspect', found: true, version, valueBytes, ttlMs: null, expiresAtMs };
     return { type: 'inspect', found: true, version, valueBytes, ttlMs: null, expiresAtMs, of, fieldCount };
   }

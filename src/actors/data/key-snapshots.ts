@@ -22,13 +22,15 @@ import {
 } from '../../core/store/requests.js';
 import type { SegmentStore } from '../../core/store/segments/segment-store.js';
 import { CountedBTree } from '../../core/types/counted-btree.js';
+import { type DocumentKind, documentNumber, documentOf } from '../../core/store/data-types.js';
 
 export interface KeySnapshot {
   readonly version: number;
   readonly expiresAtMs: number | null;
   readonly valueBytes: number;
-  /** Undefined for a string. */
+  /** A string has neither `of` nor `as`. */
   readonly of: Collection | undefined;
+  readonly as?: DocumentKind | undefined;
   readonly fieldCount: number;
   /** The number of clients that are blocked on the key. */
   readonly consumers: number;
@@ -47,7 +49,8 @@ const NEARBY_ELEMENTS = 32;
 
 const SLAB = new ByteSlab();
 
-export function fullRead(key: Uint8Array, of: Collection | undefined): GetRequest {
+export function fullRead(key: Uint8Array, of: Collection | undefined, as?: DocumentKind): GetRequest {
+  if (as !== undefined) return { type: 'get', key, as };
   return of === undefined ? { type: 'get', key } : { type: 'get', key, hash: { type: 'all', of } };
 }
 
@@ -77,8 +80,8 @@ export function snapshotOf(
   const found = decisions.read({ type: 'inspect', key, opens: true }, nowMs);
   throwIfUndecodable(found);
   if (found.type !== 'inspect' || !found.found) return undefined;
-  const { version, expiresAtMs, valueBytes, of, fieldCount = 0, reader } = found;
-  const read = fullRead(key, of);
+  const { version, expiresAtMs, valueBytes, of, as, fieldCount = 0, reader } = found;
+  const read = fullRead(key, of, as);
   const isCopied = (found.ttlMs ?? Infinity) < horizonMs && valueBytes <= LIMITS.largeValueBytes;
   const isSmall = isCopied || valueBytes <= (of === undefined ? maxBytes : Math.min(maxBytes, SMALL_BYTES));
   const isLocal = isSmall && decisions.recordsNeeded(read).length === 0 && !decisions.refersToLostData(read);
@@ -86,10 +89,11 @@ export function snapshotOf(
   const value = fullValue?.type === 'get' ? fullValue.value : null;
   const hasTree = !isSmall && maxBytes > 0 && reader !== undefined && of !== 'hash' && of !== 'set';
   const content = value ?? (hasTree ? encodeFields(endPagesOf(reader, of, valueBytes)) : EMPTY_BYTES);
-  return { version, expiresAtMs, valueBytes, of, fieldCount, consumers, reservedMs, content, isWhole: value !== null };
+  const isWhole = value !== null;
+  return { version, expiresAtMs, valueBytes, of, as, fieldCount, consumers, reservedMs, content, isWhole };
 }
 
-/** The fast path of `snapshotOf` for a small string that has not expired. */
+/** The fast path of `snapshotOf` for a small string or document that has not expired. */
 export function trySnapshotOfString(
   store: SegmentStore,
   key: Uint8Array,
@@ -98,13 +102,13 @@ export function trySnapshotOfString(
 ): KeySnapshot | undefined {
   if (store.peek(key) !== 'hit') return undefined;
   const { entry } = store;
-  const { version, valueBytes, tag } = entry;
+  const { version, valueBytes, tag, document: as } = entry;
   if (valueBytes > maxBytes) return undefined;
   const expiresAtMs = wallExpiry(entry.expiresAtMs || Infinity, store.clockOffsetMs);
   const content = unlessUndecodable(() => entry.copyOfValue(SLAB));
   if (content === undefined) return undefined;
   store.touchTag(tag);
-  return { version, expiresAtMs, valueBytes, of: undefined, fieldCount: 0, consumers, content, isWhole: true };
+  return { version, expiresAtMs, valueBytes, of: undefined, as, fieldCount: 0, consumers, content, isWhole: true };
 }
 
 function endPagesOf(reader: FieldReader, of: Collection | undefined, valueBytes: number): readonly Field[] {
@@ -135,6 +139,8 @@ const AWAITED_KIND = 255;
 /** The flags of a snapshot. */
 const FULL_VALUE = 1;
 const RESERVED = 2;
+/** The number of a document's kind follows the flags in their byte. */
+const DOCUMENT_SHIFT = 2;
 
 export function writeSnapshot(writer: ByteWriter, snapshot: KeySnapshot | undefined, isAwaited = false): void {
   if (snapshot === undefined) return void writer.uint8(isAwaited ? AWAITED_KIND : 0);
@@ -142,7 +148,8 @@ export function writeSnapshot(writer: ByteWriter, snapshot: KeySnapshot | undefi
   writer.uint8(of === undefined ? 1 : 2 + collectionNumber(of)).varint(version);
   writer.varint(expiresAtMs === null ? 0 : expiresAtMs + 1).varint(valueBytes);
   writer.varint(fieldCount).varint(consumers).lengthAndBytes(content);
-  writer.uint8((isWhole ? FULL_VALUE : 0) | (reservedMs === undefined ? 0 : RESERVED));
+  const flags = (isWhole ? FULL_VALUE : 0) | (reservedMs === undefined ? 0 : RESERVED);
+  writer.uint8(flags | (documentNumber(snapshot.as) << DOCUMENT_SHIFT));
   if (reservedMs !== undefined) writer.varint(Math.ceil(reservedMs));
 }
 
@@ -158,6 +165,7 @@ export function readSnapshot(reader: ByteReader, onAwaited?: () => void): KeySna
     expiresAtMs: end === 0 ? null : end - 1,
     valueBytes,
     of: kind === 1 ? undefined : collectionOf(kind - 2),
+    as: documentOf(flags >> DOCUMENT_SHIFT),
     fieldCount,
     consumers,
     reservedMs: (flags & RESERVED) === 0 ? undefined : reader.varint(),

@@ -7,7 +7,7 @@ import { inSlices } from '../../base/scheduling/slices.js';
 import { fieldsIn } from '../../core/store/collections/fields.js';
 import type { RemoteKeys } from '../../core/store/overlay/overlay-key.js';
 import { isStorableKey } from '../../core/store/request-checks.js';
-import { ALWAYS, NO_EXPIRY, type KeyRequest, type Script } from '../../core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KeyRequest, type Script, replacement } from '../../core/store/requests.js';
 import type { BuiltKeys, ScriptEngine, StagedProgram, StagedResult } from '../../core/store/scripts.js';
 import type { BatchEffects, StoredKey } from '../../core/store/staged/plan-batch.js';
 import type { ExecutionClaim } from './execution-claim.js';
@@ -128,10 +128,10 @@ async function runOnce(
 function storedKey(known: StagedKey | undefined, copiesUntilMs: number): StoredKey | undefined {
   if (known === undefined) return undefined;
   const { key } = known;
-  const { version, expiresAtMs, valueBytes, of, content, isWhole } = known.snapshot;
+  const { version, expiresAtMs, valueBytes, of, as, content, isWhole } = known.snapshot;
   const recreate = (): readonly KeyRequest[] =>
     of === undefined
-      ? [{ type: 'set', key, value: content, lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false }]
+      ? [replacement(key, content, NO_EXPIRY, as)]
       : [
           { type: 'delete', key, condition: ALWAYS },
           { type: 'change-hash', key, change: { type: 'set', fields: fieldsIn(content), of } },

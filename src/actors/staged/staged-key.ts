@@ -78,13 +78,14 @@ export class StagedKey extends FetchedKey {
         Array.from({ length: SAMPLE_FIELDS }, (_, i) => all[(hash.at + i) % all.length] ?? []).flat(),
       );
     if (hash?.type !== 'any') return super.answer(request);
-    const value = super.answer(fullRead(this.key, this.snapshot.of));
-    return value && encodeAny(this.snapshot.of, value);
+    const { of, as } = this.snapshot;
+    const value = super.answer(fullRead(this.key, of, as));
+    return value && encodeAny(of ?? as, value);
   }
 
   requestFullValue(): void {
-    const { valueBytes, of } = this.snapshot;
-    const read = valueBytes <= PART_BYTES / 8 ? fullRead(this.key, of) : this.partAt(0);
+    const { valueBytes, of, as } = this.snapshot;
+    const read = valueBytes <= PART_BYTES / 8 ? fullRead(this.key, of, as) : this.partAt(0);
     this.download = { writer: new ByteWriter(valueBytes), read };
     this.followUp(read);
   }
@@ -150,19 +151,19 @@ export class StagedKey extends FetchedKey {
   /** @param from An offset in a string, or a scan position in a collection. */
   private partAt(from: number): GetRequest {
     const { key } = this;
-    const { of } = this.snapshot;
-    if (of === undefined) return { type: 'get', key, range: { first: from, last: from + PART_BYTES - 1 } };
+    const { of, as } = this.snapshot;
+    if (of === undefined) return { type: 'get', key, as, range: { first: from, last: from + PART_BYTES - 1 } };
     return { type: 'get', key, hash: { type: 'page', from, limit: FIELDS_PER_PAGE, of } };
   }
 
   /** A command such as BITCOUNT reads a long string in ranges of one length. */
-  private *rangesAfter({ key, range }: GetRequest, count: number): Generator<GetRequest, void> {
+  private *rangesAfter({ key, range, as }: GetRequest, count: number): Generator<GetRequest, void> {
     const { valueBytes } = this.snapshot;
     const length = range === undefined || range.first < 0 ? 0 : range.last - range.first + 1;
     if (range === undefined || length < PART_BYTES / 8) return;
     const end = Math.min(valueBytes, range.last + 1 + count * length);
     for (let first = range.last + 1; first < end; first += length)
-      yield { type: 'get', key, range: { first, last: Math.min(first + length, valueBytes) - 1 } };
+      yield { type: 'get', key, as, range: { first, last: Math.min(first + length, valueBytes) - 1 } };
   }
 
   private followUp(read: GetRequest): void {

@@ -88,7 +88,7 @@ export const CLUSTER_VERSIONS = [
     release: '0.7.0',
     enables:
       'subscriber counts in scripts; registrations that blocked clients share; additions to hexadecimal values; ' +
-      'optimistic reads',
+      'optimistic reads; JSON documents',
   },
 ] as const satisfies readonly ClusterVersion[];
 

@@ -4,6 +4,7 @@
  * (cli/transfer/types/).
  */
 import type { Feature } from '../../base/features.js';
+import { MalformedBytes } from '../../base/byte-reader.js';
 
 /**
  * A record header has three bits for the type. 5 is `EXPIRING_HASH` (collection.ts). 7 is reserved as an escape: once
@@ -74,6 +75,14 @@ const ROWS = {
     aclCategory: 'stream',
     mismatch: 'a stream: use a Redis client, with commands such as XRANGE and XADD',
   },
+  json: {
+    storage: 'bytes',
+    number: 1,
+    typeName: 'ReJSON-RL',
+    feature: 'json',
+    aclCategory: 'json',
+    mismatch: 'a JSON document: use a Redis client, with commands such as JSON.GET and JSON.SET',
+  },
 } as const satisfies Record<string, DataTypeRow>;
 
 type Rows = typeof ROWS;
@@ -81,6 +90,11 @@ export type DataType = keyof Rows;
 type StoredAs<Storage> = { [Type in DataType]: Rows[Type]['storage'] extends Storage ? Type : never }[DataType];
 export type Collection = StoredAs<'fields'>;
 export type StringLike = StoredAs<'bytes'>;
+/**
+ * A document is stored like a string, but is only ever written whole. Requests and replies name its kind in `as`. The
+ * store trusts that its bytes are valid.
+ */
+export type DocumentKind = Exclude<StringLike, 'string'>;
 
 /** A table with an entry for every type. */
 export type PerType<ForStringLike, ForCollection> = Readonly<
@@ -100,4 +114,32 @@ export function isCollection(type: DataType | undefined): type is Collection {
 /** Returns the type for a reply to TYPE, or undefined if dcache lacks it. */
 export function typeNamed(typeName: unknown): DataType | undefined {
   return DATA_TYPE_NAMES.find((type) => ROWS[type].typeName === typeName);
+}
+
+/** Returns the type if it is a kind of document. */
+export function asDocument(type: DataType | undefined): DocumentKind | undefined {
+  return type === 'string' || isCollection(type) ? undefined : type;
+}
+
+const DOCUMENTS: DocumentKind[] = [];
+for (const kind of DATA_TYPE_NAMES.map(asDocument)) if (kind !== undefined) DOCUMENTS[documentNumber(kind)] = kind;
+
+/** Returns 0 for a string. */
+export function documentNumber(kind: DocumentKind | undefined): number {
+  return kind === undefined ? 0 : ROWS[kind].number;
+}
+
+export function tryDocumentOf(number: number): DocumentKind | undefined {
+  return DOCUMENTS[number];
+}
+
+/**
+ * Returns undefined for the number of a string.
+ * @throws MalformedBytes
+ */
+export function documentOf(number: number): DocumentKind | undefined {
+  if (number === 0) return undefined;
+  const kind = DOCUMENTS[number];
+  if (kind === undefined) throw new MalformedBytes(`a document of unknown kind ${number}`);
+  return kind;
 }

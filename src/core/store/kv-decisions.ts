@@ -38,6 +38,7 @@ import { countExpiring } from './segments/expiring-keys.js';
 import { applyPatch, patchOf } from './segments/patches.js';
 import type { SegmentStore } from './segments/segment-store.js';
 import type { FragmentRun } from './segments/values.js';
+import type { DocumentKind } from './data-types.js';
 
 export interface DecisionDeps {
   /** Returns the current store, which may be replaced between two calls. */
@@ -232,16 +233,19 @@ export class KvDecisions implements StoreKeys {
     return { version, expiresAtMs: expiresAtMs === 0 ? Infinity : expiresAtMs };
   }
 
-  findString(key: Uint8Array): CurrentValue | undefined {
+  findString(key: Uint8Array, as?: DocumentKind): CurrentValue | undefined {
     const present = this.find(key);
-    if (present !== undefined && this.segments.entry.isHash) throw wrongTypeError(this.segments.entry.collection);
+    if (present === undefined) return undefined;
+    const { entry } = this.segments;
+    const held = entry.collection ?? entry.document;
+    if (held !== as) throw wrongTypeError(held);
     return present;
   }
 
   /** Stores a value and returns its version. */
-  put(key: Uint8Array, value: Uint8Array, expiresAtMs: number, isCompressed = false): number {
+  put(key: Uint8Array, value: Uint8Array, expiresAtMs: number, isCompressed = false, as?: DocumentKind): number {
     const version = this.deps.nextVersion(key);
-    this.segments.set(key, value, version, this.timeMs, storedExpiry(expiresAtMs), undefined, isCompressed);
+    this.segments.set(key, value, version, this.timeMs, storedExpiry(expiresAtMs), undefined, isCompressed, as);
     this.deps.onWritten?.(version);
     return version;
   }
@@ -277,9 +281,9 @@ export class KvDecisions implements StoreKeys {
     return version;
   }
 
-  putRun(run: FragmentRun, expiresAtMs: number): number {
+  putRun(run: FragmentRun, expiresAtMs: number, as?: DocumentKind): number {
     const version = this.deps.nextVersion(run.key);
-    this.segments.setRun(run, version, this.timeMs, storedExpiry(expiresAtMs));
+    this.segments.setRun(run, version, this.timeMs, storedExpiry(expiresAtMs), as);
     this.deps.onWritten?.(version);
     return version;
   }

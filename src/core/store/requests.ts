@@ -10,7 +10,7 @@ import type { CompressedPart } from '../compression/value-compressor.js';
 import type { Collection } from './collection.js';
 import { type Field, hasExpiry } from './collections/fields.js';
 import type { WriteId } from './completions/write-ids.js';
-import { DATA_TYPES } from './data-types.js';
+import { DATA_TYPES, type DataType, type DocumentKind } from './data-types.js';
 import type { OtherDbCounts } from './databases.js';
 
 /** The condition that must hold on the key's newest value for a write to happen. */
@@ -122,10 +122,10 @@ export interface Script {
 }
 
 /**
- * The Redis flag letters of event classes: generic, string, list, set, hash, sorted set, stream, expired, evicted and
- * new.
+ * The Redis flag letters of event classes: generic, string, list, set, hash, sorted set, stream, expired, evicted,
+ * new and module.
  */
-export type EventClass = 'g' | '$' | 'l' | 's' | 'h' | 'z' | 't' | 'x' | 'e' | 'n';
+export type EventClass = 'g' | '$' | 'l' | 's' | 'h' | 'z' | 't' | 'x' | 'e' | 'n' | 'd';
 
 /** A keyspace event (watch/key-events.ts). */
 export interface KeyEvent {
@@ -145,6 +145,10 @@ export type WriteRequest =
        * logs, never from clients or between nodes.
        */
       readonly isCompressed?: true;
+      /** Stores a document instead of a string. */
+      readonly as?: DocumentKind | undefined;
+      /** With `as`, refuses a key of another type instead of replacing it. */
+      readonly keepsType?: true;
       readonly lifetime: Lifetime;
       readonly condition: Condition;
       readonly returnOld: boolean;
@@ -212,6 +216,8 @@ export type ReadRequest =
       readonly type: 'get';
       readonly key: Uint8Array;
       readonly pin?: true;
+      /** Reads a document instead of a string. */
+      readonly as?: DocumentKind | undefined;
       /**
        * With `describe`, a large value that would take working memory is answered like an inspect. The caller then
        * claims that memory, and asks again with `claimed`. It is never sent to another node.
@@ -237,12 +243,14 @@ export type ReadRequest =
       readonly limit: number;
       readonly withValues: boolean;
       /**
-       * Requests that hashes be flagged. With values, hashes are returned too, with `all` their fields as the value.
-       * Without this option, values are returned only for strings.
+       * Requests that collections and documents be flagged. With values, they are returned too, a collection with `all`
+       * its fields as the value. Without this option, values are returned only for strings.
        */
       readonly withHashes?: true;
       /** Requests that the fields of hashes keep their expiry times. */
       readonly withFieldExpiry?: true;
+      /** States that the client can tell documents from strings. */
+      readonly withDocuments?: true;
       /** Restricts the scan to this partition. The cursor is then that of its store (all-partitions.ts). */
       readonly partition?: number;
       /** In ecc mode, skips the partitions that have none of these slots. It is never sent to another node. */
@@ -361,6 +369,8 @@ export interface ScanEntry {
   readonly isHash?: true;
   /** The kind of collection; a hash by default. */
   readonly of?: Collection;
+  /** Marks a document. It is set only if that was requested. */
+  readonly as?: DocumentKind;
 }
 
 export type ValuePart = Uint8Array | CompressedPart;
@@ -378,6 +388,7 @@ export interface PinnedValue {
   release(): void;
 }
 
+type SetRequest = Extract<WriteRequest, { readonly type: 'set' }>;
 export type GetRequest = Extract<ReadRequest, { readonly type: 'get' }>;
 
 /**
@@ -385,18 +396,20 @@ export type GetRequest = Extract<ReadRequest, { readonly type: 'get' }>;
  * give each spread object its own shape, which slows down the code that reads it.
  */
 export function withPin(request: GetRequest): GetRequest {
-  const { key, range, hash, notesMiss } = request;
+  const { key, range, hash, notesMiss, as } = request;
   // A part is copied anyway.
   if (range !== undefined || (hash !== undefined && hash.type !== 'all')) return request;
-  return (hash ?? notesMiss) === undefined ? { type: 'get', key, pin: true } : { ...request, pin: true };
+  if ((hash ?? notesMiss) !== undefined) return { ...request, pin: true };
+  return as === undefined ? { type: 'get', key, pin: true } : { type: 'get', key, as, pin: true };
 }
 
 /** Returns the request for a caller that wants to know the size of a large value before it is read. */
 export function withDescribe(request: GetRequest): GetRequest {
-  const { key, hash, pin, notesMiss } = request;
+  const { key, hash, pin, notesMiss, as } = request;
   if (pin === undefined || notesMiss !== undefined) return request;
   const ifLarge = 'describe';
-  return hash === undefined ? { type: 'get', key, pin, ifLarge } : { type: 'get', key, hash, pin, ifLarge };
+  if (hash !== undefined) return { type: 'get', key, hash, pin, ifLarge };
+  return as === undefined ? { type: 'get', key, pin, ifLarge } : { type: 'get', key, as, pin, ifLarge };
 }
 
 export type ReadReply =
@@ -422,6 +435,8 @@ export type ReadReply =
       readonly fieldCount?: number;
       /** The kind of collection; a hash by default. */
       readonly of?: Collection;
+      /** Present only for a document. */
+      readonly as?: DocumentKind;
       readonly reader?: FieldReader;
       /** With `opens`, `fieldCount` includes this many expired fields, which an overlay has to know about. */
       readonly expiredCount?: number;
@@ -505,6 +520,31 @@ export function isHashRequest(request: KvRequest): boolean {
   }
 }
 
+export function isDocumentRequest(request: KvRequest): boolean {
+  if (request.type === 'transaction') return request.requests.some(isDocumentRequest);
+  return (request.type === 'get' || request.type === 'set') && request.as !== undefined;
+}
+
+/** Returns the write that replaces whatever the key holds by a string or document. */
+export function replacement(
+  key: Uint8Array,
+  value: Uint8Array,
+  lifetime: Lifetime,
+  as: DocumentKind | undefined,
+): SetRequest {
+  return as === undefined
+    ? { type: 'set', key, value, lifetime, condition: ALWAYS, returnOld: false }
+    : { type: 'set', key, value, as, lifetime, condition: ALWAYS, returnOld: false };
+}
+
+/** Completes a decoded set of a document. */
+export function documentSet(set: SetRequest, as: DocumentKind | undefined, keepsType: boolean): SetRequest {
+  const { type, key, value, lifetime, condition, returnOld } = set;
+  return keepsType
+    ? { type, key, value, as, keepsType, lifetime, condition, returnOld }
+    : { type, key, value, as, lifetime, condition, returnOld };
+}
+
 /** Returns whether the request gives a field an expiry time. */
 export function setsFieldExpiry(request: KvRequest): boolean {
   if (request.type === 'transaction') return request.requests.some(setsFieldExpiry);
@@ -548,12 +588,12 @@ export interface Caller<Reply = KvReply> {
 }
 
 /** Returns the error for a key that holds a different type than the request expects. */
-export function wrongTypeError(held: Collection | undefined): DcacheError {
+export function wrongTypeError(held: DataType | undefined): DcacheError {
   const { code, message } = wrongType(held);
   return new DcacheError(code, message);
 }
 
-/** @param held The kind of collection that the key holds, or undefined for a string. */
-export function wrongType(held: Collection | undefined): Rejection {
+/** @param held The type that the key holds, or undefined for a string. */
+export function wrongType(held: DataType | undefined): Rejection {
   return rejected('WRONG_TYPE', `the key holds ${DATA_TYPES[held ?? 'string'].mismatch}`);
 }

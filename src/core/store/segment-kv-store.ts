@@ -230,7 +230,16 @@ export class SegmentKvStore implements KvStore {
     if (store.lookUp(key, store.clockMs) !== 'hit' || store.entry.version !== version) return;
     // If there is no space, the value stays as it is.
     this.decisions.attempt(() =>
-      store.set(key, value, version, store.clockMs, store.entry.expiresAtMs, undefined, isCompressed),
+      store.set(
+        key,
+        value,
+        version,
+        store.clockMs,
+        store.entry.expiresAtMs,
+        undefined,
+        isCompressed,
+        store.entry.document,
+      ),
     );
   }
 

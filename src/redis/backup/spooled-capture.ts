@@ -21,8 +21,9 @@ import { writeValue } from '../rdb/codecs.js';
 import type { BackLengths } from '../rdb/packed-lists.js';
 import { RdbWriter } from '../rdb/rdb-writer.js';
 import type { CapturedKey, RdbFormat, RdbSource } from '../rdb/write-rdb.js';
-import { ENCODINGS, type ValueSource } from '../rdb/write-values.js';
+import { ENCODINGS, type ValueSource, sourceOf } from '../rdb/write-values.js';
 import { isComplete, largeString, SpooledCollection } from './spooled-values.js';
+import { documentOf } from '../../core/store/data-types.js';
 
 export class SpooledCapture implements RdbSource {
   readonly moment: Collected['moment'];
@@ -98,8 +99,10 @@ export class SpooledCapture implements RdbSource {
   }
 
   private valueOf(partition: SpooledPartition, record: RecordView): ValueSource {
-    if (record.kind === RECORD_VALUE) return this.contents.of(record);
-    return record.kind === RECORD_HEAD ? largeString(partition, record) : new SpooledCollection(partition, record);
+    if (record.kind !== RECORD_VALUE && record.kind !== RECORD_HEAD) return new SpooledCollection(partition, record);
+    const type = documentOf(record.number);
+    if (record.kind === RECORD_HEAD) return { ...largeString(partition, record), ...(type && { type }) };
+    return type === undefined ? this.contents.of(record) : sourceOf(type, this.contents.of(record));
   }
 }
 

@@ -5,7 +5,7 @@
  */
 import { bytesEqual, EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { type SlotRange, slotOf } from '../../base/slots.js';
-import { typeNamed } from '../../core/store/data-types.js';
+import { typeNamed, isCollection } from '../../core/store/data-types.js';
 import { databaseOf } from '../../core/store/databases.js';
 import type { ScanEntry } from '../../core/store/requests.js';
 
@@ -71,7 +71,8 @@ function entriesOf({ key, types, at }: KeyHistory): readonly ScanEntry[] {
   if (types[at] === MISSING) return [];
   const entry = { key, value: EMPTY_BYTES, version: 0, ttlMs: null };
   const of = typeNamed(types[at]);
-  return [of === undefined || of === 'string' ? entry : { ...entry, isHash: true, of }];
+  if (of === undefined || of === 'string') return [entry];
+  return [isCollection(of) ? { ...entry, isHash: true, of } : { ...entry, as: of }];
 }
 
 function isWithin(key: Uint8Array, within: readonly SlotRange[] | undefined): boolean {

@@ -24,6 +24,7 @@ export const CATEGORIES = [
   'connection',
   'transaction',
   'scripting',
+  'json',
 ] as const;
 export type Category = (typeof CATEGORIES)[number];
 

@@ -20,7 +20,7 @@ import { requestBytes } from '../../core/store/request-sizes.js';
 import type { EventClass, KeyEvent, KeyReply, KeyRequest } from '../../core/store/requests.js';
 import type { BuiltKeys } from '../../core/store/scripts.js';
 import { eventsOf } from '../../core/store/watch/key-events.js';
-import { missingCommandError } from '../../service/compat/version-gate.js';
+import { missingCommandError, isUnknownCommand } from '../../service/compat/version-gate.js';
 import { arg, type Command, CommandError, hasArity, sameSlotHint } from '../definition/command.js';
 import { databaseNumber, UPGRADE_PENDING_ERROR } from '../definition/database-number.js';
 import { checkElementSizes } from '../definition/element-size.js';
@@ -36,6 +36,7 @@ import { unsupportedReason } from '../spec/unsupported-commands.js';
 import type { DeclaredKeys } from './declared-keys.js';
 import type { KeyLists } from './key-lists.js';
 import type { OnWrite } from './memory-claim.js';
+import type { Features } from '../../base/features.js';
 
 interface WiderScope extends Pick<ScriptScope, 'isCluster' | 'prefixes'> {
   /** The database for subsequent commands. A script may select another one. */
@@ -68,8 +69,9 @@ export interface ExecutorDeps {
   /** Set for a script that may also use undeclared keys. */
   readonly scope: WiderScope | undefined;
   readonly isReadOnly: boolean;
-  /** Set for a script until the cluster has `valkey9Commands`. Other commands were checked where they were received. */
+  /** Set for a script. Other commands were checked where they were received. */
   readonly refusesNewCommands: boolean;
+  readonly features: Features;
   /** Collects published messages for the caller to send on. Undefined if the caller cannot. */
   readonly published: PublishedMessage[] | undefined;
   readonly subscribers: KnownSubscribers | undefined;
@@ -259,6 +261,10 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
   }
 
   /** @throws CommandError if the command is unknown, has the wrong arity or writes in a read-only script. */
+  get allowsJson(): boolean {
+    return this.deps.features.json;
+  }
+
   protected commandOf(words: readonly Buffer[]): Command {
     const { table, isReadOnly, onWrite } = this.deps;
     const name = textOf(words[0] ?? EMPTY_BYTES);
@@ -272,7 +278,7 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
     if (!hasArity(command, words.length)) {
       throw new CommandError('ERR Wrong number of args calling Redis command from script');
     }
-    if (command.needs === 'valkey9Commands' && this.deps.refusesNewCommands)
+    if (this.deps.refusesNewCommands && isUnknownCommand(command.needs, this.deps.features))
       throw missingCommandError(command.needs, command.name);
     if (command.flags.includes('write')) {
       if (isReadOnly) throw new CommandError(READ_ONLY);

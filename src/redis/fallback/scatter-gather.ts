@@ -204,8 +204,8 @@ class GatheredKeyspace implements Keyspace {
 
   /** All ranges of a string come from one copy, so that they are consistent. */
   private get(request: GetRequest): KvAnswer | undefined {
-    const { key, range, hash } = request;
-    const fullValue = this.read(hash === undefined ? { type: 'get', key, pin: true } : request);
+    const { key, range, hash, as } = request;
+    const fullValue = this.read(hash === undefined ? { type: 'get', key, as, pin: true } : request);
     if (range === undefined || fullValue?.type !== 'get' || fullValue.value === null) return fullValue;
     return { ...fullValue, value: fullValue.value.subarray(...partOf(fullValue.value.length, range)) };
   }
@@ -284,7 +284,8 @@ function conditionFor(seen: SeenKey | undefined): Condition {
 function nameOf(request: RequestOfType<'get' | 'inspect'>): string {
   const query = request.type === 'get' ? request.hash : undefined;
   const names = query?.type === 'fields' ? query.names.map(toLatin1) : [];
-  return JSON.stringify([request.type, query?.type, query?.of, toLatin1(request.key), ...names]);
+  const as = request.type === 'get' ? request.as : undefined;
+  return JSON.stringify([request.type, query?.type, query?.of ?? as, toLatin1(request.key), ...names]);
 }
 
 /** Returns an error that the handler must see, and throws any other. */

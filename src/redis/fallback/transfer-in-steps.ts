@@ -13,6 +13,7 @@ import { readInPages, TEMP_KEY_MARKER } from '../../service/whole-collections.js
 import { CommandError, lifetimeUntil } from '../definition/command.js';
 import { joined } from '../resp/large-replies.js';
 import { putCollection } from './put-collection.js';
+import type { DocumentKind } from '../../core/store/data-types.js';
 
 export interface KeyTransfer {
   /** The source and target keys, in the form that the store uses. */
@@ -46,14 +47,14 @@ export async function transferInSteps(
     // Another client has deleted the key since it was copied, which counts as a later write.
     if (source.type !== 'inspect' || !source.found) return outdated === undefined ? 'missing' : 'done';
     if (from.equals(to)) return replaces ? 'done' : 'occupied';
-    const { version, expiresAtMs, valueBytes, fieldCount } = source;
+    const { version, expiresAtMs, valueBytes, fieldCount, as } = source;
     const of = fieldCount === undefined ? undefined : (source.of ?? 'hash');
     // Each attempt on a large value is slow.
     if (of !== undefined) tries += Math.floor(valueBytes / BYTES_PER_ATTEMPT);
     const found =
       of !== undefined && valueBytes > LIMITS.maxValueBytes
         ? await readInPages(ask, from, of)
-        : await valueOf(ask, from, of);
+        : await valueOf(ask, from, of, as);
     if (found?.version !== version) continue;
     if (swapsAtomically && moves && of !== undefined && outdated === undefined) {
       const fields = 'value' in found ? eachFieldIn(found.value) : found.fields;
@@ -69,7 +70,7 @@ export async function transferInSteps(
       : outdated === undefined
         ? { type: 'absent' }
         : { type: 'version', version: outdated.version };
-    const written = await write(ask, to, of, found, expiresAtMs, condition);
+    const written = await write(ask, to, of, as, found, expiresAtMs, condition);
     if (written === undefined) return 'occupied';
     if (!moves) return 'done';
     const unchanged = [{ key: from, version, expiresAtMs }];
@@ -86,10 +87,11 @@ async function valueOf(
   ask: Ask,
   key: Uint8Array,
   of: Collection | undefined,
+  as: DocumentKind | undefined,
 ): Promise<{ readonly value: Uint8Array; readonly version: number } | undefined> {
   let answer: KvAnswer;
   try {
-    answer = await ask({ type: 'get', key, pin: true, ...(of && { hash: { type: 'all', of } }) });
+    answer = await ask({ type: 'get', key, as, pin: true, ...(of && { hash: { type: 'all', of } }) });
   } catch (error) {
     if (asDcacheError(error).code === 'WRONG_TYPE') return undefined;
     throw error;
@@ -105,13 +107,14 @@ async function write(
   ask: Ask,
   key: Uint8Array,
   of: Collection | undefined,
+  as: DocumentKind | undefined,
   copied: { readonly value: Uint8Array } | { readonly fields: readonly Field[] },
   expiresAtMs: number | null,
   condition: Condition,
 ): Promise<number | undefined> {
   const lifetime = lifetimeUntil(expiresAtMs);
   if (of === undefined && 'value' in copied) {
-    const set = await ask({ type: 'set', key, value: copied.value, lifetime, condition, returnOld: false });
+    const set = await ask({ type: 'set', key, value: copied.value, as, lifetime, condition, returnOld: false });
     return set.type === 'set' && set.applied ? set.version : undefined;
   }
   const unchanged =

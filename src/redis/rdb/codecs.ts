@@ -41,6 +41,7 @@ import {
   writeString,
   type WriteValue,
 } from './write-values.js';
+import { isJson, MODULE_VERSION, openJson, writeJson } from './dump-json.js';
 
 interface Codec<Source> {
   /** Returns whether a value has this data type. All modules share one type byte, and `moduleNameOf(body)` differs. */
@@ -75,6 +76,7 @@ export const RDB_CODECS: PerType<StringCodec, CollectionCodec> = {
     write: (out, value, _, name) => writeString(out.begin(TYPE.string, name), value),
     open: (body) => body.stringInParts(),
   },
+  json: { reads: isJson, write: writeJson, versionOf: () => MODULE_VERSION, open: openJson },
   hash: {
     reads: (type) => hasItemsOf('hash', type) || isExpiringHash(type),
     write: unorderedWriter('hash'),
@@ -132,7 +134,7 @@ export function tryDataTypeOf(type: number, body: Buffer | Scratch): DataType | 
 export function dataTypeOf(type: number, body: Buffer | Scratch): DataType {
   const found = tryDataTypeOf(type, body);
   if (found !== undefined) return found;
-  throw new DumpError('ERR only strings, hashes, sets, sorted sets, lists and streams can be restored');
+  throw new DumpError('ERR only strings, hashes, sets, sorted sets, lists, streams and JSON documents can be restored');
 }
 
 export const writeValue: WriteValue<ValueSource> = function* (out, value, encoding, name) {

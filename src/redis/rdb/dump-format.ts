@@ -16,7 +16,11 @@ import { CANDIDATE_HASH_VERSION, typeOfRedis } from './dump-expiring-hashes.js';
 import { DumpError, DumpReader, lengthBytes } from './dump-strings.js';
 import { TYPE } from './rdb-types.js';
 import { RdbWriter } from './rdb-writer.js';
-import { ENCODINGS } from './write-values.js';
+import { ENCODINGS, sourceOf } from './write-values.js';
+import { type DocumentKind, isCollection } from '../../core/store/data-types.js';
+import { ByteWriter } from '../../base/byte-writer.js';
+import { writeRawPaced } from '../../base/paced-bytes.js';
+import { importJson } from './dump-json.js';
 
 export { DumpError };
 
@@ -29,7 +33,7 @@ const FOOTER_BYTES = 10;
 
 /** A decoded value. `fields` are in the store's form, and `changes` describes what that form cannot keep. */
 export type DumpedValue =
-  | { readonly of: undefined; readonly value: Uint8Array }
+  | { readonly of: undefined; readonly as?: DocumentKind; readonly value: Uint8Array }
   | { readonly of: Collection; readonly fields: readonly Field[]; readonly changes?: readonly string[] };
 
 const badChecksum = (): DumpError => new DumpError('ERR DUMP payload version or checksum are wrong');
@@ -46,10 +50,14 @@ export function encodeCollectionDump(of: Collection, fields: Uint8Array): Buffer
 /** The size of a piece: a few milliseconds of work, even before the code is JIT-compiled. */
 const CHECKED_BYTES_PER_PIECE = 128 * 1024;
 
-/** Incrementally builds the dump of a string, or of a collection in the encoding of fields.ts. */
-export function* dumpPaced(of: Collection | undefined, value: Uint8Array): Generator<undefined, Buffer, undefined> {
-  const out = new RdbWriter(value.length + 2 * FOOTER_BYTES);
-  yield* writeValue(out, of === undefined ? value : { of, fields: () => eachFieldIn(value) }, ENCODINGS.dump);
+/** Incrementally builds the dump of a string, a document, or a collection in the encoding of fields.ts. */
+export function* dumpPaced(
+  of: Collection | DocumentKind | undefined,
+  value: Uint8Array,
+): Generator<undefined, Buffer, undefined> {
+  const out = new RdbWriter(value.length + 3 * FOOTER_BYTES);
+  const source = isCollection(of) ? { of, fields: () => eachFieldIn(value) } : sourceOf(of ?? 'string', value);
+  yield* writeValue(out, source, ENCODINGS.dump);
   const { buffer, length } = out.skip(FOOTER_BYTES).finishView();
   const dump = Buffer.from(buffer, 0, length);
   const end = dump.length - FOOTER_BYTES;
@@ -107,12 +115,24 @@ export function* decodeDumpPaced(
     body.expectEnd();
     return { of: undefined, value };
   }
+  if (of === 'json') return { of: undefined, as: of, value: yield* decodeJson(body) };
   const fields: Field[] = [];
   const changes: string[] = [];
   const onChange = (change: string): void => void changes.push(change);
   for (const field of RDB_CODECS[of].decode(type, body, { indexesGroups, scratch: IN_MEMORY, onChange }))
     if (field === undefined || fields.push(field) % ITEMS_PER_SLICE === 0) yield;
   return { of, fields, ...(changes.length > 0 && { changes }) };
+}
+
+function* decodeJson(body: DumpReader): Paced<Uint8Array> {
+  const text = new ByteWriter();
+  for (const part of RDB_CODECS.json.open(body).parts) {
+    if (text.length > 0) yield;
+    yield* writeRawPaced(text, part);
+  }
+  const stored = yield* importJson(text.written());
+  if (typeof stored === 'string') throw new DumpError(`ERR Bad data format: ${stored}`);
+  return stored;
 }
 
 /**

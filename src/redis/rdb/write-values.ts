@@ -55,6 +55,15 @@ export const ENCODINGS = {
   dump: { expiringHash: EXPIRING_HASH_TYPES.valkey, hasActiveTimes: false },
 } as const satisfies Record<string, Encoding>;
 
+const PART_BYTES = 256 * 1024;
+
+export function sourceOf(type: StringLike, bytes: Uint8Array): StringSource {
+  function* parts(): Generator<Uint8Array, void> {
+    for (let at = 0; at < bytes.length; at += PART_BYTES) yield bytes.subarray(at, at + PART_BYTES);
+  }
+  return { of: undefined, type, length: bytes.length, parts };
+}
+
 export function* writeString(out: RdbWriter, value: StringSource): Paced<void> {
   out.count(value.length);
   for (const part of value.parts()) if (out.raw(part).isPauseDue(part.length)) yield;

@@ -23,6 +23,8 @@ export interface CommandContext extends StreamWriter {
   readonly isStaged?: boolean;
   /** Whether the command runs on an overlay in a cluster that stages it if it is large. */
   readonly canBeStaged?: boolean;
+  /** Whether a generic command may create a JSON document. */
+  readonly allowsJson?: boolean;
   /** Whether the requests since the last pause have handled so much that the handler should pause. */
   readonly isPauseDue?: boolean;
   /**

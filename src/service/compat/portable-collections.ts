@@ -12,9 +12,15 @@ import type { KeyRequest, KvRequest, ScanEntry } from '../../core/store/requests
 import { compacted, elementsIn, fieldsOfNew } from '../../core/types/elements.js';
 import { List } from '../../core/types/list.js';
 import { ROOT_NAME, TreeRoot } from '../../core/types/tree-root.js';
+import { DcacheError } from '../../base/errors.js';
 
-/** @param withFieldExpiry Whether the client reads the expiry times of hash fields. */
-export function toPortable(entry: ScanEntry, withFieldExpiry = false): ScanEntry {
+/**
+ * @param withFieldExpiry Whether the client reads the expiry times of hash fields.
+ * @param withDocuments Whether it can tell documents from strings. An older one would dump them as strings.
+ */
+export function toPortable(entry: ScanEntry, withFieldExpiry = false, withDocuments = false): ScanEntry {
+  if (entry.as !== undefined && entry.value.length > 0 && !withDocuments)
+    throw new DcacheError('INVALID_ARGUMENT', 'the keys include JSON documents; read them with dcache 0.7.0 or later');
   if (entry.isHash === true && entry.of === undefined && !withFieldExpiry)
     return { ...entry, value: withoutExpiryTimes(entry.value) };
   if (entry.of !== 'list' && entry.of !== 'zset') return entry;

@@ -14,6 +14,7 @@ import {
   isHashRequest,
   type KvRequest,
   setsFieldExpiry,
+  isDocumentRequest,
 } from '../../core/store/requests.js';
 import { isScripted } from '../../core/store/scripts.js';
 import type { AuthContext } from '../access.js';
@@ -44,7 +45,7 @@ export class VersionGate {
   /** Returns whether the request must go through `divert`, and updates `isOpen`. */
   isTooNew(request: KvRequest): boolean {
     const features = this.deps.features();
-    this.isOpen = features.longStrings;
+    this.isOpen = features.json;
     if (!features.longStrings && needsLongString(request)) return true;
     if (!features.largeElements && isOversized(request)) return true;
     return missingFeature(request, features) !== undefined || (!features.extendedRequests && requiresVersion2(request));
@@ -83,7 +84,7 @@ export class VersionGate {
       caller.onFailure(
         missingFeatureError(
           missing,
-          isScripted(request) ? 'scripts' : missing === 'valkey9Commands' ? 'field TTLs' : missing,
+          isScripted(request) ? 'scripts' : missing === 'valkey9Commands' ? 'field TTLs' : undefined,
         ),
       );
     });
@@ -110,18 +111,27 @@ export class VersionGate {
 }
 
 /** @param what The plural noun for what was asked. */
-export function missingFeatureError(feature: Feature, what: string = feature): DcacheError {
+export function missingFeatureError(
+  feature: Feature,
+  what: string = feature === 'json' ? 'JSON documents' : feature,
+): DcacheError {
   const needed = `${what} need release ${releaseOf(FEATURE_VERSIONS[feature])} on all nodes`;
   return new DcacheError('INVALID_ARGUMENT', `${needed}: dcache cluster status lists the older nodes`);
 }
 
 /** Returns the refusal of a Redis command that needs a feature. */
 export function missingCommandError(feature: Feature, name: string): DcacheError {
-  return missingFeatureError(feature, feature === 'valkey9Commands' ? `${name.toUpperCase()} commands` : feature);
+  return missingFeatureError(feature, feature === 'valkey9Commands' ? `${name.toUpperCase()} commands` : undefined);
+}
+
+/** Returns whether a script or transaction must refuse a command with this feature, because older nodes lack its name. */
+export function isUnknownCommand(needs: Feature | undefined, features: Features): needs is 'valkey9Commands' | 'json' {
+  return (needs === 'valkey9Commands' || needs === 'json') && !features[needs];
 }
 
 /** Returns the feature that the request needs and the cluster lacks, among those that cannot be emulated. */
 function missingFeature(request: KvRequest, features: Features): Feature | undefined {
+  if (!features.json && isDocumentRequest(request)) return 'json';
   if (!features.valkey9Commands && setsFieldExpiry(request)) return 'valkey9Commands';
   if (!features.expiringCounts && request.type === 'count' && request.onlyExpiring) return 'expiringCounts';
   if (!features.collections && isCollectionRequest(request)) return 'collections';

@@ -116,7 +116,7 @@ export class LargeWrites {
     if (known !== undefined) return known;
     const { store } = this.deps.primary;
     if (patchOf(store, request) !== undefined) return undefined;
-    const isLarge = store.lookUp(request.key, nowMs) === 'hit' && !store.entry.isHash;
+    const isLarge = store.lookUp(request.key, nowMs) === 'hit' && store.entry.isString;
     if (!isLarge || store.entry.valueBytes <= this.deps.sizes.largeValueBytes) return undefined;
     const { valueBytes, version } = store.entry;
     const offset = request.type === 'append' ? valueBytes : request.offset;

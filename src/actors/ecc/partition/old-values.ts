@@ -38,7 +38,7 @@ export class OldValues {
     const wantsOld = request.type === 'expire' ? request.returnValue : 'returnOld' in request && request.returnOld;
     if (wantsOld !== true) return undefined;
     const { store } = this.primary;
-    if (store.lookUp(request.key, nowMs) !== 'hit' || store.entry.isHash) return undefined;
+    if (store.lookUp(request.key, nowMs) !== 'hit' || !store.entry.isString) return undefined;
     const { valueBytes, version } = store.entry;
     if (valueBytes <= this.sizes.largeValueBytes || store.entry.isLongString) return undefined;
     const copy = this.copies.get(pending) ?? { version, bytes: new Uint8Array(valueBytes), copiedBytes: 0 };

@@ -234,7 +234,9 @@ export class OptimisticReads {
   private run({ request: { script, requests }, reads }: Program): Uint8Array | undefined {
     if (script.replyToValues !== undefined) {
       if (reads.some(({ snapshot }) => snapshot?.isWhole === false && snapshot.of === undefined)) return undefined;
-      const values = reads.map(({ snapshot }) => (snapshot && snapshot.of === undefined ? snapshot.content : null));
+      const values = reads.map(({ snapshot }) =>
+        snapshot && (snapshot.of ?? snapshot.as) === undefined ? snapshot.content : null,
+      );
       const bytes = values.reduce((sum, value) => sum + (value?.length ?? 0), 0);
       return bytes > LIMITS.maxTransactionBytes ? undefined : script.replyToValues(values);
     }

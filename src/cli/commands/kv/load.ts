@@ -21,6 +21,7 @@ import { watchEvictions } from '../../transfer/restore/evictions.js';
 import { loadLibraries } from '../../transfer/restore/load-rdb.js';
 import { type Input, type InputFile, isPipe, openInput, sizeOf } from '../../transfer/restore/redis-files.js';
 import { type Restored, restoreFiles } from '../../transfer/restore/restore-files.js';
+import { missingFeatureError } from '../../../service/compat/version-gate.js';
 
 export default class KvLoad extends BaseCommand {
   static override summary = 'Import keys from files or from a running Redis';
@@ -35,12 +36,13 @@ export default class KvLoad extends BaseCommand {
     'are loaded.\n\nRDB and AOF files and AOF directories are loaded as by `restore --merge`. Other ' +
     'Redis exports must be JSON from redis-dump or rdb-tools, and memcached exports must come ' +
     'from memcached-tool.\n\nFrom a Redis, a Valkey, a whole Redis Cluster or the Redis port of another ' +
-    'dcache, all keys except module types are copied, each into its database and with its remaining TTL: ' +
+    'dcache, all keys except those of modules other than JSON are copied, each into its database and with its ' +
+    'remaining TTL: ' +
     'redis://[[user]:password@]host[:port][/database], or rediss:// for TLS. With a database number, only ' +
     'that database is copied, into database 0. The password can also be in REDISCLI_AUTH, which keeps it out ' +
     'of the process list. Other types are counted and skipped. The source keeps serving; writes during the ' +
     'import may or may not be copied.\n\nIf data is left out or changed, the exit code is 6 ' +
-    'unless --allow names the kind. Module types, keys over a limit, NULL values, unknown columns and the missing ' +
+    'unless --allow names the kind. Other types, keys over a limit, NULL values, unknown columns and the missing ' +
     'lines of a dump are only reported, unless --strict is given.';
   static override examples = [
     '<%= config.bin %> kv load fruit.jsonl',
@@ -199,17 +201,19 @@ async function* batchesOf(
 }
 
 /**
- * Adapts batches to the cluster version. Rejects with INVALID_ARGUMENT before any key is set in a database that some
- * nodes do not support.
+ * Adapts batches to the cluster version. Rejects with INVALID_ARGUMENT before any key is set in a database, or with a
+ * type, that some nodes do not support.
  */
 async function* supported(batches: AsyncIterable<RecordBatch>, flags: Connection): AsyncGenerator<RecordBatch> {
   let features: Features | undefined;
   for await (const { records, position } of batches) {
     const hasDatabases = records.some(({ key }) => databaseOf(key) > 0);
-    if (hasDatabases || records.some(({ endsAtMs }) => endsAtMs !== undefined))
+    const hasDocuments = records.some(({ as }) => as !== undefined);
+    if (hasDatabases || hasDocuments || records.some(({ endsAtMs }) => endsAtMs !== undefined))
       features ??= featuresOf((await fetchCaughtUpReport(flags)).clusterVersion);
     if (hasDatabases && features?.databases === false)
       throw new DcacheError('INVALID_ARGUMENT', `there are keys in databases other than 0: ${UNSUPPORTED_MESSAGE}`);
+    if (hasDocuments && features?.json === false) throw missingFeatureError('json');
     yield { records: features?.extendedRequests === false ? records.map(withRelativeExpiry) : records, position };
   }
 }

@@ -1,12 +1,10 @@
 import { Flags } from '@oclif/core';
-import { formatKey, formatLine, formatValue, parseKeyArgument } from '../../../base/bytes.js';
-import { scanWithHashes } from '../../../client/hashes.js';
-import type { Collection } from '../../../core/store/collection.js';
-import type { Field } from '../../../core/store/collections/fields.js';
+import { formatKey, formatLine, parseKeyArgument } from '../../../base/bytes.js';
+import { scanWithHashes, type ItemOrHash } from '../../../client/hashes.js';
 import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
 import { patternHint, prefixArg } from '../../flags/kv-flags.js';
 import { isStdoutClosed } from '../../output/output.js';
-import { formatCollection } from '../../transfer/types/table.js';
+import { formatCollection, TRANSFER_TYPES } from '../../transfer/types/table.js';
 
 export default class KvScan extends BaseCommand {
   static override summary = 'List keys, with --values also their values';
@@ -31,18 +29,18 @@ export default class KvScan extends BaseCommand {
     const { values, limit = Infinity } = flags;
     const options = { prefix: args.prefix && parseKeyArgument(args.prefix), keyType: 'bytes' } as const;
     const shown: object[] = [];
-    const show = (key: Buffer, value?: Buffer, fields?: readonly Field[], of?: Collection): boolean => {
+    const show = (key: Buffer, { value, fields, of, as }: Partial<ItemOrHash> = {}): boolean => {
       const hash = fields && formatCollection(fields, of);
       const line = hash === undefined ? value && formatLine(value) : JSON.stringify(Object.values(hash)[0]);
       this.log(line === undefined ? formatLine(key) : `${formatLine(key)}\t${line}`);
-      if (this.jsonEnabled()) shown.push({ ...formatKey(key), ...(hash ?? (value && formatValue(value))) });
+      if (this.jsonEnabled())
+        shown.push({ ...formatKey(key), ...(hash ?? (value && TRANSFER_TYPES[as ?? 'string'].format(value))) });
       return ++count < limit && !isStdoutClosed();
     };
     let count = 0;
     await withClient(flags, async (client) => {
       if (values) {
-        for await (const { key, value, fields, of } of scanWithHashes(client, options))
-          if (!show(key, value, fields, of)) return;
+        for await (const item of scanWithHashes(client, options)) if (!show(item.key, item)) return;
       }
       if (!values) for await (const key of client.keys(options)) if (!show(key)) return;
     });

@@ -97,7 +97,7 @@ export function* allPartsOf(entry: RdbKey, maxSetBytes: number): Generator<Sampl
   if (storable === undefined || expiresAtMs <= Date.now()) return;
   const { key, value } = storable;
   if (mayExceedLimit(value, key) && !finished(contentOf(value, { key, name, features: FEATURES, leftOut }))) return;
-  const part = { key, type: value.of ?? 'string', hasExpiry: expiresAtMs < Infinity, scale: 1 } as const;
+  const part = { key, type: value.dataType, hasExpiry: expiresAtMs < Infinity, scale: 1 } as const;
   if (value.of !== undefined) {
     for (const fields of groupsOf(value.fields(), Infinity, MEASURED_BYTES, (field) => (field ? fieldBytes(field) : 0)))
       yield { ...part, bytes: encodeFields(fields.filter((field) => field !== undefined)) };
@@ -130,7 +130,7 @@ export class FileKeys {
     const { key, value } = storable;
     if (mayExceedLimit(value, key) && !finished(contentOf(value, { key, name, features: FEATURES, leftOut }))) return;
     if (expiresAtMs <= this.nowMs) expired.since++;
-    const type = value.of ?? 'string';
+    const type = value.dataType;
     counts.set(type, (counts.get(type) ?? 0) + 1);
     // The file may hold a value compressed.
     const size = RECORD_BYTES + key.length + Math.max(value.encodedBytes, value.maxStringBytes);

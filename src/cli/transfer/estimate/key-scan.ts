@@ -79,7 +79,7 @@ async function sizesOf(connection: RedisConnection, names: readonly Buffer[]): P
     return type === 'none' ? [] : { name, type: typeNamed(type) ?? String(type), usage: usages[i] ?? 0 };
   });
   const asked = keys.flatMap(({ name, type, usage }) => {
-    const needsLength = usage === 0 || (isStringLike(type) && usage > LIMITS.maxValueBytes);
+    const needsLength = usage === 0 || (type === 'string' && usage > LIMITS.maxValueBytes);
     return needsLength && isSupportedType(type) ? [[TRANSFER_TYPES[type].lengthCall(name), name] as const] : [];
   });
   const replies = await connection.sendAll(asked.map(([redisCall]) => redisCall));
@@ -89,10 +89,10 @@ async function sizesOf(connection: RedisConnection, names: readonly Buffer[]): P
     if (reply instanceof Error && !isWrongType(reply)) throw replyProblem(connection.name, reply);
     const length = typeof reply === 'number' ? reply : undefined;
     const guess = ASSUMED_KEY_BYTES + name.length + (length ?? 0) * (isStringLike(type) ? 1 : ASSUMED_ELEMENT_BYTES);
-    const stringBytes = isStringLike(type) ? length : undefined;
+    const stringBytes = type === 'string' ? length : undefined;
     return { name, type, bytes: usage || guess, isMeasured: usage > 0, stringBytes };
   });
 }
 
-/** Returns whether the reply means that a key has been replaced since its type was asked. */
-export const isWrongType = ({ message }: Error): boolean => message.startsWith('WRONGTYPE');
+/** Returns whether the reply means that a key has been replaced since its type was asked. RedisJSON has its own. */
+export const isWrongType = ({ message }: Error): boolean => /^(?:WRONGTYPE|Existing key has wrong)/.test(message);

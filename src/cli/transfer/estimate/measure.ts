@@ -19,7 +19,7 @@ import type { Zstandard } from '../../../core/compression/zstandard.js';
 import { fieldsIn } from '../../../core/store/collections/fields.js';
 import { Recompression } from '../../../core/store/compression/recompression.js';
 import { type SampledValue, sampleValues, withOwners } from '../../../core/store/compression/sample-values.js';
-import type { DataType } from '../../../core/store/data-types.js';
+import { type DataType, isCollection } from '../../../core/store/data-types.js';
 import { ALL_DATABASES } from '../../../core/store/databases.js';
 import { type MemoryRules, NO_LIMIT } from '../../../core/store/reclaim/memory-limiter.js';
 import { requestBytes } from '../../../core/store/request-sizes.js';
@@ -206,7 +206,8 @@ class SampleStore {
   /** Sends the requests of RESTORE. */
   private write({ key, type, bytes, hasExpiry }: SampledKey): void {
     const lifetime = hasExpiry ? SOME_TTL : NO_EXPIRY;
-    if (type === 'string')
+    // A document takes as much memory as a string.
+    if (!isCollection(type))
       return this.apply({ type: 'set', key, value: bytes, lifetime, condition: ALWAYS, returnOld: false });
     for (const fields of chunksOf(type === 'zset' ? compacted(fieldsIn(bytes)) : fieldsIn(bytes)))
       this.apply({ type: 'change-hash', key, change: { type: 'set', fields, of: type } });

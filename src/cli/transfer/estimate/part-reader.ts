@@ -73,9 +73,9 @@ async function readRange(connection: RedisConnection, key: SupportedKey): Promis
   const [length] = (await askSource([TRANSFER_TYPES[type].lengthCall(name)])) ?? [];
   if (typeof length !== 'number') return 'gone';
   if (!isCollection(type)) {
-    const blocks = await TRANSFER_TYPES[type].sample(askSource, name, rangesOf(length));
-    if (blocks === undefined) return 'gone';
-    return { type, bytes: concatBytes(blocks), scale: Math.max(1, length / PART_BYTES) };
+    const read = await TRANSFER_TYPES[type].sample(askSource, name, length, rangesOf);
+    if (typeof read === 'string') return read;
+    return { type, bytes: concatBytes(read.blocks), scale: Math.max(1, read.length / PART_BYTES) };
   }
   const { sample, emptyFields } = TRANSFER_TYPES[type];
   if (length === 0) return emptyFields === undefined ? 'gone' : partOfFields(type, emptyFields(), 1);

@@ -20,6 +20,8 @@ import { fieldIn } from '../redis-source/reply-fields.js';
 import { followProblem } from './follow-probe.js';
 
 const MAX_NAMED = 20;
+/** Valkey implements its scripts as a module, and has its own name for that of JSON. */
+const BUILT_IN_MODULES: ReadonlySet<string> = new Set(['lua', 'ReJSON', 'json']);
 /** Replicas, Sentinels and operators send these, not applications. */
 const ADMINISTRATIVE = new Set(
   'psync replicaof slaveof failover bgrewriteaof restore-asking shutdown debug'.split(' '),
@@ -128,8 +130,7 @@ export class SourceCheck {
     ]);
     for (const module of Array.isArray(modules) ? modules : []) {
       const name = String(fieldIn(module, 'name'));
-      // Valkey implements its scripts as a module.
-      if (name !== 'lua') notes.add(`the module ${name} is loaded, and dcache has no modules`);
+      if (!BUILT_IN_MODULES.has(name)) notes.add(`the module ${name} is loaded, and dcache lacks it`);
     }
     if (replica instanceof Error)
       notes.add(`${connection.name} accepts no replica with this user, so --follow cannot work`);

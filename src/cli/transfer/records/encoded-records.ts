@@ -10,6 +10,7 @@ import { longestPatchedKey } from '../../../core/store/segments/patches.js';
 import type { PacedFields } from '../../../core/types/fields.js';
 import type { EncodedValue } from '../../../redis/rdb/encoded-value.js';
 import type { KvRecord } from './record.js';
+import { importJson } from '../../../redis/rdb/dump-json.js';
 
 /** A larger value is decoded only while it is written. Decoded fields take up to a hundred times their encoded size. */
 export const EAGER_DECODE_BYTES = 64 * 1024;
@@ -21,12 +22,12 @@ export interface ContentOptions {
   /** The key in the store's form, and as it is reported. */
   readonly key: Buffer;
   readonly name: Buffer;
-  readonly features: Pick<Features, 'longStrings' | 'valkey9Commands'>;
+  readonly features: Pick<Features, 'longStrings' | 'valkey9Commands' | 'json'>;
   readonly leftOut: OmissionReport;
   readonly mapFieldExpiry?: ((atMs: number) => number) | undefined;
 }
 
-export type Content = Pick<KvRecord, 'value' | 'fields' | 'of' | 'large'>;
+export type Content = Pick<KvRecord, 'value' | 'fields' | 'of' | 'as' | 'large'>;
 
 /** Returns false if the value is within all size limits, which it finds out without decoding. */
 export function mayExceedLimit(value: EncodedValue, key: Uint8Array): boolean {
@@ -45,6 +46,13 @@ export function* contentOf(value: EncodedValue, options: ContentOptions): Paced<
     if (length > max) return refuse('the value', length, max);
     if (length > EAGER_DECODE_BYTES) return { value: NO_VALUE, large: { length, parts: () => value.parts() } };
     return { value: Buffer.concat([...value.parts()]) };
+  }
+  if (value.dataType === 'json') {
+    if (!features.json) return void leftOut.add('type', name, 'JSON documents need release 0.7.0 on all nodes');
+    if (value.length > LIMITS.maxValueBytes) return refuse('the document', value.length, LIMITS.maxValueBytes);
+    const text = yield* importJson(Buffer.concat([...value.parts()]));
+    if (typeof text === 'string') return void leftOut.addRefused(name, `the document is invalid: ${text}`);
+    return { value: Buffer.from(text.buffer, text.byteOffset, text.length), as: 'json' };
   }
 
   const of: Pick<Content, 'of'> | undefined = value.dataType === 'hash' ? undefined : { of: value.dataType };

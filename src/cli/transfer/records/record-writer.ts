@@ -8,7 +8,7 @@ import { LIMITS } from '../../../base/limits.js';
 import type { DcacheClient } from '../../../client/client.js';
 import { requestsOf } from '../../../client/hashes.js';
 import type { Field } from '../../../core/store/collections/fields.js';
-import { ALWAYS, NO_EXPIRY, type Lifetime } from '../../../core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type Lifetime, replacement } from '../../../core/store/requests.js';
 import { STANDARD_LAYOUT } from '../../../core/store/segments/layout.js';
 import { longestPatchedKey } from '../../../core/store/segments/patches.js';
 import { clampExpiry } from '../../../redis/definition/command.js';
@@ -68,12 +68,14 @@ export class RecordWriter {
 
   /** Returns false, and writes nothing, if the key or all its fields have expired. */
   async write(record: KvRecord): Promise<boolean> {
-    const { key, value, fields, large, endsAtMs = Infinity } = record;
+    const { key, value, fields, large, as, endsAtMs = Infinity } = record;
     const nowMs = this.keepsExpired ? 0 : Date.now();
     if (endsAtMs <= nowMs) return false;
     const content = large ?? (fields === undefined ? undefined : { fields: () => fields });
     if (content !== undefined && 'fields' in content) return this.writeCollection(record, content, nowMs);
-    await this.writeString(key, content ?? value, this.lifetimeOf(record));
+    const lifetime = this.lifetimeOf(record);
+    if (as === undefined) await this.writeString(key, content ?? value, lifetime);
+    else await this.retries.run(() => this.ask(replacement(key, value, lifetime, as)));
     return true;
   }
 

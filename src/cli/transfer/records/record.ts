@@ -20,6 +20,7 @@ import {
   RecordError,
   textBytes,
 } from './fields.js';
+import { type DocumentKind, isCollection } from '../../../core/store/data-types.js';
 
 export interface KvRecord {
   /** The key in the store's form, including its database marker. */
@@ -33,6 +34,8 @@ export interface KvRecord {
   readonly fields?: readonly Field[];
   /** The collection type. Defaults to a hash. */
   readonly of?: Collection;
+  /** Marks `value` as a document. */
+  readonly as?: DocumentKind;
   /** A value that is produced only while it is written, in place of `value` or `fields`. */
   readonly large?: LargeString | LargeCollection;
 }
@@ -67,12 +70,12 @@ export type Fields = Partial<Record<FieldName, unknown>>;
  * @param marks Further fields (trailer.ts).
  */
 export function writeJsonLine(
-  { key, value, fields, of = 'hash', ttlMs }: ItemOrHash,
+  { key, value, fields, of = 'hash', as, ttlMs }: ItemOrHash,
   nowMs: number,
   marks?: object,
 ): string {
   const { format, formatDump = format } = TRANSFER_TYPES[of];
-  const shown = fields === undefined ? TRANSFER_TYPES.string.format(value) : formatDump(fields);
+  const shown = fields === undefined ? TRANSFER_TYPES[as ?? 'string'].format(value) : formatDump(fields);
   const database = databaseOf(key);
   const name = { ...formatKey(nameOf(key)), ...(database === 0 ? undefined : { db: database }) };
   const record = {
@@ -104,6 +107,7 @@ export function recordOfJson(json: Readonly<Record<string, unknown>>, unknown: S
   }
   const record = recordOf(fields);
   if (type === 'string') return record;
+  if (!isCollection(type)) return { ...record, as: type };
   return { ...withFields(record, found ?? []), ...(type !== 'hash' && { of: type }) };
 }
 

@@ -103,7 +103,7 @@ async function readCollection(
 
 /**
  * Reads those keys that are strings and that dcache accepts.
- * @param collections Receives the keys that are collections.
+ * @param collections Receives the keys that are collections or documents.
  * @param ask Builds the request for a value or a part of it.
  */
 async function readValues(
@@ -190,7 +190,7 @@ export function problemOf(key: Buffer, valueBytes: number): string | undefined {
 }
 
 /**
- * Reads a point-in-time copy of any collection other than a hash. Returns undefined in the same cases as `readHash`.
+ * Reads a point-in-time copy of any type but a string or hash. Returns undefined in the same cases as `readHash`.
  */
 async function readDump(
   connection: RedisConnection,
@@ -213,7 +213,7 @@ async function readDump(
     });
     // The key may have changed its type.
     if (value.dataType === 'string' || value.dataType === 'hash') return undefined;
-    const features = { longStrings: false, valkey9Commands: false };
+    const features = { longStrings: false, valkey9Commands: false, json: true };
     return await inSlices(contentOf(value, { key, name: key, features, leftOut }));
   } catch (error) {
     if (!(error instanceof DumpError)) throw error;

@@ -34,7 +34,7 @@ export class KeyChanged extends Error {}
 export function* call<Reply>(...words: RedisCall): Reads<Reply> {
   const reply = yield ['callBuffer', ...words];
   if (!(reply instanceof Error)) return reply as Reply;
-  if (/^(?:WRONGTYPE|NOGROUP|ERR no such key)/.test(reply.message)) throw new KeyChanged();
+  if (/^(?:WRONGTYPE|Existing key has wrong|NOGROUP|ERR no such key)/.test(reply.message)) throw new KeyChanged();
   throw new DcacheError('INVALID_ARGUMENT', `${words[0]} failed, so the keys cannot be compared: ${reply.message}`);
 }
 

@@ -10,8 +10,10 @@ export const STRING: StringTransfer = {
   parse: () => undefined,
   digest: readString,
   lengthCall: (key) => ['strlen', key],
-  sample: async (ask, key, ranges) =>
-    (await ask(ranges.map(([start, end]) => ['getrangeBuffer', key, start, end - 1]))) as Buffer[] | undefined,
+  async sample(ask, key, length, rangesOf) {
+    const blocks = await ask(rangesOf(length).map(([start, end]) => ['getrangeBuffer', key, start, end - 1]));
+    return blocks === undefined ? 'gone' : { length, blocks: blocks as Buffer[] };
+  },
 };
 
 function* readString(key: Buffer, hash: Hash): Reads {

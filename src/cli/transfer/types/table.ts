@@ -7,6 +7,7 @@ import { HASH } from './hash.js';
 import { STREAM } from './stream.js';
 import { STRING } from './string.js';
 import type { CollectionTransfer, ParsedValue, StringTransfer } from './transfer-type.js';
+import { JSON_DOCUMENT } from './json.js';
 
 /** A record has the first type that parses it, and is otherwise a string. */
 export const TRANSFER_TYPES: PerType<StringTransfer, CollectionTransfer> = {
@@ -16,6 +17,7 @@ export const TRANSFER_TYPES: PerType<StringTransfer, CollectionTransfer> = {
   set: SET,
   zset: SORTED_SET,
   list: LIST,
+  json: JSON_DOCUMENT,
 };
 
 const PARSE_ORDER = Object.keys(TRANSFER_TYPES) as readonly DataType[];

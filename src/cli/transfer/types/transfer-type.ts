@@ -20,17 +20,18 @@ interface TransferType<Value> {
   readonly parse: (json: Json) => ParsedValue | undefined;
   /** Adds the logical contents of a key to `hash`, whatever their encoding. */
   readonly digest: (key: Buffer, hash: Hash, scratch: ScratchSpace) => Reads;
-  /** Returns the command that counts the elements of a collection, or the bytes of another type. */
+  /** Returns the command that counts the elements of a collection, the bytes of a string, or the memory of a document. */
   readonly lengthCall: (key: Buffer) => RedisCall;
 }
 
 export interface StringTransfer extends TransferType<Uint8Array> {
-  /** Reads ranges of the value, whose ends are exclusive. Returns undefined if the key is gone. */
+  /** Reads ranges of the value, whose ends are exclusive. `size` is the reply to `lengthCall`. */
   readonly sample: (
     ask: AskSource,
     key: Buffer,
-    ranges: readonly (readonly [start: number, end: number])[],
-  ) => Promise<readonly Uint8Array[] | undefined>;
+    size: number,
+    rangesOf: (length: number) => readonly (readonly [start: number, end: number])[],
+  ) => Promise<{ readonly length: number; readonly blocks: readonly Uint8Array[] } | 'gone' | 'too large'>;
 }
 
 export interface CollectionTransfer extends TransferType<readonly Field[]> {

@@ -13,6 +13,7 @@ import { type Collection, collectionNumber, tryCollectionOf } from '../collectio
 import { DATABASES } from '../databases.js';
 import { collectionEntry, asRejection, type KeyReply, type ScanEntry, type KvReply } from '../requests.js';
 import { flags, readTime, REQUEST, SCRIPTED, writeTime } from './request-codec.js';
+import { documentNumber, documentOf } from '../data-types.js';
 
 /**
  * A reply on a link. `by-session` means that nothing was done, because the request or its reply is too large for a
@@ -36,12 +37,15 @@ const COUNT_WITH_OTHER_DB_KEYS = 25;
 const SCAN_WITH_COLLECTIONS = 26;
 /** The kind of a step of a flush, which occurs only in completion records. */
 const FLUSH_STEP = 27;
+/** A prefix of a scan page with documents. It has a byte for each entry, with the number of its kind or 0. */
+const WITH_DOCUMENTS = 28;
 /**
- * Flags in the description of a key. They indicate that its field count follows, and also which kind of collection it
- * is.
+ * Flags in the description of a key. They indicate that its field count follows, and also which kind of collection or
+ * document it is.
  */
 const IS_HASH = 2;
 const IS_COLLECTION = 4;
+const IS_DOCUMENT = 8;
 
 const COLLECTION_STEP = 8;
 
@@ -100,17 +104,20 @@ export function writeAnswer(writer: ByteWriter, answer: Answer): void {
       }
       return;
     case 'inspect': {
-      const { found, version, valueBytes, ttlMs, expiresAtMs, fieldCount, of } = answer;
+      const { found, version, valueBytes, ttlMs, expiresAtMs, fieldCount, of, as } = answer;
       const kind = (fieldCount === undefined ? 0 : IS_HASH) + (of === undefined ? 0 : IS_COLLECTION);
-      writer.uint8(ANSWER.inspect).uint8((found ? 1 : 0) + kind);
+      writer.uint8(ANSWER.inspect).uint8((found ? 1 : 0) + kind + (as === undefined ? 0 : IS_DOCUMENT));
       writer.varint(version).varint(valueBytes);
       writeTime(writer, ttlMs);
       writeTime(writer, expiresAtMs);
       if (fieldCount !== undefined) writer.varint(fieldCount);
       if (of !== undefined) writer.uint8(collectionNumber(of));
+      if (as !== undefined) writer.uint8(documentNumber(as));
       return;
     }
     case 'scan': {
+      if (answer.entries.some(({ as }) => as !== undefined))
+        writer.uint8(WITH_DOCUMENTS).lengthAndBytes(Uint8Array.from(answer.entries, ({ as }) => documentNumber(as)));
       const hasOthers = answer.entries.some(({ of }) => of !== undefined);
       const hashes: number[] = [];
       answer.entries.forEach(({ isHash, of = 'hash' }, i) => {
@@ -203,15 +210,19 @@ export function readAnswer(reader: ByteReader): Answer {
     case ANSWER.transaction:
       return readTransactionAnswer(reader);
     case ANSWER.inspect: {
-      const bits = flags(reader, 1 + IS_HASH + IS_COLLECTION);
+      const bits = flags(reader, 1 + IS_HASH + IS_COLLECTION + IS_DOCUMENT);
       const version = reader.varint();
       const valueBytes = reader.varint();
       const ttlMs = readTime(reader);
       const expiresAtMs = readTime(reader);
       const fields = (bits & IS_HASH) === 0 ? {} : { fieldCount: reader.varint() };
       const of = (bits & IS_COLLECTION) === 0 ? {} : { of: readCollection(reader.uint8()) };
-      return { type: 'inspect', found: (bits & 1) === 1, version, valueBytes, ttlMs, expiresAtMs, ...fields, ...of };
+      const as = (bits & IS_DOCUMENT) === 0 ? undefined : documentOf(reader.uint8());
+      const found = (bits & 1) === 1;
+      return { type: 'inspect', found, version, valueBytes, ttlMs, expiresAtMs, ...fields, ...of, ...(as && { as }) };
     }
+    case WITH_DOCUMENTS:
+      return readPageWithDocuments(reader);
     case ANSWER.scan:
     case SCAN_WITH_HASHES:
     case SCAN_WITH_COLLECTIONS: {
@@ -282,6 +293,19 @@ export function hasBytes(answer: Answer): boolean {
     default:
       return assertNever(answer, 'answer');
   }
+}
+
+const PAGE_KINDS: readonly unknown[] = [ANSWER.scan, SCAN_WITH_HASHES, SCAN_WITH_COLLECTIONS];
+
+function readPageWithDocuments(reader: ByteReader): Answer {
+  const numbers = reader.lengthAndBytes();
+  const page = PAGE_KINDS.includes(reader.peek()) ? readAnswer(reader) : undefined;
+  if (page?.type !== 'scan') throw new MalformedBytes('only a scan page lists documents');
+  const entries = page.entries.map((entry, i) => {
+    const as = documentOf(numbers[i] ?? 0);
+    return as === undefined ? entry : { as, ...entry };
+  });
+  return { ...page, entries };
 }
 
 function readTransactionAnswer(reader: ByteReader): Extract<Answer, { readonly type: 'transaction' }> {

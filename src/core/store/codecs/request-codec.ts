@@ -23,7 +23,9 @@ import {
   type Lifetime,
   type LifetimeCondition,
   type SeenKey,
+  documentSet,
 } from '../requests.js';
+import { documentNumber, documentOf } from '../data-types.js';
 
 export const REQUEST = {
   get: 1,
@@ -55,6 +57,9 @@ const AFTER_MISS = 20;
 export const SCRIPTED = 30;
 /** A prefix that carries the ID of a write, from cluster version 11 on. */
 const IDENTIFIED = 31;
+/** A prefix of a get or set, from cluster version 12 on. Its byte has the number of a document's kind, and a flag. */
+const OF_DOCUMENT = 32;
+const KEEPS_TYPE = 128;
 /**
  * The TTL kind, the condition and the one-bit options of a request share one byte, which is the sum of one value of
  * each.
@@ -77,6 +82,10 @@ const FROM_TAG = 32;
 /** Encodes a valid request, copying its key and value. A get's request for a pinned value is not encoded. */
 export function writeRequest(writer: ByteWriter, request: KvRequest): void {
   if (request.writeId !== undefined) encodeWriteId(writer.uint8(IDENTIFIED), request.writeId);
+  if ((request.type === 'get' || request.type === 'set') && request.as !== undefined) {
+    const keepsType = request.type === 'set' && request.keepsType === true;
+    writer.uint8(OF_DOCUMENT).uint8(documentNumber(request.as) + (keepsType ? KEEPS_TYPE : 0));
+  }
   if (request.type === 'get' && request.notesMiss === true) writer.uint8(NOTING_MISS);
   if (request.type === 'set' && request.condition.type === 'absent' && request.condition.miss !== undefined) {
     writer.uint8(AFTER_MISS).lengthAndBytes(Buffer.from(request.condition.miss));
@@ -199,6 +208,8 @@ function readFields(reader: ByteReader): KvRequest {
       const key = reader.lengthAndBytes();
       return { type: 'get', key, hash: decodeFieldQuery(reader) };
     }
+    case OF_DOCUMENT:
+      return readDocumentRequest(reader);
     case NOTING_MISS: {
       const next = reader.peek();
       const get = next === REQUEST.get || next === GET_PART ? readFields(reader) : undefined;
@@ -294,6 +305,17 @@ function readFields(reader: ByteReader): KvRequest {
     default:
       throw new MalformedBytes(`a request of unknown kind ${kind}`);
   }
+}
+
+const DOCUMENT_REQUESTS: readonly unknown[] = [REQUEST.get, REQUEST.set, GET_PART, GET_HASH, NOTING_MISS, AFTER_MISS];
+
+function readDocumentRequest(reader: ByteReader): KvRequest {
+  const bits = reader.uint8();
+  const as = documentOf(bits & ~KEEPS_TYPE);
+  const request = as !== undefined && DOCUMENT_REQUESTS.includes(reader.peek()) ? readFields(reader) : undefined;
+  if (request?.type === 'set') return documentSet(request, as, bits >= KEEPS_TYPE);
+  if (request?.type === 'get') return { as, ...request };
+  throw new MalformedBytes('only a get or set names a kind of document');
 }
 
 function expireBits({ lifetime, conditions = [], returnValue }: Extract<KvRequest, { type: 'expire' }>): number {

@@ -5,7 +5,7 @@
  *   fields := (0(1 byte) | length + 1(varint) value)*      in the order of the requested names; 0: there is no such field
  *             [(expiry time | 0)(varint)*]                  for a hash that may have expiring fields
  *   all    := fields, as encoded by fields.ts
- *   any    := kind(1 byte) (all | the value of a string)     0: a string; else one more than the number of its kind (collection.ts)
+ *   any    := kind(1 byte) (all | the value of a string)     0: a string; 1 + the number of a collection; 128 + that of a document
  *   page   := from(varint) fields                           where the next page begins; 0: this is the last one
  */
 import { ByteReader } from '../../../base/byte-reader.js';
@@ -30,6 +30,7 @@ import { unexpired } from './field-expiry.js';
 import { type Field, FieldCursor, fieldsIn } from './fields.js';
 import { type BucketSource, BucketMissing } from './hash-draft.js';
 import { stubAt, stubsIn, tagAt } from './overflow.js';
+import { type DocumentKind, documentNumber, documentOf, isCollection } from '../data-types.js';
 
 export interface HashPage {
   readonly next: number;
@@ -126,17 +127,28 @@ export function bucketsFor(hash: BucketSource, query: FieldQuery): Iterable<numb
   }
 }
 
-/** @param of The kind of collection, or undefined for a string. */
-export function encodeAny(of: Collection | undefined, value: Uint8Array): Uint8Array {
+const ANY_DOCUMENT = 128;
+
+/** The value of a key of any type. A string has neither `of` nor `as`. */
+export interface AnyValue {
+  readonly of: Collection | undefined;
+  readonly as?: DocumentKind | undefined;
+  readonly value: Uint8Array;
+}
+
+/** @param type Undefined for a string. */
+export function encodeAny(type: Collection | DocumentKind | undefined, value: Uint8Array): Uint8Array {
   const answer = new Uint8Array(1 + value.length);
-  answer[0] = of === undefined ? 0 : 1 + collectionNumber(of);
+  if (type !== undefined)
+    answer[0] = isCollection(type) ? 1 + collectionNumber(type) : ANY_DOCUMENT + documentNumber(type);
   answer.set(value, 1);
   return answer;
 }
 
 /** Decodes an `any` reply. The value is a view of the input. */
-export function decodeAny(answer: Uint8Array): { readonly of: Collection | undefined; readonly value: Uint8Array } {
+export function decodeAny(answer: Uint8Array): AnyValue {
   const [kind = 0] = answer;
+  if (kind > ANY_DOCUMENT) return { of: undefined, as: documentOf(kind - ANY_DOCUMENT), value: answer.subarray(1) };
   return { of: kind === 0 ? undefined : collectionOf(kind - 1), value: answer.subarray(1) };
 }
 

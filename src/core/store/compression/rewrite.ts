@@ -29,6 +29,7 @@ import type { SegmentStore } from '../segments/segment-store.js';
 import { MIN_FRAGMENT_BYTES, Values } from '../segments/values.js';
 import { mayBeCompressed, type Rewrite, type RewrittenRecord, type StoredForm } from './record-compression.js';
 import type { RecordContents } from './record-contents.js';
+import { documentOf } from '../data-types.js';
 
 export interface RewriteCost {
   /** The most that is written, and the largest record of it. */
@@ -138,13 +139,13 @@ function needsFragments({ partition }: SegmentStore, { first, records }: Prepare
 function storeInFragments(store: SegmentStore, { key, first, records }: PreparedRewrite): void {
   const { values } = store;
   const { keyEvents } = values;
-  const { version, expiresAtMs } = first;
+  const { version, expiresAtMs, number } = first;
   const run = values.beginRun(key, store.partition.keyTag(key));
   // The space has been made, and an eviction now could remove the key.
   values.addToRun(run, records[0]!.forms[0]!.bytes, () => undefined);
   values.keyEvents = undefined;
   try {
-    store.allocator.withReservation(() => store.setRun(run, version, store.clockMs, expiresAtMs));
+    store.allocator.withReservation(() => store.setRun(run, version, store.clockMs, expiresAtMs, documentOf(number)));
   } finally {
     values.keyEvents = keyEvents;
   }

@@ -21,7 +21,7 @@ export const NO_EFFECTS: Effects = { writes: [], events: [], mayUseReserve: fals
 const MAY_USE_RESERVE = 1;
 const HAS_COMPLETIONS = 2;
 
-const EVENT_CLASSES: readonly EventClass[] = ['g', '$', 'l', 's', 'h', 'z', 't', 'x', 'e', 'n'];
+const EVENT_CLASSES: readonly EventClass[] = ['g', '$', 'l', 's', 'h', 'z', 't', 'x', 'e', 'n', 'd'];
 
 export function writeEffects(writer: ByteWriter, { writes, events, mayUseReserve, completions }: Effects): void {
   writer.uint8((mayUseReserve ? MAY_USE_RESERVE : 0) + (completions === undefined ? 0 : HAS_COMPLETIONS));

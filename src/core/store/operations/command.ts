@@ -23,6 +23,7 @@ import type { SegmentStore } from '../segments/segment-store.js';
 import type { StoredEntry } from '../segments/stored-entry.js';
 import type { FragmentRun } from '../segments/values.js';
 import type { CurrentValue } from './write-options.js';
+import type { DocumentKind } from '../data-types.js';
 
 /** The writes that may be part of a transaction. */
 export type SingleWrite = Exclude<KeyWrite['type'], 'transaction'>;
@@ -116,17 +117,17 @@ export interface ValueKeys extends HexRule {
   readonly expiryPause: ExpiryPause | undefined;
   /** Returns the key's current state. */
   find(key: Uint8Array): CurrentValue | undefined;
-  /** Like `find`, for a command that reads the value. Throws WRONG_TYPE if the key holds a hash. */
-  findString(key: Uint8Array): CurrentValue | undefined;
+  /** Like `find`, but throws WRONG_TYPE unless the key holds a string, or with `as` such a document. */
+  findString(key: Uint8Array, as?: DocumentKind): CurrentValue | undefined;
   /**
    * Stores a value and returns its version.
    * @param isCompressed Whether the value is already compressed, as in a set request.
    */
-  put(key: Uint8Array, value: Uint8Array, expiresAtMs: number, isCompressed?: boolean): number;
+  put(key: Uint8Array, value: Uint8Array, expiresAtMs: number, isCompressed?: boolean, as?: DocumentKind): number;
   /** Writes a part of a string without rewriting the rest. Returns undefined, without effect, if it cannot. */
   tryPatch(request: RequestOf<'append' | 'overwrite'>): WriteReply | undefined;
   /** Like `put`, for a value that has been written in fragments. */
-  putRun(run: FragmentRun, expiresAtMs: number): number;
+  putRun(run: FragmentRun, expiresAtMs: number, as?: DocumentKind): number;
 }
 
 /** The state that any command reads and changes (kv-decisions.ts). */

@@ -13,8 +13,12 @@ import { checkKey, checkInteger, tooLongToRead } from '../request-checks.js';
 import { type ByteRange, type FieldQuery, type ReadReply, rejected, wrongType } from '../requests.js';
 import type { KeyReadCommand } from './command.js';
 import { timeLeftMs, wallExpiry } from './write-options.js';
+import { documentNumber, documentOf } from '../data-types.js';
 
 const KIND = { get: 15, inspect: 16, 'get-hash': 20 } as const;
+/** This flag shares a byte with the number of a document's kind. */
+const HAS_RANGE = 1;
+const DOCUMENT_SHIFT = 1;
 /** The largest offset into a value, from either end. */
 const MAX_OFFSET = Number.MAX_SAFE_INTEGER;
 const NOT_FOUND: ReadReply = {
@@ -50,13 +54,13 @@ export const get = {
     const [from, end] = partOf(before, range);
     return end - from;
   },
-  decide(keys, { key, range, pin, hash, isNoTouch, ifLarge }, nowMs) {
+  decide(keys, { key, range, pin, hash, isNoTouch, ifLarge, as }, nowMs) {
     const present = keys.find(key);
     if (present === undefined) return { type: 'get', value: null, version: 0 };
     const { entry } = keys.segments;
     const { collection, version } = entry;
-    const wanted = hash && (hash.of ?? 'hash');
-    if (hash?.type !== 'any' && collection !== wanted) return wrongType(collection);
+    const held = collection ?? entry.document;
+    if (hash?.type !== 'any' && held !== (hash === undefined ? as : (hash.of ?? 'hash'))) return wrongType(held);
     if (collection === undefined && entry.valueBytes > LIMITS.maxValueBytes) {
       const [from, end] = partOf(entry.valueBytes, (hash === undefined && range) || { first: 0, last: -1 });
       if (end - from > LIMITS.maxValueBytes) return rejected('VALUE_TOO_LARGE', tooLongToRead(end - from).message);
@@ -74,7 +78,7 @@ export const get = {
       const value = unexpired(entry.copyOfValue(), wallMs);
       return { type: 'get', value: hash.type === 'any' ? encodeAny(collection, value) : value, version };
     }
-    if (hash?.type === 'any') return { type: 'get', value: encodeAny(collection, entry.value()), version };
+    if (hash?.type === 'any') return { type: 'get', value: encodeAny(held, entry.value()), version };
     if (hash !== undefined && hash.type !== 'all') return answerQuery(keys.segments.hashes.found(key), hash, wallMs);
     if (range !== undefined) {
       const [from, end] = partOf(entry.valueBytes, range);
@@ -85,7 +89,7 @@ export const get = {
     }
     return { type: 'get', value: entry.copyOfValue(), version };
   },
-  encode(writer, { key, range, hash }) {
+  encode(writer, { key, range, hash, as }) {
     if (hash !== undefined) {
       writer.uint8(KIND['get-hash']).lengthAndBytes(key);
       return encodeFieldQuery(writer, hash);
@@ -93,15 +97,17 @@ export const get = {
     writer
       .uint8(KIND.get)
       .lengthAndBytes(key)
-      .uint8(range === undefined ? 0 : 1);
+      .uint8((range === undefined ? 0 : HAS_RANGE) | (documentNumber(as) << DOCUMENT_SHIFT));
     if (range !== undefined) writer.int64(BigInt(range.first)).int64(BigInt(range.last));
   },
   decode(reader, kind) {
     const key = reader.lengthAndBytes();
     if (kind === KIND['get-hash']) return { type: 'get', key, hash: decodeFieldQuery(reader) };
-    if (reader.uint8() === 0) return { type: 'get', key };
+    const options = reader.uint8();
+    const as = documentOf(options >> DOCUMENT_SHIFT);
+    if ((options & HAS_RANGE) === 0) return as === undefined ? { type: 'get', key } : { type: 'get', key, as };
     const first = Number(reader.int64());
-    return { type: 'get', key, range: { first, last: Number(reader.int64()) } };
+    return { type: 'get', key, range: { first, last: Number(reader.int64()) }, ...(as && { as }) };
   },
 } satisfies KeyReadCommand<'get'>;
 
@@ -119,11 +125,12 @@ export const inspect = {
     if (present === undefined) return NOT_FOUND;
     const { version } = present;
     const ttlMs = timeLeftMs(present.expiresAtMs, nowMs);
-    const { valueBytes, collection } = keys.segments.entry;
+    const { valueBytes, collection, document: as } = keys.segments.entry;
     const expiresAtMs = wallExpiry(present.expiresAtMs, keys.clockOffsetMs);
     // The objects are literals, because scripts inspect every key and spreading is slow.
     const type = 'inspect';
     const found = true;
+    if (as !== undefined) return { type, found, version, valueBytes, ttlMs, expiresAtMs, as };
     if (collection === undefined) return { type, found, version, valueBytes, ttlMs, expiresAtMs };
     if (opens === true && isNoTouch !== true) keys.onHit();
     const reader = keys.segments.hashes.found(key);

@@ -26,11 +26,14 @@ import {
   type WriteReply,
   wrongTypeError,
   throwIfUndecodable,
+  replacement,
 } from '../requests.js';
 import { STANDARD_LAYOUT } from '../segments/layout.js';
 import { longestPatchedKey } from '../segments/patches.js';
 import { OverlayFields } from './overlay-fields.js';
 import { CHUNK_BYTES, PatchedString } from './patched-string.js';
+import type { DocumentKind } from '../data-types.js';
+import type { Collection } from '../collection.js';
 
 /** A string of this size costs about as much to fetch as another round trip. */
 const REMOTE_FULL_READ_BYTES = 64 * 1024;
@@ -111,6 +114,8 @@ export class OverlayKey implements ValueKeys {
    * Undefined means that the key does not exist.
    */
   content: Uint8Array | number | OverlayFields | undefined;
+  /** The kind of document, if the content is one. */
+  as: DocumentKind | undefined;
   /** The expiry time, or Infinity if the key never expires. */
   expiresAtMs = Infinity;
   /** Whether a write was requested, even if it changed nothing. */
@@ -166,6 +171,7 @@ export class OverlayKey implements ValueKeys {
     const expiresAtMs = found.expiresAtMs ?? Infinity;
     this.seen = { key, version, expiresAtMs: found.expiresAtMs };
     this.storedBytes = key.length + valueBytes;
+    this.as = found.as;
     this.expiresAtMs = expiresAtMs;
     this.content =
       fieldCount === undefined
@@ -186,6 +192,11 @@ export class OverlayKey implements ValueKeys {
   /** The key's collection, or undefined if it has none. */
   get fields(): OverlayFields | undefined {
     return this.content instanceof OverlayFields ? this.content : undefined;
+  }
+
+  /** Undefined for a string or a missing key. */
+  get type(): Collection | DocumentKind | undefined {
+    return this.fields?.of ?? this.as;
   }
 
   get hasChanged(): boolean {
@@ -321,15 +332,22 @@ export class OverlayKey implements ValueKeys {
     return this.content === undefined ? undefined : { version: this.seen.version, expiresAtMs: this.expiresAtMs };
   }
 
-  findString(): CurrentValue | undefined {
-    if (this.fields !== undefined) throw wrongTypeError(this.fields.of);
+  findString(_key: Uint8Array, as?: DocumentKind): CurrentValue | undefined {
+    if (this.content !== undefined && this.type !== as) throw wrongTypeError(this.type);
     return this.find();
   }
 
-  put(key: Uint8Array, content: Uint8Array | OverlayFields, expiresAtMs: number): number {
+  put(
+    key: Uint8Array,
+    content: Uint8Array | OverlayFields,
+    expiresAtMs: number,
+    _isCompressed?: boolean,
+    as?: DocumentKind,
+  ): number {
     checkKey(key);
     if (this.content === undefined) this.overlay.listener?.onCreated(this.seen.key);
     this.content = content;
+    this.as = as;
     this.patched = undefined;
     this.expiresAtMs = expiresAtMs;
     this.isReplaced = true;
@@ -340,6 +358,7 @@ export class OverlayKey implements ValueKeys {
     if (this.content === undefined) return false;
     this.overlay.listener?.onDeleted(this.seen.key);
     this.content = undefined;
+    this.as = undefined;
     this.patched = undefined;
     this.expiresAtMs = Infinity;
     this.isReplaced = true;
@@ -433,9 +452,7 @@ export class OverlayKey implements ValueKeys {
     }
     if (fields === undefined) {
       if (!this.isReplaced) return expiry(seen.expiresAtMs ?? Infinity);
-      return [
-        this.onlyWrite ?? { type: 'set', key, value: this.value(), lifetime, condition: ALWAYS, returnOld: false },
-      ];
+      return [this.onlyWrite ?? replacement(key, this.value(), lifetime, this.as)];
     }
     if (fields.stored !== undefined) return expiry(fields.stored.expiresAtMs);
     const made = changes.map((change): KeyRequest => ({ type: 'change-hash', key, change }));
@@ -455,7 +472,8 @@ export class OverlayKey implements ValueKeys {
   }
 
   private ask(request: GetRequest): Uint8Array | null {
-    const reply = this.read(request);
+    const { as } = this;
+    const reply = this.read(as === undefined || request.hash !== undefined ? request : { as, ...request });
     if (reply.type === 'rejected') throw errorOf(reply);
     assert(reply.type === 'get', 'a get is answered by a get');
     // A long string counts like the largest value, so that BITCOUNT can go through all of it.

@@ -287,9 +287,10 @@ export class TransactionOverlay implements CollectionHost {
     return drafted;
   }
 
-  private inspect({ content, fields, valueBytes, expiresAtMs: end, seen: { version } }: OverlayKey): KeyReply {
+  private inspect({ content, fields, as, valueBytes, expiresAtMs: end, seen: { version } }: OverlayKey): KeyReply {
     const ttlMs = timeLeftMs(end, this.nowMs);
     const [type, found, expiresAtMs] = ['inspect' as const, content !== undefined, ttlMs === null ? null : end];
+    if (as !== undefined) return { type, found, version, valueBytes, ttlMs, expiresAtMs, as };
     if (fields === undefined) return { type, found, version, valueBytes, ttlMs, expiresAtMs };
     const { of } = fields;
     const fieldCount = fields.fieldCount - (fields.stored?.expiredCount ?? 0);
@@ -297,14 +298,15 @@ export class TransactionOverlay implements CollectionHost {
     return { type, found, version, valueBytes, ttlMs, expiresAtMs, fieldCount, of };
   }
 
-  private get(key: OverlayKey, { hash, range }: GetRequest): KeyReply {
+  private get(key: OverlayKey, { hash, range, as }: GetRequest): KeyReply {
     const {
       content,
       fields,
       seen: { version },
     } = key;
     if (content === undefined) return { type: 'get', value: null, version: 0 };
-    if (hash?.type !== 'any' && fields?.of !== (hash && (hash.of ?? 'hash'))) return wrongType(fields?.of);
+    if (hash?.type !== 'any' && key.type !== (hash === undefined ? as : (hash.of ?? 'hash')))
+      return wrongType(key.type);
     if (fields !== undefined && hash !== undefined) {
       if (hash.type === 'all' || hash.type === 'any') {
         key.checkSize();
@@ -312,7 +314,7 @@ export class TransactionOverlay implements CollectionHost {
       } else this.index(fields);
       return { type: 'get', value: fields.answer(hash), version };
     }
-    if (hash !== undefined) return { type: 'get', value: encodeAny(undefined, key.value()), version };
+    if (hash !== undefined) return { type: 'get', value: encodeAny(key.as, key.value()), version };
     return { type: 'get', value: range === undefined ? key.value() : key.range(range), version };
   }
 
@@ -333,7 +335,7 @@ export class TransactionOverlay implements CollectionHost {
     key.beginWrite(this.script);
     if (change.type === 'rename') return this.rename(this.keyOf(change.from), key);
     const of = change.of ?? 'hash';
-    if (key.content !== undefined && key.fields?.of !== of) return wrongType(key.fields?.of);
+    if (key.content !== undefined && key.fields?.of !== of) return wrongType(key.type);
     const fields = key.fields ?? new OverlayFields(of);
     this.index(fields);
     if (fields.stored !== undefined) fields.readAhead(namesOf(change));
@@ -351,7 +353,7 @@ export class TransactionOverlay implements CollectionHost {
   private rename(from: OverlayKey, to: OverlayKey): KeyReply {
     const { key } = to.seen;
     let { fields } = from;
-    if (fields === undefined) return wrongType(undefined);
+    if (fields === undefined) return wrongType(from.as);
     const { of, stored } = fields;
     if (stored !== undefined && this.supportsCollections && this.remote?.areColocated(from.seen.key, key) !== false) {
       this.renames.push({ type: 'change-hash', key, change: { type: 'rename', from: from.seen.key, of } });

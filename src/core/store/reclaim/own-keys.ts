@@ -17,6 +17,7 @@ function neededBy(request: KvRequest): readonly Uint8Array[] {
     request.type === 'set' &&
     request.condition.type === 'always' &&
     !request.returnOld &&
+    request.keepsType !== true &&
     request.lifetime.type !== 'keep';
   return isBlind ? [] : [request.key, renameSourceOf(request) ?? request.key];
 }

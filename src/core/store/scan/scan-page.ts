@@ -103,7 +103,8 @@ class Page {
     const { entry } = store;
     entry.tag = tag;
     entry.location = location;
-    const { isHash, collection } = entry;
+    const { isHash, collection, document: as } = entry;
+    if (as !== undefined && request.withValues && request.withHashes !== true) return true;
     if (request.withValues && entry.isLongString) throw tooLongToScan(key, entry.valueBytes);
     const withValue = request.withValues && entry.valueBytes <= LIMITS.maxValueBytes;
     if (isHash && request.withValues) {
@@ -119,7 +120,9 @@ class Page {
     if (hasExpiringFields) value = unexpired(value, store.clockAt(this.nowMs) - store.clockOffsetMs);
     if (hasExpiringFields && withValue && value.length === 0) return true;
     const found = { key, value, version, ttlMs };
-    entries.push(collection !== undefined && request.withHashes === true ? collectionEntry(found, collection) : found);
+    if (request.withHashes !== true) entries.push(found);
+    else if (as !== undefined) entries.push({ key, value, version, ttlMs, as });
+    else entries.push(collection === undefined ? found : collectionEntry(found, collection));
     return true;
   }
 

@@ -42,7 +42,8 @@ function isPatch(store: SegmentStore, { key, offset, value }: Patch): boolean {
   if (value.length === 0 || value.length > Math.min(LIMITS.largeValueBytes, 4 * table.layout.largestBytes))
     return false;
   if (store.lookUp(key, store.clockMs) !== 'hit') return offset > table.layout.fragmentAboveBytes;
-  if (found.kind !== RECORD_HEAD) return !store.entry.isHash && offset + value.length > table.layout.fragmentAboveBytes;
+  if (!store.entry.isString) return false;
+  if (found.kind !== RECORD_HEAD) return offset + value.length > table.layout.fragmentAboveBytes;
   return mayHavePages(table.layout, found);
 }
 

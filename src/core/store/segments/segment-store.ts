@@ -41,6 +41,7 @@ import { SlabPool } from './slab-pool.js';
 import type { Condition, LookUp, SegmentStoreOptions, StoreCounters } from './store-options.js';
 import { StoredEntry } from './stored-entry.js';
 import { type FragmentRun, Values } from './values.js';
+import { type DocumentKind, documentNumber } from '../data-types.js';
 
 /** The maximum bytes that cleaning moves per byte written, which is enough for victims that are 7/8 live. */
 const CLEANING_PER_BYTE = 8;
@@ -195,6 +196,7 @@ export class SegmentStore {
     expiresAtMs = 0,
     condition?: Condition,
     isCompressed = false,
+    as?: DocumentKind,
   ): boolean {
     this.checkSizes(key, value.length);
     assert(version >= 0 && version <= MAX_48_BITS && expiresAtMs <= MAX_48_BITS, 'versions and times have 48 bits');
@@ -221,11 +223,11 @@ export class SegmentStore {
         this.values.dropRun(run);
         throw error;
       }
-      this.putRecord(kind, key, this.values.headOf(run), version, expiresAtMs, tag, size, size + run.fragmentBytes);
+      this.putRecord(kind, key, this.values.headOf(run), version, expiresAtMs, tag, size, size + run.fragmentBytes, as);
       this.values.deferFragments(run);
     } else {
       this.allocator.makeSpace(size);
-      this.putRecord(kind, key, value, version, expiresAtMs, tag, size, size, isCompressed);
+      this.putRecord(kind, key, value, version, expiresAtMs, tag, size, size, as, isCompressed);
     }
     this.maintain(totalBytes);
     return true;
@@ -248,7 +250,14 @@ export class SegmentStore {
   }
 
   /** Like `set` at the store's time. It must follow `canSetFast`, whose lookup it reuses. */
-  setFast(key: Uint8Array, value: Uint8Array, version: number, expiresAtMs: number, isCompressed: boolean): void {
+  setFast(
+    key: Uint8Array,
+    value: Uint8Array,
+    version: number,
+    expiresAtMs: number,
+    isCompressed: boolean,
+    as?: DocumentKind,
+  ): void {
     const { partition, refs } = this;
     const { tag, location } = this.entry;
     const size = recordBytes(RECORD_VALUE, key.length, value.length, expiresAtMs > 0);
@@ -259,7 +268,8 @@ export class SegmentStore {
       if (partition.found.expiresAtMs > 0) expiringBytes -= partition.found.sizeBytes;
     }
     const segment = this.placement.headOf('write');
-    const to = partition.append(segment, RECORD_VALUE, key, value, version, expiresAtMs, 0, size, isCompressed);
+    const number = documentNumber(as);
+    const to = partition.append(segment, RECORD_VALUE, key, value, version, expiresAtMs, number, size, isCompressed);
     this.values.put(key, to, tag, refs, expiringBytes);
     this.maintain(size);
   }
@@ -301,12 +311,22 @@ export class SegmentStore {
    * Like `set`, with the run's value.
    * @throws DcacheError STORE_FULL, after which the run must be dropped.
    */
-  setRun(run: FragmentRun, version: number, nowMs: number, expiresAtMs: number): void {
+  setRun(run: FragmentRun, version: number, nowMs: number, expiresAtMs: number, as?: DocumentKind): void {
     this.advanceClock(nowMs);
     const { key, tag, fragmentBytes } = run;
     const size = recordBytes(RECORD_HEAD, key.length, HEAD_VALUE_BYTES, expiresAtMs > 0);
     this.allocator.makeSpace(size);
-    this.putRecord(RECORD_HEAD, key, this.values.headOf(run), version, expiresAtMs, tag, size, size + fragmentBytes);
+    this.putRecord(
+      RECORD_HEAD,
+      key,
+      this.values.headOf(run),
+      version,
+      expiresAtMs,
+      tag,
+      size,
+      size + fragmentBytes,
+      as,
+    );
     this.values.deferFragments(run);
     this.maintain(size);
   }
@@ -566,10 +586,12 @@ export class SegmentStore {
     tag: number,
     size: number,
     totalBytes: number,
+    as: DocumentKind | undefined,
     isCompressed = false,
   ): void {
     const segment = this.placement.place('write', size);
-    const to = this.partition.append(segment, kind, key, content, version, expiresAtMs, 0, size, isCompressed);
+    const number = documentNumber(as);
+    const to = this.partition.append(segment, kind, key, content, version, expiresAtMs, number, size, isCompressed);
     this.values.replace(key, to, tag, expiresAtMs > 0 ? totalBytes : 0, this.clock);
   }
 

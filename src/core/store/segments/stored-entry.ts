@@ -13,6 +13,7 @@ import { offsetOf, segmentOf } from './layout.js';
 import type { PartitionStore } from './partition-store.js';
 import { type RecordView, isHead, RECORD_COLLECTION, RECORD_COLLECTION_HEAD } from './record.js';
 import type { Values } from './values.js';
+import { type DocumentKind, documentOf } from '../data-types.js';
 
 export class StoredEntry {
   /** The key's index tag. */
@@ -52,10 +53,19 @@ export class StoredEntry {
     return kind === RECORD_COLLECTION || kind === RECORD_COLLECTION_HEAD;
   }
 
-  /** The kind of collection, or undefined for a string. */
+  /** The kind of collection, if the value is one. */
   get collection(): Collection | undefined {
     if (!this.isHash) return undefined;
     return this.hasExpiringFields ? 'hash' : collectionOf(this.record.number);
+  }
+
+  /** The kind of document, if the value is one. */
+  get document(): DocumentKind | undefined {
+    return this.isHash ? undefined : documentOf(this.record.number);
+  }
+
+  get isString(): boolean {
+    return this.record.number === 0 && !this.isHash;
   }
 
   get hasExpiringFields(): boolean {

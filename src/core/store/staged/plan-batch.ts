@@ -83,7 +83,11 @@ export function* planBatch(effects: BatchEffects, sizes: StepSizes): Paced<Batch
   function* add(all: Iterable<KeyRequest>): Paced<void> {
     for (const write of all) {
       const savedBytes = compressedSize === undefined ? 0 : yield* compressedSize.add(write);
-      const isPatched = write.type === 'set' && write.lifetime.type !== 'keep' && savedBytes > sizes.largeValueBytes;
+      const isPatched =
+        write.type === 'set' &&
+        write.as === undefined &&
+        write.lifetime.type !== 'keep' &&
+        savedBytes > sizes.largeValueBytes;
       for (const part of isPatched ? patchesOf(write, sizes) : partsOf(write, sizes)) {
         writes.push(part);
         const bytes = requestBytes(part);

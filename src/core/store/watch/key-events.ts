@@ -11,11 +11,13 @@ import type {
   KvRequest,
   Lifetime,
 } from '../requests.js';
+import type { StringLike } from '../data-types.js';
 
 type EventKind = readonly [of: EventClass, name: string];
 
 const DELETED: EventKind = ['g', 'del'];
 const EXPIRED: EventKind = ['x', 'expired'];
+const SET_EVENTS: Readonly<Record<StringLike, EventKind>> = { string: ['$', 'set'], json: ['d', 'json.set'] };
 const STRING_EVENTS = { increment: 'incrby', add: 'incrbyfloat', append: 'append', overwrite: 'setrange' } as const;
 const HASH_EVENTS = {
   set: 'hset',
@@ -45,7 +47,9 @@ export function eventsOf(request: KvRequest, reply: KvReply | undefined, nowMs: 
     case 'set':
       if (reply.type !== 'set' || !reply.applied) return [];
       return named(
-        isPast(request.lifetime, nowMs) ? [EXPIRED] : [['$', 'set'], ...expiryEvents(request.lifetime, nowMs)],
+        isPast(request.lifetime, nowMs)
+          ? [EXPIRED]
+          : [SET_EVENTS[request.as ?? 'string'], ...expiryEvents(request.lifetime, nowMs)],
       );
     case 'delete':
       return reply.type === 'delete' && reply.deleted ? named([DELETED]) : [];

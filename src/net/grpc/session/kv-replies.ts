@@ -5,6 +5,7 @@ import { DcacheError, isErrorCode } from '../../../base/errors.js';
 import { type Collection, collectionNumber, tryCollectionOf } from '../../../core/store/collection.js';
 import { asRejection, type KeyReply, type KvReply } from '../../../core/store/requests.js';
 import type { ErrorReply as WireError, KvReply as WireEnvelope } from '../generated/dcache/v1/kv.js';
+import { type DocumentKind, documentNumber, tryDocumentOf } from '../../../core/store/data-types.js';
 
 export type WireReply = NonNullable<WireEnvelope['reply']>;
 /** A reply that contains its value. */
@@ -23,10 +24,11 @@ export function writeReply(reply: InlineReply): WireReply {
     case 'delete':
       return { $case: 'delete', value: { deleted: reply.deleted, oldValue: reply.old ?? undefined } };
     case 'inspect': {
-      const { found, version, valueBytes, ttlMs, expiresAtMs, fieldCount, of } = reply;
+      const { found, version, valueBytes, ttlMs, expiresAtMs, fieldCount, of, as } = reply;
+      const document = as && documentNumber(as);
       const collection = of && collectionNumber(of);
       const times = { expires: ttlMs !== null, ttlMs: ttlMs ?? 0, endsAtMs: expiresAtMs ?? 0 };
-      return { $case: 'inspect', value: { found, version, valueBytes, ...times, fieldCount, collection } };
+      return { $case: 'inspect', value: { found, version, valueBytes, ...times, fieldCount, collection, document } };
     }
     case 'expire': {
       const { changed, applied, value } = reply;
@@ -49,8 +51,13 @@ export function writeReply(reply: InlineReply): WireReply {
       return { $case: 'transaction', value: { applied: reply.replies !== null, replies, told: reply.encodedReply } };
     }
     case 'scan': {
-      const entries = reply.entries.map(({ of, ...entry }) => {
-        return { ...entry, ttlMs: entry.ttlMs ?? 0, collection: of && collectionNumber(of) };
+      const entries = reply.entries.map(({ of, as, ...entry }) => {
+        return {
+          ...entry,
+          ttlMs: entry.ttlMs ?? 0,
+          collection: of && collectionNumber(of),
+          document: as && documentNumber(as),
+        };
       });
       return { $case: 'scan', value: { entries, cursor: reply.cursor } };
     }
@@ -67,6 +74,11 @@ export function writeReply(reply: InlineReply): WireReply {
 function ofCollection(number: number | undefined): { readonly of?: Collection } {
   const of = number === undefined ? undefined : tryCollectionOf(number);
   return of === undefined || of === 'hash' ? {} : { of };
+}
+
+function ofDocument(number: number | undefined): { readonly as?: DocumentKind } {
+  const as = number === undefined ? undefined : tryDocumentOf(number);
+  return as === undefined ? {} : { as };
 }
 
 export function writeError({ code, message }: Pick<DcacheError, 'code' | 'message'>): WireReply {
@@ -105,7 +117,7 @@ export function readReply(wire: WireReply | undefined): InlineReply {
       // Release 0.1.0 sends only the remaining TTL.
       const times = { ttlMs: expires ? ttlMs : null, expiresAtMs: expires ? endsAtMs || Date.now() + ttlMs : null };
       const fields = fieldCount === undefined ? {} : { fieldCount, ...ofCollection(wire.value.collection) };
-      return { type: 'inspect', found, version, valueBytes, ...times, ...fields };
+      return { type: 'inspect', found, version, valueBytes, ...times, ...fields, ...ofDocument(wire.value.document) };
     }
     case 'expire': {
       const { changed, applied, value } = wire.value;
@@ -131,12 +143,12 @@ export function readReply(wire: WireReply | undefined): InlineReply {
       };
     }
     case 'scan': {
-      const entries = wire.value.entries.map(({ key, value, version, ttlMs, isHash, collection }) => ({
+      const entries = wire.value.entries.map(({ key, value, version, ttlMs, isHash, collection, document }) => ({
         key,
         value,
         version,
         ttlMs: ttlMs === 0 ? null : ttlMs,
-        ...(isHash === true ? { isHash, ...ofCollection(collection) } : {}),
+        ...(isHash === true ? { isHash, ...ofCollection(collection) } : ofDocument(document)),
       }));
       return { type: 'scan', entries, cursor: wire.value.cursor };
     }

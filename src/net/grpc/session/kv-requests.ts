@@ -22,6 +22,7 @@ import {
   type KvRequest,
   type Lifetime,
   type LifetimeCondition,
+  documentSet,
 } from '../../../core/store/requests.js';
 import {
   LifetimeCondition as WireLifetimeCondition,
@@ -30,7 +31,9 @@ import {
   type KvRequest as WireEnvelope,
   type SetRequest,
   type TransactionRequest,
+  type DocumentRequest,
 } from '../generated/dcache/v1/kv.js';
+import { documentNumber, tryDocumentOf } from '../../../core/store/data-types.js';
 
 export type WireRequest = NonNullable<WireEnvelope['request']>;
 
@@ -70,14 +73,23 @@ export function readRequest(wire: WireRequest | undefined): KvRequest {
       return { type: 'change-hash', key: wire.value.key, change: decodeAll(wire.value.change, decodeChange) };
     case 'transaction':
       return readTransaction(wire.value);
-    case 'newer':
-      return readRequest(wire.value.request);
+    case 'newer': {
+      const { request } = wire.value;
+      return request?.$case === 'document' ? readDocumentRequest(request.value) : readRequest(request);
+    }
     case 'append':
       return { type: 'append', key: wire.value.key, value: wire.value.value };
     case 'scan': {
-      const { prefix, cursor, withValues, withHashes, withFieldExpiry, partition } = wire.value;
+      const { prefix, cursor, withValues, withHashes, withFieldExpiry, withDocuments, partition } = wire.value;
       const limit = wire.value.limit === 0 ? LIMITS.defaultScanPage : wire.value.limit;
-      const hashes = withHashes === true ? { withHashes, ...(withFieldExpiry === true && { withFieldExpiry }) } : {};
+      const hashes =
+        withHashes === true
+          ? {
+              withHashes,
+              ...(withFieldExpiry === true && { withFieldExpiry }),
+              ...(withDocuments === true && { withDocuments }),
+            }
+          : {};
       return { type: 'scan', prefix, cursor, withValues, ...hashes, limit, ...onlyPartition(partition) };
     }
     case 'count':
@@ -129,6 +141,14 @@ function onlyPartition(partition: number | undefined): { partition?: number } {
 function readSet(wire: SetRequest): KvRequest {
   const { key, value, condition, returnOld } = wire;
   return { type: 'set', key, value, lifetime: readLifetime(wire), returnOld, condition: readCondition(condition) };
+}
+
+function readDocumentRequest({ kind, keepsType, request: wire }: DocumentRequest): KvRequest {
+  const as = tryDocumentOf(kind);
+  const request = readRequest(wire);
+  if (as !== undefined && request.type === 'get') return { as, ...request };
+  if (as !== undefined && request.type === 'set') return documentSet(request, as, keepsType);
+  throw new DcacheError('INVALID_ARGUMENT', 'the document is of a kind that this version does not know');
 }
 
 function readExpire({ key, conditions, returnValue, ...times }: ExpireRequest): KvRequest {
@@ -202,6 +222,11 @@ function readCondition(wire: WireCondition | undefined): Condition {
 
 export function writeRequest(request: KvRequest): WireRequest {
   const wire = writeFields(request);
+  if ((wire.$case === 'get' || wire.$case === 'set') && 'as' in request && request.as !== undefined) {
+    // An older node refuses this form, whereas it would ignore a new field and store a string.
+    const value = { kind: documentNumber(request.as), keepsType: 'keepsType' in request, request: wire };
+    return { $case: 'newer', value: { request: { $case: 'document', value } } };
+  }
   if (!requiresVersion2(request)) return wire;
   switch (wire.$case) {
     case 'get':
@@ -260,8 +285,11 @@ function writeFields(request: KvRequest): WireRequest {
       return { $case: 'transaction', value: { unchanged, requests, script: request.script } };
     }
     case 'scan': {
-      const { prefix, cursor, limit, withValues, withHashes, withFieldExpiry, partition } = request;
-      return { $case: 'scan', value: { prefix, cursor, limit, withValues, withHashes, withFieldExpiry, partition } };
+      const { prefix, cursor, limit, withValues, withHashes, withFieldExpiry, withDocuments, partition } = request;
+      return {
+        $case: 'scan',
+        value: { prefix, cursor, limit, withValues, withHashes, withFieldExpiry, withDocuments, partition },
+      };
     }
     case 'count':
       return { $case: 'count', value: { partition: request.partition, onlyExpiring: request.onlyExpiring } };

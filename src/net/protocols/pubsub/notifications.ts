@@ -8,10 +8,7 @@ import { databaseOf, nameOf } from '../../../core/store/databases.js';
 import type { KeyEvent } from '../../../core/store/requests.js';
 import type { KeyWatch } from '../../../core/store/watch/key-watch.js';
 
-/**
- * The flags that `A` stands for, in the order in which Redis lists them. `d` is for Redis modules, of which there are
- * none.
- */
+/** The flags that `A` stands for, in the order in which Redis lists them. `d`, for modules, covers JSON. */
 const DEFAULT_CLASSES = 'g$lshzxetd';
 /** The supported flags. `m`, for key misses, is omitted because a read consults no watch table. */
 export const EVENT_LETTERS = `A${DEFAULT_CLASSES}nKE`;

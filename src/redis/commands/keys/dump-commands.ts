@@ -12,6 +12,7 @@ import {
   type Lifetime,
   type PinnedValue,
   type SeenKey,
+  replacement,
 } from '../../../core/store/requests.js';
 import { compacted } from '../../../core/types/elements.js';
 import type { RedisClient } from '../../client/redis-client.js';
@@ -28,18 +29,12 @@ import {
 } from '../../definition/command.js';
 import { runHandler } from '../../exec/run-command.js';
 import { putCollection } from '../../fallback/index.js';
-import {
-  decodeDumpPaced,
-  type DumpedValue,
-  DumpError,
-  dumpPaced,
-  dumpOfParts,
-  encodeCollectionDump,
-  encodeDump,
-} from '../../rdb/dump-format.js';
+import { decodeDumpPaced, type DumpedValue, DumpError, dumpPaced, dumpOfParts } from '../../rdb/dump-format.js';
 import { isCompressed, joined } from '../../resp/large-replies.js';
 import { OK, type Pieces, type Reply } from '../../resp/replies.js';
 import type { CommandContext, Handler } from '../../spec/handler.js';
+import { type DocumentKind, isCollection } from '../../../core/store/data-types.js';
+import { missingFeatureError } from '../../../service/compat/version-gate.js';
 
 /** The size above which processing takes more than about a millisecond. */
 const LARGE_BYTES = 256 * 1024;
@@ -50,14 +45,14 @@ const SMALL_DUMP_BYTES = 4 * 1024;
 const dump: Handler = ({ keyspace }, args) => {
   const answer = keyspace.ask({ type: 'get', key: arg(args, 0), hash: { type: 'any' } }).value;
   if (answer === null) return null;
-  const { of, value } = decodeAny(answer);
-  return dumpOf(of, value);
+  const { of, as, value } = decodeAny(answer);
+  return dumpOf(of ?? as, value);
 };
 
-function dumpOf(of: Collection | undefined, value: Uint8Array): Reply {
+function dumpOf(of: Collection | DocumentKind | undefined, value: Uint8Array): Reply {
   // All fields of the hash have expired.
   if (of !== undefined && value.length === 0) return null;
-  const whole = (): Buffer => (of === undefined ? encodeDump(value) : encodeCollectionDump(of, value));
+  const whole = (): Buffer => finished(dumpPaced(of, value));
   if (value.length < LARGE_BYTES) return whole();
   return { type: 'large', whole, inPieces: () => dumpPaced(of, value) };
 }
@@ -81,15 +76,16 @@ function dumpInPlace(client: RedisClient, args: readonly Buffer[]): Promise<Repl
     } catch (error) {
       if (asDcacheError(error).code !== 'WRONG_TYPE') throw error;
       const found = await askNow({ type: 'inspect', key });
-      const of = (found.type === 'inspect' && found.of) || 'hash';
-      const answer = await askNow({ type: 'get', key, hash: { type: 'all', of }, pin: true });
+      const of = (found.type === 'inspect' && (found.of ?? found.as)) || 'hash';
+      const what = isCollection(of) ? ({ hash: { type: 'all', of } } as const) : { as: of };
+      const answer = await askNow({ type: 'get', key, ...what, pin: true });
       if (answer.type === 'pinned') return largeDump(of, answer.value);
       return answer.type === 'get' && answer.value !== null ? dumpOf(of, answer.value) : null;
     }
   });
 }
 
-function largeDump(of: Collection, value: PinnedValue): Reply {
+function largeDump(of: Collection | DocumentKind, value: PinnedValue): Reply {
   function* inPieces(): Pieces {
     return yield* dumpPaced(of, yield* joined(value));
   }
@@ -105,9 +101,11 @@ function pinnedDump(value: PinnedValue): Reply {
   return { type: 'large', whole: () => finished(inPieces()), inPieces };
 }
 
-function* decodePayload(payload: Buffer, indexesGroups: boolean): Generator<undefined, DumpedValue, undefined> {
+function* decodePayload(payload: Buffer, indexesGroups: boolean, allowsJson = false): Paced<DumpedValue> {
   try {
-    return yield* decodeDumpPaced(payload, LIMITS.maxValueBytes, indexesGroups);
+    const dumped = yield* decodeDumpPaced(payload, LIMITS.maxValueBytes, indexesGroups);
+    if ('as' in dumped && !allowsJson) throw missingFeatureError('json');
+    return dumped;
   } catch (error) {
     throw error instanceof DumpError ? new CommandError(error.message, { cause: error }) : error;
   }
@@ -117,10 +115,9 @@ function* restore(context: CommandContext, args: readonly Buffer[]): Paced<Reply
   const { keyspace, indexesGroups, allowsCompactTrees, notify } = context;
   const { key, lifetime, replaces } = parseTarget(args);
   if (!replaces && keyspace.ask({ type: 'inspect', key }).found) keyExists();
-  const dumped = yield* decodePayload(arg(args, 2), indexesGroups);
+  const dumped = yield* decodePayload(arg(args, 2), indexesGroups, context.allowsJson);
   const { deleted } = keyspace.ask({ type: 'delete', key, condition: ALWAYS });
-  if (dumped.of === undefined)
-    keyspace.ask({ type: 'set', key, value: dumped.value, lifetime, condition: ALWAYS, returnOld: false });
+  if (dumped.of === undefined) keyspace.ask(replacement(key, dumped.value, lifetime, dumped.as));
   else {
     const fields = dumped.of === 'zset' && allowsCompactTrees ? compacted(dumped.fields) : dumped.fields;
     for (let at = 0; at < fields.length; at += ITEMS_PER_SLICE) {

@@ -43,8 +43,8 @@ const countExisting: Handler = ({ keyspace }, keys) =>
   keys.filter((key) => keyspace.ask({ type: 'inspect', key }).found).length;
 
 const typeOf: Handler = ({ keyspace }, args) => {
-  const { found, fieldCount, of = 'hash' } = keyspace.ask({ type: 'inspect', key: arg(args, 0) });
-  return { type: 'status', text: found ? DATA_TYPES[fieldCount === undefined ? 'string' : of].typeName : 'none' };
+  const { found, fieldCount, of = 'hash', as = 'string' } = keyspace.ask({ type: 'inspect', key: arg(args, 0) });
+  return { type: 'status', text: found ? DATA_TYPES[fieldCount === undefined ? as : of].typeName : 'none' };
 };
 
 /**
@@ -98,7 +98,7 @@ async function scan(client: RedisClient, args: readonly Buffer[]): Promise<Reply
     return client.scanFrom(database, Number(cursorText), literalPrefix(pattern), limit);
   });
   const wanted = entries.filter((entry) => {
-    const found = entry.isHash === true ? (entry.of ?? 'hash') : 'string';
+    const found = entry.isHash === true ? (entry.of ?? 'hash') : (entry.as ?? 'string');
     return (type === undefined || found === wantedType) && (pattern === MATCH_ALL || matchesGlob(pattern, entry.key));
   });
   if (wanted.length < MIN_ENCODED_KEYS) return [String(next), wanted.map(({ key }) => key)];

@@ -33,10 +33,11 @@ function* inspect(context: CommandContext, args: readonly Buffer[], requests?: n
   }
   if (args.length !== 2) throw new CommandError(`ERR wrong number of arguments for 'object|${subcommand}' command`);
   const key = arg(args, 1);
-  const { found, valueBytes, fieldCount, of = 'hash' } = context.keyspace.ask({ type: 'inspect', key });
+  const { found, valueBytes, fieldCount, of = 'hash', as } = context.keyspace.ask({ type: 'inspect', key });
   if (!found) return null;
   switch (subcommand) {
     case 'encoding':
+      if (as !== undefined) return 'raw';
       if (fieldCount === undefined) return encodingOf(context, key, valueBytes);
       return yield* collectionEncodingOf(context, key, of, valueBytes, fieldCount);
     case 'freq':

@@ -1,10 +1,9 @@
 /** Implements RENAME, RENAMENX, COPY and MOVE. */
 import { mapPaced, type Paced } from '../../../base/paced.js';
-import type { Collection } from '../../../core/store/collection.js';
 import { eachFieldIn } from '../../../core/store/collections/fields.js';
-import { decodeAny } from '../../../core/store/collections/hash-answers.js';
+import { decodeAny, type AnyValue } from '../../../core/store/collections/hash-answers.js';
 import { databaseOf, keyIn, nameOf } from '../../../core/store/databases.js';
-import { ALWAYS, type KeyRequest, type Lifetime } from '../../../core/store/requests.js';
+import { ALWAYS, type KeyRequest, type Lifetime, replacement } from '../../../core/store/requests.js';
 import { UPGRADE_REQUIRED } from '../../../service/compat/old-request-emulation.js';
 import type { RedisClient } from '../../client/redis-client.js';
 import {
@@ -113,14 +112,8 @@ export function* moveSilently({ keyspace }: CommandContext, from: Buffer, to: Bu
   );
 }
 
-interface CopiedValue {
-  /** Undefined for a string. */
-  readonly of: Collection | undefined;
-  readonly value: Uint8Array;
-}
-
-function* writesOf(key: Uint8Array, { of, value }: CopiedValue, lifetime: Lifetime): Paced<readonly KeyRequest[]> {
-  if (of === undefined) return [{ type: 'set', key, value, lifetime, condition: ALWAYS, returnOld: false }];
+function* writesOf(key: Uint8Array, { of, as, value }: AnyValue, lifetime: Lifetime): Paced<readonly KeyRequest[]> {
+  if (of === undefined) return [replacement(key, value, lifetime, as)];
   return [
     { type: 'delete', key, condition: ALWAYS },
     {

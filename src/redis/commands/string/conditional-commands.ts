@@ -87,9 +87,10 @@ const compareAndDelete: Handler = function* (context, args) {
 const delex: Handler = (context, args) => {
   if (args.length === 1) return compareAndDelete(context, args);
   if (args.length !== 3) throw new CommandError("ERR wrong number of arguments for 'delex' command");
-  const { found, fieldCount } = context.keyspace.ask({ type: 'inspect', key: arg(args, 0) });
+  const { found, fieldCount, as } = context.keyspace.ask({ type: 'inspect', key: arg(args, 0) });
   if (!found) return 0;
-  if (fieldCount !== undefined) throw new CommandError('ERR Key should be of string type if conditions are specified');
+  if ((fieldCount ?? as) !== undefined)
+    throw new CommandError('ERR Key should be of string type if conditions are specified');
   if (comparisonIndex(args, 1) !== 1) throw new CommandError('ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE');
   return compareAndDelete(context, args);
 };

@@ -13,8 +13,8 @@ export function maxStringBytes({ canBeStaged }: CommandContext): number {
 
 /** Returns the length of a string, or undefined if the key does not exist. */
 export function lengthOf(keyspace: Keyspace, key: Uint8Array): number | undefined {
-  const { found, valueBytes, fieldCount } = keyspace.ask({ type: 'inspect', key });
-  if (fieldCount !== undefined) throw wrongType();
+  const { found, valueBytes, fieldCount, as } = keyspace.ask({ type: 'inspect', key });
+  if ((fieldCount ?? as) !== undefined) throw wrongType();
   return found ? valueBytes : undefined;
 }
 

@@ -144,8 +144,8 @@ const setRange: Handler = (context, args) => {
 };
 
 const strlen: Handler = ({ keyspace }, args) => {
-  const { valueBytes, fieldCount } = keyspace.ask({ type: 'inspect', key: arg(args, 0) });
-  if (fieldCount !== undefined) throw wrongType();
+  const { valueBytes, fieldCount, as } = keyspace.ask({ type: 'inspect', key: arg(args, 0) });
+  if ((fieldCount ?? as) !== undefined) throw wrongType();
   return valueBytes;
 };
 
@@ -154,7 +154,7 @@ const getMany: Handler = (context, keys) => {
   return context.isStaged === true ? mapRequests(context, keys, read) : keys.map(read);
 };
 
-/** Reads a string. Returns null if the key does not exist or holds a collection. */
+/** Reads a string. Returns null if the key does not exist or has another type. */
 async function stringOf(sender: RequestSender, key: Buffer): Promise<ReturnType<typeof valueOf>> {
   try {
     return valueOf(await sender.execute({ type: 'get', key, pin: true }));

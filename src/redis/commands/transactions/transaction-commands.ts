@@ -6,7 +6,7 @@ import { LIMITS } from '../../../base/limits.js';
 import { filterPaced, forEachPaced } from '../../../base/paced.js';
 import { inSlices } from '../../../base/scheduling/slices.js';
 import { isStorableKey } from '../../../core/store/request-checks.js';
-import { missingCommandError } from '../../../service/compat/version-gate.js';
+import { missingCommandError, isUnknownCommand } from '../../../service/compat/version-gate.js';
 import { retainedLimitError, UNCLAIMED_BYTES } from '../../client/connection-memory.js';
 import type { QueuedCommand, RedisClient, Transaction } from '../../client/redis-client.js';
 import { ALL_KEYS, type Command, CommandError, type CommandFlag, NO_KEYS } from '../../definition/command.js';
@@ -84,12 +84,13 @@ function execute(client: RedisClient): Promise<Reply> {
   if (isBroken) throw new CommandError('EXECABORT Transaction discarded because of previous errors.');
   const { service } = client.node;
   // An older node would execute the other commands, and answer this one as unknown.
-  const unsupported = service.features.valkey9Commands
-    ? undefined
-    : queued.find(({ command }) => command.needs === 'valkey9Commands');
-  if (unsupported === undefined) return runTransaction(client, queued, watched);
-  return service.untilFeature('valkey9Commands').then(() => {
-    if (!service.features.valkey9Commands) throw missingCommandError('valkey9Commands', unsupported.command.name);
+  const firstUnknown = (): Command | undefined =>
+    queued.find(({ command }) => isUnknownCommand(command.needs, service.features))?.command;
+  const awaited = firstUnknown()?.needs;
+  if (awaited === undefined) return runTransaction(client, queued, watched);
+  return service.untilFeature(awaited).then(() => {
+    const unknown = firstUnknown();
+    if (unknown?.needs !== undefined) throw missingCommandError(unknown.needs, unknown.name);
     return runTransaction(client, queued, watched);
   });
 }

@@ -157,8 +157,12 @@ export interface InspectResponse {
   fieldCount?:
     | number
     | undefined;
-  /** The kind of collection, by its number in src/core/store/collection.ts. Absent for a hash. */
-  collection?: number | undefined;
+  /** The kind of collection, by its number in src/core/store/data-types.ts. Absent for a hash. */
+  collection?:
+    | number
+    | undefined;
+  /** The kind of document, as in DocumentRequest. Set only for a document. */
+  document?: number | undefined;
 }
 
 /** Used between nodes. Hashes are changed through the Redis protocol and have no dedicated RPC here. */
@@ -311,7 +315,14 @@ export interface ScanRequest {
     | boolean
     | undefined;
   /** With with_hashes, fields keep their expiry times. */
-  withFieldExpiry?: boolean | undefined;
+  withFieldExpiry?:
+    | boolean
+    | undefined;
+  /**
+   * States that the client knows ScanEntry.document. Otherwise a scan with with_hashes and with_values fails at a
+   * document.
+   */
+  withDocuments?: boolean | undefined;
 }
 
 export interface ScanEntry {
@@ -323,8 +334,12 @@ export interface ScanEntry {
   isHash?:
     | boolean
     | undefined;
-  /** The kind of collection, by its number in src/core/store/collection.ts. Absent for a hash. */
-  collection?: number | undefined;
+  /** The kind of collection, by its number in src/core/store/data-types.ts. Absent for a hash. */
+  collection?:
+    | number
+    | undefined;
+  /** The kind of document, as in DocumentRequest. Set only for a document. */
+  document?: number | undefined;
 }
 
 export interface ScanResponse {
@@ -413,7 +428,20 @@ export interface NewerRequest {
     | { $case: "set"; value: SetRequest }
     | { $case: "delete"; value: DeleteRequest }
     | { $case: "expire"; value: ExpireRequest }
+    | { $case: "document"; value: DocumentRequest }
     | undefined;
+}
+
+/**
+ * Reads or writes a document instead of a string, from cluster version 12 on. It is meant for the programs in this
+ * repository and may change.
+ */
+export interface DocumentRequest {
+  /** The kind of document, by its number in src/core/store/data-types.ts. */
+  kind: number;
+  /** Makes a set fail on a key of another type. */
+  keepsType: boolean;
+  request: { $case: "get"; value: GetRequest } | { $case: "set"; value: SetRequest } | undefined;
 }
 
 /**
@@ -1272,6 +1300,7 @@ function createBaseInspectResponse(): InspectResponse {
     endsAtMs: 0,
     fieldCount: undefined,
     collection: undefined,
+    document: undefined,
   };
 }
 
@@ -1300,6 +1329,9 @@ export const InspectResponse: MessageFns<InspectResponse> = {
     }
     if (message.collection !== undefined) {
       writer.uint32(64).uint32(message.collection);
+    }
+    if (message.document !== undefined) {
+      writer.uint32(72).uint32(message.document);
     }
     return writer;
   },
@@ -1379,6 +1411,14 @@ export const InspectResponse: MessageFns<InspectResponse> = {
             }
 
             message.collection = reader.uint32();
+            continue;
+          }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.document = reader.uint32();
             continue;
           }
         }
@@ -2428,6 +2468,7 @@ function createBaseScanRequest(): ScanRequest {
     partition: undefined,
     withHashes: undefined,
     withFieldExpiry: undefined,
+    withDocuments: undefined,
   };
 }
 
@@ -2453,6 +2494,9 @@ export const ScanRequest: MessageFns<ScanRequest> = {
     }
     if (message.withFieldExpiry !== undefined) {
       writer.uint32(56).bool(message.withFieldExpiry);
+    }
+    if (message.withDocuments !== undefined) {
+      writer.uint32(64).bool(message.withDocuments);
     }
     return writer;
   },
@@ -2526,6 +2570,14 @@ export const ScanRequest: MessageFns<ScanRequest> = {
             message.withFieldExpiry = reader.bool();
             continue;
           }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.withDocuments = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2547,6 +2599,7 @@ function createBaseScanEntry(): ScanEntry {
     ttlMs: 0,
     isHash: undefined,
     collection: undefined,
+    document: undefined,
   };
 }
 
@@ -2569,6 +2622,9 @@ export const ScanEntry: MessageFns<ScanEntry> = {
     }
     if (message.collection !== undefined) {
       writer.uint32(48).uint32(message.collection);
+    }
+    if (message.document !== undefined) {
+      writer.uint32(56).uint32(message.document);
     }
     return writer;
   },
@@ -2632,6 +2688,14 @@ export const ScanEntry: MessageFns<ScanEntry> = {
             }
 
             message.collection = reader.uint32();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.document = reader.uint32();
             continue;
           }
         }
@@ -3222,6 +3286,9 @@ export const NewerRequest: MessageFns<NewerRequest> = {
       case "expire":
         ExpireRequest.encode(message.request.value, writer.uint32(34).fork()).join();
         break;
+      case "document":
+        DocumentRequest.encode(message.request.value, writer.uint32(42).fork()).join();
+        break;
     }
     return writer;
   },
@@ -3269,6 +3336,95 @@ export const NewerRequest: MessageFns<NewerRequest> = {
             }
 
             message.request = { $case: "expire", value: ExpireRequest.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.request = { $case: "document", value: DocumentRequest.decode(reader, reader.uint32()) };
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseDocumentRequest(): DocumentRequest {
+  return { kind: 0, keepsType: false, request: undefined };
+}
+
+export const DocumentRequest: MessageFns<DocumentRequest> = {
+  encode(message: DocumentRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.kind !== 0) {
+      writer.uint32(8).uint32(message.kind);
+    }
+    if (message.keepsType !== false) {
+      writer.uint32(16).bool(message.keepsType);
+    }
+    switch (message.request?.$case) {
+      case "get":
+        GetRequest.encode(message.request.value, writer.uint32(26).fork()).join();
+        break;
+      case "set":
+        SetRequest.encode(message.request.value, writer.uint32(34).fork()).join();
+        break;
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DocumentRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDocumentRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.kind = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.keepsType = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.request = { $case: "get", value: GetRequest.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.request = { $case: "set", value: SetRequest.decode(reader, reader.uint32()) };
             continue;
           }
         }
