@@ -102,7 +102,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     await connected(async (socket) => {
       const hello = await socket.ask('HELLO', '3', 'AUTH', 'default', 'any', 'SETNAME', 'me');
       expect(hello).toMatch(
-        /^%7\r\n\$6\r\nserver\r\n\$5\r\nredis\r\n\$7\r\nversion\r\n\$\d\r\n7\.[\d.]+\r\n\$5\r\nproto\r\n:3\r\n\$2\r\nid\r\n:\d+\r\n\$4\r\nmode\r\n\$10\r\nstandalone\r\n\$4\r\nrole\r\n\$6\r\nmaster\r\n\$7\r\nmodules\r\n\*0\r\n$/,
+        /^%7\r\n\$6\r\nserver\r\n\$5\r\nredis\r\n\$7\r\nversion\r\n\$\d\r\n7\.[\d.]+\r\n\$5\r\nproto\r\n:3\r\n\$2\r\nid\r\n:\d+\r\n\$4\r\nmode\r\n\$10\r\nstandalone\r\n\$4\r\nrole\r\n\$6\r\nmaster\r\n\$7\r\nmodules\r\n\*1\r\n%4\r\n\$4\r\nname\r\n\$6\r\nReJSON\r\n\$3\r\nver\r\n:20800\r\n\$4\r\npath\r\n\$0\r\n\r\n\$4\r\nargs\r\n\*0\r\n$/,
       );
       expect(await socket.ask('GET', 'none')).toBe('_\r\n');
       expect(await socket.ask('SET', 'none', '1', 'XX')).toBe('_\r\n');

@@ -190,11 +190,28 @@ const someGetOrSetRequest: fc.Arbitrary<KvRequest> = fc.oneof(
   }),
 );
 
+export const someDocumentRequest: fc.Arbitrary<KeyRequest> = fc.oneof(
+  somePlainGet.map((request) => ({ ...request, as: 'json' as const })),
+  fc
+    .record({
+      type: fc.constant('set' as const),
+      key: someKey,
+      value: someValue,
+      as: fc.constant('json' as const),
+      keepsType: optionalTrue,
+      lifetime: fc.oneof(foreverOrTtl, fc.constant<Lifetime>({ type: 'keep' })),
+      condition: someCondition,
+      returnOld: fc.constant(false),
+    })
+    .map((request) => omitUndefined(request) as KeyRequest),
+);
+
 export const someRequest: fc.Arbitrary<KvRequest> = fc.oneof(
   { weight: 4, arbitrary: someWrite },
   { weight: 4, arbitrary: someRead },
   someGetOrSetRequest,
   someScripted,
+  someDocumentRequest,
 );
 
 const count = fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER });
@@ -203,6 +220,14 @@ const timeLeft = fc.oneof(ttlMs, fc.constant(null));
 const someScanEntry: fc.Arbitrary<ScanEntry> = fc
   .record({ key: someKey, value: someValue, version, ttlMs: timeLeft, isHash: optionalTrue })
   .map((entry) => omitUndefined(entry) as ScanEntry);
+
+const someDocumentEntry: fc.Arbitrary<ScanEntry> = fc.record({
+  key: someKey,
+  value: someValue,
+  version,
+  ttlMs: timeLeft,
+  as: fc.constant('json' as const),
+});
 
 const maybeValue = fc.oneof(someValue, fc.constant(null));
 
@@ -220,6 +245,9 @@ const someKeyReply: fc.Arbitrary<Exclude<KeyReply, { type: 'rejected' }>> = fc.o
   fc
     .tuple(fc.record({ version: count, valueBytes: count, fieldCount: count }), timesLeft)
     .map(([state, times]) => ({ type: 'inspect' as const, found: true, ...state, ...times })),
+  fc
+    .tuple(fc.record({ version: count, valueBytes: count }), timesLeft)
+    .map(([state, times]) => ({ type: 'inspect' as const, found: true, as: 'json' as const, ...state, ...times })),
   fc.record({ type: fc.constant('change-hash' as const), count, value: maybeValue, version: count }),
   fc.record<Extract<WriteReply, { type: 'set' }>>({
     type: fc.constant('set' as const),
@@ -271,7 +299,7 @@ export const someReply: fc.Arbitrary<Exclude<KvReply, { type: 'rejected' | 'pinn
     .map((encodedReply) => ({ type: 'transaction' as const, replies: [] as readonly KeyReply[], encodedReply })),
   fc.record({
     type: fc.constant('scan' as const),
-    entries: fc.array(someScanEntry, { maxLength: 4 }),
+    entries: fc.array(fc.oneof({ weight: 4, arbitrary: someScanEntry }, someDocumentEntry), { maxLength: 4 }),
     cursor: fc.uint8Array({ maxLength: 9 }),
   }),
   fc.record({ type: fc.constant('count' as const), keys: count }),

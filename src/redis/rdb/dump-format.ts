@@ -38,8 +38,8 @@ export type DumpedValue =
 
 const badChecksum = (): DumpError => new DumpError('ERR DUMP payload version or checksum are wrong');
 
-export function encodeDump(value: Uint8Array): Buffer {
-  return finished(dumpPaced(undefined, value));
+export function encodeDump(value: Uint8Array, as?: DocumentKind): Buffer {
+  return finished(dumpPaced(as, value));
 }
 
 /** @param fields The fields in the encoding of fields.ts. */

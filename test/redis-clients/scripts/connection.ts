@@ -6,7 +6,6 @@ export const CONNECTION: Scripts = {
     ['WAIT x 0', '-ERR value is not an integer or out of range'],
     ['WAIT 0 -1', '-ERR timeout is negative'],
     ['WAIT 0', "-ERR wrong number of arguments for 'wait' command"],
-    ['MODULE LIST', '*0'],
     ['LATENCY LATEST', '*0'],
     ['LATENCY HISTORY command', '*0'],
     ['LATENCY RESET', ':0'],

@@ -117,7 +117,7 @@ export const DCACHE_SPECIFIC: Scripts = {
   'categories of commands': [
     [
       'ACL CAT',
-      '*19 $8 keyspace $4 read $5 write $3 set $9 sortedset $4 list $4 hash $6 string $6 bitmap $11 hyperloglog $3 geo $6 stream $6 pubsub $4 fast $4 slow $9 dangerous $10 connection $11 transaction $9 scripting',
+      '*20 $8 keyspace $4 read $5 write $3 set $9 sortedset $4 list $4 hash $6 string $6 bitmap $11 hyperloglog $3 geo $6 stream $6 pubsub $4 fast $4 slow $9 dangerous $10 connection $11 transaction $9 scripting $4 json',
     ],
   ],
   'a row of COMMAND has ten fields, none of them null': [

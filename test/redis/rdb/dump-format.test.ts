@@ -174,3 +174,34 @@ test('a corrupt dump or one of another type is rejected', () => {
     }),
   );
 });
+
+describe('a JSON document', () => {
+  const moduleDump = (version: number, items: string): Buffer =>
+    dumpOf(...Buffer.from('078145e25238df912c', 'hex'), version, ...Buffer.from(items, 'latin1'));
+
+  test('is written as RedisJSON writes it', () => {
+    const dump = encodeDump(Buffer.from('[1.0]'), 'json');
+    expect(dump.subarray(0, -10)).toEqual(moduleDump(3, '\x05\x05[1.0]\0').subarray(0, -10));
+    expect(decodeDump(dump)).toMatchObject({ as: 'json' });
+  });
+
+  test.each([
+    ['with white space', 3, '\x05\x05[ 1 ]\0', '[1]'],
+    ['as an integer', 3, '\x05\xc0\x07\0', '7'],
+    ['in version 2', 2, '\x05\x02{}\x02\0\0', '{}'],
+    ['in version 2 with an index', 2, '\x05\x02{}\x02\x01\x05\x01k\x05\x01i\0', '{}'],
+  ])('is read %s', (_, version, items, stored) => {
+    expect(text(moduleDump(version, items))).toBe(stored);
+  });
+
+  test.each([
+    ['invalid text', 3, '\x05\x02{]\0'],
+    ['no text', 3, '\x05\0\0'],
+    ['no end', 3, '\x05\x02{}'],
+    ['bytes after its end', 3, '\x05\x02{}\0\0'],
+    ['another item', 3, '\x02\x01\0'],
+    ['an unknown version', 0, '\x05\x02{}\0'],
+  ])('with %s is refused', (_, version, items) => {
+    expect(() => decodeDump(moduleDump(version, items))).toThrow(DumpError);
+  });
+});

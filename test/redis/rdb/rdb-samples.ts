@@ -9,7 +9,7 @@ const hex = (text: string): string => Buffer.from(text, 'hex').toString('latin1'
 const id = (ms: number): string => hex(`000000000000000${ms}0000000000000001`);
 const TIME = hex('5f0ec5baa2010000');
 export const SAMPLE_TIME_MS = 0x01a2bac50e5f;
-const MODULE_ID = `\x81${Buffer.from('ReJSON-RLAA', 'base64url').toString('latin1')}`;
+const MODULE_ID = `\x81${Buffer.from('MBbloom--AA', 'base64url').toString('latin1')}`;
 
 /** Entries in Latin-1. The stream and the array are assembled from dumps of Redis 8.8. */
 export const ENTRIES = {

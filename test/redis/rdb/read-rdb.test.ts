@@ -15,7 +15,7 @@ test.each([1, 7, 1_000].flatMap((bytes) => [IN_MEMORY, ON_DISK].map((scratch) =>
       { expiresAtMs: undefined, value: { fields: [{ expiresAtMs: SAMPLE_TIME_MS }, { value: Buffer.from('7') }] } },
       { value: { fields: [{ name: Buffer.from('f'), value: Buffer.from('v') }] } },
       { value: { of: 'zset' } },
-      { value: 'ReJSON-RL' },
+      { value: 'MBbloom--' },
       { value: 'array' },
       { hasModuleMetadata: true },
       { value: { of: 'stream', changes: [expect.stringContaining('XNACK'), expect.stringContaining('IDMP')] } },

@@ -66,3 +66,13 @@ test('a new cluster accepts the request as soon as it supports them', async () =
   expect(await answer).toMatchObject({ count: 1 });
   expect(requests).toEqual([HSET]);
 });
+
+test('documents are refused in the version before theirs, also after other requests', async () => {
+  cache.clusterVersion = FEATURE_VERSIONS.json - 1;
+  await cache.service.executeWithRetry(NODE_AUTH_CONTEXT, HSET);
+  const refused = cache.service.executeWithRetry(NODE_AUTH_CONTEXT, { type: 'get', key, as: 'json' });
+  const reported = expect(refused).rejects.toThrow('JSON documents need release 0.7.0 on all nodes');
+  await vi.runAllTimersAsync();
+  await reported;
+  expect(requests).toEqual([HSET]);
+});

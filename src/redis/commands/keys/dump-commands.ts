@@ -29,7 +29,15 @@ import {
 } from '../../definition/command.js';
 import { runHandler } from '../../exec/run-command.js';
 import { putCollection } from '../../fallback/index.js';
-import { decodeDumpPaced, type DumpedValue, DumpError, dumpPaced, dumpOfParts } from '../../rdb/dump-format.js';
+import {
+  decodeDumpPaced,
+  type DumpedValue,
+  DumpError,
+  dumpPaced,
+  dumpOfParts,
+  encodeCollectionDump,
+  encodeDump,
+} from '../../rdb/dump-format.js';
 import { isCompressed, joined } from '../../resp/large-replies.js';
 import { OK, type Pieces, type Reply } from '../../resp/replies.js';
 import type { CommandContext, Handler } from '../../spec/handler.js';
@@ -52,7 +60,7 @@ const dump: Handler = ({ keyspace }, args) => {
 function dumpOf(of: Collection | DocumentKind | undefined, value: Uint8Array): Reply {
   // All fields of the hash have expired.
   if (of !== undefined && value.length === 0) return null;
-  const whole = (): Buffer => finished(dumpPaced(of, value));
+  const whole = (): Buffer => (isCollection(of) ? encodeCollectionDump(of, value) : encodeDump(value, of));
   if (value.length < LARGE_BYTES) return whole();
   return { type: 'large', whole, inPieces: () => dumpPaced(of, value) };
 }

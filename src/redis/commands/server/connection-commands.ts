@@ -15,6 +15,7 @@ import { databaseNumber, requireDatabase } from '../../definition/database-numbe
 import { OK, type Reply } from '../../resp/replies.js';
 import { REDIS_VERSION } from '../../spec/command-spec.js';
 import { CLIENT_COMMAND, clientName, setName } from './client-command.js';
+import { moduleList } from './modules.js';
 
 const FLAGS: readonly CommandFlag[] = ['fast', 'loading', 'stale'];
 const WRONG_PASSWORD = 'WRONGPASS invalid username-password pair or user is disabled.';
@@ -85,7 +86,7 @@ async function hello(client: RedisClient, args: readonly Buffer[]): Promise<Repl
     ['id', client.id],
     ['mode', serverMode],
     ...(serverMode === 'sentinel' ? [] : [['role', 'master'] as const]),
-    ['modules', []],
+    ['modules', moduleList(client)],
   ];
   return { type: 'map', entries };
 }

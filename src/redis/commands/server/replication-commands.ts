@@ -14,6 +14,7 @@ import {
   word,
 } from '../../definition/command.js';
 import type { Reply } from '../../resp/replies.js';
+import { moduleList } from './modules.js';
 
 const FLAGS: readonly CommandFlag[] = ['loading', 'stale'];
 
@@ -42,8 +43,8 @@ function waitAof({ node, requests }: RedisClient, args: readonly Buffer[]): Prom
   return requests.runAsBarrier(() => Promise.resolve(node.syncsWrites ? [1, node.copies] : [0, 0]));
 }
 
-function modules(_: RedisClient, args: readonly Buffer[]): Reply {
-  if (word(args, 0) === 'list' && args.length === 1) return [];
+function modules(client: RedisClient, args: readonly Buffer[]): Reply {
+  if (word(args, 0) === 'list' && args.length === 1) return moduleList(client);
   throw new CommandError('ERR modules are not supported');
 }
 
@@ -84,7 +85,7 @@ const ROWS: readonly Omit<Command, 'group' | 'keys'>[] = [
     flags: ['admin'],
     since: '4.0.0',
     usage: 'LIST',
-    summary: 'Returns an empty list: modules are not supported',
+    summary: 'Lists ReJSON, whose commands are built in. Modules cannot be loaded',
     run: modules,
   },
 ];

@@ -19,6 +19,7 @@ import { REDIS_VERSION } from '../../spec/command-spec.js';
 import { extractKeys } from '../../spec/key-arguments.js';
 import { peakBytesOf } from './monitoring-commands.js';
 import { changeSetting, settingsOf } from './settings.js';
+import { JSON_MODULE, moduleSection } from './modules.js';
 
 const FLAGS: readonly CommandFlag[] = ['loading', 'stale'];
 
@@ -92,7 +93,7 @@ function namesOf(table: ReadonlyMap<string, Command>, args: readonly Buffer[]): 
   const filter = arg(args, 2);
   switch (word(args, 1)) {
     case 'module':
-      return [];
+      return filter.toString() === JSON_MODULE ? names.filter((name) => table.get(name)?.group === 'json') : [];
     case 'pattern':
       return names.filter((name) => matchesGlob(filter, Buffer.from(name)));
     case 'aclcat': {
@@ -320,7 +321,7 @@ const SECTIONS: Sections = {
   }),
   replication: () => ({ role: 'master', connected_slaves: 0, master_repl_offset: 0 }),
   cpu,
-  modules: () => ({}),
+  modules: moduleSection,
   errorstats: ({ stats }) => stats.errorLines(),
   commandstats: ({ stats }) => stats.lines(),
   latencystats: ({ stats }) => stats.latencyLines(),

@@ -122,7 +122,7 @@ test('expiry is judged as of the save, and what dcache cannot hold is named', as
   const text = textOf(result, sample);
   for (const part of [
     'no used-mem',
-    'ReJSON-RL',
+    'MBbloom--',
     'the key has 70000 bytes',
     'no database 16',
     '1 key has expired since',

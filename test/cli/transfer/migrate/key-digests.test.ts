@@ -40,3 +40,18 @@ test('every element of a list counts, and large ones are read in short pages', a
   const { pageBytes } = await digestOf('list', new Array<Buffer>(200).fill(Buffer.alloc(100_000)));
   expect(pageBytes).toBeLessThan(2_000_000);
 });
+
+test('documents are equal whatever their spelling and the order of their members, and differ in all else', async () => {
+  const distinct = async (...texts: string[]): Promise<number> => {
+    const replyTo = ([, name, key]: RedisCall): unknown => (name === 'TYPE' ? 'ReJSON-RL' : name === 'PTTL' ? -1 : key);
+    const keys = texts.map((text) => Buffer.from(text));
+    const scratch = { directory: tmpdir(), memoryBytes: 80_000 };
+    const digests = await digestsOf((redisCalls) => Promise.resolve(redisCalls.map(replyTo)), keys, scratch);
+    return new Set(digests.map(({ digest }) => digest)).size;
+  };
+  expect(await distinct('{"a":[{"x":1e2,"y":"é\\"}"}],"b":{}}', '{"b":{ },"a":[{"y":"\\u00e9\\"}","x":100.0}]}')).toBe(
+    1,
+  );
+  const different = '1 1.0 "1" [] {} [1,2] [2,1] [12] [[1],2] [[1,2]] {"a":1,"b":2} {"a":2,"b":1} {'.split(' ');
+  expect(await distinct(...different, '9007199254740992', '9007199254740993')).toBe(different.length + 2);
+});

@@ -73,7 +73,7 @@ test('other types are counted, and strings over a limit are named', async () => 
   const { records, source } = await load(
     await redisWith({
       ...Object.fromEntries(['s1', 's2', 's3'].map((name) => [name, { type: 'MBbloom--' }])),
-      j: { type: 'ReJSON-RL' },
+      j: { type: 'TSDB-TYPE' },
       '': { value: 'v' },
       ['k'.repeat(70_000)]: { value: 'v' },
       taken: { value: 'v' },
@@ -81,14 +81,14 @@ test('other types are counted, and strings over a limit are named', async () => 
   );
   expect(records.map(({ key }) => key.toString())).toEqual(['taken']);
   const [types, refused, ...names] = source.leftOut.lines();
-  expect(types).toBe('3 of type MBbloom-- and 1 ReJSON-RL skipped: dcache does not support them');
+  expect(types).toBe('3 of type MBbloom-- and 1 TSDB-TYPE skipped: dcache does not support them');
   expect(refused).toBe('2 keys skipped, over a limit of dcache:');
   expect(names).toEqual([
     '  "": the key is empty',
     expect.stringMatching(/^ {2}k{60}\.\.\.: the key has 70000 bytes, at most 65536/),
   ]);
   expect(source.leftOut.toJSON()).toMatchObject({
-    leftOut: { 'MBbloom--': 3, 'ReJSON-RL': 1 },
+    leftOut: { 'MBbloom--': 3, 'TSDB-TYPE': 1 },
     refused: 2,
   });
 });

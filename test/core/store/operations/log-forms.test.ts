@@ -37,6 +37,12 @@ test.each<[string, WriteRequest, string]>([
     { type: 'set', key, value, isCompressed: true, lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false },
     '110161026263000000',
   ],
+  [
+    'set of a document',
+    { type: 'set', key, value, as: 'json', keepsType: true, lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false },
+    '010161026263060000',
+  ],
+  ['get of a document', inTransaction({ type: 'get', key, as: 'json' }), '0e00010f016102'],
   ['delete', { type: 'delete', key, condition: { type: 'present' } }, '02016102'],
   ['delete that answers the value', { type: 'delete', key, condition: ALWAYS, returnOld: true }, '0a016100'],
   ['expire', { type: 'expire', key, lifetime: { type: 'ttl', ttlMs: 9 } }, '0301610209'],

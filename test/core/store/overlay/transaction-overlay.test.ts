@@ -11,7 +11,7 @@ import { TransactionOverlay } from '../../../../src/core/store/overlay/transacti
 import { isWrite, type KeyReply, type KeyRequest } from '../../../../src/core/store/requests.js';
 import { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
 import { runs } from '../../../support/effort.js';
-import { someKeyRequest } from '../../../support/request-arbitraries.js';
+import { someKeyRequest, someDocumentRequest } from '../../../support/request-arbitraries.js';
 import { bytes } from '../store-fixture.js';
 
 const NOW_MS = 1_000_000;
@@ -57,7 +57,10 @@ function withKind(request: KeyRequest, of: Collection): KeyRequest {
 }
 
 const someRequest = fc
-  .tuple(someKeyRequest, fc.constantFrom('hash' as const, 'hash' as const, 'set' as const))
+  .tuple(
+    fc.oneof({ weight: 4, arbitrary: someKeyRequest }, someDocumentRequest),
+    fc.constantFrom('hash' as const, 'hash' as const, 'set' as const),
+  )
   .map(([request, of]) => withKind(request, of))
   .filter((request) => request.type !== 'get' || request.hash?.type !== 'page')
   .filter((request) => !('condition' in request) || request.condition.type !== 'version')

@@ -1,0 +1,225 @@
+/**
+ * Tests that JSON documents keep their type and text in everything that handles keys of any type. The tests of a mode
+ * share a cluster, in order.
+ */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { Redis } from 'ioredis';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { EMPTY_BYTES } from '../../src/base/bytes.js';
+import { ALWAYS, type KvRequest, NO_EXPIRY, replacement } from '../../src/core/store/requests.js';
+import { encodeDump } from '../../src/redis/rdb/dump-format.js';
+import type { Ask } from '../../src/service/ask.js';
+import { SHAPES } from '../redis-clients/redis-cluster.js';
+import { documents } from '../support/documents.js';
+import { RedisSocket } from '../support/redis-socket.js';
+import { runInProcess } from '../support/run-in-process.js';
+import { untilRedundant } from './ecc-scenario.js';
+import { Scenario, SCENARIO_TIMEOUT_MS } from './harness.js';
+
+const TYPE = 'ReJSON-RL';
+
+const arrayOf = (seed: number, bytes: number): string => `[${documents(seed, bytes).split('\n').slice(0, -1).join()}]`;
+const dumpOf = (text: string): Buffer => encodeDump(Buffer.from(text), 'json');
+
+/** The sizes are those of one record, of one only if it is compressed, of fragments, and of a staged batch. */
+const SAMPLES = Object.entries({
+  number: '7',
+  small: '{"2":1.0,"1":9223372036854775807,"__proto__":"é\u2028"}',
+  medium: arrayOf(1, 30_000),
+  large: arrayOf(2, 300_000),
+  huge: arrayOf(3, 2_500_000),
+});
+
+async function expectDocument(redis: Redis, key: string, text: string): Promise<void> {
+  expect(await redis.type(key), key).toBe(TYPE);
+  // A diff of megabytes would take minutes.
+  expect((await redis.dumpBuffer(key)).equals(dumpOf(text)), key).toBe(true);
+}
+
+describe.each(SHAPES)('in %s', { timeout: SCENARIO_TIMEOUT_MS }, (_, shape) => {
+  let scenario: Scenario;
+  let clients: Redis[];
+  let redis: Redis;
+  let ask: Ask;
+
+  beforeAll(async () => {
+    scenario = new Scenario(shape);
+    await scenario.startAll();
+    clients = scenario.founders.map((id) => new Redis(scenario.planOf(id).redis));
+    redis = clients[0]!;
+    const requester = scenario.client()['requester'];
+    ask = (request) => requester.execute(request);
+    for (const [key, text] of SAMPLES) await redis.restore(key, 0, dumpOf(text));
+  }, SCENARIO_TIMEOUT_MS);
+  afterAll(() => {
+    for (const client of clients) client.disconnect();
+    return scenario.close();
+  });
+
+  async function expectSamples(client = redis): Promise<void> {
+    for (const [key, text] of SAMPLES) await expectDocument(client, key, text);
+  }
+
+  async function dcache(...args: string[]): Promise<string> {
+    const endpoints = args[0] === 'estimate' ? [] : ['--endpoints', scenario.endpoints.join()];
+    const { exitCode, stdout, stderr } = await runInProcess([...args, ...endpoints], { cwd: scenario.folder });
+    expect(exitCode, stdout + stderr).toBe(0);
+    return stdout;
+  }
+
+  test('every node lists the module, and describes the keys', async () => {
+    await redis.multi().set('string', '7').sadd('set', 7).exec();
+    for (const client of clients) {
+      expect(await client.call('MODULE', 'LIST')).toEqual([['name', 'ReJSON', 'ver', 20_800, 'path', '', 'args', []]]);
+      expect(await client.info('modules')).toContain('module:name=ReJSON,ver=20800');
+      const keysOf = async (type: string): Promise<unknown[]> => (await client.scanStream({ type }).toArray()).flat();
+      expect(new Set(await keysOf(TYPE))).toEqual(new Set(SAMPLES.map(([key]) => key)));
+      expect(await keysOf('string')).toEqual(['string']);
+      expect(await client.object('ENCODING', 'number')).toBe('raw');
+      expect(await client.memory('USAGE', 'large')).toBeGreaterThan(290_000);
+      await expectSamples(client);
+    }
+  });
+
+  test('commands for other types refuse a document, alone and in transactions', async () => {
+    const lines = `GET;STRLEN;GETRANGE 0 1;GETDEL;GETEX PERSIST;SET v GET;SET v IFEQ 7;APPEND x;SETRANGE 20000 x;INCR
+      INCRBYFLOAT 1;SETBIT 1 1;GETBIT 1;BITCOUNT;PFADD a;DIGEST;HSET f v;HGET f;HLEN;SADD a;LPUSH a;ZCARD;XLEN;SORT`;
+    for (const client of clients) {
+      for (const key of ['number', 'huge']) {
+        const commands = lines.split(/;|\n */).map((line) => ['call', ...line.split(' ').toSpliced(1, 0, key)]);
+        const alone = await client.pipeline(commands).exec();
+        const queued = await client.multi([...commands, ['exists', 'string', 'set']]).exec();
+        for (const [i, command] of commands.entries())
+          for (const replies of [alone, queued]) expect(String(replies?.[i]), command.join(' ')).toContain('WRONGTYPE');
+        expect(await client.mget(key, 'string', 'small')).toEqual([null, '7', null]);
+      }
+    }
+    await expect(scenario.client().get('small')).rejects.toThrow('holds a JSON document');
+    await expectSamples();
+  });
+
+  test('a document is copied, renamed, moved, given a TTL and overwritten', async () => {
+    for (const [key, text] of SAMPLES) {
+      await redis.copy(key, 'a');
+      await redis.expire('a', 5_000);
+      await redis.rename('a', '{a}b');
+      await redis.multi().rename('{a}b', 'b').copy('b', 'c').set('b', 'v').exec();
+      await redis.eval("redis.call('RENAME', 'c', 'd')", 0);
+      await redis.move('d', 1);
+      await redis.swapdb(1, 2);
+      await redis.pipeline().select(2).move('d', 0).select(0).exec();
+      await expectDocument(redis, 'd', text);
+      expect(await redis.ttl('d')).toBeGreaterThan(4_000);
+      await redis.set('d', 'v');
+      expect([await redis.getdel('b'), await redis.getdel('d')]).toEqual(['v', 'v']);
+    }
+  });
+
+  test('a set may keep the type and TTL of its key, and is seen by WATCH, tracking and subscribers', async () => {
+    const set = (key: string, text: string, condition = ALWAYS): Promise<unknown> =>
+      ask({
+        ...replacement(Buffer.from(key), Buffer.from(text), { type: 'keep' }, 'json'),
+        keepsType: true,
+        condition,
+      });
+    for (const key of ['string', 'set']) {
+      for (const [, text] of SAMPLES) await expect(set(key, text)).rejects.toMatchObject({ code: 'WRONG_TYPE' });
+      await expect(ask({ type: 'get', key: Buffer.from(key), as: 'json' })).rejects.toMatchObject({
+        code: 'WRONG_TYPE',
+      });
+    }
+    await redis.restore('k', 5_000_000, dumpOf('1'));
+    await set('k', '[ 2 ]');
+    expect(await set('k', '3', { type: 'absent' })).toMatchObject({ applied: false });
+    await expectDocument(redis, 'k', '[2]');
+    expect(await redis.ttl('k')).toBeGreaterThan(4_000);
+
+    const [subscriber, tracking] = [redis.duplicate(), await RedisSocket.open(scenario.planOf('n2').redis)];
+    onTestFinished(() => (subscriber.disconnect(), tracking.close()));
+    const events: string[] = [];
+    await subscriber.on('message', (_channel, event: string) => events.push(event)).subscribe('__keyspace@0__:k');
+    for (const client of clients) await client.config('SET', 'notify-keyspace-events', 'Kdx');
+    for (const line of ['HELLO 3', 'CLIENT TRACKING ON', 'TYPE k']) await tracking.ask(...line.split(' '));
+    await redis.watch('k');
+    await set('k', '4');
+    expect(await redis.multi().del('k').exec()).toBeNull();
+    await expect.poll(() => tracking.ask('PING'), { timeout: 30_000 }).toContain('invalidate');
+    await redis.pexpire('k', 50);
+    await expect.poll(() => events, { timeout: 30_000 }).toEqual(['json.set', 'expired']);
+    await redis.config('SET', 'notify-keyspace-events', '');
+  });
+
+  test('invalid text is refused wherever it enters', async () => {
+    await expect(redis.restore('bad', 0, dumpOf('{]'))).rejects.toThrow('Bad data format');
+    const set = replacement(Buffer.from('bad'), Buffer.from('{]'), NO_EXPIRY, 'json');
+    const transaction: KvRequest = { type: 'transaction', key: set.key, unchanged: [], requests: [set] };
+    for (const request of [set, transaction])
+      await expect(ask(request)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
+    writeFileSync(join(scenario.folder, 'bad.jsonl'), '{"key":"bad","json":"{]"}\n');
+    expect((await scenario.cli(['kv', 'load', 'bad.jsonl'])).stderr).toContain('line 1: json is invalid');
+    expect(await redis.exists('bad')).toBe(0);
+  });
+
+  test('a client that does not know documents never gets one as a string', async () => {
+    const scan = {
+      type: 'scan',
+      prefix: Buffer.from('small'),
+      cursor: EMPTY_BYTES,
+      limit: 9,
+      withValues: true,
+    } as const;
+    const scanAll = async (request: Extract<KvRequest, { type: 'scan' }>): Promise<void> => {
+      const page = await ask(request);
+      expect(page).toMatchObject({ entries: [] });
+      if (page.type === 'scan' && page.cursor.length > 0) await scanAll({ ...request, cursor: page.cursor });
+    };
+    await scanAll(scan);
+    await expect(scanAll({ ...scan, withHashes: true })).rejects.toThrow('include JSON documents');
+  });
+
+  test('dumps and backups keep documents', async () => {
+    expect(JSON.parse(await dcache('kv', 'scan', 'number', '--values', '--json'))).toMatchObject({
+      entries: [{ json: '7' }],
+    });
+    await dcache('kv', 'dump', '--output', 'all.jsonl');
+    await redis.flushall();
+    await dcache('kv', 'load', 'all.jsonl');
+    await dcache('backup', 'all.rdb');
+    await dcache('restore', 'all.rdb', '--replace');
+    await expectSamples();
+    expect(await dcache('estimate', 'all.rdb')).toContain('json: 5 keys');
+  });
+
+  const many = Array.from({ length: 1_000 }, (_each, i) => [`doc ${i}`, arrayOf(i, 6_000)] as const);
+
+  async function expectAll(): Promise<void> {
+    await Promise.all(many.filter((_each, i) => i % 10 === 0).map(([key, text]) => expectDocument(redis, key, text)));
+    await expectSamples();
+  }
+
+  test('documents that were written before the first dictionary are compressed', async () => {
+    await Promise.all(
+      many.map(([key, text]) => ask(replacement(Buffer.from(key), Buffer.from(text), NO_EXPIRY, 'json'))),
+    );
+    await scenario.until('the documents take less than a third', async () => {
+      const live = (await scenario.untilServing()).nodes.map(({ bytesFor }) => bytesFor['live'] ?? Infinity);
+      return (shape.mode === 'ecc' ? live.reduce((sum, each) => sum + each) : Math.max(...live)) < 2_900_000;
+    });
+    await expectAll();
+    for (const [key, text] of SAMPLES) await redis.restore(key, 0, dumpOf(text), 'REPLACE');
+    await expectSamples();
+  });
+
+  test('documents survive the failure of a node, and a reshape', async () => {
+    if (shape.mode === 'ecc') await untilRedundant(scenario);
+    clients.pop()?.disconnect();
+    await scenario.node('n3').kill();
+    await expectAll();
+    if (shape.mode !== 'ecc') return;
+    await scenario.start('n3');
+    await untilRedundant(scenario);
+    expect(await scenario.cli(['cluster', 'reshape', '--yes', '--k', '3', '--m', '0'])).toMatchObject({ exitCode: 0 });
+    await expectAll();
+  });
+});
