@@ -73,7 +73,8 @@ describe.each(SHAPES)('in %s', { timeout: SCENARIO_TIMEOUT_MS }, (_, shape) => {
     for (const client of clients) {
       expect(await client.call('MODULE', 'LIST')).toEqual([['name', 'ReJSON', 'ver', 20_800, 'path', '', 'args', []]]);
       expect(await client.info('modules')).toContain('module:name=ReJSON,ver=20800');
-      const keysOf = async (type: string): Promise<unknown[]> => (await client.scanStream({ type }).toArray()).flat();
+      const keysOf = async (type: string): Promise<unknown[]> =>
+        ((await client.scanStream({ type }).toArray()) as string[][]).flat();
       expect(new Set(await keysOf(TYPE))).toEqual(new Set(SAMPLES.map(([key]) => key)));
       expect(await keysOf('string')).toEqual(['string']);
       expect(await client.object('ENCODING', 'number')).toBe('raw');

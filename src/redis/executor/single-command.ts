@@ -289,6 +289,7 @@ class SingleKeyContext implements CommandContext, Keyspace, CollectionFields {
     const { asked, call, read, key } = this;
     const group = call?.command.group;
     if (group === 'hash') return asked ?? LiveFields.tryRead(read, key, this.nowMs, (bytes) => this.count(bytes));
+    if (group === 'json') return asked ?? SmallString.tryRead(read, key, false, group);
     if (group !== 'bitmap' && group !== 'hyperloglog') return undefined;
     return asked ?? SmallString.tryRead(read, key, call?.readsOnly === true);
   }

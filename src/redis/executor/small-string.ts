@@ -1,14 +1,15 @@
 /**
- * Holds a string of one record for the bitmap and HyperLogLog commands that run without an overlay (single-command.ts).
- * Of a larger string, they can only read short ranges.
+ * Holds a string or document of one record for the bitmap, HyperLogLog and JSON commands that run without an overlay
+ * (single-command.ts). Of a larger string, they can only read short ranges.
  */
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import type { AnswerTo, KeyAnswer, RequestOfType } from '../../core/store/keyspace.js';
 import { overwritten } from '../../core/store/operations/append.js';
 import { partOf } from '../../core/store/operations/get.js';
 import type { ReadKey } from '../../core/store/overlay/overlay-key.js';
-import { ALWAYS, type KeyRequest } from '../../core/store/requests.js';
+import { type KeyRequest, replacement } from '../../core/store/requests.js';
 import { STANDARD_LAYOUT } from '../../core/store/segments/layout.js';
+import type { DocumentKind } from '../../core/store/data-types.js';
 
 const MAX_BYTES = STANDARD_LAYOUT.fragmentAboveBytes;
 
@@ -17,22 +18,31 @@ export class SmallString {
   write: RequestOfType<'set'> | undefined;
   private readonly stored: AnswerTo<'inspect'>;
   private readonly read: ReadKey;
+  /** The kind of document, or undefined for a string. A request for another type needs an overlay. */
+  private readonly as: DocumentKind | undefined;
   /** It is undefined for a larger string. */
   private value: Uint8Array | null | undefined;
 
-  private constructor(read: ReadKey, stored: AnswerTo<'inspect'>, value?: Uint8Array | null) {
+  private constructor(
+    read: ReadKey,
+    stored: AnswerTo<'inspect'>,
+    as: DocumentKind | undefined,
+    value?: Uint8Array | null,
+  ) {
+    this.as = as;
     this.read = read;
     this.stored = stored;
     this.value = value;
   }
 
-  /** Returns undefined if the key holds a collection, or a larger string that may be written to. */
-  static tryRead(read: ReadKey, key: Uint8Array, readsOnly: boolean): SmallString | undefined {
+  /** Returns undefined if the key holds another type, or a larger string that may be written to. */
+  static tryRead(read: ReadKey, key: Uint8Array, readsOnly: boolean, as?: DocumentKind): SmallString | undefined {
     const stored = read({ type: 'inspect', key });
-    if (stored.type !== 'inspect' || stored.fieldCount !== undefined) return undefined;
-    if (stored.valueBytes > MAX_BYTES) return readsOnly ? new SmallString(read, stored) : undefined;
-    const reply = read({ type: 'get', key });
-    return reply.type === 'get' ? new SmallString(read, stored, reply.value) : undefined;
+    if (stored.type !== 'inspect' || stored.fieldCount !== undefined || (stored.found && stored.as !== as))
+      return undefined;
+    if (stored.valueBytes > MAX_BYTES) return readsOnly ? new SmallString(read, stored, as) : undefined;
+    const reply = read(as === undefined ? { type: 'get', key } : { type: 'get', key, as });
+    return reply.type === 'get' ? new SmallString(read, stored, as, reply.value) : undefined;
   }
 
   /** The most bytes that the last request has handled. */
@@ -46,22 +56,26 @@ export class SmallString {
 
   /** Returns undefined if the request needs an overlay. */
   answer(request: KeyRequest): KeyAnswer | undefined {
-    const { value, stored } = this;
+    const { value, stored, as } = this;
     if (value === undefined) return request.type === 'inspect' ? stored : this.tryRange(request);
     const { version, ttlMs, expiresAtMs } = stored;
     switch (request.type) {
       case 'inspect':
+        if (value !== null && as !== undefined)
+          return { type: 'inspect', found: true, version, valueBytes: value.length, ttlMs, expiresAtMs, as };
         return { type: 'inspect', found: value !== null, version, valueBytes: this.sizeBytes, ttlMs, expiresAtMs };
       case 'get': {
         const { hash, range } = request;
-        if (hash !== undefined) return undefined;
+        if (hash !== undefined || request.as !== as) return undefined;
         return { type: 'get', value: value && range ? value.subarray(...partOf(value.length, range)) : value, version };
       }
       case 'overwrite':
-        if (request.value.length === 0 || request.offset + request.value.length > MAX_BYTES) return undefined;
+        if (as !== undefined || request.value.length === 0 || request.offset + request.value.length > MAX_BYTES)
+          return undefined;
         this.put(request.key, overwritten(value ?? EMPTY_BYTES, request.offset, request.value));
         return { type: 'overwrite', valueBytes: this.sizeBytes, version };
       case 'set':
+        if (request.as !== as) return undefined;
         if (request.lifetime.type !== 'keep' || request.condition.type !== 'always' || request.returnOld)
           return undefined;
         this.put(request.key, request.value);
@@ -80,6 +94,6 @@ export class SmallString {
 
   private put(key: Uint8Array, value: Uint8Array): void {
     this.value = value;
-    this.write = { type: 'set', key, value, lifetime: { type: 'keep' }, condition: ALWAYS, returnOld: false };
+    this.write = replacement(key, value, { type: 'keep' }, this.as);
   }
 }

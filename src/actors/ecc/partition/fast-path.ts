@@ -138,13 +138,14 @@ export class FastPath implements StampedReader {
     return unlessUndecodable(() => this.isAvailable({ type: 'inspect', key })) !== true;
   }
 
-  private tryGet({ key, range, notesMiss }: GetRequest, slab: ByteSlab): GetReply | undefined {
+  private tryGet({ key, range, notesMiss, as }: GetRequest, slab: ByteSlab): GetReply | undefined {
     if ((range ?? notesMiss) !== undefined) return undefined;
     const { store } = this.primary;
     const found = store.peek(key);
     if (found === 'unsure') return undefined;
     if (found === 'miss') return { type: 'get', value: null, version: 0 };
     const { entry } = store;
+    if (entry.document !== as) return undefined;
     const { expiresAtMs } = entry;
     if (expiresAtMs > 0 && expiresAtMs <= store.clockAt(this.deps.clock.timeMs())) return undefined;
     store.touchTag(entry.tag);
@@ -259,9 +260,9 @@ export class FastPath implements StampedReader {
    */
   private trySet(pending: PendingRequest, request: SetRequest, nowMs: number, done?: WriteReply): boolean {
     const { primary, deps } = this;
-    const { key, value, lifetime } = request;
-    const keepsTtl = lifetime.type === 'keep' && done !== undefined;
-    const hasKnownExpiry = lifetime.type === 'forever' || lifetime.type === 'ttl' || keepsTtl;
+    const { key, value, lifetime, as } = request;
+    const keepsTtl = lifetime.type === 'keep';
+    const hasKnownExpiry = lifetime.type !== 'until';
     const isSmall = value.length <= (deps.pieceSizes ?? PIECE_SIZES).largeValueBytes;
     if (request.condition.type !== 'always' || request.returnOld || !hasKnownExpiry || !isSmall) return false;
     const { isWanted } = this.service.keyEvents;
@@ -270,6 +271,7 @@ export class FastPath implements StampedReader {
     if (!memory.hasSpaceFor(SMALL_SET_BYTES + key.length + value.length)) return false;
     if (store.expiryPause !== undefined && lifetime.type === 'ttl') return false;
     if (!store.canSetFast(key, value.length, nowMs)) return false;
+    if (request.keepsType === true && store.entry.location !== 0 && store.entry.document !== as) return false;
     const keptExpiry = keepsTtl && store.entry.location !== 0 ? store.entry.expiresAtMs : 0;
     const { value: stored, isCompressed = false } = deps.compress(request) as SetRequest;
     deps.decisions.misses.invalidate(key);
@@ -279,7 +281,7 @@ export class FastPath implements StampedReader {
       const timeMs = store.advanceClock(nowMs);
       const expiresAtMs = lifetime.type === 'ttl' ? storedExpiry(timeMs + lifetime.ttlMs) : keptExpiry;
       const next = primary.nextVersion(store.entry.tag);
-      store.setFast(key, stored, next, expiresAtMs, isCompressed);
+      store.setFast(key, stored, next, expiresAtMs, isCompressed, as);
       return done ?? { type: 'set', applied: true, version: next, old: null };
     };
     const { result, index } = primary.change(() => primary.recorded(pending.writeId, key, write));

@@ -107,7 +107,7 @@ function hashToEdit(store: SegmentStore, key: Uint8Array, of: Collection): Store
   if (found === 'hit') {
     const { collection } = store.entry;
     if (collection === of) return store.hashes.found(key);
-    throw wrongTypeError(collection);
+    throw wrongTypeError(collection ?? store.entry.document);
   }
   if (store.partition.find(store.partition.keyTag(key), key, 0, key.length) !== 0) store.delete(key, store.clockMs);
   return undefined;

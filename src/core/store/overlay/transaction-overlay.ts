@@ -140,7 +140,7 @@ export class TransactionOverlay implements CollectionHost {
     decode: (fields: CollectionFields) => Open,
   ): Open {
     const key = this.keyOf(name);
-    if (key.content !== undefined && key.fields?.of !== of) throw wrongTypeError(key.fields?.of);
+    if (key.content !== undefined && key.fields?.of !== of) throw wrongTypeError(key.type);
     const fields = key.fields ?? new OverlayFields(of);
     this.index(fields);
     // A collection keeps its kind, so the same function has decoded it.

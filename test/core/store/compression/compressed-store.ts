@@ -19,6 +19,7 @@ import { RecordView } from '../../../../src/core/store/segments/record.js';
 import type { SegmentStore } from '../../../../src/core/store/segments/segment-store.js';
 import { newCompressor, openDictionary, recompressionFor } from '../../../support/compression.js';
 import { bytes } from '../store-fixture.js';
+import type { DocumentKind } from '../../../../src/core/store/data-types.js';
 
 export const COMMON = '{"cookie":{"originalMaxAge":86400000,"httpOnly":true,"path":"/","sameSite":"lax"},"user":';
 const FORMATS = {
@@ -87,10 +88,10 @@ export class CompressedStore {
     return this.leader.apply(write);
   }
 
-  set(key: string, value: Uint8Array, lifetime: Lifetime = NO_EXPIRY): WriteReply | undefined {
+  set(key: string, value: Uint8Array, lifetime: Lifetime = NO_EXPIRY, as?: DocumentKind): WriteReply | undefined {
     const compressed = this.compressor.compress(value, this.maxBytes);
     const form = compressed === undefined ? { value } : ({ value: compressed, isCompressed: true } as const);
-    return this.apply({ type: 'set', key: bytes(key), ...form, lifetime, condition: ALWAYS, returnOld: false });
+    return this.apply({ type: 'set', key: bytes(key), ...form, as, lifetime, condition: ALWAYS, returnOld: false });
   }
 
   setFields(key: string, fields: Readonly<Record<string, Uint8Array>>): WriteReply | undefined {

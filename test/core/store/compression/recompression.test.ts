@@ -320,6 +320,20 @@ test('without an open dictionary, records stay compressed unless theirs is retir
   expect([isSame(store.get('s'), value), hasFields(store, 'h', fields)]).toEqual([true, true]);
 });
 
+test.each([1, 40, 600])('a document of %i KiB keeps its type when its dictionary is replaced or retired', (size) => {
+  const store: CompressedStore = new CompressedStore({ obsoleteBelow: () => store.compressor.number || 3 });
+  const value = textOf(size * KIB);
+  store.open();
+  store.set('d', value, NO_EXPIRY, 'json');
+  store.open();
+  store.settle();
+  expect([store.dictionariesInUse(), isSame(store.get('d', { as: 'json' }), value)]).toEqual([[2], true]);
+  store.compressor.take([], 0);
+  store.leader.setDictionaries(0, new Set([1, 2]));
+  store.settle();
+  expect([store.dictionariesInUse(), isSame(store.get('d', { as: 'json' }), value)]).toEqual([[], true]);
+});
+
 describe('a full store', () => {
   function full(policy: 'lru' | 'noeviction'): CompressedStore {
     const store = opened({ isImmediate: false });
