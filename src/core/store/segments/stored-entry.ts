@@ -34,12 +34,12 @@ export class StoredEntry {
   }
 
   get version(): number {
-    return this.record.version;
+    return this.store.found.version;
   }
 
   /** The expiry time, or 0 if the value never expires. */
   get expiresAtMs(): number {
-    return this.record.expiresAtMs;
+    return this.store.found.expiresAtMs;
   }
 
   /** Whether the value has been marked as read since it was written or last spared, for `lru`. */
@@ -61,7 +61,8 @@ export class StoredEntry {
 
   /** The kind of document, if the value is one. */
   get document(): DocumentKind | undefined {
-    return this.isHash ? undefined : documentOf(this.record.number);
+    const { number } = this.store.found;
+    return number === 0 || this.isHash ? undefined : documentOf(number);
   }
 
   get isString(): boolean {
