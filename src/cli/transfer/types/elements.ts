@@ -10,6 +10,8 @@ import { doubleText, parseDouble } from '../../../redis/resp/doubles.js';
 import { type Json, type Member, RecordError, takeMember } from '../records/fields.js';
 import { readRanked, readUnordered, scanElements } from './paged-reads.js';
 import type { CollectionTransfer, ParsedValue } from './transfer-type.js';
+import { sortedSetFields } from '../../../redis/rdb/decode-collections.js';
+import { IN_MEMORY } from '../../../redis/scratch/scratch.js';
 
 type ElementCollection = 'set' | 'zset' | 'list';
 
@@ -31,8 +33,15 @@ export const SORTED_SET: CollectionTransfer = {
   lengthCall: (key) => ['zcard', key],
   async sample(ask, key, wanted) {
     const scanned = await scanElements(ask, key, 'zset', wanted);
-    const members = scanned.map(({ name, value }) => ({ bytes: name, score: parseDouble(String(value)) ?? 0 }));
-    return { fields: finished(fieldsOfNew('zset', members)), count: members.length };
+    const members = scanned.map(({ name, value }) => [name, parseDouble(String(value)) ?? 0] as const);
+    // An import builds this form, which is smaller than the portable one of `fieldsOfNew`.
+    const fields = sortedSetFields(members, {
+      indexesGroups: true,
+      shortensSeparators: true,
+      scratch: IN_MEMORY,
+      onChange: () => undefined,
+    });
+    return { fields: [...fields].filter((field) => field !== undefined), count: members.length };
   },
 };
 
