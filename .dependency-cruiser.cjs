@@ -47,7 +47,7 @@ const mayImport = {
 const redisLayers = [
   ...'json lua scratch resp rdb program spec backup ordering client definition executor scripts'.split(' '),
   ...'requests fallback exec tracking'.split(' '),
-  ...'string server bitmap hash hyperloglog scripting list set keys zset transactions blocking geo stream'
+  ...'string server bitmap hash hyperloglog scripting list set keys zset transactions blocking geo stream json'
     .split(' ')
     .map((name) => `commands/${name}`),
   'commands',

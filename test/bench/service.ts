@@ -10,6 +10,7 @@
  *   --rounds=9          laps of a second for each system and load, of which the median counts
  *   --warm-up=40        seconds in which the nodes compile their code
  *   --valkey=PROGRAM    by default valkey-server from PATH
+ *   --json=MODULE       stores JSON documents instead of strings; the other server loads this module
  *   --program=FILE      the bin/dcache of another build
  *
  * The exit code is 1 if a request failed.
@@ -22,7 +23,7 @@ import { untilStopped } from '../../src/bench/run/stop-signals.js';
 import { plainTable } from '../../src/cli/tables/tables.js';
 import { Generator, runBenchmark } from './redis/generator.js';
 import type { Lap, LapResult } from './redis/lap.js';
-import { asClusterClients, startRedis, type System, systemOf } from './redis/systems.js';
+import { asClusterClients, moduleFlags, startRedis, type System, systemOf } from './redis/systems.js';
 import { withPeak } from './resident/measured-cluster.js';
 import { BenchCluster } from './shared/bench-cluster.js';
 import { MACHINE_LINE, parseFlags, positive, print } from './shared/command-line.js';
@@ -40,6 +41,7 @@ interface Plan {
   readonly rounds: number;
   readonly warmUpMs: number;
   readonly valkey: string;
+  readonly json: string | undefined;
   readonly program: string | undefined;
 }
 
@@ -65,6 +67,7 @@ function readPlan(): Plan {
     rounds: '9',
     'warm-up': '40',
     valkey: 'valkey-server',
+    json: undefined,
     program: undefined,
   });
   if (process.platform !== 'linux') throw new RangeError('This benchmark reads /proc, so it runs on Linux only.');
@@ -78,6 +81,7 @@ function readPlan(): Plan {
     rounds: Math.ceil(positive('rounds', flags.rounds)),
     warmUpMs: 1_000 * positive('warm-up', flags['warm-up']),
     valkey: flags.valkey,
+    json: flags.json,
     program: flags.program === undefined ? undefined : resolve(flags.program),
   };
 }
@@ -86,13 +90,20 @@ function mainThreadSeconds(pid: number): number {
   return Number(readFileSync(`/proc/${pid}/task/${pid}/schedstat`, 'utf8').split(' ')[0]) / 1e9;
 }
 
-function runnerOf({ keys, writes, values }: Plan, generator: Generator, signal: AbortSignal): Run {
+function runnerOf({ keys, writes, values, json }: Plan, generator: Generator, signal: AbortSignal): Run {
   const routes = new Map<Target, System['endpoints']>();
   let redirectedLaps = 0;
   return async function run(system, changes): Promise<Sample> {
     const { name, pids, reroute } = system;
     const endpoints = routes.get(system) ?? system.endpoints;
-    const lap = { endpoints, pids, shape: { writes, values }, connections: CONNECTIONS, depth: 1, keys };
+    const lap = {
+      endpoints,
+      pids,
+      shape: { writes, values, isJson: json !== undefined },
+      connections: CONNECTIONS,
+      depth: 1,
+      keys,
+    };
     const before = pids.map(mainThreadSeconds);
     const [result, peakBytes] = await withPeak(
       () => pids,
@@ -127,7 +138,11 @@ async function compare(plan: Plan, run: Run, systems: readonly [Target, Target, 
   const [valkey, routed, oneNode] = systems;
   const fill = (system: Target): Promise<Sample> => {
     print(`filling ${system.name}`);
-    return run(system, { shape: { writes: 1, values: plan.values }, connections: 10, depth: 32 });
+    return run(system, {
+      shape: { writes: 1, values: plan.values, isJson: plan.json !== undefined },
+      connections: 10,
+      depth: 32,
+    });
   };
   const [valkeyFill, dcacheFill] = [await fill(valkey), await fill(routed)];
   print('warming up');
@@ -158,7 +173,10 @@ async function main(plan: Plan): Promise<void> {
   const started: { stop(): Promise<void> }[] = [generator];
   await untilStopped(async (signal) => {
     try {
-      const valkey = { ...(await startRedis(plan.valkey, 2, signal)), name: 'Valkey' };
+      const valkey = {
+        ...(await startRedis(plan.valkey, 2, signal, undefined, moduleFlags(plan.json))),
+        name: 'Valkey',
+      };
       started.push(valkey);
       const cluster = await BenchCluster.start({ mode: 'ecc', nodes: 5, code: { k: 3, m: 2 }, program: plan.program });
       started.push(cluster);

@@ -6,6 +6,7 @@
  *   --warm-up=20                seconds before the rounds; its first three give the cold figure
  *   --rounds=3 --seconds=2      the systems take turns
  *   --valkey=valkey-server      the program, by default $VALKEY_9_SERVER
+ *   --json=MODULE               runs the JSON workloads instead; the other server loads this module
  *   --program=PATH              the `bin/dcache` of another build
  */
 import { Redis } from 'ioredis';
@@ -14,8 +15,8 @@ import { cpuSecondsOf } from '../../src/bench/measure/proc.js';
 import { median } from '../../src/bench/measure/statistics.js';
 import { versionOf } from '../../src/bench/rivals/rival.js';
 import { eccShape, RS_3_2 } from './ecc/shapes.js';
-import { startRedis, type System, systemOf } from './redis/systems.js';
-import { type Words, type Workload, WORKLOADS } from './redis/workload-definitions.js';
+import { moduleFlags, startRedis, type System, systemOf } from './redis/systems.js';
+import { JSON_WORKLOADS, type Words, type Workload, WORKLOADS } from './redis/workload-definitions.js';
 import { BenchCluster } from './shared/bench-cluster.js';
 import { MACHINE_LINE, parseFlags, positive, refuse } from './shared/command-line.js';
 
@@ -23,11 +24,20 @@ const CONNECTIONS = 50;
 const COLD_SECONDS = 3;
 
 const valkey = process.env.VALKEY_9_SERVER ?? 'valkey-server';
-const flags = parseFlags({ only: '', 'warm-up': '20', rounds: '3', seconds: '2', valkey, program: undefined });
+const flags = parseFlags({
+  only: '',
+  'warm-up': '20',
+  rounds: '3',
+  seconds: '2',
+  valkey,
+  json: undefined,
+  program: undefined,
+});
 const warmUp = positive('warm-up', flags['warm-up']);
 const [rounds, seconds] = [positive('rounds', flags.rounds), positive('seconds', flags.seconds)];
-const chosen = Object.entries(WORKLOADS).filter(([name]) => new RegExp(flags.only, 'i').test(name));
-if (chosen.length === 0) refuse(`--only matches none of these: ${Object.keys(WORKLOADS).join('; ')}`);
+const workloads = flags.json === undefined ? WORKLOADS : JSON_WORKLOADS;
+const chosen = Object.entries(workloads).filter(([name]) => new RegExp(flags.only, 'i').test(name));
+if (chosen.length === 0) refuse(`--only matches none of these: ${Object.keys(workloads).join('; ')}`);
 if (versionOf(flags.valkey) === undefined) refuse(`${flags.valkey} cannot be run; name Valkey 9 with --valkey`);
 
 class Driver {
@@ -81,7 +91,9 @@ async function compare(ours: Driver, theirs: Driver): Promise<void> {
   console.log(`Geometric mean: ${Math.exp(logSum / chosen.length).toFixed(1)}. ${MACHINE_LINE}`);
 }
 
-const theirs = new Driver(await startRedis(flags.valkey, 2, new AbortController().signal));
+const theirs = new Driver(
+  await startRedis(flags.valkey, 2, new AbortController().signal, undefined, moduleFlags(flags.json)),
+);
 try {
   const ours = new Driver(
     systemOf('dcache', await BenchCluster.start({ ...eccShape(RS_3_2), program: flags.program })),

@@ -7,6 +7,7 @@ import { GEO_COMMANDS } from './geo/geo-commands.js';
 import { HASH_COMMANDS } from './hash/hash-commands.js';
 import { HASH_EXPIRY_COMMANDS } from './hash/hash-expiry-commands.js';
 import { HYPERLOGLOG_COMMANDS } from './hyperloglog/hyperloglog-commands.js';
+import { JSON_COMMANDS } from './json/json-commands.js';
 import { DUMP_COMMANDS } from './keys/dump-commands.js';
 import { KEY_COMMANDS } from './keys/key-commands.js';
 import { OBJECT_COMMAND } from './keys/object-command.js';
@@ -60,6 +61,7 @@ const groups = [
   GROUP_COMMANDS,
   STREAM_DELETION_COMMANDS,
   [XINFO_COMMAND],
+  JSON_COMMANDS,
   KEY_COMMANDS,
   RENAME_COMMANDS,
   [OBJECT_COMMAND, SWAPDB_COMMAND],
@@ -84,6 +86,7 @@ const CONTAINERS = [
   'command',
   'config',
   'function',
+  'json.debug',
   'latency',
   'memory',
   'module',

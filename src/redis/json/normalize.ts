@@ -28,7 +28,7 @@ import {
 } from './syntax.js';
 
 export interface NormalJson {
-  /** It is the input itself if that was in the stored form. */
+  /** It may be the input itself. */
   readonly text: Uint8Array;
   /** The most containers that enclose each other. */
   readonly depth: number;
@@ -281,8 +281,7 @@ class Normalizer {
     const positions = new LargeMap<number>();
     const kept: number[] = [];
     for (let i = 0; i < offsets.length; i += 2) {
-      const bytes = text.subarray(offsets[i], offsets[i + 1]);
-      const name = bytes.length > MAX_MAPPED_BYTES ? yield* digestOf(bytes) : toLatin1(bytes);
+      const name = yield* mapKeyOf(text.subarray(offsets[i], offsets[i + 1]));
       const position = positions.get(name) ?? kept.length;
       positions.set(name, position);
       kept[position] = i;
@@ -305,7 +304,9 @@ class Normalizer {
   }
 }
 
-function* digestOf(bytes: Uint8Array): Paced<string> {
+/** Returns a string that identifies a name. */
+export function* mapKeyOf(bytes: Uint8Array): Paced<string> {
+  if (bytes.length <= MAX_MAPPED_BYTES) return toLatin1(bytes);
   const hash = createHash('sha256');
   for (let at = 0; at < bytes.length; at += BYTES_PER_SLICE)
     yield void hash.update(bytes.subarray(at, at + BYTES_PER_SLICE));

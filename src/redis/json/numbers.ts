@@ -19,3 +19,7 @@ export function formatNumber(value: JsonNumber): string {
   if (Math.abs(value) >= 1e16 || Math.abs(value) < 1e-5) return value.toExponential().replace('+', '');
   return Number.isInteger(value) ? `${value}.0` : String(value);
 }
+
+export function compareNumbers(a: JsonNumber, b: JsonNumber): number {
+  return Number(a > b) - Number(a < b);
+}

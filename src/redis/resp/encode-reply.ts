@@ -68,6 +68,8 @@ export function writeReply(sink: ReplySink, reply: Reply, protocol: Protocol): v
         else sink.pinned(part);
       }
       return;
+    case 'by-protocol':
+      return writeReply(sink, reply[protocol], protocol);
     case 'null-array':
       return sink.text(protocol === 3 ? '_\r\n' : '*-1\r\n');
     case 'pinned':

@@ -118,6 +118,8 @@ export class PacedOutput {
       case 'bulks':
         this.bytes(toEncodedReply({ ...reply, parts: [] }, protocol));
         return reply.parts.forEach((part) => this.bytes(part));
+      case 'by-protocol':
+        return yield* this.composite(reply[protocol], protocol);
       case 'packed':
         return yield* this.list(
           aggregateHeader(reply.of, reply.strings.count, protocol),

@@ -32,6 +32,8 @@ export type Reply =
   | { readonly type: 'several'; readonly replies: readonly Reply[] }
   /** Human-readable text, sent with its format in RESP3. */
   | { readonly type: 'text'; readonly text: string }
+  /** A reply whose content depends on the protocol version. */
+  | { readonly type: 'by-protocol'; readonly 2: Reply; readonly 3: Reply }
   /** A null array, as EXEC returns when the transaction was aborted. */
   | { readonly type: 'null-array' }
   /** A reply already encoded in the protocol version that the client used for the request. */
@@ -74,8 +76,9 @@ export function errorReply(text: string): Reply {
 /** The byte `-`, which begins an error. */
 const ERROR_TAG = 0x2d;
 
-export function isError(reply: Reply): boolean {
+export function isError(reply: Reply, protocol: Protocol = 2): boolean {
   if (typeof reply !== 'object' || reply === null || !('type' in reply)) return false;
+  if (reply.type === 'by-protocol') return isError(reply[protocol]);
   return reply.type === 'error' || (reply.type === 'encoded' && reply.bytes[0] === ERROR_TAG);
 }
 

@@ -62,6 +62,8 @@ function compositeValue(reply: Exclude<Extract<Reply, object>, Uint8Array>, scri
     }
     case 'large':
       return luaValue(reply.whole(), scriptProtocol);
+    case 'by-protocol':
+      return luaValue(reply[scriptProtocol], scriptProtocol);
     case 'bulks':
     case 'encoded':
       throw new Error('a script cannot call another script');
@@ -105,6 +107,8 @@ class PacedConversion {
       case 'large':
         if (reply.listing === undefined) return yield* this.value(yield* reply.inPieces());
         return yield* this.table(reply.listing.of, yield* reply.listing.strings());
+      case 'by-protocol':
+        return yield* this.value(reply[scriptProtocol]);
       case 'packed':
         return yield* this.table(reply.of ?? 'array', viewsOf(reply.strings));
       case 'set':

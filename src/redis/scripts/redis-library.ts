@@ -108,7 +108,7 @@ export function redisLibrary(host: () => ScriptHost): Readonly<Record<string, Bu
     const { protocol } = host();
     if (args.machine.isPauseDue) yield;
     const reply = yield* host().commandTimeSliced(words);
-    return deliver(args, yield* luaValuePaced(reply, protocol), raises && isError(reply));
+    return deliver(args, yield* luaValuePaced(reply, protocol), raises && isError(reply, protocol));
   };
   /** @param raises Whether a failed command raises an error in the script. */
   const call = (raises: boolean): Builtin => {
@@ -116,7 +116,7 @@ export function redisLibrary(host: () => ScriptHost): Readonly<Record<string, Bu
       const words = wordsOf(args);
       if (args.mayPause && !('type' in words)) return args.machine.runPausable(callPaced(args, words, raises));
       const reply = 'type' in words ? words : host().command(words);
-      return deliver(args, luaValue(reply, host().protocol), raises && isError(reply));
+      return deliver(args, luaValue(reply, host().protocol), raises && isError(reply, host().protocol));
     };
   };
   const answer = (field: 'err' | 'ok'): Builtin => {

@@ -12,26 +12,32 @@ export interface Mix {
   readonly writes: number;
   /** `random`, a family of generated values, or a file with a JSON array of strings. */
   readonly values: string;
+  /** Whether the commands are JSON.GET and JSON.SET. */
+  readonly isJson?: boolean;
 }
 
 const SAMPLES = 60_000;
 const RANDOM_BYTES = 830;
-const GET = request('GET', keyOf(0));
-/** It is the same for a SET, whose name and argument count are as long. */
-const FIRST_DIGIT = GET.indexOf(KEY_PREFIX) + KEY_PREFIX.length;
 const setsByName = new Map<string, readonly Buffer[]>();
 
 export class MixedRequests implements Requests {
   readonly repliesPerRequest = 1;
   private readonly writes: number;
   private readonly sets: readonly Buffer[];
+  private readonly get: Buffer;
+  /** It is the same for a SET, whose name and argument count are as long. */
+  private readonly firstDigit: number;
   private readonly prng: Prng;
   private readonly isWrite: boolean[];
 
-  constructor({ writes, values }: Mix, depth: number, seed: number) {
+  constructor({ writes, values, isJson = false }: Mix, depth: number, seed: number) {
     this.writes = writes;
-    this.sets = setsByName.get(values) ?? sampleValues(values).map((value) => request('SET', keyOf(0), value));
-    setsByName.set(values, this.sets);
+    const [prefix, target] = isJson ? ['JSON.', [keyOf(0), '$']] : ['', [keyOf(0)]];
+    this.get = request(`${prefix}GET`, ...target);
+    this.firstDigit = this.get.indexOf(KEY_PREFIX) + KEY_PREFIX.length;
+    this.sets =
+      setsByName.get(prefix + values) ?? sampleValues(values).map((value) => request(`${prefix}SET`, ...target, value));
+    setsByName.set(prefix + values, this.sets);
     this.prng = new Prng(seed + 1);
     this.isWrite = Array.from({ length: depth }, () => false);
   }
@@ -40,8 +46,8 @@ export class MixedRequests implements Requests {
     const { prng, isWrite } = this;
     const parts = isWrite.map((_, i) => {
       isWrite[i] = prng.below(1_000) < 1_000 * this.writes;
-      const bytes = Buffer.from(isWrite[i] ? prng.pick(this.sets) : GET);
-      writeKeyDigits(bytes, FIRST_DIGIT, nextKey());
+      const bytes = Buffer.from(isWrite[i] ? prng.pick(this.sets) : this.get);
+      writeKeyDigits(bytes, this.firstDigit, nextKey());
       return bytes;
     });
     return parts.length === 1 ? parts[0]! : Buffer.concat(parts);

@@ -1,5 +1,6 @@
 /** Starts the systems to compare on free loopback ports, and stops and removes them afterwards. */
 import { readFileSync } from 'node:fs';
+import { resolve } from 'node:path';
 import { Redis } from 'ioredis';
 import { portOf } from '../../../src/base/address.js';
 import type { Mode } from '../../../src/base/ids.js';
@@ -102,6 +103,10 @@ export async function startRedis(
   const name = replicas === 0 ? release : `${release} with WAIT ${replicas}`;
   const endpoints = ports.slice(0, 1).map((port) => endpointAt(port, tls));
   return { name, endpoints, pids, replicas, lastOutput: () => '', stop };
+}
+
+export function moduleFlags(file: string | undefined): readonly string[] {
+  return file === undefined ? [] : ['--loadmodule', resolve(file)];
 }
 
 function endpointAt(port: number, tls: TlsFiles | undefined): Endpoint {

@@ -1,5 +1,6 @@
 /** Defines the workloads of `npm run bench -- workloads`: common uses of each command family, and the costliest ones. */
 import { Prng } from '../../../src/base/prng.js';
+import { SyntheticValues } from '../compression/synthetic-values.js';
 
 export type Words = readonly [name: string, ...args: (string | number | Buffer)[]];
 
@@ -64,4 +65,17 @@ export const WORKLOADS: Readonly<Record<string, Workload>> = {
     next: () => [['pfmerge', 'week', ...times(3, (i) => `day:${i}`)]],
   },
   'EVAL of a rate limiter': { fill: nothing, next: () => [['eval', SCRIPT, 1, anyKey()]] },
+};
+
+const synthetic = new SyntheticValues(1);
+const ORDERS = times(KEYS, () => synthetic.next('rest'));
+const texts = (): Words[] => ORDERS.map((order, i) => ['set', `key:${i}`, order]);
+const documents = (): Words[] => ORDERS.map((order, i) => ['json.set', `key:${i}`, '$', order]);
+
+export const JSON_WORKLOADS: Readonly<Record<string, Workload>> = {
+  'JSON.SET': { fill: documents, next: () => [['json.set', anyKey(), '$', prng.pick(ORDERS)]] },
+  SET: { fill: texts, next: () => [['set', anyKey(), prng.pick(ORDERS)]] },
+  'JSON.GET': { fill: documents, next: () => [['json.get', anyKey(), '$']] },
+  GET: { fill: texts, next: () => [['get', anyKey()]] },
+  'JSON.SET of a path': { fill: documents, next: () => [['json.set', anyKey(), '$.data.seen', prng.below(1e6)]] },
 };

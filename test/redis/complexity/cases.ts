@@ -96,6 +96,16 @@ export const LINEAR_UNLIKE_REDIS: readonly string[] = lines(
   'rename !string !missing | renamenx !string !missing | move !string 1',
 );
 
+/** A document is read and written whole, whatever the path selects. */
+export const ON_DOCUMENTS: readonly string[] = lines(`
+  json.get $json $.n; json.type $json; json.strlen $json $.s; json.arrlen $json $.a; json.arrindex $json $.a 1
+  json.objkeys $json; json.objlen $json; json.resp $json $.a; json.debug memory $json | json.mget $json $json $.n
+  json.set $json $.x 1; json.del $json $.x; json.merge $json $.x 1; json.clear $json $.x; json.forget $json $.x
+  json.mset $json $.n 1 $json $.n 1 | json.toggle $json $.b; json.numincrby $json $.n 1; json.nummultby $json $.n 1
+  json.strappend $json $.s "x"; json.arrappend $json $.a 1; json.arrinsert $json $.a 0 1; json.arrpop $json $.a
+  json.arrtrim $json $.a 0 1
+`);
+
 /** The commands that have no case, by the reason. */
 export const WITHOUT_CASE: Readonly<Record<string, string>> = {
   'touches no data': `discard hello auth ping echo select quit reset readonly readwrite asking client cluster latency

@@ -3,7 +3,14 @@ import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { Page } from '../../../src/core/types/page.js';
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
-import { LINEAR, LINEAR_ACROSS_PARTITIONS, LINEAR_UNLIKE_REDIS, SUBLINEAR, WITHOUT_CASE } from './cases.js';
+import {
+  LINEAR,
+  LINEAR_ACROSS_PARTITIONS,
+  LINEAR_UNLIKE_REDIS,
+  ON_DOCUMENTS,
+  SUBLINEAR,
+  WITHOUT_CASE,
+} from './cases.js';
 import { CaseRunner, type Route, routesOf } from './case-runner.js';
 import { CountedCluster, type Work } from './counted-cluster.js';
 import { padded } from './fixtures.js';
@@ -51,7 +58,13 @@ const namesIn = (cases: readonly string[]): readonly string[] => [
 ];
 
 test('every command has a case, or a reason to have none', () => {
-  const tried = namesIn([...SUBLINEAR, ...LINEAR, ...LINEAR_ACROSS_PARTITIONS, ...LINEAR_UNLIKE_REDIS]);
+  const tried = namesIn([
+    ...SUBLINEAR,
+    ...LINEAR,
+    ...LINEAR_ACROSS_PARTITIONS,
+    ...LINEAR_UNLIKE_REDIS,
+    ...ON_DOCUMENTS,
+  ]);
   const exempt = Object.values(WITHOUT_CASE).flatMap((names) => names.split(/\s+/));
   expect([...tried, ...exempt].sort()).toEqual([...COMMANDS.keys()].sort());
 });
@@ -71,7 +84,7 @@ describe('the cost is nearly independent of the size', () => {
 });
 
 describe('the cost is at most linear in the size', () => {
-  test.each(LINEAR)('%s', (text) => expectGrowth(text, MAX_LINEAR_GROWTH));
+  test.each([...LINEAR, ...ON_DOCUMENTS])('%s', (text) => expectGrowth(text, MAX_LINEAR_GROWTH));
 });
 
 describe('a command on many elements works by page', () => {

@@ -34,6 +34,9 @@ export const FIXTURES: Readonly<Record<string, Fill>> = {
   // The larger one is below the size from which values travel in pieces, and that of `long` is above it.
   string: (key, n) => [['set', key, 'U'.repeat(40 * n)]],
   long: (key, n) => [['set', key, 'U'.repeat(150 * n)]],
+  json: (key, n) => [
+    ['json.set', key, '$', JSON.stringify({ n: 1, b: true, s: '', a: [1], rest: 'U'.repeat(40 * n) })],
+  ],
   hll: adding('pfadd', (name) => [name]),
   hash,
   expiring: (key, n) => [

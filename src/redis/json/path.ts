@@ -1,0 +1,133 @@
+/**
+ * Parses the JSONPath dialect of Redis, which predates RFC 9535. The libraries for JSONPath need a tree of JavaScript
+ * values, which loses large integers and the order of numeric names.
+ */
+import { formatNumber, parseNumber } from './numbers.js';
+import { rootOf, type Value } from './scanner.js';
+import { JsonError, quoted } from './syntax.js';
+import { Tokens } from './tokens.js';
+
+export type Selector =
+  /** The names are in the stored form. */
+  | { readonly type: 'names'; readonly names: readonly Uint8Array[] }
+  | { readonly type: 'indexes'; readonly indexes: readonly number[] }
+  | { readonly type: 'slice'; readonly start: number; readonly end: number; readonly step: number }
+  /** A wildcard has no filter. */
+  | { readonly type: 'children'; readonly filter: Filter | undefined };
+
+export interface Step {
+  readonly selector: Selector;
+  /** Whether the selector also applies to all descendants. */
+  readonly isDeep: boolean;
+}
+
+export type Term =
+  | { readonly type: 'literal'; readonly value: Value }
+  | { readonly type: 'root' | 'current'; readonly steps: readonly Step[] };
+
+export type Filter =
+  | { readonly type: 'and' | 'or'; readonly filters: readonly Filter[] }
+  | { readonly type: 'exists'; readonly left: Term }
+  | { readonly type: 'compare'; readonly left: Term; readonly operator: string; readonly right: Term };
+
+export interface Path {
+  /** A legacy path does not begin with `$`, and its commands reply with one result instead of a list. */
+  readonly isLegacy: boolean;
+  readonly steps: readonly Step[];
+}
+
+const MAX_PATH_BYTES = 64 * 1024;
+const NAME = / *([\w`~+#%$^/:\u0080-\uffff-]+)/y;
+const STRING = / *(?:"((?:[^"\\]|\\.)*)"|'((?:[^'\\]|\\.)*)')/sy;
+const INTEGER = / *-?(?:0|[1-9]\d*)/y;
+const ALL: Selector = { type: 'children', filter: undefined };
+
+/** @throws JsonError, which names the position. */
+export function parsePath(bytes: Buffer | undefined): Path {
+  if ((bytes?.length ?? 0) > MAX_PATH_BYTES) throw new JsonError(`a path may have at most ${MAX_PATH_BYTES} bytes`);
+  const text = bytes?.toString() ?? '.';
+  return text === '.' ? { isLegacy: true, steps: [] } : new PathParser('path', text).path();
+}
+
+class PathParser extends Tokens {
+  path(): Path {
+    const isLegacy = this.take(/\$(?=[.[]|$)/y) === undefined;
+    const steps = this.steps();
+    if (isLegacy && steps.length === 0) this.fail('expected a name');
+    this.expect(/ *$/y, '`.` or `[`');
+    return { isLegacy, steps };
+  }
+
+  private steps(): readonly Step[] {
+    const steps: Step[] = [];
+    for (;;) {
+      const dots = this.take(/ *(\.\.?)/y)?.[1];
+      const mayBeBare = dots !== undefined || steps.length === 0;
+      const selector = this.bracket() ?? (mayBeBare ? this.bare() : undefined);
+      if (selector === undefined) return dots === undefined ? steps : this.fail('expected a name, `*` or `[`');
+      steps.push({ selector, isDeep: dots === '..' });
+    }
+  }
+
+  private bare(): Selector | undefined {
+    const name = this.take(NAME)?.[1];
+    return name === undefined ? this.take(/ *\*/y) && ALL : { type: 'names', names: [quoted(name)] };
+  }
+
+  private bracket(): Selector | undefined {
+    if (!this.take(/ *\[/y)) return undefined;
+    const selector = this.selector();
+    this.expect(/ *]/y, '`]`');
+    return selector;
+  }
+
+  private selector(): Selector {
+    if (this.take(/ *\*/y)) return ALL;
+    if (this.take(/ *\?/y)) return { type: 'children', filter: this.filter() };
+    if (this.take(/ *(?=["'])/y)) return { type: 'names', names: this.list(/ *,/y, () => this.string()) };
+    if (!this.take(/(?=[ \d-]*:)/y))
+      return { type: 'indexes', indexes: this.list(/ *,/y, () => Number(this.expect(INTEGER, 'an index')[0])) };
+    const start = Number(this.take(INTEGER)?.[0] ?? 0);
+    this.expect(/ *:/y, '`:`');
+    const end = Number(this.take(INTEGER)?.[0] ?? Infinity);
+    return { type: 'slice', start, end, step: Number(this.take(/ *: *([1-9]\d*)?/y)?.[1] ?? 1) };
+  }
+
+  private string(): Uint8Array {
+    const [, double, single = ''] = this.expect(STRING, 'a string');
+    // Other escapes stay, because a regular expression may need them.
+    return quoted((double ?? single).replace(/\\(["'\\])/g, '$1'));
+  }
+
+  private list<Item>(separator: RegExp, parse: () => Item): readonly Item[] {
+    const items = [parse()];
+    while (this.take(separator)) items.push(parse());
+    return items;
+  }
+
+  private filter(): Filter {
+    const joined = (type: 'and' | 'or', filters: readonly Filter[]): Filter =>
+      filters.length === 1 ? filters[0]! : { type, filters };
+    const conjunction = (): Filter => joined('and', this.list(/ *&&/y, this.condition.bind(this)));
+    return this.nested(() => joined('or', this.list(/ *\|\|/y, conjunction)));
+  }
+
+  private condition(): Filter {
+    if (this.take(/ *\(/y)) {
+      const filter = this.filter();
+      this.expect(/ *\)/y, '`)`');
+      return filter;
+    }
+    const left = this.term();
+    const operator = this.take(/ *([<>]=?|[=!]=|=~)/y)?.[1];
+    return operator === undefined ? { type: 'exists', left } : { type: 'compare', left, operator, right: this.term() };
+  }
+
+  private term(): Term {
+    const origin = this.take(/ *([@$])/y)?.[1];
+    if (origin !== undefined) return { type: origin === '$' ? 'root' : 'current', steps: this.steps() };
+    if (this.take(/ *(?=["'])/y)) return { type: 'literal', value: rootOf(this.string()) };
+    const [, word, number = ''] = this.expect(/ *(?:(true|false|null)|(-?\d+(?:\.\d+)?(?:[eE][+-]?\d+)?))/y, 'a value');
+    return { type: 'literal', value: rootOf(Buffer.from(word ?? formatNumber(parseNumber(number)))) };
+  }
+}

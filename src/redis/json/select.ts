@@ -1,0 +1,136 @@
+/** Finds the values that a path selects. */
+import { LIMITS } from '../../base/limits.js';
+import type { Paced } from '../../base/paced.js';
+import { compareNumbers } from './numbers.js';
+import type { Filter, Selector, Step, Term } from './path.js';
+import { Pattern } from './pattern.js';
+import { hasChildren, kindOf, numberOf, type Scanner, textOf, type Value } from './scanner.js';
+import { JsonError, VALUE_COST } from './syntax.js';
+
+export function select(scanner: Scanner, root: Value, steps: readonly Step[]): Paced<readonly Value[]> {
+  return new Selection(scanner, root).follow(root, steps);
+}
+
+/** Converts an index that may count from the end, and clamps it to the range from 0 to `max`. */
+export function clampIndex(index: number, length: number, max = length): number {
+  return Math.max(0, Math.min(index < 0 ? index + length : index, max));
+}
+
+export function checkValueCount(count: number): void {
+  if (count > LIMITS.maxAtomicItems)
+    throw new JsonError(`the path selects more than ${LIMITS.maxAtomicItems} values; use a narrower path`);
+}
+
+class Selection {
+  private readonly scanner: Scanner;
+  private readonly root: Value;
+  /** What is the same for every value that a filter tests. */
+  private absolute: Map<Term, readonly Value[]> | undefined;
+  private patterns: Map<Value, Pattern> | undefined;
+
+  constructor(scanner: Scanner, root: Value) {
+    this.scanner = scanner;
+    this.root = root;
+  }
+
+  *follow(origin: Value, steps: readonly Step[]): Paced<readonly Value[]> {
+    let values = [origin];
+    for (const { selector, isDeep } of steps) {
+      const found: Value[] = [];
+      for (const top of values) {
+        for (let value: Value | undefined = top; value; value = isDeep ? yield* this.after(value, top) : undefined)
+          yield* this.apply(selector, value, found);
+      }
+      if ((values = found).length === 0) break;
+    }
+    return values;
+  }
+
+  /** Returns the next value within `top`, in the order of the document. */
+  private *after(value: Value, top: Value): Paced<Value | undefined> {
+    let next = yield* this.scanner.next(value);
+    for (; next === undefined && value !== top; value = value.parent!)
+      next = yield* this.scanner.next(value.parent!, value);
+    return next;
+  }
+
+  private *apply(selector: Selector, value: Value, found: Value[]): Paced<void> {
+    const { scanner } = this;
+    const add = (child: Value | undefined): void => child && checkValueCount(found.push(child));
+    if (scanner.spend()) yield;
+    if (!hasChildren(value)) return;
+    if (selector.type === 'children') {
+      for (let child = yield* scanner.next(value); child !== undefined; child = yield* scanner.next(value, child))
+        if (selector.filter === undefined || (yield* this.passes(selector.filter, child))) add(child);
+    } else if (selector.type === 'names') {
+      if (kindOf(value) === 'object') for (const name of selector.names) add(yield* scanner.member(value, name));
+    } else if (kindOf(value) === 'array') {
+      const given = selector.type === 'slice' ? [selector.start, selector.end] : selector.indexes;
+      const length = given.some((index) => index < 0) ? yield* scanner.count(value) : Infinity;
+      const indexes = given.map((index) => clampIndex(index, length));
+      const [start = 0, end = 0] = indexes;
+      if (selector.type === 'indexes') for (const index of indexes) add(yield* scanner.element(value, index));
+      else {
+        for (
+          let child = yield* scanner.element(value, start);
+          child && child.index < end;
+          child = yield* scanner.next(value, child)
+        )
+          if ((child.index - start) % selector.step === 0) add(child);
+      }
+    }
+  }
+
+  private *passes(filter: Filter, current: Value): Paced<boolean> {
+    if (this.scanner.spend(4 * VALUE_COST)) yield;
+    if ('filters' in filter) {
+      const isAny = filter.type === 'or';
+      for (const each of filter.filters) if ((yield* this.passes(each, current)) === isAny) return isAny;
+      return !isAny;
+    }
+    const lefts = yield* this.valuesOf(filter.left, current);
+    if (filter.type === 'exists') return lefts.length > 0;
+    const { operator } = filter;
+    for (const right of yield* this.valuesOf(filter.right, current)) {
+      for (const left of lefts) {
+        if (this.scanner.spend(4 * VALUE_COST)) yield;
+        if (yield* this.holds(left, operator, right)) return operator !== '!=';
+      }
+      if (lefts.length === 0) break;
+    }
+    return operator === '!=';
+  }
+
+  private *valuesOf(term: Term, current: Value): Paced<readonly Value[]> {
+    if (term.type === 'literal') return [term.value];
+    if (term.type === 'current') return yield* this.follow(current, term.steps);
+    const values = this.absolute?.get(term) ?? (yield* this.follow(this.root, term.steps));
+    (this.absolute ??= new Map()).set(term, values);
+    return values;
+  }
+
+  /** The caller negates the result for `!=`. */
+  private *holds(left: Value, operator: string, right: Value): Paced<boolean> {
+    const { scanner } = this;
+    if (operator === '==' || operator === '!=') return yield* scanner.areEqual(left, right, false);
+    const kind = kindOf(left);
+    if (kind !== kindOf(right) || kind === 'array' || kind === 'object') return false;
+    if (operator === '=~') return kind === 'string' && (yield* this.matches(left, right));
+    let order: number;
+    if (kind === 'number') order = compareNumbers(numberOf(left), numberOf(right));
+    else if (kind === 'string')
+      order = Buffer.compare(yield* scanner.unquote(textOf(left)), yield* scanner.unquote(textOf(right)));
+    else order = Buffer.compare(textOf(left), textOf(right));
+    return operator.includes(order === 0 ? '=' : order < 0 ? '<' : '>');
+  }
+
+  private *matches(subject: Value, source: Value): Paced<boolean> {
+    const { scanner } = this;
+    let pattern = this.patterns?.get(source);
+    if (pattern === undefined) {
+      pattern = new Pattern(yield* scanner.unquote(textOf(source)));
+      if (source.parent === undefined) (this.patterns ??= new Map()).set(source, pattern);
+    }
+    return yield* pattern.test(scanner, yield* scanner.unquote(textOf(subject)));
+  }
+}
