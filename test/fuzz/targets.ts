@@ -2,6 +2,7 @@
 import { CLUSTER_TARGETS } from './targets/cluster-formats.js';
 import { DATA_DIR_TARGETS } from './targets/data-folder.js';
 import { FRAME_TARGETS } from './targets/frame-formats.js';
+import { JSON_TARGETS } from './targets/json.js';
 import { PROTOBUF_TARGETS } from './targets/protobuf.js';
 import { REDIS_FILE_TARGETS } from './targets/redis-files.js';
 import { REDIS_TARGETS } from './targets/redis.js';
@@ -19,6 +20,7 @@ export const TARGETS: readonly Target[] = [
   ...PROTOBUF_TARGETS,
   ...REDIS_TARGETS,
   ...REDIS_FILE_TARGETS,
+  ...JSON_TARGETS,
 ];
 
 /** Returns the name for the command line, without spaces. */

@@ -1,8 +1,9 @@
 /** Changes values within a document. The text around them is copied unchanged. */
 import { LargeMap } from '../../base/large-map.js';
+import { LIMITS } from '../../base/limits.js';
 import { filterPaced, mapPaced, type Paced, sortPaced } from '../../base/paced.js';
 import { mapKeyOf } from './normalize.js';
-import { Output } from './output.js';
+import { checkResultBytes, Output } from './output.js';
 import { kindOf, nameOf, rootOf, type Scanner, textOf, type Value } from './scanner.js';
 import {
   checkDocumentBytes,
@@ -26,6 +27,8 @@ export function* rewrite(scanner: Scanner, root: Value, targets: readonly Value[
     (a, b) => targets[a]!.start - targets[b]!.start,
   );
   let next = 0;
+  /** It bounds the unfinished texts of all levels together. */
+  let growth = 0;
   const startsBefore = (offset: number): boolean => next < order.length && targets[order[next]!]!.start < offset;
   function* rewritten(value: Value): Paced<Uint8Array> {
     const first = next;
@@ -43,8 +46,10 @@ export function* rewrite(scanner: Scanner, root: Value, targets: readonly Value[
       text = yield* output.add(document.subarray(at, value.end)).finish();
     }
     for (const index of own) {
+      growth -= text.length;
       const changed = change(rootOf(text), index);
       text = changed instanceof Uint8Array ? changed : yield* changed;
+      checkResultBytes((growth += text.length));
       if (scanner.spend(8 * VALUE_COST)) yield;
     }
     checkDocumentBytes(text.length);
@@ -83,21 +88,42 @@ export function* without(scanner: Scanner, { document }: Value, values: readonly
   return yield* output.add(document.subarray(at)).finish();
 }
 
-/** Applies a merge patch (RFC 7396). */
-export function* merge(scanner: Scanner, target: Value | undefined, patch: Value): Paced<Uint8Array> {
+/**
+ * Applies a merge patch (RFC 7396). Only the members of the patch are indexed.
+ * @param indexed The number of members in the enclosing objects of the patch.
+ */
+export function* merge(scanner: Scanner, target: Value | undefined, patch: Value, indexed = 0): Paced<Uint8Array> {
   if (kindOf(patch) !== 'object') return textOf(patch);
-  const members = new LargeMap<readonly [old: Value | undefined, change: Value | undefined]>();
-  for (const object of target !== undefined && kindOf(target) === 'object' ? [target, patch] : [patch]) {
-    for (let child = yield* scanner.next(object); child !== undefined; child = yield* scanner.next(object, child)) {
-      const name = yield* mapKeyOf(nameOf(child));
-      members.set(name, object === patch ? [members.get(name)?.[0], child] : [child, undefined]);
-    }
-  }
-  const output = new Output(scanner).add(OPEN_OBJECT);
-  for (const [, [old, change]] of members) {
-    if (change === undefined) output.addChild(old!.document.subarray(old!.memberStart, old!.end));
-    else if (kindOf(change) !== 'null') output.addChild(nameOf(change), COLON, yield* merge(scanner, old, change));
+  /** An applied change becomes undefined. */
+  const changes = new LargeMap<Value | undefined>();
+  for (let child = yield* scanner.next(patch); child !== undefined; child = yield* scanner.next(patch, child)) {
+    if (++indexed > LIMITS.maxAtomicItems)
+      throw new JsonError(`the patch has more than ${LIMITS.maxAtomicItems} members; split it`);
+    changes.set(yield* mapKeyOf(nameOf(child)), child);
     if (scanner.spend(4 * VALUE_COST)) yield;
   }
+  const output = new Output(scanner).add(OPEN_OBJECT);
+  function* add(change: Value | undefined, old?: Value): Paced<void> {
+    if (change !== undefined && kindOf(change) !== 'null')
+      output.addChild(nameOf(change), COLON, yield* merge(scanner, old, change, indexed));
+    if (scanner.spend(4 * VALUE_COST)) yield;
+  }
+  if (target !== undefined && kindOf(target) === 'object') {
+    let [at, left] = [target.start + 1, changes.size];
+    const keepUntil = (end: number): unknown => at < end && output.addChild(target.document.subarray(at, end));
+    for (let old = yield* scanner.next(target); old && left > 0; old = yield* scanner.next(target, old)) {
+      if (scanner.spend(4 * VALUE_COST)) yield;
+      const name = yield* mapKeyOf(nameOf(old));
+      const change = changes.get(name);
+      if (change === undefined) continue;
+      changes.set(name, undefined);
+      left--;
+      keepUntil(old.memberStart - 1);
+      yield* add(change, old);
+      at = old.end + 1;
+    }
+    keepUntil(target.end - 1);
+  }
+  for (const [, change] of changes) yield* add(change);
   return yield* output.add(CLOSE_OBJECT).finish();
 }

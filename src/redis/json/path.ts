@@ -2,9 +2,10 @@
  * Parses the JSONPath dialect of Redis, which predates RFC 9535. The libraries for JSONPath need a tree of JavaScript
  * values, which loses large integers and the order of numeric names.
  */
+import { isUtf8 } from 'node:buffer';
 import { formatNumber, parseNumber } from './numbers.js';
 import { rootOf, type Value } from './scanner.js';
-import { JsonError, quoted } from './syntax.js';
+import { JsonError, quoted, SHORT_ESCAPES } from './syntax.js';
 import { Tokens } from './tokens.js';
 
 export type Selector =
@@ -46,6 +47,7 @@ const ALL: Selector = { type: 'children', filter: undefined };
 export function parsePath(bytes: Buffer | undefined): Path {
   if ((bytes?.length ?? 0) > MAX_PATH_BYTES) throw new JsonError(`a path may have at most ${MAX_PATH_BYTES} bytes`);
   const text = bytes?.toString() ?? '.';
+  if (text.includes('\ufffd') && !isUtf8(bytes!)) throw new JsonError('a path must be valid UTF-8');
   return text === '.' ? { isLegacy: true, steps: [] } : new PathParser('path', text).path();
 }
 
@@ -93,10 +95,17 @@ class PathParser extends Tokens {
     return { type: 'slice', start, end, step: Number(this.take(/ *: *([1-9]\d*)?/y)?.[1] ?? 1) };
   }
 
-  private string(): Uint8Array {
+  private string(isPattern = false): Uint8Array {
     const [, double, single = ''] = this.expect(STRING, 'a string');
-    // Other escapes stay, because a regular expression may need them.
-    return quoted((double ?? single).replace(/\\(["'\\])/g, '$1'));
+    const given = double ?? single;
+    // The other escapes are those of the regular expression.
+    if (isPattern) return quoted(given.replace(/\\(["'\\])/g, '$1'));
+    const text = given.replace(/\\(u[\da-fA-F]{4}|.)/gs, (_, escape: string) => {
+      if (escape === "'") return escape;
+      const code = escape.length > 1 ? parseInt(escape.slice(1), 16) : SHORT_ESCAPES.get(escape.charCodeAt(0));
+      return String.fromCharCode(code ?? this.fail('invalid escape'));
+    });
+    return /\p{Surrogate}/u.test(text) ? this.fail('lone surrogate in an escape') : quoted(text);
   }
 
   private list<Item>(separator: RegExp, parse: () => Item): readonly Item[] {
@@ -120,13 +129,15 @@ class PathParser extends Tokens {
     }
     const left = this.term();
     const operator = this.take(/ *([<>]=?|[=!]=|=~)/y)?.[1];
-    return operator === undefined ? { type: 'exists', left } : { type: 'compare', left, operator, right: this.term() };
+    return operator === undefined
+      ? { type: 'exists', left }
+      : { type: 'compare', left, operator, right: this.term(operator === '=~') };
   }
 
-  private term(): Term {
+  private term(isPattern = false): Term {
     const origin = this.take(/ *([@$])/y)?.[1];
     if (origin !== undefined) return { type: origin === '$' ? 'root' : 'current', steps: this.steps() };
-    if (this.take(/ *(?=["'])/y)) return { type: 'literal', value: rootOf(this.string()) };
+    if (this.take(/ *(?=["'])/y)) return { type: 'literal', value: rootOf(this.string(isPattern)) };
     const [, word, number = ''] = this.expect(/ *(?:(true|false|null)|(-?\d+(?:\.\d+)?(?:[eE][+-]?\d+)?))/y, 'a value');
     return { type: 'literal', value: rootOf(Buffer.from(word ?? formatNumber(parseNumber(number)))) };
   }

@@ -35,6 +35,8 @@ interface CharacterClass {
 type Fragment = (next: State) => State;
 
 export class Pattern {
+  /** Estimates its memory, as a number of selected values. */
+  readonly weight: number;
   private readonly start: State;
   private readonly classes: Iterator<CharacterClass, undefined>;
   private parseCost: number;
@@ -47,6 +49,8 @@ export class Pattern {
     const parser = new PatternParser('regular expression', Buffer.from(source).toString());
     this.start = parser.parse();
     this.classes = parser.classes.values();
+    this.weight = 2 * parser.size;
+    for (const each of parser.classes.values()) this.weight += isLarge(each) ? 2_000 : 50;
     this.parseCost = 4 * VALUE_COST * (source.length + parser.size);
   }
 
@@ -55,7 +59,7 @@ export class Pattern {
     this.parseCost = 0;
     for (let each = this.classes.next().value; each !== undefined; each = this.classes.next().value) {
       each.compiled = compile(each);
-      if (scanner.spend(BYTES_PER_SLICE / (/\\p|-/i.test(each.source) ? 2 : 32))) yield;
+      if (scanner.spend(BYTES_PER_SLICE / (isLarge(each) ? 2 : 32))) yield;
     }
     let active: State[] = [];
     let before = '';
@@ -75,6 +79,10 @@ export class Pattern {
     }
     return false;
   }
+}
+
+function isLarge({ source }: CharacterClass): boolean {
+  return /\\p|-/i.test(source);
 }
 
 function compile({ source, flags }: CharacterClass): RegExp {

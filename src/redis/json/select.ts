@@ -7,8 +7,16 @@ import { Pattern } from './pattern.js';
 import { hasChildren, kindOf, numberOf, type Scanner, textOf, type Value } from './scanner.js';
 import { JsonError, VALUE_COST } from './syntax.js';
 
-export function select(scanner: Scanner, root: Value, steps: readonly Step[]): Paced<readonly Value[]> {
-  return new Selection(scanner, root).follow(root, steps);
+/** A result keeps its ancestors alive, and a filter its operands, so the number of results does not bound the memory. */
+const MAX_HELD_VALUES = 4 * LIMITS.maxAtomicItems;
+
+export function select(
+  scanner: Scanner,
+  root: Value,
+  steps: readonly Step[],
+  maxHeld = MAX_HELD_VALUES,
+): Paced<readonly Value[]> {
+  return new Selection(scanner, root, maxHeld).follow(root, steps);
 }
 
 /** Converts an index that may count from the end, and clamps it to the range from 0 to `max`. */
@@ -27,8 +35,13 @@ class Selection {
   /** What is the same for every value that a filter tests. */
   private absolute: Map<Term, readonly Value[]> | undefined;
   private patterns: Map<Value, Pattern> | undefined;
+  private readonly maxHeld: number;
+  /** The memory of those two maps, and that of the paths in progress, as numbers of values. */
+  private cached = 0;
+  private held = 0;
 
-  constructor(scanner: Scanner, root: Value) {
+  constructor(scanner: Scanner, root: Value, maxHeld: number) {
+    this.maxHeld = maxHeld;
     this.scanner = scanner;
     this.root = root;
   }
@@ -38,12 +51,24 @@ class Selection {
     for (const { selector, isDeep } of steps) {
       const found: Value[] = [];
       for (const top of values) {
-        for (let value: Value | undefined = top; value; value = isDeep ? yield* this.after(value, top) : undefined)
+        let counted = top;
+        for (let value: Value | undefined = top; value; value = isDeep ? yield* this.after(value, top) : undefined) {
+          const { length } = found;
           yield* this.apply(selector, value, found);
+          if (found.length === length) continue;
+          for (let outer: Value = value; outer.start > counted.start; outer = outer.parent!) this.held++;
+          this.checkMemory();
+          counted = value;
+        }
       }
       if ((values = found).length === 0) break;
     }
     return values;
+  }
+
+  private checkMemory(): void {
+    if (this.held + this.cached > this.maxHeld)
+      throw new JsonError(`the path needs the memory of more than ${this.maxHeld} values; use a simpler path`);
   }
 
   /** Returns the next value within `top`, in the order of the document. */
@@ -56,7 +81,12 @@ class Selection {
 
   private *apply(selector: Selector, value: Value, found: Value[]): Paced<void> {
     const { scanner } = this;
-    const add = (child: Value | undefined): void => child && checkValueCount(found.push(child));
+    const add = (child: Value | undefined): void => {
+      if (child === undefined) return;
+      checkValueCount(found.push(child));
+      this.held++;
+      this.checkMemory();
+    };
     if (scanner.spend()) yield;
     if (!hasChildren(value)) return;
     if (selector.type === 'children') {
@@ -88,15 +118,17 @@ class Selection {
       for (const each of filter.filters) if ((yield* this.passes(each, current)) === isAny) return isAny;
       return !isAny;
     }
+    const { held } = this;
     const lefts = yield* this.valuesOf(filter.left, current);
+    const rights = filter.type === 'compare' && lefts.length > 0 ? yield* this.valuesOf(filter.right, current) : [];
+    this.held = held;
     if (filter.type === 'exists') return lefts.length > 0;
     const { operator } = filter;
-    for (const right of yield* this.valuesOf(filter.right, current)) {
+    for (const right of rights) {
       for (const left of lefts) {
         if (this.scanner.spend(4 * VALUE_COST)) yield;
-        if (yield* this.holds(left, operator, right)) return operator !== '!=';
+        if (yield* this.compare(left, operator, right)) return operator !== '!=';
       }
-      if (lefts.length === 0) break;
     }
     return operator === '!=';
   }
@@ -104,13 +136,16 @@ class Selection {
   private *valuesOf(term: Term, current: Value): Paced<readonly Value[]> {
     if (term.type === 'literal') return [term.value];
     if (term.type === 'current') return yield* this.follow(current, term.steps);
+    const { held } = this;
     const values = this.absolute?.get(term) ?? (yield* this.follow(this.root, term.steps));
     (this.absolute ??= new Map()).set(term, values);
+    this.cached += this.held - held;
+    this.held = held;
     return values;
   }
 
   /** The caller negates the result for `!=`. */
-  private *holds(left: Value, operator: string, right: Value): Paced<boolean> {
+  private *compare(left: Value, operator: string, right: Value): Paced<boolean> {
     const { scanner } = this;
     if (operator === '==' || operator === '!=') return yield* scanner.areEqual(left, right, false);
     const kind = kindOf(left);
@@ -129,7 +164,11 @@ class Selection {
     let pattern = this.patterns?.get(source);
     if (pattern === undefined) {
       pattern = new Pattern(yield* scanner.unquote(textOf(source)));
-      if (source.parent === undefined) (this.patterns ??= new Map()).set(source, pattern);
+      if (source.parent === undefined) {
+        (this.patterns ??= new Map()).set(source, pattern);
+        this.cached += pattern.weight;
+        this.checkMemory();
+      }
     }
     return yield* pattern.test(scanner, yield* scanner.unquote(textOf(subject)));
   }

@@ -23,6 +23,7 @@ test.each([
   ['$.a[1::2]', '2.0 9007199254740993'],
   ['$..b', '2 null null'],
   [String.raw`$['b',"q\""]`, '2 0'],
+  [String.raw`$["\u00e9"][?(@ == 'x,]\u0022' && @ =~ '\bx')]`, String.raw`"x,]\""`],
   ['$.a[?(@ == $.b)]', '2.0'],
   ['$.a[?(@ > 9007199254740992)]', '9007199254740993'],
   ['$.a[?(@ == 1 || @ > 1 && @ < 3)]', '1 2.0'],
@@ -37,6 +38,8 @@ test.each([
 });
 
 test.each([
+  [String.raw`$["\q"]`, 'invalid escape'],
+  [String.raw`$["\ud83d"]`, 'lone surrogate'],
   ['$.a[', 'invalid path at position 4'],
   [`$[?${'('.repeat(9_000)}`, 'more than 64 levels'],
   ['$..[?(@ =~ "((){999}){999}")]', 'states'],
@@ -49,6 +52,15 @@ test.each([
   ['$[?(@ =~ "(a+)+b")]', JSON.stringify(['a'.repeat(20_000)])],
   ['$[1]', JSON.stringify(['"'.repeat(1_000_000)])],
 ])('%s pauses', (path, text) => expect([...selection(path, text)].length).toBeGreaterThan(10));
+
+test('ancestors, cached operands and patterns count as memory, and released operands do not', () => {
+  const root = rootOf(Buffer.from(`[${'['.repeat(30)}{"a":1}${']'.repeat(30)},""]`));
+  const count = (path: string): number =>
+    finished(select(new Scanner(), root, parsePath(Buffer.from(path)).steps, 100)).length;
+  for (const path of ['$[0,0,0,0]..a', `$[0,0,0,0]${'[0]'.repeat(30)}`, '$[?($..* && $..*)]', '$[?(@ =~ "a{99}")]'])
+    expect(() => count(path), path).toThrow('the memory of more than 100 values');
+  expect(['$..*', '$[?(@..* && @..*)]', '$[?($..*)]'].map(count)).toEqual([33, 1, 2]);
+});
 
 test('any path or pattern gives a result or a JsonError', () => {
   const paths = textsFrom(String.raw`. .. a * [ ] [?( )] [0] @ $ == =~ && 1e999 - : , ' " \ (`);

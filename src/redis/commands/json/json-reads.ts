@@ -13,6 +13,8 @@ import { isPaced, mapRequests } from '../../spec/handler.js';
 import { checkArity, type JsonCall, type JsonHandler, missingKey, missingPath, wrongKind } from './json-call.js';
 
 const MAX_LAYOUT_BYTES = 1_024;
+/** Parsed paths take about a hundred times the memory of their text. */
+const MAX_BYTES_OF_PATHS = 1024 * 1024;
 
 /** Returns the text of the first value for a legacy path, and otherwise that of an array of all. */
 function* selectedText(call: JsonCall, root: Value, { steps, isLegacy }: Path): Paced<Uint8Array | undefined> {
@@ -24,7 +26,7 @@ function* selectedText(call: JsonCall, root: Value, { steps, isLegacy }: Path): 
 export const get: JsonHandler = function* (call, args) {
   const layout: Layout = { indent: EMPTY_BYTES, newline: EMPTY_BYTES, space: EMPTY_BYTES };
   const paths = new Map<string, Path>();
-  let [count, isLegacy] = [0, true];
+  let [count, bytes, isLegacy] = [0, 0, true];
   for (let i = 1; i < args.length; i++) {
     const option = arg(args, i).length <= 'noescape'.length ? word(args, i) : '';
     if (call.spend()) yield;
@@ -36,6 +38,8 @@ export const get: JsonHandler = function* (call, args) {
       if (word(args, ++i) !== 'string') throw new CommandError('ERR wrong reply format: only STRING is supported');
     } else if (option !== 'noescape') {
       const path = call.path(args[i]);
+      if ((bytes += arg(args, i).length) > MAX_BYTES_OF_PATHS)
+        throw new CommandError(`ERR the paths may have at most ${MAX_BYTES_OF_PATHS} bytes together`);
       paths.set(arg(args, i).toString(), path);
       isLegacy &&= path.isLegacy;
       count++;
@@ -126,11 +130,12 @@ export const objlen: JsonHandler = (call, args) =>
   });
 
 export const objkeys: JsonHandler = (call, args) => {
-  let count = 0;
+  let [count, bytes] = [0, 0];
   function* resultOf(object: Value): Paced<Reply> {
     const names: Reply[] = [];
     for (let child = yield* call.next(object); child !== undefined; child = yield* call.next(object, child)) {
       checkValueCount(++count);
+      checkResultBytes((bytes += child.start - child.memberStart));
       names.push(yield* call.unquote(nameOf(child)));
     }
     return names;
@@ -159,10 +164,12 @@ export function numberReply(value: JsonNumber): Reply {
 }
 
 export const resp: JsonHandler = (call, args) => {
-  let count = 0;
+  let [count, bytes] = [0, 0];
   function* resultOf(value: Value): Paced<Reply> {
     const kind = kindOf(value);
     checkValueCount(++count);
+    checkResultBytes((bytes += (kind === 'string' ? value.end : value.start) - value.memberStart));
+    if (call.spend(4 * VALUE_COST)) yield;
     if (kind === 'null') return null;
     if (kind === 'number') return numberReply(numberOf(value));
     if (kind === 'string') return yield* call.unquote(textOf(value));

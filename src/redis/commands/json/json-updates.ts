@@ -11,6 +11,9 @@ import { errorReply, type Reply } from '../../resp/replies.js';
 import { checkArity, type JsonCall, type JsonHandler, type Updated, wrongKind } from './json-call.js';
 import { numberReply } from './json-reads.js';
 
+/** This is the exact text of Redis. */
+const NO_NUMBER = errorReply('ERR Path does not exist or does not contains a number');
+
 function calculate(a: JsonNumber, operator: '+' | '*', b: JsonNumber): JsonNumber {
   if (typeof a === 'bigint' && typeof b === 'bigint') {
     const exact = operator === '+' ? a + b : a * b;
@@ -33,7 +36,7 @@ export function arithmetic(operator: '+' | '*'): JsonHandler {
       const result = calculate(numberOf(value), operator, numberOf(operand));
       return [numberText(result), result];
     });
-    const legacy = last === undefined ? errorReply('ERR Path does not exist or not a number') : numberText(last);
+    const legacy = last === undefined ? NO_NUMBER : numberText(last);
     return {
       type: 'by-protocol',
       2: path.isLegacy ? legacy : yield* arrayOf(call, all, numberText),
@@ -94,7 +97,9 @@ export const arrpop: JsonHandler = (call, args) => {
   return call.updateReply(call.path(args[1]), 'array', function* (array): Paced<Updated<Reply>> {
     const length = yield* call.count(array);
     const popped = yield* call.element(array, clampIndex(index, length, length - 1));
-    return popped === undefined ? [textOf(array), null] : [yield* without(call, array, [popped]), textOf(popped)];
+    if (popped === undefined) return [textOf(array), null];
+    // A view would keep each version of an array alive that the path selects repeatedly.
+    return [yield* without(call, array, [popped]), yield* join(call, textOf(popped))];
   });
 };
 
