@@ -20,6 +20,7 @@ export function testOverRedis(
       expect(faultsIn(report)).toBeGreaterThan(0);
       expect(report.rounds[0]?.done).toBeGreaterThan(100);
       if (protocol === 'redis') expect(report.rounds[0]?.transactions).toBeGreaterThan(0);
+      if (protocol === 'redis') expect(report.rounds[0]?.documentUpdates).toBeGreaterThan(0);
       // Clients never send this request.
       expect(report.rounds[0]?.failures.has('INVALID_ARGUMENT')).toBe(false);
     },

@@ -50,6 +50,7 @@ function describeHistories(report: RunReport): string[] {
     `  ${sum((r) => r.undecidedKeys)} keys were too tangled for the checker`,
     `  ${keptReads} reads of values whose history was over, ${keptValues} of them at the end`,
     `  ${sum((r) => r.transactions)} transactions checked for strict serializability`,
+    `  ${sum((r) => r.documentUpdates)} JSON updates checked for taking effect exactly once`,
     `  ${sum((r) => r.messages.received)} messages heard, ${sum((r) => r.messages.owed)} of which were not to be missed`,
     `  whole again ${seconds1(max((r) => r.redundantAfterMs))} s after the last fault at the latest`,
     `  somebody was answered at least every ${seconds1(max((r) => r.longestStallMs))} s`,

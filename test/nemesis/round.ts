@@ -60,6 +60,7 @@ export interface RoundReport {
   readonly unknown: number;
   /** The acknowledged multi-key transactions. */
   readonly transactions: number;
+  readonly documentUpdates: number;
   readonly messages: MessageCounts;
   readonly nearHits: number;
   readonly undecidedKeys: number;
@@ -145,6 +146,7 @@ export async function runRound(plan: RoundPlan, deps: RoundDeps): Promise<RoundR
       unknown: count('unknown'),
       messages,
       transactions: transacted,
+      documentUpdates: transactions.documents.done,
       nearHits: libraries.reduce((sum, client) => sum + (client.nearStatistics()?.hits ?? 0), 0),
       undecidedKeys: undecided,
       redundantAfterMs,

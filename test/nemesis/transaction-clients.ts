@@ -1,10 +1,11 @@
-/** Runs multi-key transactions and scripts at each node's plain Redis port for the duration of a round. */
+/** Runs multi-key transactions, scripts and JSON updates at each node's plain Redis port for the duration of a round. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { Transfers } from './transfers.js';
 import { Redis, ReplyError } from 'ioredis';
 import type { Prng } from '../../src/base/prng.js';
 import { APPEND_SCRIPT, AppendHistory, type AppendTransaction, commandsOf } from '../checker/append-history.js';
 import { errorOfReply } from '../support/redis-errors.js';
+import { Documents } from './documents.js';
 import { VerdictError } from './verdict.js';
 
 const THINK_MS = 20;
@@ -12,6 +13,7 @@ const RECONNECT_MS = 200;
 const COMMAND_TIMEOUT_MS = 10_000;
 
 export class TransactionClients {
+  readonly documents: Documents;
   private readonly endpoints: readonly string[];
   private readonly prng: Prng;
   private readonly history: AppendHistory;
@@ -25,8 +27,11 @@ export class TransactionClients {
     this.prng = prng;
     this.history = new AppendHistory(prefix);
     this.transfers = new Transfers(prefix, prng);
+    this.documents = new Documents(prefix, prng);
     this.lanes = endpoints.map(async (address) => {
       while (!this.isStopped) {
+        if (prng.chance(1, 2)) await this.attempt(address, (client) => this.documents.update(client));
+        if (this.isStopped) return;
         const isDone = prng.chance(1, 3)
           ? await this.attempt(address, (client) => this.transfers.transfer(client))
           : await this.perform(address, this.history.beginRandom(prng));
@@ -47,7 +52,7 @@ export class TransactionClients {
    * @throws Finding
    */
   async verify(boundMs: number): Promise<number> {
-    const { history, transfers, prng, endpoints } = this;
+    const { history, transfers, documents, prng, endpoints } = this;
     const deadlineMs = performance.now() + boundMs;
     // Only a read that follows the first sight of a transaction with an unknown outcome must show the rest of it.
     for (const key of [...history.writtenKeys, ...history.writtenKeys]) {
@@ -57,12 +62,14 @@ export class TransactionClients {
         await pause(RECONNECT_MS);
       }
     }
-    while (endpoints.length > 0 && !(await this.attempt(prng.pick(endpoints), (client) => transfers.settle(client)))) {
+    const settle = (client: Redis): Promise<void> => transfers.settle(client).then(() => documents.audit(client));
+    while (endpoints.length > 0 && !(await this.attempt(prng.pick(endpoints), settle))) {
       if (performance.now() > deadlineMs) throw new VerdictError('stuck', 'a lock or an intent is left');
       await pause(RECONNECT_MS);
     }
     if (transfers.wrongBalances !== undefined)
       throw new VerdictError('violation', `balances do not add up: ${transfers.wrongBalances.join(', ')}`);
+    if (documents.anomaly !== undefined) throw new VerdictError('violation', documents.anomaly);
     const anomaly = history.findAnomaly();
     if (anomaly !== undefined)
       throw new VerdictError('violation', `transactions are not strictly serializable: ${anomaly}`);

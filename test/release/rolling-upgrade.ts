@@ -5,6 +5,7 @@ import { Contention } from '../process/load/contention.js';
 import { Load } from '../process/load/load.js';
 import { Transactions } from '../process/load/transactions.js';
 import type { ClusterShape } from '../support/process-cluster.js';
+import { lastReply } from '../support/redis-replies.js';
 import { RedisSocket } from '../support/redis-socket.js';
 import { agreedMaster, masterAt } from '../support/sentinel-queries.js';
 import { fillCompressed, untilConverted } from './contents.js';
@@ -72,6 +73,25 @@ async function useNewCommands(scenario: ReleaseScenario, id: string, isMixed: bo
   }
 }
 
+/** Checks that no route stores a document while a node could not read it. */
+async function useJson(scenario: ReleaseScenario, id: string, isAvailable: boolean): Promise<void> {
+  const socket = await RedisSocket.open(scenario.planOf(id).redis);
+  try {
+    const refusal = /^-ERR JSON documents need release 0.7.0 on all nodes/;
+    for (const [line, reply] of [
+      ['JSON.SET document $ [1]', /^OK$/],
+      ['JSON.NUMINCRBY document [0] 1', /^2$/],
+      ['JSON.GET document', /^\[2]$/],
+    ] as const)
+      expect(await lastReply(socket, line)).toMatch(isAvailable ? reply : refusal);
+    await lastReply(socket, 'MULTI', 'JSON.SET queued $ 1', 'EXEC');
+    await lastReply(socket, "EVAL redis.call('JSON.SET',KEYS[1],'$',1) 1 scripted");
+    expect(await lastReply(socket, 'DEL document queued scripted')).toBe(isAvailable ? 3 : 0);
+  } finally {
+    socket.close();
+  }
+}
+
 /**
  * Nodes are named in the order of their replacement. The second to last is rolled back once, while the last one still
  * allows that.
@@ -107,6 +127,7 @@ async function upgrade(
 
   for (const id of founders.slice(0, -1)) await replace(id, 'this build');
   await useNewCommands(scenario, founders[0] ?? '', old.release === '0.1.0');
+  await useJson(scenario, 'n1', isAtLeast(old, '0.7.0'));
   await scenario.until('a master is reported in the mixed-version cluster', () => masterAt(scenario, 'n1', 'mymaster'));
   expect(await versionOf(scenario, 'n1')).toMatchObject({ heldBackBy: old.knowsNewestVersion ? [] : [last] });
   const { nodes } = await scenario.untilServing();
@@ -128,6 +149,7 @@ async function upgrade(
   await agreedMaster(scenario, founders);
   if (!old.knowsNewestVersion) await expectRefusal(scenario, 'n2', old);
   await useNewCommands(scenario, 'n1', false);
+  await useJson(scenario, 'n1', true);
   await load.untilWritten(300);
   await load.settle(scenario.client());
   await transactions?.settle();
