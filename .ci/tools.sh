@@ -34,13 +34,15 @@ from_conda() { [ -x "$1" ] || micromamba create -q -y -p "${1%/bin/*}" -c conda-
 if has micromamba; then
   export VALKEY_9_SERVER="$tools/valkey/bin/valkey-server" REDIS_8_SERVER="$tools/redis/bin/redis-server"
   export HELM="$tools/helm/bin/helm" PYTHON="$tools/python/bin/python" QUEUES_PYTHON="$tools/queues/bin/python"
+  export KVROCKS="$tools/kvrocks/bin/kvrocks"
   from_conda "$VALKEY_9_SERVER" valkey-server=9.1.0
   from_conda "$REDIS_8_SERVER" redis-server=8.8.0
+  from_conda "$KVROCKS" kvrocks=2.14.0
   from_conda "$HELM" kubernetes-helm=4.2.0
   from_conda "$PYTHON" redis-py=7.4.0
   from_conda "$QUEUES_PYTHON" python=3.13 celery=5.6.3 rq=2.4.1 redis-py=7.4.0
   from_conda "$tools/etcd/bin/etcd" etcd
   from_conda "$tools/grpcurl/bin/grpcurl" grpcurl
 else
-  echo 'Valkey 9, Redis 8, Helm, redis-py, Celery, RQ, etcd and grpcurl are not installed, because micromamba is not on the PATH.' >&2
+  echo 'Valkey 9, Redis 8, Kvrocks, Helm, redis-py, Celery, RQ, etcd and grpcurl are not installed, because micromamba is not on the PATH.' >&2
 fi

@@ -1,12 +1,18 @@
 /** Tests typical use of real client libraries, each version of which has its own handshake. */
+import { execFile, spawnSync } from 'node:child_process';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { Redis as Redis5 } from 'ioredis';
 import { Redis as Redis6 } from 'ioredis6';
 import { createClient as createClient5 } from 'redis5';
 import { createClient as createClient6 } from 'redis6';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { ProcessCluster } from '../support/process-cluster.js';
+import { needs } from '../support/requirements.js';
 import { someFollower } from './redis-cluster.js';
 
+const PYTHON = process.env['PYTHON'] ?? 'python3';
+const HAS_REDIS_PY = spawnSync(PYTHON, ['-c', 'import redis.cache']).status === 0;
 const KEYS = Array.from({ length: 50 }, (_, i) => `scanned:${i}`);
 
 let cluster: ProcessCluster | undefined;
@@ -101,5 +107,42 @@ describe.each([
     expect(found.sort()).toEqual([...KEYS].sort());
     await client.close();
     expect(errors).toEqual([]);
+  });
+});
+
+describe.each([2, 3] as const)('the JSON interface in RESP%i', (RESP) => {
+  test.each([
+    ['node-redis 5', createClient5],
+    ['node-redis 6', createClient6 as unknown as typeof createClient5],
+  ])('of %s', async (_, createClient) => {
+    const client = await createClient({ RESP, socket: { port, reconnectStrategy } }).connect();
+    onTestFinished(() => client.close());
+    const { json } = client;
+    expect(await json.set('doc', '$', { n: 1, s: 'é', b: true, a: [1] })).toBe('OK');
+    expect(await json.set('doc', '$.n', 2, { condition: 'NX' })).toBeNull();
+    expect(await json.mSet([{ key: 'other', path: '$', value: { n: 0 } }])).toBe('OK');
+    expect(await json.merge('other', '$', { m: 1 })).toBe('OK');
+    expect(await json.numIncrBy('doc', '$.n', 2)).toEqual([3]);
+    expect(await json.numMultBy('doc', '$.n', 0.5)).toEqual([1.5]);
+    expect(await json.mGet(['doc', 'other', 'none'], '$.n')).toEqual([[1.5], [0], null]);
+    expect(await json.type('doc', { path: '$.n' })).toEqual(['number']);
+    expect(await json.toggle('doc', '$.b')).toEqual([0]);
+    expect(await json.strAppend('doc', 'x', { path: '$.s' })).toEqual([3]);
+    expect(await json.strLen('doc', { path: '.s' })).toBe(3);
+    expect(await json.arrAppend('doc', '$.a', 2, { x: null })).toEqual([3]);
+    expect(await json.arrInsert('doc', '$.a', 0, 0)).toEqual([4]);
+    expect(await json.arrIndex('doc', '$.a', 2)).toEqual([2]);
+    expect(await json.arrPop('doc', { path: '$.a' })).toEqual([{ x: null }]);
+    expect(await json.arrTrim('doc', '$.a', 1, 2)).toEqual([2]);
+    expect(await json.arrLen('doc', { path: '$.a' })).toEqual([2]);
+    expect([await json.objKeys('other'), await json.objLen('other')]).toEqual([['n', 'm'], 2]);
+    expect([await json.clear('other'), await json.debugMemory('other'), await json.forget('other')]).toEqual([1, 2, 1]);
+    const transaction = client.multi().json.del('doc', { path: '$.b' }).json.get('doc');
+    expect(await transaction.exec()).toEqual([1, { n: 1.5, s: 'éx', a: [1, 2] }]);
+  });
+
+  test('of redis-py', needs('redis-py 5.1 or later (PYTHON)', HAS_REDIS_PY), async () => {
+    const args = [join(import.meta.dirname, 'json_documents.py'), String(port), String(RESP)];
+    expect((await promisify(execFile)(PYTHON, args)).stdout).toBe('passed\n');
   });
 });

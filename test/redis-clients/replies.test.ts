@@ -1,6 +1,6 @@
 /**
- * Checks the replies of every command byte for byte. Except for dcache-specific.ts and newer-commands.ts, they are those of
- * Redis 7.0.15, from which the scripts were recorded.
+ * Checks the replies of every command byte for byte. Except for dcache-specific.ts, json.ts and newer-commands.ts, they
+ * are those of Redis 7.0.15, from which the scripts were recorded.
  */
 import { NEWER_COMMANDS } from './scripts/newer-commands.js';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -14,6 +14,7 @@ import { CONNECTION } from './scripts/connection.js';
 import { DATABASES } from './scripts/databases.js';
 import { DCACHE_SPECIFIC } from './scripts/dcache-specific.js';
 import { HASHES } from './scripts/hashes.js';
+import { JSON_DOCUMENTS } from './scripts/json.js';
 import { KEYSPACE } from './scripts/keyspace.js';
 import { EXPIRY } from './scripts/lifetimes.js';
 import { LISTS } from './scripts/lists.js';
@@ -35,6 +36,7 @@ const SCRIPTS = Object.entries({
   ...LISTS,
   ...SORTED_SETS,
   ...STREAMS,
+  ...JSON_DOCUMENTS,
   ...EXPIRY,
   ...KEYSPACE,
   ...RENAMES,

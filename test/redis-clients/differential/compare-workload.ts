@@ -15,7 +15,7 @@ export async function send(socket: RedisSocket, pipeline: readonly Words[]): Pro
 export async function compareWorkload(
   address: string,
   server: RedisServers | undefined,
-  workload: Workload,
+  workload: Pick<Workload, 'setup' | 'finalReads'>,
   pipelines: readonly (readonly Words[])[],
 ): Promise<void> {
   const reference = await RedisSocket.open(`127.0.0.1:${server?.ports[0]}`);

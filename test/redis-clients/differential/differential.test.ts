@@ -5,9 +5,11 @@
 import { afterAll, beforeAll, describe, test } from 'vitest';
 import { type RedisServers, redisVersion, startRedisServers } from '../../../src/bench/rivals/redis.js';
 import { ProcessCluster } from '../../support/process-cluster.js';
+import { startKvrocks } from '../kvrocks.js';
 import { needsServer, NEWER_SERVERS } from '../newer-servers.js';
 import { SHAPES } from '../redis-cluster.js';
 import { compareWorkload } from './compare-workload.js';
+import { JsonWorkload } from './json-workload.js';
 import { Workload } from './workload.js';
 
 const [FIRST_SEED = 1, LAST_SEED = FIRST_SEED] = (process.env.DIFFERENTIAL_SEEDS ?? '1..12').split('..').map(Number);
@@ -48,7 +50,21 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     });
   }
 
-  async function expectSameReplies(seed: number, workload: Workload, server: RedisServers | undefined): Promise<void> {
+  test('JSON commands get the replies of Kvrocks', needsServer(NEWER_SERVERS.kvrocks), async () => {
+    const kvrocks = await startKvrocks();
+    try {
+      for (const seed of SEEDS.filter((each) => each % 12 === 0))
+        await expectSameReplies(seed, new JsonWorkload(seed), kvrocks);
+    } finally {
+      await kvrocks.stop();
+    }
+  });
+
+  async function expectSameReplies(
+    seed: number,
+    workload: Workload | JsonWorkload,
+    server: RedisServers | undefined,
+  ): Promise<void> {
     const address = cluster.planOf(`n${1 + (Math.floor(seed / 2) % shape.nodes)}`).redis;
     const pipelines = Array.from({ length: PIPELINES_PER_SEED }, () => workload.nextPipeline());
     await compareWorkload(address, server, workload, pipelines);

@@ -19,6 +19,7 @@ const CONTENTS: Readonly<Record<KeyType, Readonly<Record<KeyState['size'], reado
   zset: { one: ['ZADD K 1 a'], several: ['ZADD K 1 a 2 b 3 c'] },
   list: { one: ['RPUSH K a'], several: ['RPUSH K a b a c'] },
   stream: { one: ['XADD K 1-1 a 1'], several: ['XADD K 1-1 a 1', 'XADD K 2-1 b 2', 'XADD K 3-1 c 3'] },
+  json: { one: ['JSON.SET K $ {"n":5}'], several: ['JSON.SET K $ {"a":[1,2,3],"b":true,"n":5,"s":"x"}'] },
 };
 
 function stateOf(type: KeyType, size: KeyState['size'], hasTtl: boolean): KeyState {
@@ -34,18 +35,21 @@ const STATES: readonly KeyState[] = [
     stateOf(type, 'one', true),
   ]),
   ...TYPES.map((type) => stateOf(type, 'several', true)),
+  stateOf('json', 'one', false),
+  stateOf('json', 'several', true),
 ];
 
 /**
  * Selects the states for a row, which keeps the matrix fast. A command meets every state of its own type, and one state
- * of each other type. Its option variants meet only one of the other types.
+ * of each other type. Its option variants meet only one of the other types, and a JSON command two.
  */
 function statesFor(type: KeyType | 'any', command: string, isVariant: boolean): readonly KeyState[] {
-  const others: readonly KeyType[] = isVariant ? [type === 'string' ? 'list' : 'string'] : TYPES;
+  const all: readonly KeyType[] = type === 'json' ? ['string', 'hash'] : TYPES;
+  const others: readonly KeyType[] = isVariant ? [type === 'string' ? 'list' : 'string'] : all;
   return STATES.filter((state) => {
     if (state.size === 'several' && RANDOM_PICKS.has(command)) return false;
     if (state.type === type || state.type === 'none') return true;
-    if (type === 'any') return state.hasTtl === (state.size === 'several');
+    if (type === 'any') return state.type !== 'json' && state.hasTtl === (state.size === 'several');
     return others.includes(state.type) && state.size === 'one' && !state.hasTtl;
   });
 }
@@ -118,6 +122,6 @@ function rowOf(type: KeyType | 'any', text: string, index: number): Row {
   return { text, command: command.split(' '), tag, cases };
 }
 
-export const MATRIX: readonly Row[] = [...TYPES, 'any' as const].flatMap((type) =>
+export const MATRIX: readonly Row[] = [...TYPES, 'any' as const, 'json' as const].flatMap((type) =>
   ROWS[type].map((text, i) => rowOf(type, text, i)),
 );

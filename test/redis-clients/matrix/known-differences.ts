@@ -32,6 +32,21 @@ export const KNOWN_DIFFERENCES: readonly KnownDifference[] = [
     isIntermittent: true,
   },
 
+  // dcache follows RedisJSON where Kvrocks differs from it.
+  {
+    reason: 'Kvrocks replies with null instead of an error for a missing key',
+    commands: [
+      'JSON.CLEAR K $.*',
+      'JSON.TOGGLE K $.b',
+      'JSON.ARRINSERT K $.a 1 4',
+      'JSON.ARRINDEX K $.a 2',
+      'JSON.ARRLEN K $.a',
+      'JSON.OBJKEYS K $',
+    ],
+    aspects: ['reply'],
+    states: /^missing/,
+  },
+
   // dcache follows Valkey 9 where Redis 7.0 differs from it.
   {
     reason: 'Redis 7.0 refuses these blocking commands in a script',

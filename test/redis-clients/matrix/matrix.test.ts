@@ -49,17 +49,34 @@ describe('compared with a real Redis', () => {
 
   describe.each(SHAPES)('in %s', (_, shape) => {
     const applicable = knownDifferencesIn(shape);
+    let observed: Observations;
     let differences: readonly Difference[];
 
     beforeAll(async () => {
       const cluster = await ProcessCluster.start(shape);
       const addresses = cluster.founders.map((id) => cluster.planOf(id).redis);
-      differences = differencesOf(await observe(addresses, SELECTED).finally(() => cluster.stop()), reference);
+      observed = await observe(addresses, SELECTED).finally(() => cluster.stop());
+      differences = differencesOf(observed, reference);
     });
 
     test('replies, events and contents are those of Redis, except for the known differences', () => {
       const unknown = differences.filter((difference) => !applicable.some((known) => explains(known, difference)));
       expect(unknown.map(lineOf)).toEqual([]);
+    });
+
+    test('a JSON command emits its event if it changes the document', needsServer(NEWER_SERVERS.kvrocks), () => {
+      for (const row of SELECTED.filter(({ text }) => newerServerFor(text) === 'kvrocks')) {
+        const event = `${row.command[0]?.toLowerCase().replace('forget', 'del')} K`;
+        for (const [i, { state, context, setup }] of row.cases.entries()) {
+          // In a pipeline the preparation has events too.
+          if (context === 'pipelined') continue;
+          const { contents, events } = observed.get(row)?.[i] ?? expect.fail('it was observed');
+          const before = state.startsWith('json') ? setup[0]?.at(-1) : undefined;
+          const after = /^\+ReJSON-RL \S+ \$(.*?)(?:, |$)/.exec(contents)?.[1];
+          const emitted = events.split(', ').filter((each) => each.endsWith(' K'));
+          expect(emitted, `${row.text} | ${state} | ${context}`).toEqual(before === after ? [] : [event]);
+        }
+      }
     });
 
     test('every known difference still differs', () => {

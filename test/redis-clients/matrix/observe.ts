@@ -32,6 +32,7 @@ const READS: Readonly<Record<string, readonly string[]>> = {
   '+zset': ['ZRANGE K 0 -1 WITHSCORES'],
   '+list': ['LRANGE K 0 -1'],
   '+stream': ['XRANGE K - +'],
+  '+ReJSON-RL': ['JSON.GET K'],
 };
 const GROUP_READS: readonly string[] = ['XINFO GROUPS K', 'XPENDING K g - + 9'];
 
@@ -148,15 +149,15 @@ function batchesOf(cases: readonly Case[]): readonly (readonly Case[])[] {
 
 async function observeRow(
   socket: RedisSocket,
-  log: EventLog,
+  log: EventLog | undefined,
   row: Row,
   other: RedisSocket | undefined,
 ): Promise<readonly Observation[]> {
   const { cases, tag, command } = row;
   const setup = cases.flatMap((each) => each.setup);
   while (setup.length > 0) await send(other ?? socket, setup.splice(0, SETUP_BATCH));
-  await log.catchUp(socket, tag);
-  for (const { prefix } of cases) log.take(prefix);
+  await log?.catchUp(socket, tag);
+  for (const { prefix } of cases) log?.take(prefix);
 
   const replies = new Map<Case, string>();
   for (const batch of batchesOf(cases)) {
@@ -177,9 +178,9 @@ async function observeRow(
     await socket.ask('SELECT', '1');
     contents.push(await inspect(socket, row, keys('K')));
   }
-  await log.catchUp(socket, tag);
+  await log?.catchUp(socket, tag);
   return cases.map((each, i) => {
-    const events = log.take(each.prefix);
+    const events = log?.take(each.prefix) ?? [];
     const created = events.filter((event) => event.startsWith('new '));
     return {
       reply: replies.get(each) ?? '',
@@ -241,5 +242,31 @@ export async function observe(
     return observations;
   } finally {
     subscriber.close();
+  }
+}
+
+/**
+ * Works like `observe`, without keyspace events. The scripts of Kvrocks alter errors and status replies, so it runs their
+ * commands alone. It also reports another type with the code ERR.
+ */
+export async function observeKvrocks(address: string, rows: readonly Row[]): ReturnType<typeof observe> {
+  const observations = new Map<Row, readonly Observation[]>();
+  const socket = await RedisSocket.open(address);
+  try {
+    for (const row of rows) {
+      const cases = row.cases.map((each) =>
+        each.context === 'script'
+          ? { ...each, pipeline: each.pipeline.map((words) => words.slice(-row.command.length)) }
+          : each,
+      );
+      const withCode = (seen: Observation): Observation =>
+        /^\+(?:none|ReJSON-RL)/.test(seen.contents)
+          ? seen
+          : { ...seen, reply: seen.reply.replace('-ERR', '-WRONGTYPE') };
+      observations.set(row, (await observeRow(socket, undefined, { ...row, cases }, undefined)).map(withCode));
+    }
+    return observations;
+  } finally {
+    socket.close();
   }
 }

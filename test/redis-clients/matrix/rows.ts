@@ -3,7 +3,8 @@
  * in its slot. Commands before a semicolon prepare the case. `<type>` is a DUMP payload, and `<sha>` names `SCRIPT`.
  */
 export const TYPES = ['string', 'hash', 'set', 'zset', 'list', 'stream'] as const;
-export type KeyType = (typeof TYPES)[number];
+/** Only the JSON rows meet documents, because the servers for the other rows have none. */
+export type KeyType = (typeof TYPES)[number] | 'json';
 
 /** A time in the year 2100, in seconds. */
 export const FUTURE = 4_102_444_800;
@@ -108,6 +109,13 @@ export const ROWS: Readonly<Record<KeyType | 'any', readonly string[]>> = {
     XDELEX K IDS 2 1-1 9-1 | ${PENDING}; XDELEX K DELREF IDS 1 1-1 | ${PENDING}; XACK K g 1-1; XDELEX K ACKED IDS 3 1-1 2-1 3-1
     ${PENDING}; XACKDEL K g IDS 2 1-1 3-1 | ${PENDING}; XGROUP CREATE K h 1-1; XACKDEL K g ACKED IDS 2 1-1 2-1
     XINFO STREAM K | ${PENDING}; XINFO GROUPS K | ${PENDING}; XINFO CONSUMERS K g`),
+  json: rows(`
+    JSON.SET K $ [1] | JSON.SET K $.n 2 | JSON.MSET K $ 1 O $ 2 | JSON.MERGE K $ {"z":1} | JSON.CLEAR K $.*
+    JSON.GET K | JSON.GET K $ | JSON.GET K $..n | JSON.MGET K O $.n | JSON.TYPE K $.* | JSON.RESP K $.a
+    JSON.DEL K | JSON.DEL K $.n | JSON.FORGET K $.a[0] | JSON.TOGGLE K $.b | JSON.DEBUG MEMORY K $.n
+    JSON.NUMINCRBY K $.n 2 | JSON.NUMMULTBY K $.n 2 | JSON.STRAPPEND K $.s "y" | JSON.STRLEN K $.s
+    JSON.ARRAPPEND K $.a 4 | JSON.ARRINSERT K $.a 1 4 | JSON.ARRPOP K $.a | JSON.ARRTRIM K $.a 1 1
+    JSON.ARRINDEX K $.a 2 | JSON.ARRLEN K $.a | JSON.OBJKEYS K $ | JSON.OBJLEN K $`),
   any: rows(`
     DEL K | DEL K O K | UNLINK K | EXISTS K O K | TOUCH K | TYPE K | WATCH K
     EXPIRE K 9000 | EXPIRE K 9000 NX | EXPIRE K 9000 GT | EXPIRE K -1 | PEXPIRE K 9000000 XX

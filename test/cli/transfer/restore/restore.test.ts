@@ -106,9 +106,10 @@ const READS = [
   'select 0',
 ];
 
+const { valkey, redis8 } = NEWER_SERVERS;
 const redis7 = spawnSync('redis-server', ['--version']).status === 0 ? 'redis-server' : undefined;
 
-for (const [name, program] of Object.entries({ redis7, ...NEWER_SERVERS })) {
+for (const [name, program] of Object.entries({ redis7, valkey, redis8 })) {
   // The newer servers are installed by .ci/run.
   test(`the RDB file and the AOF of ${name} are restored`, needsServer(program), async () => {
     const flags = ['--appendonly', 'yes', '--appendfsync', 'always', '--aof-timestamp-enabled', 'yes'];
