@@ -117,6 +117,28 @@ describe.each(SHAPES)('in %s', { timeout: SCENARIO_TIMEOUT_MS }, (_, shape) => {
     }
   });
 
+  test('JSON commands read and write documents of any size on every route', async () => {
+    const script = "return redis.call('JSON.SET', 'b', '$', redis.call('JSON.GET', 'a'))";
+    for (const client of clients) {
+      for (const [key, text] of SAMPLES) {
+        await client.call('JSON.SET', 'a', '$', `[${text}]`);
+        await client.expire('a', 5_000);
+        expect(await client.call('JSON.ARRAPPEND', 'a', '.', 1)).toBe(2);
+        await client.multi().call('JSON.ARRAPPEND', 'a', '.', 2).del('b', 'c', 'd').exec();
+        await client.eval(script, 0);
+        const texts = [await client.call('JSON.GET', 'b'), await client.call('JSON.MGET', key, 'string', 'b', '.')];
+        const changed = `[${text},1,2]`;
+        expect(JSON.stringify(texts) === JSON.stringify([changed, [text, null, changed]]), key).toBe(true);
+        expect(await client.ttl('a')).toBeGreaterThan(4_000);
+      }
+      await client.del('a', 'b');
+      // These may share one run without an overlay.
+      const mixed = client.pipeline().setbit('a', 1, 1).call('JSON.MERGE', 'a', '$', '{}');
+      const replies = await mixed.call('JSON.MERGE', 'b', '$', '{}').setbit('b', 1, 1).del('a', 'b').exec();
+      expect(replies?.map(([error]) => error === null)).toEqual([true, false, true, false, true]);
+    }
+  });
+
   test('a set may keep the type and TTL of its key, and is seen by WATCH, tracking and subscribers', async () => {
     const set = (key: string, text: string, condition = ALWAYS): Promise<unknown> =>
       ask({

@@ -9,6 +9,7 @@ import { Child } from '../support/child.js';
 import { freePorts } from '../support/free-ports.js';
 import { until } from '../support/until.js';
 import { NEWER_SERVERS, needsServer } from './newer-servers.js';
+import { needs } from '../support/requirements.js';
 
 const scenario = new Scenario({ mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } });
 const LIBRARY = "#!lua name=greeting\nredis.register_function('hello', function() return 'grüß' end)";
@@ -131,6 +132,59 @@ test.for([
   await last.waitForOutput('in sync');
   replica.child.signal('SIGTERM');
   await replica.child.exited;
+});
+
+const { REJSON_MODULE } = process.env;
+const NEEDS_JSON = needs('VALKEY_9_SERVER and REJSON_MODULE', Boolean(NEWER_SERVERS.valkey && REJSON_MODULE));
+const DOCUMENTS = `JSON.SET doc $ {"gone":0,"n":1,"f":1.0,"big":9223372036854775807,"s":"é\\n","on":true,"a":[1,2,3],"o":{"x":1e300}}
+  EXPIRE doc 5000; JSON.SET number $ 7; JSON.SET large $ ${JSON.stringify(Array.from({ length: 9_000 }, (_, id) => ({ id })))}`;
+const DOCUMENT_CHANGES = `JSON.DEL doc $.gone; JSON.NUMINCRBY doc $.n 0.1; JSON.NUMMULTBY doc .f 2.5; JSON.STRAPPEND doc $.s "x"
+  JSON.TOGGLE doc $.on; JSON.ARRAPPEND doc $.a 4 5; JSON.ARRINSERT doc $.a 0 {}; JSON.ARRPOP doc $.a; JSON.ARRTRIM doc $.a 0 2
+  JSON.SET doc $.o.y [1]; JSON.CLEAR doc $.o.y; JSON.MSET one $ 1 two $ [2]; JSON.FORGET one; COPY doc copy
+  JSON.SET large $[?(@.id==7)].id null`;
+
+const startJsonServer = (...lines: string[]): Promise<Server> =>
+  startServer([`loadmodule ${REJSON_MODULE}`, ...lines], NEWER_SERVERS.valkey);
+
+test('JSON documents are replicated, replayed from an AOF, and written back', NEEDS_JSON, async () => {
+  const [source, reverseTarget] = [
+    await startJsonServer('appendonly yes', 'appendfsync always'),
+    await startJsonServer(),
+  ];
+  await send(source, DOCUMENTS);
+  const child = migrate('--from', source.url, '--follow', '--replace');
+  await child.waitForOutput('in sync');
+  await send(source, DOCUMENT_CHANGES);
+  expect(await cutOver(child, source)).toMatchObject({ method: 'psync', loaded: 3 });
+
+  const [, directory = ''] = (await source.client.config('GET', 'dir')) as string[];
+  const restore = ['restore', join(directory, 'appendonlydir'), '--replace', '--endpoints', scenario.endpoints.join()];
+  expect(await scenario.cli(restore)).toMatchObject({ exitCode: 0 });
+  expect(await resultOf(migrate('--from', source.url, '--verify'))).toMatchObject({ compared: 5 });
+
+  expect(await resultOf(migrate('--to', reverseTarget.url))).toMatchObject({ written: 5 });
+  await reverseTarget.client.restore('copy', await dcache.pttl('copy'), await dcache.dumpBuffer('copy'), 'REPLACE');
+  await send(reverseTarget, 'JSON.SET number $ 7.0');
+  expect(await resultOf(migrate('--to', reverseTarget.url, '--verify'), 1)).toMatchObject({
+    compared: 5,
+    different: 1,
+  });
+  expect(JSON.stringify(await resultOf(migrate('--to', (await startServer()).url), 6))).toContain('cannot read');
+
+  const backup = ['backup', 'json.rdb', '--endpoints', scenario.endpoints.join()];
+  expect(await scenario.cli(backup)).toMatchObject({ exitCode: 0 });
+  const loaded = await startJsonServer(`dir ${scenario.folder}`, 'dbfilename json.rdb');
+  expect(await loaded.client.call('JSON.GET', 'doc')).toBe(await dcache.call('JSON.GET', 'doc'));
+});
+
+test('JSON documents are checked, and scanned without PSYNC', NEEDS_JSON, async () => {
+  const source = await startJsonServer('rename-command PSYNC ""');
+  await send(source, DOCUMENTS);
+  const checked = await resultOf(migrate('--from', source.url, '--check'));
+  expect(checked).toMatchObject({ types: { json: 3 }, problems: [] });
+  expect(JSON.stringify(checked)).not.toContain('ReJSON');
+  expect(await resultOf(migrate('--from', source.url, '--replace'))).toMatchObject({ method: 'scan', loaded: 3 });
+  expect(await resultOf(migrate('--from', source.url, '--verify'))).toMatchObject({ compared: 3 });
 });
 
 test('without PSYNC the keys are scanned, and each kind of difference and omission is reported', async () => {
