@@ -23,7 +23,7 @@ import { untilStopped } from '../../src/bench/run/stop-signals.js';
 import { plainTable } from '../../src/cli/tables/tables.js';
 import { Generator, runBenchmark } from './redis/generator.js';
 import type { Lap, LapResult } from './redis/lap.js';
-import { asClusterClients, moduleFlags, startRedis, type System, systemOf } from './redis/systems.js';
+import { asClusterClients, startRedis, type System, systemOf } from './redis/systems.js';
 import { withPeak } from './resident/measured-cluster.js';
 import { BenchCluster } from './shared/bench-cluster.js';
 import { MACHINE_LINE, parseFlags, positive, print } from './shared/command-line.js';
@@ -174,7 +174,7 @@ async function main(plan: Plan): Promise<void> {
   await untilStopped(async (signal) => {
     try {
       const valkey = {
-        ...(await startRedis(plan.valkey, 2, signal, undefined, moduleFlags(plan.json))),
+        ...(await startRedis(plan.valkey, 2, signal, undefined, [], plan.json)),
         name: 'Valkey',
       };
       started.push(valkey);

@@ -15,7 +15,7 @@ import { cpuSecondsOf } from '../../src/bench/measure/proc.js';
 import { median } from '../../src/bench/measure/statistics.js';
 import { versionOf } from '../../src/bench/rivals/rival.js';
 import { eccShape, RS_3_2 } from './ecc/shapes.js';
-import { moduleFlags, startRedis, type System, systemOf } from './redis/systems.js';
+import { startRedis, type System, systemOf } from './redis/systems.js';
 import { JSON_WORKLOADS, type Words, type Workload, WORKLOADS } from './redis/workload-definitions.js';
 import { BenchCluster } from './shared/bench-cluster.js';
 import { MACHINE_LINE, parseFlags, positive, refuse } from './shared/command-line.js';
@@ -91,9 +91,7 @@ async function compare(ours: Driver, theirs: Driver): Promise<void> {
   console.log(`Geometric mean: ${Math.exp(logSum / chosen.length).toFixed(1)}. ${MACHINE_LINE}`);
 }
 
-const theirs = new Driver(
-  await startRedis(flags.valkey, 2, new AbortController().signal, undefined, moduleFlags(flags.json)),
-);
+const theirs = new Driver(await startRedis(flags.valkey, 2, new AbortController().signal, undefined, [], flags.json));
 try {
   const ours = new Driver(
     systemOf('dcache', await BenchCluster.start({ ...eccShape(RS_3_2), program: flags.program })),

@@ -121,6 +121,7 @@ export interface TlsFiles {
  * @param tls If given, the servers accept only TLS.
  * @param primaryFlags Additional flags for the primary.
  * @param program A server that accepts Redis flags, such as `valkey-server`.
+ * @param sharedFlags Additional flags for all servers.
  */
 export async function startRedisServers(
   replicas: number,
@@ -128,6 +129,7 @@ export async function startRedisServers(
   tls?: TlsFiles,
   primaryFlags: readonly string[] = [],
   program = 'redis-server',
+  sharedFlags: readonly string[] = [],
 ): Promise<RedisServers> {
   const { Redis } = await import('ioredis');
   const folder = makeTempDir('redis');
@@ -138,7 +140,7 @@ export async function startRedisServers(
       tls === undefined ? ['--port', String(port)] : ['--port', '0', '--tls-port', String(port), ...flagsOf(tls)];
     const listenFlags = [...listener, '--bind', '127.0.0.1', '--dir', folder];
     const role = port === primaryPort ? primaryFlags : ['--replicaof', '127.0.0.1', String(primaryPort)];
-    const command = [program, ...listenFlags, ...MEMORY_ONLY, ...role];
+    const command = [program, ...listenFlags, ...MEMORY_ONLY, ...sharedFlags, ...role];
     return new NodeProcess(`redis on ${port}`, command, join(folder, `${port}.log`));
   });
   const stop = async (): Promise<void> => {

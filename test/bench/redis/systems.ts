@@ -96,17 +96,15 @@ export async function startRedis(
   signal: AbortSignal,
   tls?: TlsFiles,
   flags: readonly string[] = [],
+  moduleFile?: string,
 ): Promise<System> {
-  const { ports, pids, stop } = await startRedisServers(replicas, signal, tls, flags, program);
+  const moduleFlags = moduleFile === undefined ? [] : ['--loadmodule', resolve(moduleFile)];
+  const { ports, pids, stop } = await startRedisServers(replicas, signal, tls, flags, program, moduleFlags);
   // Valkey also installs itself as redis-server, so the name is taken from the program's own output.
   const release = versionOf(program)?.replace(/ server v=(\S+).*/, ' $1') ?? program;
   const name = replicas === 0 ? release : `${release} with WAIT ${replicas}`;
   const endpoints = ports.slice(0, 1).map((port) => endpointAt(port, tls));
   return { name, endpoints, pids, replicas, lastOutput: () => '', stop };
-}
-
-export function moduleFlags(file: string | undefined): readonly string[] {
-  return file === undefined ? [] : ['--loadmodule', resolve(file)];
 }
 
 function endpointAt(port: number, tls: TlsFiles | undefined): Endpoint {

@@ -73,9 +73,9 @@ const texts = (): Words[] => ORDERS.map((order, i) => ['set', `key:${i}`, order]
 const documents = (): Words[] => ORDERS.map((order, i) => ['json.set', `key:${i}`, '$', order]);
 
 export const JSON_WORKLOADS: Readonly<Record<string, Workload>> = {
-  'JSON.SET': { fill: documents, next: () => [['json.set', anyKey(), '$', prng.pick(ORDERS)]] },
-  SET: { fill: texts, next: () => [['set', anyKey(), prng.pick(ORDERS)]] },
-  'JSON.GET': { fill: documents, next: () => [['json.get', anyKey(), '$']] },
   GET: { fill: texts, next: () => [['get', anyKey()]] },
+  'JSON.GET': { fill: documents, next: () => [['json.get', anyKey(), '$']] },
+  SET: { fill: texts, next: () => [['set', anyKey(), prng.pick(ORDERS)]] },
+  'JSON.SET': { fill: documents, next: () => [['json.set', anyKey(), '$', prng.pick(ORDERS)]] },
   'JSON.SET of a path': { fill: documents, next: () => [['json.set', anyKey(), '$.data.seen', prng.below(1e6)]] },
 };
