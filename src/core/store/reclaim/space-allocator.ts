@@ -107,7 +107,8 @@ export class SpaceAllocator {
   }
 
   /**
-   * Returns the stored size of a key, or 0 if the policy never evicts it.
+   * Returns the stored size of a key, or 0 if the policy never evicts it. A large string whose fragments are not all
+   * local counts with its length.
    * @param isExact If false, a large string gets an upper bound, so that its fragments are not visited.
    */
   evictableBytesOf(key: Uint8Array, isExact = true): number {
@@ -117,8 +118,9 @@ export class SpaceAllocator {
     const tag = partition.keyTag(key);
     const location = partition.find(tag, key, 0, key.length);
     if (location === 0 || (limiter.policy !== 'lru' && found.expiresAtMs === 0)) return 0;
-    if (!isExact && found.kind === RECORD_HEAD) return found.sizeBytes + 2 * decodeHeadValue(found).valueBytes;
-    return values.storedBytes(tag, location, found);
+    if (found.kind !== RECORD_HEAD) return values.storedBytes(tag, location, found);
+    const [{ sizeBytes }, { valueBytes }] = [found, decodeHeadValue(found)];
+    return isExact ? (values.tryFragmentedBytes(found) ?? sizeBytes + valueBytes) : sizeBytes + 2 * valueBytes;
   }
 
   /** Evicts values until at most `limit` bytes are live, `budgetBytes` are spent, or nothing is left to evict. */

@@ -178,6 +178,17 @@ export class Values {
     return this.refs.totalBytes();
   }
 
+  /** Works like `storedBytes` for a large string, but returns undefined if a fragment would have to be decoded. */
+  tryFragmentedBytes(head: RecordView): number | undefined {
+    let bytes = head.sizeBytes;
+    const records = recordsUnder(this.store, head);
+    for (const number of records.all()) {
+      if (records.find(number) !== 0) bytes += this.store.found.sizeBytes;
+      else if (this.store.unsettled !== 0) return undefined;
+    }
+    return bytes;
+  }
+
   /** Returns a new, unique version for a value's numbered records. */
   nextRun(): number {
     return ++this.largeCount;

@@ -157,3 +157,11 @@ test('a damaged page is found by the requests that touch it, and its loss remove
   store.lose([segmentOf(page)]);
   expect(keys.find(key)).toBeUndefined();
 });
+
+test('a large string counts as evictable with its length while a fragment is not local', () => {
+  const [{ partition, values, allocator }, keys] = setUp({ layout: STANDARD_LAYOUT, policy: 'lru' });
+  keys.put(key, patterned(MIB, 1), Infinity);
+  expect(allocator.evictableBytesOf(key)).toBe(partition.table.liveBytes);
+  partition.table.dropBytes(segmentOf(partition.findFragment(key, partition.keyTag(key), values.largeValues, 0)));
+  expect(allocator.evictableBytesOf(key) / MIB).toBeCloseTo(1);
+});
