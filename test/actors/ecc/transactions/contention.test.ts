@@ -125,7 +125,7 @@ test('consumers that share an attempt do not run again for each page of their li
 });
 
 test('a queue that takes longer than the timeout fails no request whose deadline may be extended', async () => {
-  const [count, timeoutMs] = [2_000, 100];
+  const [count, timeoutMs] = [8_000, 100];
   const failures: DcacheError[] = [];
   let done = 0;
   for (let i = 0; i < count; i++) {
