@@ -54,12 +54,25 @@ function settingsOf(manifest) {
   });
 }
 
-/** The commands whose flags are mostly node settings. */
-const STARTS_NODES = ['node:start', 'cluster:start'];
+/** Describes a command's flags, but only names those for which `sourceOf` returns another place. */
+function flagItems(flags, sourceOf) {
+  const items = [];
+  const namesBySource = new Map();
+  for (const flag of flags) {
+    const source = sourceOf(flag);
+    if (source === undefined) items.push(describe(flag));
+    else namesBySource.set(source, [...(namesBySource.get(source) ?? []), `\`--${flag.name}\``]);
+  }
+  return [...items, ...[...namesBySource].map(([source, names]) => `${names.join(', ')}: see ${source}`)];
+}
+
+const SETTINGS_LINK = '[node settings](configuration.md)';
+/** A description below this length is easier to read again than to look up. */
+const SHORT_DESCRIPTION = 50;
 
 /**
- * Lists each command with its purpose and its flags. Flags that all or many commands share are listed once, and node
- * settings are left to the configuration page.
+ * Lists each command with its purpose and its flags. A flag that commands share is described once, and node settings
+ * are left to the configuration page.
  */
 export function renderCommands(manifest) {
   const commands = Object.values(manifest.commands).filter((command) => !command.hidden);
@@ -79,15 +92,14 @@ export function renderCommands(manifest) {
   for (const command of commands) {
     lines.push(`| \`${usage(command)}\` | ${cell(command.summary ?? command.description ?? '')} |`);
   }
-  const settings = new Set(settingsOf(manifest).map(describe));
+  const sources = new Map(settingsOf(manifest).map((flag) => [describe(flag), SETTINGS_LINK]));
+  const sourceOf = (flag) => sources.get(describe(flag));
   for (const command of commands) {
     const own = visible(command).filter((flag) => !shared.includes(flag.name) && !isCommon(flag));
-    const isSetting = (flag) => STARTS_NODES.includes(command.id) && settings.has(describe(flag));
-    const items = own.filter((flag) => !isSetting(flag)).map(describe);
-    if (own.some(isSetting)) {
-      const names = own.filter(isSetting).map(({ name }) => `\`--${name}\``);
-      const link = '[node settings](configuration.md)';
-      items.push(command.id === 'node:start' ? `All ${link}` : `These ${link}: ${names.join(', ')}`);
+    const described = own.filter((flag) => sourceOf(flag) === undefined).map(describe);
+    const items = command.id === 'node:start' ? [...described, `All ${SETTINGS_LINK}`] : flagItems(own, sourceOf);
+    for (const words of described) {
+      if (words.length >= SHORT_DESCRIPTION) sources.set(words, `\`${command.id.replaceAll(':', ' ')}\``);
     }
     if (items.length > 0) lines.push('', `**\`${usage(command)}\`**`, '', ...items.map((item) => `- ${item}`));
   }
@@ -100,26 +112,27 @@ export function renderCommands(manifest) {
   return lines.join('\n');
 }
 
-/** The settings of a node: as a flag, a variable and a field of the configuration file. */
+/** Lists the settings of a node by flag. The page explains how variables and fields derive from that name. */
 export function renderConfiguration(manifest) {
-  const fieldOf = (name) => name.replace(/-(.)/g, (_, letter) => letter.toUpperCase());
-  const rows = settingsOf(manifest).map((flag) => {
-    const field = fieldOf(flag.name);
-    return `| \`${cell(flagUsage(flag))}\` | \`${flag.env}\` | \`${field}\` | ${cell(flag.summary ?? flag.description ?? '')} |`;
-  });
-  return ['| Flag | Variable | Field | Description |', '| --- | --- | --- | --- |', ...rows].join('\n');
+  const rows = settingsOf(manifest).map(
+    (flag) => `| \`${cell(flagUsage(flag))}\` | ${cell(flag.summary ?? flag.description ?? '')} |`,
+  );
+  return ['| Flag | Description |', '| --- | --- |', ...rows].join('\n');
 }
 
 /** The table of errors, in the order of the source. */
 export function renderErrors(errors) {
+  const inDoubt = Object.keys(errors).filter((code) => errors[code].outcome !== 'not-done');
+  const codes = new Intl.ListFormat('en-GB', { type: 'disjunction' }).format(inDoubt.map((code) => `\`${code}\``));
   const lines = [
-    '| Code | Meaning | Write outcome | Retryable | gRPC status | Exit code |',
-    '| --- | --- | --- | --- | --- | --- |',
+    `A write that fails with ${codes} [may have been applied](../guides/consistency.md#failed-writes). With any other code, it was not.`,
+    '',
+    '| Code | Meaning | Retryable | gRPC status | Exit code |',
+    '| --- | --- | --- | --- | --- |',
   ];
   for (const [code, row] of Object.entries(errors)) {
-    const outcome = row.outcome === 'not-done' ? 'not done' : 'perhaps done';
     const retry = row.retryable ? 'yes' : 'no';
-    lines.push(`| \`${code}\` | ${cell(row.meaning)} | ${outcome} | ${retry} | ${row.grpcStatus} | ${row.exitCode} |`);
+    lines.push(`| \`${code}\` | ${cell(row.meaning)} | ${retry} | ${row.grpcStatus} | ${row.exitCode} |`);
   }
   return lines.join('\n');
 }
@@ -134,14 +147,17 @@ export function renderExitCodes(exitCodes) {
 export function renderMetrics(metrics) {
   const rows = Object.values(metrics).map(({ name, type, labels, help }) => {
     const labelled = labels.length > 0 ? `{${labels.join(', ')}}` : '';
-    return `| \`${name}${labelled}\` | ${type} | ${cell(help)} |`;
+    const impliedType = name.endsWith('_total') ? 'counter' : 'gauge';
+    return `| \`${name}${labelled}\`${type === impliedType ? '' : ` (${type})`} | ${cell(help)} |`;
   });
-  return ['| Metric | Type | Meaning |', '| --- | --- | --- |', ...rows].join('\n');
+  return ['| Metric | Meaning |', '| --- | --- |', ...rows].join('\n');
 }
 
 /** The commands whose options, subcommands or meaning a reader cannot take from the documentation of Redis. */
 const DESCRIBED_GROUPS = ['connection', 'cluster', 'server'];
 const DESCRIBED_COMMANDS = ['set', 'bitop', 'pfdebug', 'touch', 'object', 'script', 'function', 'wait', 'waitaof'];
+/** The commands of those groups whose description would only repeat that of Redis. */
+const ORDINARY_COMMANDS = ['hello', 'ping', 'echo', 'quit', 'reset', 'bgsave', 'lastsave', 'info', 'time'];
 
 /** Names the commands of the Redis port by group, and describes those that are specific to dcache. */
 export function renderRedisCommands(commands) {
@@ -149,6 +165,7 @@ export function renderRedisCommands(commands) {
   const described = [];
   for (const { name, group, usage, summary } of commands.values()) {
     namesByGroup.set(group, [...(namesByGroup.get(group) ?? []), name.toUpperCase()]);
+    if (ORDINARY_COMMANDS.includes(name)) continue;
     if (DESCRIBED_GROUPS.includes(group) || DESCRIBED_COMMANDS.includes(name)) {
       described.push(`| \`${`${name.toUpperCase()} ${cell(usage)}`.trim()}\` | ${cell(summary)} |`);
     }
