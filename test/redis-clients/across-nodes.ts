@@ -35,7 +35,7 @@ export function testAcrossNodes(cluster: () => ProcessCluster): void {
   /** Resolves with a function that returns the channel and text of the next message. */
   async function listen(letters: string): Promise<() => Promise<string>> {
     expect(await (await connect('n2')).ask('CONFIG', 'SET', SETTING, letters)).toBe('+OK\r\n');
-    const listener = await connect('n3', 'redisCluster');
+    const listener = await connect('n3');
     await listener.ask('PSUBSCRIBE', '__key*');
     return async () =>
       wordsOf(await listener.reply())
