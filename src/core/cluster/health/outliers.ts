@@ -16,6 +16,10 @@ const BUSY_PEER_SHARE = 0.8;
 /** A busy node with this multiple of its peers' CPU time has more traffic than they do. */
 const HOT_PEER_SHARE = 1.25;
 const STEADY_FACTOR = 1.5;
+/** With longer round trips, a round has too few probes to show whether they vary. */
+const MAX_STEADY_MS = 400;
+/** A control thread that is later than this may delay every probe of a round, and several times each. */
+const CONTROL_STALL_MS = 250;
 /** One slow link does not show which end is at fault. */
 const MIN_LINKS = 2;
 
@@ -64,7 +68,7 @@ export function compareNodes(reports: Reports, machineOf: MachineOf): ReadonlyMa
       outlierOf('network', delayMs, FLOORS_MS.roundTrip, ofLinks('minMs')) ??
       outlierOf('network', jitterMs, FLOORS_MS.jitter, ofLinks('maxMs'));
     // Distance gives a steady delay, whereas that of a queue varies.
-    const isSteady = own.every(({ minMs, maxMs }) => maxMs < STEADY_FACTOR * minMs);
+    const isSteady = own.every(({ minMs, maxMs }) => maxMs < Math.min(STEADY_FACTOR * minMs, MAX_STEADY_MS));
     const outlier =
       (stall !== undefined && !isBusy(report, ofPeers('cpuMs')()) ? stall : undefined) ??
       outlierOf('disk', (flushMs ?? 0) - lagMs, FLOORS_MS.flush, ofPeers('flushMs')) ??
@@ -115,7 +119,7 @@ function mayFillLinks({ lagMs, cpuMs }: HealthReport, peerCpuMs = 0): boolean {
 
 /** I91 b. */
 function unexplainedDelayMs({ minMs, controlLagMs }: Link): number {
-  return minMs > controlLagMs ? minMs : 0;
+  return minMs > controlLagMs * (controlLagMs > CONTROL_STALL_MS ? EXPLAINED_FACTOR : 1) ? minMs : 0;
 }
 
 function unexplainedJitterMs({ minMs, maxMs, controlLagMs }: Link): number {
