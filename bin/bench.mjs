@@ -1,13 +1,13 @@
-/** `npm run bench -- NAME [arguments]` runs the developer benchmark test/bench/NAME.ts. */
+/** `npm run bench -- NAME [arguments]` runs the developer benchmark test/benchmarks/NAME.ts. */
 import { basename } from 'node:path';
 import { prepare } from './prepare.mjs';
 import { bundle } from './tooling/bundle.mjs';
 import { filesUnder } from './tooling/files.mjs';
 import { ToolError, runAttached, runMain } from './tooling/run.mjs';
 
-/** The files directly in test/bench are benchmarks. Their shared code is in subdirectories. */
+/** The files directly in test/benchmarks are benchmarks. Their shared code is in subdirectories. */
 const benchmarks = () =>
-  filesUnder('test/bench', (path) => /^test\/bench\/[^/]+(?<!\.test)\.ts$/.test(path)).map((path) =>
+  filesUnder('test/benchmarks', (path) => /^test\/benchmarks\/[^/]+(?<!\.test)\.ts$/.test(path)).map((path) =>
     basename(path, '.ts'),
   );
 
@@ -21,6 +21,6 @@ await runMain(async ([name, ...args]) => {
     );
   }
   await prepare();
-  const program = await bundle(`test/bench/${name}.ts`, `dist/bench/${name}.mjs`);
+  const program = await bundle(`test/benchmarks/${name}.ts`, `dist/bench/${name}.mjs`);
   return runAttached([process.execPath, '--enable-source-maps', '--expose-gc', program, ...args]);
 });

@@ -46,7 +46,7 @@ function checkCommand(line: string): string[] {
   const benchmark = /npm run bench -- ([a-z-]+)/.exec(line)?.[1];
   const files = [
     ...(line.match(/(?<!\/)\bdeploy\/[\w.-]+/g) ?? []),
-    ...(benchmark ? [`test/bench/${benchmark}.ts`] : []),
+    ...(benchmark ? [`test/benchmarks/${benchmark}.ts`] : []),
   ];
   const variable = /^(DCACHE_\w+)=\S+$/.exec(line)?.[1];
   return [

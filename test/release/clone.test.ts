@@ -136,10 +136,13 @@ describe('generated files', () => {
 
 describe('a benchmark', () => {
   test('runs on the compiled sources with the arguments that it is given', () => {
-    mkdirSync(join(clone, 'test/bench/workload'), { recursive: true });
-    writeFileSync(join(clone, 'test/bench/workload/hex.ts'), "export { toHex } from '../../../src/base/bytes.js';\n");
+    mkdirSync(join(clone, 'test/benchmarks/workload'), { recursive: true });
     writeFileSync(
-      join(clone, 'test/bench/hello.ts'),
+      join(clone, 'test/benchmarks/workload/hex.ts'),
+      "export { toHex } from '../../../src/base/bytes.js';\n",
+    );
+    writeFileSync(
+      join(clone, 'test/benchmarks/hello.ts'),
       "import { toHex } from './workload/hex.js';\nconst n: number = 255;\nconsole.log(toHex(Uint8Array.of(n)), process.argv[2]);\n",
     );
     expect(run('bin/bench.mjs', 'hello', '--size=1').output).toMatch(/^ff --size=1$/m);

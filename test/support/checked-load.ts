@@ -7,7 +7,7 @@ import { Prng } from '../../src/base/prng.js';
 import { Values } from '../../src/bench/workload/entries.js';
 import { DcacheClient } from '../../src/client/client.js';
 import { bufferCodec } from '../../src/client/codec.js';
-import { Phase, type PhaseStats } from '../bench/growth/steady-load.js';
+import { Phase, type PhaseStats } from '../benchmarks/growth/steady-load.js';
 import type { NodePlan } from './process-cluster.js';
 import { pipeline } from './redis-replies.js';
 import { RedisSocket, request } from './redis-socket.js';

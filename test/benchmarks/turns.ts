@@ -29,7 +29,7 @@ const cluster = new BenchCluster({ mode, nodes, ...(mode === 'ecc' ? { code } : 
 const turns = join(cluster.folder, 'turns');
 cluster.environmentOf = () => ({
   TURNS: turns,
-  NODE_OPTIONS: `--require ${join(process.cwd(), 'test/bench/turns/watch-turns.cjs')}`,
+  NODE_OPTIONS: `--require ${join(process.cwd(), 'test/benchmarks/turns/watch-turns.cjs')}`,
 });
 
 const redisOf = (id: string): { host: string; port: number } =>
@@ -171,7 +171,7 @@ const reported: Record<string, Record<string, number | string>> = {};
 try {
   await cluster.startAll({ compression: 'off' });
   const redis = clientOf('n1');
-  const others = new Worker(join(process.cwd(), 'test/bench/turns/other-clients.mjs'), {
+  const others = new Worker(join(process.cwd(), 'test/benchmarks/turns/other-clients.mjs'), {
     workerData: Array.from({ length: Number(options.clients) }, (_, i) => redisOf(`n${1 + ((i + 2) % nodes)}`)),
   });
   let there = '';
