@@ -36,18 +36,18 @@ export function* forEachSlice<Item>(
  * Pauses as often as work on this many items would, before any is done, so that a caller with a multi-step fallback can
  * give up at no cost.
  */
-export function* announce(items: number): Paced<void> {
+export function* yieldUpFront(items: number): Paced<void> {
   if (items < LARGE_ITEM_COUNT) return;
   for (let left = items; left > 0; left -= ITEMS_PER_SLICE) yield;
 }
 
-/** Works like `announce` followed by `work`, and costs nothing for few items. */
-export function announced<Result>(items: number, work: Paced<Result>): Paced<Result> {
-  return items < LARGE_ITEM_COUNT ? work : afterAnnouncing(items, work);
+/** Works like `yieldUpFront` followed by `work`, and costs nothing for few items. */
+export function withUpFrontYields<Result>(items: number, work: Paced<Result>): Paced<Result> {
+  return items < LARGE_ITEM_COUNT ? work : afterYields(items, work);
 }
 
-function* afterAnnouncing<Result>(items: number, work: Paced<Result>): Paced<Result> {
-  yield* announce(items);
+function* afterYields<Result>(items: number, work: Paced<Result>): Paced<Result> {
+  yield* yieldUpFront(items);
   return yield* work;
 }
 

@@ -31,8 +31,8 @@ export interface ControlEventsDeps {
   readonly logger: Logger;
   readonly metrics: Metrics;
   readonly listener: NodeListener;
-  readonly store: DataPlane;
-  readonly service: RpcServer;
+  readonly dataPlane: DataPlane;
+  readonly rpcServer: RpcServer;
   readonly settings: NodeSettings;
   readonly topology: TopologyUpdates;
   readonly admin: NodeAdmin;
@@ -67,7 +67,7 @@ export class ControlEvents {
 
   onEvents(events: readonly ControlEvent[]): void {
     for (const event of events) if (event.type === 'view') this.deps.settings.onView(event.view);
-    this.deps.store.onEvents(events);
+    this.deps.dataPlane.onEvents(events);
     this.maybePublishTopology();
     for (const event of events) {
       if (event.type === 'view') this.onView(event.view);
@@ -90,11 +90,11 @@ export class ControlEvents {
   private onHealth(health: ClusterHealth): void {
     this.deps.health.onHealth(health, performance.now());
     this.timings.onRound(health.latencies);
-    this.deps.store.setTimingAdvice(this.timings.advice);
+    this.deps.dataPlane.setTimingAdvice(this.timings.advice);
   }
 
   private onUsers(users: Users): void {
-    this.deps.service.access.setUsers(users);
+    this.deps.rpcServer.access.setUsers(users);
     this.deps.logger.info({ users: users.length }, 'user list loaded');
     if (users.length === 0 || protectsNodes(this.deps.config.security)) return;
     const message = 'users exist, but nodes cannot authenticate each other: forwarded requests are rejected';
@@ -102,7 +102,7 @@ export class ControlEvents {
   }
 
   private maybePublishTopology(): void {
-    const { currentView, ecc } = this.deps.store;
+    const { currentView, ecc } = this.deps.dataPlane;
     if (currentView === this.lastPublished[0] && ecc?.map === this.lastPublished[1]) return;
     this.lastPublished = [currentView, ecc?.map];
     this.deps.topology.maybePublish();
@@ -115,14 +115,14 @@ export class ControlEvents {
     this.loggedView = summary;
     this.deps.starts.onView(view);
     this.deps.admin.registry.onApplied(view.registry);
-    this.deps.service.publishedVersion = view.clusterVersion;
+    this.deps.rpcServer.publishedVersion = view.clusterVersion;
     this.deps.pubSub.notifications.onSetting(view.keyEvents ?? '');
     this.deps.activity.events.onView(view, Date.now());
-    this.deps.listener.onView(view, this.deps.store.ecc);
+    this.deps.listener.onView(view, this.deps.dataPlane.ecc);
   }
 
   private maybePublishMap(): void {
-    const { currentView, ecc } = this.deps.store;
+    const { currentView, ecc } = this.deps.dataPlane;
     if (ecc === undefined || ecc.map === this.publishedMap || currentView === undefined) return;
     const self = { nodeId: this.deps.config.nodeId, incarnation: ecc.incarnation };
     const empty = groupsWithLoss('began-empty', this.publishedMap, ecc.map, self).join(' ');

@@ -71,15 +71,14 @@ export class NodeParts implements ControlEventsDeps {
   readonly commitGauge: CommitGauge;
   readonly memory: ProcessMemory;
   readonly plane: NodePlane;
-  /** The data plane's store. */
-  readonly store: DataPlane;
+  readonly dataPlane: DataPlane;
   readonly lease = newLeaseMemory();
   readonly logHealth: LogHealth;
   readonly health: KnownHealth;
   readonly nodeIdentity: NodeIdentity;
   readonly security: Security;
   readonly topology: TopologyUpdates;
-  readonly service: RpcServer;
+  readonly rpcServer: RpcServer;
   readonly activity: ActivityWatch;
   readonly overviews: Overviews;
   readonly settings: NodeSettings;
@@ -104,17 +103,17 @@ export class NodeParts implements ControlEventsDeps {
     this.nodeIdentity = newNodeIdentity(config);
     this.logHealth = new LogHealth(config, logger, () => {
       // Clients that take this node for the leader or a primary would otherwise wait for it. A lone node has no others to send them to.
-      this.store.setOutOfService(this.store.currentView?.size === 1 ? undefined : this.logHealth.problem);
+      this.dataPlane.setOutOfService(this.dataPlane.currentView?.size === 1 ? undefined : this.logHealth.problem);
     });
     this.security = createSecurity(config.security, {
       logger: logger.child('security'),
       onRefused: (reason) => this.metrics.counter('refusedConnections', { reason }).add(),
-      clusterVersion: () => appliedVersion(this.store.currentView),
+      clusterVersion: () => appliedVersion(this.dataPlane.currentView),
     });
     this.memory = openProcessMemory(logger.child('memory'));
     const watch = new KeyWatch();
     this.scripts = new NodeScripts(logger.child('scripts'), watch);
-    this.scripts.engine.clusterVersion = () => this.service.appliedVersion;
+    this.scripts.engine.clusterVersion = () => this.rpcServer.appliedVersion;
     this.scripts.engine.clusterId = () => this.topology.current.clusterId;
     this.scripts.engine.isExpiryPaused = () => this.settings.pausedSinceMs !== undefined;
     const settings = new NodeSettings(
@@ -145,25 +144,29 @@ export class NodeParts implements ControlEventsDeps {
       control: () => this.control?.ref,
       submit: (requests, onHandled) => this.control?.tell('submit', markForTransfer(requests), onHandled),
       report: (report) => this.control?.tell('report', report),
-      isIsolated: () => this.service.isolation !== undefined,
+      isIsolated: () => this.rpcServer.isolation !== undefined,
       print: (line) => listener.onProgress?.(line),
       onFailure,
     };
     this.plane = config.ecc === undefined ? new RaftPlane(deps) : new EccPlane(deps, config.ecc);
     const { nodeIdentity } = this;
-    const { store } = this.plane;
-    this.store = store;
-    const sweeper = new FieldSweeper({ plane: store, scheduler: eventLoopScheduler, logger: logger.child('expiry') });
+    const dataPlane = this.plane.store;
+    this.dataPlane = dataPlane;
+    const sweeper = new FieldSweeper({
+      plane: dataPlane,
+      scheduler: eventLoopScheduler,
+      logger: logger.child('expiry'),
+    });
     watch.onSweepDue = (key) => {
       // In raft mode every replica runs active expiry.
-      if (config.ecc !== undefined || this.store.currentView?.role === 'leader') sweeper.onDue(key);
+      if (config.ecc !== undefined || this.dataPlane.currentView?.role === 'leader') sweeper.onDue(key);
     };
     const isDown = (clientAddress: string): boolean => this.failover.isDown(clientAddress);
     this.health = new KnownHealth(nodeIdentity, this.metrics, () => {
       this.topology.maybePublish();
       this.activity.events.onExcluded(this.health.excluded, Date.now());
     });
-    this.topology = new TopologyUpdates(() => topologyOf(config.mode, store, this.health.excluded));
+    this.topology = new TopologyUpdates(() => topologyOf(config.mode, dataPlane, this.health.excluded));
     const peerScripts = new PeerScripts(nodeIdentity.clientAddress, this.topology, this.security.dialer, isDown);
     this.scripts.findRemote = peerScripts.find;
     this.scripts.killRemote = peerScripts.kill;
@@ -173,34 +176,34 @@ export class NodeParts implements ControlEventsDeps {
       pause: (ms) => (ms <= 0 ? Promise.resolve() : pause(ms, undefined, { ref: false })),
       onFailed: () => this.metrics.counter('failedLogins', {}).add(),
     });
-    this.service = new RpcServer(store, this.topology, this.metrics, new Access(logins, false), workingMemory);
-    const { service } = this;
-    service.normalizeDocument = importJson;
-    service.throttle = (request, caller) => this.pubSub.window.throttle(request, caller);
+    this.rpcServer = new RpcServer(dataPlane, this.topology, this.metrics, new Access(logins, false), workingMemory);
+    const { rpcServer } = this;
+    rpcServer.normalizeDocument = importJson;
+    rpcServer.throttle = (request, caller) => this.pubSub.window.throttle(request, caller);
     this.activity = new ActivityWatch(
       config.nodeId,
-      service.activity,
+      rpcServer.activity,
       this.metrics,
-      store,
+      dataPlane,
       () => this.connected,
       logger,
     );
     watch.onRemoved = (reason, record) => this.activity.onRemoved(reason, record, config.ecc === undefined);
     const { control } = deps;
-    this.commitGauge = new CommitGauge(this.metrics, store, control, logger);
+    this.commitGauge = new CommitGauge(this.metrics, dataPlane, control, logger);
     this.starts = new StartCommands(config.dataFolder, logger.child('known-starts'));
     settings.subscribe(() => {
-      service.activity.slowRequests.thresholdMs = settings.slowMs;
+      rpcServer.activity.slowRequests.thresholdMs = settings.slowMs;
       logger.info(settings.overrides, "the cluster's settings changed; they override this node's flags");
     });
     this.admin = new NodeAdmin({
       isDown,
       health: this.health,
       settings,
-      service,
+      service: rpcServer,
       lockedPorts: () => this.redisPorts.locked,
       config,
-      plane: store,
+      plane: dataPlane,
       activity: this.activity,
       nodeIdentity,
       dialer: this.security.dialer,
@@ -214,9 +217,9 @@ export class NodeParts implements ControlEventsDeps {
       stop: listener.onStopAsked,
       persistence: this.plane.persistence,
     });
-    service.retireDictionaries = async () => {
-      const mayHaveAny = settings.compression.isOn || store.compression.compressor.known.length > 0;
-      if (mayHaveAny && service.features.zstandard) await countFlush(this.admin.registry);
+    rpcServer.retireDictionaries = async () => {
+      const mayHaveAny = settings.compression.isOn || dataPlane.compression.compressor.known.length > 0;
+      if (mayHaveAny && rpcServer.features.zstandard) await countFlush(this.admin.registry);
     };
     this.overviews = new Overviews(this.admin, invocation.connectionArguments, config.ecc?.replaceAfterMs ?? 0);
     const linkPeer = config.ecc === undefined ? undefined : nodeIdentity;
@@ -226,14 +229,14 @@ export class NodeParts implements ControlEventsDeps {
       dialer: this.security.dialer,
       logger: logger.child('pubsub'),
       watch,
-      features: () => featuresOf(service.appliedVersion),
+      features: () => featuresOf(rpcServer.appliedVersion),
       setKeyEvents: (letters, forwardToLeader) => this.admin.setKeyEvents(letters, forwardToLeader),
     });
     this.scripts.engine.subscribers = this.pubSub;
     const onRefused = (): void => this.metrics.counter('refusedConnections', { reason: 'limit' }).add();
     const clients = new ConnectionLimit(config.connections.clients, config.connections.peers, onRefused);
     this.clientServer = new ClientServer(
-      service,
+      rpcServer,
       this.admin,
       logger.child('client-port'),
       linkPeer,
@@ -250,11 +253,11 @@ export class NodeParts implements ControlEventsDeps {
       settings,
       config,
       plane: this.plane,
-      service,
+      service: rpcServer,
       scripts: this.scripts,
       registry: this.admin.registry,
       backups: new NodeBackups({
-        totals: service.activity.totals,
+        totals: rpcServer.activity.totals,
         dataFolder: config.dataFolder,
         dialer: this.security.dialer,
         report: () => this.admin.clusterReport(),
@@ -271,12 +274,12 @@ export class NodeParts implements ControlEventsDeps {
       logger: logger.child('failover'),
       sentinel,
       ports: this.redisPorts,
-      clusterView: () => this.store.currentView,
-      hasStarted: () => service.isCaughtUp && !this.plane.loader.isReading,
-      outage: () => this.logHealth.problem ?? store.shortage?.message,
+      clusterView: () => this.dataPlane.currentView,
+      hasStarted: () => rpcServer.isCaughtUp && !this.plane.loader.isReading,
+      outage: () => this.logHealth.problem ?? dataPlane.shortage?.message,
       exclusion: () => this.health.exclusion,
       cannotForwardTo: (address) => this.plane.cannotForwardTo?.(address) === true,
-      setIsolation: (isolation) => (service.isolation = isolation),
+      setIsolation: (isolation) => (rpcServer.isolation = isolation),
       report: (report) => this.control?.tell('reportNode', report),
       disconnectSubscribers: () => this.pubSub.disconnectSubscribers(),
     });

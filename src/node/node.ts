@@ -88,7 +88,7 @@ export class Node {
   }
 
   get view(): ClusterView | undefined {
-    return this.parts.store.currentView;
+    return this.parts.dataPlane.currentView;
   }
 
   /** The address for Redis clients, or an empty string if the port is closed. */
@@ -109,13 +109,13 @@ export class Node {
 
   /** The reason why the node is not serving, or undefined if it is. */
   get notServing(): string | undefined {
-    return this.parts.service.notServing;
+    return this.parts.rpcServer.notServing;
   }
 
   /** The reason why no other node should be stopped now, or undefined if this node is ready. */
   get notReady(): string | undefined {
-    const { logHealth, health, store } = this.parts;
-    return logHealth.problem ?? health.exclusion ?? store.notReady ?? this.notServing;
+    const { logHealth, health, dataPlane } = this.parts;
+    return logHealth.problem ?? health.exclusion ?? dataPlane.notReady ?? this.notServing;
   }
 
   /**
@@ -136,11 +136,11 @@ export class Node {
     // The client port is bound first, because that claims a node id of the default layout.
     await parts.clientServer.listen(config.clientListen);
     checkWorkerCount(config.machine ?? { id: config.nodeId, workers: 1, dataFolder: config.dataFolder });
-    await parts.plane.open(parts.service);
+    await parts.plane.open(parts.rpcServer);
     await parts.redisPorts.open();
     parts.activity.start();
     parts.admin.collectStartCommands();
-    registerGauges(parts.metrics, parts.store, () => parts.control);
+    registerGauges(parts.metrics, parts.dataPlane, () => parts.control);
     parts.metrics.gauge('expiryPaused', {}, () => Number(parts.settings.pausedSinceMs !== undefined));
     if (parts.security.daysLeft(0) !== undefined) {
       parts.metrics.gauge('certificateDaysLeft', {}, () => parts.security.daysLeft(Date.now()) ?? 0);
@@ -152,7 +152,7 @@ export class Node {
     const vitals = new VitalsMeter({
       nowMs: () => eventLoopScheduler.nowMs(),
       cpuTimeMs,
-      requests: () => parts.service.activity.allRequests,
+      requests: () => parts.rpcServer.activity.allRequests,
       takeFlushMs: () => parts.plane.persistence?.takeFlushMs(),
       report: (measured) => parts.control?.tell('reportVitals', measured),
     });
@@ -205,9 +205,9 @@ export class Node {
     const elapsedMs = (): number => Math.round(performance.now() - startedAtMs);
     try {
       if (!isClusterStop) await this.handOver();
-      const { requestsInFlight: requests } = this.parts.store;
+      const { requestsInFlight: requests } = this.parts.dataPlane;
       this.logger.info({ elapsedMs: elapsedMs(), requests }, 'stopping: completing the requests in flight');
-      await Promise.all([this.parts.redisPorts.close(DRAIN_MS), withTimeout(this.parts.store.drain(), DRAIN_MS)]);
+      await Promise.all([this.parts.redisPorts.close(DRAIN_MS), withTimeout(this.parts.dataPlane.drain(), DRAIN_MS)]);
     } finally {
       await this.release(true);
     }
@@ -218,7 +218,7 @@ export class Node {
     this.logger.info({}, 'stopping: handing over the roles of this node');
     // Leadership goes first, so that the map changes for leaving the groups use a leader that stays.
     await this.handOverLeadership();
-    await Promise.all([this.parts.failover.withdraw(), this.parts.store.leave()]);
+    await Promise.all([this.parts.failover.withdraw(), this.parts.dataPlane.leave()]);
     // It may have been elected again.
     await this.handOverLeadership();
   }
@@ -260,12 +260,12 @@ export class Node {
       ...address,
       logger: this.logger.child('http'),
       guard: new ConnectionLimit(this.config.connections.http).guard(parts.security.guardClients(HTTP)),
-      access: parts.service.access,
+      access: parts.rpcServer.access,
       health: () => healthOf(this.notServing ?? parts.health.exclusion),
       metrics: () => withTimeout(parts.commitGauge.refresh(), SCRAPE_WAIT_MS).then(() => expose(parts.metrics)),
       readiness: () => healthOf(this.notReady ?? parts.listener.machineProblem?.()),
       overview: (sinceMs, authContext) => parts.overviews.read(sinceMs, authContext),
-      keys: new KeyLookup(parts.service),
+      keys: new KeyLookup(parts.rpcServer),
       hostNames: [this.config.advertiseHost],
       showsKeysToUsersOnly: servesUsersOnly(this.config, listen),
     });

@@ -1,5 +1,5 @@
 /**
- * Makes the records that requests need readable at a primary that lacks their segments (docs/internals/replication.md,
+ * Makes the records that requests need readable at a primary that lacks their segments (docs/internals/recovery.md,
  * "Degraded reads"). There is one instance per group.
  *
  * A record is decoded by a range read. Its segment is rebuilt instead if that fails or cannot be verified, or if most

@@ -13,7 +13,7 @@ import { UndecodableValue, unlessUndecodable } from '../compression/undecodable-
 import type { Collection } from './collection.js';
 import { largeBytesFor, stepsFor } from './collections/bucket-sizes.js';
 import { bucketsFor, namesIn } from './collections/hash-answers.js';
-import type { HashDraft } from './collections/hash-draft.js';
+import type { CollectionDraft } from './collections/collection-draft.js';
 import { editHash, renameHash } from './collections/hash-edits.js';
 import type { ExpiryPause } from './log/expiry-pause.js';
 import type { ValueWrite } from './log/logged-writes.js';
@@ -262,7 +262,7 @@ export class KvDecisions implements StoreKeys {
   editHash<Result>(
     key: Uint8Array,
     changedBytes: readonly number[],
-    edit: (draft: HashDraft) => Result,
+    edit: (draft: CollectionDraft) => Result,
     of?: Collection,
   ): { readonly result: Result; readonly version: number } {
     const { segments } = this;

@@ -10,7 +10,7 @@
 import { LIMITS } from '../../base/limits.js';
 import { KEY_POINTER } from './collections/bucket-records.js';
 import { bucketsFor, namesIn } from './collections/hash-answers.js';
-import { StoredHash } from './collections/stored-hash.js';
+import { StoredCollection } from './collections/stored-collection.js';
 import { namesOf } from './operations/change-hash.js';
 import { partOf } from './operations/get.js';
 import type { ByteRange, HashChange, FieldQuery, GetRequest, KeyRequest, KvRequest } from './requests.js';
@@ -143,7 +143,7 @@ function neededForChange(partition: PartitionStore, key: Uint8Array, change: Has
   if (change.type !== 'sweep' || needed.size > 0) return needed;
   if (partition.find(partition.keyTag(key), key, 0, key.length) === 0 || !partition.found.hasExpiringFields)
     return NONE;
-  const at = new StoredHash(partition, key, partition.found).sweep?.position ?? 0;
+  const at = new StoredCollection(partition, key, partition.found).sweep?.position ?? 0;
   return neededForQuery(partition, key, { type: 'some', at });
 }
 
@@ -160,7 +160,7 @@ function addForResizing(
   const location = partition.find(partition.keyTag(key), key, 0, key.length);
   if (change.type === 'rename' || location === 0 || partition.found.kind !== RECORD_COLLECTION_HEAD) return others;
   if (!partition.isVerified(location)) return others;
-  const hash = new StoredHash(partition, key, partition.found);
+  const hash = new StoredCollection(partition, key, partition.found);
   const steps = Math.min(MAX_RESIZE_STEPS, 2 + 2 * namesOf(change).length);
   const needed = new Set(others);
   for (const bucket of hashes.draft(key, hash, 0).overdueBuckets(steps))
@@ -174,7 +174,7 @@ function neededForHash(partition: PartitionStore, key: Uint8Array, query: FieldQ
   if (first.size > 0 || (!partition.verifiesBytes && partition.table.droppedCount === 0)) return first;
   const tag = partition.keyTag(key);
   if (partition.find(tag, key, 0, key.length) === 0 || partition.found.kind !== RECORD_COLLECTION_HEAD) return first;
-  const hash = new StoredHash(partition, key, partition.found);
+  const hash = new StoredCollection(partition, key, partition.found);
   const needed = new Set<Location>();
   // The signpost is replaced by the next rename, and deleted when the collection becomes small again.
   if (hash.head?.home !== undefined && hash.records !== undefined)

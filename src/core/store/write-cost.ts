@@ -4,7 +4,7 @@
  * they require, the index and the log.
  */
 import { LIMITS } from '../../base/limits.js';
-import { type HashCost, NO_COST } from './collections/hash-store.js';
+import { type HashCost, NO_COST } from './collections/collection-store.js';
 import { prepareChange } from './operations/change-hash.js';
 import { costOfRuns } from './operations/hash-runs.js';
 import { keyCommandOf } from './operations/key-commands.js';

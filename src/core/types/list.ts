@@ -3,7 +3,7 @@
  * that are pushed onto a large list collect in a buffer in the root (tree-root.ts), and enter the tree together.
  */
 import { EMPTY_BYTES } from '../../base/bytes.js';
-import { announced, ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
+import { withUpFrontYields, ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import { PackedStrings } from '../../base/packed-strings.js';
 import type { CollectionFields, Keyspace, OpenCollection } from '../store/keyspace.js';
 import { CountedBTree, ONE_PAGE_BYTES, type OrderedOptions, SEQUENCE_PAGE_BYTES } from './counted-btree.js';
@@ -74,7 +74,7 @@ export class List implements OpenCollection {
 
   slice(from: number, to: number): Paced<Uint8Array[]> {
     // The elements need no decoding, so four count as one item.
-    return announced((Math.min(to, this.length) - from) / 4, this.read(from, to));
+    return withUpFrontYields((Math.min(to, this.length) - from) / 4, this.read(from, to));
   }
 
   private *read(from: number, to: number): Paced<Uint8Array[]> {

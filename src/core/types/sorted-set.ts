@@ -10,7 +10,7 @@
  */
 import { bytesEqual, ByteSlab, compareBytes, fromLatin1, toLatin1 } from '../../base/bytes.js';
 import {
-  announced,
+  withUpFrontYields,
   finished,
   forEachPaced,
   forEachSlice,
@@ -176,12 +176,15 @@ export class SortedSet implements OpenCollection {
   }
 
   *slice(from: number, to: number): Paced<ScoredMember[]> {
-    return yield* mapPaced(yield* announced(Math.min(to, this.count) - from, this.tree.slice(from, to)), scoredIn);
+    return yield* mapPaced(
+      yield* withUpFrontYields(Math.min(to, this.count) - from, this.tree.slice(from, to)),
+      scoredIn,
+    );
   }
 
   /** Works like `slice`, without the scores. */
   members(from: number, to: number): Paced<Uint8Array[]> {
-    return announced(Math.min(to, this.count) - from, this.tree.slice(from, to, SCORE_BYTES));
+    return withUpFrontYields(Math.min(to, this.count) - from, this.tree.slice(from, to, SCORE_BYTES));
   }
 
   /** Works like `members` for a range that needs no pause, and otherwise returns undefined. */

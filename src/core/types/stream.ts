@@ -11,7 +11,7 @@
 import { ByteReader } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
 import { bytesEqual, ByteSlab, EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
-import { announce, ITEMS_PER_SLICE, mapPaced, type Paced } from '../../base/paced.js';
+import { yieldUpFront, ITEMS_PER_SLICE, mapPaced, type Paced } from '../../base/paced.js';
 import { PackedStrings } from '../../base/packed-strings.js';
 import { STATE_FIELD } from '../store/collections/bucket-tables.js';
 import type { CollectionFields, Keyspace, OpenCollection } from '../store/keyspace.js';
@@ -161,7 +161,7 @@ export class Stream implements OpenCollection {
     const first = this.rankOf(from);
     const end = to >= MAX_ID ? this.length : this.rankOf(to + 1n);
     const [begin, endRank] = isReversed ? [Math.max(first, end - count), end] : [first, Math.min(end, first + count)];
-    yield* announce(endRank - begin);
+    yield* yieldUpFront(endRank - begin);
     const entries = yield* mapPaced(yield* this.tree.slice(begin, endRank), entryIn);
     return isReversed ? entries.reverse() : entries;
   }

@@ -22,15 +22,15 @@ const LIBRARY_COPIES = 4;
 interface RetainingParts {
   readonly config: NodeConfig;
   readonly settings: NodeSettings;
-  readonly service: RpcServer;
+  readonly rpcServer: RpcServer;
   readonly scripts: NodeScripts;
   readonly memory: { readonly buffers: BufferPool };
   readonly pubSub: PubSub;
 }
 
 export function observeRetained(parts: RetainingParts, watch: KeyWatch, registry: NodeRegistry): void {
-  const { config, settings, service, scripts, memory, pubSub } = parts;
-  const { retained } = service.memory;
+  const { config, settings, rpcServer, scripts, memory, pubSub } = parts;
+  const { retained } = rpcServer.memory;
   const heapBytes = HEAP_SHARE * getHeapStatistics().heap_size_limit;
   retained.limitOf = (item) => {
     if (item === 'connections')
@@ -41,7 +41,7 @@ export function observeRetained(parts: RetainingParts, watch: KeyWatch, registry
   };
   // These two mirror the accounts of all nodes, whose limits bound them.
   const ofAllNodes = (item: ChargedItem): number =>
-    Math.max(1, service.topology.current.nodes.length) * retained.limitOf(item);
+    Math.max(1, rpcServer.topology.current.nodes.length) * retained.limitOf(item);
   retained.observe('subscriber_counts', () => ({
     bytes: pubSub.countsBytes,
     limitBytes: Math.floor(ofAllNodes('subscriptions') / 4),
@@ -59,5 +59,5 @@ export function observeRetained(parts: RetainingParts, watch: KeyWatch, registry
     bytes: memory.buffers.idleBytes,
     limitBytes: DEFAULT_BUFFER_LIMITS.maxIdleBytes,
   }));
-  retained.observe('slow_log', () => service.activity.slowRequests.usage);
+  retained.observe('slow_log', () => rpcServer.activity.slowRequests.usage);
 }

@@ -7,7 +7,7 @@ import { recordsUnder } from '../../core/store/collections/bucket-records.js';
 import { bucketAt, bucketCount } from '../../core/store/collections/bucket-tables.js';
 import { eachFieldIn, type Field, FieldCursor } from '../../core/store/collections/fields.js';
 import { stubAt } from '../../core/store/collections/overflow.js';
-import { StoredHash } from '../../core/store/collections/stored-hash.js';
+import { StoredCollection } from '../../core/store/collections/stored-collection.js';
 import type { CollectionFields } from '../../core/store/keyspace.js';
 import { visitRange } from '../../core/store/segments/extents.js';
 import { decodeHeadValue, hasExtents } from '../../core/store/segments/fragments.js';
@@ -23,7 +23,7 @@ const RECORDS_PER_PIECE = 64;
 /** Returns whether all records under a head exist. Eviction or a loss may have removed some, which deletes the key. */
 export function* isComplete(partition: SpooledPartition, head: RecordView): Paced<boolean> {
   const records = recordsUnder(partition, head);
-  const hash = head.kind === RECORD_HEAD ? undefined : new StoredHash(partition, head.key(), head);
+  const hash = head.kind === RECORD_HEAD ? undefined : new StoredCollection(partition, head.key(), head);
   for (let index = 0; index < records.count; index++) {
     if (hash?.hasLost(bucketAt(hash, index)) ?? records.find(index) === 0) return false;
     if ((index + 1) % RECORDS_PER_PIECE === 0) yield;
@@ -58,14 +58,14 @@ export class SpooledCollection implements CollectionSource, CollectionFields {
   readonly set = readOnly;
   readonly delete = readOnly;
   readonly save = readOnly;
-  private readonly stored: StoredHash;
+  private readonly stored: StoredCollection;
   private readonly wallMs: number;
 
   constructor(partition: SpooledPartition, first: RecordView) {
     this.hasExpiringFields = first.hasExpiringFields;
     this.of = first.hasExpiringFields ? 'hash' : collectionOf(first.number);
     this.key = first.key();
-    this.stored = new StoredHash(partition, this.key, first);
+    this.stored = new StoredCollection(partition, this.key, first);
     this.wallMs = partition.cut.timeMs - partition.cut.clockOffsetMs;
   }
 

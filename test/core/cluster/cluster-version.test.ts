@@ -9,7 +9,7 @@ import { member, membersOf } from './some-members.js';
 
 const THREE = membersOf([member(1), member(2), member(3)]);
 
-test('versions are consecutive from 1, and each lists the features that it enables', () => {
+test('versions are consecutive from 1', () => {
   expect(CLUSTER_VERSIONS.map(({ version }) => version)).toEqual(CLUSTER_VERSIONS.map((_, i) => i + 1));
 });
 

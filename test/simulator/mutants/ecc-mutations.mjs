@@ -121,14 +121,14 @@ export const ECC_MUTATIONS = [
   {
     name: 'fields-lost-when-buckets-are-split',
     breaks: 'a field that was set stays, whatever the number of buckets',
-    file: 'src/core/store/collections/hash-draft.ts',
+    file: 'src/core/store/collections/collection-draft.ts',
     find: 'this.put(first + count, movedFields.subarray(0, removedBytes));',
     put: 'this.put(first + count, EMPTY_BYTES);',
   },
   {
     name: 'head-keeps-its-old-root',
     breaks: 'the head of a paged collection holds the newest root',
-    file: 'src/core/store/collections/hash-store.ts',
+    file: 'src/core/store/collections/collection-store.ts',
     find: 'if (changed === undefined) return old?.root',
     put: 'if (changed === undefined || old?.root) return old?.root',
   },
@@ -562,7 +562,7 @@ export const ECC_MUTATIONS = [
   {
     name: 'remains-come-back',
     breaks: 'I26: no collection gets the run of one that has ended',
-    file: 'src/core/store/collections/hash-store.ts',
+    file: 'src/core/store/collections/collection-store.ts',
     find: 'old?.run ?? values.nextRun()',
     put: 'old?.run ?? (values.lazyFree.position[1] || values.nextRun())',
   },

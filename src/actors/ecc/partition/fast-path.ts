@@ -6,8 +6,8 @@
 import type { ByteSlab } from '../../../base/bytes.js';
 import { unlessUndecodable } from '../../../core/compression/undecodable-value.js';
 import { encodeValues } from '../../../core/store/collections/hash-answers.js';
-import { NO_COST } from '../../../core/store/collections/hash-store.js';
-import { StoredHash } from '../../../core/store/collections/stored-hash.js';
+import { NO_COST } from '../../../core/store/collections/collection-store.js';
+import { StoredCollection } from '../../../core/store/collections/stored-collection.js';
 import { prepareChange } from '../../../core/store/operations/change-hash.js';
 import { storedExpiry } from '../../../core/store/operations/write-options.js';
 import type { ReadKey } from '../../../core/store/overlay/overlay-key.js';
@@ -47,7 +47,7 @@ const NO_REPLIES: readonly KeyReply[] = [];
 
 export class FastPath implements StampedReader {
   /** The collection that the last `runCommand` or `tryOpen` found. It is valid until the next change to the store. */
-  private opened: StoredHash | undefined;
+  private opened: StoredCollection | undefined;
   private readonly deps: PartitionServiceDeps;
   private readonly primary: PrimaryPartition;
   private readonly service: Serving;
@@ -324,7 +324,7 @@ export class FastPath implements StampedReader {
   private readonly read: ReadKey = (request) => {
     const reply = this.tryKey(request);
     if (reply === undefined) throw new KeyNeeded(request.key, request);
-    this.opened = reply.type === 'inspect' && reply.reader instanceof StoredHash ? reply.reader : undefined;
+    this.opened = reply.type === 'inspect' && reply.reader instanceof StoredCollection ? reply.reader : undefined;
     return reply;
   };
 

@@ -15,7 +15,7 @@ export interface GroupEpoch {
 
 /** A group with fewer members up than it needs (loss-plan.ts). Part of it cannot be served, regardless of the map. */
 export interface UnavailableGroup extends GroupEpoch {
-  /** The in-sync members that cannot return. */
+  /** The in-sync members that cannot return. The field has this name in gRPC and in `--json`. */
   readonly over: readonly NodeId[];
   /** The in-sync members that are down and may return. */
   readonly silent: readonly NodeId[];

@@ -90,13 +90,13 @@ export function unavailabilityOf(group: Group, k: number, observed: Observations
   const absent = departed.filter((member) => successorOf(observed, group, member) === undefined);
   const returned = departed.length - absent.length;
   if (group.inSync.length - down.length + returned >= needed) return undefined;
-  const over = down.filter((member) => !mayReturn(observed, group, member)).map(({ nodeId }) => nodeId);
+  const gone = down.filter((member) => !mayReturn(observed, group, member)).map(({ nodeId }) => nodeId);
   const silent = [...down.filter((member) => mayReturn(observed, group, member)), ...absent].map(
     ({ nodeId }) => nodeId,
   );
   // A departed member that is absent does not count here, so that an operator can declare the loss without it.
-  const isLost = group.inSync.length - over.length + returned < needed && !isUndoDue(group, k, observed);
-  return { group: group.id, epoch: group.epoch, over, silent, isLost };
+  const isLost = group.inSync.length - gone.length + returned < needed && !isUndoDue(group, k, observed);
+  return { group: group.id, epoch: group.epoch, over: gone, silent, isLost };
 }
 
 /** Returns whether too few members are up or may return, and enough of their journals have been read (I32). */
@@ -204,10 +204,15 @@ export function planAcknowledgement(group: Group, { acknowledgedLosses }: Observ
   return isAcknowledged && loss !== 'none' ? { type: 'acknowledge-loss', group: id, lossGeneration } : undefined;
 }
 
-function isResetDue(group: Group, k: number, { over, silent }: UnavailableGroup, observed: Observations): boolean {
+function isResetDue(
+  group: Group,
+  k: number,
+  { over: gone, silent }: UnavailableGroup,
+  observed: Observations,
+): boolean {
   // Only an operator gives up a group that departed members could still complete with their images.
   const departed = departedThatMayReturn(group, observed).length;
-  if (over.length > 0 && group.inSync.length - over.length + departed >= neededMembers(group, k)) return false;
+  if (gone.length > 0 && group.inSync.length - gone.length + departed >= neededMembers(group, k)) return false;
   const { nowMs, leaderSinceMs, nodes, timings, lossPolicy } = observed;
   const maxWaitMs = RESET_WAIT_TIMEOUTS * timings.heartbeatTimeoutMs;
   const isAwaited = silent.some((id) => nowMs - (nodes.get(id)?.lastHeardMs ?? leaderSinceMs) < maxWaitMs);

@@ -28,7 +28,7 @@ import {
 import { scanPositionOf, SCAN_END, type ScanRange, scanRangeAt } from './buckets.js';
 import { unexpired } from './field-expiry.js';
 import { type Field, FieldCursor, fieldsIn } from './fields.js';
-import { type BucketSource, BucketMissing } from './hash-draft.js';
+import { type BucketSource, BucketMissing } from './collection-draft.js';
 import { stubAt, stubsIn, tagAt } from './overflow.js';
 import { type DocumentKind, documentNumber, documentOf, isCollection } from '../data-types.js';
 

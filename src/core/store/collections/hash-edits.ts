@@ -1,8 +1,8 @@
 /** This module changes collections in a segment store, each change in one step of its log. */
 import type { Collection } from '../collection.js';
-import { BucketMissing, type HashDraft } from './hash-draft.js';
-import type { HashPlan } from './hash-store.js';
-import type { StoredHash } from './stored-hash.js';
+import { BucketMissing, type CollectionDraft } from './collection-draft.js';
+import type { HashPlan } from './collection-store.js';
+import type { StoredCollection } from './stored-collection.js';
 import { wrongTypeError } from '../requests.js';
 import type { SegmentStore } from '../segments/segment-store.js';
 
@@ -20,7 +20,7 @@ export function editHash<Result>(
   version: number,
   nowMs: number,
   steps: number,
-  edit: (draft: HashDraft) => Result,
+  edit: (draft: CollectionDraft) => Result,
   of: Collection = 'hash',
 ): { readonly result: Result; readonly isChanged: boolean } {
   store.advanceClock(nowMs);
@@ -48,8 +48,8 @@ export function editHash<Result>(
 export interface PreparedEdit<Result> {
   readonly key: Uint8Array;
   readonly of: Collection;
-  readonly before: StoredHash | undefined;
-  readonly draft: HashDraft;
+  readonly before: StoredCollection | undefined;
+  readonly draft: CollectionDraft;
   /** Undefined if the edit changes nothing or removes the last field. */
   readonly plan: HashPlan | undefined;
   readonly result: Result;
@@ -59,9 +59,9 @@ export interface PreparedEdit<Result> {
 export function prepareEdit<Result>(
   { hashes }: SegmentStore,
   key: Uint8Array,
-  before: StoredHash | undefined,
+  before: StoredCollection | undefined,
   steps: number,
-  edit: (draft: HashDraft) => Result,
+  edit: (draft: CollectionDraft) => Result,
   of: Collection = 'hash',
 ): PreparedEdit<Result> | undefined {
   const draft = hashes.draft(key, before, steps, of);
@@ -102,7 +102,7 @@ export function renameHash(store: SegmentStore, from: Uint8Array, to: Uint8Array
 }
 
 /** Returns the collection to edit, if there is one. An expired value at the key is removed. */
-function hashToEdit(store: SegmentStore, key: Uint8Array, of: Collection): StoredHash | undefined {
+function hashToEdit(store: SegmentStore, key: Uint8Array, of: Collection): StoredCollection | undefined {
   const found = store.lookUp(key, store.clockMs);
   if (found === 'hit') {
     const { collection } = store.entry;

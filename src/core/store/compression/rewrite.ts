@@ -9,7 +9,7 @@ import { bytesEqual, concatBytes } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { unlessUndecodable } from '../../compression/undecodable-value.js';
 import { recordsUnder } from '../collections/bucket-records.js';
-import { StoredHash } from '../collections/stored-hash.js';
+import { StoredCollection } from '../collections/stored-collection.js';
 import { isRejection } from '../kv-decisions.js';
 import { Extents } from '../segments/extents.js';
 import { decodeHeadValue } from '../segments/fragments.js';
@@ -199,7 +199,7 @@ function writeNumbered(
   const { value, growthBytes } =
     extents === undefined
       ? store.hashes.replaceForms(
-          new StoredHash(store.partition, key, first),
+          new StoredCollection(store.partition, key, first),
           new Map(records.map(({ number = 0, forms }) => [number, forms[0]!])),
           head,
         )

@@ -6,9 +6,9 @@ import { atomicLimitOf } from '../atomic-limit.js';
 import { largeBytesFor, stepsFor } from '../collections/bucket-sizes.js';
 import { type Field, fieldBytes } from '../collections/fields.js';
 import { decodeChange, encodeChange } from '../collections/hash-codec.js';
-import type { HashDraft } from '../collections/hash-draft.js';
+import type { CollectionDraft } from '../collections/collection-draft.js';
 import { type PreparedEdit, prepareEdit } from '../collections/hash-edits.js';
-import type { StoredHash } from '../collections/stored-hash.js';
+import type { StoredCollection } from '../collections/stored-collection.js';
 import { encodeInteger, isInt64, parseDecimal } from '../number-values.js';
 import { checkKey } from '../request-checks.js';
 import { requestBytes } from '../request-sizes.js';
@@ -25,6 +25,7 @@ const SUM_BYTES = 330;
  */
 const REMOVED_BYTES = 512;
 
+/** It changes a collection of any type. The name is public, in gRPC and in the reports of slow requests. */
 export const changeHash = {
   kinds: [KIND],
   writes: 'fields',
@@ -112,15 +113,15 @@ export type PreparedChange = PreparedEdit<Changed | Rejection>;
 export function prepareChange(
   store: SegmentStore,
   { key, change }: RequestOf<'change-hash'>,
-  before: StoredHash | undefined,
+  before: StoredCollection | undefined,
 ): PreparedChange | undefined {
   const steps = stepsFor(changedBytes(change), largeBytesFor(store.partition.table.layout, key));
   return prepareEdit(store, key, before, steps, (draft) => applyChange(draft, change, store.limiter), change.of);
 }
 
 /** The operations that a change needs from a collection. */
-export type ChangedFields = Pick<HashDraft, 'fieldCount' | 'get' | 'expiryOf' | 'set' | 'delete'> &
-  Partial<Pick<HashDraft, 'sweep' | 'sweepStep' | 'inBulk'>>;
+export type ChangedFields = Pick<CollectionDraft, 'fieldCount' | 'get' | 'expiryOf' | 'set' | 'delete'> &
+  Partial<Pick<CollectionDraft, 'sweep' | 'sweepStep' | 'inBulk'>>;
 
 /** Fewer fields seldom share a bucket. */
 const MIN_BULK_FIELDS = 32;

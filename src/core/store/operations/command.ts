@@ -7,7 +7,7 @@ import { assert } from '../../../base/assert.js';
 import type { ByteReader } from '../../../base/byte-reader.js';
 import type { ByteWriter } from '../../../base/byte-writer.js';
 import type { Collection } from '../collection.js';
-import type { HashDraft } from '../collections/hash-draft.js';
+import type { CollectionDraft } from '../collections/collection-draft.js';
 import type { ExpiryPause } from '../log/expiry-pause.js';
 import type {
   KeyReply,
@@ -147,7 +147,7 @@ export interface StoreKeys extends ValueKeys {
   editHash<Result>(
     key: Uint8Array,
     changedBytes: readonly number[],
-    edit: (draft: HashDraft) => Result,
+    edit: (draft: CollectionDraft) => Result,
     of?: Collection,
   ): { readonly result: Result; readonly version: number };
   /**

@@ -7,8 +7,8 @@ import { SCAN_END } from '../collections/buckets.js';
 import { unexpired } from '../collections/field-expiry.js';
 import { encodeAny, encodePage, encodeSample, encodeValues, lengthOf } from '../collections/hash-answers.js';
 import { decodeFieldQuery, encodeFieldQuery } from '../collections/hash-codec.js';
-import { BucketMissing } from '../collections/hash-draft.js';
-import type { StoredHash } from '../collections/stored-hash.js';
+import { BucketMissing } from '../collections/collection-draft.js';
+import type { StoredCollection } from '../collections/stored-collection.js';
 import { checkKey, checkInteger, tooLongToRead } from '../request-checks.js';
 import { type ByteRange, type FieldQuery, type ReadReply, rejected, wrongType } from '../requests.js';
 import type { KeyReadCommand } from './command.js';
@@ -148,7 +148,7 @@ export const inspect = {
 } satisfies KeyReadCommand<'inspect'>;
 
 function answerQuery(
-  stored: StoredHash,
+  stored: StoredCollection,
   query: Exclude<FieldQuery, { type: 'all' | 'any' }>,
   wallMs: number,
 ): ReadReply {

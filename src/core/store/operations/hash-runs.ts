@@ -7,9 +7,9 @@ import { appended, NO_ITEMS } from '../../../base/short-lists.js';
 import { bytesEqual, toLatin1 } from '../../../base/bytes.js';
 import type { Collection } from '../collection.js';
 import { largeBytesFor, stepsFor } from '../collections/bucket-sizes.js';
-import { BucketMissing, type HashDraft } from '../collections/hash-draft.js';
+import { BucketMissing, type CollectionDraft } from '../collections/collection-draft.js';
 import { decodeHashHead } from '../collections/hash-head.js';
-import { type HashCost, inlineBytesFor, NO_COST } from '../collections/hash-store.js';
+import { type HashCost, inlineBytesFor, NO_COST } from '../collections/collection-store.js';
 import type { HashChange, KeyReply, KeyRequest } from '../requests.js';
 import { RECORD_BUCKET, RECORD_COLLECTION_HEAD, recordBytes } from '../segments/record.js';
 import type { SegmentStore } from '../segments/segment-store.js';
@@ -103,7 +103,7 @@ export function costOfRuns(
 
 function costOfParts(store: SegmentStore, parts: readonly (KeyRequest | Run)[]): ReturnType<typeof costOfRuns> {
   // Null marks a key that has been deleted or overwritten.
-  const drafts = new Map<string, HashDraft | null>();
+  const drafts = new Map<string, CollectionDraft | null>();
   let [bytes, records, growth, overflowBytes] = [0, 0, 0, 0];
   for (const part of parts) {
     if (!isRun(part)) {
@@ -152,7 +152,7 @@ function homeOf(store: SegmentStore, key: Uint8Array): Uint8Array {
  * Returns a draft for a dry run of changes on the hash at `key`, or on an empty hash.
  * @param isNew Whether to start empty regardless of what is stored.
  */
-function draftOf(store: SegmentStore, key: Uint8Array, of: Collection | undefined, isNew: boolean): HashDraft {
+function draftOf(store: SegmentStore, key: Uint8Array, of: Collection | undefined, isNew: boolean): CollectionDraft {
   const exists = !isNew && store.lookUp(key, store.clockMs) === 'hit' && store.entry.isHash;
   return store.hashes.draft(key, exists ? store.hashes.found(key) : undefined, 0, of);
 }
@@ -161,7 +161,7 @@ function draftOf(store: SegmentStore, key: Uint8Array, of: Collection | undefine
  * Applies the changes to the draft. Returns false if part of the hash is lost, in which case the hash is deleted and a
  * new one starts.
  */
-function dryRun(store: SegmentStore, draft: HashDraft, steps: number, changes: readonly HashChange[]): boolean {
+function dryRun(store: SegmentStore, draft: CollectionDraft, steps: number, changes: readonly HashChange[]): boolean {
   try {
     draft.begin(steps);
     for (const change of changes) applyChange(draft, change, store.limiter);

@@ -11,7 +11,7 @@ import { assert } from '../../../base/assert.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { ValueCompressor } from '../../compression/value-compressor.js';
-import { HashStore } from '../collections/hash-store.js';
+import { CollectionStore } from '../collections/collection-store.js';
 import { RecordContents } from '../compression/record-contents.js';
 import { NO_OTHER_DB_KEYS } from '../databases.js';
 import { earliestExpiry, type ExpiryPause } from '../log/expiry-pause.js';
@@ -55,7 +55,7 @@ export class SegmentStore {
   readonly placement: Placement;
   readonly cleaner: Cleaner;
   readonly values: Values;
-  readonly hashes: HashStore;
+  readonly hashes: CollectionStore;
   readonly expirer: Expirer;
   readonly evictor: Evictor;
   readonly allocator: SpaceAllocator;
@@ -112,7 +112,7 @@ export class SegmentStore {
     const wallMs = (): number => this.clock - this.clockOffsetMs;
     const earliestExpiryMs = (): number =>
       this.expiryPause === undefined ? 0 : earliestExpiry(this.expiryPause, this.clock) - this.clockOffsetMs;
-    this.hashes = new HashStore({
+    this.hashes = new CollectionStore({
       partition,
       commands,
       limiter,

@@ -3,7 +3,7 @@
  * their cost does not depend on the rest of the string (store/segments/patches.ts).
  */
 import { bytesEqual, copyBytes, EMPTY_BYTES } from '../../../base/bytes.js';
-import { announce, ITEMS_PER_SLICE, type Paced } from '../../../base/paced.js';
+import { yieldUpFront, ITEMS_PER_SLICE, type Paced } from '../../../base/paced.js';
 import { NO_EXPIRY } from '../../../core/store/requests.js';
 import {
   arg,
@@ -118,7 +118,7 @@ function* bitCount({ keyspace, canBeStaged, isStaged }: CommandContext, args: re
   if (first > last || (range.start < 0 && range.start > range.end)) return 0;
   // A range that is too long for one step is staged before a part of it has been counted in vain.
   if (canBeStaged === true && isStaged !== true)
-    yield* announce((ITEMS_PER_SLICE * (last - first)) / (8 * PIECE_BYTES));
+    yield* yieldUpFront((ITEMS_PER_SLICE * (last - first)) / (8 * PIECE_BYTES));
   let count = 0;
   for (let at = first >>> 3; ; at += PIECE_BYTES) {
     const bytes = readRange(keyspace, key, at, Math.min(at + PIECE_BYTES - 1, last >>> 3));

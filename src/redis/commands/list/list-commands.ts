@@ -1,6 +1,6 @@
 /** Implements the list commands (types/list.ts). */
 import { EMPTY_BYTES } from '../../../base/bytes.js';
-import { announce, ITEMS_PER_SLICE, type Paced } from '../../../base/paced.js';
+import { yieldUpFront, ITEMS_PER_SLICE, type Paced } from '../../../base/paced.js';
 import { nameOf } from '../../../core/store/databases.js';
 import { ALWAYS } from '../../../core/store/requests.js';
 import { type End, List } from '../../../core/types/list.js';
@@ -135,7 +135,7 @@ function* trim(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const [from, to] = resolveRange(list.length, start, stop);
   if (from === to) context.keyspace.ask({ type: 'delete', key, condition: ALWAYS });
   else {
-    yield* announce(list.length - (to - from));
+    yield* yieldUpFront(list.length - (to - from));
     yield* list.discard(to, list.length);
     yield* list.discard(0, from);
     // As in Redis, WATCH sees a change even if nothing was removed.

@@ -1,5 +1,5 @@
 /** Implements the commands for stream entries. */
-import { announce, forEachPaced, mapPaced, type Paced } from '../../../base/paced.js';
+import { yieldUpFront, forEachPaced, mapPaced, type Paced } from '../../../base/paced.js';
 import { type StoredEntry, Stream } from '../../../core/types/stream.js';
 import { idOf, idText, MAX_HALF, MAX_ID, msOf } from '../../../core/types/stream-id.js';
 import {
@@ -102,7 +102,7 @@ function* trimBy(stream: Stream, { max, from, limit, isApproximate }: Trim): Pac
   const wanted = Math.min(excess, limit);
   const count = isApproximate === true && wanted < stream.length ? wanted - (wanted % TRIM_BATCH) : wanted;
   if (count <= 0) return 0;
-  yield* announce(count);
+  yield* yieldUpFront(count);
   return yield* stream.removeFirst(count);
 }
 

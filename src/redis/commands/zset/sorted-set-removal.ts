@@ -1,6 +1,6 @@
 /** Removes sorted-set ranges of any size. A range too large for one step is removed in several. */
 import { DcacheError } from '../../../base/errors.js';
-import { announce, type Paced } from '../../../base/paced.js';
+import { yieldUpFront, type Paced } from '../../../base/paced.js';
 import { ALWAYS } from '../../../core/store/requests.js';
 import type { RankRange } from '../../../core/types/read-ahead.js';
 import { SortedSet } from '../../../core/types/sorted-set.js';
@@ -48,7 +48,7 @@ const removeHandler = (name: string, kind: RangeKind): Handler =>
     else if (size > MAX_UNSTAGED_MEMBERS && context.isStaged !== true && REMOVALS[kind].isRepeatable?.(args) !== false)
       throw new DcacheError('VALUE_TOO_LARGE', `${size} members are too many to remove atomically`);
     else {
-      yield* announce(size * ITEMS_PER_MEMBER);
+      yield* yieldUpFront(size * ITEMS_PER_MEMBER);
       yield* set.remove(...ranks);
       set.save();
     }

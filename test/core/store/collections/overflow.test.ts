@@ -4,7 +4,7 @@ import { fromLatin1, toLatin1 } from '../../../../src/base/bytes.js';
 import { decodePage, decodeValues } from '../../../../src/core/store/collections/hash-answers.js';
 import { editHash } from '../../../../src/core/store/collections/hash-edits.js';
 import { OVERFLOW_NUMBERS } from '../../../../src/core/store/collections/overflow.js';
-import { StoredHash } from '../../../../src/core/store/collections/stored-hash.js';
+import { StoredCollection } from '../../../../src/core/store/collections/stored-collection.js';
 import { NO_LIMIT } from '../../../../src/core/store/reclaim/memory-limiter.js';
 import { ALWAYS, type FieldQuery, type WriteReply } from '../../../../src/core/store/requests.js';
 import { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
@@ -50,7 +50,7 @@ test('a log of an earlier cluster version keeps its layout and its limit', () =>
 });
 
 test('fields whose names collide are distinguished, and are scanned together', ({ onTestFinished }) => {
-  const spy = vi.spyOn(StoredHash.prototype, 'tagOf').mockReturnValue(7);
+  const spy = vi.spyOn(StoredCollection.prototype, 'tagOf').mockReturnValue(7);
   onTestFinished(() => spy.mockRestore());
   const hash = new Hash();
   for (const [name = '', value = ''] of ['a1', 'b2', 'a3']) hash.set(large(name, 600_000), value);
@@ -59,7 +59,7 @@ test('fields whose names collide are distinguished, and are scanned together', (
 });
 
 test('a scan page ends after a large element, even within a bucket', ({ onTestFinished }) => {
-  const spy = vi.spyOn(StoredHash.prototype, 'tagOf').mockImplementation((name) => (name[0] ?? 0) << 20);
+  const spy = vi.spyOn(StoredCollection.prototype, 'tagOf').mockImplementation((name) => (name[0] ?? 0) << 20);
   onTestFinished(() => spy.mockRestore());
   const hash = new Hash();
   for (const name of 'abc') hash.set(name, large(name, 1_100_000));

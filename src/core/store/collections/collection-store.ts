@@ -1,8 +1,7 @@
 /**
- * This module stores hashes in a segment store. A small hash is one record with all its fields. A larger one is split
- * into buckets (bucket-tables.ts). Its head record holds the number of buckets, and a change writes the
- * head and the affected buckets in one log step. Other code that traverses records treats buckets like the fragments of
- * a large value.
+ * This module stores collections in a segment store. A small one is one record with all its fields. A larger one is split
+ * into buckets (bucket-tables.ts). Its head record holds the number of buckets, and a change writes the head and the
+ * affected buckets in one log step. Other code that traverses records treats buckets like the fragments of a large value.
  */
 import { assert } from '../../../base/assert.js';
 import { copyBytes } from '../../../base/bytes.js';
@@ -47,12 +46,12 @@ import {
 } from './bucket-sizes.js';
 import { bucketCount, FIRST_PAGE_BUCKET, ROOT_BUCKET } from './bucket-tables.js';
 import { soonestExpiryIn } from './field-expiry.js';
-import { HashDraft } from './hash-draft.js';
+import { CollectionDraft } from './collection-draft.js';
 import { encodeHashHead, type HashHead, NO_PIECES } from './hash-head.js';
 import { numbersOf, overflowNumber } from './overflow.js';
-import { StoredHash } from './stored-hash.js';
+import { StoredCollection } from './stored-collection.js';
 
-export interface HashStoreDeps {
+export interface CollectionStoreDeps {
   readonly partition: PartitionStore;
   readonly commands: LocationCommands;
   readonly limiter: MemoryLimiter;
@@ -111,15 +110,15 @@ export interface HashPlan extends HashCost {
   readonly growthBytes: number;
 }
 
-export class HashStore {
-  private readonly deps: HashStoreDeps;
+export class CollectionStore {
+  private readonly deps: CollectionStoreDeps;
   private readonly refs = new RecordRefs();
   private readonly superseded = new RecordRefs();
   private changesInRequest = 1;
   /** When the records of the change that is being written are compressed. */
   private timing: 'now' | 'later' | 'never' = 'never';
 
-  constructor(deps: HashStoreDeps) {
+  constructor(deps: CollectionStoreDeps) {
     this.deps = deps;
   }
 
@@ -134,18 +133,23 @@ export class HashStore {
   }
 
   /** Returns the hash whose first record is `partition.found`. */
-  found(key: Uint8Array): StoredHash {
+  found(key: Uint8Array): StoredCollection {
     const { partition } = this.deps;
-    return new StoredHash(partition, key, partition.found);
+    return new StoredCollection(partition, key, partition.found);
   }
 
   /**
    * Returns a draft of the key's current hash, or of a new one.
    * @param steps The result of `stepsFor`.
    */
-  draft(key: Uint8Array, before: StoredHash | undefined, steps: number, of: Collection = 'hash'): HashDraft {
+  draft(
+    key: Uint8Array,
+    before: StoredCollection | undefined,
+    steps: number,
+    of: Collection = 'hash',
+  ): CollectionDraft {
     const { partition, limiter } = this.deps;
-    const source = before ?? new StoredHash(partition, key, undefined);
+    const source = before ?? new StoredCollection(partition, key, undefined);
     const home = source.head?.home ?? key;
     const largeBytes = largeBytesFor(partition.table.layout, home);
     // A paged collection proves that the cluster version has risen, even to a primary that has not heard of it yet.
@@ -164,14 +168,14 @@ export class HashStore {
       conversionBytes: CONVERSION_BYTES / this.changesInRequest,
       memory: limiter,
     };
-    return new HashDraft(source, rules, steps);
+    return new CollectionDraft(source, rules, steps);
   }
 
   /**
    * Returns whether the hash is written in the formats of cluster version 5. A hash that exceeds the earlier size limit
    * or is paged or has overflow records implies them.
    */
-  private hasAnySize(hash: StoredHash | undefined): boolean {
+  private hasAnySize(hash: StoredCollection | undefined): boolean {
     if (this.deps.limiter.supportsCollections) return true;
     return hash !== undefined && (hash.valueBytes > LIMITS.maxValueBytes || hash.pageBuckets + hash.overflowBytes > 0);
   }
@@ -199,7 +203,7 @@ export class HashStore {
     partition.readAt(location, view);
     const { kind, expiresAtMs, number } = view;
     const from = view.key().slice();
-    const { head, records } = new StoredHash(partition, from, view);
+    const { head, records } = new StoredCollection(partition, from, view);
     const root = head?.root?.slice();
     // A compressed value is not copied as it is, because recompression may have passed the new key (I21).
     let value: Uint8Array = partition.contents.copyOf(view);
@@ -218,7 +222,7 @@ export class HashStore {
 
   /** Replaces bucket records by other forms of their values, and returns the new value of the head, which is borrowed. */
   replaceForms(
-    hash: StoredHash,
+    hash: StoredCollection,
     forms: ReadonlyMap<number, StoredForm>,
     target: Head,
   ): { value: Uint8Array; growthBytes: number } {
@@ -232,7 +236,7 @@ export class HashStore {
     return { value: encodeHashHead({ ...head, root, storedBytes: head.storedBytes + growthBytes }), growthBytes };
   }
 
-  private timingOf(key: Uint8Array, bytes: number): HashStore['timing'] {
+  private timingOf(key: Uint8Array, bytes: number): CollectionStore['timing'] {
     const { compression } = this.deps.values;
     if (compression?.isWantedFor(key) !== true) return 'never';
     return compression.isImmediate && bytes <= MAX_COMPRESSED_CHANGE_BYTES ? 'now' : 'later';
@@ -265,7 +269,7 @@ export class HashStore {
   }
 
   /** Returns whether a draft may be written without `makeSpace`. */
-  canAppend({ valueBytes }: HashDraft, { bytes }: HashPlan): boolean {
+  canAppend({ valueBytes }: CollectionDraft, { bytes }: HashPlan): boolean {
     const { limiter, placement } = this.deps;
     const isAllowed = limiter.supportsCollections || valueBytes <= LIMITS.maxValueBytes;
     return isAllowed && !limiter.isLimited && bytes <= placement.availableBytes('write');
@@ -276,7 +280,13 @@ export class HashStore {
    * based on had to be evicted to free space.
    * @throws DcacheError VALUE_TOO_LARGE or STORE_FULL.
    */
-  makeSpace(key: Uint8Array, before: StoredHash | undefined, draft: HashDraft, plan: HashPlan, nowMs: number): boolean {
+  makeSpace(
+    key: Uint8Array,
+    before: StoredCollection | undefined,
+    draft: CollectionDraft,
+    plan: HashPlan,
+    nowMs: number,
+  ): boolean {
     const { partition, allocator } = this.deps;
     if (draft.valueBytes > LIMITS.maxValueBytes && !this.hasAnySize(before)) {
       throw tooLarge(`the hash would have ${draft.valueBytes} bytes, at most ${LIMITS.maxValueBytes} are allowed`);
@@ -297,8 +307,8 @@ export class HashStore {
   /** Writes a non-empty draft as planned. */
   write(
     key: Uint8Array,
-    before: StoredHash | undefined,
-    draft: HashDraft,
+    before: StoredCollection | undefined,
+    draft: CollectionDraft,
     plan: HashPlan,
     version: number,
     of: Collection,
@@ -316,8 +326,8 @@ export class HashStore {
 
   private writeBuckets(
     key: Uint8Array,
-    before: StoredHash | undefined,
-    draft: HashDraft,
+    before: StoredCollection | undefined,
+    draft: CollectionDraft,
     { buckets, root }: HashPlan,
     version: number,
     collection: number,
@@ -364,7 +374,7 @@ export class HashStore {
   }
 
   /** Returns the growth in the size of the overflow records. */
-  private writeOverflow(records: BucketRecords, { addedOverflow, removedOverflow = [] }: HashDraft): number {
+  private writeOverflow(records: BucketRecords, { addedOverflow, removedOverflow = [] }: CollectionDraft): number {
     let growth = 0;
     for (const number of removedOverflow.flatMap(numbersOf)) growth -= this.removePiece(records, number);
     for (const [first, pieces] of addedOverflow ?? [])
@@ -445,7 +455,7 @@ export class HashStore {
   private put(
     kind: typeof RECORD_COLLECTION | typeof RECORD_COLLECTION_HEAD,
     key: Uint8Array,
-    before: StoredHash | undefined,
+    before: StoredCollection | undefined,
     value: Uint8Array,
     version: number,
     storedBytes: number,
@@ -474,7 +484,7 @@ export class HashStore {
   }
 
   /** Plans the writes for a changed, non-empty draft. */
-  plan(key: Uint8Array, before: StoredHash | undefined, draft: HashDraft): HashPlan {
+  plan(key: Uint8Array, before: StoredCollection | undefined, draft: CollectionDraft): HashPlan {
     const { layout } = this.deps.partition.table;
     const old = before?.head;
     const home = old?.home;
@@ -531,7 +541,7 @@ const NO_BUCKETS = {
 };
 
 /** Returns the root bucket if the new head holds it. An unchanged one is copied, because making space may move it. */
-function inlineRootOf(draft: HashDraft, old: HashHead | undefined, maxBytes: number): Uint8Array | undefined {
+function inlineRootOf(draft: CollectionDraft, old: HashHead | undefined, maxBytes: number): Uint8Array | undefined {
   if (draft.pageBuckets === 0) return undefined;
   const changed = draft.changed.get(ROOT_BUCKET);
   if (changed === undefined) return old?.root && copyBytes(old.root);
@@ -567,7 +577,7 @@ function headBytes({ pageBuckets, overflowBytes, sweep }: HashCounts, root: Uint
 const PAIR_BYTES = 6;
 
 /** Returns approximately how much the store must grow for a draft. */
-function growthOf(key: Uint8Array, before: StoredHash | undefined, draft: HashDraft): number {
+function growthOf(key: Uint8Array, before: StoredCollection | undefined, draft: CollectionDraft): number {
   const fieldBytes = draft.valueBytes - (before?.valueBytes ?? 0);
   // A page that moves to the page table takes a bucket there before the field table gives one up.
   if (fieldBytes <= 0 && draft.pageBuckets > 0) return 0;

@@ -13,7 +13,7 @@ import { bucketOf, scanPositionOf } from './buckets.js';
 import { expiryIn, scheduleWith, soonestExpiryIn, type SweepSchedule } from './field-expiry.js';
 import { type Field, FieldCursor, valueIn } from './fields.js';
 import type { StoredValue } from './hash-answers.js';
-import type { BucketSource } from './hash-draft.js';
+import type { BucketSource } from './collection-draft.js';
 import { decodeHashHead, type HashHead } from './hash-head.js';
 import { findOverflow, mayMatchName, numbersOf, type Stub, stubsIn } from './overflow.js';
 
@@ -30,7 +30,7 @@ const MAX_COUNTED_BYTES = 64 * 1024;
 const SWEEP_DELAY_MS = 100;
 
 /** A stored collection. It is valid until the next change to the store. */
-export class StoredHash implements BucketSource, FieldReader {
+export class StoredCollection implements BucketSource, FieldReader {
   readonly version: number = 0;
   /** The expiry time, or 0 if the collection never expires. */
   readonly expiresAtMs: number = 0;

@@ -1,6 +1,6 @@
 /**
  * This module holds a collection while it is being changed. Buckets are read on demand, and nothing stored changes
- * until everything is written atomically (hash-store.ts). Each change splits or merges a few buckets, towards the counts
+ * until everything is written atomically (collection-store.ts). Each change splits or merges a few buckets, towards the counts
  * of bucket-sizes.ts.
  *
  * Invariant: a field is in exactly one bucket, which is one of its `bucketsWith`, unless it is `deferred`. A change needs
@@ -63,7 +63,7 @@ const SLAB = new ByteSlab();
 const SWEEP_STEP_BYTES = 32 * 1024;
 const SWEEP_BUCKET_BYTES = 64;
 
-export class HashDraft implements HashCounts, OverflowSource {
+export class CollectionDraft implements HashCounts, OverflowSource {
   buckets: number;
   pageBuckets: number;
   isMixed: boolean;
