@@ -55,7 +55,7 @@ function viaNodeRedis(createSentinel: typeof createSentinel5): Open {
     const client = createSentinel({
       name: NAME,
       sentinelRootNodes: sentinels,
-      nodeClientOptions: { ...USER, socket: { tls: true, ca } },
+      nodeClientOptions: { ...USER, socket: { tls: true, ca, reconnectStrategy: false } },
       sentinelClientOptions: { ...USER, socket: { tls: true, ca } },
     });
     client.on('error', () => undefined); // The commands report their own failures.

@@ -40,7 +40,8 @@ const NODE_CLIENTS = [
   // node-redis holds commands back for as long as each scan outlasts the interval. STABLE_COMMANDS spans one scan.
   ...['redis5', 'redis6'].map((library) =>
     nodeProgram(
-      `require('${library}').createSentinel({ name: '${NAME}', sentinelRootNodes: sentinels, scanInterval: 2000 })`,
+      `require('${library}').createSentinel({ name: '${NAME}', sentinelRootNodes: sentinels, scanInterval: 2000,
+        nodeClientOptions: { socket: { reconnectStrategy: false } } })`,
       `client.sendCommand(false, ['CLIENT', 'INFO'])`,
     ),
   ),
