@@ -37,7 +37,10 @@ export function* chunksOf(fields: Iterable<Field>): Generator<readonly Field[]> 
 }
 
 /** Works like `chunksOf`, and passes on undefined, which marks a pause. */
-export function* pacedChunksOf(fields: Iterable<Field | undefined>): Generator<readonly Field[] | undefined> {
+export function* pacedChunksOf(
+  fields: Iterable<Field | undefined>,
+  maxBytes = Infinity,
+): Generator<readonly Field[] | undefined> {
   let chunk: Field[] = [];
   let bytes = 0;
   for (const field of fields) {
@@ -45,7 +48,7 @@ export function* pacedChunksOf(fields: Iterable<Field | undefined>): Generator<r
       yield;
       continue;
     }
-    if (chunk.length === CHUNK_FIELDS || (bytes > 0 && bytes + fieldBytes(field) > CHUNK_BYTES)) {
+    if (chunk.length === CHUNK_FIELDS || (bytes > 0 && bytes + fieldBytes(field) > Math.min(maxBytes, CHUNK_BYTES))) {
       yield chunk;
       [chunk, bytes] = [[], 0];
     }

@@ -21,6 +21,11 @@ import { writeCollection } from './write-collection.js';
 
 /** An import fails when no write has succeeded for this many request timeouts. */
 const TIMEOUTS_WITHOUT_PROGRESS = 6;
+/**
+ * A chunk of a collection has at most this share of `maxSetBytes`. It is admitted with all the segments that it may open,
+ * which for a full-sized chunk can exceed what a small node has left.
+ */
+const CHUNK_SHARE = 1 / 8;
 
 /** Returns whether a failover can cause this error. */
 export function isTransient(error: unknown): error is DcacheError {
@@ -102,6 +107,7 @@ export class RecordWriter {
   private async writeCollection(record: KvRecord, content: LargeCollection, nowMs: number): Promise<boolean> {
     const { key, of } = record;
     const lifetime = this.lifetimeOf(record);
+    const maxChunkBytes = CHUNK_SHARE * this.maxSetBytes;
     const state = { isPartial: false, mayHaveWritten: false };
     const ask: Ask = async (request) => {
       try {
@@ -119,7 +125,14 @@ export class RecordWriter {
     };
     try {
       return await this.retries.run(() =>
-        writeCollection(ask, { key, of, lifetime, onPartial, fields: unexpired(content.fields(), nowMs) }),
+        writeCollection(ask, {
+          key,
+          of,
+          lifetime,
+          maxChunkBytes,
+          onPartial,
+          fields: unexpired(content.fields(), nowMs),
+        }),
       );
     } catch (error) {
       if (!state.isPartial || !state.mayHaveWritten) throw error;

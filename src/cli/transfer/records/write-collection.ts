@@ -15,6 +15,7 @@ export interface CollectionWrite {
   /** Undefined marks a pause. */
   readonly fields: Iterable<Field | undefined>;
   readonly lifetime: Lifetime;
+  readonly maxChunkBytes: number;
   /** Is called before a request that leaves the collection incomplete. */
   readonly onPartial: () => void;
 }
@@ -43,7 +44,7 @@ export async function writeCollection(ask: Ask, write: CollectionWrite): Promise
   let waiting: readonly Field[] | undefined;
   let sending = Promise.resolve();
   try {
-    for (const chunk of pacedChunksOf(write.fields)) {
+    for (const chunk of pacedChunksOf(write.fields, write.maxChunkBytes)) {
       if (chunk === undefined) {
         await yieldIfDue();
         continue;
