@@ -6,6 +6,16 @@ import { LongestFirst } from './support/longest-first.js';
 
 // test/release/vitest.config.ts has the release tests.
 const files = allFiles().filter((file) => !isReleaseTest(file) && (IS_EXHAUSTIVE || !isLong(file)));
+/**
+ * These force over a hundred full garbage collections, each of which would mark all that earlier files left in a shared
+ * worker's heap. They get a new worker instead.
+ */
+const isolated: string[] = files.filter((file) => file === 'test/redis/rdb/encoded-value.test.ts');
+/**
+ * Three busy clusters starve each other on two cores until leases expire. The short run has few clusters, so a third
+ * worker can use the time that the others spend waiting.
+ */
+const maxWorkers = IS_EXHAUSTIVE ? 2 : 3;
 
 export default defineConfig({
   plugins: [compiledSources],
@@ -22,12 +32,11 @@ export default defineConfig({
         test: {
           name: 'parallel',
           include: ['test/**/*.test.ts'],
-          exclude: allFiles().filter((file) => !files.includes(file) || isExclusive(file)),
-          // Three busy clusters starve each other on two cores until leases expire. The short run has few clusters, so a
-          // third worker can use the time that the others spend waiting.
-          maxWorkers: IS_EXHAUSTIVE ? 2 : 3,
+          exclude: allFiles().filter((file) => !files.includes(file) || isExclusive(file) || isolated.includes(file)),
+          maxWorkers,
         },
       },
+      { extends: true, test: { name: 'isolated', include: isolated, isolate: true, maxWorkers } },
       {
         extends: true,
         test: { name: 'exclusive', include: files.filter(isExclusive), maxWorkers: 1, sequence: { groupOrder: 1 } },
