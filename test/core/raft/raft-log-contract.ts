@@ -44,7 +44,7 @@ const identity: LogIdentity = { nodeId: 'n1' as NodeId, raftId: 1 as RaftId, mod
 /** Entries as plain values, whatever kind of byte array they hold. */
 export function plain(entries: readonly Entry[] | string): unknown {
   if (typeof entries === 'string') return entries;
-  return entries.map(({ index, term, type, data }) => ({ index, term, type, data: [...data] }));
+  return entries.map(({ index, term, type, data }) => ({ index, term, type, data: Buffer.from(data).toString('hex') }));
 }
 
 export function all(log: RaftLog): unknown {

@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { bytesEqual, EMPTY_BYTES, toHex } from '../../../src/base/bytes.js';
+import { bytesEqual, EMPTY_BYTES, toLatin1 } from '../../../src/base/bytes.js';
 import { KvDecisions } from '../../../src/core/store/kv-decisions.js';
 import type { SharedMemory } from '../../../src/core/store/reclaim/memory-limiter.js';
 import { recordsNeeded } from '../../../src/core/store/records-needed.js';
@@ -137,7 +137,7 @@ it.each(['noeviction', 'lru', 'ttl'] as const)(
           const found = store.lookUp(key, store.clockMs);
           // The fragments of an expired value are not fetched, so the primary does not know whether it is complete.
           expect(found === 'expired' ? ['expired', 'miss'] : [found]).toContain(other.store.lookUp(key, store.clockMs));
-          if (found === 'hit') expect(toHex(other.store.entry.value())).toBe(toHex(store.entry.value()));
+          if (found === 'hit') expect(toLatin1(other.store.entry.value())).toBe(toLatin1(store.entry.value()));
           const exists = witness.find(witness.hash.keyTag(key, 0, key.length), key, 0, key.length) !== 0;
           if (found !== 'miss' || !exists) continue;
           broken++;
@@ -185,8 +185,8 @@ function scanAll(primary: DecidingPrimary, from: PartitionStore): Map<string, st
     const page = decisions.read(request, store.clockMs);
     if (page.type !== 'scan') throw new Error('a scan is answered by a page');
     for (const { key, value } of page.entries) {
-      expect(found.has(toHex(key))).toBe(false);
-      found.set(toHex(key), toHex(value));
+      expect(found.has(toLatin1(key))).toBe(false);
+      found.set(toLatin1(key), toLatin1(value));
     }
     expect(page.cursor.length === 0 || !bytesEqual(page.cursor, cursor)).toBe(true);
     cursor = page.cursor;

@@ -2,7 +2,7 @@
  * The reference model that the segment store is compared with: a plain Map, without memory management or a memory
  * limit.
  */
-import { toHex } from '../../../src/base/bytes.js';
+import { toLatin1 } from '../../../src/base/bytes.js';
 import type { Condition, LookUp } from '../../../src/core/store/segments/store-options.js';
 
 export interface ModelEntry {
@@ -17,13 +17,13 @@ export class MapModel {
   private clock = 0;
 
   get(key: Uint8Array, nowMs: number): ModelEntry | undefined {
-    const entry = this.entries.get(toHex(key));
+    const entry = this.entries.get(toLatin1(key));
     return entry !== undefined && !isOver(entry, Math.max(nowMs, this.clock)) ? entry : undefined;
   }
 
   /** Returns the possible results of a lookup. An expired value may have been swept already. */
   allowedLookUps(key: Uint8Array, nowMs: number): readonly LookUp[] {
-    const entry = this.entries.get(toHex(key));
+    const entry = this.entries.get(toLatin1(key));
     if (entry === undefined) return ['miss'];
     return isOver(entry, Math.max(nowMs, this.clock)) ? ['expired', 'miss'] : ['hit'];
   }
@@ -31,14 +31,14 @@ export class MapModel {
   set(key: Uint8Array, value: Uint8Array, version: number, nowMs: number, expiresAtMs: number, condition?: Condition) {
     this.tick(nowMs);
     if (condition !== undefined && !this.holds(key, condition)) return false;
-    this.entries.set(toHex(key), { key: key.slice(), value: value.slice(), version, expiresAtMs });
+    this.entries.set(toLatin1(key), { key: key.slice(), value: value.slice(), version, expiresAtMs });
     return true;
   }
 
   setExpiry(key: Uint8Array, expiresAtMs: number, version: number, nowMs: number): boolean {
     this.tick(nowMs);
     const entry = this.get(key, nowMs);
-    if (entry !== undefined) this.entries.set(toHex(key), { ...entry, version, expiresAtMs });
+    if (entry !== undefined) this.entries.set(toLatin1(key), { ...entry, version, expiresAtMs });
     return entry !== undefined;
   }
 
@@ -46,7 +46,7 @@ export class MapModel {
     this.tick(nowMs);
     const entry = this.get(key, nowMs);
     if (entry !== undefined && condition !== undefined && !this.holds(key, condition)) return false;
-    this.entries.delete(toHex(key));
+    this.entries.delete(toLatin1(key));
     return entry !== undefined;
   }
 
@@ -56,7 +56,7 @@ export class MapModel {
 
   /** Under a memory limit the store may evict any value, which shows as a miss. */
   forget(key: Uint8Array): void {
-    this.entries.delete(toHex(key));
+    this.entries.delete(toLatin1(key));
   }
 
   live(): ModelEntry[] {

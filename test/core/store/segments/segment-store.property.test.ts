@@ -147,7 +147,7 @@ class ModelRun {
       const done = this.store.setExpiry(name, expiresAtMs, ++this.version, this.nowMs);
       // Freeing memory for it may have evicted the value itself.
       if (!done && this.store.limiter.policy !== 'noeviction') this.syncEvicted();
-      expect(this.model.setExpiry(name, expiresAtMs, this.version, this.nowMs)).toBe(done);
+      expectSame(this.model.setExpiry(name, expiresAtMs, this.version, this.nowMs), done);
     });
     this.syncEvicted();
   }
@@ -226,7 +226,7 @@ function auditStore(store: SegmentStore): void {
   for (const segment of partition.table.all()) {
     live += segment.liveBytes;
     charged += segment.chargedBytes;
-    expect(segment.liveBytes).toBeLessThanOrEqual(segment.length);
+    expectAtMost(segment.liveBytes, segment.length);
   }
   expect(partition.table.liveBytes).toBe(live);
   expect(partition.table.chargedBytes).toBe(charged);

@@ -7,6 +7,7 @@
  * by a permutation that is the same for all shards. This holds because encoding XORs the bytes at the same offset in
  * all packets, and bands only determine which bytes share an offset.
  */
+import { createCipheriv } from 'node:crypto';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { concatBytes } from '../../../../src/base/bytes.js';
@@ -15,8 +16,9 @@ import { ErasureCodec } from '../../../../src/core/erasure/erasure-codec.js';
 import { loopKernel } from '../../../../src/core/erasure/xor-kernel.js';
 import { chooseKernel } from '../../../../src/platform/threads/codec-pool/xor-kernels.js';
 import { contextBytes } from '../../../core/erasure/context-bytes.js';
-import { emptyShards, randomShards } from '../../../core/erasure/shards.js';
+import { emptyShards } from '../../../core/erasure/shards.js';
 import { runs, IS_EXHAUSTIVE } from '../../../support/effort.js';
+import { noise } from '../../../support/noise.js';
 import { encodeByAddon, loadAddon } from './reed-solomon-addon.js';
 
 const KERNELS = [chooseKernel().kernel, loopKernel];
@@ -68,19 +70,23 @@ function fromBands(code: ErasureCode, shard: Uint8Array): Uint8Array {
   );
 }
 
-async function expectIdentity(k: number, m: number, shardBytes: number, seed: number): Promise<void> {
+/** Returns a check for one code. Its calls share the codecs, which compile their schedules on first use. */
+function identityCheck(k: number, m: number): (shardBytes: number, seed: number) => Promise<void> {
   const code = erasureCode(k, m);
-  const data = randomShards(seed, k, shardBytes);
-  const byAddon = await encodeByAddon(k, m, Buffer.from(concatBytes(data)));
-  const expected = Array.from({ length: m }, (_, j) =>
-    fromBands(code, byAddon.subarray(j * shardBytes, (j + 1) * shardBytes)),
-  );
-  for (const kernel of KERNELS) {
-    const parity = emptyShards(m, shardBytes);
-    const moved = data.map((shard) => fromBands(code, shard));
-    new ErasureCodec(code, kernel).encode(moved, parity);
-    parity.forEach((shard, j) => expect(Buffer.compare(shard, expected[j] ?? shard.subarray(1))).toBe(0));
-  }
+  const codecs = KERNELS.map((kernel) => new ErasureCodec(code, kernel));
+  return async (shardBytes, seed) => {
+    const shardsOf = (bytes: Uint8Array, count: number): Uint8Array[] =>
+      Array.from({ length: count }, (_, i) => fromBands(code, bytes.subarray(i * shardBytes, (i + 1) * shardBytes)));
+    // The tests need 700 MB of random bytes, and a cipher is the fastest seeded source.
+    const data = createCipheriv('aes-128-ctr', noise(seed, 16), Buffer.alloc(16)).update(Buffer.alloc(k * shardBytes));
+    const moved = shardsOf(data, k);
+    const expected = shardsOf(await encodeByAddon(k, m, data), m);
+    for (const codec of codecs) {
+      const parity = emptyShards(m, shardBytes);
+      codec.encode(moved, parity);
+      parity.forEach((shard, j) => expect(Buffer.compare(shard, expected[j] ?? shard.subarray(1))).toBe(0));
+    }
+  };
 }
 
 const codes = Array.from({ length: 40 }, (_, i) => ({ k: 1 + (i % 10), m: 1 + Math.floor(i / 10) }));
@@ -103,16 +109,14 @@ describe('against @ronomon/reed-solomon', () => {
       fc.integer({ min: 1, max: 8192 }).map((eights) => eights * 8),
       fc.integer({ min: 3, max: 16 }).map((exponent) => 2 ** exponent),
     );
-    await fc.assert(
-      fc.asyncProperty(sizes, fc.nat(), (shardBytes, seed) => expectIdentity(k, m, shardBytes, seed)),
-      { numRuns: runs(25) },
-    );
+    await fc.assert(fc.asyncProperty(sizes, fc.nat(), identityCheck(k, m)), { numRuns: runs(25) });
   });
 
   const some = codes.filter((_, i) => IS_EXHAUSTIVE || i % 7 === 0);
   it.each(some)('RS($k,$m) encodes the same bytes at the large sizes, bands moved to ours', async ({ k, m }) => {
+    const expectIdentity = identityCheck(k, m);
     for (const shardBytes of [2 ** 17, 2 ** 18, 2 ** 20, 2 ** 20 - 8, 9 * 2 ** 15]) {
-      await expectIdentity(k, m, shardBytes, k * m + shardBytes);
+      await expectIdentity(shardBytes, k * m + shardBytes);
     }
   });
 
