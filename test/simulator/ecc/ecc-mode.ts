@@ -343,11 +343,12 @@ export class EccMode implements SimMode, EccCluster {
     for (const proc of this.running) {
       if (!proc.takeHasRun()) continue;
       this.limits.check(proc);
-      this.sealed.check(proc);
-      this.logs.check(proc);
+      const partitions = proc.states();
+      this.sealed.check(partitions);
+      this.logs.check(proc, partitions);
       this.powerCuts.check(proc);
-      this.releases.check(proc);
-      this.states.check(proc);
+      this.releases.check(proc, partitions);
+      this.states.check(proc, partitions);
       this.parity.check(proc);
       this.segmentFlips.check(proc);
       if (this.map.history !== undefined) this.flips.pruneDropped(proc);

@@ -81,8 +81,8 @@ export class LogChecker {
   }
 
   /** Runs after each event-loop iteration of the node. */
-  check(proc: EccProcess): void {
-    for (const partition of proc.states()) this.checkPartition(proc, partition);
+  check(proc: EccProcess, partitions: readonly PartitionView[]): void {
+    for (const partition of partitions) this.checkPartition(proc, partition);
   }
 
   onEnded(proc: EccProcess): void {

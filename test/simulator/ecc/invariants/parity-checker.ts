@@ -102,8 +102,10 @@ export class ParityChecker {
 }
 
 function progressOf(proc: EccProcess, group: number, parity: ParityShards): string {
-  const applied = Array.from({ length: proc.kOf(group) }, (_, position) => proc.state(group, position)?.appliedIndex);
-  return `${applied.join()} ${parity.owed().length}`;
+  let progress = `${parity.owed().length}`;
+  for (let position = 0, k = proc.kOf(group); position < k; position++)
+    progress += ` ${proc.state(group, position)?.appliedIndex}`;
+  return progress;
 }
 
 function stripesOf(parity: ParityShards, k: number): ReadonlySet<number> {

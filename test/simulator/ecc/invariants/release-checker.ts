@@ -31,8 +31,8 @@ export class ReleaseChecker {
   }
 
   /** Runs after each event-loop iteration of the node. */
-  check(proc: EccProcess): void {
-    for (const partition of proc.states()) {
+  check(proc: EccProcess, partitions: readonly PartitionView[]): void {
+    for (const partition of partitions) {
       const { replica, position, state } = partition;
       if (replica.primary(position) === undefined) this.releasing.delete(state);
       else this.checkPrimary(proc, partition);

@@ -7,7 +7,7 @@ import { visitEntry } from '../../../../src/core/replication/codecs/entry-codec.
 import type { PartitionState } from '../../../../src/core/replication/partition-state.js';
 import { hashBytes } from '../../../../src/core/store/segments/byte-hash.js';
 import { type Location, offsetOf, segmentOf } from '../../../../src/core/store/segments/layout.js';
-import type { EccProcess } from '../ecc-process.js';
+import type { PartitionView } from '../ecc-process.js';
 
 interface StoredRecord {
   readonly offset: number;
@@ -25,8 +25,8 @@ export class SealedSegments {
   }
 
   /** Runs after each event-loop iteration of the node, when a primary still has the bytes that it has sealed. */
-  check(proc: EccProcess): void {
-    for (const { name, replica, position, state } of proc.states()) {
+  check(partitions: readonly PartitionView[]): void {
+    for (const { name, replica, position, state } of partitions) {
       if (replica.primary(position) === undefined) continue;
       if (this.lastIndexSeen.get(state) === state.log.lastIndex) continue;
       this.lastIndexSeen.set(state, state.log.lastIndex);

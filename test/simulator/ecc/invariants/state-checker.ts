@@ -36,8 +36,8 @@ export class StateChecker {
     return this.compared;
   }
 
-  check(proc: EccProcess): void {
-    for (const partition of proc.states()) {
+  check(proc: EccProcess, partitions: readonly PartitionView[]): void {
+    for (const partition of partitions) {
       const { state } = partition;
       if (this.lastChecked.get(state) === state.appliedIndex || !isComparable(partition)) continue;
       this.lastChecked.set(state, state.appliedIndex);
