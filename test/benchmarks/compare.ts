@@ -17,9 +17,9 @@ import { resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { Cluster, Redis } from 'ioredis';
-import { reasonOf } from '../../src/base/errors.js';
 import { isMode } from '../../src/base/ids.js';
 import { cpuSecondsOf } from '../../src/bench/measure/proc.js';
+import { measureRounds } from '../../src/bench/measure/rounds.js';
 import { EtcdCluster, etcdVersion } from '../../src/bench/rivals/etcd.js';
 import { memcachedVersion, startMemcached } from '../../src/bench/rivals/memcached.js';
 import { type BenchSystem, versionOf } from '../../src/bench/rivals/rival.js';
@@ -28,9 +28,8 @@ import { untilStopped } from '../../src/bench/run/stop-signals.js';
 import { checkValueBytes } from '../../src/bench/workload/entries.js';
 import type * as Library from '../../src/index.js';
 import { TestCa } from '../support/certificates.js';
-import { runOf, sendByIoredis, sendEach } from './compare/clients.js';
-import { type Load, measure, type Target } from './compare/rounds.js';
-import { warnings, resultTable } from './compare/table.js';
+import { loadTables } from './compare/table.js';
+import { clientTarget, generatorTarget, type Load, sendByIoredis, sendEach, type Target } from './compare/targets.js';
 import { Generator, runBenchmark } from './redis/generator.js';
 import { asClusterClients, startDcache, startRedis, type System } from './redis/systems.js';
 import { parseFlags } from './shared/command-line.js';
@@ -71,12 +70,13 @@ function readFlags() {
     const [lanes = 1, depth = 1] = text.split('x').map((part) => countOf('loads', part));
     return (['set', 'get'] as const).map((operation) => ({ operation, lanes, depth }));
   });
-  const plan = { loads, rounds: countOf('rounds'), lapMs: countOf('ms'), warmUpMs: countOf('warm-up-ms') };
+  const plan = { loads, rounds: countOf('rounds'), roundMs: countOf('ms'), warmUpMs: countOf('warm-up-ms') };
   return { ...values, mode, plan, keys: countOf('keys'), valueBytes: checkValueBytes(countOf('value-bytes')) };
 }
 
 async function startTargets(flags: Flags, signal: AbortSignal): Promise<Target[]> {
   const { mode, clients, keys, valueBytes } = flags;
+  const options = { keys, valueBytes, signal };
   const targets: Target[] = [];
   const generator = new Generator(fileURLToPath(import.meta.url));
   const authority = flags.tls ? await TestCa.make() : undefined;
@@ -92,24 +92,10 @@ async function startTargets(flags: Flags, signal: AbortSignal): Promise<Target[]
     if (clients) {
       const client = connect(endpoints[0]?.port ?? 0);
       cleanups.push(() => client.disconnect());
-      targets.push({ name: `${name}, ioredis`, run: runOf(sendByIoredis(client, replicas), pids, keys, valueBytes) });
-      return;
+      targets.push(clientTarget(`${name}, ioredis`, sendByIoredis(client, replicas), pids, options));
+    } else {
+      targets.push(generatorTarget(generator, system, options));
     }
-    const run: Target['run'] = ({ operation, lanes, depth }, random) => {
-      const lap = {
-        endpoints,
-        pids,
-        shape: { operation, valueBytes, replicas },
-        connections: lanes,
-        depth,
-        keys,
-        random,
-      };
-      return generator.run(lap, signal).catch((cause: unknown) => {
-        throw new Error(`${name}: ${reasonOf(cause)}${system.lastOutput()}`, { cause });
-      });
-    };
-    targets.push({ name, run });
   };
   const addDcache = async (name: string, folder: string): Promise<void> => {
     const dcache = { ...(await startDcache(mode, tls, resolve(folder, 'bin/dcache'))), name };
@@ -120,7 +106,7 @@ async function startTargets(flags: Flags, signal: AbortSignal): Promise<Target[]
     const library = (await import(pathToFileURL(resolve(folder, 'dist/index.js')).href)) as typeof Library;
     const client = new library.DcacheClient({ endpoints: dcache.cluster.endpoints, codec: library.bufferCodec });
     cleanups.push(() => client.close());
-    targets.push({ name: `${name}, Node.js client`, run: runOf(sendEach(client), dcache.pids, keys, valueBytes) });
+    targets.push(clientTarget(`${name}, Node.js client`, sendEach(client), dcache.pids, options));
   };
   const addContender = (contender: BenchSystem): void => {
     cleanups.push(() => contender.close());
@@ -128,7 +114,7 @@ async function startTargets(flags: Flags, signal: AbortSignal): Promise<Target[]
       set: (key, value) => contender.set(Buffer.from(key), value),
       get: (key) => contender.get(Buffer.from(key)),
     });
-    targets.push({ name: contender.name, run: runOf(send, contender.pids, keys, valueBytes) });
+    targets.push(clientTarget(contender.name, send, contender.pids, options));
   };
 
   await addDcache('dcache', '.');
@@ -150,11 +136,22 @@ async function startTargets(flags: Flags, signal: AbortSignal): Promise<Target[]
 
 async function measureLoads(flags: Flags, signal: AbortSignal): Promise<string[]> {
   const { plan, mode, keys, valueBytes } = flags;
-  const rows = await measure(await startTargets(flags, signal), plan, signal);
+  const targets = await startTargets(flags, signal);
+  for (const target of targets) {
+    console.error(`filling ${target.name}`);
+    await target.fill();
+  }
+  const scenarios = plan.loads.flatMap((load) => targets.map((target) => ({ target, load })));
+  let turn = 0;
+  const rows = await measureRounds(scenarios, plan, signal, ({ target, load }, round, ms) => {
+    if (turn++ % scenarios.length === 0) console.error(round === 0 ? 'warming up' : `round ${round} of ${plan.rounds}`);
+    return target.run(load, { seed: round, ms });
+  });
+  const rowsOf = (load: Load): typeof rows => rows.filter((row) => row.load === load);
   return [
-    `${resultTable(rows)}\n`,
-    ...warnings(rows),
-    `Medians of ${plan.rounds} rounds of ${plan.lapMs} ms; ${mode} mode, ${keys} keys, values of ${valueBytes} bytes.`,
+    ...plan.loads.map((load) => `${loadTables(load, rowsOf(load))}\n`),
+    `Medians of ${plan.rounds} rounds of ${plan.roundMs} ms; ${mode} mode, ${keys} keys, values of ${valueBytes} bytes.`,
+    'The minimum and maximum are in brackets.',
     'Loads are senders x pipeline depth. Latency is per pipeline, and CPU time covers all processes of a system.',
   ];
 }

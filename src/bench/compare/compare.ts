@@ -3,8 +3,8 @@
  * All systems stay up throughout and are idle outside their rounds. The clients run on the same machine.
  */
 import { resolveShape } from '../cluster/shape.js';
-import { cpuSecondsOf, residentBytesOf } from '../measure/proc.js';
-import { measureRounds, type Scenario, type ScenarioResult } from '../measure/rounds.js';
+import { residentBytesOf } from '../measure/proc.js';
+import { figuresOf, measureRounds, type RoundsPlan, type Sample, sampleClients } from '../measure/rounds.js';
 import { OVERLAP_RULE } from '../measure/statistics.js';
 import {
   type CompareReport,
@@ -26,15 +26,11 @@ import { KeySpace, RequestStream } from '../workload/request-stream.js';
 import type { Workload } from '../workload/workloads.js';
 import type { SystemName } from './systems.js';
 
-export interface ComparePlan {
+export interface ComparePlan extends RoundsPlan {
   readonly workload: Workload;
   readonly k: number;
   readonly m: number;
   readonly clients: number;
-  readonly rounds: number;
-  readonly roundMs: number;
-  /** The duration of the load on each system before its first round. */
-  readonly warmUpMs: number;
   readonly seed: number;
   readonly systems: readonly SystemName[];
   readonly command: string;
@@ -84,21 +80,19 @@ export async function compare(plan: ComparePlan, events: CompareEvents, signal: 
       await pause(SETTLE_MS, signal);
       const held = await contender.heldBytes();
       const grown = residentBytesOf(contender.pids) - emptyResident;
-      loaded.push({ contender, system, heldBytes: held, grownBytes: grown });
+      loaded.push({ contender, system, heldBytes: held, grownBytes: grown, send: senderOf(contender, plan, values) });
     }
-    const scenarios = loaded.map(({ contender }) => scenarioOf(contender, plan, values));
     events.print(`warming up for ${plan.warmUpMs / 1000} s each`);
     let turn = 0;
-    const results = await measureRounds(scenarios, { ...plan, signal }, (round, { system }) =>
-      events.onProgress(turn++, plan.rounds * scenarios.length, `round ${round} of ${plan.rounds}: ${system}`),
-    );
+    const results = await measureRounds(loaded, plan, signal, ({ contender, send }, round, ms) => {
+      const note = `round ${round} of ${plan.rounds}: ${contender.name}`;
+      if (round > 0) events.onProgress(turn++, plan.rounds * loaded.length, note);
+      return sampleClients(contender.pids, { lanes: plan.clients, depth: 1, ms, signal }, send);
+    });
     await pause(SETTLE_MS, signal);
     const systems: ComparedSystem[] = [];
-    for (const [i, result] of results.entries()) {
-      const each = loaded[i];
-      if (each !== undefined)
-        systems.push({ ...describe(each, result, plan), memoryAfter: await memoryOf(each.contender) });
-    }
+    for (const each of results)
+      systems.push({ ...describe(each, each.samples, plan), memoryAfter: await memoryOf(each.contender) });
     const { name, mix, distribution, keys, valueBytes } = plan.workload;
     return {
       schema: COMPARE_SCHEMA,
@@ -124,6 +118,7 @@ interface Loaded {
   readonly system: SystemName;
   readonly heldBytes: number;
   readonly grownBytes: number;
+  readonly send: () => Promise<unknown>;
 }
 
 function start(
@@ -160,17 +155,11 @@ async function load(
   );
 }
 
-/** Builds the scenario for a system. Every system gets the same requests in the same order. */
-function scenarioOf(contender: BenchSystem, { workload, clients, seed }: ComparePlan, values: Values): Scenario {
+/** Returns a function that sends the next request. Every system gets the same requests in the same order. */
+function senderOf(contender: BenchSystem, { workload, seed }: ComparePlan, values: Values): Loaded['send'] {
   const keys = new KeySpace(workload.keys);
   const stream = new RequestStream(workload, keys, seed);
-  return {
-    system: contender.name,
-    operation: workload.name,
-    inFlight: clients,
-    send: () => execute(contender, stream.next(), values, keys),
-    cpuSeconds: () => cpuSecondsOf(contender.pids),
-  };
+  return () => execute(contender, stream.next(), values, keys);
 }
 
 async function memoryOf(contender: BenchSystem): Promise<ComparedMemory> {
@@ -182,7 +171,7 @@ async function memoryOf(contender: BenchSystem): Promise<ComparedMemory> {
 
 function describe(
   { contender, system, heldBytes, grownBytes }: Loaded,
-  result: ScenarioResult,
+  samples: readonly Sample[],
   plan: ComparePlan,
 ): ComparedSystem {
   const { name, version, tolerates, processes } = contender;
@@ -192,12 +181,7 @@ function describe(
     version,
     tolerates,
     processes,
-    rounds: result.rounds.map(({ perSecond, p50Ms, p99Ms, cpuSecondsPerMillion = 0 }) => ({
-      perSecond,
-      p50Ms,
-      p99Ms,
-      cpuMicrosPerOperation: cpuSecondsPerMillion,
-    })),
+    rounds: samples.map(figuresOf),
     bytesPerEntry: heldBytes / plan.workload.keys,
     residentGrowthPerEntry: grownBytes / plan.workload.keys,
   };

@@ -2,7 +2,7 @@
 import { DcacheError } from '../../base/errors.js';
 
 /**
- * The systems, in the order in which they start and run their rounds. `redis-wait` is Redis with m replicas and a WAIT
+ * The systems, in the order in which they are started and reported. `redis-wait` is Redis with m replicas and a WAIT
  * m shared by concurrent SETs. `redis-wait-each` is the same, but with one connection per client and one WAIT per SET.
  */
 export const SYSTEMS = ['ecc', 'raft', 'redis', 'redis-wait', 'redis-wait-each', 'memcached', 'etcd'] as const;

@@ -2,125 +2,98 @@
  * Compares systems on a noisy machine by alternating short closed-loop rounds, so that a slow period affects all of
  * them. The result is the median of the rounds. statistics.ts decides whether two results are comparable.
  */
+import type { ComparedRound } from '../report/compare-report.js';
 import { Latencies } from './latencies.js';
 import { closedLoop } from './load.js';
-import { median } from './statistics.js';
+import { cpuSecondsOf } from './proc.js';
 
-/**
- * Sends one request and resolves with its reply.
- * @param n An increasing counter that selects the key.
- */
-export type Send = (n: number) => Promise<unknown>;
-
-/** One case to measure: a system, an access path, an operation and a number of requests in flight. */
-export interface Scenario {
-  readonly system: string;
-  readonly operation: string;
-  readonly inFlight: number;
-  readonly send: Send;
-  /** Returns the CPU time used so far by all processes of the system, in seconds. */
-  readonly cpuSeconds?: () => number;
-}
-
-export interface Round {
-  readonly perSecond: number;
+/** The measurements of one system in one round. */
+export interface Sample {
+  /** The number of successful requests. */
+  readonly answered: number;
+  readonly seconds: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
-  /** The system's CPU seconds per million requests, or undefined if CPU time is not measured. */
-  readonly cpuSecondsPerMillion: number | undefined;
-}
-
-export interface ScenarioResult {
-  readonly system: string;
-  readonly operation: string;
-  readonly inFlight: number;
-  readonly rounds: readonly Round[];
-  /** The median throughput of the rounds. */
-  readonly perSecond: number;
-  /** The latency percentiles over all rounds, in ms. */
-  readonly p50Ms: number;
-  readonly p99Ms: number;
-  readonly p999Ms: number;
-  /** The CPU seconds per million requests over all rounds. */
-  readonly cpuSecondsPerMillion: number | undefined;
+  /** The CPU time of all processes of the system. */
+  readonly systemCpuSeconds: number;
+  /** The CPU time of the process that sent the requests. */
+  readonly generatorCpuSeconds: number;
 }
 
 export interface RoundsPlan {
   readonly rounds: number;
   readonly roundMs: number;
-  /** How long each scenario runs under load before the first round. Defaults to a quarter of a round. */
-  readonly warmUpMs?: number;
-  readonly signal?: AbortSignal | undefined;
+  /** The duration of the unmeasured load on each system before the first round. */
+  readonly warmUpMs: number;
 }
 
-interface RoundSample {
-  readonly latencies: Latencies;
-  readonly requests: number;
-  readonly perSecond: number;
-  readonly cpuSeconds: number;
-}
-
-/** Runs the rounds. Rejects with the first failed request's error, or with the signal's reason on abort. */
-export async function measureRounds(
+/**
+ * Calls `run` for each scenario in each round, and returns the scenarios with their samples. Round 0 is the warm-up,
+ * whose samples are discarded. Rejects with the first error, or with the signal's reason on abort.
+ */
+export async function measureRounds<Scenario extends object, Result>(
   scenarios: readonly Scenario[],
-  { rounds, roundMs, warmUpMs = roundMs / 4, signal }: RoundsPlan,
-  onRound: (round: number, scenario: Scenario) => void,
-): Promise<ScenarioResult[]> {
-  for (const scenario of scenarios) await runRound(scenario, warmUpMs, signal);
-  const samples = scenarios.map((): RoundSample[] => []);
-  for (let round = 1; round <= rounds; round++) {
-    for (const [i, scenario] of scenarios.entries()) {
-      onRound(round, scenario);
-      samples[i]?.push(await runRound(scenario, roundMs, signal));
+  { rounds, roundMs, warmUpMs }: RoundsPlan,
+  signal: AbortSignal,
+  run: (scenario: Scenario, round: number, ms: number) => Promise<Result>,
+): Promise<(Scenario & { readonly samples: readonly Result[] })[]> {
+  const measured = scenarios.map((scenario) => ({ ...scenario, samples: new Array<Result>() }));
+  for (let round = 0; round <= rounds; round++) {
+    // The order alternates, because a scenario inherits some background work from the one before it.
+    for (const scenario of round % 2 === 0 ? measured : measured.toReversed()) {
+      const sample = await run(scenario, round, round === 0 ? warmUpMs : roundMs);
+      signal.throwIfAborted();
+      if (round > 0) scenario.samples.push(sample);
     }
   }
-  return scenarios.map((scenario, i) => resultOf(scenario, samples[i] ?? []));
+  return measured;
 }
 
-async function runRound(
-  { inFlight, send, cpuSeconds = () => 0 }: Scenario,
-  roundMs: number,
-  signal: AbortSignal | undefined,
-): Promise<RoundSample> {
-  const latencies = new Latencies();
-  const cpuBefore = cpuSeconds();
-  const startedAtMs = performance.now();
-  let requests = 0;
-  await closedLoop(inFlight, { endsAtMs: startedAtMs + roundMs, signal }, async (sentAtMs) => {
-    await send(requests++);
-    latencies.record(performance.now() - sentAtMs);
-  });
-  signal?.throwIfAborted();
-  const perSecond = (requests / (performance.now() - startedAtMs)) * 1000;
-  return { latencies, requests, perSecond, cpuSeconds: cpuSeconds() - cpuBefore };
-}
-
-function resultOf(
-  { system, operation, inFlight, cpuSeconds }: Scenario,
-  samples: readonly RoundSample[],
-): ScenarioResult {
-  const all = new Latencies();
-  for (const { latencies } of samples) all.add(latencies);
-  const perMillion = (seconds: number, requests: number): number | undefined =>
-    cpuSeconds === undefined ? undefined : (seconds * 1e6) / requests;
-  const sum = (of: (lap: RoundSample) => number): number => samples.reduce((total, lap) => total + of(lap), 0);
+/** Measures the processes `pids` while `load` runs and records its requests in `tally`. */
+export async function sampleDuring(
+  pids: readonly number[],
+  tally: { readonly answered: number; readonly latencies: Latencies },
+  load: () => Promise<void>,
+): Promise<Sample> {
+  const [systemBefore, generatorBefore, startedAtMs] = [cpuSecondsOf(pids), process.cpuUsage(), performance.now()];
+  await load();
+  const seconds = (performance.now() - startedAtMs) / 1000;
+  const { user, system } = process.cpuUsage(generatorBefore);
   return {
-    system,
-    operation,
-    inFlight,
-    rounds: samples.map((lap) => ({
-      perSecond: lap.perSecond,
-      p50Ms: lap.latencies.at(50),
-      p99Ms: lap.latencies.at(99),
-      cpuSecondsPerMillion: perMillion(lap.cpuSeconds, lap.requests),
-    })),
-    perSecond: Math.round(median(samples.map(({ perSecond }) => perSecond))),
-    p50Ms: all.at(50),
-    p99Ms: all.at(99),
-    p999Ms: all.at(99.9),
-    cpuSecondsPerMillion: perMillion(
-      sum((lap) => lap.cpuSeconds),
-      sum(({ requests }) => requests),
-    ),
+    answered: tally.answered,
+    seconds,
+    p50Ms: tally.latencies.at(50),
+    p99Ms: tally.latencies.at(99),
+    systemCpuSeconds: cpuSecondsOf(pids) - systemBefore,
+    generatorCpuSeconds: (user + system) / 1e6,
   };
+}
+
+export interface ClientLoad {
+  /** The number of concurrent senders. */
+  readonly lanes: number;
+  /** The number of requests in each call of `send`. Latency is recorded per call. */
+  readonly depth: number;
+  readonly ms: number;
+  readonly signal: AbortSignal;
+}
+
+/** Measures the processes `pids` under a closed loop of `send`. Rejects with the first failed request's error. */
+export function sampleClients(
+  pids: readonly number[],
+  { lanes, depth, ms, signal }: ClientLoad,
+  send: () => Promise<unknown>,
+): Promise<Sample> {
+  const tally = { answered: 0, latencies: new Latencies() };
+  return sampleDuring(pids, tally, () =>
+    closedLoop(lanes, { endsAtMs: performance.now() + ms, signal }, async (sentAtMs) => {
+      await send();
+      tally.latencies.record(performance.now() - sentAtMs);
+      tally.answered += depth;
+    }),
+  );
+}
+
+export function figuresOf({ answered, seconds, p50Ms, p99Ms, systemCpuSeconds }: Sample): ComparedRound {
+  return { perSecond: answered / seconds, p50Ms, p99Ms, cpuMicrosPerOperation: (systemCpuSeconds * 1e6) / answered };
 }

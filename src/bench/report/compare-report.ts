@@ -21,7 +21,7 @@ export interface CompareReport {
   readonly warmUpMs: number;
   /** A description of when a ratio is reported. */
   readonly rule: string;
-  /** The systems in the order of their rounds. Ratios are relative to the first. */
+  /** The systems in the order in which they were started. Ratios are relative to the first. */
   readonly systems: readonly ComparedSystem[];
 }
 

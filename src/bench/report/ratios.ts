@@ -7,25 +7,28 @@ import { ratioOf } from '../measure/statistics.js';
 import type { ComparedRound, ComparedSystem, CompareReport } from './compare-report.js';
 
 export const RATIO_COLUMNS = ['ops/s', 'p50', 'p99', 'CPU per op', 'bytes per entry'] as const;
+const RATIO_FIGURES = ['perSecond', 'p50Ms', 'p99Ms', 'cpuMicrosPerOperation'] as const;
 
 /** Returns one row for each of the other systems: its name, then one cell per column. */
 export function ratioRows({ systems }: Pick<CompareReport, 'systems'>): string[][] {
   const [first, ...others] = systems;
   if (first === undefined) return [];
-  return others.map((other) => {
-    const of = (get: (round: ComparedRound) => number): string => {
-      const ratio = ratioOf(first.rounds.map(get), other.rounds.map(get));
-      return ratio === undefined ? 'overlap' : formatRatio(ratio);
-    };
-    return [
-      other.name,
-      of(({ perSecond }) => perSecond),
-      of(({ p50Ms }) => p50Ms),
-      of(({ p99Ms }) => p99Ms),
-      of(({ cpuMicrosPerOperation }) => cpuMicrosPerOperation),
-      memoryRatio(first, other, ({ bytesPerEntry }) => bytesPerEntry),
-    ];
-  });
+  return others.map((other) => [
+    other.name,
+    ...RATIO_FIGURES.map((figure) => roundsRatio(first.rounds, other.rounds, figure)),
+    memoryRatio(first, other, ({ bytesPerEntry }) => bytesPerEntry),
+  ]);
+}
+
+/** Formats the ratio of the medians of a figure, or "overlap" if the rounds do not separate them. */
+export function roundsRatio(
+  one: readonly ComparedRound[],
+  other: readonly ComparedRound[],
+  figure: keyof ComparedRound,
+): string {
+  const of = (round: ComparedRound): number => round[figure];
+  const ratio = ratioOf(one.map(of), other.map(of));
+  return ratio === undefined ? 'overlap' : formatRatio(ratio);
 }
 
 export const RESIDENT_COLUMNS = ['data held', 'resident', 'ratio'] as const;

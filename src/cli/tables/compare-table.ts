@@ -17,25 +17,27 @@ function headline({ workload, clients, systems, roundMs, warmUpMs }: CompareRepo
   );
 }
 
+/**
+ * Formats the throughput, CPU time and latency of each system.
+ * @param cpuDigits The decimal places of the CPU time.
+ */
+export function roundsTables(systems: readonly Pick<ComparedSystem, 'name' | 'rounds'>[], cpuDigits = 0): string[] {
+  const rows = (...columns: (readonly [figure: keyof ComparedRound, digits: number])[]): Cell[][] =>
+    systems.map(({ name, rounds }) => [name, ...columns.map((column) => spread(rounds, ...column))]);
+  return [
+    narrowTable(['system', 'ops/s', 'CPU µs per op'], rows(['perSecond', 0], ['cpuMicrosPerOperation', cpuDigits])),
+    narrowTable(['system', 'p50 ms', 'p99 ms'], rows(['p50Ms', 2], ['p99Ms', 2])),
+  ];
+}
+
 /** Uses several tables, so that each fits in 80 columns. */
 function figuresTables({ systems }: CompareReport): string {
-  const rows = (cells: (system: ComparedSystem) => readonly Cell[]): Cell[][] =>
-    systems.map((system) => [system.name, ...cells(system)]);
   return [
-    narrowTable(
-      ['system', 'ops/s', 'CPU µs per op'],
-      rows(({ rounds }) => [
-        spread(rounds, ({ perSecond }) => perSecond, 0),
-        spread(rounds, ({ cpuMicrosPerOperation }) => cpuMicrosPerOperation, 0),
-      ]),
-    ),
-    narrowTable(
-      ['system', 'p50 ms', 'p99 ms'],
-      rows(({ rounds }) => [spread(rounds, ({ p50Ms }) => p50Ms, 2), spread(rounds, ({ p99Ms }) => p99Ms, 2)]),
-    ),
+    ...roundsTables(systems),
     narrowTable(
       ['system', 'tolerates', 'processes', 'bytes per entry', 'growth'],
-      rows(({ tolerates, processes, bytesPerEntry, residentGrowthPerEntry }) => [
+      systems.map(({ name, tolerates, processes, bytesPerEntry, residentGrowthPerEntry }) => [
+        name,
         tolerates === 0 ? 'none' : tolerates,
         processes,
         bytesPerEntry.toFixed(0),
@@ -46,8 +48,8 @@ function figuresTables({ systems }: CompareReport): string {
   ].join('\n\n');
 }
 
-function spread(rounds: readonly ComparedRound[], of: (round: ComparedRound) => number, digits: number): string {
-  const { median, least, most } = spreadOf(rounds.map(of));
+function spread(rounds: readonly ComparedRound[], figure: keyof ComparedRound, digits: number): string {
+  const { median, least, most } = spreadOf(rounds.map((round) => round[figure]));
   return `${median.toFixed(digits)} [${least.toFixed(digits)}, ${most.toFixed(digits)}]`;
 }
 

@@ -1,46 +1,37 @@
-import { describe, expect, it } from 'vitest';
-import { measureRounds, type Scenario } from '../../../src/bench/measure/rounds.js';
+import { setImmediate as nextIteration } from 'node:timers/promises';
+import { describe, expect, it, vi } from 'vitest';
+import { figuresOf, measureRounds, sampleClients } from '../../../src/bench/measure/rounds.js';
 
-/** Creates a system that replies at once and uses 2 ms of CPU time per request. */
-function system(name: string, order: string[]): Scenario {
-  let cpuSeconds = 0;
-  return {
-    system: name,
-    operation: 'get',
-    inFlight: 2,
-    cpuSeconds: () => cpuSeconds,
-    send: () => {
-      cpuSeconds += 0.002;
-      if (order.at(-1) !== name) order.push(name);
-      return new Promise((resolve) => setImmediate(resolve));
-    },
-  };
-}
+const PLAN = { rounds: 3, roundMs: 5, warmUpMs: 7 };
+const LOAD = { lanes: 2, depth: 3, ms: 5, signal: new AbortController().signal };
 
 describe('rounds', () => {
   it('of several systems alternate, after each has warmed up', async () => {
     const order: string[] = [];
-    const announced: string[] = [];
-    const scenarios = [system('a', order), system('b', order)];
-    const results = await measureRounds(scenarios, { rounds: 3, roundMs: 5 }, (round, { system: name }) =>
-      announced.push(`${round}${name}`),
-    );
-    expect(order).toEqual(['a', 'b', 'a', 'b', 'a', 'b', 'a', 'b']);
-    expect(announced).toEqual(['1a', '1b', '2a', '2b', '3a', '3b']);
-    for (const { rounds, perSecond, cpuSecondsPerMillion } of results) {
-      expect(rounds).toHaveLength(3);
-      expect(perSecond).toBeGreaterThan(0);
-      expect(cpuSecondsPerMillion).toBeCloseTo(2000);
-      for (const round of rounds) expect(round.cpuSecondsPerMillion).toBeCloseTo(2000);
-    }
+    const results = await measureRounds([{ name: 'a' }, { name: 'b' }], PLAN, LOAD.signal, ({ name }, round, ms) => {
+      order.push(`${name}${ms}`);
+      return Promise.resolve(`${round}${name}`);
+    });
+    expect(order).toEqual(['a7', 'b7', 'b5', 'a5', 'a5', 'b5', 'b5', 'a5']);
+    expect(results).toEqual([
+      { name: 'a', samples: ['1a', '2a', '3a'] },
+      { name: 'b', samples: ['1b', '2b', '3b'] },
+    ]);
+  });
+
+  it('count every request of a pipeline, and report CPU time per request', async () => {
+    const send = vi.fn(() => nextIteration());
+    const sample = await sampleClients([], LOAD, send);
+    expect(sample.answered).toBe(3 * send.mock.calls.length);
+    const figures = figuresOf({ ...sample, systemCpuSeconds: 0.002 * sample.answered });
+    expect(figures.perSecond).toBeGreaterThan(0);
+    expect(figures.cpuMicrosPerOperation).toBeCloseTo(2000);
   });
 
   it('stop at the first failed request, or on request', async () => {
-    const failing: Scenario = { ...system('a', []), send: () => Promise.reject(new Error('gone')) };
-    await expect(measureRounds([failing], { rounds: 1, roundMs: 5 }, () => undefined)).rejects.toThrow('gone');
-    const signal = AbortSignal.abort(new Error('enough'));
-    await expect(measureRounds([system('a', [])], { rounds: 1, roundMs: 5, signal }, () => undefined)).rejects.toThrow(
-      'enough',
-    );
+    const measure = (signal: AbortSignal, send: () => Promise<void>): Promise<unknown> =>
+      measureRounds([{}], PLAN, signal, () => sampleClients([], { ...LOAD, signal }, send));
+    await expect(measure(LOAD.signal, () => Promise.reject(new Error('gone')))).rejects.toThrow('gone');
+    await expect(measure(AbortSignal.abort(new Error('enough')), nextIteration)).rejects.toThrow('enough');
   });
 });

@@ -1,7 +1,7 @@
 /** Runs one lap of load on one system: a given number of connections, spread over its endpoints, for a given time. */
 import { Prng } from '../../../src/base/prng.js';
 import { Latencies } from '../../../src/bench/measure/latencies.js';
-import { cpuSecondsOf } from '../../../src/bench/measure/proc.js';
+import { type Sample, sampleDuring } from '../../../src/bench/measure/rounds.js';
 import { Lane, type Endpoint, type KeySource, type Tally } from './lane.js';
 import { type Mix, MixedRequests } from './mixed-requests.js';
 import { RequestBatch, type RequestShape } from './request-batch.js';
@@ -22,13 +22,7 @@ export interface Lap {
   readonly rate?: number | undefined;
 }
 
-export interface LapResult extends Omit<Tally, 'latencies'> {
-  readonly seconds: number;
-  readonly p50Ms: number;
-  readonly p99Ms: number;
-  readonly systemCpuSeconds: number;
-  readonly generatorCpuSeconds: number;
-}
+export type LapResult = Sample & Pick<Tally, 'failed' | 'failure'>;
 
 /** Longer than a WAIT may take. */
 const IDLE_TIMEOUT_MS = 15_000;
@@ -58,21 +52,9 @@ export async function runLap(lap: Lap): Promise<LapResult> {
   });
   try {
     await Promise.all(lanes.map(({ connected }) => connected));
-    const systemBefore = cpuSecondsOf(pids);
-    const generatorBefore = process.cpuUsage();
-    const startedAtMs = performance.now();
-    await withIdleTimeout(tally, Promise.all(lanes.map((lane) => lane.run())));
-    const seconds = (performance.now() - startedAtMs) / 1000;
-    const { user, system } = process.cpuUsage(generatorBefore);
-    const { latencies, ...counts } = tally;
-    return {
-      ...counts,
-      seconds,
-      p50Ms: latencies.at(50),
-      p99Ms: latencies.at(99),
-      systemCpuSeconds: cpuSecondsOf(pids) - systemBefore,
-      generatorCpuSeconds: (user + system) / 1e6,
-    };
+    const load = (): Promise<void> => withIdleTimeout(tally, Promise.all(lanes.map((lane) => lane.run())));
+    const sample = await sampleDuring(pids, tally, load);
+    return { ...sample, failed: tally.failed, failure: tally.failure };
   } finally {
     for (const lane of lanes) lane.close();
   }
