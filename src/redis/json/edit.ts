@@ -47,7 +47,7 @@ export function* rewrite(scanner: Scanner, root: Value, targets: readonly Value[
     }
     for (const index of own) {
       growth -= text.length;
-      const changed = change(rootOf(text), index);
+      const changed = change(rootOf(text, value.depth), index);
       text = changed instanceof Uint8Array ? changed : yield* changed;
       checkResultBytes((growth += text.length));
       if (scanner.spend(8 * VALUE_COST)) yield;
@@ -60,8 +60,7 @@ export function* rewrite(scanner: Scanner, root: Value, targets: readonly Value[
 
 /** Checks that the target may be replaced with a value of this depth. */
 export function checkDepth(target: Value, depth: number): void {
-  for (let outer = target.parent; outer !== undefined; outer = outer.parent) depth++;
-  if (depth > MAX_DEPTH) throw new JsonError(`recursion limit exceeded: more than ${MAX_DEPTH} levels`);
+  if (target.depth + depth > MAX_DEPTH) throw new JsonError(`recursion limit exceeded: more than ${MAX_DEPTH} levels`);
 }
 
 /** Returns the values that no other one contains, once each and in the order of the document. */

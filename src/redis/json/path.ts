@@ -3,6 +3,7 @@
  * values, which loses large integers and the order of numeric names.
  */
 import { isUtf8 } from 'node:buffer';
+import type { Paced } from '../../base/paced.js';
 import { formatNumber, parseNumber } from './numbers.js';
 import { rootOf, type Value } from './scanner.js';
 import { JsonError, quoted, SHORT_ESCAPES } from './syntax.js';
@@ -38,36 +39,49 @@ export interface Path {
 }
 
 const MAX_PATH_BYTES = 64 * 1024;
+/** Parsing this many characters takes a millisecond or two at most. */
+const CHARACTERS_PER_SLICE = 1_024;
 const NAME = / *([\w`~+#%$^/:\u0080-\uffff-]+)/y;
 const STRING = / *(?:"((?:[^"\\]|\\.)*)"|'((?:[^'\\]|\\.)*)')/sy;
 const INTEGER = / *-?(?:0|[1-9]\d*)/y;
 const ALL: Selector = { type: 'children', filter: undefined };
 
+export const isLegacyPath = (text: string): boolean => !/^\$(?:[.[]|$)/.test(text);
+
 /** @throws JsonError, which names the position. */
-export function parsePath(bytes: Buffer | undefined): Path {
+export function* parsePath(bytes: Buffer | undefined): Paced<Path> {
   if ((bytes?.length ?? 0) > MAX_PATH_BYTES) throw new JsonError(`a path may have at most ${MAX_PATH_BYTES} bytes`);
   const text = bytes?.toString() ?? '.';
   if (text.includes('\ufffd') && !isUtf8(bytes!)) throw new JsonError('a path must be valid UTF-8');
-  return text === '.' ? { isLegacy: true, steps: [] } : new PathParser('path', text).path();
+  return text === '.' ? { isLegacy: true, steps: [] } : yield* new PathParser('path', text).path(isLegacyPath(text));
 }
 
 class PathParser extends Tokens {
-  path(): Path {
-    const isLegacy = this.take(/\$(?=[.[]|$)/y) === undefined;
-    const steps = this.steps();
+  private pauseAt = CHARACTERS_PER_SLICE;
+
+  *path(isLegacy: boolean): Paced<Path> {
+    if (!isLegacy) this.at++;
+    const steps = yield* this.steps();
     if (isLegacy && steps.length === 0) this.fail('expected a name');
     this.expect(/ *$/y, '`.` or `[`');
     return { isLegacy, steps };
   }
 
-  private steps(): readonly Step[] {
+  private takePause(): boolean {
+    if (this.at < this.pauseAt) return false;
+    this.pauseAt = this.at + CHARACTERS_PER_SLICE;
+    return true;
+  }
+
+  private *steps(): Paced<readonly Step[]> {
     const steps: Step[] = [];
     for (;;) {
       const dots = this.take(/ *(\.\.?)/y)?.[1];
       const mayBeBare = dots !== undefined || steps.length === 0;
-      const selector = this.bracket() ?? (mayBeBare ? this.bare() : undefined);
+      const selector = this.take(/ *\[/y) ? yield* this.bracket() : mayBeBare ? this.bare() : undefined;
       if (selector === undefined) return dots === undefined ? steps : this.fail('expected a name, `*` or `[`');
       steps.push({ selector, isDeep: dots === '..' });
+      if (this.takePause()) yield;
     }
   }
 
@@ -76,19 +90,18 @@ class PathParser extends Tokens {
     return name === undefined ? this.take(/ *\*/y) && ALL : { type: 'names', names: [quoted(name)] };
   }
 
-  private bracket(): Selector | undefined {
-    if (!this.take(/ *\[/y)) return undefined;
-    const selector = this.selector();
+  private *bracket(): Paced<Selector> {
+    const selector = yield* this.selector();
     this.expect(/ *]/y, '`]`');
     return selector;
   }
 
-  private selector(): Selector {
+  private *selector(): Paced<Selector> {
     if (this.take(/ *\*/y)) return ALL;
-    if (this.take(/ *\?/y)) return { type: 'children', filter: this.filter() };
-    if (this.take(/ *(?=["'])/y)) return { type: 'names', names: this.list(/ *,/y, () => this.string()) };
+    if (this.take(/ *\?/y)) return { type: 'children', filter: yield* this.filter() };
+    if (this.take(/ *(?=["'])/y)) return { type: 'names', names: yield* this.list(() => this.string()) };
     if (!this.take(/(?=[ \d-]*:)/y))
-      return { type: 'indexes', indexes: this.list(/ *,/y, () => Number(this.expect(INTEGER, 'an index')[0])) };
+      return { type: 'indexes', indexes: yield* this.list(() => Number(this.expect(INTEGER, 'an index')[0])) };
     const start = Number(this.take(INTEGER)?.[0] ?? 0);
     this.expect(/ *:/y, '`:`');
     const end = Number(this.take(INTEGER)?.[0] ?? Infinity);
@@ -108,35 +121,42 @@ class PathParser extends Tokens {
     return /\p{Surrogate}/u.test(text) ? this.fail('lone surrogate in an escape') : quoted(text);
   }
 
-  private list<Item>(separator: RegExp, parse: () => Item): readonly Item[] {
-    const items = [parse()];
-    while (this.take(separator)) items.push(parse());
+  private *list<Item>(parse: () => Item): Paced<readonly Item[]> {
+    const items: Item[] = [];
+    do {
+      items.push(parse());
+      if (this.takePause()) yield;
+    } while (this.take(/ *,/y));
     return items;
   }
 
-  private filter(): Filter {
-    const joined = (type: 'and' | 'or', filters: readonly Filter[]): Filter =>
-      filters.length === 1 ? filters[0]! : { type, filters };
-    const conjunction = (): Filter => joined('and', this.list(/ *&&/y, this.condition.bind(this)));
-    return this.nested(() => joined('or', this.list(/ *\|\|/y, conjunction)));
+  private *filter(type: 'and' | 'or' = 'or'): Paced<Filter> {
+    const filters: Filter[] = [];
+    if (type === 'or') this.nest(1);
+    do {
+      filters.push(yield* type === 'or' ? this.filter('and') : this.condition());
+      if (this.takePause()) yield;
+    } while (this.take(type === 'or' ? / *\|\|/y : / *&&/y));
+    if (type === 'or') this.nest(-1);
+    return filters.length === 1 ? filters[0]! : { type, filters };
   }
 
-  private condition(): Filter {
+  private *condition(): Paced<Filter> {
     if (this.take(/ *\(/y)) {
-      const filter = this.filter();
+      const filter = yield* this.filter();
       this.expect(/ *\)/y, '`)`');
       return filter;
     }
-    const left = this.term();
+    const left = yield* this.term();
     const operator = this.take(/ *([<>]=?|[=!]=|=~)/y)?.[1];
     return operator === undefined
       ? { type: 'exists', left }
-      : { type: 'compare', left, operator, right: this.term(operator === '=~') };
+      : { type: 'compare', left, operator, right: yield* this.term(operator === '=~') };
   }
 
-  private term(isPattern = false): Term {
+  private *term(isPattern = false): Paced<Term> {
     const origin = this.take(/ *([@$])/y)?.[1];
-    if (origin !== undefined) return { type: origin === '$' ? 'root' : 'current', steps: this.steps() };
+    if (origin !== undefined) return { type: origin === '$' ? 'root' : 'current', steps: yield* this.steps() };
     if (this.take(/ *(?=["'])/y)) return { type: 'literal', value: rootOf(this.string(isPattern)) };
     const [, word, number = ''] = this.expect(/ *(?:(true|false|null)|(-?\d+(?:\.\d+)?(?:[eE][+-]?\d+)?))/y, 'a value');
     return { type: 'literal', value: rootOf(Buffer.from(word ?? formatNumber(parseNumber(number)))) };

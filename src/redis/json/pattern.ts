@@ -11,6 +11,8 @@ const MAX_PATTERN_BYTES = 4_096;
 const MAX_STATES = 20_000;
 /** V8 takes up to a millisecond to compile each Unicode property of a class. */
 const MAX_CLASS_PROPERTIES = 32;
+/** It allows for more than a hundred distinct ranges or Unicode classes, which take up to 20 MB when compiled. */
+export const MAX_PATTERN_WEIGHT = 256 * 1024;
 const CHUNK_BYTES = 4_096;
 
 /** An empty string stands for either end of the subject. */
@@ -35,7 +37,7 @@ interface CharacterClass {
 type Fragment = (next: State) => State;
 
 export class Pattern {
-  /** Estimates its memory, as a number of selected values. */
+  /** Estimates its memory, in units of about 80 bytes. */
   readonly weight: number;
   private readonly start: State;
   private readonly classes: Iterator<CharacterClass, undefined>;
@@ -51,6 +53,7 @@ export class Pattern {
     this.classes = parser.classes.values();
     this.weight = 2 * parser.size;
     for (const each of parser.classes.values()) this.weight += isLarge(each) ? 2_000 : 50;
+    if (this.weight > MAX_PATTERN_WEIGHT) throw new JsonError('the regular expression has too many distinct classes');
     this.parseCost = 4 * VALUE_COST * (source.length + parser.size);
   }
 
@@ -191,7 +194,9 @@ class PatternParser extends Tokens {
       this.fail('lookaround and flags other than i, m and s are not supported');
     this.flags = ['i', 'm', 's'].filter((flag) => (outer + on).includes(flag) && !off.includes(flag)).join('');
     if (end === ')') return (next) => this.add(next);
-    const inner = this.nested(() => this.alternatives());
+    this.nest(1);
+    const inner = this.alternatives();
+    this.nest(-1);
     this.expect(/\)/y, '`)`');
     this.flags = outer;
     return inner;
@@ -209,7 +214,7 @@ class PatternParser extends Tokens {
   /** Translates a character or a class to V8's syntax. */
   private character(): string {
     const opening = this.take(/\[\^?/y)?.[0];
-    if (opening !== undefined) return this.nested(() => this.restOfClass(opening));
+    if (opening !== undefined) return this.restOfClass(opening);
     const letter = this.take(/\\([dsw])/iy)?.[1];
     if (letter !== undefined) return `[${letter < 'a' ? '^' : ''}${SHORT_CLASSES[letter.toLowerCase()]}]`;
     const [, prefix, short, name = short ?? ''] = this.take(/(\\p)(?:(\w)|\{([\w=]+)})/iy) ?? [];
@@ -221,12 +226,14 @@ class PatternParser extends Tokens {
   }
 
   private restOfClass(source: string): string {
+    this.nest(1);
     do {
       if (this.take(/&&|--|~~/y)) this.fail('operations on classes are not supported');
       const name = this.take(/\[:(\^?\w+):]/y)?.[1];
       source += name === undefined ? this.character() : (POSIX_CLASSES.get(name) ?? this.fail('unknown class'));
       if (this.take(/-(?![\]-])/y)) source += `-${this.character()}`;
     } while (!this.take(/]/y));
+    this.nest(-1);
     return `${source}]`;
   }
 }

@@ -23,7 +23,8 @@ export interface Value {
   readonly memberStart: number;
   readonly start: number;
   readonly end: number;
-  readonly parent: Value | undefined;
+  /** The number of containers around it. */
+  readonly depth: number;
   /** Its position within its parent. */
   readonly index: number;
 }
@@ -39,8 +40,8 @@ const KINDS: Readonly<Record<string, Kind>> = {
   n: 'null',
 };
 
-export function rootOf(document: Uint8Array): Value {
-  return { document, memberStart: 0, start: 0, end: document.length, parent: undefined, index: 0 };
+export function rootOf(document: Uint8Array, depth = 0): Value {
+  return { document, memberStart: 0, start: 0, end: document.length, depth, index: 0 };
 }
 
 export function kindOf({ document, start }: Value): Kind {
@@ -99,7 +100,7 @@ export class Scanner {
       }
       if (this.spend(VALUE_COST + at - from)) yield;
     }
-    return { document, memberStart, start, end: at, parent, index: (previous?.index ?? -1) + 1 };
+    return { document, memberStart, start, end: at, depth: parent.depth + 1, index: (previous?.index ?? -1) + 1 };
   }
 
   *find(parent: Value, isWanted: (child: Value) => boolean): Paced<Value | undefined> {

@@ -1,20 +1,24 @@
 /** Finds the values that a path selects. */
 import { LIMITS } from '../../base/limits.js';
 import type { Paced } from '../../base/paced.js';
+import { mapKeyOf } from './normalize.js';
 import { compareNumbers } from './numbers.js';
 import type { Filter, Selector, Step, Term } from './path.js';
-import { Pattern } from './pattern.js';
+import { MAX_PATTERN_WEIGHT, Pattern } from './pattern.js';
 import { hasChildren, kindOf, numberOf, type Scanner, textOf, type Value } from './scanner.js';
 import { JsonError, VALUE_COST } from './syntax.js';
 
-/** A result keeps its ancestors alive, and a filter its operands, so the number of results does not bound the memory. */
-const MAX_HELD_VALUES = 4 * LIMITS.maxAtomicItems;
+/**
+ * Unions and recursive descents multiply matches, each of which takes 80 bytes. A path may hold this many values, and
+ * one more for each byte of the document, so that only a large document can take much memory.
+ */
+const SPARE_VALUES = 256 * 1024;
 
 export function select(
   scanner: Scanner,
   root: Value,
   steps: readonly Step[],
-  maxHeld = MAX_HELD_VALUES,
+  maxHeld = SPARE_VALUES + Math.min(root.end, LIMITS.maxAtomicItems),
 ): Paced<readonly Value[]> {
   return new Selection(scanner, root, maxHeld).follow(root, steps);
 }
@@ -34,9 +38,10 @@ class Selection {
   private readonly root: Value;
   /** What is the same for every value that a filter tests. */
   private absolute: Map<Term, readonly Value[]> | undefined;
-  private patterns: Map<Value, Pattern> | undefined;
+  private patterns: Map<string, Pattern> | undefined;
+  private patternWeight = 0;
   private readonly maxHeld: number;
-  /** The memory of those two maps, and that of the paths in progress, as numbers of values. */
+  /** The numbers of values in `absolute`, and in the paths in progress. */
   private cached = 0;
   private held = 0;
 
@@ -48,34 +53,25 @@ class Selection {
 
   *follow(origin: Value, steps: readonly Step[]): Paced<readonly Value[]> {
     let values = [origin];
+    this.held++;
     for (const { selector, isDeep } of steps) {
       const found: Value[] = [];
-      for (const top of values) {
-        let counted = top;
-        for (let value: Value | undefined = top; value; value = isDeep ? yield* this.after(value, top) : undefined) {
-          const { length } = found;
+      // Each value is released once it has been visited.
+      for (values.reverse(); values.length > 0; this.held--) {
+        const ancestors: Value[] = [];
+        for (let value = values.pop(); value; value = isDeep ? yield* this.after(value, ancestors) : undefined)
           yield* this.apply(selector, value, found);
-          if (found.length === length) continue;
-          for (let outer: Value = value; outer.start > counted.start; outer = outer.parent!) this.held++;
-          this.checkMemory();
-          counted = value;
-        }
       }
       if ((values = found).length === 0) break;
     }
     return values;
   }
 
-  private checkMemory(): void {
-    if (this.held + this.cached > this.maxHeld)
-      throw new JsonError(`the path needs the memory of more than ${this.maxHeld} values; use a simpler path`);
-  }
-
-  /** Returns the next value within `top`, in the order of the document. */
-  private *after(value: Value, top: Value): Paced<Value | undefined> {
+  /** Returns the next value of a descent in the order of the document, and updates `ancestors` for it. */
+  private *after(value: Value, ancestors: Value[]): Paced<Value | undefined> {
     let next = yield* this.scanner.next(value);
-    for (; next === undefined && value !== top; value = value.parent!)
-      next = yield* this.scanner.next(value.parent!, value);
+    for (ancestors.push(value); next === undefined && ancestors.length > 1; ancestors.pop())
+      next = yield* this.scanner.next(ancestors.at(-2)!, ancestors.at(-1));
     return next;
   }
 
@@ -84,8 +80,8 @@ class Selection {
     const add = (child: Value | undefined): void => {
       if (child === undefined) return;
       checkValueCount(found.push(child));
-      this.held++;
-      this.checkMemory();
+      if (++this.held + this.cached > this.maxHeld)
+        throw new JsonError(`the path needs the memory of more than ${this.maxHeld} values; use a simpler path`);
     };
     if (scanner.spend()) yield;
     if (!hasChildren(value)) return;
@@ -161,14 +157,13 @@ class Selection {
 
   private *matches(subject: Value, source: Value): Paced<boolean> {
     const { scanner } = this;
-    let pattern = this.patterns?.get(source);
+    const text = yield* scanner.unquote(textOf(source));
+    const key = yield* mapKeyOf(text);
+    let pattern = this.patterns?.get(key);
     if (pattern === undefined) {
-      pattern = new Pattern(yield* scanner.unquote(textOf(source)));
-      if (source.parent === undefined) {
-        (this.patterns ??= new Map()).set(source, pattern);
-        this.cached += pattern.weight;
-        this.checkMemory();
-      }
+      pattern = new Pattern(text);
+      // Further patterns are compiled for each use.
+      if ((this.patternWeight += pattern.weight) <= MAX_PATTERN_WEIGHT) (this.patterns ??= new Map()).set(key, pattern);
     }
     return yield* pattern.test(scanner, yield* scanner.unquote(textOf(subject)));
   }

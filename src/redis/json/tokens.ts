@@ -27,11 +27,8 @@ export class Tokens {
     return this.take(pattern) ?? this.fail(`expected ${description}`);
   }
 
-  protected nested<Result>(parse: () => Result): Result {
-    if (++this.nesting > MAX_NESTING) this.fail(`more than ${MAX_NESTING} levels`);
-    const result = parse();
-    this.nesting--;
-    return result;
+  protected nest(levels: 1 | -1): void {
+    if ((this.nesting += levels) > MAX_NESTING) this.fail(`more than ${MAX_NESTING} levels`);
   }
 
   protected fail(problem: string): never {

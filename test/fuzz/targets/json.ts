@@ -35,7 +35,7 @@ export const JSON_TARGETS: readonly Target[] = [
     assert.equal(Buffer.compare(finished(normalizeJson(text)).text, text), 0);
   }),
   target('JSON path', fc.constantFrom(...PATHS.split(' ')), `.. * [ ] [?( ) @ $ ' \\ :`, (input) => {
-    const { steps } = parsePath(Buffer.from(input));
+    const { steps } = finished(parsePath(Buffer.from(input)));
     for (const value of finished(select(new Scanner(), rootOf(DOCUMENT), steps))) parsed(textOf(value));
   }),
   target('JSON pattern', fc.constantFrom(...PATTERNS.split(' ')), '( ) [ ] | * {99} - \\', (input) => {

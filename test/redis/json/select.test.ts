@@ -11,7 +11,7 @@ import { runs } from '../../support/effort.js';
 const DOCUMENT = String.raw`{"a":[1,2.0,{"a":"x,]\"","b":null},9007199254740993],"b":2,"é":{"b":null,"a":"x,]\""},"q\"":0}`;
 
 const selection = (path: string, text = DOCUMENT): Paced<readonly Value[]> =>
-  select(new Scanner(), rootOf(Buffer.from(text)), parsePath(Buffer.from(path)).steps);
+  select(new Scanner(), rootOf(Buffer.from(text)), finished(parsePath(Buffer.from(path))).steps);
 const matches = (source: string, subject: string): boolean =>
   finished(new Pattern(Buffer.from(source)).test(new Scanner(), Buffer.from(subject)));
 const textsFrom = (tokens: string): fc.Arbitrary<string> =>
@@ -43,6 +43,7 @@ test.each([
   ['$.a[', 'invalid path at position 4'],
   [`$[?${'('.repeat(9_000)}`, 'more than 64 levels'],
   ['$..[?(@ =~ "((){999}){999}")]', 'states'],
+  [`$..[?(@ =~ "${Array.from({ length: 140 }, (_, i) => `[a-z${i}]`).join('')}")]`, 'too many distinct classes'],
   ['$..[?(@ =~ "(?=a)")]', 'lookaround'],
 ])('an invalid path is refused (%#)', (path, problem) => expect(() => finished(selection(path))).toThrow(problem));
 
@@ -53,13 +54,36 @@ test.each([
   ['$[1]', JSON.stringify(['"'.repeat(1_000_000)])],
 ])('%s pauses', (path, text) => expect([...selection(path, text)].length).toBeGreaterThan(10));
 
-test('ancestors, cached operands and patterns count as memory, and released operands do not', () => {
+test.each([
+  ['$', '.a', ''],
+  ['$[', '0,', '0]'],
+  ['$[', '"",', '""]'],
+  ['$[?(', '1<2&&', '@)]'],
+  ['$[?(', '(@)||', '@)]'],
+])('parsing %s%s… pauses after every KiB', (start, part, end) => {
+  const path = Buffer.from(start + part.repeat(12_000 / part.length) + end);
+  expect([...parsePath(path)]).toHaveLength(11);
+});
+
+test('results and cached operands count as memory, and visited values and released operands do not', () => {
   const root = rootOf(Buffer.from(`[${'['.repeat(30)}{"a":1}${']'.repeat(30)},""]`));
   const count = (path: string): number =>
-    finished(select(new Scanner(), root, parsePath(Buffer.from(path)).steps, 100)).length;
-  for (const path of ['$[0,0,0,0]..a', `$[0,0,0,0]${'[0]'.repeat(30)}`, '$[?($..* && $..*)]', '$[?(@ =~ "a{99}")]'])
-    expect(() => count(path), path).toThrow('the memory of more than 100 values');
-  expect(['$..*', '$[?(@..* && @..*)]', '$[?($..*)]'].map(count)).toEqual([33, 1, 2]);
+    finished(select(new Scanner(), root, finished(parsePath(Buffer.from(path))).steps, 50)).length;
+  for (const path of ['$[0,0]..*', '$[?($..* && $..*)]', '$[?(@..* == @..*)]', '$..*[?(@..*)]'])
+    expect(() => count(path), path).toThrow('the memory of more than 50 values');
+  const paths = ['$..*', '$[?(@..* && @..*)]', '$[?($..*)]', `$[0,0,0,0]${'[0]'.repeat(30)}`];
+  expect(paths.map(count)).toEqual([33, 1, 2, 4]);
+});
+
+test('only a large document may have many matches', () => {
+  const union = `[${Array(600).fill(0).join()}]`;
+  expect(() => finished(selection(`$${union}${union}`, '[[1]]'))).toThrow('more than 262149 values');
+  expect(finished(selection('$.*', JSON.stringify(Array(300_000).fill(0)))).length).toBe(300_000);
+});
+
+test('a pattern in the document is compiled once', () => {
+  const text = JSON.stringify(Array(100).fill('[a-z]'));
+  for (const path of ['$[?(@ =~ $[0])]', '$[?(@ =~ @)]']) expect([...selection(path, text)].length).toBeLessThan(5);
 });
 
 test('any path or pattern gives a result or a JsonError', () => {

@@ -14,8 +14,8 @@ import type { CommandContext, Handler } from '../../spec/handler.js';
 
 export type JsonHandler = (call: JsonCall, args: readonly Buffer[]) => Paced<Reply>;
 
-/** Returns the new text of a value, and the result for it. `target` is its position in the old document. */
-type Update<Result> = (value: Value, target: Value) => Updated<Result> | Paced<Updated<Result>>;
+/** Returns the new text of a value, and the result for it. */
+type Update<Result> = (value: Value) => Updated<Result> | Paced<Updated<Result>>;
 export type Updated<Result> = readonly [text: Uint8Array, result: Result];
 
 interface Results<Result> {
@@ -99,7 +99,7 @@ export class JsonCall extends Scanner {
     return applied;
   }
 
-  path(bytes: Buffer | undefined): Path {
+  path(bytes: Buffer | undefined): Paced<Path> {
     this.spent += VALUE_COST * (bytes?.length ?? 0);
     return parsePath(bytes);
   }
@@ -117,7 +117,7 @@ export class JsonCall extends Scanner {
     const results = yield* mapPaced(targets, (): Result | null => null);
     let isChanged = false;
     const text = yield* rewrite(this, root, targets, function* (value, i) {
-      const updated = update(value, targets[i]!);
+      const updated = update(value);
       const [changed, result] = 'next' in updated ? yield* updated : updated;
       results[i] = result;
       isChanged ||= result !== null;

@@ -4,7 +4,7 @@ import type { Paced } from '../../../base/paced.js';
 import { arg, CommandError, integer, MAX_INT64, unlessWrongType, word } from '../../definition/command.js';
 import type { JsonNumber } from '../../json/numbers.js';
 import { arrayOf, checkResultBytes, layOut, type Layout, Output } from '../../json/output.js';
-import type { Path } from '../../json/path.js';
+import { isLegacyPath, type Path } from '../../json/path.js';
 import { type Kind, kindOf, nameOf, numberOf, rootOf, textOf, type Value } from '../../json/scanner.js';
 import { checkValueCount, clampIndex, select } from '../../json/select.js';
 import { CLOSE_OBJECT, COLON, OPEN_OBJECT, quoted, VALUE_COST } from '../../json/syntax.js';
@@ -13,7 +13,6 @@ import { isPaced, mapRequests } from '../../spec/handler.js';
 import { checkArity, type JsonCall, type JsonHandler, missingKey, missingPath, wrongKind } from './json-call.js';
 
 const MAX_LAYOUT_BYTES = 1_024;
-/** Parsed paths take about a hundred times the memory of their text. */
 const MAX_BYTES_OF_PATHS = 1024 * 1024;
 
 /** Returns the text of the first value for a legacy path, and otherwise that of an array of all. */
@@ -25,7 +24,7 @@ function* selectedText(call: JsonCall, root: Value, { steps, isLegacy }: Path): 
 
 export const get: JsonHandler = function* (call, args) {
   const layout: Layout = { indent: EMPTY_BYTES, newline: EMPTY_BYTES, space: EMPTY_BYTES };
-  const paths = new Map<string, Path>();
+  const paths = new Map<string, Buffer>();
   let [count, bytes, isLegacy] = [0, 0, true];
   for (let i = 1; i < args.length; i++) {
     const option = arg(args, i).length <= 'noescape'.length ? word(args, i) : '';
@@ -37,26 +36,30 @@ export const get: JsonHandler = function* (call, args) {
     } else if (option === 'format') {
       if (word(args, ++i) !== 'string') throw new CommandError('ERR wrong reply format: only STRING is supported');
     } else if (option !== 'noescape') {
-      const path = call.path(args[i]);
       if ((bytes += arg(args, i).length) > MAX_BYTES_OF_PATHS)
         throw new CommandError(`ERR the paths may have at most ${MAX_BYTES_OF_PATHS} bytes together`);
-      paths.set(arg(args, i).toString(), path);
-      isLegacy &&= path.isLegacy;
+      const name = arg(args, i).toString();
+      paths.set(name, arg(args, i));
+      isLegacy &&= isLegacyPath(name);
       count++;
     }
   }
   const root = call.read();
-  if (root === undefined) return null;
-  const [first = call.path(undefined)] = paths.values();
-  if (count <= 1) return yield* layOut(call, (yield* selectedText(call, root, first)) ?? missingPath(), layout);
   const output = new Output(call).add(OPEN_OBJECT);
-  for (const [name, { steps }] of paths)
-    output.addChild(quoted(name), COLON, (yield* selectedText(call, root, { steps, isLegacy })) ?? missingPath());
-  return yield* layOut(call, yield* output.add(CLOSE_OBJECT).finish(), layout);
+  // A parsed path takes a hundred times the memory of its text, so only one exists at a time.
+  for (const [name, path] of count === 0 ? [['.'] as const] : paths) {
+    const { steps } = yield* call.path(path);
+    if (call.spend()) yield;
+    if (root === undefined) continue;
+    const text = (yield* selectedText(call, root, { steps, isLegacy })) ?? missingPath();
+    if (count <= 1) return yield* layOut(call, text, layout);
+    output.addChild(quoted(name), COLON, text);
+  }
+  return root === undefined ? null : yield* layOut(call, yield* output.add(CLOSE_OBJECT).finish(), layout);
 };
 
 export const mget: JsonHandler = function* (call, args) {
-  const path = call.path(args.at(-1));
+  const path = yield* call.path(args.at(-1));
   const replies: Reply[] = [];
   let bytes = 0;
   for (const root of yield* mapRequests(call.context, args.slice(0, -1), (key) =>
@@ -86,7 +89,7 @@ const nothing = (): null => null;
 function* query(call: JsonCall, [key, text]: readonly Buffer[], spec: Query): Paced<Reply> {
   const { kind, resultOf, ifNoKey, ifNoValue = missingPath, ifOtherKind = wrongKind } = spec;
   const root = call.read(key);
-  const path = call.path(text);
+  const path = yield* call.path(text);
   if (root === undefined) return ifNoKey ? ifNoKey(path) : path.isLegacy ? null : missingKey();
   const replies: Reply[] = [];
   for (const value of yield* select(call, root, path.steps)) {

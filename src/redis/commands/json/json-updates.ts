@@ -29,7 +29,7 @@ const numberText = (value: JsonNumber | null): Buffer => Buffer.from(value === n
 
 export function arithmetic(operator: '+' | '*'): JsonHandler {
   return function* (call, args) {
-    const path = call.path(args[1]);
+    const path = yield* call.path(args[1]);
     const operand = rootOf((yield* call.parse(arg(args, 2))).text);
     const { all, last } = yield* call.update(path, 'number', (value): Updated<JsonNumber> => {
       if (kindOf(operand) !== 'number') throw new CommandError('ERR bad input number');
@@ -45,9 +45,9 @@ export function arithmetic(operator: '+' | '*'): JsonHandler {
   };
 }
 
-export const toggle: JsonHandler = (call, args) => {
-  const path = call.path(args[1]);
-  return call.updateReply(path, 'boolean', (value) => {
+export const toggle: JsonHandler = function* (call, args) {
+  const path = yield* call.path(args[1]);
+  return yield* call.updateReply(path, 'boolean', (value) => {
     const result = textOf(value).length === 'false'.length;
     return [Buffer.from(String(result)), path.isLegacy ? String(result) : Number(result)];
   });
@@ -55,7 +55,7 @@ export const toggle: JsonHandler = (call, args) => {
 
 export const strappend: JsonHandler = function* (call, args) {
   checkArity(args.length <= 3, 'json.strappend');
-  const path = call.path(args.length === 3 ? args[1] : undefined);
+  const path = yield* call.path(args.length === 3 ? args[1] : undefined);
   const { text } = yield* call.parse(arg(args, args.length - 1));
   return yield* call.updateReply(path, 'string', function* (value): Paced<Updated<Reply>> {
     if (kindOf(rootOf(text)) !== 'string') wrongKind('string');
@@ -74,8 +74,8 @@ function* insert(call: JsonCall, path: Buffer, index: number | undefined, values
     depth = Math.max(depth, json.depth);
   }
   const elements = (yield* list.finish()).subarray(1);
-  return yield* call.updateReply(call.path(path), 'array', function* (array, target): Paced<Updated<Reply>> {
-    checkDepth(target, 1 + depth);
+  return yield* call.updateReply(yield* call.path(path), 'array', function* (array): Paced<Updated<Reply>> {
+    checkDepth(array, 1 + depth);
     const length = yield* call.count(array);
     if (Math.abs(index ?? 0) > length) throw new CommandError('ERR index out of bounds');
     const next = index === undefined ? undefined : yield* call.element(array, clampIndex(index, length));
@@ -91,10 +91,10 @@ export const arrappend: JsonHandler = (call, args) => insert(call, arg(args, 1),
 
 export const arrinsert: JsonHandler = (call, args) => insert(call, arg(args, 1), integer(arg(args, 2)), args.slice(3));
 
-export const arrpop: JsonHandler = (call, args) => {
+export const arrpop: JsonHandler = function* (call, args) {
   checkArity(args.length <= 3, 'json.arrpop');
   const index = args.length === 3 ? integer(arg(args, 2)) : -1;
-  return call.updateReply(call.path(args[1]), 'array', function* (array): Paced<Updated<Reply>> {
+  return yield* call.updateReply(yield* call.path(args[1]), 'array', function* (array): Paced<Updated<Reply>> {
     const length = yield* call.count(array);
     const popped = yield* call.element(array, clampIndex(index, length, length - 1));
     if (popped === undefined) return [textOf(array), null];
@@ -103,9 +103,9 @@ export const arrpop: JsonHandler = (call, args) => {
   });
 };
 
-export const arrtrim: JsonHandler = (call, args) => {
+export const arrtrim: JsonHandler = function* (call, args) {
   const [start, stop] = [integer(arg(args, 2)), integer(arg(args, 3))];
-  return call.updateReply(call.path(args[1]), 'array', function* (array): Paced<Updated<Reply>> {
+  return yield* call.updateReply(yield* call.path(args[1]), 'array', function* (array): Paced<Updated<Reply>> {
     const length = yield* call.count(array);
     const first = yield* call.element(array, clampIndex(start, length));
     const last = yield* call.element(array, clampIndex(stop, length, length - 1));

@@ -43,8 +43,8 @@ function* put(
   const found = yield* select(call, root, steps);
   if (found.length > 0 && mode !== 'absent') {
     const targets = mode === 'merge' ? found : yield* outermost(found);
-    return yield* rewrite(call, root, targets, (value, i) => {
-      checkDepth(targets[i]!, json.depth);
+    return yield* rewrite(call, root, targets, (value) => {
+      checkDepth(value, json.depth);
       return mode === 'merge' ? mergePatch(call, value, rootOf(json.text)) : json.text;
     });
   }
@@ -61,7 +61,7 @@ function* put(
 }
 
 export const set: JsonHandler = function* (call, args) {
-  const [condition, path] = [conditionOf(args), call.path(args[1])];
+  const [condition, path] = [conditionOf(args), yield* call.path(args[1])];
   const root = path.steps.length === 0 ? undefined : call.read();
   const json = yield* call.parse(arg(args, 2));
   if (path.steps.length === 0) return call.write(json.text, call.key, condition) ? OK : null;
@@ -71,7 +71,7 @@ export const set: JsonHandler = function* (call, args) {
 
 export const merge: JsonHandler = function* (call, args) {
   if (args.length > 3) throw syntaxError();
-  const text = yield* put(call, call.read(), call.path(args[1]), yield* call.parse(arg(args, 2)), 'merge');
+  const text = yield* put(call, call.read(), yield* call.path(args[1]), yield* call.parse(arg(args, 2)), 'merge');
   return text !== undefined && call.write(text) ? OK : null;
 };
 
@@ -81,7 +81,7 @@ export const mset: JsonHandler = function* (call, args) {
   const changed = new LargeMap<{ readonly key: Buffer; readonly root: Value }>();
   let bytes = 0;
   for (let i = 0; i < args.length; i += 3) {
-    const [key, path] = [arg(args, i), call.path(args[i + 1])];
+    const [key, path] = [arg(args, i), yield* call.path(args[i + 1])];
     const stored = call.context.keyspace.ask({ type: 'inspect', key });
     if (stored.found && stored.as !== 'json') throw wrongType();
     const earlier = changed.get(toLatin1(key))?.root;
@@ -100,7 +100,7 @@ export const mset: JsonHandler = function* (call, args) {
 
 export const del: JsonHandler = function* (call, args) {
   const { context, key } = call;
-  const { steps } = call.path(args[1]);
+  const { steps } = yield* call.path(args[1]);
   if (steps.length === 0) {
     const stored = context.keyspace.ask({ type: 'inspect', key });
     if (!stored.found) return 0;
@@ -118,7 +118,7 @@ export const del: JsonHandler = function* (call, args) {
 
 export const clear: JsonHandler = function* (call, args) {
   const root = call.read() ?? missingKey();
-  const found = yield* select(call, root, call.path(args[1]).steps);
+  const found = yield* select(call, root, (yield* call.path(args[1])).steps);
   const targets = yield* outermost(
     yield* filterPaced(found, (value) =>
       kindOf(value) === 'number' ? Number(numberOf(value)) !== 0 : hasChildren(value),
