@@ -31,6 +31,8 @@ const SAMPLES = Object.entries({
   huge: arrayOf(3, 2_500_000),
 });
 
+const DEEP = `[${['1', '1.0'].map((inner) => '['.repeat(1_023) + inner + ']'.repeat(1_023)).join()}]`;
+
 async function expectDocument(redis: Redis, key: string, text: string): Promise<void> {
   expect(await redis.type(key), key).toBe(TYPE);
   // A diff of megabytes would take minutes.
@@ -201,6 +203,16 @@ describe.each(SHAPES)('in %s', { timeout: SCENARIO_TIMEOUT_MS }, (_, shape) => {
     await expect(scanAll({ ...scan, withHashes: true })).rejects.toThrow('include JSON documents');
   });
 
+  test('the deepest document fits the stack of every recursive command', async () => {
+    await redis.restore('deep', 0, dumpOf(DEEP));
+    for (const client of clients) {
+      expect(await client.call('JSON.ARRLEN', 'deep', '$[?(@ == $[0])]')).toEqual([1, 1]);
+      expect(((await client.call('JSON.RESP', 'deep')) as unknown[]).flat(Infinity)).toHaveLength(2_049);
+      expect(await client.eval("return #redis.call('JSON.RESP', 'deep')", 1, 'deep')).toBe(3);
+      expect(await client.call('JSON.ARRTRIM', 'deep', '$..*', 0, 0)).toHaveLength(2_048);
+    }
+  });
+
   test('dumps and backups keep documents', async () => {
     expect(JSON.parse(await dcache('kv', 'scan', 'number', '--values', '--json'))).toMatchObject({
       entries: [{ json: '7' }],
@@ -211,7 +223,8 @@ describe.each(SHAPES)('in %s', { timeout: SCENARIO_TIMEOUT_MS }, (_, shape) => {
     await dcache('backup', 'all.rdb');
     await dcache('restore', 'all.rdb', '--replace');
     await expectSamples();
-    expect(await dcache('estimate', 'all.rdb')).toContain('json: 5 keys');
+    await expectDocument(redis, 'deep', DEEP);
+    expect(await dcache('estimate', 'all.rdb')).toContain('json: 6 keys');
   });
 
   const many = Array.from({ length: 1_000 }, (_each, i) => [`doc ${i}`, arrayOf(i, 6_000)] as const);

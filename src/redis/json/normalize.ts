@@ -18,7 +18,7 @@ import {
   COLON,
   COMMA,
   JsonError,
-  MAX_DEPTH,
+  MAX_ARGUMENT_DEPTH,
   OPEN_ARRAY,
   OPEN_OBJECT,
   QUOTE,
@@ -35,8 +35,8 @@ export interface NormalJson {
 }
 
 /** @throws JsonError, which names the position. */
-export function normalizeJson(bytes: Uint8Array): Paced<NormalJson> {
-  return new Normalizer(bytes).run();
+export function normalizeJson(bytes: Uint8Array, maxDepth = MAX_ARGUMENT_DEPTH): Paced<NormalJson> {
+  return new Normalizer(bytes, maxDepth).run();
 }
 
 const END = -1;
@@ -62,6 +62,7 @@ interface OpenObject {
 
 class Normalizer {
   private readonly input: Uint8Array;
+  private readonly maxDepth: number;
   private at = 0;
   private pauseAt = BYTES_PER_SLICE;
   /** The result for the input before `copied`. It is created by the first change. */
@@ -77,8 +78,9 @@ class Normalizer {
   private nameStart = 0;
   private depth = 0;
 
-  constructor(input: Uint8Array) {
+  constructor(input: Uint8Array, maxDepth: number) {
     this.input = input;
+    this.maxDepth = maxDepth;
   }
 
   *run(): Paced<NormalJson> {
@@ -156,7 +158,7 @@ class Normalizer {
     if (byte === OPEN_ARRAY || byte === OPEN_OBJECT) {
       this.object = byte === OPEN_OBJECT ? { offsets: [], hashes: [] } : undefined;
       this.depth = Math.max(this.depth, this.open.push(this.object));
-      if (this.depth > MAX_DEPTH) this.fail(`recursion limit exceeded: more than ${MAX_DEPTH} levels`);
+      if (this.depth > this.maxDepth) this.fail(`recursion limit exceeded: more than ${this.maxDepth} levels`);
       this.consume(this.object ? 'name' : 'value');
       this.isEmpty = true;
       return;

@@ -10,8 +10,10 @@ export const CLOSE_ARRAY = 0x5d;
 export const OPEN_OBJECT = 0x7b;
 export const CLOSE_OBJECT = 0x7d;
 
-/** The most containers that may enclose each other. */
-export const MAX_DEPTH = 128;
+/** The most containers that may enclose each other in an argument, as in Redis. */
+export const MAX_ARGUMENT_DEPTH = 128;
+/** Updates may nest a document deeper. Edits, comparisons and the encoders of replies recurse once per level. */
+export const MAX_DEPTH = 1_024;
 /** Scanning this many bytes takes about a millisecond. */
 export const BYTES_PER_SLICE = 128 * 1024;
 /** Handling a value costs about as much as scanning this many bytes. */

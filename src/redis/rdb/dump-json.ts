@@ -9,7 +9,7 @@ import { badFormat, DumpReader } from './dump-strings.js';
 import { TYPE } from './rdb-types.js';
 import { type StringSource, writeString, type WriteValue } from './write-values.js';
 import { normalizeJson } from '../json/normalize.js';
-import { JsonError } from '../json/syntax.js';
+import { JsonError, MAX_DEPTH } from '../json/syntax.js';
 import type { Paced } from '../../base/paced.js';
 
 /** The format version that introduced module values with opcodes. */
@@ -51,7 +51,7 @@ export function openJson(body: DumpReader): ReturnType<DumpReader['stringInParts
 /** Returns the stored form of an imported document, or why it is invalid. */
 export function* importJson(text: Uint8Array): Paced<Uint8Array | string> {
   try {
-    return (yield* normalizeJson(text)).text;
+    return (yield* normalizeJson(text, MAX_DEPTH)).text;
   } catch (error) {
     if (error instanceof JsonError) return error.message;
     throw error;

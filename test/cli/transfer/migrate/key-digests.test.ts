@@ -52,6 +52,7 @@ test('documents are equal whatever their spelling and the order of their members
   expect(await distinct('{"a":[{"x":1e2,"y":"é\\"}"}],"b":{}}', '{"b":{ },"a":[{"y":"\\u00e9\\"}","x":100.0}]}')).toBe(
     1,
   );
+  expect(await distinct(...['1e2', '100.0'].map((inner) => '{"a":'.repeat(1_024) + inner + '}'.repeat(1_024)))).toBe(1);
   const different = '1 1.0 "1" [] {} [1,2] [2,1] [12] [[1],2] [[1,2]] {"a":1,"b":2} {"a":2,"b":1} {'.split(' ');
   expect(await distinct(...different, '9007199254740992', '9007199254740993')).toBe(different.length + 2);
 });

@@ -6,6 +6,7 @@ beforeEach(() => void (store = new CommandFixture()));
 
 /** Omits the lengths of strings. */
 const run = (line: string, protocol: 2 | 3 = 2): string => store.line(line, protocol).replace(/\$\d+ /g, '');
+const nested = (depth: number, inner = ''): string => '['.repeat(depth) + inner + ']'.repeat(depth);
 
 test.each([
   ['{"2":1.0,"1":2}', 'set k $.__proto__ 3', '+OK', '{"2":1.0,"1":2,"__proto__":3}'],
@@ -48,7 +49,9 @@ test.each([
   ['numincrby k $..* 1', '-ERR numeric overflow'],
   ['arrinsert k $..* 2 0', '-ERR index out of bounds'],
   ['mset k $ 1 string $ 1', '-WRONGTYPE Operation against a key holding the wrong kind of value'],
-  [`set k a ${'['.repeat(128)}${']'.repeat(128)}`, '-ERR recursion limit exceeded: more than 128 levels'],
+  [`set k a ${nested(129)}`, '-ERR recursion limit exceeded: more than 128 levels at line 1 column 129'],
+  ['get none a b', '$-1'],
+  ['get none a b[', '-ERR invalid path at position 2: expected an index'],
 ])('%s changes nothing', (command, reply) => {
   const document = '{"a":[1,1.0,[]],"b":18446744073709551615}';
   for (const line of [`json.set k $ ${document}`, 'set string 1']) run(line);
