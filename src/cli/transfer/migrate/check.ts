@@ -2,6 +2,7 @@
 import { formatBytes } from '../../../base/amounts.js';
 import { formatLine } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
+import { asDocument } from '../../../core/store/data-types.js';
 import { DATABASES } from '../../../core/store/databases.js';
 import { PEAK_OVERHEAD_BYTES } from '../../../node/memory/memory-limit.js';
 import { COMMANDS } from '../../../redis/commands/command-table.js';
@@ -138,10 +139,14 @@ export class SourceCheck {
     if (problem !== undefined) this.problems.add(problem);
   }
 
-  private checkKey({ name, type, stringBytes = 0 }: SizedKey): void {
+  private checkKey({ name, type, bytes, stringBytes = 0 }: SizedKey): void {
     this.keys++;
     this.types.set(type, (this.types.get(type) ?? 0) + 1);
-    const problem = isSupportedType(type) ? problemOf(name, stringBytes) : undefined;
+    if (!isSupportedType(type)) return;
+    let problem = problemOf(name, stringBytes);
+    // Only reading a whole document gives the length of its text, and that would block the source.
+    if (asDocument(type) !== undefined && bytes > LIMITS.maxValueBytes)
+      problem ??= `the document takes ${bytes} bytes of memory, and its text (JSON.GET) may have at most ${LIMITS.maxValueBytes}`;
     if (problem !== undefined && ++this.refusedKeys <= MAX_NAMED)
       this.problems.add(`"${formatLine(name.subarray(0, 60))}": ${problem}`);
   }
