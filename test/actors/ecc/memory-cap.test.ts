@@ -80,6 +80,9 @@ test('a full cluster refuses writes, serves reads and deletes, and accepts write
   const keys = await fill(4_000);
   expect(keys.length * 4_000).toBeGreaterThan(10 * MIB);
   for (const key of keys.slice(0, 20)) expect(await cluster.execute(1, get(key), 10)).toMatchObject({ type: 'get' });
+  // Refused writes must not keep the free memory as their grants.
+  for (const size of [200_000, 2_000_000])
+    expect((await all(keys.slice(0, 12).map((key) => set(key, size)))).filter(isRefused)).toHaveLength(12);
   // Overwriting does not make the data larger.
   expect((await all(keys.slice(0, 200).map((key) => set(key, 4_000)))).filter(isApplied)).toHaveLength(200);
   const halved = keys.filter((_, i) => i % 2 === 0);

@@ -92,8 +92,7 @@ export class Admission {
     if (bytes > this.deps.largestWriteBytes()) {
       return this.refuse(bytes, 'which is more than the limit allows for one value', 'split it over several keys');
     }
-    memory.ask(bytes, nowMs);
-    this.deps.onWaiting();
+    this.ask(cost, firstWaitAtMs, nowMs);
     const isFull = this.isFull(cost, sinceMs, firstWaitAtMs, nowMs);
     if (!isFull && !this.hasWaitedTooLong(bytes, sinceMs, timeoutMs, nowMs)) return cost;
     if (!isFull && (memory.pressure === 'none' || !memory.isKnownSince(nowMs - SILENCE_MS))) return lateGrant();
@@ -111,8 +110,7 @@ export class Admission {
    */
   keepsWaiting(cost: WriteCost, sinceMs: number, timeoutMs: number, nowMs: number, firstWaitAtMs = sinceMs): boolean {
     if (this.hasSpaceFor(cost, nowMs - firstWaitAtMs)) return false;
-    this.deps.primary.memory.ask(cost.bytes, nowMs);
-    this.deps.onWaiting();
+    this.ask(cost, firstWaitAtMs, nowMs);
     return (
       !this.isFull(cost, sinceMs, firstWaitAtMs, nowMs) && !this.hasWaitedTooLong(cost.bytes, sinceMs, timeoutMs, nowMs)
     );
@@ -122,6 +120,14 @@ export class Admission {
   onConsumerWrite(growthBytes: number): void {
     if (this.deps.primary.memory.pressure === 'none') return;
     this.reserveUsedBytes = Math.max(0, this.reserveUsedBytes + growthBytes);
+  }
+
+  /** Grants are never returned, so a write that is about to be refused asks only for fresh reports. */
+  private ask({ bytes, grows }: WriteCost, firstWaitAtMs: number, nowMs: number): void {
+    const { memory, store } = this.deps.primary;
+    const hasStayedFull = memory.pressure === 'full' && this.lastNotFullAtMs < firstWaitAtMs;
+    memory.ask(grows && hasStayedFull && store.limiter.policy === 'noeviction' ? 1 : bytes, nowMs);
+    this.deps.onWaiting();
   }
 
   /** Growth that fits the reserve for consumers is admitted like a write that does not grow. */

@@ -472,8 +472,10 @@ export class NodeMemory {
    */
   grantableBytes(requestedBytes: number, grantedBytes: number): number {
     if (!this.isLimited) return Number.MAX_SAFE_INTEGER;
-    if (requestedBytes > this.freeBytes + grantedBytes) this.recordDemand(requestedBytes);
-    const target = Math.max(this.share.defaultGrantBytes, requestedBytes);
+    const fits = requestedBytes <= this.freeBytes + grantedBytes;
+    if (!fits) this.recordDemand(requestedBytes);
+    // Without eviction the rest may never come, and a partial grant would keep the slack from all other partitions.
+    const target = Math.max(this.share.defaultGrantBytes, fits || this.mayEvict ? requestedBytes : 0);
     return Math.floor(Math.min(target, grantedBytes + this.freeBytes));
   }
 

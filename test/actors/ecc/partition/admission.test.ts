@@ -1,5 +1,5 @@
 /** Tests which writes are admitted, delayed or refused, based on the memory that the members have reported. */
-import { beforeEach, expect, test } from 'vitest';
+import { beforeEach, expect, test, vi } from 'vitest';
 import { Admission } from '../../../../src/actors/ecc/partition/admission.js';
 import { DcacheError } from '../../../../src/base/errors.js';
 import { ALWAYS, NO_EXPIRY, type KeyWrite } from '../../../../src/core/store/requests.js';
@@ -66,6 +66,16 @@ test('a member counts as full only by a recent report', () => {
   expect(admit(SET, 200)).toBe('wait');
   primary.memory.heardAtMs = 190;
   expect(admit(SET, 200)).toBe('STORE_FULL');
+});
+
+test('a growing write takes no grant from members that stay full', () => {
+  const ask = vi.spyOn(primary.memory, 'ask');
+  primary.memory.allowanceBytes = 0;
+  for (const pressure of ['full', 'relieving', 'full'] as const) {
+    primary.memory.pressure = pressure;
+    for (const grows of [true, false]) admission.keepsWaiting({ bytes: 900, grows }, 100, 5_000, 100);
+  }
+  expect(ask.mock.calls.map(([asked]) => asked)).toEqual([1, 900, 900, 900, 900, 900]);
 });
 
 test('a write that has found a member full is refused even if its retry outlasts the reports', () => {

@@ -86,7 +86,9 @@ test.each([32, 34, 36, 40].map((bits) => 2 ** bits + MIB))(
     const heldBytes = maxBytes - reserveBytes - slackBytes;
     memory.join(user(heldBytes));
     expect(memory).toMatchObject({ heldBytes, freeBytes: slackBytes, pressure: 'none', exceedsLimit: false });
-    expect(memory.grantableBytes(maxBytes, 0)).toBe(slackBytes);
+    expect(memory.grantableBytes(slackBytes, 0)).toBe(slackBytes);
+    // A request that does not fit leaves the slack to other partitions.
+    expect(memory.grantableBytes(slackBytes + 1, 0)).toBe(Math.floor(memory.defaultGrantBytes));
     memory.onShortageEnded();
     memory.join(user(1));
     expect(memory).toMatchObject({ missingBytes: 1, pressure: 'relieving' });
