@@ -82,12 +82,10 @@ export function* planBatch(effects: BatchEffects, sizes: StepSizes): Paced<Batch
   let [totalBytes, items, largestBytes, splitBytes] = [1, 0, 0, 0];
   function* add(all: Iterable<KeyRequest>): Paced<void> {
     for (const write of all) {
-      const savedBytes = compressedSize === undefined ? 0 : yield* compressedSize.add(write);
-      const isPatched =
-        write.type === 'set' &&
-        write.as === undefined &&
-        write.lifetime.type !== 'keep' &&
-        savedBytes > sizes.largeValueBytes;
+      // A large document cannot be written in patches, so it needs its uncompressed size at once.
+      const isWhole = write.type === 'set' && write.as !== undefined && write.value.length > sizes.largeValueBytes;
+      const savedBytes = compressedSize === undefined || isWhole ? 0 : yield* compressedSize.add(write);
+      const isPatched = write.type === 'set' && write.lifetime.type !== 'keep' && savedBytes > sizes.largeValueBytes;
       for (const part of isPatched ? patchesOf(write, sizes) : partsOf(write, sizes)) {
         writes.push(part);
         const bytes = requestBytes(part);
