@@ -12,6 +12,7 @@ import { encodeDump } from '../../src/redis/rdb/dump-format.js';
 import type { Ask } from '../../src/service/ask.js';
 import { SHAPES } from '../redis-clients/redis-cluster.js';
 import { documents } from '../support/documents.js';
+import { noise } from '../support/noise.js';
 import { RedisSocket } from '../support/redis-socket.js';
 import { runInProcess } from '../support/run-in-process.js';
 import { untilRedundant } from './ecc-scenario.js';
@@ -31,7 +32,8 @@ const SAMPLES = Object.entries({
   huge: arrayOf(3, 2_500_000),
 });
 
-const DEEP = `[${['1', '1.0'].map((inner) => '['.repeat(1_023) + inner + ']'.repeat(1_023)).join()}]`;
+const nested = (depth: number, inner: string): string => '['.repeat(depth) + inner + ']'.repeat(depth);
+const DEEP = `[${nested(1_023, '1')},${nested(1_023, '1.0')}]`;
 
 async function expectDocument(redis: Redis, key: string, text: string): Promise<void> {
   expect(await redis.type(key), key).toBe(TYPE);
@@ -141,7 +143,7 @@ describe.each(SHAPES)('in %s', { timeout: SCENARIO_TIMEOUT_MS }, (_, shape) => {
     }
   });
 
-  test('a set may keep the type and TTL of its key, and is seen by WATCH, tracking and subscribers', async () => {
+  test('a set may keep the type and TTL of its key, and writes are seen by WATCH, tracking and subscribers', async () => {
     const set = (key: string, text: string, condition = ALWAYS): Promise<unknown> =>
       ask({
         ...replacement(Buffer.from(key), Buffer.from(text), { type: 'keep' }, 'json'),
@@ -165,13 +167,20 @@ describe.each(SHAPES)('in %s', { timeout: SCENARIO_TIMEOUT_MS }, (_, shape) => {
     const events: string[] = [];
     await subscriber.on('message', (_channel, event: string) => events.push(event)).subscribe('__keyspace@0__:k');
     for (const client of clients) await client.config('SET', 'notify-keyspace-events', 'Kdx');
-    for (const line of ['HELLO 3', 'CLIENT TRACKING ON', 'TYPE k']) await tracking.ask(...line.split(' '));
-    await redis.watch('k');
-    await set('k', '4');
-    expect(await redis.multi().del('k').exec()).toBeNull();
-    await expect.poll(() => tracking.ask('PING'), { timeout: 30_000 }).toContain('invalidate');
+    for (const line of ['HELLO 3', 'CLIENT TRACKING ON']) await tracking.ask(...line.split(' '));
+    for (const [read, write] of [
+      ['TYPE k', () => set('k', '[4]')],
+      ['JSON.GET k', () => redis.call('JSON.NUMINCRBY', 'k', '$[0]', 1)],
+      ['JSON.GET k $[0]', () => redis.call('JSON.DEL', 'k', '$[0]')],
+    ] as const) {
+      await tracking.ask(...read.split(' '));
+      await redis.watch('k');
+      await write();
+      expect(await redis.multi().del('k').exec()).toBeNull();
+      expect(await tracking.reply()).toContain('invalidate');
+    }
     await redis.pexpire('k', 50);
-    await expect.poll(() => events, { timeout: 30_000 }).toEqual(['json.set', 'expired']);
+    await expect.poll(() => events, { timeout: 30_000 }).toEqual(['json.set', 'json.numincrby', 'json.del', 'expired']);
     await redis.config('SET', 'notify-keyspace-events', '');
   });
 
@@ -203,14 +212,20 @@ describe.each(SHAPES)('in %s', { timeout: SCENARIO_TIMEOUT_MS }, (_, shape) => {
     await expect(scanAll({ ...scan, withHashes: true })).rejects.toThrow('include JSON documents');
   });
 
-  test('the deepest document fits the stack of every recursive command', async () => {
-    await redis.restore('deep', 0, dumpOf(DEEP));
-    for (const client of clients) {
-      expect(await client.call('JSON.ARRLEN', 'deep', '$[?(@ == $[0])]')).toEqual([1, 1]);
+  test('updates nest a document up to 1,024 levels, for which every recursive command has enough stack', async () => {
+    const pathTo = (depth: number): string => `$.*${'[0]'.repeat(depth - 1)}`;
+    await redis.call('JSON.SET', 'deep', '$', '[1,1]');
+    for (let depth = 1; depth < 1_024; depth += 93)
+      await redis.call('JSON.SET', 'deep', pathTo(depth), nested(93, '1'));
+    await redis.call('JSON.SET', 'deep', '[-1]'.repeat(1_024), '1.0');
+    for (const [name, depth] of Object.entries({ SET: 1_024, MERGE: 1_024, ARRAPPEND: 1_023 }))
+      await expect(redis.call(`JSON.${name}`, 'deep', pathTo(depth), '{}')).rejects.toThrow('more than 1024 levels');
+    await redis.restore('deep', 0, await redis.dumpBuffer('deep'), 'REPLACE');
+    expect(await redis.call('JSON.ARRLEN', 'deep', '$[?(@ == $[0])]')).toEqual([1, 1]);
+    expect(await redis.eval("return #redis.call('JSON.RESP', 'deep')", 1, 'deep')).toBe(3);
+    expect(await redis.call('JSON.ARRTRIM', 'deep', '$..*', 0, 0)).toHaveLength(2_048);
+    for (const client of clients)
       expect(((await client.call('JSON.RESP', 'deep')) as unknown[]).flat(Infinity)).toHaveLength(2_049);
-      expect(await client.eval("return #redis.call('JSON.RESP', 'deep')", 1, 'deep')).toBe(3);
-      expect(await client.call('JSON.ARRTRIM', 'deep', '$..*', 0, 0)).toHaveLength(2_048);
-    }
   });
 
   test('dumps and backups keep documents', async () => {
@@ -245,6 +260,60 @@ describe.each(SHAPES)('in %s', { timeout: SCENARIO_TIMEOUT_MS }, (_, shape) => {
     await expectAll();
     for (const [key, text] of SAMPLES) await redis.restore(key, 0, dumpOf(text), 'REPLACE');
     await expectSamples();
+  });
+
+  let written = 0;
+  /** Writes a document that hardly compresses. Above 16 KiB it is fragmented. */
+  function fill(bytes: number): Promise<unknown> {
+    const text = JSON.stringify([1, 2, 3, noise(++written, bytes).toString('base64')]);
+    return redis.call('JSON.SET', `filler ${written}`, '$', text);
+  }
+
+  test('at the memory limit, documents cannot grow, but can be read, shrunk and deleted', async () => {
+    await redis.config('SET', 'maxmemory', shape.mode === 'ecc' ? '24mb' : '12mb');
+    await fill(3_000);
+    for (const bytes of [90_000, 3_000]) {
+      await expect(async () => {
+        for (;;) await fill(bytes);
+      }).rejects.toThrow(/^OOM/);
+    }
+    await expectAll();
+    const added = JSON.stringify(noise(0, 600_000).toString('base64'));
+    for (const line of ['ARRAPPEND medium $', 'SET large $[0]', 'MERGE small $.a', 'MSET new $ 1 number $']) {
+      const [name, ...args] = line.split(' ');
+      await expect(redis.call(`JSON.${name}`, ...args, added), line).rejects.toThrow(/^OOM/);
+    }
+    await expectSamples();
+    for (const key of ['filler 1', 'doc 1', ...(shape.mode === 'raft' ? ['filler 2', 'huge'] : [])]) {
+      const length = Number(await redis.call('JSON.ARRLEN', key));
+      expect(await redis.call('JSON.DEL', key, '$[0]'), key).toBe(1);
+      expect(await redis.call('JSON.ARRTRIM', key, '.', 1, -1), key).toBe(length - 2);
+    }
+    // The new text must fit beside the old one, before it is compressed.
+    if (shape.mode === 'ecc') await expect(redis.call('JSON.DEL', 'huge', '$[0]')).rejects.toThrow(/^OOM/);
+    expect([await redis.call('JSON.DEL', 'filler 2'), await redis.del('filler 3')]).toEqual([1, 1]);
+  });
+
+  test('documents are evicted for new and growing ones, with an event for each', async () => {
+    const subscriber = redis.duplicate();
+    onTestFinished(() => subscriber.disconnect());
+    const evicted = new Set<string>();
+    await subscriber.on('message', (_channel, key: string) => evicted.add(key)).subscribe('__keyevent@0__:evicted');
+    for (const client of clients) await client.config('SET', 'notify-keyspace-events', 'Ee');
+    const keys = await redis.keys('*');
+    await redis.config('SET', 'maxmemory-policy', 'allkeys-lru');
+    for (let i = 0; i < 20 || ![...evicted].some((key) => key.startsWith('filler')); i++) {
+      await fill(30_000);
+      const added = JSON.stringify(noise(-written, 30_000).toString('base64'));
+      expect(await redis.call('JSON.ARRAPPEND', `filler ${written}`, '.', added)).toBe(5);
+    }
+    await redis.config('SET', 'maxmemory', '0');
+    await scenario.until('exactly the missing keys have had an event', async () => {
+      const left = new Set(await redis.keys('*'));
+      return keys.every((key) => left.has(key) !== evicted.has(key));
+    });
+    await redis.flushall();
+    await Promise.all([...many, ...SAMPLES].map(([key, text]) => redis.call('JSON.SET', key, '$', text)));
   });
 
   test('documents survive the failure of a node, and a reshape', async () => {
