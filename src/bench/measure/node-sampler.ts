@@ -159,7 +159,7 @@ const MAX_OUTPUT_BYTES = 16 * 1024 * 1024;
  * Returns the counters of the open sockets, or undefined if ss is not installed. Only root sees the processes of other
  * users.
  */
-function readSockets(): Promise<readonly SocketBytes[] | undefined> {
+export function readSockets(): Promise<readonly SocketBytes[] | undefined> {
   return new Promise((resolve) => {
     execFile(
       'ss',
