@@ -5,15 +5,17 @@
  *   --jobs=10000 --rounds=3    added in batches of 1,000, and then processed by 50 workers at all nodes
  *   --remove                   instead: `drain` and `clean` of that many jobs, while another client asks for another key
  *   --mode=ecc --database=8    in database 0, each script is a cross-partition transaction
+ *   --tag                      gives the queue a hash tag
+ *   --beside=PATH              compares with the `bin/dcache` of another build instead of Redis
  */
 import { createRequire } from 'node:module';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis } from 'ioredis';
 import { cpuSecondsOf } from '../../src/bench/measure/proc.js';
 import { median } from '../../src/bench/measure/statistics.js';
-import { type DcacheSystem, startSystem, type System } from './redis/systems.js';
+import { type DcacheSystem, startDcache, startSystem, type System } from './redis/systems.js';
 import { totalOf } from './shared/bench-cluster.js';
-import { MACHINE_LINE, parseFlags } from './shared/command-line.js';
+import { MACHINE_LINE, parseFlags, positive } from './shared/command-line.js';
 
 interface Options {
   readonly connection: { readonly port: number; readonly db: number };
@@ -41,9 +43,18 @@ interface BullMq {
   };
 }
 
+const flags = parseFlags({
+  jobs: '10000',
+  rounds: '3',
+  remove: false,
+  mode: 'raft',
+  database: '8',
+  tag: false,
+  beside: undefined,
+});
+const [jobs, rounds] = [positive('jobs', flags.jobs), positive('rounds', flags.rounds)];
+const mode = flags.mode === 'ecc' ? 'ecc' : 'raft';
 const { Queue, Worker } = createRequire(import.meta.url)('bullmq') as BullMq;
-const flags = parseFlags({ jobs: '10000', rounds: '3', remove: false, mode: 'raft', database: '8' });
-const [jobs, mode] = [Number(flags.jobs), flags.mode === 'ecc' ? 'ecc' : 'raft'] as const;
 const WORKERS = 50;
 const BULK = 1_000;
 /** The jobs per second of each round. */
@@ -124,26 +135,28 @@ async function runRound(system: System, name: string): Promise<void> {
 
 const systems: System[] = [];
 try {
-  for (const key of flags.remove ? (['dcache'] as const) : (['dcache', 'redis'] as const)) {
-    const system = await startSystem(key, mode, new AbortController().signal);
+  systems.push(await startDcache(mode));
+  if (flags.beside !== undefined) {
+    systems.push({ ...(await startDcache(mode, undefined, flags.beside)), name: 'other build' });
+  } else if (!flags.remove) {
+    const system = await startSystem('redis', mode, new AbortController().signal);
     systems.push(system);
-    if (key !== 'redis') continue;
     const redis = new Redis(at(system).connection);
     await redis.config('SET', 'appendonly', 'yes', 'appendfsync', 'always');
     redis.disconnect();
   }
-  for (let round = 0; round < Number(flags.rounds); round++)
-    for (const system of systems) await runRound(system, `q${round}`);
+  for (let round = 0; round < rounds; round++)
+    for (const system of systems) await runRound(system, flags.tag ? `{q${round}}` : `q${round}`);
 } finally {
   await Promise.all(systems.map((system) => system.stop()));
 }
 // The first round warms up the JIT compiler.
-const [own = [], ofRedis = []] = [...rates.values()].map((all) => all.slice(1));
-if (ofRedis.length > 0) {
-  const shares = own.map((rate, i) => rate / (ofRedis[i] ?? NaN));
+const [own = [], rival = []] = [...rates.values()].map((all) => all.slice(1));
+if (rival.length > 0) {
+  const shares = own.map((rate, i) => rate / (rival[i] ?? NaN));
   const spread = `${Math.min(...shares).toFixed(2)} to ${Math.max(...shares).toFixed(2)}`;
   console.log(
-    `jobs/s worked after the first round: ${Math.round(median(own))} beside ${Math.round(median(ofRedis))}; share ${median(shares).toFixed(2)} (${spread})`,
+    `jobs/s worked after the first round: ${Math.round(median(own))} beside ${Math.round(median(rival))}; share ${median(shares).toFixed(2)} (${spread})`,
   );
 }
 console.log(MACHINE_LINE);

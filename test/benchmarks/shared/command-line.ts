@@ -1,6 +1,7 @@
 /** Reads a benchmark's flags, and writes its messages. */
 import { cpus } from 'node:os';
 import { parseArgs } from 'node:util';
+import { isMode } from '../../../src/base/ids.js';
 
 type Defaults = Readonly<Record<string, string | false | undefined>>;
 type Flags<Given> = {
@@ -10,13 +11,24 @@ type Flags<Given> = {
 export const MACHINE = { cpus: cpus().length, model: cpus()[0]?.model, node: process.version };
 export const MACHINE_LINE = `${MACHINE.cpus} x ${MACHINE.model ?? 'unknown'}, Node ${MACHINE.node}`;
 
-/** A flag whose default is `false` is a switch. All others take a value. */
+const isNumeric = (value: unknown): boolean =>
+  String(value)
+    .split(',')
+    .every((part) => part !== '' && Number(part) >= 0);
+
+/** A flag whose default is `false` is a switch. All others take a value, which must be numeric if the default is. */
 export function parseFlags<Given extends Defaults>(defaults: Given): Flags<Given> {
   const options = Object.entries(defaults).map(
     ([name, value]) => [name, { type: value === false ? 'boolean' : 'string' }] as const,
   );
   try {
-    return { ...defaults, ...parseArgs({ options: Object.fromEntries(options) }).values } as Flags<Given>;
+    const { values } = parseArgs({ options: Object.fromEntries(options) });
+    for (const [name, value] of Object.entries(values)) {
+      if (isNumeric(defaults[name]) && !isNumeric(value))
+        refuse(`--${name} is "${value}"; it must be numeric, like ${defaults[name]}`);
+      if (name === 'mode' && !isMode(String(value))) refuse(`--mode is "${value}"; it must be ecc or raft`);
+    }
+    return { ...defaults, ...values } as Flags<Given>;
   } catch (error) {
     if (!(error instanceof TypeError)) throw error;
     return refuse(`${error.message}\nThe flags are ${options.map(([name]) => `--${name}`).join(', ')}.`);
