@@ -4,6 +4,7 @@ import { expect, test } from 'vitest';
 import { concatBytes } from '../../../../src/base/bytes.js';
 import type { LoggedWrite } from '../../../../src/core/store/log/logged-writes.js';
 import { ALWAYS } from '../../../../src/core/store/requests.js';
+import { runs } from '../../../support/effort.js';
 import { noise } from '../../../support/noise.js';
 import { bytes, SMALL_LAYOUT } from '../store-fixture.js';
 import { CompressedStore, textOf } from './compressed-store.js';
@@ -80,6 +81,6 @@ test.each([
       expect(store.segments.values.expiringBytes).toBe(store.liveBytes);
       if (!isImmediate) expect(store.follower.stateHash()).toBe(store.leader.stateHash());
     }),
-    { numRuns: 100 },
+    { numRuns: runs(100) },
   );
 });
