@@ -67,11 +67,11 @@ describe.each(SHAPES)('in %s', (_, shape) => {
       ['EVAL', "#!lua flags=allow-oom\nreturn redis.call('SET', KEYS[1], 1)", '1', 'allowed'],
       'EXPIRE lock 1000',
       'RENAME active a-longer-name',
-      'LPOP waiting 10',
-      'XGROUP DELCONSUMER s g ben',
     ]);
-    expect(replies.filter((reply) => typeof reply === 'string' && reply.startsWith('-'))).toEqual([]);
     expect((await producers).flat().filter((reply) => !isOom(reply))).toEqual([]);
+    // These free memory, which a waiting producer could take.
+    replies.push(...(await pipeline(client, ['LPOP waiting 10', 'XGROUP DELCONSUMER s g ben'])));
+    expect(replies.filter((reply) => typeof reply === 'string' && reply.startsWith('-'))).toEqual([]);
 
     // A consumer that does not acknowledge may use up the reserve. Whatever it has got can be acknowledged all the same.
     let delivered = 500;
