@@ -16,9 +16,9 @@ import { editsOf, sourceWithBug } from '../test/simulator/mutants/planting.mjs';
 import { ensureDependencies } from './tooling/dependencies.mjs';
 import { ROOT } from './tooling/files.mjs';
 import { ToolError, runCaptured, runMain } from './tooling/run.mjs';
+import { V8_FLAGS } from './tooling/v8-flags.mjs';
 
 const LANES = availableParallelism();
-const NODE_FLAGS = ['--min-semi-space-size=32', '--max-semi-space-size=32', '--single-threaded-gc'];
 const SEEDS_FILE = join(ROOT, 'test/simulator/mutants/catching-seeds.json');
 const catchingSeeds = JSON.parse(readFileSync(SEEDS_FILE, 'utf8'));
 const DEFAULT_MAX_SEEDS = 500;
@@ -79,7 +79,7 @@ async function buildHunt(mutation, outfile) {
 async function hunt(modes, mutation, folder, seeds) {
   const program = join(folder, `${mutation?.name ?? `control-${seeds[0]}`}.mjs`);
   await buildHunt(mutation, program);
-  const { exitCode, output } = await runCaptured([process.execPath, ...NODE_FLAGS, program, seeds.join(), ...modes]);
+  const { exitCode, output } = await runCaptured([process.execPath, ...V8_FLAGS, program, seeds.join(), ...modes]);
   if (exitCode !== 0) throw new ToolError(`${mutation?.name ?? CONTROL}: the simulator itself failed.\n${output}`);
   return JSON.parse(output.trim().split('\n').at(-1));
 }

@@ -2,9 +2,10 @@
 import { prepare } from './prepare.mjs';
 import { bundle } from './tooling/bundle.mjs';
 import { runAttached, runMain } from './tooling/run.mjs';
+import { V8_FLAGS } from './tooling/v8-flags.mjs';
 
 await runMain(async (args) => {
   await prepare();
   const program = await bundle('test/simulator/main.ts', 'dist/simulator/simulate.mjs');
-  return runAttached([process.execPath, '--enable-source-maps', program, ...args]);
+  return runAttached([process.execPath, ...V8_FLAGS, '--enable-source-maps', program, ...args]);
 });

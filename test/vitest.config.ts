@@ -1,5 +1,6 @@
 import { defineConfig } from 'vitest/config';
 import { allFiles, isExclusive, isLong, isReleaseTest } from '../bin/tooling/test-plan.mjs';
+import { V8_FLAGS } from '../bin/tooling/v8-flags.mjs';
 import { BUILT_FILES, compiledSources } from './support/compiled-sources.js';
 import { IS_EXHAUSTIVE } from './support/effort.js';
 import { LongestFirst } from './support/longest-first.js';
@@ -23,8 +24,7 @@ export default defineConfig({
     pool: 'forks',
     // A worker runs many files, because loading the sources again for each would take longer than most tests.
     isolate: false,
-    // Tests create much garbage, and the cores are too busy for parallel collection.
-    execArgv: ['--min-semi-space-size=32', '--max-semi-space-size=32', '--single-threaded-gc'],
+    execArgv: V8_FLAGS,
     setupFiles: ['test/support/equal-bytes.ts', 'test/support/failure-logs.ts'],
     projects: [
       {
