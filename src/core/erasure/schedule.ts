@@ -169,18 +169,15 @@ function emitMoves(
 function mergeAdjacent(moves: readonly Move[], width: number, shardBlocks: number): Step[] {
   const blockOf = (packet: number): number => Math.min(Math.floor(packet / width), shardBlocks);
   const isJoined = new Array<boolean>(moves.length).fill(false);
+  const movesInto: number[][] = [];
+  moves.forEach(({ target }, index) => (movesInto[target] ??= []).push(index));
   /** Returns the index of the move that can extend the run now, or -1. */
-  const findNext = (run: Move, from: number, source: number, target: number): number => {
-    for (let index = from; index < moves.length; index++) {
-      const move = moves[index];
-      if (move === undefined || isJoined[index]) continue;
-      if (move.copies === run.copies && move.source === source && move.target === target) {
-        const passes = (passed: Move, i: number): boolean =>
-          i < from || i >= index || isJoined[i] || commute(passed, move);
-        return moves.every(passes) ? index : -1;
-      }
-    }
-    return -1;
+  const findNext = ({ copies }: Move, from: number, source: number, target: number): number => {
+    const isWanted = (move?: Move): boolean => move?.source === source && move.copies === copies;
+    const index = movesInto[target]?.find((i) => i >= from && !isJoined[i] && isWanted(moves[i])) ?? -1;
+    const canPass = (passed: Move, i: number): boolean =>
+      isJoined[from + i] || commute(passed, { copies, source, target });
+    return index >= 0 && moves.slice(from, index).every(canPass) ? index : -1;
   };
   const steps: Step[] = [];
   moves.forEach((move, index) => {
