@@ -8,7 +8,9 @@ import { isAtLeast, RELEASES } from './releases.js';
 import { ECC_OF_THREE, RAFT_OF_THREE, withRelease } from './release-scenario.js';
 
 describe.each(RELEASES)('of $release', (old) => {
-  test.each(['SIGTERM', 'SIGKILL'] as const)('three raft nodes that were stopped by %s', async (signal) => {
+  // The tests with all data types kill the nodes of later releases.
+  const signals: NodeJS.Signals[] = isAtLeast(old, '0.3.0') ? ['SIGTERM'] : ['SIGTERM', 'SIGKILL'];
+  test.each(signals)('three raft nodes that were stopped by %s', async (signal) => {
     await withRelease(old, RAFT_OF_THREE, async (scenario) => {
       await scenario.startAll({ 'snapshot-bytes': '1000000' });
       await fill(scenario);
@@ -59,6 +61,7 @@ describe.each(RELEASES.filter((release) => isAtLeast(release, '0.3.0')))('of $re
       await fill(scenario);
       scenario.commandsOf = 'old release';
       const [before, collections] = [await dump(scenario), await send(scenario, reads)];
+      expect(before.entries.size).toBeGreaterThan(2_700);
       if (signal === 'SIGTERM') expect((await scenario.cli(['cluster', 'stop'])).exitCode).toBe(0);
       else for (const id of scenario.founders) scenario.node(id).signal(signal);
       await Promise.all(scenario.founders.map((id) => scenario.node(id).exited));
