@@ -1,8 +1,23 @@
 /** A Vitest setup file that prints the last output of a failed test's processes, including those of a shared cluster. */
-import { beforeEach } from 'vitest';
+import { afterAll, beforeEach, type RunnerTestSuite } from 'vitest';
 import { clearExitedChildren, recentChildren } from './child.js';
 
-beforeEach(({ onTestFailed }) => {
+const reported = new WeakSet<RunnerTestSuite>();
+
+/** A failed `beforeAll` fails its suite and no test, and Vitest has no hook for that. */
+function printFailedSuites(suite: Readonly<RunnerTestSuite>): void {
+  if (suite.result?.errors !== undefined && !reported.has(suite)) {
+    reported.add(suite);
+    console.error([`A hook of "${suite.name}" failed.`, ...recentChildren().map(({ tail }) => tail)].join('\n'));
+  }
+  for (const task of suite.tasks) if (task.type === 'suite') printFailedSuites(task);
+}
+
+// oxlint-disable-next-line no-empty-pattern -- Vitest requires a pattern here, and no fixture is needed.
+afterAll(({}, file) => printFailedSuites(file));
+
+beforeEach(({ onTestFailed, task: { file } }) => {
+  printFailedSuites(file);
   clearExitedChildren();
   onTestFailed(({ task }) => {
     const error = task.result?.errors?.[0];
