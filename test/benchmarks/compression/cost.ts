@@ -5,7 +5,8 @@
 import { LIMITS } from '../../../src/base/limits.js';
 import { median } from '../../../src/bench/measure/statistics.js';
 import { tryDictionary } from '../../../src/core/compression/dictionary-trial.js';
-import { newCompressor, ZSTANDARD } from '../../support/compression.js';
+import { ValueCompressor } from '../../../src/core/compression/value-compressor.js';
+import type { Zstandard } from '../../../src/core/compression/zstandard.js';
 
 export interface CostRow {
   readonly valueBytes: number;
@@ -14,17 +15,17 @@ export interface CostRow {
   readonly get: number;
 }
 
-const VALUES_PER_ROUND = 20_000;
+const VALUES_PER_ROUND = 5_000;
 
 /**
  * @param values Values of about equal length. Half of them train the dictionary, and the other half is compressed with
  * it.
  */
-export function measureCost(values: readonly Uint8Array[], rounds: number): CostRow {
-  const compressor = newCompressor();
+export function measureCost(library: Zstandard, values: readonly Uint8Array[], rounds: number): CostRow {
+  const compressor = new ValueCompressor(library);
   const [known, others] = [0, 1].map((half) => values.filter((_, i) => i % 2 === half));
   const samples = (known ?? []).map((bytes, owner) => ({ bytes, owner }));
-  const { dictionary } = tryDictionary({ samples, present: undefined, maxBytes: LIMITS.maxDictionaryBytes }, ZSTANDARD);
+  const { dictionary } = tryDictionary({ samples, present: undefined, maxBytes: LIMITS.maxDictionaryBytes }, library);
   compressor.take([{ number: 1, bytes: dictionary, isZstandard: true }], 1);
   const pairs = (others ?? []).flatMap((value) => {
     const compressed = compressor.compress(value, LIMITS.maxCompressedBytes);

@@ -1,4 +1,3 @@
-import { createRequire } from 'node:module';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { tryDictionary } from '../../../src/core/compression/dictionary-trial.js';
@@ -6,13 +5,11 @@ import { UndecodableValue } from '../../../src/core/compression/undecodable-valu
 import { ValueCompressor } from '../../../src/core/compression/value-compressor.js';
 import type { Zstandard } from '../../../src/core/compression/zstandard.js';
 import { loadZstandard } from '../../../src/platform/system/zstandard.js';
+import { loadFallbacks, withoutKoffi } from '../../support/compression.js';
 import { noise } from '../../support/noise.js';
 
-const require = createRequire(import.meta.url);
-const withoutKoffi = (name: string): unknown => require(name === 'koffi' ? 'koffi-is-missing' : name);
 const NATIVE = await loadZstandard();
-const FALLBACK = await loadZstandard({ load: withoutKoffi });
-const WASM = await loadZstandard({ load: (name) => (name === 'node:zlib' ? {} : withoutKoffi(name)) });
+const [FALLBACK, WASM] = await loadFallbacks();
 const LIBRARIES = [
   ['the native library', NATIVE],
   ['WebAssembly', WASM],
