@@ -3,11 +3,14 @@ import { assert } from '../../../src/base/assert.js';
 import { fromLatin1 } from '../../../src/base/bytes.js';
 import { sameMember } from '../../../src/core/cluster/map/cluster-map.js';
 import { Invalidation } from '../../../src/core/store/watch/invalidations.js';
+import { trueWallMs } from '../clock.js';
 import type { SimNode } from '../node.js';
 import { Trace } from '../trace.js';
 import { World } from '../world.js';
 import { faultFreeEcc, ECC, withJournals } from './calm-parameters.js';
 import { A, B, C, type Director, FILLER, fillerKeys, processOf, type Scenario, setOf } from './director.js';
+
+const HOUR_MS = 3_600_000;
 
 /** Gives a copy of A to a near cache that answers no recall and has the slowest allowed clock. Returns when it expires. */
 function leaseCopy(sim: Director): number {
@@ -74,6 +77,50 @@ export const REPLICATION_SCENARIOS: Record<string, Scenario> = {
     await sim.pass(1_500);
   },
 
+  'a declared learner stops receiving entries': async (sim) => {
+    const learner = sim.parityHolder(0);
+    await sim.write(A, B, C);
+    learner.crash();
+    // Without the third declaration it is not promoted.
+    sim.stallReplication(C, [learner]);
+    learner.start();
+    await sim.pass(2_000);
+    sim.stallReplication(A, [learner]);
+    const write = sim.transact([], [A]);
+    sim.expect('I6: a commit waits for a declared learner', (await Promise.race([write, sim.pass()])) === undefined);
+    sim.ecc.net.heal();
+    sim.expect('the write commits afterwards', await write);
+  },
+
+  'positions move to a new node': [
+    { ...faultFreeEcc({ joiners: { count: 1, as: 'nodes' } }), nodes: 6 },
+    async (sim) => {
+      const held = (): number => sim.ecc.map.groups.filter(({ holders }) => holders.some((id) => id === 'n6')).length;
+      await sim.until('the new node has its share', () => held() >= 4);
+    },
+  ],
+
+  'no node outside its groups can replace a dead one': [
+    faultFreeEcc({ replaceAfterMs: 400 }),
+    async (sim) => {
+      const holders = (): unknown => sim.ecc.map.groups.map((group) => group.holders);
+      const before = holders();
+      sim.follower.crash();
+      await sim.pass(2_000);
+      sim.expect('the dead node keeps its positions', holders(), before);
+    },
+  ],
+
+  'wall clocks that were ahead are corrected': async (sim) => {
+    for (const { clock } of sim.world.nodes) clock.jump(HOUR_MS);
+    await sim.exec(`set ${A}relative 1 px 1000`);
+    for (const { clock } of sim.world.nodes) clock.correct();
+    await sim.pass(1_500);
+    sim.expect('log time keeps its pace', await sim.exec(`get ${A}relative`), [null]);
+    await sim.exec(`set ${A}absolute 1 pxat ${trueWallMs(sim.world.time) + HOUR_MS / 2}`);
+    sim.expect('I34: absolute times follow the corrected clock', await sim.exec(`get ${A}absolute`), ['1']);
+  },
+
   'a record with a flipped bit is read': async (sim) => {
     const plane = sim.plane(sim.primary(A));
     await sim.fill(A);
@@ -131,6 +178,49 @@ export const REPLICATION_SCENARIOS: Record<string, Scenario> = {
     (sim) => cutPowerDuringFlush(sim, sim.parityHolder(0)),
   ],
   'power fails while a primary flushes': [withJournals('always'), (sim) => cutPowerDuringFlush(sim, sim.primary(A))],
+
+  'power fails when only the primary has flushed': [
+    withJournals('everysec'),
+    async (sim) => {
+      for (const number of [0, 1] as const) sim.plane(sim.parityHolder(number)).disk.isHung = true;
+      await sim.write(A);
+      await sim.pass(300);
+      const log = sim.plane(sim.primary(A)).proc.replicas.get(0)?.state(0)?.log;
+      assert(log !== undefined, 'the primary has a log');
+      sim.expect('the primary has flushed the write', log.journal?.flushedIndex, log.lastIndex);
+      sim.expect('I32: an entry is durable once all members have flushed it', log.durableIndex < log.lastIndex);
+      sim.ecc.powerCuts.cutPowerOf(sim.world.nodes);
+    },
+  ],
+
+  'a learner cannot write its first image': [
+    withJournals('always'),
+    async (sim) => {
+      const learner = sim.parityHolder(0);
+      const isInSync = (): boolean =>
+        sim.ecc.map.groups[0]?.inSync.some(({ nodeId }) => nodeId === learner.host) === true;
+      learner.crash();
+      await sim.until('the group removes it', () => !isInSync());
+      await sim.write(A);
+      learner.start();
+      const { hungImages } = sim.plane(learner).disk;
+      hungImages.add(0);
+      await sim.pass(1_500);
+      sim.expect('I31: a learner is on its disk before it is in sync', !isInSync());
+      hungImages.clear();
+    },
+  ],
+
+  'power fails during a checkpoint': [
+    withJournals('always', { fileBytes: 4_000 }),
+    async (sim) => {
+      const { disk } = sim.plane(sim.primary(A));
+      disk.hungImages.add(0);
+      await sim.until('a checkpoint begins', () => sim.fill(A).then(() => disk.isBusyWithImage(0)));
+      await sim.pass(500);
+      sim.ecc.powerCuts.cutPowerOf(sim.world.nodes);
+    },
+  ],
 
   'a parity shard changes while its image is written': [
     withJournals('always', {

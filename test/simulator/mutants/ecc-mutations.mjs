@@ -156,6 +156,7 @@ export const ECC_MUTATIONS = [
   },
   {
     name: 'declared-learner-not-waited-for',
+    scenario: 'a declared learner stops receiving entries',
     breaks: 'I6: commits wait for a declared learner',
     file: 'src/core/replication/resync/learners.ts',
     find: 'if (counted) index = Math.min(index, progress.matched);',
@@ -402,6 +403,7 @@ export const ECC_MUTATIONS = [
   },
   {
     name: 'second-place-in-a-group',
+    scenario: 'no node outside its groups can replace a dead one',
     breaks: 'a vacant position goes to a node that has none in the group',
     file: 'src/core/cluster/placement/position-assignment.ts',
     find: 'if (group.holders.includes(nodeId) || holds',
@@ -416,6 +418,7 @@ export const ECC_MUTATIONS = [
   },
   {
     name: 'old-holder-dropped-early',
+    scenario: 'positions move to a new node',
     breaks: 'I18: a position moves when the new holder has all that the old one had',
     file: 'src/core/cluster/map/apply-map-command.ts',
     find: '  const held = position < k ? [position]',
@@ -423,6 +426,7 @@ export const ECC_MUTATIONS = [
   },
   {
     name: 'place-moves-without-letting-go',
+    scenario: 'positions move to a new node',
     breaks: 'I18: a primary steps down before its position moves',
     file: 'src/core/cluster/placement/planned-hand-over.ts',
     find: 'return position < k ? primaryOf(group, position)',
@@ -451,6 +455,7 @@ export const ECC_MUTATIONS = [
   },
   {
     name: 'partition-waits-for-the-wall-clock',
+    scenario: 'wall clocks that were ahead are corrected',
     breaks: 'log time keeps its pace after a wall clock that was ahead has been corrected',
     file: 'src/core/store/log/log-clock.ts',
     find: 'return Math.max(timeMs, store.clockMs);',
@@ -458,6 +463,7 @@ export const ECC_MUTATIONS = [
   },
   {
     name: 'absolute-time-without-offset',
+    scenario: 'wall clocks that were ahead are corrected',
     breaks: 'I34: an absolute time is stored plus the clock offset',
     file: 'src/core/store/operations/write-options.ts',
     find: 'lifetime.atMs + now.clockOffsetMs',

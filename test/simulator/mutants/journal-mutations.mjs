@@ -23,6 +23,7 @@ export const JOURNAL_MUTATIONS = [
   },
   {
     name: 'learner-complete-before-its-image',
+    scenario: 'a learner cannot write its first image',
     breaks: 'I31: a learner is on its disk before it is in sync',
     file: 'src/core/replication/receiver.ts',
     find: 'this.isComplete && this.deps.journal?.mayComplete === false ?',
@@ -45,6 +46,7 @@ export const JOURNAL_MUTATIONS = [
   },
   {
     name: 'journal-trimmed-before-the-image',
+    scenario: 'power fails during a checkpoint',
     breaks: 'I31: entries stay until an image has them',
     file: 'src/actors/ecc/disk/checkpoints.ts',
     find: 'firstFile ?? next?.file ?? Infinity',
@@ -59,6 +61,7 @@ export const JOURNAL_MUTATIONS = [
   },
   {
     name: 'durable-by-the-primary-alone',
+    scenario: 'power fails when only the primary has flushed',
     breaks: 'I32: durable is what all members have flushed',
     file: 'src/core/replication/primary.ts',
     find: 'flushed = Math.min(flushed, peer.flushed);',
