@@ -25,6 +25,8 @@ import { type DialHandshake, type Refusal, readRefusal, refusalFrame } from './h
 import { lookupHost } from './host-names.js';
 import { readSocket } from './socket-reads.js';
 
+/** The handshake timeout is counted in this many ticks. */
+const HANDSHAKE_TICKS = 8;
 /** The approximate number of frame bytes handed to the socket at a time. */
 export const SOCKET_SHARE_BYTES = 1024 * 1024;
 /**
@@ -82,7 +84,7 @@ export interface LinkEnd {
 export interface LinkTimings {
   /** The interval at which one end pings the other and both check for signs of life. */
   readonly keepaliveMs: number;
-  /** The timeout from the start of a connection to its handshake. */
+  /** The timeout from the start of a connection to its handshake. Long stalls of this thread extend it. */
   readonly handshakeMs: number;
 }
 
@@ -161,9 +163,7 @@ export class Link {
     const { timings, scheduler } = options;
     this.timings = timings;
     this.scheduler = scheduler;
-    this.cancelTimer = scheduler.after(timings.handshakeMs, () => {
-      this.fail(new LinkFault('silent', `no handshake within ${timings.handshakeMs} ms`));
-    });
+    this.cancelTimer = this.scheduleHandshakeTick(timings.handshakeMs);
     if ('socket' in options) {
       this.accepted = options;
       this.socket = options.socket;
@@ -303,6 +303,18 @@ export class Link {
   private recordRefusal(refusal: Refusal): void {
     this.refusal = refusal;
     (this.dialed ?? this.accepted)?.onRefused?.(refusal);
+  }
+
+  /** A late tick counts as at most two, so that a stall of this thread is not blamed on the peer. */
+  private scheduleHandshakeTick(leftMs: number): () => void {
+    const { handshakeMs } = this.timings;
+    const tickMs = handshakeMs / HANDSHAKE_TICKS;
+    const startMs = this.scheduler.nowMs();
+    return this.scheduler.after(Math.min(tickMs, leftMs), () => {
+      const usedMs = Math.min(this.scheduler.nowMs() - startMs, 2 * tickMs);
+      if (usedMs < leftMs) this.cancelTimer = this.scheduleHandshakeTick(leftMs - usedMs);
+      else this.fail(new LinkFault('silent', `no handshake within ${handshakeMs} ms`));
+    });
   }
 
   private establish(): void {
