@@ -144,6 +144,25 @@ export const OVERLOAD_SCENARIOS: Record<string, Scenario> = {
     },
   ],
 
+  'both ends of a link take a long step in turn': [
+    faultFreeEcc({ timings: { ...ECC.timings, linkTimeoutMs: 1_500 } }),
+    async (sim) => {
+      const { map } = sim.ecc;
+      const [primary, replica] = [sim.primary(A), sim.parityHolder(0)];
+      // The Append stays in the primary's queue until its step ends.
+      sim.stallReplication(A, [replica]);
+      const reply = send(primary, 1, incrementOf(A));
+      await sim.pass();
+      processOf(primary).dataThread.compute(2_500);
+      await sim.pass(2_500);
+      processOf(replica).dataThread.compute(2_500);
+      sim.ecc.net.heal();
+      sim.expect('a write waits for both steps', await reply, 1);
+      await sim.pass(5_000);
+      sim.expect('I88: a busy node keeps its roles', sim.ecc.map === map);
+    },
+  ],
+
   async 'a primary loops for ever'(sim) {
     const primary = sim.primary(A);
     processOf(primary).dataThread.compute(2 * MAX_STEP_MS);

@@ -83,6 +83,14 @@ export const OVERLOAD_MUTATIONS = [
     put: '',
   },
   {
+    name: 'only-the-longer-step-counts',
+    breaks: 'I88: the long steps of both ends extend the timeout of a link',
+    scenario: 'both ends of a link take a long step in turn',
+    file: 'src/core/cluster/map/link-failures.ts',
+    find: 'sum + (nodes',
+    put: 'Math.max(sum, nodes',
+  },
+  {
     name: 'endless-step-is-progress',
     breaks: 'I88: an endless step causes a failover',
     scenario: 'a primary loops for ever',

@@ -217,7 +217,7 @@ function lacksConnection(observed: Observations, from: NodeId, to: NodeId, lates
 /** Ends that are late with their heartbeats are late with all they do, and one within a long step is silent (I88 b). */
 function timeoutOf({ nodes, timings }: Observations, link: Link): number {
   const silenceLimitMs = Math.max(...link.map((end) => nodes.get(end)?.silenceLimitMs ?? 0));
-  const longStepMs = Math.max(...link.map((end) => nodes.get(end)?.heartbeat.longStepMs ?? 0));
+  const longStepMs = link.reduce((sum, end) => sum + (nodes.get(end)?.heartbeat.longStepMs ?? 0), 0);
   const factor = Math.min(MAX_LINK_FACTOR, silenceLimitMs / timings.heartbeatTimeoutMs);
   return Math.max(factor * timings.linkTimeoutMs, silenceLimitMs + timings.heartbeatMs) + longStepMs;
 }
