@@ -16,8 +16,14 @@ const COMPILERS = { arm64: 'aarch64-linux-gnu-gcc', x64: 'x86_64-linux-gnu-gcc' 
  * package's path from the project root.
  */
 export async function borrowPackages(arch, work) {
-  if (arch === process.arch)
+  if (arch === process.arch) {
+    if (process.config.variables.node_shared)
+      throw new ToolError(
+        'This Node needs a shared libnode, so it cannot be embedded. Use a build from nodejs.org.',
+        2,
+      );
     return { node: process.execPath, folders: new Map(), notes: notesOn(arch, join(ROOT, ADDON)) };
+  }
   const here = new Set(runtimePackages(process.arch).map(({ path }) => path));
   const others = runtimePackages(arch).filter(({ path }) => !here.has(path));
   const node = `node-linux-${arch}`;

@@ -21,7 +21,7 @@ let program: string;
 beforeAll(() => {
   folder = mkdtempSync(join(tmpdir(), 'dcache-executable-'));
   for (const name of ['home', 'empty']) mkdirSync(join(folder, name));
-  execFileSync(process.execPath, [join(ROOT, 'bin/package.mjs')], { stdio: ['ignore', 'inherit', 'ignore'] });
+  execFileSync(process.execPath, [join(ROOT, 'bin/package.mjs')], { stdio: 'pipe' });
   const [made = ''] = readdirSync(join(ROOT, 'package')).filter((name) => name.endsWith(`-linux-${process.arch}`));
   program = join(ROOT, 'package', made, 'dcache');
 });
