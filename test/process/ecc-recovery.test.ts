@@ -132,7 +132,7 @@ eccScenario(
 );
 
 eccScenario(
-  'seven nodes with RS(3,2) share everything, and bear two failures again a little after one is lost for good',
+  'seven nodes with RS(3,2) share the positions, and tolerate two failures again after one is replaced',
   async (scenario) => {
     await scenario.startAll({ 'replace-after': '2s' });
     await untilRedundant(scenario);
@@ -143,9 +143,12 @@ eccScenario(
     await scenario.node('n2').kill();
     const shared = await positionCountsByNode(scenario);
     expect([...shared.keys()].sort()).toEqual(['n1', 'n3', 'n4', 'n5', 'n6', 'n7']);
-    const shares = [...shared.values()];
-    expect(shares.reduce((sum, share) => sum + share)).toBe(140);
-    expect(Math.max(...shares) - Math.min(...shares)).toBeLessThanOrEqual(2);
+    expect([...shared.values()].reduce((sum, share) => sum + share)).toBe(140);
+    // Replacement is greedy, and rebalancing begins only once redundancy is restored.
+    await scenario.until('the positions are balanced', async () => {
+      const shares = [...(await positionCountsByNode(scenario)).values()];
+      return Math.max(...shares) - Math.min(...shares) <= 1;
+    });
     await Promise.all(['n3', 'n4'].map((id) => scenario.node(id).kill()));
     await expectAll(scenario, scenario.client('n1', 'n5', 'n6', 'n7'), 1, keys);
   },
