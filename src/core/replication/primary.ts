@@ -62,6 +62,9 @@ import type { MemorySumsCache } from './resync/memory-sums-cache.js';
 import type { TransferPace } from './resync/transfer-pace.js';
 import type { LearnerProgress } from './resync/transfer-stream.js';
 
+/** I66 e: the first Append of a new group may have to wait for a link between processes that have just started. */
+const FIRST_CONNECTION_MS = 3_000;
+
 /** An entry larger than this accepts no further changes. */
 const FULL_ENTRY_BYTES = 64 * 1024;
 /** The retry delay for a peer whose map is behind. */
@@ -548,7 +551,10 @@ export class Primary {
   *unacknowledged(): IterableIterator<{ readonly peer: GroupMember; readonly sinceMs: number }> {
     for (const progress of [...this.replicas, ...this.learners.open()]) {
       const { member: peer, unacknowledgedSinceMs: sinceMs } = progress;
-      if (sinceMs !== undefined) yield { peer, sinceMs: Math.max(sinceMs, this.learners.graceUntilMs(progress)) };
+      if (sinceMs === undefined) continue;
+      const isConnecting = this.configuration.epoch === 1 && progress.joinIndex === 0 && !progress.hasPromised;
+      const graceUntilMs = isConnecting ? sinceMs + FIRST_CONNECTION_MS : this.learners.graceUntilMs(progress);
+      yield { peer, sinceMs: Math.max(sinceMs, graceUntilMs) };
     }
   }
 

@@ -13,10 +13,14 @@ const KEYS = Array.from({ length: 60 }, (_, i) => `link:${i}`);
 
 type Link = readonly [SimNode | undefined, SimNode | undefined];
 
-function cluster(nodes: number, code: EccParameters['code']): Parameters {
+function cluster(
+  nodes: number,
+  code: EccParameters['code'],
+  links: Partial<EccParameters['dataLinks']> = {},
+): Parameters {
   const timings = { ...ECC.timings, linkTimeoutMs: LINK_TIMEOUT_MS };
   // As in a real node, Appends time out before the connection does.
-  const dataLinks = { ...ECC.dataLinks, minBreakMs: 2 * LINK_TIMEOUT_MS, maxBreakMs: 2 * LINK_TIMEOUT_MS };
+  const dataLinks = { ...ECC.dataLinks, minBreakMs: 2 * LINK_TIMEOUT_MS, maxBreakMs: 2 * LINK_TIMEOUT_MS, ...links };
   return { ...faultFreeEcc({ code, timings, dataLinks }), nodes };
 }
 
@@ -81,6 +85,15 @@ export const LINK_SCENARIOS: Readonly<Record<string, Scenario>> = {
       1,
       true,
     ),
+  ],
+  'the links of a new cluster connect slowly': [
+    // A round trip is within the link timeout, but not together with a handshake.
+    cluster(3, SMALL, { minDelayMs: 250, maxDelayMs: 250 }),
+    async (sim) => {
+      await sim.pass(2 * LINK_TIMEOUT_MS);
+      const epochs = sim.ecc.map.groups.map(({ epoch }) => epoch);
+      sim.expect('I66 e: no node is removed', epochs, [1, 1, 1]);
+    },
   ],
   'two idle followers lose one direction of their link': [cluster(3, SMALL), partition(([a, b]) => [[a, b]], 1, false)],
   'a node loses all its data links, of which one is busy': [cluster(3, SMALL), oneBusyLink],

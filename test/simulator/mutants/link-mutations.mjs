@@ -13,6 +13,14 @@ export const LINK_MUTATIONS = [
     put: 'const [member] = [...ends.toReversed(), ...victims]',
   },
   {
+    name: 'first-connection-counts-as-late',
+    breaks: 'I66 e: the first Append of a new group waits for its link',
+    scenario: 'the links of a new cluster connect slowly',
+    file: 'src/core/replication/primary.ts',
+    find: 'sinceMs + FIRST_CONNECTION_MS',
+    put: 'sinceMs',
+  },
+  {
     name: 'victim-stays-where-link-is-unused',
     breaks: 'I66 b: an end without a connection leaves all groups',
     scenario: 'two nodes that share no group lose their link',
