@@ -111,6 +111,16 @@ export const REPLICATION_SCENARIOS: Record<string, Scenario> = {
     },
   ],
 
+  'a node returns before --replace-after': [
+    { ...faultFreeEcc({ replaceAfterMs: 5_000 }), nodes: 6 },
+    async (sim) => {
+      const { follower } = sim;
+      follower.crash();
+      await sim.pass(1_500);
+      follower.start();
+    },
+  ],
+
   'wall clocks that were ahead are corrected': async (sim) => {
     for (const { clock } of sim.world.nodes) clock.jump(HOUR_MS);
     await sim.exec(`set ${A}relative 1 px 1000`);

@@ -396,6 +396,7 @@ export const ECC_MUTATIONS = [
   },
   {
     name: 'place-taken-from-a-node-that-is-back',
+    scenario: 'a node returns before --replace-after',
     breaks: 'I15: an absent node keeps its positions for the whole waiting period',
     file: 'src/core/cluster/map/observations.ts',
     find: 'if (replaceAfterMs === 0) return false;',
