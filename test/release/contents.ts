@@ -1,6 +1,6 @@
 /** Writes the contents of the data directory tests, and compares them before and after an upgrade. */
 import { expect } from 'vitest';
-import { setAll } from '../process/ecc-scenario.js';
+import { setAll, untilWritten } from '../process/ecc-scenario.js';
 import { readAll } from '../process/harness.js';
 import { documents } from '../support/documents.js';
 import { RedisSocket } from '../support/redis-socket.js';
@@ -61,13 +61,16 @@ export function expectSame(after: Dump, before: Dump): void {
 export async function fill(scenario: ReleaseScenario): Promise<void> {
   const client = scenario.client();
   const names = Array.from({ length: 3_000 }, (_, i) => `key ${i}`);
-  await client.mset(names.map((key) => [key, `${key} `.repeat(50)]));
-  await client.mset(
-    names.slice(0, 500).map((key) => [key, 'again']),
-    { ttlMs: 10 * HOUR_MS },
+  // A cold node of an earlier release can miss the deadline of these on a busy machine.
+  await setAll(
+    scenario,
+    client,
+    names.map((key) => [key, `${key} `.repeat(50)]),
   );
-  await client.mdel(names.slice(400, 700));
-  await client.set('large', 'large '.repeat(500_000));
+  const again = names.slice(0, 500).map((key) => [key, 'again'] as const);
+  await untilWritten(scenario, () => client.mset(again, { ttlMs: 10 * HOUR_MS }));
+  await untilWritten(scenario, () => client.mdel(names.slice(400, 700)));
+  await setAll(scenario, client, [['large', 'large '.repeat(500_000)]]);
   await client.increment('counter', 2n ** 62n);
   await client.append('counter', '0').catch(() => undefined);
   await client.set(Buffer.from([0, 255, 10]), 'under a key that is no text');
