@@ -31,6 +31,16 @@ export const unexplainedSkips = (results) =>
     .filter(({ skipReason }) => skipReason === undefined)
     .map(({ file, name }) => `${file}: ${name}`);
 
+/** A missing program can skip dozens of tests, which would fill the screen. */
+const MAX_NAMED_SKIPS = 3;
+
+/** Names the tests of each file, or counts them. @param {readonly { file: string, name: string }[]} tests */
+const linesOf = (tests) =>
+  [...new Set(tests.map(({ file }) => file))].flatMap((file) => {
+    const names = tests.filter((test) => test.file === file).map(({ name }) => name);
+    return (names.length > MAX_NAMED_SKIPS ? [`${names.length} tests`] : names).map((name) => `  ${file}: ${name}`);
+  });
+
 /** Lists the skipped tests by reason, and then the totals. @param {readonly FileResult[]} results */
 export function summarize(results) {
   const skipped = testsIn(results, 'skipped').filter(({ skipReason }) => skipReason !== undefined);
@@ -38,7 +48,7 @@ export function summarize(results) {
     .sort()
     .flatMap((reason) => [
       `Skipped (${reason}):`,
-      ...skipped.filter(({ skipReason }) => skipReason === reason).map(({ file, name }) => `  ${file}: ${name}`),
+      ...linesOf(skipped.filter(({ skipReason }) => skipReason === reason)),
     ]);
   const [passed, failed] = ['passed', 'failed'].map((state) => testsIn(results, state).length);
   const notRun = results.flatMap(({ tests }) => tests).length - passed - failed - skipped.length;

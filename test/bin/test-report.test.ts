@@ -43,6 +43,10 @@ test('the summary lists skipped tests under their reasons', () => {
   ]);
 });
 
+test('many skipped tests of a file are counted', () => {
+  expect(summarize([...results, ...results])).toContain('Skipped (needs a tool):\n  a.test.js: 4 tests\n');
+});
+
 test('a skip without a reason is found', () => {
   expect(unexplainedSkips(results)).toEqual(['a.test.js: has no reason']);
 });
