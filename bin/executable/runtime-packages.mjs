@@ -14,6 +14,7 @@ const NEEDED = [
   'pino-pretty',
   'ioredis',
   '@node-rs/xxhash',
+  '@node-rs/crc32',
 ];
 
 /** Only a binary of this package is loaded, so it needs none of its dependencies. */

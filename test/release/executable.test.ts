@@ -55,7 +55,8 @@ test('an incomplete extraction is extracted again', NEEDS_LINUX, async () => {
 
 test('it uses the native Zstandard library, and has no other build of it but WebAssembly', NEEDS_LINUX, async () => {
   const { findings } = JSON.parse(await answer('doctor', '--json')) as { findings: unknown[] };
-  expect(findings).toContainEqual(expect.objectContaining({ check: 'zstandard', state: 'ok' }));
+  for (const check of ['zstandard', 'crc32'])
+    expect(findings).toContainEqual(expect.objectContaining({ check, state: 'ok' }));
   const cache = join(folder, 'home/.cache/dcache');
   const packages = join(cache, readdirSync(cache)[0] ?? '', 'node_modules');
   const files = readdirSync(packages, { recursive: true, encoding: 'utf8' });

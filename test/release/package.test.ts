@@ -196,12 +196,12 @@ describe('installed from', () => {
 });
 
 describe('without addons', () => {
-  const ADDONS = ['lmdb', 'reed-solomon', 'koffi', 'zstandard', 'xxhash'];
+  const ADDONS = ['lmdb', 'reed-solomon', 'koffi', 'zstandard', 'xxhash', 'crc32'];
 
   /** Removes optional packages, but not the binary of lmdb, which takes minutes to compile. */
   function removeOptional(folder: string): void {
     const modules = join(folder, 'node_modules');
-    const binaries = readdirSync(join(modules, '@node-rs')).filter((name) => name !== 'xxhash');
+    const binaries = readdirSync(join(modules, '@node-rs')).filter((name) => !ADDONS.includes(name));
     for (const name of ['@ronomon', '@cloudpss', 'koffi', ...binaries.map((each) => `@node-rs/${each}`)])
       rmSync(join(modules, name), { recursive: true });
   }

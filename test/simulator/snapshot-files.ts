@@ -3,7 +3,6 @@
  * has resolved, and unfinished files disappear when the process exits. Both threads of a process use the same
  * directory.
  */
-import { crc32c } from '../../src/base/crc32c.js';
 import { DcacheError } from '../../src/base/errors.js';
 import { concatBytes } from '../../src/base/bytes.js';
 import {
@@ -14,6 +13,7 @@ import {
   type SnapshotWriter,
 } from '../../src/actors/data/snapshot-files.js';
 import type { Prng } from '../../src/base/prng.js';
+import { crc32c } from '../../src/platform/disk/crc32c.js';
 import type { SimThread } from './thread.js';
 
 /** What is durable on one disk. */

@@ -7,8 +7,8 @@ import {
   type SnapshotWriter,
 } from '../../src/actors/data/snapshot-files.js';
 import { concatBytes, copyBytes } from '../../src/base/bytes.js';
-import { crc32c } from '../../src/base/crc32c.js';
 import { DcacheError } from '../../src/base/errors.js';
+import { crc32c } from '../../src/platform/disk/crc32c.js';
 
 export class MemorySnapshotFiles implements SnapshotFiles {
   readonly finished = new Map<string, Uint8Array>();

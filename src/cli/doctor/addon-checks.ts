@@ -12,7 +12,6 @@ import { type Installation, remedyFor } from './installation.js';
 type Load = (name: string) => unknown;
 
 const REED_SOLOMON = '@ronomon/reed-solomon';
-const XXHASH = '@node-rs/xxhash';
 const OTHER_PLATFORM = 'run nodes on macOS or on Linux with glibc, on x64 or arm64';
 
 export async function checkAddons(
@@ -24,7 +23,8 @@ export async function checkAddons(
     checkCodec(installation, load),
     checkAllocator(installation, load),
     await checkZstandard(installation, load),
-    checkDigest(installation, load),
+    checkHash('xxhash', 'DIGEST', installation, load),
+    checkHash('crc32', 'the checksums of the Raft log', installation, load),
   ];
 }
 
@@ -65,11 +65,12 @@ async function checkZstandard(installation: Installation, load: Load): Promise<F
   );
 }
 
-function checkDigest(installation: Installation, load: Load): Finding {
-  if (loadProblem(load, XXHASH) === undefined) return ok('xxhash', 'the native addon loads');
+function checkHash(check: string, purpose: string, installation: Installation, load: Load): Finding {
+  const name = `@node-rs/${check}`;
+  if (loadProblem(load, name) === undefined) return ok(check, 'the native addon loads');
   // The package's own error always blames a bug in npm.
-  const message = 'the native addon does not load, so a slower TypeScript implementation computes DIGEST';
-  return warning('xxhash', message, remedyFor(installation, XXHASH));
+  const message = `the native addon does not load, so a slower TypeScript implementation computes ${purpose}`;
+  return warning(check, message, remedyFor(installation, name));
 }
 
 function loadProblem(load: Load, name: string): string | undefined {

@@ -14,8 +14,8 @@ import {
   type SnapshotFiles,
   type SnapshotWriter,
 } from '../../actors/data/snapshot-files.js';
-import { crc32c } from '../../base/crc32c.js';
 import { DcacheError, reasonOf } from '../../base/errors.js';
+import { crc32c } from './crc32c.js';
 import { namesIn, syncDir } from './folders.js';
 
 const TEMP_SUFFIX = '.unfinished';

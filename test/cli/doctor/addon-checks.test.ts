@@ -28,7 +28,14 @@ test.each([
 
 test.each(['executable', 'other manager'] as const)('only lmdb is required, and npm repairs no %s', async (kind) => {
   const findings = await checkAddons({ kind, directory: '/app' }, withoutAddons);
-  expect(findings.map(({ state }) => state)).toEqual(['problem', 'warning', 'warning', 'warning', 'warning']);
+  expect(findings.map(({ state }) => state)).toEqual([
+    'problem',
+    'warning',
+    'warning',
+    'warning',
+    'warning',
+    'warning',
+  ]);
   for (const { fix } of findings) expect(fix).not.toMatch(/npm (install|rebuild)/);
 });
 

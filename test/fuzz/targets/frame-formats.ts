@@ -6,7 +6,6 @@ import { withoutRecycling } from '../../../src/base/buffer-pool.js';
 import { MalformedBytes } from '../../../src/base/byte-reader.js';
 import { ByteWriter } from '../../../src/base/byte-writer.js';
 import { concatBytes } from '../../../src/base/bytes.js';
-import { crc32c } from '../../../src/base/crc32c.js';
 import { HealthLedger } from '../../../src/core/cluster/health/health-ledger.js';
 import type { PeerMessage } from '../../../src/core/raft/messages.js';
 import { decodeControlFrame, ControlFrames } from '../../../src/net/grpc/peer/control-link.js';
@@ -41,6 +40,7 @@ import {
   type PubSubRequest,
   decodeRequests,
 } from '../../../src/net/protocols/pubsub/pubsub-requests.js';
+import { crc32c } from '../../../src/platform/disk/crc32c.js';
 import { decodeFrame, encodeFrame } from '../../../src/platform/disk/lmdb/journal-frame.js';
 import { encodeEntry, entryKey } from '../../../src/platform/disk/lmdb/records.js';
 import { N1, reportsOf } from '../../core/cluster/health/some-reports.js';

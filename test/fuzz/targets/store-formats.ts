@@ -7,7 +7,6 @@ import fc from 'fast-check';
 import { MalformedBytes } from '../../../src/base/byte-reader.js';
 import { ByteWriter } from '../../../src/base/byte-writer.js';
 import { concatBytes } from '../../../src/base/bytes.js';
-import { crc32c } from '../../../src/base/crc32c.js';
 import { UndecodableValue } from '../../../src/core/compression/undecodable-value.js';
 import { uncompressedLength } from '../../../src/core/compression/value-compressor.js';
 import { EntryWriter, visitEntry, type EntryVisitor } from '../../../src/core/replication/codecs/entry-codec.js';
@@ -36,6 +35,7 @@ import {
   encodeSegment,
   type StoreFrame,
 } from '../../../src/core/store/snapshot/snapshot-frames.js';
+import { crc32c } from '../../../src/platform/disk/crc32c.js';
 import * as records from '../../../src/platform/disk/lmdb/records.js';
 import { openCursor, sealCursor } from '../../../src/service/sealed-cursor.js';
 import { CLUSTER } from '../../core/cluster/some-members.js';

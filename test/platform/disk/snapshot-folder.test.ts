@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { snapshotName, type SnapshotFile } from '../../../src/actors/data/snapshot-files.js';
 import { bytesEqual, concatBytes } from '../../../src/base/bytes.js';
-import { crc32c } from '../../../src/base/crc32c.js';
+import { crc32c } from '../../../src/platform/disk/crc32c.js';
 import { SnapshotFolder } from '../../../src/platform/disk/snapshot-folder.js';
 
 let folder: string;

@@ -9,7 +9,7 @@
  * The head's checksum covers the lengths and each record has its own, so the bytes of a large entry are checksummed
  * only once.
  */
-import { crc32c } from '../../../base/crc32c.js';
+import { crc32c } from '../crc32c.js';
 import { writeU64, hasValidChecksum } from './records.js';
 
 export interface JournalRecord {

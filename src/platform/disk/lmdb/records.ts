@@ -15,10 +15,10 @@
  * this layout needs its own cluster version (cluster/cluster-version.ts), because that is how earlier releases know to
  * refuse a directory.
  */
-import { crc32c } from '../../../base/crc32c.js';
 import { isClusterId, isNodeId, isRaftId } from '../../../base/ids.js';
 import type { LogIdentity } from '../../../core/raft/log-store.js';
 import type { ConfState, Entry, EntryType, HardState, Snapshot } from '../../../core/raft/types.js';
+import { crc32c } from '../crc32c.js';
 
 const CHECKSUM_BYTES = 4;
 const ENTRY_PREFIX = 0x65; // 'e'

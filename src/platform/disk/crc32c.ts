@@ -1,14 +1,19 @@
 /**
- * This module computes CRC-32C (Castagnoli, RFC 3720 appendix B.4) for bytes on disk and on the wire. The checksum
- * detects accidental corruption, not attacks. Each step looks up eight tables ("slicing by 8", Kounavis and Berry
- * 2005), which is about three times as fast as the bytewise algorithm.
+ * Computes the CRC-32C (Castagnoli, RFC 3720 appendix B.4) of the Raft log and its snapshots. Large inputs go to a
+ * native addon, because the control thread sends no heartbeats while it verifies entries. The others look up eight
+ * tables in each step ("slicing by 8", Kounavis and Berry 2005).
  */
+import { createRequire } from 'node:module';
+import type * as Addon from '@node-rs/crc32';
 
+/** The addon is loaded for the first input of this size, so that a node with a small log spends no memory on it. */
+export const MIN_NATIVE_BYTES = 16 * 1024;
 const POLYNOMIAL_REFLECTED = 0x82f63b78;
 const SLICES = 8;
 
 /** Table s holds the CRC of each byte value followed by s zero bytes. */
 const TABLES = buildTables();
+let crcOfLarge: typeof crcByTables | undefined;
 
 function buildTables(): Uint32Array {
   const tables = new Uint32Array(SLICES * 256);
@@ -29,6 +34,19 @@ function buildTables(): Uint32Array {
  * @param previous The CRC of the preceding bytes, to compute one checksum over several pieces.
  */
 export function crc32c(bytes: Uint8Array, previous = 0): number {
+  return (bytes.length < MIN_NATIVE_BYTES ? crcByTables : (crcOfLarge ??= loadAddon()))(bytes, previous);
+}
+
+function loadAddon(): typeof crcByTables {
+  try {
+    return (createRequire(import.meta.url)('@node-rs/crc32') as typeof Addon).crc32c;
+  } catch {
+    // Its binaries are optional packages. The results are the same without them, and `dcache doctor` reports it.
+    return crcByTables;
+  }
+}
+
+function crcByTables(bytes: Uint8Array, previous: number): number {
   let crc = ~previous;
   let at = 0;
   for (const end = bytes.length - (bytes.length % SLICES); at < end; at += SLICES) {
