@@ -1,4 +1,5 @@
 /** Provides the common options and connection setup of all grpc-js channels and servers. */
+import type { Socket } from 'node:net';
 import {
   connectivityState,
   credentials,
@@ -49,13 +50,13 @@ export function channelOptions(maxMessageBytes: number): ChannelOptions {
 }
 
 export function openChannel(address: string, maxMessageBytes: number, dialer: Dialer = PLAIN): Client {
-  const failure = { reason: '' };
+  const attempt: ConnectAttempt = { failure: '' };
   const client = new Client(
     targetOf(address),
-    credentialsOf(dialer, address, failure),
+    credentialsOf(dialer, address, attempt),
     channelOptions(maxMessageBytes),
   );
-  connectFailures.set(client, failure);
+  attempts.set(client, attempt);
   return client;
 }
 
@@ -63,14 +64,20 @@ const TLS_REQUIRED_HINT =
   'it closes connections without a response, as a port that requires TLS does: specify the CA of the nodes ' +
   'with --tls-ca FILE or the option `tls`';
 
-/** The most recent reason why each channel of this process failed to connect. */
-const connectFailures = new WeakMap<Client, { reason: string }>();
+interface ConnectAttempt {
+  /** The most recent reason why the channel failed to connect. */
+  failure: string;
+  /** Its most recent TCP connection. */
+  socket?: Socket;
+}
+
+const attempts = new WeakMap<Client, ConnectAttempt>();
 
 /**
  * Creates credentials with which grpc-js opens the connection and `dialer` secures it. The dialer knows which
  * certificate to present, and which nodes do not speak TLS yet.
  */
-function credentialsOf(dialer: Dialer, address: string, failure: { reason: string }): ChannelCredentials {
+function credentialsOf(dialer: Dialer, address: string, attempt: ConnectAttempt): ChannelCredentials {
   const own = credentials.createInsecure();
   const { host = '', port = 0 } = parseAddress(address) ?? {};
   const { callHeaders = {} } = dialer;
@@ -79,16 +86,17 @@ function credentialsOf(dialer: Dialer, address: string, failure: { reason: strin
   );
   const connector: ReturnType<ChannelCredentials['_createSecureConnector']> = {
     connect: async (socket) => {
+      attempt.socket = socket;
       socket.once('close', () => {
-        if (socket.bytesRead === 0) failure.reason = TLS_REQUIRED_HINT;
+        if (socket.bytesRead === 0) attempt.failure = TLS_REQUIRED_HINT;
       });
       const secured = await dialer.secure(socket, host, port, ['h2']).catch((error: unknown) => {
-        failure.reason = `the TLS handshake failed: ${reasonOf(error)}`;
+        attempt.failure = `the TLS handshake failed: ${reasonOf(error)}`;
         throw error;
       });
       if (secured !== socket) {
         const onEnded = (): void => {
-          if (secured.bytesRead === 0) failure.reason = refusalReason(dialer);
+          if (secured.bytesRead === 0) attempt.failure = refusalReason(dialer);
         };
         // An error is emitted before the connection closes.
         secured.once('error', onEnded).once('close', onEnded);
@@ -128,8 +136,14 @@ export class UnresponsiveAddress extends DcacheError {
 
 /** Returns why a channel has no connection, if more is known than that the peer does not respond. */
 export function unsafeErrorOf(client: Client, address: string): UnsafeAddress | undefined {
-  const reason = connectFailures.get(client)?.reason ?? '';
+  const reason = attempts.get(client)?.failure ?? '';
   return reason === '' ? undefined : new UnsafeAddress(address, reason);
+}
+
+/** Returns whether the channel has a TCP connection on which the peer has yet to complete the handshake. */
+export function awaitsHandshake(client: Client): boolean {
+  const isConnecting = client.getChannel().getConnectivityState(false) === connectivityState.CONNECTING;
+  return isConnecting && attempts.get(client)?.socket?.destroyed === false;
 }
 
 /**

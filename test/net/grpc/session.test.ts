@@ -2,6 +2,9 @@
  * Tests both ends of a Session stream on a real connection. The cache is scripted, because only the transport is under
  * test.
  */
+import { once } from 'node:events';
+import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
+import { pipeline } from 'node:stream/promises';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
@@ -79,6 +82,23 @@ test('a forwarder reports a port that a request could not connect to, until it i
   await server.listen(address);
   await waitFor('it has connected without a request', () => !forwarder.cannotConnect(address));
   forwarder.close();
+});
+
+test('a forwarder reaches a node whose handshake takes longer than the connect timeout', async () => {
+  const listener = createServer({ pauseOnConnect: true }).listen(0, '127.0.0.1');
+  await once(listener, 'listening');
+  const accepted = once(listener, 'connection');
+  const address = `127.0.0.1:${(listener.address() as AddressInfo).port}`;
+  const forwarder = new SessionForwarder(() => '');
+  await new Promise((onFailure) => forwarder.forward(address, GET, MAX_WAIT_MS, { onReply: onFailure, onFailure }));
+  expect(forwarder.cannotConnect(address)).toBe(true);
+  const [socket] = (await accepted) as [Socket];
+  listener.close();
+  const relay = Promise.allSettled([pipeline(socket, connect(port, '127.0.0.1'), socket)]);
+  await waitFor('the first connection is established', () => !forwarder.cannotConnect(address));
+  forwarder.close();
+  socket.destroy();
+  await relay;
 });
 
 describe('a session', () => {

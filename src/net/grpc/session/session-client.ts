@@ -32,7 +32,7 @@ import { abortError, brokenError, timeoutError } from '../../link/request-outcom
 import { GRACE_MS, type RpcCall, RpcChannel, leftMs } from '../../link/rpc-channel.js';
 import { CLIENT_LINK_VERSION } from '../../protocols/forwarding/kv-frames.js';
 import { type Dialer, PLAIN } from '../../security/dialer.js';
-import { openChannel, waitUntilReady } from '../channel.js';
+import { awaitsHandshake, openChannel, waitUntilReady } from '../channel.js';
 import { type ClusterPin, FirstClusterPin } from '../cluster-pin.js';
 import {
   KvDefinition,
@@ -82,6 +82,8 @@ export class SessionClient {
   readonly address: string;
   /** If set, requests with IDs wait for the node's first message, and this decides whether each ID is sent. */
   negotiateId: ((request: KvRequest, id: WriteId) => boolean) | undefined;
+  /** The number of connect timeouts that a connection outlasts once the peer's kernel has accepted it. */
+  keptTimeouts = 0;
   private readonly calls = new RpcChannel<PendingCall>({
     scheduler: realScheduler,
     sweepMs: 20,
@@ -391,7 +393,7 @@ export class SessionClient {
   private async connect(): Promise<void> {
     const client = (this.client ??= openChannel(this.address, LIMITS.maxClientMessageBytes, this.dialer));
     try {
-      await waitUntilReady(client, this.address, CONNECT_TIMEOUT_MS);
+      await this.untilReady(client);
       if (this.client === client) this.openStream(client);
     } catch (error) {
       const failure = asDcacheError(error);
@@ -402,6 +404,18 @@ export class SessionClient {
       this.connecting = undefined;
     }
     this.flush();
+  }
+
+  /** Each timeout fails the waiting requests, so that they can go elsewhere. */
+  private async untilReady(client: Client): Promise<void> {
+    for (let timeouts = 0; ; timeouts++) {
+      try {
+        return await waitUntilReady(client, this.address, CONNECT_TIMEOUT_MS);
+      } catch (error) {
+        if (timeouts === this.keptTimeouts || !awaitsHandshake(client)) throw error;
+        this.failWaiting(asDcacheError(error));
+      }
+    }
   }
 
   private openStream(client: Client): void {

@@ -16,6 +16,8 @@ import { SessionClient } from './session-client.js';
 const IDLE_TIMEOUT_MS = 30_000;
 /** The least interval between attempts to connect to a node without a request for it. */
 const RETRY_MS = 250;
+/** A busy node may need more than the connect timeout for every handshake, so starting over would never reach it. */
+const KEPT_TIMEOUTS = 3;
 
 interface UsedSession {
   readonly session: SessionClient;
@@ -96,6 +98,7 @@ export class SessionForwarder implements Forwarder {
       session.close();
     }
     const session = new SessionClient(clientAddress, () => undefined, this.memory, this.pin, this.dialer);
+    session.keptTimeouts = KEPT_TIMEOUTS;
     const opened = { session, usedAtMs: 0, hasFailed: false };
     this.sessions.set(clientAddress, opened);
     return opened;
