@@ -2,7 +2,7 @@
 import { DcacheError } from '../../../src/base/errors.js';
 import { type HealthRecord, isSuspect } from '../../../src/core/cluster/health/node-health.js';
 import { atLeader } from '../administrator.js';
-import { delayed, GRAY_FAULTS, type GrayFault } from '../gray-faults.js';
+import { delayed, GRAY_FAULTS, type GrayFault, stalled } from '../gray-faults.js';
 import type { SimNode } from '../node.js';
 import type { Parameters } from '../scenario/parameters.js';
 import { FAULT_FREE_RAFT, faultFreeEcc, withJournals } from './calm-parameters.js';
@@ -166,6 +166,14 @@ export const GRAY_SCENARIOS: Readonly<Record<string, Scenario>> = {
       sim.expect('I91: neither node is slow', sim.world.health.records, []);
     }
   }),
+
+  'all nodes wait for a CPU, and one has more work': scenario(async (sim) => {
+    const { world, follower } = sim;
+    for (const node of world.nodes) stalled(120, 330, ['controlThread'])(world, node);
+    GRAY_FAULTS['has a starved main thread'](world, follower);
+    await sim.pass(DETECTION_MS);
+    sim.expect('I91 e: no node is slow', world.health.records, []);
+  }, FAULT_FREE_RAFT),
 
   'a slow node relapses': scenario(async (sim) => {
     const sick = sim.follower;

@@ -19,6 +19,14 @@ export const GRAY_MUTATIONS = [
     put: '!isBusy({ ...report, cpuMs: 0 },',
   },
   {
+    name: 'idle-peers-hide-a-cpu-shortage',
+    breaks: 'I91 e: a shortage that all nodes share explains a delay',
+    scenario: 'all nodes wait for a CPU, and one has more work',
+    file: 'src/core/cluster/health/outliers.ts',
+    find: 'Math.max(peer.lagMs, peer.controlLagMs)',
+    put: 'peer.lagMs',
+  },
+  {
     name: 'near-zone-is-slow',
     breaks: 'I91: a measurement must exceed its floor',
     scenario: 'one node is busy, and another a few milliseconds away',

@@ -53,7 +53,7 @@ export class HealthDriver {
     const { nodeId: self } = deps.nodeIdentity;
     this.prober = new Prober({
       scheduler: deps.scheduler,
-      needsPadding: (peer) =>
+      isOnProbation: (peer) =>
         this.evaluation.records.some((record) => isExcluded(record) && [self, peer].includes(record.nodeId)),
       send: (peer, probe) => deps.transport.sendControl(this.raftIdOf(peer), { type: 'probe', probe }),
     });

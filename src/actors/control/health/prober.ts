@@ -11,7 +11,8 @@ const PADDING_BYTES = 16 * 1024;
 
 export interface ProberDeps {
   readonly scheduler: Scheduler;
-  readonly needsPadding: (peer: NodeId) => boolean;
+  /** Returns whether either end of the link to that peer is excluded. */
+  readonly isOnProbation: (peer: NodeId) => boolean;
   readonly send: (peer: NodeId, probe: Probe) => void;
 }
 
@@ -29,7 +30,8 @@ export class Prober {
   /** Returns the measurements of the round that ends, and probes the connected `peers` in the next one. */
   nextRound(peers: readonly NodeId[], isActive: boolean): Pick<HealthReport, 'links' | 'controlLagMs'> {
     this.links = peers.map((peer) => this.linkTo(peer) ?? new ProbedLink(peer));
-    const links = this.links.flatMap((link) => link.take(this.deps.scheduler.nowMs()) ?? []);
+    const { scheduler, isOnProbation } = this.deps;
+    const links = this.links.flatMap((link) => link.take(scheduler.nowMs(), isOnProbation(link.nodeId)) ?? []);
     const controlLagMs = Math.max(this.lagMs, this.previousLagMs);
     [this.previousLagMs, this.lagMs] = [this.lagMs, 0];
     if (!isActive || peers.length === 0) {
@@ -65,8 +67,8 @@ export class Prober {
   }
 
   private probe(link: ProbedLink): void {
-    const { scheduler, needsPadding, send } = this.deps;
-    const paddingBytes = link.sent === 0 && needsPadding(link.nodeId) ? PADDING_BYTES : 0;
+    const { scheduler, isOnProbation, send } = this.deps;
+    const paddingBytes = link.sent === 0 && isOnProbation(link.nodeId) ? PADDING_BYTES : 0;
     const sentMs = scheduler.nowMs();
     if (!link.maySend(sentMs)) return;
     link.onSent(sentMs);

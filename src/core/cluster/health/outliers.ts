@@ -58,21 +58,25 @@ export function compareNodes(reports: Reports, machineOf: MachineOf): ReadonlyMa
     const byPeer = [...new Map(own.map((link) => [link.machines.find((end) => end !== machine), link])).values()];
     const ofLinks = (field: 'minMs' | 'maxMs') => (): number | undefined =>
       median(links.flatMap((link) => (link.machines.includes(machine) ? [] : link[field])));
-    const ofPeers = (field: 'lagMs' | 'cpuMs' | 'flushMs') => (): number | undefined =>
-      median([...reports].flatMap(([peer, other]) => (machineOf(peer) === machine ? [] : (other[field] ?? []))));
+    const ofPeers = (measure: (peer: HealthReport) => number | undefined) => (): number | undefined =>
+      median([...reports].flatMap(([peer, other]) => (machineOf(peer) === machine ? [] : (measure(other) ?? []))));
+    const peerCpuMs = ofPeers((peer) => peer.cpuMs);
+    const peerFlushMs = ofPeers((peer) => peer.flushMs);
+    // I91 e.
+    const peerLagMs = ofPeers((peer) => Math.max(peer.lagMs, peer.controlLagMs));
 
     const jitterMs = byPeer.map(unexplainedJitterMs).sort((a, b) => b - a)[MIN_LINKS - 1];
     const delayMs = byPeer.length < MIN_LINKS ? 0 : median(byPeer.map(unexplainedDelayMs));
-    const stall = outlierOf('cpu', lagMs, FLOORS_MS.lag, ofPeers('lagMs'));
+    const stall = outlierOf('cpu', lagMs, FLOORS_MS.lag, peerLagMs);
     const network =
       outlierOf('network', delayMs, FLOORS_MS.roundTrip, ofLinks('minMs')) ??
       outlierOf('network', jitterMs, FLOORS_MS.jitter, ofLinks('maxMs'));
     // Distance gives a steady delay, whereas that of a queue varies.
     const isSteady = own.every(({ minMs, maxMs }) => maxMs < Math.min(STEADY_FACTOR * minMs, MAX_STEADY_MS));
     const outlier =
-      (stall !== undefined && !isBusy(report, ofPeers('cpuMs')()) ? stall : undefined) ??
-      outlierOf('disk', (flushMs ?? 0) - lagMs, FLOORS_MS.flush, ofPeers('flushMs')) ??
-      (network !== undefined && (isSteady || !mayFillLinks(report, ofPeers('cpuMs')())) ? network : undefined);
+      (stall !== undefined && !isBusy(report, peerCpuMs()) ? stall : undefined) ??
+      outlierOf('disk', (flushMs ?? 0) - lagMs, FLOORS_MS.flush, peerFlushMs) ??
+      (network !== undefined && (isSteady || !mayFillLinks(report, peerCpuMs())) ? network : undefined);
     return {
       latency: { nodeId, roundTripMs: median(byPeer.map(({ minMs }) => minMs)), jitterMs, lagMs, flushMs },
       outlier: otherMachines < MIN_LINKS ? undefined : outlier,

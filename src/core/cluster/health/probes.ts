@@ -29,6 +29,8 @@ export class ProbedLink {
   private lastSentMs = 0;
   /** The time of the first probe since the last echo. */
   private waitingSinceMs: number | undefined;
+  /** A peer that joins or restarts cannot answer until it knows this node and has connected to it. */
+  private hasAnswered = false;
 
   constructor(nodeId: NodeId) {
     this.nodeId = nodeId;
@@ -48,16 +50,21 @@ export class ProbedLink {
   onEcho(sentMs: number, nowMs: number): void {
     // An echo may be meant for an earlier process, which had another clock.
     if (sentMs > nowMs) return;
+    this.hasAnswered = true;
     this.waitingSinceMs = undefined;
     this.minMs = Math.min(this.minMs, nowMs - sentMs);
     this.maxMs = Math.max(this.maxMs, nowMs - sentMs);
   }
 
-  /** Ends a round. Returns undefined if nothing was measured. */
-  take(nowMs: number): RoundTrips | undefined {
+  /**
+   * Ends a round. Returns undefined if nothing was measured.
+   * @param isOnProbation Whether an end is excluded, in which case even the first probe must be answered.
+   */
+  take(nowMs: number, isOnProbation = false): RoundTrips | undefined {
     const { nodeId, minMs, waitingSinceMs } = this;
     const maxMs = Math.max(this.maxMs, nowMs - (waitingSinceMs ?? nowMs));
     [this.sent, this.minMs, this.maxMs] = [0, Infinity, 0];
+    if (!this.hasAnswered && !isOnProbation) return undefined;
     return maxMs === 0 ? undefined : { nodeId, minMs: Math.min(minMs, maxMs), maxMs };
   }
 }

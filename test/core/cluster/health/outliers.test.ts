@@ -24,6 +24,8 @@ test.each<[string, string, Symptoms, Symptoms?]>([
   ['a distant cluster', '', { maxMs: 600 }, { minMs: 200, maxMs: 210 }],
   ['a long command', '', { lagMs: 200, cpuMs: 200, flushMs: 200 }],
   ['a flood', '', { lagMs: 400 }, { cpuMs: 400 }],
+  ['more work where all nodes wait for a CPU', '', { lagMs: 204, cpuMs: 250 }, { lagMs: 31, controlLagMs: 110 }],
+  ['a stalled process among busy ones', 'n1 cpu', { lagMs: 300, controlLagMs: 300 }, { lagMs: 31, controlLagMs: 40 }],
   ['a busy control thread', '', { minMs: 30, maxMs: 200, controlLagMs: 100 }],
   ['the only disk that flushes', '', { flushMs: 200 }, { flushMs: undefined }],
 ])('the outliers for %s are "%s"', (_name, expected, first, all) => {

@@ -25,3 +25,13 @@ test('an unanswered probe holds back the next, and counts with its age in every 
   expect(link.take(1_000)).toMatchObject({ minMs: 2, maxMs: 900 });
   expect(link.take(2_000)).toMatchObject({ minMs: 1_900, maxMs: 1_900 });
 });
+
+test('a link is measured from its first echo, except during a probation', () => {
+  const link = new ProbedLink(N1);
+  link.onSent(0);
+  expect(link.take(4_000, true)).toMatchObject({ minMs: 4_000 });
+  expect(link.take(5_000)).toBeUndefined();
+  link.onSent(5_000);
+  link.onEcho(5_000, 5_002);
+  expect(link.take(6_000)).toMatchObject({ minMs: 2, maxMs: 2 });
+});
