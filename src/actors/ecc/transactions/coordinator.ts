@@ -126,7 +126,11 @@ export class Coordinator {
     let timeouts = 0;
     for (let tries = 0; ; tries++) {
       if (transactions.gate.isClosed && first.mode === 'write') await transactions.gate.untilOpen();
-      const slot = lane.enter();
+      // I89 b does not cover this queue, because a retry waits behind younger programs.
+      const slot = lane.enter((nowMs) => {
+        for (const { pending } of all) if (!pending.settled) pending.extendDeadline(nowMs);
+        onProgress?.(nowMs);
+      });
       if (slot !== undefined) await slot;
       if (!scheduler.work.hasTime()) await this.nextTurn(all);
       if (claim !== undefined) await this.untilBatchMayRun(all, claim);
@@ -137,6 +141,7 @@ export class Coordinator {
       if (claim !== undefined) transactions.shared.runningBatches--;
       claim?.release();
       failedMs = Math.max(failedMs ?? 0, scheduler.nowMs() - startMs);
+      if (next === 'done' && batch.length > 0) lane.onCompleted(scheduler.nowMs());
       lane.leave();
       if (next === 'separate' || next === 'done') onProgress?.(scheduler.nowMs());
       if (next === 'separate') for (const queued of batch) await queued.complete([queued], onProgress);
