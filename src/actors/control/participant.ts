@@ -269,7 +269,7 @@ export class Participant {
     if (status.softState.role !== 'leader') return false;
     const others = status.peers.filter((peer) => peer.id !== status.id && !peer.learner);
     const active = others.filter(({ recentlyActive }) => recentlyActive);
-    // The core resets its record of active peers at each election timeout, until their next responses.
+    // The core resets its record of active peers at each successful quorum check, until their next responses.
     const reachable = active.length > 0 ? active : others.filter(({ id }) => this.deps.transport.connected().has(id));
     const healthy = reachable.filter(({ id }) => !this.health.avoided.includes(id));
     const voters = healthy.length > 0 ? healthy : reachable;
@@ -298,6 +298,8 @@ export class Participant {
         maxTimeoutFactor: MAX_TIMEOUT_FACTOR,
         preVote: true,
         checkQuorum: true,
+        // I97: followers in raft mode respond only between two flushes.
+        quorumTimeouts: options.ecc === undefined ? MAX_TIMEOUT_FACTOR : 1,
         stepDownOnRemoval: true,
         disableProposalForwarding: true,
         ...(options.flow ?? DEFAULT_FLOW),

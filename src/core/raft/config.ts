@@ -52,11 +52,10 @@ export interface RaftConfig {
   readonly maxInflightBytes?: number;
   /** The maximum number of reads waiting for a quorum or for the leader's first commit. Defaults to 8192. */
   readonly maxPendingReads?: number;
-  /**
-   * If set, a leader that does not hear from a quorum for electionTicks steps down, and followers stick to a live
-   * leader.
-   */
+  /** If set, a leader that does not hear from a quorum steps down, and followers stick to a live leader. */
   readonly checkQuorum?: boolean;
+  /** The election timeouts for which a leader waits for a quorum that is silent but connected. Defaults to 1. */
+  readonly quorumTimeouts?: number;
   /** If set, a node checks whether it could win an election before it raises its term. */
   readonly preVote?: boolean;
   /** Defaults to `safe`. */
@@ -96,6 +95,7 @@ export function resolveConfig(config: RaftConfig): ResolvedConfig {
     maxInflightBytes: config.maxInflightBytes ?? Number.MAX_SAFE_INTEGER,
     maxPendingReads: config.maxPendingReads ?? 8192,
     checkQuorum: config.checkQuorum ?? false,
+    quorumTimeouts: config.quorumTimeouts ?? 1,
     preVote: config.preVote ?? false,
     readOnlyMode: config.readOnlyMode ?? 'safe',
     disableProposalForwarding: config.disableProposalForwarding ?? false,
@@ -111,5 +111,6 @@ export function resolveConfig(config: RaftConfig): ResolvedConfig {
   assert(resolved.maxInflightBytes >= resolved.maxAppendBytes, 'maxInflightBytes is at least maxAppendBytes');
   assert(resolved.maxPendingReads > 0, 'maxPendingReads is positive');
   assert(resolved.readOnlyMode === 'safe' || resolved.checkQuorum, 'lease-based reads need checkQuorum');
+  assert(resolved.readOnlyMode === 'safe' || resolved.quorumTimeouts === 1, 'a lease lasts one election timeout');
   return resolved;
 }

@@ -54,6 +54,8 @@ export class RaftCore {
    * last checked its quorum.
    */
   electionElapsed = 0;
+  /** The ticks that a leader's consecutive failed quorum checks have covered. */
+  quorumSilentTicks = 0;
   /** The ticks since the last heartbeat. Used only by a leader. */
   heartbeatElapsed = 0;
   /** The election timeout, redrawn for every term and role so that candidates rarely collide (Raft paper, 5.2). */
@@ -160,6 +162,7 @@ export class RaftCore {
     }
     this.leader = 0;
     this.electionElapsed = 0;
+    this.quorumSilentTicks = 0;
     this.heartbeatElapsed = 0;
     this.drawElectionTimeout();
     this.leadTransferee = 0;

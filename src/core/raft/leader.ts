@@ -157,8 +157,8 @@ export function tickLeader(core: RaftCore): void {
   core.heartbeatElapsed++;
   core.onTick();
   if (core.electionElapsed >= core.config.electionTicks * core.timeoutFactorNow) {
-    core.electionElapsed = 0;
     if (core.config.checkQuorum) checkQuorum(core);
+    core.electionElapsed = 0;
     core.leadTransferee = 0;
   }
   if (core.role === 'leader' && core.heartbeatElapsed >= core.config.heartbeatTicks) {
@@ -166,9 +166,17 @@ export function tickLeader(core: RaftCore): void {
   }
 }
 
-/** Steps down if no quorum has responded for an election timeout, since this leader may already have been deposed. */
+/** Steps down if no quorum responds (I97), since this leader may already have been deposed. */
 function checkQuorum(core: RaftCore): void {
-  if (!core.tracker.quorumActive()) core.becomeFollower(core.term, 0);
+  if (!core.tracker.quorumActive()) {
+    // The responses so far count towards the next check, because slow followers need not respond together.
+    core.quorumSilentTicks += core.electionElapsed;
+    const { quorumTimeouts, electionTicks } = core.config;
+    const mayBeBusy = core.tracker.quorumReachable() && core.quorumSilentTicks < quorumTimeouts * electionTicks;
+    if (!mayBeBusy) core.becomeFollower(core.term, 0);
+    return;
+  }
+  core.quorumSilentTicks = 0;
   for (const [id, progress] of core.tracker.members()) {
     if (id !== core.id) progress.recentActive = false;
   }
@@ -176,6 +184,7 @@ function checkQuorum(core: RaftCore): void {
 
 /** Stops pipelining until the peer's position is known, because a message to it may have been lost. */
 export function onUnreachable(progress: Progress): void {
+  progress.isUnreachable = true;
   if (progress.state === 'replicate') progress.becomeProbe();
 }
 

@@ -30,6 +30,8 @@ export class Progress {
   pendingSnapshot = 0;
   /** Whether the peer was heard from since the last quorum check. Always true for the leader itself. */
   recentActive: boolean;
+  /** Whether the connection to the peer has failed since its last response. */
+  isUnreachable = false;
   /** Whether a message is outstanding, so that no other is sent until its response or a heartbeat response arrives. */
   appendPaused = false;
   isLearner: boolean;

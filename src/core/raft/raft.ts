@@ -99,6 +99,7 @@ function onFollowerResponse(
   if (core.role !== 'leader') return 'wrong-role';
   const progress = core.tracker.of(message.from);
   if (!progress) return 'unknown-peer';
+  progress.isUnreachable = false;
   return message.type === 'append-response'
     ? onAppendResponse(core, progress, message)
     : onHeartbeatResponse(core, progress, message);

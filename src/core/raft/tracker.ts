@@ -79,6 +79,10 @@ export class Tracker {
     return quorumVote(this.current, (id) => this.progress.get(id)?.recentActive ?? false) === 'won';
   }
 
+  quorumReachable(): boolean {
+    return quorumVote(this.current, (id) => this.progress.get(id)?.isUnreachable === false) === 'won';
+  }
+
   resetVotes(): void {
     this.votes.clear();
   }

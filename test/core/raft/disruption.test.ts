@@ -27,6 +27,28 @@ describe('check quorum', () => {
     expect(leader.term).toBe(1);
   });
 
+  it('a leader with several quorum timeouts tolerates followers that respond late and at different times', () => {
+    const leader = new TestNode(1, { voters: [1, 2, 3, 4, 5], checkQuorum: true, quorumTimeouts: 4 }).becomeLeader();
+    for (const from of [2, 3, 2, 3, 2, 3]) {
+      leader.tick(1.5 * ELECTION_TICKS);
+      leader.receive({ type: 'heartbeat-response', from, term: leader.term, readCounter: 0 });
+    }
+    expect(leader.role).toBe('leader');
+    leader.tick(5 * ELECTION_TICKS);
+    expect(leader.role).not.toBe('leader');
+  });
+
+  it('a leader does not wait for followers whose connections have failed, unless they have responded since', () => {
+    const leader = new TestNode(1, { voters: VOTERS, checkQuorum: true, quorumTimeouts: 4 }).becomeLeader();
+    for (const id of [2, 3]) leader.raw.reportUnreachable(id);
+    leader.receive({ type: 'heartbeat-response', from: 2, term: leader.term, readCounter: 0 });
+    leader.tick(2 * ELECTION_TICKS);
+    expect(leader.role).toBe('leader');
+    leader.raw.reportUnreachable(2);
+    leader.tick(ELECTION_TICKS);
+    expect(leader.role).toBe('follower');
+  });
+
   it('a follower stays with a leader that it has heard from within the election timeout', () => {
     const node = new TestNode(1, { voters: VOTERS, checkQuorum: true });
     node.receive(heartbeat(2, 1));

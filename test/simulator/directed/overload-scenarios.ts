@@ -8,7 +8,7 @@ import type { KvReply, KvRequest } from '../../../src/core/store/requests.js';
 import type { SimNode } from '../node.js';
 import { repliesIn } from '../transaction-clients.js';
 import { ECC, FAULT_FREE_RAFT, faultFreeEcc } from './calm-parameters.js';
-import { A, type Director, inBothModes, processOf, programOf, type Scenario, setOf } from './director.js';
+import { A, B, type Director, inBothModes, processOf, programOf, type Scenario, setOf } from './director.js';
 
 const STEP_MS = 100;
 /** So many programs take longer than a timeout. */
@@ -122,6 +122,17 @@ export const OVERLOAD_SCENARIOS: Record<string, Scenario> = {
     sim.expect('I40: queued writes keep their order', await Promise.all(replies), range(FLOOD));
   },
 
+  async 'a wide read falls back behind a flood of younger ones'(sim) {
+    const { primary } = slowDown(sim);
+    const wide = (): KvRequest => programOf([`get ${A}`, ...range(20).map((i) => `get ${B}${i}`)]);
+    sim.hold(['read']);
+    const oldest = send(primary, BYSTANDER, wide());
+    await sim.pass();
+    sim.refuseOptimisticReads();
+    const replies = await Promise.all([oldest, ...range(2 * FLOOD).map((i) => send(primary, i, wide()))]);
+    sim.expect('I89: no request times out in a queue that advances', [...new Set(replies)], [null]);
+  },
+
   async 'one client fills the window of a peer'(sim) {
     const { primary, entry } = slowDown(sim);
     const forwards = countForwards(sim);
@@ -160,6 +171,28 @@ export const OVERLOAD_SCENARIOS: Record<string, Scenario> = {
       sim.expect('a write waits for both steps', await reply, 1);
       await sim.pass(5_000);
       sim.expect('I88: a busy node keeps its roles', sim.ecc.map === map);
+    },
+  ],
+
+  'all followers take a long flush, and then fall silent': [
+    FAULT_FREE_RAFT,
+    async (sim) => {
+      const { leader, world } = sim;
+      const followers = world.nodes.filter((node) => node !== leader);
+      const { tickMs, electionTicks } = FAULT_FREE_RAFT.timings;
+      const timeoutMs = tickMs * electionTicks;
+      const isLeader = (): boolean => processOf(leader).view?.role === 'leader';
+      world.discovery.stopFailovers();
+      for (let i = 0; i < 3; i++) {
+        for (const node of followers) processOf(node).controlThread.block(3.5 * timeoutMs);
+        await sim.pass(3.5 * timeoutMs);
+        sim.expect('I97: the leader waits for busy followers', isLeader());
+        await sim.pass(2 * timeoutMs);
+      }
+      for (const { host } of followers) world.network.cut(host, leader.host);
+      await sim.pass(5.5 * timeoutMs);
+      sim.expect('I97: a leader without a quorum steps down', !isLeader());
+      world.network.heal();
     },
   ],
 

@@ -138,4 +138,28 @@ export const OVERLOAD_MUTATIONS = [
     find: '!window.hasWaiting(pending.clientNumber)',
     put: 'true',
   },
+  {
+    name: 'leader-leaves-busy-followers',
+    breaks: 'I97: the leader waits for busy followers',
+    scenario: 'all followers take a long flush, and then fall silent',
+    file: 'src/core/raft/leader.ts',
+    find: 'core.quorumSilentTicks = 0;',
+    put: '',
+  },
+  {
+    name: 'leader-never-misses-its-quorum',
+    breaks: 'I97: a leader without a quorum steps down',
+    scenario: 'all followers take a long flush, and then fall silent',
+    file: 'src/core/raft/leader.ts',
+    find: 'core.quorumSilentTicks +=',
+    put: 'core.quorumSilentTicks =',
+  },
+  {
+    name: 'lanes-report-no-progress',
+    breaks: 'I89: no request times out in a queue that advances',
+    scenario: 'a wide read falls back behind a flood of younger ones',
+    file: 'src/actors/ecc/transactions/lane.ts',
+    find: 'NOTIFY_MS = 250',
+    put: 'NOTIFY_MS = Infinity',
+  },
 ];

@@ -56,6 +56,8 @@ export interface DiscoveryOutput {
 interface Leadership {
   readonly term: number;
   readonly sinceTick: number;
+  /** The tick from which the silence of a follower counts. */
+  silenceFromTick: number;
   /** Reports that the directory does not reflect yet, by node id. */
   readonly reports: Map<string, NodeReport>;
   /** The tick at which each node last went down. */
@@ -183,7 +185,14 @@ export class Discovery {
   private leadershipIn({ term, leader }: DiscoveryContext): Leadership | undefined {
     if (leader !== this.options.raftId || term < (this.directory?.term ?? 0)) this.leadership = undefined;
     else if (this.leadership?.term !== term) {
-      this.leadership = { term, sinceTick: this.now, reports: new Map(), downTicks: new Map(), failover: undefined };
+      this.leadership = {
+        term,
+        sinceTick: this.now,
+        silenceFromTick: this.now,
+        reports: new Map(),
+        downTicks: new Map(),
+        failover: undefined,
+      };
     }
     return this.leadership;
   }
@@ -235,14 +244,17 @@ export class Discovery {
 
   /** A node is marked down by its own report, a broken connection or silence. Only a report marks it up again. */
   private observeNodes(leadership: Leadership, { members, connected }: DiscoveryContext): readonly DirectoryNode[] {
-    const { reports, downTicks, sinceTick } = leadership;
+    const { reports, downTicks } = leadership;
     // While a node with a lost disk is replaced, two members have its id. The later one is current.
     const raftIds = new Map(members.list.map(({ nodeId, raftId }) => [nodeId, raftId]));
+    // I97: a leader that waits for its quorum must not attract the clients of the others.
+    if (this.options.followsLeader && !this.hearsMajorityOf([...raftIds.values()]))
+      leadership.silenceFromTick = this.now;
     const nodes = [...raftIds].flatMap(([nodeId, raftId]): DirectoryNode[] => {
       const before = this.directory?.nodes.find((node) => node.nodeId === nodeId);
       const report = reports.get(nodeId) ?? (before && { ...before, isAccepting: before.isUp });
       if (report === undefined) return [];
-      const silentTicks = this.now - Math.max(sinceTick, this.responseTicks.get(raftId) ?? 0);
+      const silentTicks = this.now - Math.max(leadership.silenceFromTick, this.responseTicks.get(raftId) ?? 0);
       const responds = raftId === this.options.raftId || (connected.has(raftId) && silentTicks <= this.timeoutTicks);
       const { runId, redisAddress, sentinelAddress, isAccepting } = report;
       const isUp = isAccepting && responds;
@@ -251,6 +263,14 @@ export class Discovery {
     });
     reports.clear();
     return nodes;
+  }
+
+  private hearsMajorityOf(raftIds: readonly number[]): boolean {
+    const { raftId, electionTicks } = this.options;
+    const heard = raftIds.filter(
+      (id) => id === raftId || this.now - (this.responseTicks.get(id) ?? 0) <= electionTicks,
+    );
+    return 2 * heard.length > raftIds.length;
   }
 
   private recentlyFailedNodes({ downTicks }: Leadership): ReadonlySet<string> {

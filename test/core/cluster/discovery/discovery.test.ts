@@ -219,6 +219,17 @@ describe('in ecc mode', () => {
 });
 
 describe('in raft mode', () => {
+  test('silence moves a name only while the leader hears a majority', () => {
+    const cluster = new Cluster(true);
+    cluster.silent.add(2).add(3);
+    cluster.run(2 * TIMEOUT_TICKS);
+    cluster.silent.delete(2);
+    cluster.run(TIMEOUT_TICKS);
+    expect(cluster.masters(2)).toBe('n1 n2 n3');
+    cluster.run(1);
+    expect(cluster.masters(2)).not.toContain('n3');
+  });
+
   test('the master is the leader', () => {
     const cluster = new Cluster(true);
     cluster.silent.add(1);
