@@ -36,6 +36,8 @@ const MAX_SHARED_KEYS = 1_024;
 const MAX_SHARED_BYTES = LIMITS.maxTransactionBytes;
 /** An attempt that waits longer for a partition releases its other locks. The time doubles with each timeout. */
 const LOCK_TIMEOUTS = { initialDelayMs: 1_000, maxDelayMs: LIMITS.defaultRequestTimeoutMs };
+/** After so many, the progress of others no longer keeps a program whose partition is unavailable from timing out. */
+const MAX_EXCUSED_TIMEOUTS = 4;
 /** Each attempt may have a message in flight to every partition, so only this many run at a time. */
 const MAX_ATTEMPTS = 16;
 const MAX_NARROW_KEYS = 16;
@@ -128,6 +130,7 @@ export class Coordinator {
       if (transactions.gate.isClosed && first.mode === 'write') await transactions.gate.untilOpen();
       // I89 b does not cover this queue, because a retry waits behind younger programs.
       const slot = lane.enter((nowMs) => {
+        if (timeouts >= MAX_EXCUSED_TIMEOUTS) return;
         for (const { pending } of all) if (!pending.settled) pending.extendDeadline(nowMs);
         onProgress?.(nowMs);
       });
