@@ -14,6 +14,7 @@ import { type ClusterView, describeShortage } from '../../core/cluster/view.js';
 import { withWriteId, isRecordRequest } from '../../core/store/completions/completions.js';
 import type { Caller, KvRequest, KvReply } from '../../core/store/requests.js';
 import { isMessage, mayHaveEffect } from '../../core/store/scripts.js';
+import { ForwardOrder } from './forward-order.js';
 import { type PendingRequest, PendingRequests, onBehalfOf, pendingOf } from './pending-request.js';
 import { retryWindowOf } from './request-retries.js';
 import { PEER_WINDOW_BYTES, RequestWindow } from './request-window.js';
@@ -28,6 +29,8 @@ export interface Forwarder {
   cannotConnect?(clientAddress: string): boolean;
   /** Returns whether the main thread of that node answers keepalives. */
   isResponsive?(clientAddress: string): boolean;
+  /** Returns whether the request may take a link. Those that may not can overtake those that do, and vice versa. */
+  fitsLink?(request: KvRequest): boolean;
 }
 
 export interface RequestRouterDeps {
@@ -50,6 +53,7 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
   timingAdvice: string | undefined;
   protected draining = false;
   private readonly backoff: RetryBackoff;
+  private readonly forwardOrder: ForwardOrder;
   /** By client address. */
   private readonly windows = new Map<string, RequestWindow>();
   private parked: PendingRequest[] = [];
@@ -72,8 +76,14 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
         park: (pending) => this.park(pending),
         unpark: () => this.unpark(),
       });
+    this.forwardOrder = new ForwardOrder({
+      scheduler: deps.scheduler,
+      fitsLink: (request) => deps.forwarder.fitsLink?.(request) === true,
+      route: (pending) => this.route(pending),
+    });
     this.pending = new PendingRequests(deps.scheduler, {
       doubts: this.doubts,
+      order: this.forwardOrder,
       deadlineError: (pending) => this.withAdvice(this.deadlineError(pending)),
       isResponsive: (address) => deps.forwarder.isResponsive?.(address) === true,
       onForwardFailed: (pending, failure) => {
@@ -170,6 +180,11 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
     this.parked = this.parked.filter(({ settled }) => !settled);
   }
 
+  /** Call it before a request is executed or forwarded. Returns false if it waits for earlier writes, or has failed. */
+  protected admits(pending: PendingRequest, log: number): boolean {
+    return this.forwardOrder.admits(pending) && this.doubts?.admits(pending, log) !== false;
+  }
+
   /** Parks the request until `unpark`, or fails it if waiting is futile. */
   protected park(pending: PendingRequest): void {
     if (pending.settled) return;
@@ -185,6 +200,7 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
   /** Forwards the request to another node, whose reply settles it. */
   protected forward(pending: PendingRequest, nodeId: NodeId, address: string): void {
     const { request, writeId } = pending;
+    if (!this.forwardOrder.mayForward(pending, nodeId)) return;
     if (!isMessage(request) && !isRecordRequest(request) && !this.windowOf(address).admits(pending)) return;
     pending.forwardedTo = nodeId;
     pending.mayHaveApplied = true;
@@ -233,7 +249,7 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
     pending.forwardedTo = '';
     this.doubts?.onNotApplied(pending);
     this.deps.scheduler.after(this.backoff.waitMs(pending), () => {
-      if (!pending.settled) this.route(pending);
+      if (!pending.settled && !this.forwardOrder.tryRequeue(pending)) this.route(pending);
     });
   }
 

@@ -162,4 +162,20 @@ export const EXACTLY_ONCE_MUTATIONS = [
     find: 'barriers.size > 0 && pending.serial',
     put: 'false && pending.serial',
   },
+  {
+    name: 'forwarded-writes-overtake',
+    breaks: 'I98: forwarded writes keep their order',
+    scenario: 'a part of a forwarded pipeline is refused in ecc mode',
+    file: 'src/actors/data/request-router.ts',
+    find: 'if (!this.forwardOrder.mayForward(pending, nodeId)) return;',
+    put: '',
+  },
+  {
+    name: 'refused-writes-are-pipelined',
+    breaks: 'I98: forwarded writes keep their order',
+    scenario: 'a part of a forwarded pipeline is refused in raft mode',
+    file: 'src/actors/data/forward-order.ts',
+    find: 'queue.hasFailure ||= !isAnswered;',
+    put: '',
+  },
 ];

@@ -47,6 +47,8 @@ export class SlowPath {
   readonly turns: RequestTurns;
   private readonly resolver: Resolver;
   private readonly participant: Participant;
+  /** Whether `barrierTo` has delayed a client's write. The service clears it when it resumes its requests. */
+  hasParkedWrites = false;
   private readonly deps: PartitionServiceDeps;
   private readonly service: Serving;
   private readonly admission: Admission;
@@ -155,8 +157,13 @@ export class SlowPath {
     if (isScripted(original) && original.script.readsOnly && primary.serving && this.tryTransaction(pending, original))
       return;
     const request = this.scripts.withKeysNeeded(pending);
-    const barrier = this.barrierTo(request);
-    if (barrier !== undefined) return barrier === 'wait' ? this.parkForRetry(pending) : pending.failed(barrier);
+    const barrier = this.barrierTo(request) ?? (this.followsParkedWrites(pending) ? 'wait' : undefined);
+    if (barrier === 'wait') {
+      this.parkForRetry(pending);
+      this.hasParkedWrites ||= !pending.settled && pending.writeId?.action === 'execute';
+      return;
+    }
+    if (barrier !== undefined) return pending.failed(barrier);
     const { writeId } = pending;
     if (writeId !== undefined && writeId.action !== 'execute')
       return onRecordRequest(
@@ -179,6 +186,11 @@ export class SlowPath {
       default:
         return this.decide(pending, request);
     }
+  }
+
+  /** I98: parked writes resume slightly after their barrier is lifted, and a new one must not pass them meanwhile. */
+  followsParkedWrites({ writeId }: PendingRequest): boolean {
+    return this.hasParkedWrites && writeId?.action === 'execute';
   }
 
   /** Returns whether the state of the partition refuses or delays the request, whatever its keys. */

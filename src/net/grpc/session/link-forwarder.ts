@@ -85,8 +85,7 @@ export class LinkForwarder implements Forwarder {
 
   forward(clientAddress: string, request: KvRequest, timeoutMs: number, caller: Caller): void {
     const link = this.links.to(clientAddress);
-    // The link would only redirect a read that is known to be large.
-    if (link?.isReady === true && isSmall(request) && (request.type !== 'get' || request.ifLarge !== 'claimed')) {
+    if (link?.isReady === true && this.fitsLink(request)) {
       this.byLink.add();
       return link.ask(request, timeoutMs, caller);
     }
@@ -98,6 +97,11 @@ export class LinkForwarder implements Forwarder {
       timeoutMs,
       caller,
     );
+  }
+
+  fitsLink(request: KvRequest): boolean {
+    // The link would only redirect a read that is known to be large.
+    return isSmall(request) && (request.type !== 'get' || request.ifLarge !== 'claimed');
   }
 
   prepare(clientAddress: string): void {

@@ -3,7 +3,7 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { ByteSlab } from '../../../../src/base/bytes.js';
 import { DcacheError } from '../../../../src/base/errors.js';
 import { ALWAYS } from '../../../../src/core/store/requests.js';
-import { bytes, GET, SCAN, ServedPartition, set } from './served-partition.js';
+import { bytes, GET, SCAN, ServedPartition, set, type Tracked } from './served-partition.js';
 
 let served: ServedPartition;
 
@@ -19,6 +19,19 @@ describe('a write', () => {
     expect(write.outcome).toBeUndefined();
     served.commit();
     expect(write.outcome).toMatchObject({ type: 'set', applied: true, version: 1 });
+  });
+
+  test('does not pass one that has waited for the primary to serve, and has yet to resume', () => {
+    const write = (sequence: number): Tracked =>
+      served.execute(set('v', { writeId: { stream: 1, sequence, acknowledged: 0, action: 'execute' } }));
+    served.primary.serving = false;
+    const first = write(1);
+    served.primary.serving = true;
+    const second = write(2);
+    served.service.onProgress();
+    const third = write(3);
+    served.commit();
+    expect([first, second, third]).toMatchObject([1, 2, 3].map((version) => ({ outcome: { version } })));
   });
 
   test('on a primary without replicas is answered under the lease', () => {

@@ -143,6 +143,7 @@ export class ServedPartition {
   execute(request: KvRequest): Tracked {
     const pending = pendingRequest(request, (outcome) => (tracked.outcome = outcome));
     const tracked: Tracked = { outcome: undefined, pending };
+    pending.writeId = request.writeId;
     this.service.execute(pending);
     return tracked;
   }
