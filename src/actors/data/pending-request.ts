@@ -367,7 +367,7 @@ export class PendingRequests implements RequestSet {
 
   onSettled(settled: PendingRequest, reply?: KvReply): void {
     if (settled.attempt !== undefined) this.deps.doubts?.onSettled(settled, reply);
-    this.deps.order?.onSettled(settled, reply !== undefined);
+    if (settled.hasDeadline) this.deps.order?.onSettled(settled, reply !== undefined);
     this.open.delete(settled);
     this.openBytes -= settled.bytes;
     if (settled.hasDeadline) this.withDeadline--;

@@ -44,6 +44,8 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
   protected readonly deps: Deps;
   protected readonly pending: PendingRequests;
   protected readonly doubts: WritesInDoubt | undefined;
+  /** It orders only requests with a deadline, so those of Redis clients skip it. */
+  protected readonly forwardOrder: ForwardOrder;
   protected view: ClusterView | undefined;
   /** The reason why this node cannot participate in the cluster, if any. */
   protected obstacle: string | undefined;
@@ -53,7 +55,6 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
   timingAdvice: string | undefined;
   protected draining = false;
   private readonly backoff: RetryBackoff;
-  private readonly forwardOrder: ForwardOrder;
   /** By client address. */
   private readonly windows = new Map<string, RequestWindow>();
   private parked: PendingRequest[] = [];
@@ -180,11 +181,6 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
     this.parked = this.parked.filter(({ settled }) => !settled);
   }
 
-  /** Call it before a request is executed or forwarded. Returns false if it waits for earlier writes, or has failed. */
-  protected admits(pending: PendingRequest, log: number): boolean {
-    return this.forwardOrder.admits(pending) && this.doubts?.admits(pending, log) !== false;
-  }
-
   /** Parks the request until `unpark`, or fails it if waiting is futile. */
   protected park(pending: PendingRequest): void {
     if (pending.settled) return;
@@ -200,7 +196,7 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
   /** Forwards the request to another node, whose reply settles it. */
   protected forward(pending: PendingRequest, nodeId: NodeId, address: string): void {
     const { request, writeId } = pending;
-    if (!this.forwardOrder.mayForward(pending, nodeId)) return;
+    if (pending.hasDeadline && !this.forwardOrder.mayForward(pending, nodeId)) return;
     if (!isMessage(request) && !isRecordRequest(request) && !this.windowOf(address).admits(pending)) return;
     pending.forwardedTo = nodeId;
     pending.mayHaveApplied = true;

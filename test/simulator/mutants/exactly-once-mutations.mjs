@@ -167,7 +167,7 @@ export const EXACTLY_ONCE_MUTATIONS = [
     breaks: 'I98: forwarded writes keep their order',
     scenario: 'a part of a forwarded pipeline is refused in ecc mode',
     file: 'src/actors/data/request-router.ts',
-    find: 'if (!this.forwardOrder.mayForward(pending, nodeId)) return;',
+    find: 'if (pending.hasDeadline && !this.forwardOrder.mayForward(pending, nodeId)) return;',
     put: '',
   },
   {
