@@ -3,7 +3,9 @@
  * and its last lines report what failed and how to rerun only that.
  *
  *     npm test                              the short run, for every change
- *     npm test -- --gate [--share N]        what CI runs: the essential long tests too, and a share of the others
+ *     npm test -- --gate                    what CI runs: the essential long tests too
+ *     npm test -- --soak MINUTES            the nemesis and the files that are due, with fresh seeds
+ *     npm test -- --seed N                  shifts the seeds, as a soak run does
  *     npm test -- --all [--shard I/N]       every file and seed, or one of N parts of about equal duration
  *     npm test -- --all --record            also updates test/durations.json
  *     npm test -- --only lint,types         some steps
@@ -11,17 +13,17 @@
  */
 import { cpSync } from 'node:fs';
 import { join } from 'node:path';
-import { SHARES } from '../test/suites.mjs';
 import { lintProto } from './generate/grpc.mjs';
 import { requireSupportedNode } from './node-version.mjs';
 import { COMPILER, ensureBuild } from './tooling/build.mjs';
 import { changedFiles } from './tooling/changed-files.mjs';
 import { ensureDependencies } from './tooling/dependencies.mjs';
-import { ROOT } from './tooling/files.mjs';
+import { ROOT, replaceFile } from './tooling/files.mjs';
 import { ToolError, installedTool, runCaptured, runMain, say } from './tooling/run.mjs';
+import { soak } from './tooling/soak.mjs';
 import { parseTestOptions } from './tooling/test-options.mjs';
-import { isReleaseTest, planGate, planShard, recordDurations, shareOfCommit } from './tooling/test-plan.mjs';
-import { summarize } from './tooling/test-report.mjs';
+import { isReleaseTest, planGate, planShard, recordDurations } from './tooling/test-plan.mjs';
+import { listTests, summarize } from './tooling/test-report.mjs';
 import { VitestRuns } from './tooling/vitest.mjs';
 
 /** A check that is silent when it passes and shows what its tool printed when it does not. */
@@ -129,48 +131,26 @@ async function runInLanes(steps) {
   if (first) throw new ToolError(failures.map((failure) => `\n${failure.message}`).join('\n'), first.exitCode);
 }
 
-async function shareOfHead() {
-  const { exitCode, output } = await runCaptured(['git', 'rev-parse', 'HEAD']);
-  if (exitCode !== 0) throw new ToolError(`The commit is unknown, so give --share a number from 1 to ${SHARES}.`, 2);
-  return shareOfCommit(output);
-}
-
-/**
- * Returns the files to run, unless Vitest chooses them, and the variables of test/support/effort.ts.
- * @param {import('./tooling/test-options.mjs').TestOptions} options
- * @returns {Promise<{ files?: string[], env: Record<string, string>, description?: string }>}
- */
-async function planRun({ run, share, shard, vitestArgs }) {
-  const env = run !== 'short' || vitestArgs.length > 0 ? { TEST_ALL: '1' } : {};
-  if (shard.count > 1) return { files: planShard(shard), env, description: `Shard ${shard.index} of ${shard.count}.` };
-  if (run !== 'gate') return { env };
-  share ??= await shareOfHead();
-  const { fixed, rotating } = planGate(share);
-  const heading = `The gate has share ${share} of ${SHARES} (npm test -- --gate --share ${share}), which adds:`;
-  const seeds = `simulator seeds ${share}, ${share + SHARES}, ${share + 2 * SHARES}, ...`;
-  return {
-    files: [...fixed, ...rotating],
-    env: { ...env, TEST_SHARE: String(share) },
-    description: [heading, ...rotating, seeds].join('\n  '),
-  };
-}
-
 await runMain(async (args) => {
   const options = parseTestOptions(args, ALL_STEPS);
-  const { run, shard, steps, vitestArgs } = options;
+  const { run, seed, shard, soakMinutes, steps, vitestArgs } = options;
   const startedAt = performance.now();
   requireSupportedNode();
   await ensureDependencies();
-  const { files, env, description } = await planRun(options);
-  Object.assign(process.env, env);
-  if (description !== undefined) say(description);
+  if (soakMinutes !== undefined) {
+    await runStep('build', build);
+    return soak(soakMinutes);
+  }
+  // Without a list, Vitest chooses the files.
+  const files = shard.count > 1 ? planShard(shard) : run === 'gate' ? planGate() : undefined;
+  if (shard.count > 1) say(`Shard ${shard.index} of ${shard.count}.`);
 
   // The static checks belong to the last shard, because the first has the longest file.
   const isChosen = ([name]) => name === 'build' || (steps.includes(name) && shard.index === shard.count);
   const checks = Object.entries(STATIC_STEPS).filter(isChosen);
   await runInLanes(checks.map(([name, step]) => [name, () => step(run !== 'short')]));
 
-  const vitest = new VitestRuns();
+  const vitest = new VitestRuns({ run: vitestArgs.length > 0 ? 'all' : run, seed });
   const [tests, releases] = [false, true].map((kind) => files?.filter((file) => isReleaseTest(file) === kind));
   try {
     if (steps.includes('tests') && tests?.length !== 0) {
@@ -180,7 +160,7 @@ await runMain(async (args) => {
       await runStep('releases', () => vitest.runReleaseTests(releases ?? vitestArgs));
     }
   } finally {
-    if (description !== undefined) say(`\n${description}`);
+    if (run === 'gate') replaceFile('.test-runs/gate.tsv', listTests(vitest.results));
     if (vitest.results.length > 0) say(`\n${summarize(vitest.results)}`);
   }
   if (options.record) recordDurations(Object.fromEntries(vitest.results.map((each) => [each.file, each.seconds])));

@@ -1,5 +1,5 @@
 /**
- * Assigns test files to the three runs of `npm test` (docs/internals/testing.md). A name that ends with a slash stands
+ * Assigns test files to the runs of `npm test` (docs/internals/testing.md). A name that ends with a slash stands
  * for all files of a directory. A file that is not named here runs every time.
  */
 
@@ -115,21 +115,19 @@ export const LONG = [
 /** These exceptions to LONG give plain `npm test` a real cluster of each mode, and the unit tests of the load. */
 export const SHORT = ['process/ecc-serving', 'process/failover', 'process/load/'];
 
-/** The gate runs these long files for every commit. The other long files rotate. */
+/** The gate runs these long files, and leaves the others to the soak run. */
 export const GATE = [
   ...MEDIUM,
-  'nemesis/combined',
-  'process/backup',
-  'process/ecc-persistence',
-  'process/request-costs',
-  'process/retained-memory',
+  'kv-conformance/ecc.three-nodes',
+  'process/ecc-pauses',
   'process/ecc-survival',
+  'process/request-costs',
+  'process/survival',
   'process/tls',
   'redis-clients/differential/differential',
+  'redis-clients/write-order',
   'release/data-folders',
   'release/rolling-upgrade',
+  'release/surface-lists',
   'simulator/directed/scenarios',
 ];
-
-/** The number of shares into which the gate divides the other long files and the simulator's seeds. */
-export const SHARES = 16;

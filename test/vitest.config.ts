@@ -2,11 +2,11 @@ import { defineConfig } from 'vitest/config';
 import { allFiles, isExclusive, isLong, isReleaseTest } from '../bin/tooling/test-plan.mjs';
 import { V8_FLAGS } from '../bin/tooling/v8-flags.mjs';
 import { BUILT_FILES, compiledSources } from './support/compiled-sources.js';
-import { IS_EXHAUSTIVE } from './support/effort.js';
+import { IS_SHORT_RUN } from './support/effort.js';
 import { LongestFirst } from './support/longest-first.js';
 
 // test/release/vitest.config.ts has the release tests.
-const files = allFiles().filter((file) => !isReleaseTest(file) && (IS_EXHAUSTIVE || !isLong(file)));
+const files = allFiles().filter((file) => !isReleaseTest(file) && !(IS_SHORT_RUN && isLong(file)));
 /**
  * These force over a hundred full garbage collections, each of which would mark all that earlier files left in a shared
  * worker's heap. They get a new worker instead.
@@ -16,7 +16,7 @@ const isolated: string[] = files.filter((file) => file === 'test/redis/rdb/encod
  * Three busy clusters starve each other on two cores until leases expire. The short run has few clusters, so a third
  * worker can use the time that the others spend waiting.
  */
-const maxWorkers = IS_EXHAUSTIVE ? 2 : 3;
+const maxWorkers = IS_SHORT_RUN ? 3 : 2;
 
 export default defineConfig({
   plugins: [compiledSources],
@@ -25,7 +25,7 @@ export default defineConfig({
     // A worker runs many files, because loading the sources again for each would take longer than most tests.
     isolate: false,
     execArgv: V8_FLAGS,
-    setupFiles: ['test/support/equal-bytes.ts', 'test/support/failure-logs.ts'],
+    setupFiles: ['test/support/equal-bytes.ts', 'test/support/failure-logs.ts', 'test/support/property-seed.ts'],
     projects: [
       {
         extends: true,

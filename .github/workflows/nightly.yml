@@ -1,4 +1,4 @@
-# Runs every test and every mutant. The release workflow calls this one too.
+# Runs a whole soak round and every mutant. The release workflow calls this one too.
 name: nightly
 on:
   schedule:
@@ -8,16 +8,16 @@ on:
 permissions:
   contents: read
 jobs:
-  all:
+  soak:
     strategy:
       fail-fast: false
       matrix:
         node: ['20', '22', '24', '26']
-        shard: [1, 2, 3, 4, 5, 6, 7, 8]
     uses: ./.github/workflows/tests.yml
     with:
       node: ${{ matrix.node }}
-      options: --all --shard ${{ matrix.shard }}/8
+      options: --soak 300
+      minutes: 350
   mutants:
     runs-on: ubuntu-24.04
     timeout-minutes: 240

@@ -23,8 +23,19 @@ jobs:
           version=$(node -p 'require("./package.json").version')
           test "$GITHUB_REF_NAME" = "v$version"
           grep -F "## [$version]" CHANGELOG.md
-  check:
+  all:
     needs: version
+    strategy:
+      fail-fast: false
+      matrix:
+        node: ['20', '22', '24', '26']
+        shard: [1, 2, 3, 4, 5, 6, 7, 8]
+    uses: ./.github/workflows/tests.yml
+    with:
+      node: ${{ matrix.node }}
+      options: --all --shard ${{ matrix.shard }}/8
+  check:
+    needs: all
     uses: ./.github/workflows/nightly.yml
   package:
     needs: check

@@ -5,6 +5,7 @@ on:
     inputs:
       node: { type: string, required: true }
       options: { type: string, required: true }
+      minutes: { type: number, default: 45 }
 permissions:
   contents: read
 defaults:
@@ -13,7 +14,7 @@ defaults:
 jobs:
   run:
     runs-on: ubuntu-24.04
-    timeout-minutes: 45
+    timeout-minutes: ${{ inputs.minutes }}
     steps:
       - uses: actions/checkout@v5
         with:

@@ -1,6 +1,6 @@
 /** File helpers for the tools: the project root, directory listings and change detection. */
 import { createHash } from 'node:crypto';
-import { existsSync, readdirSync, statSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
@@ -33,4 +33,12 @@ export function fingerprint(paths) {
     digest.update(`${path}\0${size}\0${mtimeMs}\n`);
   }
   return digest.digest('hex');
+}
+
+/** Writes a file atomically. @param {string} path from the project root @param {string} text */
+export function replaceFile(path, text) {
+  const absolute = join(ROOT, path);
+  mkdirSync(dirname(absolute), { recursive: true });
+  writeFileSync(`${absolute}.new`, text);
+  renameSync(`${absolute}.new`, absolute);
 }

@@ -52,9 +52,9 @@ export function runCaptured([command, ...args], { env = process.env, cwd = ROOT 
  * its exit, so that no process is left behind.
  * @returns {Promise<number>} Its exit code, or 128 + n if signal n killed it.
  */
-export function runAttached([command, ...args], { stdout = 'inherit', shell = false } = {}) {
+export function runAttached([command, ...args], { stdout = 'inherit', shell = false, env = process.env } = {}) {
   return new Promise((resolve, reject) => {
-    const child = spawn(command, args, { cwd: ROOT, shell, stdio: ['inherit', stdout, 'inherit'] });
+    const child = spawn(command, args, { cwd: ROOT, env, shell, stdio: ['inherit', stdout, 'inherit'] });
     const forward = (signal) => {
       // Ctrl-C reaches the whole foreground group by itself; a second one would cut the child's clean shutdown short.
       if (signal === 'SIGINT' && onTerminal) return;

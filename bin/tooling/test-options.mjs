@@ -1,28 +1,35 @@
 /** Parses the arguments of `npm test`. Those that it does not know go to Vitest. */
-import { SHARES } from '../../test/suites.mjs';
 import { ToolError } from './run.mjs';
 
 /**
  * @typedef {object} TestOptions
  * @property {'short' | 'gate' | 'all'} run
- * @property {number | undefined} share of the gate, unless the commit decides
+ * @property {number | undefined} soakMinutes
+ * @property {number} seed is added to the fixed seeds
  * @property {{ index: number, count: number }} shard of the full run
  * @property {boolean} record whether to update test/durations.json
  * @property {string[]} steps
  * @property {string[]} vitestArgs
  */
 
+/** The sum with a fixed seed must fit into the 31 bits that fast-check uses. */
+export const MAX_SEED = 1_000_000_000;
+
 const usageError = (/** @type {string} */ message) => new ToolError(message, 2);
 
 /** @param {readonly string[]} args @param {readonly string[]} allSteps @returns {TestOptions} */
 export function parseTestOptions(args, allSteps) {
-  const rest = args.flatMap((arg) => /^(--(?:only|share|shard))=(.*)$/.exec(arg)?.slice(1) ?? [arg]);
+  const rest = args.flatMap((arg) => /^(--(?:only|seed|shard|soak))=(.*)$/.exec(arg)?.slice(1) ?? [arg]);
   const take = (name, length) => (rest.includes(name) ? rest.splice(rest.indexOf(name), length) : undefined);
   const [gate, all, record] = ['--gate', '--all', '--record'].map((name) => take(name, 1) !== undefined);
-  const [only, share, shard] = ['--only', '--share', '--shard'].map((name) => take(name, 2)?.slice(1).join());
+  const [only, seed, shard, soak] = ['--only', '--seed', '--shard', '--soak'].map((name) =>
+    take(name, 2)?.slice(1).join(),
+  );
 
   if (gate && all) throw usageError('--gate is a part of --all. Give only one of them.');
-  if (share !== undefined && !gate) throw usageError('--share needs --gate.');
+  if (soak !== undefined && (gate || all || (only ?? seed) !== undefined || rest.length > 0)) {
+    throw usageError('--soak chooses its own tests and seeds, and takes no other argument.');
+  }
   if (shard !== undefined && !all) throw usageError('--shard needs --all.');
   if (record && !all) throw usageError('--record needs --all, because other runs shorten some files.');
   if ((gate || shard !== undefined) && rest.length > 0) {
@@ -36,7 +43,8 @@ export function parseTestOptions(args, allSteps) {
   }
   return {
     run: all ? 'all' : gate ? 'gate' : 'short',
-    share: share === undefined ? undefined : parseShare(share),
+    soakMinutes: soak === undefined ? undefined : parseMinutes(soak),
+    seed: parseSeed(seed ?? '0'),
     shard: parseShard(shard ?? '1/1'),
     record,
     steps,
@@ -45,9 +53,15 @@ export function parseTestOptions(args, allSteps) {
 }
 
 /** @param {string} text */
-function parseShare(text) {
-  if (/^[1-9]\d*$/.test(text) && Number(text) <= SHARES) return Number(text);
-  throw usageError(`--share takes a number from 1 to ${SHARES}, not "${text}".`);
+function parseMinutes(text) {
+  if (/^\d+(\.\d+)?$/.test(text) && Number(text) > 0) return Number(text);
+  throw usageError(`--soak takes a number of minutes, such as 15, not "${text}".`);
+}
+
+/** @param {string} text */
+function parseSeed(text) {
+  if (/^\d+$/.test(text) && Number(text) <= MAX_SEED) return Number(text);
+  throw usageError(`--seed takes an integer from 0 to ${MAX_SEED}, not "${text}".`);
 }
 
 /** @param {string} text */

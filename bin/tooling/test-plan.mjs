@@ -1,7 +1,7 @@
 /** Decides which test files a run of `npm test` includes, from test/suites.mjs and the recorded durations. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { EXCLUSIVE, GATE, LONG, SHARES, SHORT } from '../../test/suites.mjs';
+import { EXCLUSIVE, GATE, LONG, SHORT } from '../../test/suites.mjs';
 import { ROOT, filesUnder } from './files.mjs';
 
 const DURATIONS_FILE = join(ROOT, 'test/durations.json');
@@ -45,18 +45,8 @@ export function partition(files, count, cost = secondsOf) {
   return parts.map((part) => part.files.sort());
 }
 
-/** The hash decides, because a shallow clone cannot count its commits. @param {string} commit */
-export const shareOfCommit = (commit) => 1 + (Number.parseInt(commit.slice(0, 8), 16) % SHARES);
-
-/** @param {number} share from 1 to SHARES @returns {{ fixed: string[], rotating: string[] }} */
-export function planGate(share) {
-  const rotates = (/** @type {string} */ file) => isLong(file) && !isListed(GATE, file);
-  const files = allFiles();
-  return {
-    fixed: files.filter((file) => !rotates(file)),
-    rotating: partition(files.filter(rotates), SHARES)[share - 1],
-  };
-}
+/** @returns {string[]} */
+export const planGate = () => allFiles().filter((file) => !isLong(file) || isListed(GATE, file));
 
 /** @param {{ index: number, count: number }} shard whose index counts from 1 @returns {string[]} */
 export const planShard = ({ index, count }) => partition(allFiles(), count)[index - 1];

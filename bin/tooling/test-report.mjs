@@ -55,3 +55,16 @@ export function summarize(results) {
   const others = notRun > 0 ? `, ${notRun} not run` : '';
   return [...lines, `Tests: ${passed} passed, ${failed} failed, ${skipped.length} skipped${others}.`].join('\n');
 }
+
+/**
+ * Lists each file with its duration, and its tests below it, in a fixed order so that two runs can be compared.
+ * @param {readonly FileResult[]} results
+ */
+export const listTests = (results) =>
+  results
+    .toSorted((a, b) => (a.file < b.file ? -1 : 1))
+    .flatMap(({ file, seconds, tests }) => [
+      `${file}\t${seconds.toFixed(1)}\n`,
+      ...tests.map(({ name, state }) => `  ${state} ${JSON.stringify(name)}\n`),
+    ])
+    .join('');

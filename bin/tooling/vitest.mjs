@@ -2,18 +2,10 @@
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { listReleases, prepareRelease } from './releases.mjs';
-import { ToolError, installedTool, runAttached, runCaptured } from './run.mjs';
-import { allFiles, isReleaseTest } from './test-plan.mjs';
+import { ToolError, installedTool, runAttached } from './run.mjs';
 import { rerunCommands, unexplainedSkips } from './test-report.mjs';
 
 const MAX_LISTED = 20;
-
-/** The short run prints only failures. The others take long enough to need a line for each file. */
-const reporters = () => [
-  `--reporter=${process.env.TEST_ALL === '1' ? 'default' : 'minimal'}`,
-  '--reporter=./bin/tooling/results-reporter.mjs',
-];
 
 /** @param {string} heading @param {string[]} lines */
 function listed(heading, lines) {
@@ -27,6 +19,12 @@ const selectsWithinFiles = (arg) => /^(-t|--testNamePattern|--test-name-pattern)
 export class VitestRuns {
   /** @type {import('./test-report.mjs').FileResult[]} */
   results = [];
+  #options;
+
+  /** @param {{ run: 'short' | 'gate' | 'all', seed: number, isOneOfSeveral?: boolean }} options */
+  constructor(options) {
+    this.#options = options;
+  }
 
   /** Runs tests of this build. @param {string[]} args */
   runTests(args) {
@@ -34,34 +32,35 @@ export class VitestRuns {
   }
 
   /** Runs tests of this build against earlier releases. @param {string[]} args */
-  async runReleaseTests(args) {
-    const { output } = await runCaptured(['git', 'rev-parse', '--is-shallow-repository']);
-    if (output.trim() === 'true' && process.env.DCACHE_RELEASES === undefined) {
-      const skipReason = 'needs the history (git fetch --unshallow) or DCACHE_RELEASES';
-      const tests = [{ name: 'all tests', state: 'skipped', skipReason }];
-      for (const file of allFiles().filter(isReleaseTest))
-        this.results.push({ file, failed: false, seconds: 0, tests });
-      return;
-    }
-    await Promise.all(listReleases().map(prepareRelease));
-    await this.#run('test/release/vitest.config.ts', 'npm run test:release --', args);
+  runReleaseTests(args) {
+    return this.#run('test/release/vitest.config.ts', 'npm run test:release --', args);
   }
 
   /** @param {string} config @param {string} command repeats a file that is named after it @param {string[]} args */
   async #run(config, command, args) {
     const directory = mkdtempSync(join(tmpdir(), 'dcache-results-'));
     const resultsFile = join(directory, 'results.json');
-    Object.assign(process.env, { TEST_COMPILED: '1', TEST_RESULTS: resultsFile });
+    const { run, seed, isOneOfSeveral = false } = this.#options;
+    const env = { ...process.env, TEST_COMPILED: '1', TEST_RESULTS: resultsFile, TEST_RUN: run, TEST_SEED: `${seed}` };
+    if (isOneOfSeveral) env.VITEST_MAX_WORKERS = '1';
+    // Long runs need a line for each file, and the others print only failures.
+    const reporter = run === 'short' || isOneOfSeveral ? 'minimal' : 'default';
+    const reporters = [`--reporter=${reporter}`, '--reporter=./bin/tooling/results-reporter.mjs'];
     const exitCode = await runAttached(
-      installedTool('vitest/vitest.mjs', 'run', '--config', config, '--root', '.', ...reporters(), ...args),
+      installedTool('vitest/vitest.mjs', 'run', '--config', config, '--root', '.', ...reporters, ...args),
+      { env },
     );
     const results = existsSync(resultsFile) ? JSON.parse(readFileSync(resultsFile, 'utf8')) : [];
     rmSync(directory, { recursive: true });
     this.results.push(...results);
 
     if (exitCode !== 0) {
-      const commands = rerunCommands(results, command);
-      if (commands.length === 0) throw new ToolError('Vitest failed outside any test; see above.', exitCode);
+      const seeded = seed === 0 ? command : `${command} --seed ${seed}`;
+      const commands = rerunCommands(results, seeded);
+      if (commands.length === 0) {
+        const again = isOneOfSeveral ? ` This command repeats it:\n  ${seeded} ${args.join(' ')}` : '';
+        throw new ToolError(`Vitest failed outside any test; see above.${again}`, exitCode);
+      }
       throw new ToolError(listed('These tests failed. Each command repeats one:', commands), exitCode);
     }
     const unexplained = args.some(selectsWithinFiles) ? [] : unexplainedSkips(results);

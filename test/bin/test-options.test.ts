@@ -6,8 +6,9 @@ const parse = (line: string): unknown => parseTestOptions(line.split(' ').filter
 
 test.each([
   ['', { run: 'short', steps: ['lint', 'tests'], vitestArgs: [] }],
-  ['--gate', { run: 'gate', share: undefined, steps: STEPS }],
-  ['--share 3 --gate', { run: 'gate', share: 3, vitestArgs: [] }],
+  ['--gate', { run: 'gate', seed: 0, soakMinutes: undefined, steps: STEPS }],
+  ['--soak 15', { soakMinutes: 15 }],
+  ['--only tests --seed=77 test/fuzz', { seed: 77, vitestArgs: ['test/fuzz'] }],
   ['--all --record', { run: 'all', record: true, shard: { index: 1, count: 1 }, steps: STEPS }],
   ['--all --shard=2/6', { shard: { index: 2, count: 6 }, vitestArgs: [] }],
   ['--only tests test/core/raft -t vote', { steps: ['tests'], vitestArgs: ['test/core/raft', '-t', 'vote'] }],
@@ -17,10 +18,12 @@ test.each([
 
 test.each([
   ['--gate --all', 'only one'],
-  ['--share 1', 'needs --gate'],
-  ['--gate --share', 'from 1 to'],
-  ['--gate --share 0', 'from 1 to'],
-  ['--gate --share 99', 'from 1 to'],
+  ['--soak', 'number of minutes'],
+  ['--soak 0', 'number of minutes'],
+  ['--soak 15m', 'number of minutes'],
+  ['--soak 15 --gate', 'no other argument'],
+  ['--soak 15 test/fuzz', 'no other argument'],
+  ['--seed -1', 'from 0 to'],
   ['--shard 1/2', 'needs --all'],
   ['--all --shard 3/2', 'such as 2/6'],
   ['--all --shard 3', 'such as 2/6'],

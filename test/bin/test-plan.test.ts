@@ -6,13 +6,11 @@ import {
   allFiles,
   isExclusive,
   isListed,
-  isLong,
   partition,
   planGate,
   planShard,
-  shareOfCommit,
 } from '../../bin/tooling/test-plan.mjs';
-import { GATE, LONG, SHARES, SHORT } from '../suites.mjs';
+import { GATE, LONG, SHORT } from '../suites.mjs';
 
 const FILES = allFiles();
 const oneTo = (count: number): number[] => Array.from({ length: count }, (_, i) => 1 + i);
@@ -28,15 +26,20 @@ test('exactly the tests that proxy the links of a real cluster run alone', () =>
 });
 
 describe('the gate', () => {
-  test('runs every file either always or in exactly one share', () => {
-    const rotating = oneTo(SHARES).flatMap((share) => planGate(share).rotating);
-    expect([...planGate(1).fixed, ...rotating].sort()).toEqual(FILES);
-    expect(rotating.filter((file) => !isLong(file) || isListed(GATE, file))).toEqual([]);
+  test.each([
+    'simulator/directed/scenarios',
+    'redis-clients/differential/differential',
+    'redis-clients/write-order',
+    'process/ecc-survival',
+    'process/ecc-pauses',
+    'process/survival',
+    'release/rolling-upgrade',
+  ])('includes %s', (name) => {
+    expect(planGate()).toContain(`test/${name}.test.ts`);
   });
 
-  test('reaches every share, and no other number, from commit hashes', () => {
-    const shares = oneTo(100).map((i) => shareOfCommit(`${(2 ** 32 - i).toString(16)}c0ffee\n`));
-    expect(new Set(shares)).toEqual(new Set(oneTo(SHARES)));
+  test('has no file that would leave a core idle', () => {
+    expect(planGate().filter(isExclusive)).toEqual([]);
   });
 });
 

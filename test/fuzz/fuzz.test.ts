@@ -1,10 +1,11 @@
 /** Fuzzes each parser briefly. `npm run fuzz` can run for any length of time. */
 import { describe, expect, test } from 'vitest';
+import { seedOf } from '../support/seeds.js';
 import { parseArguments } from './arguments.js';
 import { fuzz } from './target.js';
 import { flagOf, TARGETS } from './targets.js';
 
-const SEED = Number(process.env['DCACHE_FUZZ_SEED'] ?? 1);
+const SEED = seedOf(1);
 const RUNS = 120;
 
 describe('corrupt input is decoded consistently, or refused with the documented error', () => {

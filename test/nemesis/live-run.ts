@@ -6,14 +6,28 @@ import { expect } from 'vitest';
 import type { ClusterShape } from '../../src/bench/cluster/shape.js';
 import type { Code } from '../../src/core/cluster/code-layout.js';
 import { requireBuild } from '../support/dist.js';
+import { HAS_FIXED_SEEDS, seedOf } from '../support/seeds.js';
 import { MAX_WAIT_MS } from '../support/until.js';
 import type { RunArguments } from './arguments.js';
 import { kindsFor } from './faults.js';
 import { describeFailure, describeReport, type RunReport } from './report.js';
 import type { Protocol } from './protocols.js';
+import { drawRound } from './round.js';
 import { runNemesis } from './run.js';
 
 export const LIVE_TIMEOUT_MS = 900_000;
+
+/**
+ * Returns the seed of a short run. A fresh seed is advanced until the first round omits no kind of fault and has no long
+ * gaps, since the run might otherwise end without the faults that its test expects.
+ */
+export function shortRunSeed(fixed: number, kinds: RunArguments['kinds']): number {
+  if (HAS_FIXED_SEEDS) return fixed;
+  for (let seed = seedOf(fixed); ; seed++) {
+    const round = drawRound(seed, 1, kinds, Infinity, '');
+    if (round.kinds.length === kinds.length && round.maxGapMs <= 1_500) return seed;
+  }
+}
 
 export function expectToPass(
   shape: ClusterShape,
@@ -41,7 +55,7 @@ export function expectToPass(
 export async function expectRunToPass(args: RunArguments): Promise<RunReport> {
   requireBuild();
   const folder = mkdtempSync(join(tmpdir(), 'dcache-nemesis-'));
-  const report = await runNemesis(args, folder, () => undefined);
+  const report = await runNemesis({ ...args, seed: shortRunSeed(args.seed, args.kinds) }, folder, () => undefined);
   expect(report.verdict.type, `${describeReport(report)}\n${describeFailure(report, folder)}`).toBe('passed');
   rmSync(folder, { recursive: true });
   return report;

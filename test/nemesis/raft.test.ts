@@ -10,7 +10,8 @@ import { expect, test } from 'vitest';
 import { Child } from '../support/child.js';
 import { requireBuild } from '../support/dist.js';
 import { NEEDS_LINUX } from '../support/requirements.js';
-import { LIVE_TIMEOUT_MS } from './live-run.js';
+import { kindsFor } from './faults.js';
+import { LIVE_TIMEOUT_MS, shortRunSeed } from './live-run.js';
 
 const NEMESIS = join(import.meta.dirname, '../../bin/nemesis.mjs');
 
@@ -24,12 +25,13 @@ test(
     const network = hasNamespaces() ? 'namespaces' : 'proxies';
     if (network === 'proxies')
       console.log('no network namespaces for this user on this machine: links have proxies instead');
-    const args = ['--mode', 'raft', '--all-at-once', '--network', network, '--seed', '4', '--minutes', '0.2'];
+    const seed = String(shortRunSeed(4, kindsFor(true)));
+    const args = ['--mode', 'raft', '--all-at-once', '--network', network, '--seed', seed, '--minutes', '0.2'];
     const nemesis = new Child('nemesis', [NEMESIS, ...args, '--output', folder], { cwd: folder });
     const { exitCode } = await nemesis.exited;
     const { output } = nemesis;
     expect(exitCode, output).toBe(0);
-    expect(output).toMatch(/raft, 3 nodes, seed 4: 1 rounds in \d+ s over grpc\n {2}\d{3,} operations checked/);
+    expect(output).toMatch(/raft, 3 nodes, seed \d+: 1 rounds in \d+ s over grpc\n {2}\d{3,} operations checked/);
     expect(output).toMatch(/(killed|paused|stopped|cut).* [1-9]/);
     rmSync(folder, { recursive: true });
   },

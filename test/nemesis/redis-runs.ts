@@ -13,7 +13,7 @@ export function testOverRedis(
 ): void {
   // The test needs Linux (/proc, network namespaces) to pause processes and cut links.
   test(
-    `${describeShape(shape)}, over ${protocol}: the client history is linearizable under the faults of seed ${seed}`,
+    `${describeShape(shape)}, over ${protocol}: the client history is linearizable under seeded faults`,
     { ...NEEDS_LINUX, timeout: LIVE_TIMEOUT_MS },
     async () => {
       const report = await expectToPass(shape, seed, seconds, protocol);

@@ -19,6 +19,7 @@ import { DCACHE, ProcessCluster } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';
 import { needs } from '../support/requirements.js';
 import { runInProcess } from '../support/run-in-process.js';
+import { seededRandom } from '../support/seeds.js';
 import { contentsOf, fillWithAllTypes, FUTURE_MS } from './backup-contents.js';
 
 const HAS_REDIS = spawnSync('redis-server', ['--version']).status === 0;
@@ -73,7 +74,8 @@ describe.each(SHAPES)('in %s', (_, shape) => {
 
   test('transfers preserve their total in backups taken under writes', async () => {
     let [isRunning, transfers] = [true, 0];
-    const account = (): string => `account${Math.floor(Math.random() * 30)}`;
+    const random = seededRandom();
+    const account = (): string => `account${Math.floor(random() * 30)}`;
     const writers = cluster.founders.map(async (id) => {
       const client = new Redis(cluster.planOf(id).redis);
       for (; isRunning; transfers++) await client.multi().decrby(account(), 7).incrby(account(), 7).exec();

@@ -4,13 +4,14 @@
  */
 import { expect } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
+import { seedOf } from '../support/seeds.js';
 import { eccScenario, setAll, untilRedundant } from './ecc-scenario.js';
 import { readAll, type Scenario } from './harness.js';
 import { Contention } from './load/contention.js';
 import { Load } from './load/load.js';
 
-/** The seed of the failures and their nodes. Other values are for exploratory runs. */
-const SEED = Number(process.env['DCACHE_CHAOS_SEED'] ?? 1);
+/** The seed of the failures and their nodes. */
+const SEED = seedOf(1);
 const ROUNDS = Number(process.env['DCACHE_CHAOS_ROUNDS'] ?? 3);
 
 /** How far the cluster has got with the first failure when the second one happens. */

@@ -12,6 +12,7 @@ import type { CaptureStep } from '../../src/service/capture-messages.js';
 import { collectCapture } from '../../src/service/collect-capture.js';
 import { newCompressor, openDictionary, ZSTANDARD } from '../support/compression.js';
 import { memorySpool, stringsIn } from '../support/memory-spool.js';
+import { seededRandom } from '../support/seeds.js';
 
 const NOW_MS = 5_000;
 
@@ -43,7 +44,7 @@ class OneNode {
         close: () => undefined,
       }),
       sleep: () => new Promise((resolve) => setImmediate(resolve)),
-      random: Math.random,
+      random: seededRandom(),
       onProgress: () => undefined,
     });
     return new SpooledCapture(collected, spool, ZSTANDARD);

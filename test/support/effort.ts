@@ -1,11 +1,10 @@
-/**
- * Sets how thorough the tests are. Plain `npm test` must be short, so it uses a subset of the seeds and runs. `--gate`,
- * `--all` and naming specific tests use all of them, except that the gate takes one share of the simulator's seeds.
- */
-export const IS_EXHAUSTIVE = process.env.TEST_ALL === '1';
+/** Sets how thorough the tests are. `npm test` chooses the run, and naming specific tests counts as `all`. */
+const RUN = process.env.TEST_RUN ?? 'short';
 
-/** The rotating share of the gate, counted from 1. It is undefined in other runs. */
-export const GATE_SHARE = process.env.TEST_SHARE === undefined ? undefined : Number(process.env.TEST_SHARE);
+export const IS_SHORT_RUN = RUN === 'short';
 
-/** Returns how many runs of a property to try: a quarter of them in plain `npm test`. */
+/** Whether tests use all their seeds and random cases. Plain `npm test` and the gate use the first of them. */
+export const IS_EXHAUSTIVE = RUN === 'all';
+
+/** Returns how many runs of a property to try: all or a quarter. */
 export const runs = (all: number): number => (IS_EXHAUSTIVE ? all : Math.ceil(all / 4));

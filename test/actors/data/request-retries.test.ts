@@ -4,6 +4,7 @@ import { DcacheError } from '../../../src/base/errors.js';
 import { NULL_METRICS } from '../../../src/base/metrics.js';
 import { Activity } from '../../../src/service/reports/activity/activity.js';
 import { RequestCounts } from '../../../src/service/reports/activity/request-counts.js';
+import { seededRandom } from '../../support/seeds.js';
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
@@ -21,7 +22,7 @@ test.each([
     const endMs = performance.now() + waitedMs + failingMs;
     const outcomes = new Outcomes({
       counts: new RequestCounts(NULL_METRICS),
-      activity: new Activity(NULL_METRICS, Date.now, Math.random),
+      activity: new Activity(NULL_METRICS, Date.now, seededRandom()),
       plane: {
         ask: (_request, _timeoutMs, _forwarded, caller) =>
           performance.now() < endMs ? caller.onFailure(failure) : caller.onReply({ type: 'count', keys: 0 }),

@@ -1,9 +1,10 @@
 import { expect, test } from 'vitest';
 import type { Code } from '../../../src/core/cluster/code-layout.js';
+import { seedsOf } from '../../support/seeds.js';
 import { LeaseSimulation } from './lease-simulation.js';
 
 /** Together, these seeds reach every situation that the test below requires. */
-const SEEDS = [1, 2, 3, 4];
+const SEEDS = seedsOf(4);
 
 test.each<Code>([
   { k: 2, m: 1 },

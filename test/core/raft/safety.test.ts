@@ -1,10 +1,11 @@
 /** Performs randomized runs with faults. chaos.ts describes the faults and the checks. */
 import { describe, expect, it } from 'vitest';
 import type { RaftConfig } from '../../../src/core/raft/config.js';
+import { seedsOf } from '../../support/seeds.js';
 import { Chaos } from './chaos.js';
 
 const STEPS = 6000;
-const SEEDS = Array.from({ length: Number(process.env['DCACHE_CHAOS_SEEDS'] ?? 12) }, (_, i) => i + 1);
+const SEEDS = seedsOf(Number(process.env['DCACHE_CHAOS_SEEDS'] ?? 12));
 
 const CONFIGURATIONS: readonly (readonly [string, Partial<RaftConfig>])[] = [
   ['plain', {}],
@@ -32,7 +33,7 @@ describe.each(CONFIGURATIONS)('a group %s', (_, config) => {
   });
 
   it('exercises the intended scenarios in these runs', () => {
-    const runs = SEEDS.slice(0, 6).map((seed) => new Chaos(1000 + seed, config).run(STEPS));
+    const runs = Array.from({ length: 6 }, (_, i) => new Chaos(1001 + i, config).run(STEPS));
     const total = (of: (run: (typeof runs)[number]) => number): number => runs.reduce((sum, run) => sum + of(run), 0);
     expect(total(({ committed }) => committed)).toBeGreaterThan(50);
     expect(total(({ leaders }) => leaders)).toBeGreaterThan(10);

@@ -6,6 +6,7 @@ import { GroupReplica } from '../../../src/core/replication/group-replica.js';
 import type { Append } from '../../../src/core/replication/messages.js';
 import { SipKeyHash, seedOfCluster } from '../../../src/core/store/index/key-hash.js';
 import { runs } from '../../support/effort.js';
+import { seedsOf } from '../../support/seeds.js';
 import { unlimitedMemory } from '../../support/unlimited-memory.js';
 import { applyAll, groupOf, incarnationOf, newMap } from '../cluster/some-maps.js';
 import { simulateGroup } from './group-play.js';
@@ -24,7 +25,7 @@ describe('a group under random interleavings', () => {
   for (const [k, m] of CODES) {
     it(`RS(${k},${m}): loses nothing that was acknowledged, and all members converge`, () => {
       const totals: Record<string, number> = {};
-      for (let seed = 1; seed <= SEEDS; seed++) {
+      for (const seed of seedsOf(SEEDS)) {
         try {
           const world = simulateGroup(seed, k, m);
           for (const [name, count] of Object.entries(world.counts)) totals[name] = (totals[name] ?? 0) + count;

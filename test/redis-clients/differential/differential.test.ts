@@ -1,10 +1,11 @@
 /**
  * Sends the same seeded pipelines to a real Redis and to clusters of both modes, and compares every reply and the final contents. It fails
- * if redis-server is not installed. DIFFERENTIAL_SEEDS=A..B chooses other seeds.
+ * if redis-server is not installed.
  */
 import { afterAll, beforeAll, describe, test } from 'vitest';
 import { type RedisServers, redisVersion, startRedisServers } from '../../../src/bench/rivals/redis.js';
 import { ProcessCluster } from '../../support/process-cluster.js';
+import { seedsOf } from '../../support/seeds.js';
 import { startKvrocks } from '../kvrocks.js';
 import { needsServer, NEWER_SERVERS } from '../newer-servers.js';
 import { SHAPES } from '../redis-cluster.js';
@@ -12,8 +13,7 @@ import { compareWorkload } from './compare-workload.js';
 import { JsonWorkload } from './json-workload.js';
 import { Workload } from './workload.js';
 
-const [FIRST_SEED = 1, LAST_SEED = FIRST_SEED] = (process.env.DIFFERENTIAL_SEEDS ?? '1..12').split('..').map(Number);
-const SEEDS = Array.from({ length: LAST_SEED - FIRST_SEED + 1 }, (_, i) => FIRST_SEED + i);
+const SEEDS = seedsOf(12);
 const PIPELINES_PER_SEED = 25;
 
 let redis: RedisServers | undefined;

@@ -1,6 +1,6 @@
 /**
  * Replays what real servers log during random workloads, in which keys and fields expire, and compares the results. All
- * short TTLs have ended before a replay begins. DIFFERENTIAL_SEEDS=A..B chooses other seeds.
+ * short TTLs have ended before a replay begins.
  */
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
@@ -10,6 +10,7 @@ import { Child } from '../../support/child.js';
 import { DCACHE, ProcessCluster } from '../../support/process-cluster.js';
 import { RedisSocket } from '../../support/redis-socket.js';
 import { runInProcess } from '../../support/run-in-process.js';
+import { seedOf, seedsOf } from '../../support/seeds.js';
 import { until } from '../../support/until.js';
 import { needsServer, NEWER_SERVERS } from '../newer-servers.js';
 import { SHAPES } from '../redis-cluster.js';
@@ -17,7 +18,7 @@ import { send } from './compare-workload.js';
 import type { Family } from './templates.js';
 import { MAX_TTL_MS, Workload } from './workload.js';
 
-const [FIRST_SEED = 1, LAST_SEED = FIRST_SEED] = (process.env.DIFFERENTIAL_SEEDS ?? '1..3').split('..').map(Number);
+const SEEDS = seedsOf(3);
 const PIPELINES = 40;
 /** The family of bitmaps is left out, because a BITFIELD that fails may extend a string without being logged. */
 const TYPES = ['string', 'hash', 'set', 'list', 'zset', 'stream', 'hyperloglog', 'geo'] as const;
@@ -106,7 +107,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     test(`replaying the AOF of ${name} reproduces its data`, needsServer(program), async () => {
       const source = await startSource(program);
       const [, directory = ''] = (await source.client.config('GET', 'dir')) as string[];
-      for (let seed = FIRST_SEED; seed <= LAST_SEED; seed++) {
+      for (const seed of SEEDS) {
         await source.client.flushall();
         await source.client.bgrewriteaof();
         await until('the AOF is empty', async () => (await source.client.info()).includes('aof_rewrite_in_progress:0'));
@@ -120,7 +121,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
       const source = await startSource(program);
       const child = await follow(source);
       child.signal('SIGSTOP');
-      await runWorkload(source, LAST_SEED + 1, families);
+      await runWorkload(source, seedOf(SEEDS.length + 1), families);
       child.signal('SIGCONT');
       await cutOver(child);
       await expectEqual(source);

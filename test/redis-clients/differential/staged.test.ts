@@ -1,18 +1,17 @@
 /**
  * Runs the differential workload with every command as a staged batch, while another client writes to the same keys.
- * DIFFERENTIAL_SEEDS=A..B chooses other seeds.
  */
 import { afterAll, beforeAll, describe, test } from 'vitest';
 import { type RedisServers, startRedisServers } from '../../../src/bench/rivals/redis.js';
 import { pipeline } from '../../support/redis-replies.js';
 import { RedisSocket } from '../../support/redis-socket.js';
+import { seedsOf } from '../../support/seeds.js';
 import { SHAPES } from '../redis-cluster.js';
 import { withConcurrentWriter, noOpWrite, rewrite, type StagingCluster, startStaging } from '../staging-cluster.js';
 import { compareWorkload } from './compare-workload.js';
 import { Workload } from './workload.js';
 
-const [FIRST_SEED = 1, LAST_SEED = FIRST_SEED] = (process.env.DIFFERENTIAL_SEEDS ?? '3..8').split('..').map(Number);
-const SEEDS = Array.from({ length: LAST_SEED - FIRST_SEED + 1 }, (_, i) => FIRST_SEED + i);
+const SEEDS = seedsOf(6, 3);
 const PIPELINES_PER_SEED = 10;
 
 let redis: RedisServers | undefined;

@@ -18,10 +18,11 @@ import type { Execute } from '../../support/callers.js';
 import { runs } from '../../support/effort.js';
 import { FakeRedisPort } from '../../support/fake-redis-port.js';
 import { request } from '../../support/redis-socket.js';
+import { seedOf } from '../../support/seeds.js';
 import { eccTopology } from '../../support/topology.js';
 import { CommandFixture } from '../commands/commands-on-a-store.js';
 
-const SEED = 40;
+const SEED = seedOf(40);
 const MAX_COMMANDS = 40;
 /** A connection that has been silent for this long is stuck. Retries wait for timers, so iterations cannot tell. */
 const MAX_IDLE_MS = 20_000;

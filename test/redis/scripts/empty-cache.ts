@@ -33,6 +33,7 @@ import type { Protocol } from '../../../src/redis/resp/replies.js';
 import { ScriptRunner } from '../../../src/redis/scripts/script-runner.js';
 import { NodeScripts } from '../../../src/redis/server/node-scripts.js';
 import { applyBatch } from '../../support/apply-batch.js';
+import { seededRandom } from '../../support/seeds.js';
 
 export interface Call {
   readonly keys?: readonly string[];
@@ -71,7 +72,7 @@ export function replyOf(reply: KvReply | undefined): string {
 }
 
 const LOCAL_KEYS: RemoteKeys = {
-  random: Math.random,
+  random: seededRandom(),
   isGuessing: () => false,
   areColocated: () => true,
   skewOf: () => 0,

@@ -7,6 +7,7 @@ import type { StagedProgram, StagedResult } from '../../../src/core/store/script
 import { decodeReplies, encodeCommands } from '../../../src/redis/program/program.js';
 import type { Protocol } from '../../../src/redis/resp/replies.js';
 import { STAGED_LIMITS, type StagedLimits } from '../../../src/redis/scripts/staged-budget.js';
+import { seededRandom } from '../../support/seeds.js';
 import { type Call, EmptyCache, scripted } from './empty-cache.js';
 
 export type Words = readonly (string | number | Uint8Array)[];
@@ -16,7 +17,7 @@ const bytesOf = (word: Words[number]): Uint8Array =>
 
 export class StagedCache extends EmptyCache {
   remote: RemoteKeys = {
-    random: Math.random,
+    random: seededRandom(),
     isGuessing: () => false,
     areColocated: () => false,
     skewOf: () => 0,

@@ -6,11 +6,12 @@ import { Prng } from '../../../../src/base/prng.js';
 import { ALWAYS, NO_EXPIRY, type WriteRequest } from '../../../../src/core/store/requests.js';
 import type { PlannedPiece } from '../../../../src/core/store/staged/pieces.js';
 import type { StepSizes } from '../../../../src/core/store/staged/plan-batch.js';
+import { seedsOf } from '../../../support/seeds.js';
 import { StagedStore, START_MS } from '../../../support/staged-store.js';
 
 const TINY: StepSizes = { stepItems: 2, stepBytes: 300, largeValueBytes: 3_000, pieceBytes: 1_000 };
 const KEYS = ['a', 'b', 'c', 'd'];
-const SEEDS = Array.from({ length: 60 }, (_, i) => i + 1);
+const SEEDS = seedsOf(60);
 
 function randomScript(prng: Prng): string {
   const call = (): string => {
