@@ -9,6 +9,7 @@ import { describeShape, toleratedFailures } from '../../src/bench/cluster/shape.
 import { SpawnedCluster } from '../../src/bench/cluster/spawned-cluster.js';
 import { DcacheClient } from '../../src/client/client.js';
 import { HangingDisks } from '../support/hanging-disk.js';
+import { recordingFromLogs } from '../support/health-recording.js';
 import type { RunArguments } from './arguments.js';
 import { CombinedLoad } from './combined/combined-load.js';
 import { Memory, MEMORY_FLAGS } from './combined/memory.js';
@@ -26,7 +27,7 @@ const PRELOAD = { entries: 3_000, bytes: 400 } as const;
 
 /**
  * Never rejects; failures are in the verdict.
- * @param folder Receives histories, faults and logs, and is emptied first.
+ * @param folder Receives histories, faults, logs and a health recording, and is emptied first.
  */
 export async function runNemesis(args: RunArguments, folder: string, out: (line: string) => void): Promise<RunReport> {
   const { shape, seed, trace } = args;
@@ -51,6 +52,10 @@ export async function runNemesis(args: RunArguments, folder: string, out: (line:
   await Promise.all(run.routines.map((routine) => routine.stop()));
   const combined = await run.combined?.stop().catch((error: unknown) => void (verdict = verdictOf(error)));
   await run.cluster?.stop();
+  writeFileSync(
+    join(folder, 'health.jsonl'),
+    recordingFromLogs(folder, `${describeShape(shape)}, nemesis seed ${seed}`),
+  );
   if (verdict.type === 'passed' && combined !== undefined && combined.violations.length > 0)
     verdict = { type: 'violation', details: 'clients have noticed failures, or got wrong replies' };
   return {
@@ -107,7 +112,8 @@ class Run {
       ],
       supervised: true,
       logDir: folder,
-      logLevel: 'info',
+      // The health recording is taken from debug lines.
+      logLevel: 'debug',
     });
     this.cluster = cluster;
     const smallest = isCombined ? { ...shape, nodes: shape.nodes - 1 } : shape;

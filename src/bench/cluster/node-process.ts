@@ -92,8 +92,12 @@ export class NodeProcess {
     throw new DcacheError('INTERNAL', `${this.name} (pid ${this.pid}) has not exited after SIGKILL`);
   }
 
-  /** Returns the last lines of the process's output. */
+  /** Returns the last lines of the process's output, except for debug lines. */
   tail(): string {
-    return readFileSync(this.logFile, 'utf8').trimEnd().split('\n').slice(-TAIL_LINES).join('\n');
+    const lines = readFileSync(this.logFile, 'utf8').trimEnd().split('\n');
+    return lines
+      .filter((line) => !line.startsWith('{"level":"debug"'))
+      .slice(-TAIL_LINES)
+      .join('\n');
   }
 }

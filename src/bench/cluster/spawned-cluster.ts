@@ -32,7 +32,7 @@ export interface SpawnOptions {
   /** The directory in which the nodes' logs are kept. By default they are stored with the data and removed with it. */
   readonly logDir?: string | undefined;
   /** Defaults to `warn`. */
-  readonly logLevel?: 'info' | 'warn' | undefined;
+  readonly logLevel?: 'debug' | 'info' | 'warn' | undefined;
   /** Additional command-line flags for every node. */
   readonly flags?: readonly string[];
   /** Returns additional environment variables for a node. */

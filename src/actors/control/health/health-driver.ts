@@ -5,7 +5,13 @@
 import type { NodeId } from '../../../base/ids.js';
 import { type ExclusionContext, planExclusion } from '../../../core/cluster/health/exclusion.js';
 import { HealthLedger } from '../../../core/cluster/health/health-ledger.js';
-import type { Evaluation, HealthMessage, Vitals } from '../../../core/cluster/health/health-messages.js';
+import type { Evaluation, HealthMessage, HealthReport, Vitals } from '../../../core/cluster/health/health-messages.js';
+import {
+  encodeReport,
+  encodeRound,
+  LEDGER_INPUT_MESSAGE,
+  type LedgerInput,
+} from '../../../core/cluster/health/ledger-inputs.js';
 import {
   type ClusterHealth,
   type HealthRecord,
@@ -64,6 +70,7 @@ export class HealthDriver {
   }
 
   onRole(isLeader: boolean): void {
+    if (isLeader && this.ledger === undefined) this.logInput(() => ['elected']);
     this.ledger = isLeader ? (this.ledger ?? new HealthLedger(this.evaluation)) : undefined;
   }
 
@@ -81,7 +88,8 @@ export class HealthDriver {
       return transport.sendControl(raft.status().softState.leader, { type: 'health-report', report });
 
     const resyncing = new Set(state.map.current.groups.flatMap(({ joining }) => joining.map(({ nodeId }) => nodeId)));
-    ledger.onReport(nodeIdentity.nodeId, nodeIdentity.incarnation, report);
+    this.onReport(nodeIdentity.nodeId, nodeIdentity.incarnation, report);
+    this.logInput(() => ['round', encodeRound({ members, machineOf, resyncing })]);
     ledger.endRound({ members, machineOf, resyncing });
     this.publish(ledger);
     const { avoided } = this;
@@ -92,7 +100,7 @@ export class HealthDriver {
   onMessage({ nodeId, raftId, incarnation }: ControlSender, message: HealthMessage): void {
     if (this.raftIdOf(nodeId) !== raftId) return;
     if (message.type === 'probe') return this.prober.onProbe(nodeId, message.probe);
-    if (message.type === 'health-report') return this.ledger?.onReport(nodeId, incarnation, message.report);
+    if (message.type === 'health-report') return this.onReport(nodeId, incarnation, message.report);
     const { term, round } = message.evaluation;
     const isOutdated = (term - this.evaluation.term || round - this.evaluation.round) < 0;
     if (this.ledger === undefined && !isOutdated) this.adopt(message.evaluation);
@@ -125,14 +133,28 @@ export class HealthDriver {
 
   onRemoved({ nodeId, incarnation }: GroupMember, cause: 'flapping' | 'link'): void {
     // A slow leader is more likely at fault than the node.
-    if (!this.avoided.includes(this.deps.nodeIdentity.raftId)) this.ledger?.onRemoved(nodeId, incarnation, cause);
+    if (this.ledger === undefined || this.avoided.includes(this.deps.nodeIdentity.raftId)) return;
+    this.logInput(() => ['removed', nodeId, incarnation, cause]);
+    this.ledger.onRemoved(nodeId, incarnation, cause);
   }
 
   /** Returns false if the node is not a suspect. */
   readmit(nodeId: string): boolean {
     if (this.ledger?.readmit(nodeId) !== true) return false;
+    this.logInput(() => ['readmitted', nodeId]);
     this.publish(this.ledger);
     return true;
+  }
+
+  private onReport(nodeId: NodeId, incarnation: number, report: HealthReport): void {
+    if (this.ledger === undefined) return;
+    this.logInput(() => ['report', nodeId, incarnation, encodeReport(report)]);
+    this.ledger.onReport(nodeId, incarnation, report);
+  }
+
+  private logInput(input: () => LedgerInput): void {
+    const { logger } = this.deps;
+    if (logger.isEnabled('debug')) logger.debug({ input: JSON.stringify(input()) }, LEDGER_INPUT_MESSAGE);
   }
 
   private get members(): readonly NodeId[] {
