@@ -164,7 +164,7 @@ export class NodeParts implements ControlEventsDeps {
     const isDown = (clientAddress: string): boolean => this.failover.isDown(clientAddress);
     this.health = new KnownHealth(nodeIdentity, this.metrics, () => {
       this.topology.maybePublish();
-      this.activity.events.onExcluded(this.health.excluded, Date.now());
+      this.activity.events.onExcluded(this.health.exclusions, Date.now());
     });
     this.topology = new TopologyUpdates(() => topologyOf(config.mode, dataPlane, this.health.excluded));
     const peerScripts = new PeerScripts(nodeIdentity.clientAddress, this.topology, this.security.dialer, isDown);

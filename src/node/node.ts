@@ -161,6 +161,7 @@ export class Node {
       onMeasured: (lagMs) => {
         Atomics.add(liveness, TIMER, 1);
         vitals.onTimer(lagMs);
+        parts.activity.onLag(lagMs);
         parts.logHealth.check();
         parts.updateFailover();
         parts.memory.maybeRelease();

@@ -38,7 +38,8 @@ export class ActivityWatch {
   private taken = 0;
   private takenAtMs = performance.now();
   private evictions = 0;
-  private delays: readonly number[] = [];
+  /** The longest event-loop lag since the last sample. */
+  private lagMs = 0;
   private timer: NodeJS.Timeout | undefined;
 
   /** @param connected Returns this node's clients, one entry per connection. */
@@ -75,6 +76,11 @@ export class ActivityWatch {
     clearTimeout(this.timer);
     this.largestPass.stop();
     this.tallyPass.stop();
+  }
+
+  onLag(lagMs: number): void {
+    // Further digits would only enlarge the JSON of a day of samples.
+    this.lagMs = Math.max(this.lagMs, Math.round(10 * lagMs) / 10);
   }
 
   /** Counts a key that this node's store has removed by itself. */
@@ -121,7 +127,8 @@ export class ActivityWatch {
     const nowMs = performance.now();
     const lengthMs = Math.round(nowMs - this.takenAtMs);
     this.takenAtMs = nowMs;
-    const lateMs = this.latest();
+    const lateMs = this.lagMs;
+    this.lagMs = 0;
     const endMs = Date.now();
     const { keys, bytes, isTakingOver } = this.plane.storeStats;
     const sample = {
@@ -156,15 +163,5 @@ export class ActivityWatch {
     const before = this.evictions;
     this.evictions = total;
     return total - before;
-  }
-
-  /** Returns the upper bound of the highest delay bucket that has a new sample. */
-  private latest(): number {
-    const [series] = this.metrics.histogramsOf('eventLoopDelay');
-    if (series === undefined) return 0;
-    const { counts, bounds } = series.value;
-    const last = counts.findLastIndex((count, i) => count > (this.delays[i] ?? 0));
-    this.delays = [...counts];
-    return last <= 0 ? 0 : 1000 * (bounds[last] ?? bounds.at(-1) ?? 0);
   }
 }

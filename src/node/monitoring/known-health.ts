@@ -30,6 +30,10 @@ export class KnownHealth {
     this.onExcludedChanged = onExcludedChanged;
   }
 
+  get exclusions(): readonly HealthRecord[] {
+    return this.suspects.filter(isExcluded);
+  }
+
   /** Why this node is excluded, or undefined if it is not. */
   get exclusion(): string | undefined {
     const own = this.suspects.find((record) => record.nodeId === this.self.nodeId && isExcluded(record));
@@ -50,7 +54,7 @@ export class KnownHealth {
       .filter(isSuspect)
       .filter(({ nodeId, incarnation }) => nodeId !== self.nodeId || incarnation === self.incarnation);
     this.updateGauges();
-    const excluded = this.suspects.filter(isExcluded).map(({ nodeId }) => nodeId);
+    const excluded = this.exclusions.map(({ nodeId }) => nodeId);
     if (excluded.join() === this.excluded.join()) return;
     this.excluded = excluded;
     this.onExcludedChanged();

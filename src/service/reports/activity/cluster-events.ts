@@ -5,6 +5,7 @@
 import { type ClusterMap, groupOf } from '../../../core/cluster/map/cluster-map.js';
 import type { ClusterView } from '../../../core/cluster/view.js';
 import { describeShapeChange } from '../status/reshape-status.js';
+import { describeCause, type Suspect } from '../status/suspects.js';
 
 export interface ClusterEvent {
   /** The time in ms since the Unix epoch. */
@@ -70,11 +71,15 @@ export class ClusterEvents {
     }
   }
 
-  onExcluded(nodeIds: readonly string[], atMs: number): void {
+  /** The text has no figures, because the events of several nodes are merged only if their texts are equal. */
+  onExcluded(excluded: readonly Pick<Suspect, 'nodeId' | 'cause'>[], atMs: number): void {
+    const nodeIds = excluded.map(({ nodeId }) => nodeId);
     const before = this.excluded;
     this.excluded = nodeIds;
     for (const id of before) if (!nodeIds.includes(id)) this.add({ atMs, text: `${id} is no longer excluded` });
-    for (const id of nodeIds) if (!before.includes(id)) this.add({ atMs, text: `${id} was excluded` });
+    for (const { nodeId, cause } of excluded)
+      if (!before.includes(nodeId))
+        this.add({ atMs, text: `${nodeId} was excluded because it ${describeCause(cause)}` });
   }
 
   onMap(map: ClusterMap, atMs: number): void {

@@ -17,7 +17,7 @@ export interface ActivitySample extends RequestTotals {
   readonly lengthMs: number;
   /** The number of values evicted to free memory. */
   readonly evictions: number;
-  /** The approximate maximum event-loop lag of the main thread. */
+  /** The longest sampled event-loop lag of the main thread. */
   readonly lateMs: number;
   /** The keys and bytes held at the end of the sample, or 0 from a node of release 0.2.0. */
   readonly keys: number;

@@ -79,8 +79,13 @@ export function latencyLines({ nodes }: ClusterReport): readonly string[] {
   });
 }
 
+/** Returns a predicate, such as "has a slow disk". */
+export function describeCause(cause: string): string {
+  return CAUSE_TEXTS[cause]?.fault ?? 'is slow';
+}
+
 function faultOf({ nodeId, cause }: Suspect): string {
-  return `${nodeId} ${CAUSE_TEXTS[cause]?.fault ?? 'is slow'}`;
+  return `${nodeId} ${describeCause(cause)}`;
 }
 
 function formatMs(ms: number): string {

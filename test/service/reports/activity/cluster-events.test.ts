@@ -70,3 +70,11 @@ test('finding the leader, for the first time or again, is not an election', () =
   for (const [atMs, leader] of [0, 1, 0, 1].entries()) events.onView(viewOf(ALL, { leader }), atMs);
   expect(events.all).toEqual([]);
 });
+
+test('an exclusion is reported once, with its cause', () => {
+  const events = new ClusterEvents();
+  events.onExcluded([{ nodeId: 'n3', cause: 'disk' }], 1);
+  events.onExcluded([{ nodeId: 'n3', cause: 'cpu' }], 2);
+  events.onExcluded([], 3);
+  expect(reported(events)).toEqual(['3 n3 is no longer excluded', '1 n3 was excluded because it has a slow disk']);
+});
