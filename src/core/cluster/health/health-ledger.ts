@@ -29,6 +29,7 @@ const MEMORY_ROUNDS = 600;
 const SILENT_ROUNDS = 120;
 /** How long probing stays at the high rate after the last request. */
 const ACTIVE_ROUNDS = 10;
+const UNDECIDED = { decision: 'other-node', ageRounds: 0 } as const;
 
 type Incident = Pick<HealthRecord, 'nodeId' | 'incarnation' | 'cause' | 'latencyMs' | 'usualMs'>;
 
@@ -123,10 +124,8 @@ export class HealthLedger {
 
   /** Decides on each suspect in turn, so that a decision sees the earlier ones. */
   decide(decisionFor: (suspect: HealthRecord) => Decision): void {
-    for (const record of this.suspects) {
-      const isReadmitted = record.decision === 'readmitted' && record.ageRounds < MEMORY_ROUNDS;
-      if (!isReadmitted) this.update(record, { decision: decisionFor(record) });
-    }
+    for (const record of this.suspects)
+      if (!isReadmitted(record)) this.update(record, { decision: decisionFor(record) });
   }
 
   /** Returns false if the node is not a suspect. */
@@ -158,11 +157,17 @@ export class HealthLedger {
       earlier === undefined
         ? FIRST_PROBATION_ROUNDS[incident.cause]
         : Math.min(MAX_PROBATION_ROUNDS, Math.max(MIN_RELAPSE_ROUNDS, 2 * earlier.probationRounds));
-    const counts = { incidents: (earlier?.incidents ?? 0) + 1, ageRounds: 0, goodRounds: 0, probationRounds };
-    this.records.set(incident.nodeId, { ...incident, ...counts, decision: 'other-node' });
+    const counts = { incidents: (earlier?.incidents ?? 0) + 1, goodRounds: 0, probationRounds };
+    // I92 d: a relapse neither ends nor extends a readmission.
+    const { decision, ageRounds } = earlier !== undefined && isReadmitted(earlier) ? earlier : UNDECIDED;
+    this.records.set(incident.nodeId, { ...incident, ...counts, decision, ageRounds });
   }
 
   private update(record: HealthRecord, changes: Partial<HealthRecord>): void {
     this.records.set(record.nodeId, { ...record, ...changes });
   }
+}
+
+function isReadmitted(record: HealthRecord): boolean {
+  return record.decision === 'readmitted' && record.ageRounds < MEMORY_ROUNDS;
 }

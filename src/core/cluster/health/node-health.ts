@@ -53,12 +53,12 @@ export interface HealthRecord {
   readonly usualMs: number;
   /** How often it has been slow or was removed. */
   readonly incidents: number;
-  /** The rounds since the last incident began. */
+  /** The rounds since the last incident began, or since the readmission if the decision is `readmitted`. */
   readonly ageRounds: number;
   /** The node is a *suspect* until it has had `probationRounds` good rounds in a row. */
   readonly probationRounds: number;
   readonly goodRounds: number;
-  /** It has a meaning only for a suspect. */
+  /** It has a meaning only for a suspect, except that `readmitted` also applies to a relapse. */
   readonly decision: Decision;
 }
 

@@ -50,6 +50,18 @@ test('a readmission ends after ten minutes', () => {
   expect(decisions).toEqual(['readmitted', 'excluded']);
 });
 
+test.each(['is slow', 'is removed'])('a readmission lasts ten minutes if the node recovers and %s again', (relapse) => {
+  const ledger = pass(newLedger(), 4, SLOW);
+  ledger.readmit(N1);
+  expect(pass(ledger, 10).suspects).toEqual([]);
+  if (relapse === 'is removed') ledger.onRemoved(N1, 1, 'flapping');
+  const decisions = [4, 585, 1].map((rounds) => {
+    pass(ledger, rounds, SLOW).decide(() => 'excluded');
+    return ledger.suspects[0]?.decision;
+  });
+  expect(decisions).toEqual(['readmitted', 'readmitted', 'excluded']);
+});
+
 test('an idle cluster probes at the low rate until it has requests', () => {
   const ledger = pass(newLedger(), 10);
   expect(ledger.isActive).toBe(false);
