@@ -25,7 +25,7 @@ export class VitalsMeter {
   onTimer(delayMs: number): void {
     const { start, deps } = this;
     const lagMs = (this.lagMs = Math.max(this.lagMs, delayMs));
-    // Timers are aligned to whole seconds, so rounding down would depend on their jitter.
+    // Rounds end at fixed times, so that irregular timers do not lengthen them on average.
     if (Math.round(deps.nowMs() / ROUND_MS) === Math.round(start.atMs / ROUND_MS)) return;
     const end = this.totals();
     [this.start, this.lagMs] = [end, 0];

@@ -3,13 +3,15 @@
  * event loop, and with it heartbeats and requests.
  */
 import type { Histogram } from '../../base/metrics.js';
-import { eventLoopScheduler, untilNext } from '../../base/scheduling/scheduler.js';
+import { eventLoopScheduler } from '../../base/scheduling/scheduler.js';
 
 export interface DelayOptions {
+  /** The longest interval between two measurements. The shortest is half as long. */
   readonly periodMs: number;
-  /** Called after each measurement. Other work with the same period can run here to save the thread a wake-up. */
+  /** Called after each measurement. Other periodic work can run here to save the thread a wake-up. */
   readonly onMeasured: (lagMs: number) => void;
   readonly now?: () => number;
+  readonly random?: () => number;
 }
 
 /**
@@ -18,12 +20,13 @@ export interface DelayOptions {
  */
 export function measureEventLoopDelay(
   histogram: Histogram,
-  { periodMs, onMeasured, now = () => eventLoopScheduler.nowMs() }: DelayOptions,
+  { periodMs, onMeasured, now = () => eventLoopScheduler.nowMs(), random = Math.random }: DelayOptions,
 ): () => void {
   let timer: NodeJS.Timeout;
   const next = (): void => {
     const nowMs = now();
-    const delayMs = untilNext(periodMs, nowMs);
+    // With a fixed interval, every sample could fall into the part of a CPU quota's period in which the process runs.
+    const delayMs = Math.ceil(periodMs * (1 - random() / 2));
     timer = setTimeout(() => {
       const lagMs = Math.max(0, now() - nowMs - delayMs);
       histogram.observe(lagMs / 1000);
