@@ -2,9 +2,11 @@
  * Provides earlier releases for `npm run test:release`. Each has its own directory, and is either built from the
  * history of this clone or taken from its package (DCACHE_RELEASES). The directories are kept for the next run.
  */
+import { spawnSync } from 'node:child_process';
 import {
   existsSync,
   mkdirSync,
+  mkdtempSync,
   readFileSync,
   readdirSync,
   renameSync,
@@ -26,10 +28,24 @@ const readJson = (path) => JSON.parse(readFileSync(path, 'utf8'));
 /** @returns {{ release: string, commit: string }[]} */
 export const listReleases = () => readJson(join(ROOT, 'test/releases.json'));
 
-/** @returns {string | undefined} the package of this commit that DCACHE_RELEASES has, if it is set */
-function packageOf({ commit, isUnreleased = false }) {
+/** A commit that is marked `isUnreleased` has no package, so it is always built from the history. */
+const comesFromPackage = ({ isUnreleased = false }) => Boolean(process.env.DCACHE_RELEASES) && !isUnreleased;
+
+const git = (...args) => spawnSync('git', args, { cwd: ROOT, encoding: 'utf8' });
+const hasCommit = (commit) => git('cat-file', '-e', `${commit}^{commit}`).status === 0;
+
+/**
+ * Whether a test of this release should run. It does in every complete clone and whenever DCACHE_RELEASES is set, so
+ * that a wrong commit or a missing package is a failure.
+ */
+export function isObtainable(release) {
+  if (comesFromPackage(release) || hasCommit(release.commit)) return true;
+  return git('rev-parse', '--is-shallow-repository').stdout?.trim() === 'false';
+}
+
+/** @returns {string} the package of this commit in DCACHE_RELEASES */
+function packageOf({ commit }) {
   const folder = process.env.DCACHE_RELEASES;
-  if (!folder || isUnreleased) return undefined;
   const isOfCommit = (name) => commit.startsWith(/^dcache-.*-([0-9a-f]{7,40})\.tgz$/.exec(name)?.[1] ?? '-');
   const name = existsSync(folder) ? readdirSync(folder).find(isOfCommit) : undefined;
   if (name === undefined) throw new ToolError(`DCACHE_RELEASES: ${folder} has no dcache-*-${commit.slice(0, 7)}.tgz.`);
@@ -38,7 +54,7 @@ function packageOf({ commit, isUnreleased = false }) {
 
 /** The directory in which prepareRelease installs the program, with bin/dcache, dist/ and proto/. */
 export function releaseFolder(release) {
-  return join(CACHE, packageOf(release) === undefined ? release.commit : `${release.commit}-package`);
+  return join(CACHE, comesFromPackage(release) ? `${release.commit}-package` : release.commit);
 }
 
 async function run(command, options) {
@@ -74,8 +90,7 @@ export function withoutTypeCheck(folder) {
 }
 
 async function buildFromHistory({ release, commit }, folder) {
-  const { exitCode } = await runCaptured(['git', 'cat-file', '-e', `${commit}^{commit}`]);
-  if (exitCode !== 0) {
+  if (!hasCommit(commit)) {
     throw new ToolError(
       `This clone does not have commit ${commit} of release ${release}: run \`git fetch --unshallow\`.`,
     );
@@ -90,22 +105,25 @@ async function buildFromHistory({ release, commit }, folder) {
   await run(['npm', 'run', 'build'], { cwd: folder });
 }
 
+async function unpack(release, folder) {
+  await run(['tar', '-xzf', packageOf(release), '--strip-components=1', '-C', folder]);
+  linkPackages(folder);
+}
+
 /**
- * Creates the directory of a release unless it exists. A commit that is marked `isUnreleased` has no package, so it is
- * always built from the history.
+ * Creates the directory of a release unless it exists. Concurrent callers need no lock: each fills a temporary
+ * directory, and the first rename wins.
  */
 export async function prepareRelease(release) {
   const folder = releaseFolder(release);
   if (existsSync(folder)) return;
-  // The directory has a temporary name until it is complete.
-  const unfinished = `${folder}.unfinished`;
-  rmSync(unfinished, { recursive: true, force: true });
-  mkdirSync(unfinished, { recursive: true });
-  const archive = packageOf(release);
-  if (archive === undefined) await buildFromHistory(release, unfinished);
-  else {
-    await run(['tar', '-xzf', archive, '--strip-components=1', '-C', unfinished]);
-    linkPackages(unfinished);
+  mkdirSync(CACHE, { recursive: true });
+  const unfinished = mkdtempSync(`${folder}.unfinished-`);
+  try {
+    await (comesFromPackage(release) ? unpack : buildFromHistory)(release, unfinished);
+    renameSync(unfinished, folder);
+  } catch (error) {
+    rmSync(unfinished, { recursive: true, force: true });
+    if (!existsSync(folder)) throw error;
   }
-  renameSync(unfinished, folder);
 }

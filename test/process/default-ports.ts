@@ -4,18 +4,16 @@
  */
 import { createServer, type Server } from 'node:net';
 import { parseAddress } from '../../src/base/address.js';
-import { defaultNode } from '../../src/core/cluster/default-layout.js';
+import { BASE_PORT, type DefaultNode, defaultNode } from '../../src/core/cluster/default-layout.js';
 import { isFree } from '../support/free-ports.js';
 import type { ProcessCluster } from '../support/process-cluster.js';
 import { until } from '../support/until.js';
 
-const DEFAULT_NODES = [1, 2, 3, 4, 5].map((number) => defaultNode(number));
-/** Listening on this port is the lock. Unlike a file with a process ID, it cannot outlive its owner. */
-const LOCK_PORT = 7100;
+const nodesAt = (basePort: number): DefaultNode[] => [1, 2, 3, 4, 5].map((number) => defaultNode(number, basePort));
 
 /** Registers the addresses of the default layout with the scenario. */
-export function useDefaultLayout(scenario: ProcessCluster, nodes: number): void {
-  for (const defaultNode of DEFAULT_NODES.slice(0, nodes)) {
+export function useDefaultLayout(scenario: ProcessCluster, nodes: number, basePort = BASE_PORT): void {
+  for (const defaultNode of nodesAt(basePort).slice(0, nodes)) {
     scenario.plans.set(defaultNode.nodeId, {
       id: defaultNode.nodeId,
       client: defaultNode.clientListen,
@@ -29,8 +27,8 @@ export function useDefaultLayout(scenario: ProcessCluster, nodes: number): void 
   }
 }
 
-export async function portsInUse(): Promise<number[]> {
-  const addresses = DEFAULT_NODES.flatMap(({ clientListen, controlListen, dataListen, httpListen }) => [
+export async function portsInUse(basePort = BASE_PORT): Promise<number[]> {
+  const addresses = nodesAt(basePort).flatMap(({ clientListen, controlListen, dataListen, httpListen }) => [
     clientListen,
     controlListen,
     dataListen,
@@ -45,10 +43,17 @@ export async function portsInUse(): Promise<number[]> {
  * Waits for other test files, and returns the function that releases the lock. It is meant for `beforeAll`, and rejects
  * if another process has the ports.
  */
-export async function takeDefaultPorts(): Promise<() => void> {
-  const lock = await until(`other tests have released port ${LOCK_PORT}`, tryLock, { deadlineMs: 580_000 });
+export function takeDefaultPorts(): Promise<() => void> {
+  return takePorts(BASE_PORT);
+}
+
+/** Works like `takeDefaultPorts` for the layout at any base port. */
+export async function takePorts(basePort: number): Promise<() => void> {
+  const lock = await until(`other tests have released port ${basePort}`, () => tryLock(basePort), {
+    deadlineMs: 580_000,
+  });
   const letGo = (): void => void lock.close();
-  const taken = await portsInUse();
+  const taken = await portsInUse(basePort);
   if (taken.length > 0) {
     letGo();
     throw new Error(
@@ -59,13 +64,14 @@ export async function takeDefaultPorts(): Promise<() => void> {
   return letGo;
 }
 
-function tryLock(): Promise<Server | undefined> {
+/** Listening on the base port is the lock. Unlike a file with a process ID, it cannot outlive its owner. */
+function tryLock(basePort: number): Promise<Server | undefined> {
   return new Promise((resolve, reject) => {
     const server = createServer((socket) => socket.destroy()).unref();
     server.once('error', (error: NodeJS.ErrnoException) =>
       error.code === 'EADDRINUSE' ? resolve(undefined) : reject(error),
     );
-    server.listen(LOCK_PORT, '127.0.0.1', () => resolve(server));
+    server.listen(basePort, '127.0.0.1', () => resolve(server));
   });
 }
 

@@ -3,11 +3,12 @@
  */
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
+import { prepareRelease } from '../../bin/tooling/releases.mjs';
 import type { DcacheClient } from '../../src/client/client.js';
 import * as thisBuild from '../../src/index.js';
 import type { ClusterShape } from '../support/process-cluster.js';
-import { withRelease, type ReleaseScenario } from './release-scenario.js';
-import { isAtLeast, RELEASES } from './releases.js';
+import { withRelease, withThisBuild, type ReleaseScenario } from './release-scenario.js';
+import { isAtLeast, NEEDS_RELEASES, RELEASES } from './releases.js';
 
 type Library = typeof thisBuild;
 
@@ -151,12 +152,10 @@ async function useChannelsAndNearCache(scenario: ReleaseScenario): Promise<void>
   await client.close();
 }
 
-describe.each(SHAPES)('$mode mode', (shape) => {
+describe.each(SHAPES)('$mode mode', NEEDS_RELEASES, (shape) => {
   test('the library of every release with nodes of this build', async () => {
-    const [anyRelease] = RELEASES;
-    if (anyRelease === undefined) throw new Error('test/releases.json is empty');
-    await withRelease(anyRelease, shape, async (scenario) => {
-      for (const id of scenario.founders) scenario.choose(id, 'this build');
+    for (const release of RELEASES) await prepareRelease(release);
+    await withThisBuild(shape, async (scenario) => {
       await scenario.startAll();
       for (const { folder, release } of RELEASES) {
         const library = (await import(join(folder, 'dist/index.js'))) as Library;

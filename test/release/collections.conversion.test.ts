@@ -13,7 +13,7 @@ import { RedisSocket } from '../support/redis-socket.js';
 import { send } from './contents.js';
 import { RELAXED_TIMEOUTS } from './relaxed-timeouts.js';
 import { ECC_OF_THREE, RAFT_OF_THREE, type ReleaseScenario, withRelease } from './release-scenario.js';
-import { RELEASES } from './releases.js';
+import { NEEDS_RELEASES, RELEASES } from './releases.js';
 
 const INDEXES = Array.from({ length: 4_000 }, (_, i) => i);
 /** The elements that are rewritten, which lie in different pages: before the kill, during it, and afterwards. */
@@ -75,27 +75,34 @@ async function expectRewritten(scenario: ReleaseScenario, indexes: readonly numb
   expect(ranked).toEqual(contents.at(-1)?.flatMap((score, i) => [nameOf(i), score]));
 }
 
-describe.each(RELEASES.filter(({ release }) => release === '0.3.0'))('collections of $release', (old) => {
-  test.each([ECC_OF_THREE, RAFT_OF_THREE])('survive a kill during their conversion in $mode mode', (shape) =>
-    withRelease(old, shape, async (scenario) => {
-      await scenario.startAll({ ...RELAXED_TIMEOUTS[shape.mode], ...(shape.mode === 'ecc' && { persist: 'always' }) });
-      await scenario.untilReady(...scenario.founders);
-      for (const { create } of COLLECTIONS) await send(scenario, [create]);
-      await scenario.killAll();
-      await scenario.startAllUpgraded();
-      await convert(scenario, shape, BEFORE);
+describe.each(RELEASES.filter(({ release }) => release === '0.3.0'))(
+  'collections of $release',
+  NEEDS_RELEASES,
+  (old) => {
+    test.each([ECC_OF_THREE, RAFT_OF_THREE])('survive a kill during their conversion in $mode mode', (shape) =>
+      withRelease(old, shape, async (scenario) => {
+        await scenario.startAll({
+          ...RELAXED_TIMEOUTS[shape.mode],
+          ...(shape.mode === 'ecc' && { persist: 'always' }),
+        });
+        await scenario.untilReady(...scenario.founders);
+        for (const { create } of COLLECTIONS) await send(scenario, [create]);
+        await scenario.killAll();
+        await scenario.startAllUpgraded();
+        await convert(scenario, shape, BEFORE);
 
-      const socket = await RedisSocket.open(scenario.planOf('n1').redis);
-      socket.send(DURING.flatMap((i) => COLLECTIONS.map(({ rewrite }) => `${rewrite(i)}\r\n`)).join(''));
-      expect(await socket.reply()).toBe('+OK\r\n');
-      await scenario.killAll();
-      socket.close();
+        const socket = await RedisSocket.open(scenario.planOf('n1').redis);
+        socket.send(DURING.flatMap((i) => COLLECTIONS.map(({ rewrite }) => `${rewrite(i)}\r\n`)).join(''));
+        expect(await socket.reply()).toBe('+OK\r\n');
+        await scenario.killAll();
+        socket.close();
 
-      await scenario.startAllUpgraded();
-      await expectRewritten(scenario, BEFORE);
-      // This proves that the conversion was unfinished at the kill.
-      await convert(scenario, shape, AFTER);
-      await expectRewritten(scenario, [...BEFORE, ...AFTER]);
-    }),
-  );
-});
+        await scenario.startAllUpgraded();
+        await expectRewritten(scenario, BEFORE);
+        // This proves that the conversion was unfinished at the kill.
+        await convert(scenario, shape, AFTER);
+        await expectRewritten(scenario, [...BEFORE, ...AFTER]);
+      }),
+    );
+  },
+);

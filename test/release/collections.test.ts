@@ -8,7 +8,7 @@ import { SHAPES } from '../redis-clients/redis-cluster.js';
 import { type Decoded, lastReply, scalarsOf } from '../support/redis-replies.js';
 import { RedisSocket } from '../support/redis-socket.js';
 import { type ReleaseScenario, withRelease } from './release-scenario.js';
-import { isAtLeast, type Release, RELEASES } from './releases.js';
+import { isAtLeast, type Release, NEEDS_RELEASES, RELEASES } from './releases.js';
 
 /** In ecc mode these have different primaries. */
 const STREAMS = ['a', 'b', 'c', 'd'];
@@ -156,6 +156,6 @@ async function upgrade(scenario: ReleaseScenario, old: Release): Promise<void> {
   }
 }
 
-describe.each(RELEASES.filter((old) => isAtLeast(old, '0.3.0')))('from $release', (old) => {
+describe.each(RELEASES.filter((old) => isAtLeast(old, '0.3.0')))('from $release', NEEDS_RELEASES, (old) => {
   test.each(SHAPES)('in %s', (_, shape) => withRelease(old, shape, (scenario) => upgrade(scenario, old)));
 });

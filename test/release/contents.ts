@@ -9,7 +9,7 @@ import type { ReleaseScenario } from './release-scenario.js';
 const HOUR_MS = 3_600_000;
 
 /** A line of `dcache kv dump`. */
-interface Entry {
+export interface Entry {
   readonly key?: string;
   readonly keyBase64?: string;
   readonly value?: string;
@@ -30,16 +30,18 @@ export interface Dump {
 export async function dump(scenario: ReleaseScenario): Promise<Dump> {
   const { exitCode, stdout, stderr } = await scenario.cli(['kv', 'dump']);
   expect(exitCode, stderr).toBe(0);
-  const entries = stdout
+  return { atMs: Date.now(), entries: entriesOf(stdout) };
+}
+
+/** Parses the output of `dcache kv dump`. */
+export function entriesOf(text: string): Dump['entries'] {
+  const entries = text
     .trimEnd()
     .split('\n')
     .map((line) => JSON.parse(line) as Entry & { readonly dump?: number; readonly dumpKeys?: number })
     // These marks describe the file, not the key.
     .map(({ dump: _first, dumpKeys: _last, ...entry }) => entry);
-  return {
-    atMs: Date.now(),
-    entries: new Map(entries.map((entry) => [entry.key ?? `${entry.keyBase64}, bytes`, entry])),
-  };
+  return new Map(entries.map((entry) => [entry.key ?? `${entry.keyBase64}, bytes`, entry]));
 }
 
 /** Checks that the entries are the same, allowing for elapsed TTLs. */
@@ -54,6 +56,21 @@ export function expectSame(after: Dump, before: Dump): void {
       // A dump takes a while, and its time is that of its end.
       expect(left).toBeGreaterThan(ttlMs - (after.atMs - before.atMs) - HOUR_MS / 2);
     }
+  }
+}
+
+/**
+ * Works like `expectSame` for a dump that was taken long ago, on a machine whose clock may have been ahead of this one.
+ * Later releases may add fields to an entry.
+ */
+export function expectKept(after: Dump, before: Dump): void {
+  expect([...after.entries.keys()].sort()).toEqual([...before.entries.keys()].sort());
+  const toleranceMs = Math.abs(after.atMs - before.atMs) + HOUR_MS;
+  for (const [key, { ttlMs, endsAtMs: _then, dumpedMs: _copyThen, ...entry }] of before.entries) {
+    const found = after.entries.get(key);
+    expect(found, key).toEqual({ ...found, ...entry });
+    if (ttlMs === undefined) expect(found?.ttlMs, key).toBeUndefined();
+    else expect(Math.abs((found?.ttlMs ?? Infinity) - ttlMs), key).toBeLessThan(toleranceMs);
   }
 }
 

@@ -4,9 +4,9 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { RAFT_OF_THREE, withRelease } from './release-scenario.js';
-import { RELEASES } from './releases.js';
+import { NEEDS_RELEASES, RELEASES } from './releases.js';
 
-describe.each(RELEASES)('of $release', (old) => {
+describe.each(RELEASES)('of $release', NEEDS_RELEASES, (old) => {
   test('three raft nodes accept users, and keep them in their snapshots', async () => {
     await withRelease(old, RAFT_OF_THREE, async (scenario) => {
       const stopAll = async (): Promise<void> => {

@@ -1,7 +1,7 @@
 /** Tests that this build opens data directories of format 8, which only commits between two releases wrote. */
 import { spawnSync } from 'node:child_process';
-import { beforeAll, describe, expect, test } from 'vitest';
-import { prepareRelease, releaseFolder } from '../../bin/tooling/releases.mjs';
+import { describe, expect, test } from 'vitest';
+import { releaseFolder } from '../../bin/tooling/releases.mjs';
 import { decodeReply } from '../support/redis-replies.js';
 import { needs } from '../support/requirements.js';
 import { COLLECTIONS, dump, expectSame, fill, send } from './contents.js';
@@ -41,8 +41,6 @@ async function expectGrown(scenario: ReleaseScenario, lastRound: number): Promis
 }
 
 describe('data directories of format 8', needs('the git history (git fetch --unshallow)', HAS_COMMIT), () => {
-  beforeAll(() => prepareRelease(SOURCE));
-
   test.each([
     { name: 'ecc images', shape: ECC_OF_THREE, flags: {}, isKilled: false },
     { name: 'ecc journals', shape: ECC_OF_THREE, flags: { persist: 'always' }, isKilled: true },

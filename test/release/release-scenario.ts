@@ -1,9 +1,10 @@
 /** Runs clusters in which each node can be set to run an earlier release or this build. */
 import { join } from 'node:path';
+import { prepareRelease } from '../../bin/tooling/releases.mjs';
 import { NEWEST_CLUSTER_VERSION } from '../../src/core/cluster/cluster-version.js';
 import { Scenario } from '../process/harness.js';
 import type { Child, ChildOptions } from '../support/child.js';
-import { DCACHE, type ClusterShape } from '../support/process-cluster.js';
+import { DCACHE, type ClusterShape, type NodeFlags } from '../support/process-cluster.js';
 import type { Release } from './releases.js';
 
 export type Program = 'this build' | 'old release';
@@ -12,20 +13,16 @@ export const RAFT_OF_THREE: ClusterShape = { mode: 'raft', nodes: 3 };
 export const ECC_OF_THREE: ClusterShape = { mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } };
 
 export class ReleaseScenario extends Scenario {
-  private readonly old: Release;
+  readonly oldProgram: string;
   /** Nodes that run this build from their next start on. */
   private readonly upgraded = new Set<string>();
   /** Which program `cli` runs. */
   commandsOf: Program = 'this build';
 
-  constructor(old: Release, shape: ClusterShape) {
+  constructor(oldProgram: string, shape: ClusterShape) {
     super(shape);
-    this.old = old;
+    this.oldProgram = oldProgram;
     this.programOf = (id) => (this.upgraded.has(id) ? DCACHE : this.oldProgram);
-  }
-
-  get oldProgram(): string {
-    return join(this.old.folder, 'bin/dcache');
   }
 
   protected override runsInProcess(args: readonly string[]): boolean {
@@ -66,9 +63,9 @@ export class ReleaseScenario extends Scenario {
   }
 
   /** Starts this build on the data directories of all founders, and waits until they use the newest formats. */
-  async startAllUpgraded(): Promise<void> {
+  async startAllUpgraded(flags: NodeFlags = {}): Promise<void> {
     for (const id of this.founders) this.choose(id, 'this build');
-    await Promise.all(this.founders.map((id) => this.start(id)));
+    await Promise.all(this.founders.map((id) => this.start(id, flags)));
     for (const id of this.founders) {
       await this.until(`${id} has the newest cluster version`, async () => {
         return (await this.status(id))?.clusterVersion === NEWEST_CLUSTER_VERSION;
@@ -94,13 +91,20 @@ export class ReleaseScenario extends Scenario {
   }
 }
 
-/** Runs a scenario, and stops all its processes whatever the outcome. */
-export async function withRelease(
-  old: Release,
-  shape: ClusterShape,
-  play: (scenario: ReleaseScenario) => Promise<void>,
-): Promise<void> {
-  const scenario = new ReleaseScenario(old, shape);
+type Play = (scenario: ReleaseScenario) => Promise<void>;
+
+/** Installs the release if necessary, runs a scenario, and stops all its processes whatever the outcome. */
+export async function withRelease(old: Release, shape: ClusterShape, play: Play): Promise<void> {
+  await prepareRelease(old);
+  await run(new ReleaseScenario(join(old.folder, 'bin/dcache'), shape), play);
+}
+
+/** Runs a scenario that starts no program of an earlier release. */
+export function withThisBuild(shape: ClusterShape, play: Play): Promise<void> {
+  return run(new ReleaseScenario(DCACHE, shape), play);
+}
+
+async function run(scenario: ReleaseScenario, play: Play): Promise<void> {
   try {
     await play(scenario);
   } finally {

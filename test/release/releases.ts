@@ -1,15 +1,16 @@
 /**
  * Lists the earlier releases that this build stays compatible with, and their programs, which bin/tooling/releases.mjs
- * has installed.
+ * installs when a test first needs them.
  */
-import { listReleases, releaseFolder } from '../../bin/tooling/releases.mjs';
+import { isObtainable, listReleases, releaseFolder } from '../../bin/tooling/releases.mjs';
 import { CLUSTER_VERSIONS } from '../../src/core/cluster/cluster-version.js';
+import { needs, type Requirement } from '../support/requirements.js';
 
 export interface Release {
   /** As in package.json. */
   readonly release: string;
   readonly commit: string;
-  /** Where its files are: bin/dcache, dist/, proto/. */
+  /** Where its files are after `prepareRelease`: bin/dcache, dist/, proto/. */
   readonly folder: string;
   /** Whether it can stay in a cluster in which all others run this build. */
   readonly knowsNewestVersion: boolean;
@@ -20,6 +21,12 @@ export const RELEASES: readonly Release[] = listReleases().map((listed) => ({
   folder: releaseFolder(listed),
   knowsNewestVersion: CLUSTER_VERSIONS.every(({ release }) => !isLater(release, listed.release)),
 }));
+
+/** Returns the options of a test or suite that runs these releases. */
+export const needsReleases = (releases: readonly Release[]): Requirement =>
+  needs('the git history (git fetch --unshallow) or DCACHE_RELEASES', releases.every(isObtainable));
+
+export const NEEDS_RELEASES = needsReleases(RELEASES);
 
 /** Whether a release is `first` or a later one. */
 export function isAtLeast({ release }: Release, first: string): boolean {

@@ -10,8 +10,8 @@ import { RS_3_2 } from '../process/ecc-scenario.js';
 import { Load } from '../process/load/load.js';
 import type { Child } from '../support/child.js';
 import { Installation, packedFiles } from './installation.js';
-import { withRelease, type ReleaseScenario } from './release-scenario.js';
-import { isAtLeast, RELEASES } from './releases.js';
+import { withRelease, withThisBuild, type ReleaseScenario } from './release-scenario.js';
+import { isAtLeast, NEEDS_RELEASES, RELEASES } from './releases.js';
 
 // Beside a cluster under load, this would take several times as long.
 beforeAll(() => packedFiles());
@@ -40,7 +40,7 @@ async function startInstalled(
 /** The rolling upgrade tests cover the earlier ones. */
 const REPLACED = RELEASES.filter((old) => isAtLeast(old, '0.3.0'));
 
-test.each(REPLACED)('from $release: npm install, then cluster restart, under load', async (old) => {
+test.each(REPLACED)('from $release: npm install, then cluster restart, under load', NEEDS_RELEASES, async (old) => {
   await withRelease(old, RS_3_2, async (scenario) => {
     const { installed, cluster } = await startInstalled(scenario, old.folder);
     const load = new Load(scenario.client());
@@ -77,9 +77,7 @@ function checkHealth(address: string): Promise<Buffer | undefined> {
 }
 
 test('a running cluster keeps working while the files of its package are missing', async () => {
-  const [anyRelease] = RELEASES;
-  if (anyRelease === undefined) throw new Error('test/releases.json is empty');
-  await withRelease(anyRelease, RS_3_2, async (scenario) => {
+  await withThisBuild(RS_3_2, async (scenario) => {
     const { installed, cluster } = await startInstalled(scenario);
     const client = scenario.client();
     // Enough for sealed segments, which have to be rebuilt below.

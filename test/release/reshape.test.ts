@@ -2,9 +2,9 @@
 import { describe, expect, test } from 'vitest';
 import { COLLECTIONS, dump, expectSame, fill, send } from './contents.js';
 import { ECC_OF_THREE, withRelease } from './release-scenario.js';
-import { isAtLeast, RELEASES } from './releases.js';
+import { isAtLeast, NEEDS_RELEASES, RELEASES } from './releases.js';
 
-describe.each(RELEASES.filter((old) => isAtLeast(old, '0.4.0')))('of $release', (old) => {
+describe.each(RELEASES.filter((old) => isAtLeast(old, '0.4.0')))('of $release', NEEDS_RELEASES, (old) => {
   test('three nodes with RS(2,1) grow to five with RS(3,2), and then survive two founders', async () => {
     await withRelease(old, ECC_OF_THREE, async (scenario) => {
       const run = async (...args: string[]): Promise<void> => {

@@ -10,7 +10,7 @@ import { RedisSocket } from '../support/redis-socket.js';
 import { agreedMaster, masterAt } from '../support/sentinel-queries.js';
 import { fillCompressed, untilConverted } from './contents.js';
 import { withRelease, type Program, type ReleaseScenario } from './release-scenario.js';
-import { isAtLeast, type Release } from './releases.js';
+import { isAtLeast, needsReleases, type Release } from './releases.js';
 
 interface VersionReport {
   readonly clusterVersion: number;
@@ -162,7 +162,7 @@ export function describeUpgrades(
   shapes: readonly ClusterShape[],
   { isCompressed = false } = {},
 ): void {
-  describe.each(releases)('from $release', (old) => {
+  describe.each(releases)('from $release', needsReleases(releases), (old) => {
     test.each(shapes)('three nodes in $mode mode, under load', (shape) =>
       withRelease(old, shape, (scenario) => upgrade(scenario, old, shape, isCompressed)),
     );

@@ -41,6 +41,9 @@ const COMMANDS: readonly (readonly string[])[] = [
   ['bench', 'report', 'bench.json'],
 ];
 
+/** A node has these fields only while it is busy or slow, which varies between runs. */
+const TRANSIENT_FIELD = /\.nodes\[]\.(saturation|suspect)\b/;
+
 /** The paths of all fields, each with its type, like `.nodes[].pid number`. */
 export function fieldsOf(value: unknown, path = ''): string[] {
   if (Array.isArray(value)) return value.flatMap((element) => fieldsOf(element, `${path}[]`));
@@ -93,5 +96,5 @@ export async function surfaceOf(scenario: ReleaseScenario): Promise<ReadonlySet<
   for (const command of COMMANDS) lines.push(...(await surfaceOfCommand(scenario, command)));
   await scenario.untilReady('n1');
   lines.push(...(await surfaceOfHttp(scenario.planOf('n1').http)));
-  return new Set(lines);
+  return new Set(lines.filter((line) => !TRANSIENT_FIELD.test(line)));
 }
