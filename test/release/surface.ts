@@ -41,8 +41,8 @@ const COMMANDS: readonly (readonly string[])[] = [
   ['bench', 'report', 'bench.json'],
 ];
 
-/** A node has these fields only while it is busy or slow, which varies between runs. */
-const TRANSIENT_FIELD = /\.nodes\[]\.(saturation|suspect)\b/;
+/** A node has these fields only while it is busy, slow or recently measured, which varies between runs. */
+const TRANSIENT_FIELD = /\.nodes\[]\.(saturation|suspect|latency)\b/;
 
 /** The paths of all fields, each with its type, like `.nodes[].pid number`. */
 export function fieldsOf(value: unknown, path = ''): string[] {
