@@ -142,6 +142,9 @@ export const FEATURE_VERSIONS = {
   localEventsByDefault: 12,
   /** Keys may hold JSON documents. */
   json: 12,
+
+  /** Every primary gives the values within a transaction their own versions (store/step-versions.ts). */
+  stepVersions: 13,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

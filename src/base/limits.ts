@@ -20,6 +20,8 @@ export const LIMITS = {
    */
   maxTransactionBytes: 1 * MIB,
   maxTransactionRequests: 10_000,
+  /** Limits the transactions into which the Node.js client combines calls (store/step-versions.ts). */
+  maxBatchedSteps: 256,
   /** Limits each of the arguments, reads, writes and reply of a command, transaction or script (a staged batch). */
   maxAtomicBytes: 256 * MIB,
   /** Limits the keys and, separately, the commands of a staged batch. */

@@ -44,6 +44,8 @@ export interface Topology {
   readonly clusterId: string;
   /** Whether the cluster accepts write IDs (docs/internals/exactly-once.md). */
   readonly writeIds?: boolean | undefined;
+  /** Whether the values within a transaction have their own versions (store/step-versions.ts). */
+  readonly stepVersions?: boolean | undefined;
 }
 
 /** Returns the map as the plane has applied it. It has no groups in raft mode, or before they are created. */
@@ -76,6 +78,7 @@ export function topologyOf(
     lossGenerations: lossGenerationsOf(known),
     clusterId: currentView?.clusterId ?? '',
     ...(featuresOf(appliedVersion(currentView)).writeIds && { writeIds: true }),
+    ...(featuresOf(appliedVersion(currentView)).stepVersions && { stepVersions: true }),
   };
 }
 
@@ -141,10 +144,22 @@ export class TopologyUpdates {
 
   /** Notifies the listeners if the topology has changed. Call it whenever the topology's inputs change. */
   maybePublish(): void {
-    const { leader, nodes, excluded, k, primaries, lossGenerations, clusterId, slots, writeIds } = this.read();
+    const { leader, nodes, excluded, k, primaries, lossGenerations, clusterId, slots, writeIds, stepVersions } =
+      this.read();
     // A new group without losses is no change, for which tracking clients would drop their caches.
     const losses = lossGenerations.flatMap((generation, group) => (generation === 0 ? [] : `${group}:${generation}`));
-    const published = [clusterId, writeIds, leader, nodes, excluded, k, slots?.version, primaries, losses].join(' ');
+    const published = [
+      clusterId,
+      writeIds,
+      stepVersions,
+      leader,
+      nodes,
+      excluded,
+      k,
+      slots?.version,
+      primaries,
+      losses,
+    ].join(' ');
     if (published === this.published) return;
     this.published = published;
     this.knownMode = undefined;

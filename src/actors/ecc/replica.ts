@@ -64,6 +64,7 @@ export interface PrimaryPartition extends Pick<Primary, 'recorded' | 'completion
   /** Sets or removes a note, inside `change`. It is logged even if it changes nothing. */
   setNote(name: string, note: Note | undefined): void;
   /** See the methods of `Primary`. */
+  skipVersions(count: number): number;
   observe(observer: RecordObserver | undefined): void;
   delaysLargeWrite(key: Uint8Array): boolean;
   setFenced(isFenced: boolean): void;

@@ -90,6 +90,11 @@ export const CLUSTER_VERSIONS = [
       'subscriber counts in scripts; registrations that blocked clients share; additions to hexadecimal values; ' +
       'optimistic reads; JSON documents',
   },
+  {
+    version: 13,
+    release: '0.8.0',
+    enables: 'versions for the values within a transaction, so that clients can batch sets',
+  },
 ] as const satisfies readonly ClusterVersion[];
 
 export interface ClusterVersion {

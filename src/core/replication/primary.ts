@@ -357,6 +357,14 @@ export class Primary {
     return this.versionAt(log.lastIndex + recorder.pieceCount + 1);
   }
 
+  /** Leaves versions unused, at the start of `change`, and returns the one that follows them. */
+  skipVersions(count: number): number {
+    assert(this.newest !== undefined, 'only a primary that serves changes its partition');
+    const { recorder } = this.newest;
+    recorder.skip(count);
+    return this.versionAt(this.deps.state.log.lastIndex + recorder.pieceCount + 1);
+  }
+
   /** Returns the version of the values in the entry at `index`. */
   versionAt(index: number): number {
     return index + (this.configuration.undone ?? 0) * UNDONE_VERSIONS;

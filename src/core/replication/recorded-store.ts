@@ -16,6 +16,7 @@ import { isNumbered, RECORD_FRAGMENT, RECORD_HEAD, RecordRefs, RecordView } from
 import { type Head, segmentCharge } from '../store/segments/segment.js';
 import { SegmentStore } from '../store/segments/segment-store.js';
 import {
+  encodeHeader,
   type EntryHeader,
   type EntryVisitor,
   EntryWriter,
@@ -98,6 +99,8 @@ assert(LIMITS.maxEntryBytes >= 2 * STANDARD_LAYOUT.largestBytes, 'a whole segmen
 
 /** The maximum size of the four mandatory varints of a header. */
 const MAX_HEADER_BYTES = 32;
+/** The memory that an entry of `skip` may cost a member. */
+export const EMPTY_ENTRY_BYTES = MAX_HEADER_BYTES + LOG_ENTRY_BYTES;
 /** The size of a record in a `lose`: its tag, its location, and a size of 0. */
 const LOST_RECORD_BYTES = 9;
 
@@ -215,6 +218,12 @@ export class EntryRecorder implements LocationCommands {
     this.completions.reset();
     this.notes = NO_ITEMS;
     this.noteBytes = this.openCost = 0;
+  }
+
+  /** Closes the current entry, and adds entries that are only a header. */
+  skip(count: number): void {
+    this.cut();
+    for (let i = 0; i < count; i++) this.pieces = appended(this.pieces, encodeHeader(this.currentHeader()));
   }
 
   note(change: NoteChange): void {

@@ -8,6 +8,7 @@ import { toLatin1 } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { UndecodableValue } from '../../../core/compression/undecodable-value.js';
+import { EMPTY_ENTRY_BYTES } from '../../../core/replication/recorded-store.js';
 import { FENCED, isApplied, isRecordRequest } from '../../../core/store/completions/completions.js';
 import { costOfPatches, patchRefusal } from '../../../core/store/operations/patch-cost.js';
 import { ownKeysOf } from '../../../core/store/reclaim/own-keys.js';
@@ -15,6 +16,7 @@ import { isWrite, type KeyWrite, type KvReply, type KvRequest, mayChange } from 
 import { pageNeeds } from '../../../core/store/scan/page-needs.js';
 import type { ScanRequest } from '../../../core/store/scan/scan-page.js';
 import { isMessage, isScripted, type ScriptedTransaction } from '../../../core/store/scripts.js';
+import { spareVersionsFor, withStepVersions } from '../../../core/store/step-versions.js';
 import type { WriteCost } from '../../../core/store/write-cost.js';
 import { keyLocked, type PendingRequest } from '../../data/pending-request.js';
 import { PIECE_SIZES } from '../../data/piece-sizes.js';
@@ -249,7 +251,8 @@ export class SlowPath {
       const large = fullSet ?? (this.uploads.isLarge(request) ? request : undefined);
       if (large !== undefined && primary.delaysLargeWrite(large.key)) return this.parkForRetry(pending);
       const write = large === undefined ? request : this.uploads.restOf(pending, large);
-      if (!this.admits(pending, write, nowMs)) return;
+      const spareVersions = request.type === 'transaction' ? spareVersionsFor(request.requests) : 0;
+      if (!this.admits(pending, write, nowMs, spareVersions * EMPTY_ENTRY_BYTES)) return;
       const run = large && this.uploads.completeRunOf(pending, large);
       if (large !== undefined && run === undefined) return this.uploads.resume(pending, large);
       const old = this.oldValues.of(pending, request, nowMs);
@@ -262,7 +265,12 @@ export class SlowPath {
         return fullSet === undefined ? reply : this.uploads.replyFor(pending, request, fullSet, reply);
       };
       const { result: answer, index } = this.service.change(
-        () => primary.recorded(pending.writeId, request.key, execute),
+        () =>
+          primary.recorded(
+            pending.writeId,
+            request.key,
+            spareVersions === 0 ? execute : this.versioned(request, spareVersions, execute),
+          ),
         request.type === 'transaction',
       );
       store.entry.prepared = undefined;
@@ -280,6 +288,16 @@ export class SlowPath {
     const index = isGone ? this.service.change(() => decisions.removeIfExpired(request, nowMs)).index : 0;
     const reply = decisions.read(request, nowMs);
     this.service.respond(pending, reply, Math.max(index, this.newestOf(request)), index > 0);
+  }
+
+  /** Skips versions now, and returns `execute` with these versions in its reply. */
+  private versioned(request: KeyWrite, count: number, execute: () => KvReply | undefined): () => KvReply | undefined {
+    const version = this.deps.primary.skipVersions(count);
+    return () => {
+      const reply = execute();
+      if (request.type !== 'transaction' || reply?.type !== 'transaction' || reply.replies === null) return reply;
+      return { type: 'transaction', replies: withStepVersions(request.requests, reply.replies, version) };
+    };
   }
 
   /** Returns the index of the newest uncommitted change that the request's reply depends on, or 0 if there is none. */

@@ -60,6 +60,11 @@ export class Activity {
     if (reply.type === 'pinned') this.onGets(1, 0);
     else if (reply.type === 'get' && !isProbe(request))
       this.onGets(Number(reply.value !== null), Number(reply.value === null));
+    else if (reply.type === 'transaction' && request.writeId !== undefined) {
+      // The Node.js client batches reads with the writes that they follow.
+      for (const step of reply.replies ?? [])
+        if (step.type === 'get') this.onGets(Number(step.value !== null), Number(step.value === null));
+    }
     this.onAnswered(request, ms, 'OK', from);
   }
 

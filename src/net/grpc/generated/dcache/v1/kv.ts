@@ -586,6 +586,11 @@ export interface Topology {
     | undefined;
   /** The addresses of the nodes that are excluded as slow. They still serve, but clients should prefer others. */
   excluded: string[];
+  /**
+   * Whether a value that a Set, Get or Inspect of a transaction reports has another version than the values that later
+   * steps give its key. This holds for transactions of up to 256 steps.
+   */
+  stepVersions?: boolean | undefined;
 }
 
 /** The data port at which a node in ecc mode accepts small requests from other nodes, which is cheaper than a Session. */
@@ -3916,6 +3921,7 @@ function createBaseTopology(): Topology {
     clusterId: "",
     writeIds: undefined,
     excluded: [],
+    stepVersions: undefined,
   };
 }
 
@@ -3954,6 +3960,9 @@ export const Topology: MessageFns<Topology> = {
     }
     for (const v of message.excluded) {
       writer.uint32(122).string(v!);
+    }
+    if (message.stepVersions !== undefined) {
+      writer.uint32(128).bool(message.stepVersions);
     }
     return writer;
   },
@@ -4059,6 +4068,14 @@ export const Topology: MessageFns<Topology> = {
             }
 
             message.excluded.push(reader.string());
+            continue;
+          }
+          case 16: {
+            if (tag !== 128) {
+              break;
+            }
+
+            message.stepVersions = reader.bool();
             continue;
           }
         }
@@ -4424,6 +4441,9 @@ export const KvDefinition = {
      * Streams batches of requests and replies, both in any order. The client library and the forwarding between nodes use
      * it. Values above 1 MiB travel in pieces between the batches, so that they do not block other requests. A unary
      * request or reply carries its entire value, up to the message limit of 65 MiB.
+     *
+     * A session promises no order among its unanswered requests, even for one key. To order two requests, send the second
+     * after the reply to the first, or send both in a transaction.
      */
     session: {
       name: "Session",
