@@ -9,9 +9,12 @@ export type {
   DeleteOptions,
   ExpireOptions,
   Key,
+  PrefixOptions,
   SetOptions,
 } from './client/options.js';
 export type { NearStatistics } from './client/near/near-cache.js';
+export type { ClientEvents, ConnectionEvent } from './client/events.js';
+export type { RequestTrace } from './client/tracing.js';
 export type { LossEvent } from './client/loss-watch.js';
 export type { BytesKeys, ScanItem, ScanOptions } from './client/scan.js';
 export type { SeenState, Transaction } from './client/transaction.js';

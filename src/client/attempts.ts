@@ -10,9 +10,11 @@ import { decodeResolution, needsRelease, recordRequest, withWriteId } from '../c
 import type { WriteAttempt, WriteId } from '../core/store/completions/write-ids.js';
 import { type KvReply, type KvRequest, mayChange } from '../core/store/requests.js';
 import { UnresponsiveAddress } from '../net/grpc/channel.js';
+import { abortError } from '../net/link/request-outcomes.js';
 import { nowMs, queueMicrotask, setTimeout } from '../platform/system/real-timers.js';
 import type { Connections } from './connections.js';
 import { type NodeClient, SILENCE } from './node-client.js';
+import { AbandonedWrites } from './order/abandoned-writes.js';
 
 const RELEASE_TIMEOUT_MS = 1_000;
 /** Each new connection has new streams. The records of the oldest are left to expire. */
@@ -21,8 +23,6 @@ const MAX_USED_STREAMS = 1_024;
 export interface Attempted {
   readonly request: KvRequest;
   readonly signal: AbortSignal | undefined;
-  /** Set once one of its attempts has needed a resolution. */
-  wasInDoubt: boolean;
 }
 
 export interface AttemptsDeps<Call> {
@@ -41,6 +41,7 @@ interface Attempt<Call> {
   readonly node: NodeClient;
   readonly write: WriteAttempt | undefined;
   state: 'sent' | 'resolving' | 'unresolved' | 'ended';
+  isFenced: boolean;
   /** The error of the original request, if it has failed during the resolution. */
   failure: DcacheError | undefined;
 }
@@ -48,8 +49,7 @@ interface Attempt<Call> {
 export class Attempts<Call extends Attempted> {
   private readonly deps: AttemptsDeps<Call>;
   private readonly open = new IndexedSet<Attempt<Call>>();
-  /** The writes whose resolution begins in the next microtask. */
-  private readonly suspects: { attempt: Attempt<Call>; write: WriteAttempt }[] = [];
+  private readonly abandoned = new AbandonedWrites();
   /** The highest answered sequence number of each stream, and a key of each log that it has written to. */
   private readonly usedStreams = new Map<number, { sequence: number; readonly keys: Map<number, Uint8Array> }>();
   private isWatching = false;
@@ -61,7 +61,7 @@ export class Attempts<Call extends Attempted> {
   send(call: Call, node: NodeClient, timeoutMs: number): void {
     const { request, signal } = call;
     const write = mayChange(request) ? node.issueId(request, this.deps.connections.logOf(request)) : undefined;
-    const attempt: Attempt<Call> = { index: -1, call, node, write, state: 'sent', failure: undefined };
+    const attempt: Attempt<Call> = { index: -1, call, node, write, state: 'sent', isFenced: false, failure: undefined };
     this.open.add(attempt);
     if (!this.isWatching) this.watch();
     node.send(
@@ -70,6 +70,33 @@ export class Attempts<Call extends Attempted> {
       signal,
       (reply) => this.end(attempt, reply),
       (error) => this.onFailure(attempt, error),
+    );
+  }
+
+  /**
+   * Fences the abandoned writes that could take effect after a call's own. Returns undefined if there are none. The
+   * promise has the error that keeps the call from being sent, if any.
+   */
+  fenceBefore(call: Call): Promise<DcacheError | undefined> | undefined {
+    const { request, signal } = call;
+    if (this.abandoned.isEmpty || !('key' in request) || !mayChange(request)) return undefined;
+    const fences = this.abandoned.before(request.key, nowMs()).map(async (write) => {
+      decodeResolution(
+        await this.deps.execute(recordRequest('resolve', write.id, write.key), this.deps.leftMs(call), signal),
+      );
+      this.abandoned.onFenced(write);
+    });
+    if (fences.length === 0) return undefined;
+    return Promise.all(fences).then(
+      () => undefined,
+      (error: unknown) => {
+        const cause = asDcacheError(error);
+        if (signal?.aborted === true) return abortError({ request, mayHaveApplied: false });
+        if (cause.outcome === 'not-done') return cause;
+        return new DcacheError('NO_LEADER', `not sent, because an earlier write is still in doubt: ${cause.message}`, {
+          cause,
+        });
+      },
     );
   }
 
@@ -112,9 +139,12 @@ export class Attempts<Call extends Attempted> {
     attempt.state = 'ended';
     this.open.delete(attempt);
     write?.finish();
-    if (write !== undefined && !(outcome instanceof DcacheError) && node.carries(call.request, write.id)) {
-      this.noteRecord(call, write.id);
-      if (needsRelease(outcome)) void this.release(write.id, keyOf(call));
+    if (write !== undefined && node.carries(call.request, write.id)) {
+      if (!(outcome instanceof DcacheError)) {
+        this.noteRecord(call, write.id);
+        if (needsRelease(outcome)) void this.release(write.id, keyOf(call));
+      } else if (outcome.outcome === 'unknown' && !attempt.isFenced && 'key' in call.request)
+        this.abandoned.add(write.id, call.request.key, nowMs());
     }
     this.deps.onOutcome(call, node, outcome);
   }
@@ -145,14 +175,9 @@ export class Attempts<Call extends Attempted> {
     const { call, node, write } = attempt;
     if (attempt.state !== 'sent' || write === undefined || !node.carries(call.request, write.id)) return;
     attempt.state = 'resolving';
-    call.wasInDoubt = true;
     this.deps.connections.failOver(node);
-    if (this.suspects.push({ attempt, write }) > 1) return;
-    queueMicrotask(() => {
-      // The newest fence comes first, or a late write could pass a fence that has stopped its predecessor.
-      const newestFirst = this.suspects.splice(0).sort((a, b) => b.write.id.sequence - a.write.id.sequence);
-      for (const each of newestFirst) void this.resolve(each.attempt, each.write);
-    });
+    // The connection may still be failing its other requests.
+    queueMicrotask(() => void this.resolve(attempt, write));
   }
 
   /** Never rejects. A failed resolution says nothing about the write, which is left to its original request. */
@@ -164,6 +189,7 @@ export class Attempts<Call extends Attempted> {
       .catch(asDcacheError);
     if (attempt.state === 'ended') return;
     if (!(answer instanceof DcacheError)) {
+      attempt.isFenced = true;
       if (answer.type === 'applied') return this.end(attempt, answer.reply);
       if (write.isCoveredBy(answer.completeForMs, nowMs(), Date.now()))
         return this.end(

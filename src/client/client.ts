@@ -9,14 +9,16 @@
  *   Read the key to find out.
  */
 import { EMPTY_BYTES } from '../base/bytes.js';
-import { asDcacheError, DcacheError } from '../base/errors.js';
-import { ALWAYS } from '../core/store/requests.js';
-import { queueMicrotask } from '../platform/system/real-timers.js';
+import { DcacheError } from '../base/errors.js';
+import type { RequestOf } from '../core/store/operations/command.js';
+import { ALWAYS, NO_EXPIRY } from '../core/store/requests.js';
+import { countPrefix, flushPrefix, writeEach } from './bulk-calls.js';
 import { ClientChannels, listenerOf } from './channels.js';
 import { bufferCodec, type Codec, decodeReply, kindOf, stringCodec } from './codec.js';
+import { type ClientEvents, type EventListener, Events } from './events.js';
 import { GetOrSet } from './get-or-set.js';
 import type { IfAnyJson, Typed } from './json-types.js';
-import type { LossEvent } from './loss-watch.js';
+import { Keyspace } from './keyspace.js';
 import { CallDeadline, forEachKey } from './multi-key.js';
 import type { NearStatistics } from './near/near-cache.js';
 import { NearReads } from './near/near-reads.js';
@@ -29,9 +31,10 @@ import {
   type DeleteOptions,
   encodeKey,
   type ExpireOptions,
+  expireRequest,
   type Key,
-  lifetimeOf,
   nearCacheBytes,
+  type PrefixOptions,
   type SetOptions,
   timeOf,
   toBigInteger,
@@ -64,6 +67,9 @@ export interface KeyState {
   readonly endsAtMs: number | null;
 }
 
+/** A client without options stores strings. */
+type NeedsNoCodec<V> = string extends V ? [url?: string] : [V] extends [string] ? [url?: string] : [never];
+
 type ComputedOptions = Pick<SetOptions, 'ttlMs' | 'timeoutMs' | 'signal'>;
 
 /**
@@ -71,7 +77,7 @@ type ComputedOptions = Pick<SetOptions, 'ttlMs' | 'timeoutMs' | 'signal'>;
  *
  * All methods reject with a DcacheError. INVALID_ARGUMENT, KEY_TOO_LARGE and VALUE_TOO_LARGE mean that the arguments
  * are invalid and nothing was sent. Reads are linearizable: they see every write that completed before they were
- * called.
+ * called. One client's calls on a key take effect in call order, even if the earlier ones have not resolved.
  * @typeParam V The value type, which follows from the codec: `new DcacheClient()` stores strings, `new DcacheClient({
  *   codec: jsonCodec })` JSON values, and `new DcacheClient({ codec: bufferCodec })` bytes.
  * @typeParam Json Derived from V. It lets a client with `jsonCodec` accept and return values of your own types.
@@ -79,37 +85,28 @@ type ComputedOptions = Pick<SetOptions, 'ttlMs' | 'timeoutMs' | 'signal'>;
 export class DcacheClient<V = string, Json = IfAnyJson<V>> {
   private readonly requester: Requester;
   private readonly channels: ClientChannels;
-  private readonly codec: Codec<V>;
+  private readonly keyspace: Keyspace<V>;
   private readonly computed: GetOrSet<V>;
   private readonly near: NearReads<V> | undefined;
-  private readonly lossListeners = new Set<(loss: LossEvent) => void>();
+  private readonly events = new Events();
 
-  /** Creates a client, which connects on its first request. Throws CONFIG_INVALID. */
-  constructor(options: DcacheClientOptions<V> = {}) {
+  /** Creates a client from options or a URL. It connects on its first request. Throws CONFIG_INVALID. */
+  constructor(...url: NeedsNoCodec<V>);
+  constructor(options: DcacheClientOptions<V> | undefined);
+  constructor(given: DcacheClientOptions<V> | string = {}) {
+    const options = typeof given === 'string' ? { url: given } : given;
     const checked = checkClientOptions(options);
+    const requester = new Requester(checked, this.events);
+    this.requester = requester;
     this.channels = new ClientChannels(checked.endpoints, checked.dialer, checked.timeoutMs);
-    this.requester = new Requester(checked, (loss) => {
-      for (const listener of [...this.lossListeners]) {
-        try {
-          listener(loss);
-        } catch (error) {
-          // The application's error is thrown as an uncaught exception, so that it affects neither the client nor other
-          // listeners.
-          queueMicrotask(() => {
-            throw error;
-          });
-        }
-      }
-    });
     // Without a codec, V cannot be inferred and defaults to string.
-    this.codec = options.codec ?? (stringCodec as unknown as Codec<V>);
-    const serializer = { encode: (value: V) => this.encode(value), decode: (bytes: Uint8Array) => this.decode(bytes) };
-    this.computed = new GetOrSet(this.requester, serializer);
+    const codec = options.codec ?? (stringCodec as unknown as Codec<V>);
+    this.keyspace = new Keyspace(codec, checked);
+    this.computed = new GetOrSet(requester, this.keyspace, this.events);
     const maxBytes = nearCacheBytes(options.nearCache);
-    const fromText = Object.is(this.codec, stringCodec) ? (text: string) => text as V : undefined;
-    const { requester } = this;
-    if (maxBytes > 0)
-      this.near = new NearReads({ ...serializer, requester, maxBytes, dialer: checked.dialer, fromText });
+    const fromText = Object.is(codec, stringCodec) ? (text: string) => text as V : undefined;
+    const { decode } = this.keyspace;
+    if (maxBytes > 0) this.near = new NearReads({ decode, requester, maxBytes, dialer: checked.dialer, fromText });
     requester.onRequest = (request) => {
       this.computed.onRequest(request);
       return this.near?.cache.onRequest(request);
@@ -121,23 +118,23 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     return this.near?.cache.statistics;
   }
 
-  /**
-   * Calls `listener` when the cluster has lost data: a loss was declared after more nodes lost their data than the
-   * erasure code tolerates, or all nodes restarted empty, or they rolled back to the state on their disks. Afterwards,
-   * keys that were never deleted may be missing or have older values. Losses are reported only while the client is
-   * connected, that is, from its first request on.
-   */
-  on(event: 'loss', listener: (loss: LossEvent) => void): this {
-    checkEvent(event);
-    this.lossListeners.add(listener);
+  /** Adds a listener for one of the `ClientEvents`, which begin with the client's first request. */
+  on<Name extends keyof ClientEvents>(event: Name, listener: EventListener<Name>): this {
+    this.events.on(event, listener);
     return this;
   }
 
   /** Removes a listener. */
-  off(event: 'loss', listener: (loss: LossEvent) => void): this {
-    checkEvent(event);
-    this.lossListeners.delete(listener);
+  off<Name extends keyof ClientEvents>(event: Name, listener: EventListener<Name>): this {
+    this.events.off(event, listener);
     return this;
+  }
+
+  /** Connects if necessary, and resolves once the login is accepted and every partition has answered. */
+  async ping(options?: CallOptions): Promise<'PONG'> {
+    checkCallOptions('read', options);
+    await this.requester.execute({ type: 'count' }, options);
+    return 'PONG';
   }
 
   /**
@@ -148,67 +145,68 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
   get<T = V>(key: Key & Json, options?: CallOptions): Promise<T | undefined>;
   get(key: Key, options?: CallOptions): Promise<V | undefined>;
   async get(key: Key, options?: CallOptions): Promise<V | undefined> {
-    if (this.near !== undefined) return this.near.read(key, options, identity);
-    const { value } = await this.requester.execute({ type: 'get', key: encodeKey(key) }, options);
-    return value === null ? undefined : this.decode(value);
+    checkCallOptions('read', options);
+    if (this.near !== undefined) return this.near.read(this.keyspace.withPrefix(key), options, identity);
+    const { value } = await this.requester.execute({ type: 'get', key: this.keyspace.key(key) }, options);
+    return value === null ? undefined : this.keyspace.decode(value);
   }
 
   /** Returns the value of a key with its version, for a later `ifVersion`, or undefined if it does not exist. */
   getWithVersion<T = V>(key: Key & Json, options?: CallOptions): Promise<Versioned<T> | undefined>;
   getWithVersion(key: Key, options?: CallOptions): Promise<Versioned<V> | undefined>;
   async getWithVersion(key: Key, options?: CallOptions): Promise<Versioned<V> | undefined> {
-    if (this.near !== undefined) return this.near.read(key, options, withVersion);
-    const { value, version } = await this.requester.execute({ type: 'get', key: encodeKey(key) }, options);
-    return value === null ? undefined : { value: this.decode(value), version };
+    checkCallOptions('read', options);
+    if (this.near !== undefined) return this.near.read(this.keyspace.withPrefix(key), options, withVersion);
+    const { value, version } = await this.requester.execute({ type: 'get', key: this.keyspace.key(key) }, options);
+    return value === null ? undefined : { value: this.keyspace.decode(value), version };
   }
 
   /** Stores a value. A condition that does not hold is not an error; `applied` reports it. */
   async set<T = V>(key: Key, value: V | Typed<Json, T>, options: SetOptions = {}): Promise<SetResult<V>> {
     checkCallOptions('set', options);
-    const { applied, version, old } = await this.requester.execute(
-      {
-        type: 'set',
-        key: encodeKey(key),
-        value: this.encode(value as V),
-        lifetime: lifetimeOf(options),
-        condition: conditionOf(options),
-        returnOld: options.getOld === true,
-      },
-      options,
-    );
-    return { applied, version, old: old === null ? undefined : this.decode(old) };
+    const { applied, version, old } = await this.requester.execute(this.setRequest(key, value as V, options), options);
+    return { applied, version, old: old === null ? undefined : this.keyspace.decode(old) };
   }
 
   /** Deletes a key and returns whether a value was removed. */
   async delete(key: Key, options: DeleteOptions = {}): Promise<boolean> {
     checkCallOptions('delete', options);
     const condition = conditionOf(options);
-    return (await this.requester.execute({ type: 'delete', key: encodeKey(key), condition }, options)).deleted;
+    return (await this.requester.execute({ type: 'delete', key: this.keyspace.key(key), condition }, options)).deleted;
   }
 
   /**
    * Deletes a key. Of several concurrent callers, only one gets the value.
-   * @returns The key's value, or undefined if it did not exist.
+   * @returns The key's value, or undefined if it did not exist or the condition did not hold.
    */
-  getAndDelete<T = V>(key: Key & Json, options?: CallOptions): Promise<T | undefined>;
-  getAndDelete(key: Key, options?: CallOptions): Promise<V | undefined>;
-  async getAndDelete(key: Key, options?: CallOptions): Promise<V | undefined> {
-    const request = { type: 'delete', key: encodeKey(key), condition: ALWAYS, returnOld: true } as const;
-    const { old } = await this.requester.execute(request, options);
-    return old === null || old === undefined ? undefined : this.decode(old);
+  getAndDelete<T = V>(key: Key & Json, options?: DeleteOptions): Promise<T | undefined>;
+  getAndDelete(key: Key, options?: DeleteOptions): Promise<V | undefined>;
+  async getAndDelete(key: Key, options?: DeleteOptions): Promise<V | undefined> {
+    checkCallOptions('getAndDelete', options);
+    const request = {
+      type: 'delete',
+      key: this.keyspace.key(key),
+      condition: conditionOf(options ?? {}),
+      returnOld: true,
+    } as const;
+    const { deleted, old } = await this.requester.execute(request, options);
+    return !deleted || old === null || old === undefined ? undefined : this.keyspace.decode(old);
   }
 
   /**
    * Returns the value of a key and resets its TTL, as a session store does on each request.
    * @param ttlMs The new TTL, as for `expire`.
    */
-  getAndExpire<T = V>(key: Key & Json, ttlMs: number, options?: CallOptions): Promise<T | undefined>;
-  getAndExpire(key: Key, ttlMs: number, options?: CallOptions): Promise<V | undefined>;
-  async getAndExpire(key: Key, ttlMs: number, options?: CallOptions): Promise<V | undefined> {
-    const lifetime = { type: 'ttl', ttlMs } as const;
-    const request = { type: 'expire', key: encodeKey(key), lifetime, returnValue: true } as const;
+  getAndExpire<T = V>(key: Key & Json, ttlMs: number, options?: ExpireOptions): Promise<T | undefined>;
+  getAndExpire(key: Key, ttlMs: number, options?: ExpireOptions): Promise<V | undefined>;
+  async getAndExpire(key: Key, ttlMs: number, options?: ExpireOptions): Promise<V | undefined> {
+    checkCallOptions('getAndExpire', options);
+    const request = {
+      returnValue: true,
+      ...expireRequest(this.keyspace.key(key), { type: 'ttl', ttlMs }, options),
+    } as const;
     const { value } = await this.requester.execute(request, options);
-    return value === null || value === undefined ? undefined : this.decode(value);
+    return value === null || value === undefined ? undefined : this.keyspace.decode(value);
   }
 
   /**
@@ -216,7 +214,8 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
    * end, where -1 is the last byte. The result is bytes regardless of the codec.
    */
   async getRange(key: Key, first: number, last: number, options?: CallOptions): Promise<Buffer | undefined> {
-    const request = { type: 'get', key: encodeKey(key), range: { first, last } } as const;
+    checkCallOptions('read', options);
+    const request = { type: 'get', key: this.keyspace.key(key), range: { first, last } } as const;
     const { value } = await this.requester.execute(request, options);
     return value === null ? undefined : decodeReply(bufferCodec, value);
   }
@@ -228,8 +227,9 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
    * @returns The new length of the value in bytes.
    */
   async setRange(key: Key, offset: number, value: string | Uint8Array, options?: CallOptions): Promise<number> {
+    checkCallOptions('setRange', options);
     const bytes = typeof value === 'string' ? stringCodec.encode(value) : bufferCodec.encode(Buffer.from(value));
-    const request = { type: 'overwrite', key: encodeKey(key), offset, value: bytes } as const;
+    const request = { type: 'overwrite', key: this.keyspace.key(key), offset, value: bytes } as const;
     return (await this.requester.execute(request, options)).valueBytes;
   }
 
@@ -239,7 +239,8 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
 
   /** Returns a key's metadata without its value, or undefined if it does not exist. */
   async inspect(key: Key, options?: CallOptions): Promise<KeyState | undefined> {
-    const reply = await this.requester.execute({ type: 'inspect', key: encodeKey(key) }, options);
+    checkCallOptions('read', options);
+    const reply = await this.requester.execute({ type: 'inspect', key: this.keyspace.key(key) }, options);
     if (!reply.found) return undefined;
     const { version, valueBytes, ttlMs, expiresAtMs: endsAtMs } = reply;
     return { version, valueBytes, ttlMs, endsAtMs };
@@ -257,9 +258,8 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
    */
   async expire(key: Key, ttlMs: number, options: ExpireOptions = {}): Promise<boolean> {
     checkCallOptions('expire', options);
-    const request = { type: 'expire', key: encodeKey(key), lifetime: { type: 'ttl', ttlMs } } as const;
-    const conditions = options.onlyIf === undefined ? {} : { conditions: [options.onlyIf] };
-    const { applied, changed } = await this.requester.execute({ ...request, ...conditions }, options);
+    const request = expireRequest(this.keyspace.key(key), { type: 'ttl', ttlMs }, options);
+    const { applied, changed } = await this.requester.execute(request, options);
     // Nodes of release 0.1.0 report only whether the expiry time has changed.
     return applied || changed;
   }
@@ -269,10 +269,8 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
    * the key immediately.
    */
   async expireAt(key: Key, time: Date | number, options: ExpireOptions = {}): Promise<boolean> {
-    checkCallOptions('expire', options);
-    const lifetime = { type: 'until', atMs: timeOf(time) } as const;
-    const conditions = options.onlyIf === undefined ? {} : { conditions: [options.onlyIf] };
-    const request = { type: 'expire', key: encodeKey(key), lifetime, ...conditions } as const;
+    checkCallOptions('expireAt', options);
+    const request = expireRequest(this.keyspace.key(key), { type: 'until', atMs: timeOf(time) }, options);
     return (await this.requester.execute(request, options)).applied;
   }
 
@@ -281,8 +279,8 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
    * @returns Whether the key existed and had a TTL.
    */
   async persist(key: Key, options?: CallOptions): Promise<boolean> {
-    const lifetime = { type: 'forever' } as const;
-    return (await this.requester.execute({ type: 'expire', key: encodeKey(key), lifetime }, options)).changed;
+    checkCallOptions('persist', options);
+    return (await this.requester.execute(expireRequest(this.keyspace.key(key), NO_EXPIRY, options), options)).changed;
   }
 
   /**
@@ -292,12 +290,14 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
    * @param by A bigint or a safe integer (Number.isSafeInteger).
    */
   async increment(key: Key, by: bigint | number = 1n, options?: CallOptions): Promise<bigint> {
-    const request = { type: 'increment', key: encodeKey(key), delta: toBigInteger(by) } as const;
+    checkCallOptions('increment', options);
+    const request = { type: 'increment', key: this.keyspace.key(key), delta: toBigInteger(by) } as const;
     return (await this.requester.execute(request, options)).value;
   }
 
   /** Works like `increment`, but subtracts. */
   async decrement(key: Key, by: bigint | number = 1n, options?: CallOptions): Promise<bigint> {
+    checkCallOptions('decrement', options);
     return this.increment(key, -toBigInteger(by), options);
   }
 
@@ -308,7 +308,9 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
    * @returns The sum as a string.
    */
   async add(key: Key, by: number | string, options?: CallOptions): Promise<string> {
-    return (await this.requester.execute({ type: 'add', key: encodeKey(key), delta: String(by) }, options)).value;
+    checkCallOptions('add', options);
+    return (await this.requester.execute({ type: 'add', key: this.keyspace.key(key), delta: String(by) }, options))
+      .value;
   }
 
   /**
@@ -318,12 +320,7 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
    *   const [left] = (await client.transaction().increment('{shop}stock', -1).append('{shop}log', 'sold').execute()) ?? [];
    */
   transaction(): Transaction<V> {
-    const { requester } = this;
-    return new Transaction({
-      requester,
-      encode: (value: V) => this.encode(value),
-      decode: (bytes: Uint8Array) => this.decode(bytes),
-    });
+    return new Transaction(this.requester, this.keyspace);
   }
 
   /**
@@ -333,7 +330,8 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
    * @returns The new length of the value in bytes.
    */
   async append(key: Key, value: V, options?: CallOptions): Promise<number> {
-    const request = { type: 'append', key: encodeKey(key), value: this.encode(value) } as const;
+    checkCallOptions('append', options);
+    const request = { type: 'append', key: this.keyspace.key(key), value: this.keyspace.encode(value) } as const;
     return (await this.requester.execute(request, options)).valueBytes;
   }
 
@@ -344,6 +342,7 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
   mget<T = V>(keys: Iterable<Key & Json>, options?: CallOptions): Promise<(T | undefined)[]>;
   mget(keys: Iterable<Key>, options?: CallOptions): Promise<(V | undefined)[]>;
   async mget(keys: Iterable<Key>, options?: CallOptions): Promise<(V | undefined)[]> {
+    checkCallOptions('read', options);
     const time = new CallDeadline(options, this.requester.timeoutMs);
     return forEachKey(listOf('keys', keys), (key) => time.run((rest) => this.get(key, rest)));
   }
@@ -357,22 +356,35 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
    */
   async mset<T = V>(
     entries: Iterable<readonly [Key, V | Typed<Json, T>]>,
-    options?: Pick<SetOptions, 'ttlMs' | 'keepTtl' | 'timeoutMs' | 'signal'>,
+    options: Pick<SetOptions, 'ttlMs' | 'keepTtl' | 'timeoutMs' | 'signal'> = {},
   ): Promise<number[]> {
+    checkCallOptions('mset', options);
     const time = new CallDeadline(options, this.requester.timeoutMs);
-    const results = await forEachKey(listOf('entries', entries), ([key, value]) =>
-      time.run((rest) => this.set(key, value, rest)),
-    );
-    return results.map(({ version }) => version);
+    return writeEach(this.requester, listOf('entries', entries), {
+      createsKeys: true,
+      keyOf: (entry) => this.keyspace.tryWithPrefix(entry?.[0]),
+      write: async ([key, value], bulk) => {
+        const request = this.setRequest(key, value as V, options);
+        return (await time.run((rest) => this.requester.execute(request, rest, bulk))).version;
+      },
+    });
   }
 
   /**
    * Deletes several keys, each independently. Rejects like `mset`.
    * @returns For each key, whether it existed.
    */
-  async mdel(keys: Iterable<Key>, options?: CallOptions): Promise<boolean[]> {
+  async mdel(keys: Iterable<Key>, options?: DeleteOptions): Promise<boolean[]> {
+    checkCallOptions('mdel', options);
     const time = new CallDeadline(options, this.requester.timeoutMs);
-    return forEachKey(listOf('keys', keys), (key) => time.run((rest) => this.delete(key, rest)));
+    return writeEach(this.requester, listOf('keys', keys), {
+      createsKeys: false,
+      keyOf: (key) => this.keyspace.tryWithPrefix(key),
+      write: async (key, bulk) => {
+        const request = { type: 'delete', key: this.keyspace.key(key), condition: conditionOf(options ?? {}) } as const;
+        return (await time.run((rest) => this.requester.execute(request, rest, bulk))).deleted;
+      },
+    });
   }
 
   /**
@@ -383,9 +395,16 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
   scan(options: ScanOptions & BytesKeys): AsyncIterableIterator<ScanItem<Buffer, V>>;
   scan(options?: ScanOptions): AsyncIterableIterator<ScanItem<string, V>>;
   async *scan(options: ScanOptions & Partial<BytesKeys> = {}): AsyncIterableIterator<ScanItem<string | Buffer, V>> {
-    for await (const entry of scanEntries(this.requester, options, true)) {
+    checkCallOptions('scan', options);
+    const prefix = this.keyspace.prefixOf(options);
+    for await (const entry of scanEntries(this.requester, { ...options, prefix }, true)) {
       const { version, ttlMs } = entry;
-      yield { key: keyOf(entry, options), value: this.decode(entry.value), version, ttlMs };
+      yield {
+        key: keyOf(this.keyspace.withoutPrefix(entry.key), options),
+        value: this.keyspace.decode(entry.value),
+        version,
+        ttlMs,
+      };
     }
   }
 
@@ -393,19 +412,29 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
   keys(options: ScanOptions & BytesKeys): AsyncIterableIterator<Buffer>;
   keys(options?: ScanOptions): AsyncIterableIterator<string>;
   async *keys(options: ScanOptions & Partial<BytesKeys> = {}): AsyncIterableIterator<string | Buffer> {
-    for await (const entry of scanEntries(this.requester, options, false)) yield keyOf(entry, options);
+    checkCallOptions('scan', options);
+    const prefix = this.keyspace.prefixOf(options);
+    for await (const entry of scanEntries(this.requester, { ...options, prefix }, false))
+      yield keyOf(this.keyspace.withoutPrefix(entry.key), options);
   }
 
-  /** Returns the number of keys. */
-  async count(options?: CallOptions): Promise<number> {
+  /** Returns the number of keys. With a prefix it scans them, and `timeoutMs` works as for `mget`. */
+  async count(options: PrefixOptions = {}): Promise<number> {
+    checkCallOptions('count', options);
+    const prefix = this.keyspace.prefixOf(options);
+    if (prefix.length > 0) return countPrefix(this.requester, prefix, options);
     return (await this.requester.execute({ type: 'count' }, options)).keys;
   }
 
   /**
-   * Removes every key in the whole cache.
+   * Removes every key. With a prefix it scans for those keys and deletes them one by one, and `timeoutMs` works as for
+   * `mget`.
    * @returns The number of keys removed.
    */
-  async flush(options?: CallOptions): Promise<number> {
+  async flush(options: PrefixOptions = {}): Promise<number> {
+    checkCallOptions('flush', options);
+    const prefix = this.keyspace.prefixOf(options);
+    if (prefix.length > 0) return flushPrefix(this.requester, prefix, options);
     return (await this.requester.execute({ type: 'flush' }, options)).removed;
   }
 
@@ -424,9 +453,9 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
   getOrSet(key: Key, produce: () => V | Promise<V>, options?: ComputedOptions): Promise<V>;
   getOrSet<T>(key: Key, produce: () => Typed<Json, T> | Promise<Typed<Json, T>>, options?: ComputedOptions): Promise<T>;
   async getOrSet(key: Key, produce: () => V | Promise<V>, options: ComputedOptions = {}): Promise<V> {
-    checkCallOptions('set', options);
-    const lifetime = lifetimeOf(options);
-    const bytes = encodeKey(key);
+    checkCallOptions('getOrSet', options);
+    const lifetime = this.keyspace.lifetimeOf(options);
+    const bytes = this.keyspace.key(key);
     const request = {
       type: 'set',
       key: bytes,
@@ -436,7 +465,7 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
       returnOld: false,
     } as const;
     this.requester.check(request, options);
-    const near = this.near && (await this.near.read(key, options, withVersion, true));
+    const near = this.near && (await this.near.read(this.keyspace.withPrefix(key), options, withVersion, true));
     if (near !== undefined) return near.value;
     return this.computed.run({ key: bytes, produce, lifetime, call: options });
   }
@@ -447,7 +476,7 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
    * @returns The number of subscribers.
    */
   async publish<T = V>(channel: Key, value: V | Typed<Json, T>): Promise<number> {
-    return this.channels.publish(encodeKey(channel), this.encode(value as V));
+    return this.channels.publish(encodeKey(channel), this.keyspace.encode(value as V));
   }
 
   /**
@@ -463,7 +492,7 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     onMissed: (why: DcacheError) => void = () => undefined,
   ): Promise<() => Promise<void>> {
     return this.channels.listen(
-      listenerOf(channel, onMissed, (data, name) => listener(this.decode(data) as unknown as T, name)),
+      listenerOf(channel, onMissed, (data, name) => listener(this.keyspace.decode(data) as unknown as T, name)),
     );
   }
 
@@ -474,26 +503,20 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     return this.requester.close();
   }
 
-  private encode(value: V): Uint8Array {
-    try {
-      return this.codec.encode(value);
-    } catch (error) {
-      if (error instanceof DcacheError) throw error;
-      throw new DcacheError('INVALID_ARGUMENT', `the value cannot be encoded: ${asDcacheError(error).message}`, {
-        cause: error,
-      });
-    }
+  /** Closes the client at the end of an `await using` block. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
   }
 
-  private decode(bytes: Uint8Array): V {
-    try {
-      return decodeReply(this.codec, bytes);
-    } catch (error) {
-      const reason = asDcacheError(error).message;
-      throw new DcacheError('VALUE_UNREADABLE', `the value exists but cannot be decoded: ${reason}`, {
-        cause: error,
-      });
-    }
+  private setRequest(key: Key, value: V, options: SetOptions): RequestOf<'set'> {
+    return {
+      type: 'set',
+      key: this.keyspace.key(key),
+      value: this.keyspace.encode(value),
+      lifetime: this.keyspace.lifetimeOf(options),
+      condition: conditionOf(options),
+      returnOld: options.getOld === true,
+    };
   }
 }
 
@@ -503,12 +526,6 @@ function identity<V>(value: V | undefined): V | undefined {
 
 function withVersion<V>(value: V | undefined, version: number): Versioned<V> | undefined {
   return value === undefined ? undefined : { value, version };
-}
-
-/** Validates the event name, since JavaScript callers can pass anything. */
-function checkEvent(event: string): void {
-  if (event !== 'loss')
-    throw new DcacheError('INVALID_ARGUMENT', `there is no event "${event}"; the only event is "loss"`);
 }
 
 /** Converts an iterable to an array. A string is rejected, since iterating over its characters is never intended. */

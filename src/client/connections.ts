@@ -14,14 +14,17 @@
  */
 import { parseAddress } from '../base/address.js';
 import { backoffDelayMs } from '../base/backoff.js';
+import type { DcacheError } from '../base/errors.js';
 import { partitionOfSlot, slotOf } from '../base/slots.js';
 import type { KvRequest } from '../core/store/requests.js';
 import { FirstClusterPin } from '../net/grpc/cluster-pin.js';
 import type { Dialer } from '../net/security/dialer.js';
 import { nowMs, setTimeout } from '../platform/system/real-timers.js';
 import type { Topology } from '../service/topology.js';
-import { type LossEvent, LossWatch } from './loss-watch.js';
+import type { Events } from './events.js';
+import { LossWatch } from './loss-watch.js';
 import { NodeClient } from './node-client.js';
+import type { BatchSupport } from './order/batches.js';
 
 const BACKOFF = { initialDelayMs: 1_000, maxDelayMs: 60_000 };
 const RETIRE_POLL_MS = 250;
@@ -48,18 +51,17 @@ export class Connections {
   private leader = '';
   /** The slow nodes according to the node in use. */
   private excluded: readonly string[] = [];
-  /** The addresses at which a node has ever responded. */
-  private readonly reached = new Set<string>();
+  /** What the cluster can batch. Callers only read it. */
+  batchSupport: BatchSupport = 'none';
   private readonly losses = new LossWatch();
-  private readonly onLoss: (loss: LossEvent) => void;
+  private readonly events: Events;
 
   /**
    * @param seeds The host:port of at least one client port, tried in this order. The constructor does not connect.
-   * @param onLoss Called once for each data loss.
    */
-  constructor(seeds: readonly string[], dialer: Dialer, onLoss: (loss: LossEvent) => void = () => undefined) {
+  constructor(seeds: readonly string[], dialer: Dialer, events: Events) {
     this.dialer = dialer;
-    this.onLoss = onLoss;
+    this.events = events;
     this.seeds = seeds;
     this.addresses = seeds;
     this.home = seeds[0] ?? '';
@@ -88,16 +90,6 @@ export class Connections {
   /** Returns a number that distinguishes the logs to which writes go. */
   logOf(request: KvRequest): number {
     return this.slots.indexFor(request);
-  }
-
-  /**
-   * Returns whether writes to one key may be pipelined. A node that forwards them may reorder them in a failover. That
-   * is accepted only if they have no IDs, or if the client has no other way to their owner.
-   */
-  keepsOrder(session: NodeClient, request: KvRequest): boolean {
-    const owner = this.ownerOf(request);
-    if (owner === session.address || session.acceptsWriteIds === false) return true;
-    return owner !== undefined && this.failures.has(owner) && !this.reached.has(owner);
   }
 
   /**
@@ -132,9 +124,10 @@ export class Connections {
   /**
    * Switches to other nodes because `failed` does not respond. Requests in flight on it complete or fail on their own.
    */
-  failOver(failed: NodeClient): void {
+  failOver(failed: NodeClient, error?: DcacheError): void {
     const { address } = failed;
     if (this.sessions.get(address) !== failed) return; // Another request has already replaced the session.
+    if (error?.code === 'UNREACHABLE') this.events.emit('error', error);
     this.failures.set(address, { atMs: nowMs(), count: (this.failures.get(address)?.count ?? 0) + 1 });
     this.retire(failed);
     if (this.home === address) this.home = this.nextAfter(address);
@@ -172,6 +165,7 @@ export class Connections {
       this.pin,
       this.dialer,
     );
+    session.watch((isConnected) => this.events.emit(isConnected ? 'connect' : 'disconnect', { address }));
     this.sessions.set(address, session);
     return session;
   }
@@ -179,7 +173,9 @@ export class Connections {
   private onTopology(source: NodeClient, topology: Topology): void {
     if (this.sessions.get(source.address) !== source) return;
     this.failures.delete(source.address);
-    this.reached.add(source.address);
+    // Cluster versions never decrease, but a node may be behind.
+    if (topology.writeIds === true && this.batchSupport !== 'all')
+      this.batchSupport = topology.stepVersions === true || topology.mode === 'raft' ? 'all' : 'unversioned';
     const usable = topology.nodes.filter((address) => parseAddress(address) !== undefined);
     this.addresses = [...new Set([...this.seeds, ...usable])];
     const isNewer = this.slots.update(topology);
@@ -191,7 +187,7 @@ export class Connections {
     this.maybeMoveHome();
     if (isNewer) this.retireUnused();
     const loss = this.losses.update(topology);
-    if (loss !== undefined) this.onLoss(loss);
+    if (loss !== undefined) this.events.emit('loss', loss);
   }
 
   private maybeMoveHome(): void {

@@ -17,6 +17,7 @@ import { abortError } from '../net/link/request-outcomes.js';
 import { onAbort } from '../platform/system/abort-listeners.js';
 import { clearTimeout, setTimeout } from '../platform/system/real-timers.js';
 import { copyOf } from './codec.js';
+import type { Events } from './events.js';
 import { checkTimeout, type CallOptions } from './options.js';
 import type { ReplyTo, Requester } from './requester.js';
 
@@ -60,10 +61,12 @@ interface Computation<V> {
 export class GetOrSet<V> {
   private readonly requester: Requester;
   private readonly serializer: Serializer<V>;
+  private readonly events: Events;
   /** The computations by key, oldest first, excluding outdated ones. Callers wait for the newest. */
   private readonly computations = new Map<string, Computation<V>[]>();
 
-  constructor(requester: Requester, serializer: Serializer<V>) {
+  constructor(requester: Requester, serializer: Serializer<V>, events: Events) {
+    this.events = events;
     this.requester = requester;
     this.serializer = serializer;
   }
@@ -105,7 +108,7 @@ export class GetOrSet<V> {
     if (others.length > MAX_PER_KEY) this.remove(name, others[0]);
     const outcome = this.make(request, computation);
     const { signal } = request.call;
-    return signal === undefined ? outcome : unlessAborted(outcome, signal);
+    return signal ? unlessAborted(outcome, signal) : outcome;
   }
 
   private remove(name: string, computation: Computation<V> | undefined): void {
@@ -192,6 +195,7 @@ export class GetOrSet<V> {
     } catch (error) {
       const failure = asDcacheError(error);
       if (CALLER_ERRORS.has(failure.code)) throw failure;
+      this.events.emit('error', failure);
       return undefined;
     }
   }

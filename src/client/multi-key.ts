@@ -1,12 +1,12 @@
 /** Implements multi-key calls as one request per key. They are atomic per key, but not across keys. */
 import { asDcacheError, DcacheError } from '../base/errors.js';
 import { nowMs } from '../platform/system/real-timers.js';
-import type { CallOptions } from './options.js';
+import { type CallOptions, checkTimeout } from './options.js';
 
 /**
  * The maximum number of in-flight requests per call, so that a call with a million keys does not starve other calls.
  */
-const MAX_CONCURRENCY = 512;
+export const MAX_CONCURRENCY = 512;
 
 export interface KeyFailure {
   /** The index of the key in the call's argument. */
@@ -73,18 +73,18 @@ export class CallDeadline<Options extends CallOptions> {
     this.now = now;
     this.options = options;
     this.isShared = options?.timeoutMs !== undefined;
-    this.timeoutMs = options?.timeoutMs ?? timeoutMs;
+    this.timeoutMs = options?.timeoutMs === undefined ? timeoutMs : checkTimeout(options.timeoutMs);
     this.endMs = now() + this.timeoutMs;
   }
 
   /** Sends one of the requests. Rejects without sending it if the deadline has passed. */
   async run<Result>(request: (options: Options | undefined) => Promise<Result>): Promise<Result> {
     const leftMs = this.endMs - this.now();
-    // An invalid timeout is rejected with the request.
-    if (leftMs <= 0 && this.timeoutMs > 0) {
+    if (leftMs <= 0) {
       throw new DcacheError('UNREACHABLE', `not sent: the call has used up its ${this.timeoutMs} ms`);
     }
-    if (this.isShared && leftMs > 0) return request({ ...this.options, timeoutMs: leftMs } as Options);
+    if (this.isShared)
+      return request({ ...this.options, timeoutMs: Math.min(this.timeoutMs, Math.ceil(leftMs)) } as Options);
     const result = await request(this.options);
     this.endMs = Math.max(this.endMs, this.now() + this.timeoutMs);
     return result;

@@ -1,15 +1,13 @@
 /**
  * Connects to one node with a Session for all requests, plus a link for the small requests of a busy application.
  * Requests on the link cost half as much.
- *
- * Requests for the same key stay in order: while one is in flight, the others take the same path or wait for it.
  */
 import { randomInt } from 'node:crypto';
 import { Backoff } from '../base/backoff.js';
 import type { DcacheError } from '../base/errors.js';
 import { STREAM_NUMBERS, type WriteAttempt, type WriteId, WriteIds } from '../core/store/completions/write-ids.js';
 import { requestBytes } from '../core/store/request-sizes.js';
-import { type Caller, isWrite, type KvReply, type KvRequest } from '../core/store/requests.js';
+import { type Caller, type KvReply, type KvRequest } from '../core/store/requests.js';
 import type { ClusterPin } from '../net/grpc/cluster-pin.js';
 import type { Health } from '../net/grpc/session/idle-probe.js';
 import { SessionClient } from '../net/grpc/session/session-client.js';
@@ -19,9 +17,8 @@ import { dialClientLink } from '../net/protocols/forwarding/client-link.js';
 import { isSmall } from '../net/protocols/forwarding/kv-frames.js';
 import type { RpcClient } from '../net/protocols/forwarding/rpc-client.js';
 import type { Dialer } from '../net/security/dialer.js';
-import { nowMs, queueMicrotask, setTimeout } from '../platform/system/real-timers.js';
+import { nowMs, setTimeout } from '../platform/system/real-timers.js';
 import type { Topology } from '../service/topology.js';
-import { InFlightKeys, slotBucketOf, type KeyAccess } from './in-flight-keys.js';
 
 /** A link has no backpressure, so requests beyond these limits use the Session, which has. */
 const MAX_PER_LINK = 1_024;
@@ -39,7 +36,7 @@ const BACKOFF = { initialDelayMs: 1_000, maxDelayMs: 60_000 };
 export const SILENCE = { checkMs: 100, probeAfter: 2, checks: 5 };
 
 /** A request and the callbacks of its caller. */
-interface PendingCall extends KeyAccess {
+interface PendingCall {
   readonly request: KvRequest;
   readonly timeoutMs: number;
   readonly startedAtMs: number;
@@ -56,10 +53,6 @@ export class NodeClient {
   private link: RpcClient | undefined;
   /** The time of the link's last use, on a clock that keeps running while the machine sleeps. */
   private linkUsedAt = 0;
-  /** The requests to send over the Session, in order, once the link has answered those that they must not overtake. */
-  private held: PendingCall[] = [];
-  private readonly linkKeys = new InFlightKeys();
-  private readonly sessionKeys = new InFlightKeys();
   /** The total size of the requests in flight on the link. */
   private linkBytes = 0;
   /** The moments at which requests were sent without a link: their count, the first and the last. */
@@ -93,6 +86,11 @@ export class NodeClient {
       if (!this.acceptsIdOf(request)) this.omittedIds.add(id);
       return !this.omittedIds.has(id);
     };
+  }
+
+  /** See `SessionClient.onConnectionChange`. */
+  watch(listener: (isConnected: boolean) => void): void {
+    this.session.onConnectionChange = listener;
   }
 
   /** Returns the ID for an attempt of a write, unless the node is known not to accept one. */
@@ -140,7 +138,7 @@ export class NodeClient {
 
   /** The number of requests awaiting a reply. */
   get pending(): number {
-    return this.session.pending + this.held.length + (this.link?.inProgress ?? 0);
+    return this.session.pending + (this.link?.inProgress ?? 0);
   }
 
   /** Whether a request would be sent immediately. */
@@ -173,21 +171,17 @@ export class NodeClient {
     reject: (error: DcacheError) => void,
   ): void {
     const startedAtMs = nowMs();
-    const index = slotBucketOf(request);
-    const call = { request, timeoutMs, startedAtMs, signal, resolve, reject, index, isWrite: isWrite(request) };
-    if (this.held.length > 0) return void this.held.push(call);
+    const call = { request, timeoutMs, startedAtMs, signal, resolve, reject };
     const link = this.usableLink(startedAtMs);
     if (link === undefined) {
       this.maybeOpenLink(startedAtMs);
       return this.sendViaSession(call);
     }
     const needsNegotiation = request.writeId !== undefined && !this.acceptsIdOf(request);
-    const canUseLink =
-      !needsNegotiation && signal === undefined && isSmall(request) && !this.sessionKeys.conflictsWith(call);
+    const canUseLink = !needsNegotiation && signal === undefined && isSmall(request);
     const hasSpace = link.inProgress < MAX_PER_LINK && this.linkBytes < MAX_LINK_BYTES;
     if (canUseLink && hasSpace) this.sendViaLink(link, call);
-    else if (link.inProgress === 0 || !this.linkKeys.conflictsWith(call)) this.sendViaSession(call);
-    else this.held.push(call);
+    else this.sendViaSession(call);
   }
 
   /** Returns undefined if there is no link or it may be dead. */
@@ -205,15 +199,14 @@ export class NodeClient {
   private sendViaLink(link: RpcClient, call: PendingCall): void {
     const bytes = requestBytes(call.request);
     this.linkBytes += bytes;
-    this.linkKeys.count(call, 1);
     link.ask(call.request, call.timeoutMs, {
       onReply: (reply) => {
-        this.onLinkAnswered(call, bytes);
+        this.onLinkAnswered(bytes);
         this.quietChecks = 0;
         call.resolve(reply);
       },
       onFailure: (error) => {
-        this.onLinkAnswered(call, bytes);
+        this.onLinkAnswered(bytes);
         // The link failed before the node could execute the request.
         if (error.code === 'UNREACHABLE') this.sendViaSession(call);
         else call.reject(error);
@@ -226,32 +219,16 @@ export class NodeClient {
     const leftMs = Math.ceil(timeoutMs - (nowMs() - startedAtMs));
     if (leftMs < 1) return reject(timeoutError({ request, mayHaveApplied: false }, this.address, timeoutMs));
     const onReply = (reply: KvReply): void => {
-      this.sessionKeys.count(call, -1);
       this.quietChecks = 0;
       resolve(reply);
     };
-    this.sessionKeys.count(call, 1);
-    this.session.send(request, leftMs, false, signal, onReply, (error) => {
-      this.sessionKeys.count(call, -1);
-      reject(error);
-    });
+    this.session.send(request, leftMs, false, signal, onReply, reject);
   }
 
-  private onLinkAnswered(call: PendingCall, bytes: number): void {
+  private onLinkAnswered(bytes: number): void {
     this.linkBytes -= bytes;
-    this.linkKeys.count(call, -1);
     this.backoff.reset();
-    if ((this.link?.inProgress ?? 0) > 0) return;
-    this.linkUsedAt = Date.now();
-    // Requests that failed together are resent first.
-    if (this.held.length > 0) queueMicrotask(() => this.release());
-  }
-
-  private release(): void {
-    if ((this.link?.inProgress ?? 0) > 0) return;
-    const { held } = this;
-    this.held = [];
-    for (const call of held) this.sendViaSession(call);
+    if ((this.link?.inProgress ?? 0) === 0) this.linkUsedAt = Date.now();
   }
 
   private maybeOpenLink(atMs: number): void {

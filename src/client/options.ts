@@ -3,11 +3,13 @@ import { parseAddress } from '../base/address.js';
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import { defaultEndpoints } from '../core/cluster/default-layout.js';
+import type { RequestOf } from '../core/store/operations/command.js';
 import { ALWAYS, NO_EXPIRY, type Condition, type Lifetime, type LifetimeCondition } from '../core/store/requests.js';
 import { clientDialer, type TlsOptions } from '../net/security/client-dialer.js';
 import type { Dialer } from '../net/security/dialer.js';
 import { encodeText, kindOf, type Codec } from './codec.js';
 import { checkClientOptionNames } from './option-names.js';
+import { parseUrl } from './url.js';
 
 /**
  * A key of 1 to 65,536 bytes: a string, which is stored as UTF-8, or bytes. Bytes must not be modified until the
@@ -20,9 +22,15 @@ export interface DcacheClientOptions<V = string> {
    * The host:port of some or all of the cluster's client ports; the client discovers the rest. Defaults to the default
    * layout on this machine (127.0.0.1:7101 to 7105).
    */
-  readonly endpoints?: readonly string[];
+  readonly endpoints?: readonly string[] | undefined;
+  /** The endpoints and login as `dcache://user:password@host1:7101,host2:7101`, or with `dcaches://` for TLS. */
+  readonly url?: string | undefined;
+  /** Is put before every key, and limits `scan`, `keys`, `count` and `flush` to such keys. Channels have no prefix. */
+  readonly keyPrefix?: string | undefined;
+  /** The TTL in ms of a value that is set without `ttlMs`, `endsAt` or `keepTtl`. */
+  readonly defaultTtlMs?: number | undefined;
   /** The timeout of one request including retries, in ms: 1 to 600,000. Defaults to 5,000. */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: number | undefined;
   /** Converts values to and from bytes. Defaults to `stringCodec`. */
   readonly codec?: Codec<V>;
   /**
@@ -30,7 +38,7 @@ export interface DcacheClientOptions<V = string> {
    * applied overwrites another client's intervening write, and an `increment` may count twice. Enable it if every key
    * has a single writer, or if an older value is as good as a newer one.
    */
-  readonly retryUnknownWrites?: boolean;
+  readonly retryUnknownWrites?: boolean | undefined;
   /**
    * Caches recently read values in this process, up to this many bytes: a number, or a size such as '64mb'. Reads stay
    * linearizable, because a writer waits until this client has dropped its copy of the key. Off by default, and has no
@@ -56,7 +64,10 @@ export interface CallOptions {
 }
 
 export interface SetOptions extends CallOptions {
-  /** The TTL in ms, an integer of at least 1. If omitted, the key does not expire, whatever TTL it had before. */
+  /**
+   * The TTL in ms, an integer of at least 1, or Infinity for none. If omitted, the key gets the client's `defaultTtlMs`
+   * or no TTL, whatever it had before.
+   */
   readonly ttlMs?: number | undefined;
   /**
    * The expiry time as a Date or in ms since the Unix epoch, instead of `ttlMs`. With a time in the past the key
@@ -88,19 +99,27 @@ export interface DeleteOptions extends CallOptions {
   readonly ifVersion?: number | undefined;
 }
 
+export interface PrefixOptions extends CallOptions {
+  /** Limits the call to the keys that begin with this. */
+  readonly prefix?: Key | undefined;
+}
+
 /** The validated options of a client. */
 export interface CheckedClientOptions {
   readonly endpoints: readonly string[];
   readonly timeoutMs: number;
   readonly retryUnknownWrites: boolean;
   readonly dialer: Dialer;
+  readonly keyPrefix: string;
+  readonly defaultTtlMs: number | undefined;
 }
 
 /** Validates a client's options. Throws CONFIG_INVALID, naming the option. */
-export function checkClientOptions<V>(options: DcacheClientOptions<V>): CheckedClientOptions {
-  checkClientOptionNames(options);
+export function checkClientOptions<V>(given: DcacheClientOptions<V>): CheckedClientOptions {
+  checkClientOptionNames(given);
+  const options = withUrl(given);
   const { codec } = options;
-  if (codec !== undefined && !(typeof codec.encode === 'function' && typeof codec.decode === 'function')) {
+  if (codec !== undefined && !(typeof codec?.encode === 'function' && typeof codec.decode === 'function')) {
     throw new DcacheError('CONFIG_INVALID', 'the codec has no encode and decode; use jsonCodec, for example');
   }
   const endpoints = options.endpoints ?? defaultEndpoints();
@@ -115,8 +134,47 @@ export function checkClientOptions<V>(options: DcacheClientOptions<V>): CheckedC
   }
   const { timeoutMs = LIMITS.defaultRequestTimeoutMs, retryUnknownWrites = false } = options;
   if (!isTimeout(timeoutMs)) throw new DcacheError('CONFIG_INVALID', timeoutMessage(timeoutMs));
+  // The text 'false', as from an environment variable, would enable it.
+  if (typeof retryUnknownWrites === 'string')
+    throw invalidOption('retryUnknownWrites', 'true or false, and not a string');
+  const { keyPrefix = '', defaultTtlMs } = options;
+  if (
+    typeof keyPrefix !== 'string' ||
+    /\p{Surrogate}/u.test(keyPrefix) ||
+    Buffer.byteLength(keyPrefix) >= LIMITS.maxKeyBytes
+  )
+    throw invalidOption('keyPrefix', `a well-formed string of less than ${LIMITS.maxKeyBytes} bytes`);
+  if (
+    defaultTtlMs !== undefined &&
+    !(Number.isInteger(defaultTtlMs) && defaultTtlMs >= 1 && defaultTtlMs <= LIMITS.maxTtlMs)
+  )
+    throw invalidOption('defaultTtlMs', `an integer from 1 to ${LIMITS.maxTtlMs}`);
   const dialer = clientDialer(options);
-  return { endpoints: [...new Set(endpoints)], timeoutMs: Math.ceil(timeoutMs), retryUnknownWrites, dialer };
+  return {
+    endpoints: [...new Set(endpoints)],
+    timeoutMs: Math.ceil(timeoutMs),
+    retryUnknownWrites,
+    dialer,
+    keyPrefix,
+    defaultTtlMs,
+  };
+}
+
+/** Replaces `url` by the options that it stands for. */
+function withUrl<V>(options: DcacheClientOptions<V>): DcacheClientOptions<V> {
+  if (options.url === undefined) return options;
+  if (typeof options.url !== 'string') throw invalidOption('url', 'a string');
+  const url = parseUrl(options.url);
+  for (const name of ['endpoints', 'user', 'password'] as const)
+    if (url[name] !== undefined && options[name] !== undefined)
+      throw invalidOption(name, 'omitted, because the URL has it');
+  if (url.tls && options.tls === false) throw invalidOption('tls', 'on, because the URL begins with dcaches://');
+  const { user = url.user, password = url.password, tls = url.tls } = options;
+  return { ...options, endpoints: url.endpoints, user, password, tls };
+}
+
+function invalidOption(name: string, expected: string): DcacheError {
+  return new DcacheError('CONFIG_INVALID', `${name} must be ${expected}`);
 }
 
 /** Parses the `nearCache` option into bytes, where 0 disables the near cache. Throws CONFIG_INVALID. */
@@ -154,13 +212,28 @@ export function conditionOf({ nx, xx, ifVersion }: Pick<SetOptions, 'nx' | 'xx' 
 }
 
 /** Returns the expiry that the options specify. Throws INVALID_ARGUMENT if they contradict each other. */
-export function lifetimeOf({ ttlMs, endsAt, keepTtl }: Pick<SetOptions, 'ttlMs' | 'endsAt' | 'keepTtl'>): Lifetime {
+export function lifetimeOf(
+  { ttlMs, endsAt, keepTtl }: Pick<SetOptions, 'ttlMs' | 'endsAt' | 'keepTtl'>,
+  defaultTtlMs?: number,
+): Lifetime {
   const given = [ttlMs !== undefined, endsAt !== undefined, keepTtl === true].filter(Boolean).length;
   if (given > 1)
     throw new DcacheError('INVALID_ARGUMENT', 'ttlMs, endsAt and keepTtl are mutually exclusive; give one of them');
   if (keepTtl === true) return { type: 'keep' };
   if (endsAt !== undefined) return { type: 'until', atMs: timeOf(endsAt) };
-  return ttlMs === undefined ? NO_EXPIRY : { type: 'ttl', ttlMs };
+  const chosen = ttlMs === undefined ? defaultTtlMs : ttlMs;
+  return chosen === undefined || chosen === Infinity ? NO_EXPIRY : { type: 'ttl', ttlMs: chosen };
+}
+
+/** Returns the request that changes a key's TTL. */
+export function expireRequest(
+  key: Uint8Array,
+  lifetime: Lifetime,
+  { onlyIf }: ExpireOptions = {},
+): RequestOf<'expire'> {
+  return onlyIf === undefined
+    ? { type: 'expire', key, lifetime }
+    : { type: 'expire', key, lifetime, conditions: [onlyIf] };
 }
 
 /** Converts a time to ms since the Unix epoch, clamping earlier times to 0. Throws INVALID_ARGUMENT. */

@@ -7,20 +7,19 @@
 import { Backoff } from '../base/backoff.js';
 import { DcacheError, UnsafeAddress } from '../base/errors.js';
 import { checkRequest } from '../core/store/operations/commands.js';
-import { largeValueOf } from '../core/store/request-sizes.js';
 import { type KvReply, type KvRequest, mayChange } from '../core/store/requests.js';
 import { UnresponsiveAddress } from '../net/grpc/channel.js';
 import { abortError } from '../net/link/request-outcomes.js';
-import { onAbort } from '../platform/system/abort-listeners.js';
 import { pause } from '../platform/system/pause.js';
-import { clearTimeout, nowMs, queueMicrotask, setTimeout } from '../platform/system/real-timers.js';
-import { type Attempted, Attempts } from './attempts.js';
+import { nowMs, queueMicrotask, realScheduler } from '../platform/system/real-timers.js';
+import { Attempts } from './attempts.js';
 import { Connections } from './connections.js';
-import type { LossEvent } from './loss-watch.js';
+import type { Events } from './events.js';
 import type { NodeClient } from './node-client.js';
-import { checkCallOptions } from './option-names.js';
 import { type CallOptions, type CheckedClientOptions, checkTimeout } from './options.js';
-import { type Ordered, WriteOrder } from './write-order.js';
+import { type CallOutcome, mismatchError } from './order/batches.js';
+import { type BulkCall, CallOrder, type Submission } from './order/call-order.js';
+import { isTracing, traced } from './tracing.js';
 
 export type ReplyTo<Request extends KvRequest> = Extract<KvReply, { type: Request['type'] }>;
 
@@ -31,15 +30,12 @@ const SHORTAGE_GRACE_MS = 1_000;
 const SHORTAGE_END_MS = 5_000;
 
 /** A request in progress. */
-interface Work extends Ordered, Attempted {
-  readonly timeoutMs: number;
+interface Work extends Submission {
   /** The start time according to nowMs(). */
   readonly startedAtMs: number;
-  readonly onSettled: (outcome: KvReply | DcacheError) => void;
+  readonly isBatch: boolean;
   /** The first attempt nearly always succeeds, so this is created lazily. */
   retries: Retries | undefined;
-  /** Cancels the timeout of its latest wait in a queue. */
-  stopWaiting: (() => void) | undefined;
 }
 
 interface Retries {
@@ -54,23 +50,21 @@ export class Requester {
   private readonly options: CheckedClientOptions;
   /** Called before each request is sent. The function that it returns is called when the request completes. */
   onRequest: (request: KvRequest) => (() => void) | undefined = () => undefined;
-  private readonly order: WriteOrder<Work, NodeClient>;
+  private readonly order: CallOrder;
   private readonly attempts: Attempts<Work>;
   /** When requests first and last met the current shortage of nodes. Undefined until one has been answered. */
   private shortage: { firstMs: number; lastMs: number } | undefined;
-  private nextSerial = 1;
   private inProgress = 0;
   private closing: Promise<void> | undefined;
   private onIdle: () => void = () => undefined;
 
-  /** @param onLoss Called once for each data loss. */
-  constructor(options: CheckedClientOptions, onLoss: (loss: LossEvent) => void) {
+  constructor(options: CheckedClientOptions, events: Events) {
     this.options = options;
-    this.connections = new Connections(options.endpoints, options.dialer, onLoss);
-    this.order = new WriteOrder({
-      pathOf: (request) => this.connections.sessionFor(request),
-      keepsOrder: (node, request) => this.connections.keepsOrder(node, request),
-      send: (work, node) => this.send(work, node),
+    this.connections = new Connections(options.endpoints, options.dialer, events);
+    this.order = new CallOrder({
+      scheduler: realScheduler,
+      batchSupport: () => this.connections.batchSupport,
+      send: (submission, isBatch) => this.start(submission, isBatch),
     });
     this.attempts = new Attempts({
       connections: this.connections,
@@ -79,7 +73,7 @@ export class Requester {
         new Promise((resolve, reject) => {
           const onSettled: Work['onSettled'] = (outcome) =>
             outcome instanceof DcacheError ? reject(outcome) : resolve(outcome);
-          this.send(this.begin(request, timeoutMs, signal, onSettled));
+          this.start({ request, timeoutMs, signal, onSettled });
         }),
       onOutcome: (work, node, outcome) =>
         outcome instanceof DcacheError ? this.onFailure(work, node, outcome) : this.onReply(work, outcome),
@@ -95,9 +89,8 @@ export class Requester {
    * Validates a request locally, and throws if it cannot succeed on any cluster.
    * @returns The request's timeout in ms.
    */
-  check(request: KvRequest, call: CallOptions): number {
-    if (this.closing !== undefined) throw new DcacheError('SHUTTING_DOWN', 'the client is closed; create a new one');
-    checkCallOptions(request.type, call);
+  check(request: KvRequest, call: CallOptions, bulk?: BulkCall): number {
+    if (bulk === undefined) this.checkOpen();
     checkRequest(request);
     return call.timeoutMs === undefined ? this.options.timeoutMs : checkTimeout(call.timeoutMs);
   }
@@ -106,21 +99,58 @@ export class Requester {
    * Executes a request and takes ownership of its buffers. Rejects with a DcacheError; an invalid request is rejected
    * before anything is sent.
    */
-  execute<Request extends KvRequest>(request: Request, call: CallOptions = {}): Promise<ReplyTo<Request>> {
+  execute<Request extends KvRequest>(
+    request: Request,
+    call: CallOptions = {},
+    bulk?: BulkCall,
+  ): Promise<ReplyTo<Request>> {
+    return isTracing() ? traced(request, () => this.submit(request, call, bulk)) : this.submit(request, call, bulk);
+  }
+
+  private submit<Request extends KvRequest>(
+    request: Request,
+    call: CallOptions,
+    bulk?: BulkCall,
+  ): Promise<ReplyTo<Request>> {
     return new Promise((resolve, reject) => {
-      const timeoutMs = this.check(request, call);
-      const { signal } = call;
+      const timeoutMs = this.check(request, call, bulk);
+      const signal = call.signal ?? undefined;
       if (signal?.aborted === true) throw abortError({ request, mayHaveApplied: false });
       const onComplete = this.onRequest(request);
-      const work = this.begin(request, timeoutMs, signal, (outcome) => {
+      const onSettled = (outcome: CallOutcome): void => {
         onComplete?.();
         if (outcome instanceof DcacheError) reject(outcome);
         else if (answers(request, outcome)) resolve(outcome);
-        else reject(new DcacheError('OUTCOME_UNKNOWN', 'the reply does not match the request'));
-      });
-      if (this.order.add(work)) this.limitWait(work);
-      else this.send(work);
+        else reject(mismatchError());
+        this.onEnded();
+      };
+      this.inProgress++;
+      this.order.submit({ request, timeoutMs, signal, onSettled }, bulk);
     });
+  }
+
+  /** Runs a call that writes many keys. `work` passes its argument to `execute` with each request. */
+  async executeBulk<Result>(
+    options: Omit<BulkCall, 'serial'>,
+    work: (bulk: BulkCall) => Promise<Result>,
+  ): Promise<Result> {
+    this.checkOpen();
+    // Local copies and computations cannot tell which keys are still to be written.
+    const onComplete = this.onRequest({ type: 'flush' });
+    const bulk = this.order.beginBulk(options);
+    this.inProgress++;
+    try {
+      return await work(bulk);
+    } finally {
+      this.order.endBulk(bulk);
+      onComplete?.();
+      this.onEnded();
+    }
+  }
+
+  /** Returns the keys that have unfinished calls, in Latin-1. */
+  busyNames(): string[] {
+    return this.order.busyNames();
   }
 
   /** Stops accepting requests, lets those in flight complete, and then closes the connections. Idempotent. */
@@ -135,82 +165,47 @@ export class Requester {
     this.connections.close();
   }
 
-  private begin(request: KvRequest, timeoutMs: number, signal: Work['signal'], onSettled: Work['onSettled']): Work {
+  private checkOpen(): void {
+    if (this.closing !== undefined) throw new DcacheError('SHUTTING_DOWN', 'the client is closed; create a new one');
+  }
+
+  private start({ request, timeoutMs, signal, onSettled }: Submission, isBatch = false): void {
     this.inProgress++;
-    return {
-      request,
-      timeoutMs,
-      signal,
-      onSettled,
-      startedAtMs: nowMs(),
-      serial: this.nextSerial++,
-      // A large value is sent in pieces, between other requests.
-      isExclusive: largeValueOf(request) !== undefined,
-      hasLocks: false,
-      state: 'queued',
-      slot: undefined,
-      wasInDoubt: false,
-      retries: undefined,
-      stopWaiting: undefined,
-    };
+    this.send({ request, timeoutMs, signal, onSettled, isBatch, startedAtMs: nowMs(), retries: undefined }, timeoutMs);
   }
 
-  private send(work: Work, node = this.connections.sessionFor(work.request)): void {
-    const { retries, stopWaiting } = work;
-    stopWaiting?.();
-    work.state = 'in-flight';
-    if (work.wasInDoubt && this.order.isOvertaken(work)) {
-      const message = 'the write was not applied, and a later write of this client to the same key was';
-      return this.settle(work, new DcacheError('NO_LEADER', message));
-    }
-    this.attempts.send(work, node, retries === undefined && stopWaiting === undefined ? work.timeoutMs : leftMs(work));
+  private send(work: Work, timeoutMs = leftMs(work)): void {
+    const fencing = this.attempts.fenceBefore(work);
+    if (fencing === undefined) return this.attempts.send(work, this.connections.sessionFor(work.request), timeoutMs);
+    void fencing.then((error) =>
+      error
+        ? this.settle(work, error)
+        : this.attempts.send(work, this.connections.sessionFor(work.request), leftMs(work)),
+    );
   }
 
-  /** Applies the timeout and the signal to a request, if it is queued. */
-  private limitWait(work: Work): void {
-    if (work.state !== 'queued') return;
-    const { request, signal, timeoutMs, retries } = work;
-    const giveUp = (): void => {
-      if (signal?.aborted === true) return this.settle(work, abortError({ request, mayHaveApplied: false }));
-      const message = `not sent within ${timeoutMs} ms: earlier writes of this client to the same hash slot are still in flight`;
-      this.settle(work, retries?.lastError ?? new DcacheError('OVERLOADED', message));
-    };
-    if (signal?.aborted === true) return giveUp();
-    work.stopWaiting?.();
-    const timer = setTimeout(giveUp, leftMs(work));
-    const removeAbortListener = signal && onAbort(signal, giveUp);
-    work.stopWaiting = (): void => {
-      work.stopWaiting = undefined;
-      clearTimeout(timer);
-      removeAbortListener?.();
-    };
-  }
-
-  private settle(work: Work, outcome: KvReply | DcacheError): void {
-    if (work.state === 'settled') return;
-    work.stopWaiting?.();
-    if (work.state === 'in-flight') this.order.onAttemptEnded(work, false);
-    work.state = 'settled';
+  private settle(work: Work, outcome: CallOutcome): void {
     const isUnknown = work.retries?.mayHaveApplied === true && outcome instanceof DcacheError;
     work.onSettled(isUnknown ? asOutcomeUnknown(outcome) : outcome);
-    // Queued requests that all fail at once, as with a shared signal, would otherwise recurse.
-    if (outcome instanceof DcacheError) queueMicrotask(() => this.order.advance(work));
-    else this.order.advance(work);
+    this.onEnded();
+  }
+
+  private onEnded(): void {
     if (--this.inProgress === 0) this.onIdle();
   }
 
   private onReply(work: Work, reply: KvReply): void {
     const { request } = work;
     this.shortage ??= { firstMs: -Infinity, lastMs: -Infinity };
-    if (work.wasInDoubt) this.order.onApplied(work);
     if (request.type !== 'flush' || reply.type !== 'flush' || reply.nextTag === undefined)
       return this.settle(work, reply);
     // The record of an interrupted flush says where to continue (I83 d).
-    const rest = this.begin({ ...request, fromTag: reply.nextTag }, leftMs(work), work.signal, (outcome) => {
+    const onSettled = (outcome: CallOutcome): void => {
       if (outcome instanceof DcacheError) return this.settle(work, asOutcomeUnknown(outcome));
       this.settle(work, outcome.type === 'flush' ? { ...outcome, removed: reply.removed + outcome.removed } : outcome);
-    });
-    this.send(rest);
+    };
+    const rest = { ...request, fromTag: reply.nextTag };
+    this.start({ request: rest, timeoutMs: leftMs(work), signal: work.signal, onSettled });
   }
 
   private onFailure(work: Work, node: NodeClient, error: DcacheError): void {
@@ -228,17 +223,14 @@ export class Requester {
     round.add(node.address, error);
     const overloaded = error.code === 'OVERLOADED';
     if (error.code === 'WRONG_NODE') this.connections.onWrongNode(node);
-    else if (!overloaded) this.connections.failOver(node);
+    else if (!overloaded) this.connections.failOver(node, error);
+    if (work.isBatch && !retries.mayHaveApplied) return this.settle(work, error);
     const endsRound = overloaded || round.triedCount >= this.connections.count;
     if (endsRound && (this.isFinal(round) || backoff.delayMs >= leftMs(work)))
       return this.settle(work, round.verdict());
     if (endsRound) retries.round = new Round();
-    this.order.onAttemptEnded(work, true);
-    work.state = 'backing-off';
-    // A node that has refused it may do so again, and accept the next write.
-    work.isExclusive ||= !work.wasInDoubt && error.code !== 'UNREACHABLE';
-    if (endsRound) void pause(backoff.next(), signal).then(() => this.retry(work));
-    else queueMicrotask(() => this.retry(work));
+    if (endsRound) void pause(backoff.next(), signal).then(() => this.send(work));
+    else queueMicrotask(() => this.send(work));
   }
 
   private isFinal(round: Round): boolean {
@@ -247,13 +239,6 @@ export class Requester {
     if (nowMs() - shortage.lastMs > SHORTAGE_END_MS) shortage.firstMs = nowMs();
     shortage.lastMs = nowMs();
     return shortage.lastMs - shortage.firstMs >= SHORTAGE_GRACE_MS;
-  }
-
-  private retry(work: Work): void {
-    if (work.slot === undefined) return this.send(work);
-    work.state = 'queued';
-    this.order.advance(work);
-    this.limitWait(work);
   }
 
   private mayRetry(error: DcacheError, request: KvRequest): boolean {

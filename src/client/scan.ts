@@ -54,7 +54,7 @@ export async function* scanEntries(
  * Returns the key in the requested type. Throws VALUE_UNREADABLE for a key that is not text, unless bytes were
  * requested.
  */
-export function keyOf({ key }: ScanEntry, options: ScanOptions & Partial<BytesKeys>): string | Buffer {
+export function keyOf(key: Uint8Array, options: ScanOptions & Partial<BytesKeys>): string | Buffer {
   if (options.keyType === 'bytes') return copyOf(key);
   try {
     return decodeText('the key', key);

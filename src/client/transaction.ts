@@ -1,13 +1,15 @@
 /** Implements transactions: atomic operations on keys in one hash slot, built step by step and sent by `execute`. */
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
-import { ALWAYS, type KeyReply, type KeyRequest, type SeenKey } from '../core/store/requests.js';
+import { type KeyReply, type KeyRequest, type SeenKey } from '../core/store/requests.js';
 import type { IfAnyJson, Typed } from './json-types.js';
-import { checkCallOptions } from './option-names.js';
+import type { Keyspace } from './keyspace.js';
+import { checkCallOptions, type Method } from './option-names.js';
 import {
   conditionOf,
-  encodeKey,
-  lifetimeOf,
+  checkTimeout,
+  expireRequest,
+  type ExpireOptions,
   toBigInteger,
   type CallOptions,
   type DeleteOptions,
@@ -19,15 +21,9 @@ import type { Requester } from './requester.js';
 /** A key's state as returned by `inspect`, or undefined if it did not exist. */
 export type SeenState = { readonly version: number; readonly endsAtMs: number | null } | undefined;
 
-interface TransactionDeps<V> {
-  readonly requester: Requester;
-  readonly encode: (value: V) => Uint8Array;
-  readonly decode: (bytes: Uint8Array) => V;
-}
-
 type Step = readonly [request: KeyRequest, result: (reply: KeyReply) => unknown];
 type AnswerTo<Type extends KeyRequest['type']> = Extract<KeyReply, { readonly type: Type }>;
-type WriteOptions = Omit<SetOptions, keyof CallOptions | 'getOld'>;
+type WriteOptions = Omit<SetOptions, 'getOld'>;
 
 /**
  * @typeParam Json The same as the client's.
@@ -36,12 +32,17 @@ type WriteOptions = Omit<SetOptions, keyof CallOptions | 'getOld'>;
  *   steps are still applied.
  */
 export class Transaction<V, Results extends readonly unknown[] = [], Json = IfAnyJson<V>> {
-  private readonly parts: TransactionDeps<V>;
+  private readonly requester: Requester;
+  private readonly keyspace: Keyspace<V>;
   private readonly seen: SeenKey[] = [];
   private readonly steps: Step[] = [];
+  /** The signals and the shortest timeout of the steps, which apply to the whole transaction. */
+  private readonly signals = new Set<AbortSignal>();
+  private timeoutMs: number | undefined;
 
-  constructor(parts: TransactionDeps<V>) {
-    this.parts = parts;
+  constructor(requester: Requester, keyspace: Keyspace<V>) {
+    this.requester = requester;
+    this.keyspace = keyspace;
   }
 
   /**
@@ -49,13 +50,14 @@ export class Transaction<V, Results extends readonly unknown[] = [], Json = IfAn
    * @param state The result of `inspect`.
    */
   ifUnchanged(key: Key, state: SeenState): this {
-    this.seen.push({ key: encodeKey(key), version: state?.version ?? 0, expiresAtMs: state?.endsAtMs ?? null });
+    this.seen.push({ key: this.keyspace.key(key), version: state?.version ?? 0, expiresAtMs: state?.endsAtMs ?? null });
     return this;
   }
 
-  get(key: Key): Transaction<V, [...Results, V | undefined | DcacheError]> {
-    return this.step({ type: 'get', key: encodeKey(key) }, ({ value }) =>
-      value === null ? undefined : this.parts.decode(value),
+  get(key: Key, options?: CallOptions): Transaction<V, [...Results, V | undefined | DcacheError]> {
+    this.accept('read', options);
+    return this.step({ type: 'get', key: this.keyspace.key(key) }, ({ value }) =>
+      value === null ? undefined : this.keyspace.decode(value),
     );
   }
 
@@ -65,43 +67,45 @@ export class Transaction<V, Results extends readonly unknown[] = [], Json = IfAn
     value: V | Typed<Json, T>,
     options: WriteOptions = {},
   ): Transaction<V, [...Results, boolean | DcacheError]> {
-    checkCallOptions('set', options);
-    const times = { lifetime: lifetimeOf(options), condition: conditionOf(options) };
+    this.accept('set', options);
+    const times = { lifetime: this.keyspace.lifetimeOf(options), condition: conditionOf(options) };
     const request = {
       type: 'set',
-      key: encodeKey(key),
-      value: this.parts.encode(value as V),
+      key: this.keyspace.key(key),
+      value: this.keyspace.encode(value as V),
       returnOld: false,
     } as const;
     return this.step({ ...request, ...times }, ({ applied }) => applied);
   }
 
   /** Adds a delete. Its result is whether a value existed. */
-  delete(
-    key: Key,
-    options: Pick<DeleteOptions, 'ifVersion'> = {},
-  ): Transaction<V, [...Results, boolean | DcacheError]> {
-    const condition = options.ifVersion === undefined ? ALWAYS : conditionOf(options);
-    return this.step({ type: 'delete', key: encodeKey(key), condition }, ({ deleted }) => deleted);
+  delete(key: Key, options: DeleteOptions = {}): Transaction<V, [...Results, boolean | DcacheError]> {
+    this.accept('delete', options);
+    const condition = conditionOf(options);
+    return this.step({ type: 'delete', key: this.keyspace.key(key), condition }, ({ deleted }) => deleted);
   }
 
   /** Adds an increment. Its result is the new value. */
-  increment(key: Key, by: bigint | number = 1n): Transaction<V, [...Results, bigint | DcacheError]> {
-    return this.step({ type: 'increment', key: encodeKey(key), delta: toBigInteger(by) }, ({ value }) => value);
+  increment(
+    key: Key,
+    by: bigint | number = 1n,
+    options?: CallOptions,
+  ): Transaction<V, [...Results, bigint | DcacheError]> {
+    this.accept('increment', options);
+    return this.step({ type: 'increment', key: this.keyspace.key(key), delta: toBigInteger(by) }, ({ value }) => value);
   }
 
   /** Adds an append. Its result is the new length of the value in bytes. */
-  append(key: Key, value: V): Transaction<V, [...Results, number | DcacheError]> {
-    const request = { type: 'append', key: encodeKey(key), value: this.parts.encode(value) } as const;
+  append(key: Key, value: V, options?: CallOptions): Transaction<V, [...Results, number | DcacheError]> {
+    this.accept('append', options);
+    const request = { type: 'append', key: this.keyspace.key(key), value: this.keyspace.encode(value) } as const;
     return this.step(request, ({ valueBytes }) => valueBytes);
   }
 
   /** Adds an expire. Its result is whether the key existed. */
-  expire(key: Key, ttlMs: number): Transaction<V, [...Results, boolean | DcacheError]> {
-    return this.step(
-      { type: 'expire', key: encodeKey(key), lifetime: { type: 'ttl', ttlMs } },
-      ({ applied }) => applied,
-    );
+  expire(key: Key, ttlMs: number, options?: ExpireOptions): Transaction<V, [...Results, boolean | DcacheError]> {
+    this.accept('expire', options);
+    return this.step(expireRequest(this.keyspace.key(key), { type: 'ttl', ttlMs }, options), ({ applied }) => applied);
   }
 
   /**
@@ -110,15 +114,26 @@ export class Transaction<V, Results extends readonly unknown[] = [], Json = IfAn
    * MiB.
    */
   async execute(options?: CallOptions): Promise<Results | undefined> {
+    checkCallOptions('execute', options);
     const { seen: unchanged, steps } = this;
     const requests = steps.map(([request]) => request);
     const key = (requests[0] ?? unchanged[0])?.key;
     if (key === undefined)
       throw new DcacheError('INVALID_ARGUMENT', `a transaction has 1 to ${LIMITS.maxTransactionRequests} steps`);
-    const request = { type: 'transaction', key, unchanged, requests } as const;
-    const { replies } = await this.parts.requester.execute(request, options);
+    const request = { type: 'transaction', key, unchanged: [...unchanged], requests } as const;
+    const signals = [...new Set([options?.signal ?? [], ...this.signals].flat())];
+    const { timeoutMs = this.timeoutMs } = options ?? {};
+    const signal = signals.length > 1 ? AbortSignal.any(signals) : signals[0];
+    const { replies } = await this.requester.execute(request, { timeoutMs, signal });
     // The replies are in the order of the steps.
     return replies?.map((reply, i) => resultOf(reply, steps[i])) as unknown as Results | undefined;
+  }
+
+  private accept(method: Method, options: CallOptions = {}): void {
+    checkCallOptions(method, options);
+    const { signal, timeoutMs } = options;
+    if (signal) this.signals.add(signal);
+    if (timeoutMs !== undefined) this.timeoutMs = Math.min(this.timeoutMs ?? Infinity, checkTimeout(timeoutMs));
   }
 
   private step<Type extends KeyRequest['type'], Result>(

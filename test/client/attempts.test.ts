@@ -4,7 +4,7 @@ import { DcacheError } from '../../src/base/errors.js';
 import { DcacheClient } from '../../src/client/client.js';
 import type { DcacheClientOptions } from '../../src/client/options.js';
 import { encodeReply, encodeResolution, isRecordRequest } from '../../src/core/store/completions/completions.js';
-import type { KvReply, KvRequest } from '../../src/core/store/requests.js';
+import type { KvReply } from '../../src/core/store/requests.js';
 import { type Answer, FakeNode, mapAnswers } from '../support/fake-node.js';
 import { eccTopology, raftTopology } from '../support/topology.js';
 import { MAX_WAIT_MS } from '../support/until.js';
@@ -62,25 +62,14 @@ test('requests leave a node that responds but is cut off from its cluster', asyn
   expect(await Promise.all([client.set('a', '1'), client.get('b')])).toMatchObject([{ applied: true }, undefined]);
 });
 
-test('unrecorded writes are fenced newest first, and sent again in order under new IDs', async () => {
+test('an unrecorded write is fenced and sent again under a new ID, before the next write to its key', async () => {
   const { first, second, client, lose, connect } = await start(unrecorded);
   await connect();
-  await lose(...['1', '2', '3'].map((value) => client.set('a', value)));
-  expect(second.received.filter(isRecordRequest).map(({ writeId }) => writeId?.sequence)).toEqual([2, 1, 0]);
-  expect(valuesAt(second)).toEqual(['1', '2', '3']);
+  await Promise.all([lose(client.set('a', '1')), client.set('a', '2')]);
+  expect(actionsAt(second)).toEqual(['resolve', 'execute', 'execute']);
+  expect(valuesAt(second)).toEqual(['1', '2']);
   const writes = [...first.received, ...second.received].filter(({ type }) => type === 'set');
-  expect(new Set(writes.map(({ writeId }) => `${writeId?.stream} ${writeId?.sequence}`)).size).toBe(6);
-});
-
-test('a write is not retried after a later write to its key has been applied', async () => {
-  const resolution = ({ writeId }: KvRequest): KvReply => (writeId?.sequence === 0 ? unrecorded() : recorded(DONE));
-  const { second, client, lose, connect } = await start(resolution);
-  await connect();
-  expect(await lose(client.set('a', '1'), client.set('a', '2'))).toMatchObject([
-    { outcome: 'not-done' },
-    { version: 77 },
-  ]);
-  expect(valuesAt(second)).toEqual([]);
+  expect(new Set(writes.map(({ writeId }) => `${writeId?.stream} ${writeId?.sequence}`)).size).toBe(3);
 });
 
 test('a write to a new leader waits for an earlier one at the old leader', async () => {

@@ -52,5 +52,7 @@ test('the listeners of a client are called until they are removed', async () => 
 
 test('an unknown event is rejected by name', () => {
   const client: { on(event: string, listener: () => void): unknown } = new DcacheClient();
-  expect(() => client.on('lost', () => undefined)).toThrow('there is no event "lost"; the only event is "loss"');
+  expect(() => client.on('lost', () => undefined)).toThrow(
+    'there is no event "lost"; the events are connect, disconnect, error, loss',
+  );
 });

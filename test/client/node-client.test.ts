@@ -1,9 +1,11 @@
 /** Tests the two transports from a client to a node: the link and the Session. */
 import { afterEach, expect, test, vi } from 'vitest';
 import { NodeClient } from '../../src/client/node-client.js';
+import { CallOrder } from '../../src/client/order/call-order.js';
 import { ALWAYS, NO_EXPIRY, type KvReply, type KvRequest } from '../../src/core/store/requests.js';
 import { FirstClusterPin } from '../../src/net/grpc/cluster-pin.js';
 import { type Dialer, PLAIN } from '../../src/net/security/dialer.js';
+import { realScheduler } from '../../src/platform/system/real-timers.js';
 import { FakeNode, mapAnswers } from '../support/fake-node.js';
 import { raftTopology } from '../support/topology.js';
 import { waitFor } from '../support/wait-for.js';
@@ -108,6 +110,11 @@ test('requests for one key arrive in order, whichever transport they use', async
   const scenario = await open(({ type }) => (type === 'get' ? MISS : DONE));
   await link(scenario);
   const { client, node } = scenario;
+  const order = new CallOrder({
+    scheduler: realScheduler,
+    batchSupport: () => 'none',
+    send: ({ request, timeoutMs, onSettled }) => client.send(request, timeoutMs, undefined, onSettled, onSettled),
+  });
   // Replies arrive in bursts, so that a request is always in flight.
   node.answer = (request) => {
     return new Promise((resolve) => waiting.push(() => resolve(request.type === 'get' ? MISS : DONE)));
@@ -117,13 +124,15 @@ test('requests for one key arrive in order, whichever transport they use', async
   }, 1);
   cleanups.push(() => clearInterval(answering));
   const from = node.received.length;
-  const replies: Promise<KvReply>[] = [];
+  const replies: Promise<unknown>[] = [];
   let random = 12_345;
   const upTo = (max: number): number => (random = (random * 48_271) % 2_147_483_647) % max;
   for (let i = 0; i < 3_000; i++) {
     const key = `key ${upTo(6)}`;
     const request = upTo(10) === 0 ? set(key, `${i}`, true) : set(key, `${i}`);
-    replies.push(ask(client, request));
+    replies.push(
+      new Promise((onSettled) => order.submit({ request, timeoutMs: 30_000, signal: undefined, onSettled })),
+    );
     if (upTo(12) === 0) await Promise.all(replies);
     else if (upTo(4) === 0) await replies[upTo(replies.length)];
   }

@@ -6,7 +6,6 @@ import type { Dialer } from '../../net/security/dialer.js';
 import { onAbort } from '../../platform/system/abort-listeners.js';
 import { clearTimeout, nowMs, setTimeout } from '../../platform/system/real-timers.js';
 import type { Found } from '../../service/near/messages.js';
-import { checkCallOptions } from '../option-names.js';
 import { type CallOptions, checkTimeout, encodeKey, type Key } from '../options.js';
 import type { Requester } from '../requester.js';
 import type { Copy } from './copies.js';
@@ -153,10 +152,9 @@ function after<Answer>(pause: Promise<void>, answer: Answer): Promise<Answer> {
 }
 
 /**
- * Validates the options and checks for cancellation, so that a read behaves the same whether or not its key is cached.
+ * Validates the timeout and checks for cancellation, so that a read behaves the same whether or not its key is cached.
  */
 function isWanted(options: CallOptions): boolean {
-  checkCallOptions('get', options);
   if (options.timeoutMs !== undefined) checkTimeout(options.timeoutMs);
   return options.signal?.aborted !== true;
 }

@@ -7,7 +7,7 @@ const VALUE = 'x'.repeat(4_000);
 const LIMITS = { ecc: minMemoryLimitBytes({ ...ECC.code, layout: ECC.layout }) + 768 * 1024, raft: 1024 ** 2 };
 const keyOf = (i: number): string => `${A}${i}`;
 
-function inBothModes(name: string, steps: Steps): Record<string, Scenario> {
+export function evictingInBothModes(name: string, steps: Steps): Record<string, Scenario> {
   const thenFlush: Steps = async (sim) => {
     await steps(sim);
     await sim.ask(sim.primary(A), { type: 'flush' });
@@ -26,9 +26,10 @@ async function countKeys(sim: Director): Promise<number> {
 }
 
 /** Writes until a key is evicted, and returns the keys that are left. The first of them are evicted next. */
-async function fill(sim: Director): Promise<readonly string[]> {
+export async function fillCache(sim: Director): Promise<readonly string[]> {
+  const others = await countKeys(sim);
   let count = 0;
-  while ((await countKeys(sim)) === count)
+  while ((await countKeys(sim)) === others + count)
     await sim.ask(sim.primary(A), { ...setOf(keyOf(count++), VALUE), lifetime: { type: 'ttl', ttlMs: 1e6 } });
   await sim.pass(2_000);
   const keys = Array.from({ length: count }, (_, i) => keyOf(i));
@@ -39,8 +40,8 @@ async function fill(sim: Director): Promise<readonly string[]> {
 const copies = (keys: readonly string[]): string[] => keys.map((key) => `copy ${key} ${key}copy`);
 
 export const EVICTION_SCENARIOS: Record<string, Scenario> = {
-  ...inBothModes('a batch copies the keys that would be evicted next', async (sim) => {
-    const keys = await fill(sim);
+  ...evictingInBothModes('a batch copies the keys that would be evicted next', async (sim) => {
+    const keys = await fillCache(sim);
     const sources = keys.slice(0, keys.length / 12);
     sim.expect(
       'the batch commits',
@@ -50,15 +51,15 @@ export const EVICTION_SCENARIOS: Record<string, Scenario> = {
     sim.expect('I80 a: its sources stay', await sim.exec(`exists ${sources.join(' ')}`), [sources.length]);
   }),
 
-  ...inBothModes('a batch does not fit beside its own keys', async (sim) => {
-    const keys = await fill(sim);
+  ...evictingInBothModes('a batch does not fit beside its own keys', async (sim) => {
+    const keys = await fillCache(sim);
     sim.expect('the batch is refused', (await sim.stage(...copies(keys.slice(0, 0.85 * keys.length)))) === undefined);
     await sim.pass(2_000);
     sim.expect('I80 b: a refused batch evicts nothing', await countKeys(sim), keys.length);
   }),
 
-  ...inBothModes('a write extends the key that would be evicted next', async (sim) => {
-    const key = Buffer.from((await fill(sim))[0] ?? '');
+  ...evictingInBothModes('a write extends the key that would be evicted next', async (sim) => {
+    const key = Buffer.from((await fillCache(sim))[0] ?? '');
     const reply = await sim.ask(sim.primary(A), {
       type: 'transaction',
       key,

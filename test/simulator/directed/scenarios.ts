@@ -1,5 +1,6 @@
 /** Lists the directed scenarios by name. */
 import { BACKUP_SCENARIOS } from './backup-scenarios.js';
+import { CLIENT_ORDER_SCENARIOS } from './client-order-scenarios.js';
 import { COMMIT_SCENARIOS } from './commit-scenarios.js';
 import { COMPRESSION_SCENARIOS } from './compression-scenarios.js';
 import type { Scenario } from './director.js';
@@ -30,6 +31,7 @@ export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
     ...OPTIMISTIC_SCENARIOS,
     ...COMMIT_SCENARIOS,
     ...EXACTLY_ONCE_SCENARIOS,
+    ...CLIENT_ORDER_SCENARIOS,
     ...STAGED_SCENARIOS,
     ...RESERVATION_SCENARIOS,
     ...LEASE_SCENARIOS,

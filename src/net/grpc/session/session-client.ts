@@ -82,6 +82,8 @@ export class SessionClient {
   readonly address: string;
   /** If set, requests with IDs wait for the node's first message, and this decides whether each ID is sent. */
   negotiateId: ((request: KvRequest, id: WriteId) => boolean) | undefined;
+  /** Called when the node first responds on a stream, and when that stream ends. */
+  onConnectionChange: ((isConnected: boolean) => void) | undefined;
   /** The number of connect timeouts that a connection outlasts once the peer's kernel has accepted it. */
   keptTimeouts = 0;
   private readonly calls = new RpcChannel<PendingCall>({
@@ -242,6 +244,7 @@ export class SessionClient {
   /** Fails the requests in flight and closes the connection. */
   close(): void {
     this.closed = true;
+    if (this.hasResponded) this.onConnectionChange?.(false);
     const { client, stream } = this;
     this.client = undefined;
     this.stream = undefined;
@@ -492,6 +495,7 @@ export class SessionClient {
   private onFirstResponse({ pieceBytes, forwardingPort, linkVersion }: SessionResponse): void {
     this.pieceBytes = pieceBytes;
     this.linkVersion = linkVersion;
+    this.onConnectionChange?.(true);
     const { nodeId = '', address: dataAddress = '' } = forwardingPort ?? {};
     if (isNodeId(nodeId)) this.peer = { nodeId, dataAddress };
     if (this.largeQueue.length > 0) this.flushLater();
@@ -534,6 +538,7 @@ export class SessionClient {
 
   private dropStream(stream: Stream, errorFor: (open: PendingCall) => DcacheError): void {
     if (this.stream !== stream) return;
+    if (this.hasResponded) this.onConnectionChange?.(false);
     this.stream = undefined;
     this.grants = [];
     this.givenUp = [];

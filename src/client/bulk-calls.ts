@@ -1,0 +1,129 @@
+/**
+ * Implements the calls that cover more keys than may be in flight. They keep call order without delaying later calls:
+ * if one of those needs a key, the write to that key is submitted just before it (order/call-order.ts).
+ */
+import { EMPTY_BYTES, fromLatin1, toLatin1 } from '../base/bytes.js';
+import { asDcacheError, DcacheError } from '../base/errors.js';
+import { LIMITS } from '../base/limits.js';
+import { ALWAYS } from '../core/store/requests.js';
+import { CallDeadline, forEachKey, MAX_CONCURRENCY } from './multi-key.js';
+import type { CallOptions, Key } from './options.js';
+import type { BulkCall } from './order/call-order.js';
+import type { Requester } from './requester.js';
+
+export interface EachWrite<Item, Result> {
+  readonly createsKeys: boolean;
+  /** Returns the key with the client's prefix, or undefined for an invalid item, which `write` refuses. */
+  keyOf(item: Item): Key | undefined;
+  /** Submits its request before it returns. */
+  write(item: Item, bulk?: BulkCall): Promise<Result>;
+}
+
+/** Works like `forEachKey`, for writes. */
+export function writeEach<Item, Result>(
+  requester: Requester,
+  items: readonly Item[],
+  each: EachWrite<Item, Result>,
+): Promise<Result[]> {
+  if (items.length <= MAX_CONCURRENCY) return forEachKey(items, (item) => each.write(item));
+  const expedited = new Map<number, Promise<Result>>();
+  let started = 0;
+  /** It is built only if another call is made meanwhile. */
+  let byName: Map<string, [number, Item][]> | undefined;
+  const expedite = (name: string, bulk: BulkCall): void => {
+    byName ??= indexByName(items, started, each);
+    for (const [position, item] of byName.get(name) ?? []) {
+      if (position < started) continue;
+      const result = each.write(item, bulk);
+      // A failure is reported when its position is reached.
+      result.catch(asDcacheError);
+      expedited.set(position, result);
+    }
+    byName.delete(name);
+  };
+  return requester.executeBulk({ createsKeys: each.createsKeys, expedite }, (bulk) =>
+    forEachKey(items, (item) => expedited.get(started++) ?? each.write(item, bulk)),
+  );
+}
+
+function indexByName<Item>(
+  items: readonly Item[],
+  from: number,
+  each: EachWrite<Item, unknown>,
+): Map<string, [number, Item][]> {
+  const byName = new Map<string, [number, Item][]>();
+  for (const [position, item] of items.entries()) {
+    const key = position < from ? undefined : each.keyOf(item);
+    if (key === undefined) continue;
+    const isAscii = typeof key === 'string' && Buffer.byteLength(key) === key.length;
+    const name = isAscii ? key : toLatin1(Buffer.from(key));
+    const others = byName.get(name);
+    if (others === undefined) byName.set(name, [[position, item]]);
+    else others.push([position, item]);
+  }
+  return byName;
+}
+
+async function* pagesOfKeys(
+  requester: Requester,
+  prefix: Uint8Array,
+  time: CallDeadline<CallOptions>,
+  bulk?: BulkCall,
+): AsyncGenerator<Uint8Array[]> {
+  let cursor = EMPTY_BYTES;
+  do {
+    const request = { type: 'scan', prefix, cursor, limit: LIMITS.defaultScanPage, withValues: false } as const;
+    const page = await time.run((rest) => requester.execute(request, rest, bulk));
+    yield page.entries.map(({ key }) => key);
+    cursor = page.cursor;
+  } while (cursor.length > 0);
+}
+
+export async function countPrefix(requester: Requester, prefix: Uint8Array, options: CallOptions): Promise<number> {
+  let count = 0;
+  for await (const keys of pagesOfKeys(requester, prefix, new CallDeadline(options, requester.timeoutMs)))
+    count += keys.length;
+  return count;
+}
+
+/** Deletes the keys with a prefix one by one, and returns their number. */
+export function flushPrefix(requester: Requester, prefix: Uint8Array, options: CallOptions): Promise<number> {
+  const time = new CallDeadline(options, requester.timeoutMs);
+  const start = toLatin1(prefix);
+  /** The scan must skip these keys, which later calls may have set again. */
+  const expedited = new Set<string>();
+  const deletes: Promise<unknown>[] = [];
+  let isScanning = true;
+  let removed = 0;
+  let failure: DcacheError | undefined;
+  const onFailure = (error: unknown): void => {
+    if (failure?.outcome !== 'unknown') failure = asDcacheError(error);
+  };
+  const remove = (key: Uint8Array, bulk: BulkCall): void => {
+    const reply = time.run((rest) => requester.execute({ type: 'delete', key, condition: ALWAYS }, rest, bulk));
+    deletes.push(reply.then(({ deleted }) => (removed += Number(deleted)), onFailure));
+  };
+  const expedite = (name: string, bulk: BulkCall): void => {
+    if (!isScanning || !name.startsWith(start) || expedited.has(name)) return;
+    expedited.add(name);
+    remove(fromLatin1(name), bulk);
+  };
+  const scan = async (bulk: BulkCall): Promise<void> => {
+    for await (const keys of pagesOfKeys(requester, prefix, time, bulk)) {
+      for (const key of keys) if (!expedited.has(toLatin1(key))) remove(key, bulk);
+      await Promise.all(deletes.splice(0));
+      if (failure !== undefined) return;
+    }
+  };
+  return requester.executeBulk({ createsKeys: false, expedite }, async (bulk) => {
+    // The scan might miss the keys that earlier calls are about to create.
+    for (const name of requester.busyNames()) expedite(name, bulk);
+    await scan(bulk).catch(onFailure);
+    isScanning = false;
+    await Promise.all(deletes);
+    if (failure === undefined) return removed;
+    if (removed === 0) throw failure;
+    const message = `the flush stopped after ${removed} keys, and can be repeated: ${failure.message}`;
+    throw new DcacheError('OUTCOME_UNKNOWN', message, { cause: failure });
+  });
+}

@@ -1,0 +1,68 @@
+/** Applies a client's key prefix, default TTL and codec to the arguments and results of its calls. */
+import { asDcacheError, DcacheError } from '../base/errors.js';
+import type { Lifetime } from '../core/store/requests.js';
+import { type Codec, decodeReply } from './codec.js';
+import { type CheckedClientOptions, encodeKey, type Key, lifetimeOf, type SetOptions } from './options.js';
+
+export class Keyspace<V> {
+  private readonly codec: Codec<V>;
+  private readonly prefix: string;
+  private readonly prefixBytes: Uint8Array;
+  private readonly defaultTtlMs: number | undefined;
+
+  constructor(codec: Codec<V>, { keyPrefix, defaultTtlMs }: CheckedClientOptions) {
+    this.codec = codec;
+    this.prefix = keyPrefix;
+    this.prefixBytes = encodeKey(keyPrefix);
+    this.defaultTtlMs = defaultTtlMs;
+  }
+
+  withPrefix(key: Key): Key {
+    if (this.prefix === '') return key;
+    return typeof key === 'string' ? this.prefix + key : Buffer.concat([this.prefixBytes, encodeKey(key)]);
+  }
+
+  /** Returns undefined for anything but a key. */
+  tryWithPrefix(key: unknown): Key | undefined {
+    return typeof key === 'string' || key instanceof Uint8Array ? this.withPrefix(key) : undefined;
+  }
+
+  withoutPrefix(stored: Uint8Array): Uint8Array {
+    return stored.subarray(this.prefixBytes.length);
+  }
+
+  /** Returns a key as the cluster stores it. */
+  key(key: Key): Uint8Array {
+    return encodeKey(this.withPrefix(key));
+  }
+
+  /** Returns what the stored keys of a scan, count or flush begin with. */
+  prefixOf({ prefix = '' }: { readonly prefix?: Key | undefined }): Uint8Array {
+    return this.key(prefix);
+  }
+
+  lifetimeOf(options: SetOptions): Lifetime {
+    return lifetimeOf(options, this.defaultTtlMs);
+  }
+
+  readonly encode = (value: V): Uint8Array => {
+    try {
+      return this.codec.encode(value);
+    } catch (cause) {
+      if (cause instanceof DcacheError) throw cause;
+      throw new DcacheError('INVALID_ARGUMENT', `the value cannot be encoded: ${asDcacheError(cause).message}`, {
+        cause,
+      });
+    }
+  };
+
+  /** Takes ownership of `bytes`. */
+  readonly decode = (bytes: Uint8Array): V => {
+    try {
+      return decodeReply(this.codec, bytes);
+    } catch (cause) {
+      const reason = asDcacheError(cause).message;
+      throw new DcacheError('VALUE_UNREADABLE', `the value exists but cannot be decoded: ${reason}`, { cause });
+    }
+  };
+}
