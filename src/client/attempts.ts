@@ -77,13 +77,10 @@ export class Attempts<Call extends Attempted> {
    * Fences the abandoned writes that could take effect after a call's own. Returns undefined if there are none. The
    * promise has the error that keeps the call from being sent, if any.
    */
-  fenceBefore(call: Call): Promise<DcacheError | undefined> | undefined {
-    const { request, signal } = call;
-    if (this.abandoned.isEmpty || !('key' in request) || !mayChange(request)) return undefined;
-    const fences = this.abandoned.before(request.key, nowMs()).map(async (write) => {
-      decodeResolution(
-        await this.deps.execute(recordRequest('resolve', write.id, write.key), this.deps.leftMs(call), signal),
-      );
+  fenceBefore({ request, signal }: Attempted, timeoutMs: number): Promise<DcacheError | undefined> | undefined {
+    if (this.abandoned.isEmpty || !mayChange(request)) return undefined;
+    const fences = this.abandoned.before('key' in request ? request.key : undefined, nowMs()).map(async (write) => {
+      decodeResolution(await this.deps.execute(recordRequest('resolve', write.id, write.key), timeoutMs, signal));
       this.abandoned.onFenced(write);
     });
     if (fences.length === 0) return undefined;

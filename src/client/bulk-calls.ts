@@ -1,6 +1,6 @@
 /**
  * Implements the calls that cover more keys than may be in flight. They keep call order without delaying later calls:
- * if one of those needs a key, the write to that key is submitted just before it (order/call-order.ts).
+ * if one of those needs a key, the request for that key is submitted just before it (order/call-order.ts).
  */
 import { EMPTY_BYTES, fromLatin1, toLatin1 } from '../base/bytes.js';
 import { asDcacheError, DcacheError } from '../base/errors.js';
@@ -11,21 +11,21 @@ import type { CallOptions, Key } from './options.js';
 import type { BulkCall } from './order/call-order.js';
 import type { Requester } from './requester.js';
 
-export interface EachWrite<Item, Result> {
+export interface EachKey<Item, Result> {
   readonly createsKeys: boolean;
-  /** Returns the key with the client's prefix, or undefined for an invalid item, which `write` refuses. */
+  /** Returns the key with the client's prefix, or undefined for an invalid item, which `submit` refuses. */
   keyOf(item: Item): Key | undefined;
   /** Submits its request before it returns. */
-  write(item: Item, bulk?: BulkCall): Promise<Result>;
+  submit(item: Item, bulk?: BulkCall): Promise<Result>;
 }
 
-/** Works like `forEachKey`, for writes. */
-export function writeEach<Item, Result>(
+/** Works like `forEachKey`, and keeps the call's position for all its keys. */
+export function submitEach<Item, Result>(
   requester: Requester,
   items: readonly Item[],
-  each: EachWrite<Item, Result>,
+  each: EachKey<Item, Result>,
 ): Promise<Result[]> {
-  if (items.length <= MAX_CONCURRENCY) return forEachKey(items, (item) => each.write(item));
+  if (items.length <= MAX_CONCURRENCY) return forEachKey(items, (item) => each.submit(item));
   const expedited = new Map<number, Promise<Result>>();
   let started = 0;
   /** It is built only if another call is made meanwhile. */
@@ -34,7 +34,7 @@ export function writeEach<Item, Result>(
     byName ??= indexByName(items, started, each);
     for (const [position, item] of byName.get(name) ?? []) {
       if (position < started) continue;
-      const result = each.write(item, bulk);
+      const result = each.submit(item, bulk);
       // A failure is reported when its position is reached.
       result.catch(asDcacheError);
       expedited.set(position, result);
@@ -42,14 +42,14 @@ export function writeEach<Item, Result>(
     byName.delete(name);
   };
   return requester.executeBulk({ createsKeys: each.createsKeys, expedite }, (bulk) =>
-    forEachKey(items, (item) => expedited.get(started++) ?? each.write(item, bulk)),
+    forEachKey(items, (item) => expedited.get(started++) ?? each.submit(item, bulk)),
   );
 }
 
 function indexByName<Item>(
   items: readonly Item[],
   from: number,
-  each: EachWrite<Item, unknown>,
+  each: EachKey<Item, unknown>,
 ): Map<string, [number, Item][]> {
   const byName = new Map<string, [number, Item][]>();
   for (const [position, item] of items.entries()) {
@@ -109,6 +109,7 @@ export function flushPrefix(requester: Requester, prefix: Uint8Array, options: C
     remove(fromLatin1(name), bulk);
   };
   const scan = async (bulk: BulkCall): Promise<void> => {
+    await time.run((rest) => requester.fenceAll(rest));
     for await (const keys of pagesOfKeys(requester, prefix, time, bulk)) {
       for (const key of keys) if (!expedited.has(toLatin1(key))) remove(key, bulk);
       await Promise.all(deletes.splice(0));

@@ -12,14 +12,14 @@ import { EMPTY_BYTES } from '../base/bytes.js';
 import { DcacheError } from '../base/errors.js';
 import type { RequestOf } from '../core/store/operations/command.js';
 import { ALWAYS, NO_EXPIRY } from '../core/store/requests.js';
-import { countPrefix, flushPrefix, writeEach } from './bulk-calls.js';
+import { countPrefix, flushPrefix, submitEach } from './bulk-calls.js';
 import { ClientChannels, listenerOf } from './channels.js';
 import { bufferCodec, type Codec, decodeReply, kindOf, stringCodec } from './codec.js';
 import { type ClientEvents, type EventListener, Events } from './events.js';
 import { GetOrSet } from './get-or-set.js';
 import type { IfAnyJson, Typed } from './json-types.js';
 import { Keyspace } from './keyspace.js';
-import { CallDeadline, forEachKey } from './multi-key.js';
+import { CallDeadline } from './multi-key.js';
 import type { NearStatistics } from './near/near-cache.js';
 import { NearReads } from './near/near-reads.js';
 import { checkCallOptions } from './option-names.js';
@@ -344,7 +344,11 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
   async mget(keys: Iterable<Key>, options?: CallOptions): Promise<(V | undefined)[]> {
     checkCallOptions('read', options);
     const time = new CallDeadline(options, this.requester.timeoutMs);
-    return forEachKey(listOf('keys', keys), (key) => time.run((rest) => this.get(key, rest)));
+    return submitEach(this.requester, listOf('keys', keys), {
+      createsKeys: false,
+      keyOf: (key) => this.keyspace.tryWithPrefix(key),
+      submit: (key, bulk) => time.run((rest) => this.read(key, rest, bulk)),
+    });
   }
 
   /**
@@ -360,10 +364,10 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
   ): Promise<number[]> {
     checkCallOptions('mset', options);
     const time = new CallDeadline(options, this.requester.timeoutMs);
-    return writeEach(this.requester, listOf('entries', entries), {
+    return submitEach(this.requester, listOf('entries', entries), {
       createsKeys: true,
       keyOf: (entry) => this.keyspace.tryWithPrefix(entry?.[0]),
-      write: async ([key, value], bulk) => {
+      submit: async ([key, value], bulk) => {
         const request = this.setRequest(key, value as V, options);
         return (await time.run((rest) => this.requester.execute(request, rest, bulk))).version;
       },
@@ -377,10 +381,10 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
   async mdel(keys: Iterable<Key>, options?: DeleteOptions): Promise<boolean[]> {
     checkCallOptions('mdel', options);
     const time = new CallDeadline(options, this.requester.timeoutMs);
-    return writeEach(this.requester, listOf('keys', keys), {
+    return submitEach(this.requester, listOf('keys', keys), {
       createsKeys: false,
       keyOf: (key) => this.keyspace.tryWithPrefix(key),
-      write: async (key, bulk) => {
+      submit: async (key, bulk) => {
         const request = { type: 'delete', key: this.keyspace.key(key), condition: conditionOf(options ?? {}) } as const;
         return (await time.run((rest) => this.requester.execute(request, rest, bulk))).deleted;
       },
@@ -434,8 +438,9 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
   async flush(options: PrefixOptions = {}): Promise<number> {
     checkCallOptions('flush', options);
     const prefix = this.keyspace.prefixOf(options);
-    if (prefix.length > 0) return flushPrefix(this.requester, prefix, options);
-    return (await this.requester.execute({ type: 'flush' }, options)).removed;
+    if (prefix.length === 0) return (await this.requester.execute({ type: 'flush' }, options)).removed;
+    this.computed.onPrefixFlush(prefix);
+    return flushPrefix(this.requester, prefix, options);
   }
 
   /**

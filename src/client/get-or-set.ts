@@ -76,6 +76,7 @@ export class GetOrSet<V> {
     if (call.signal?.aborted === true) {
       return Promise.reject(abortError({ request: { type: 'get', key }, mayHaveApplied: false }));
     }
+    this.requester.expedite(key);
     const inProgress = this.computations.get(toLatin1(key))?.at(-1);
     const mayWait = inProgress !== undefined && !inProgress.isAbandoned;
     return mayWait ? this.waitFor(inProgress, request) : this.begin(request);
@@ -91,6 +92,12 @@ export class GetOrSet<V> {
     if (request.type === 'transaction') request.requests.forEach((part) => this.onRequest(part));
     else if ('key' in request) this.invalidate(toLatin1(request.key));
     else for (const name of [...this.computations.keys()]) this.invalidate(name);
+  }
+
+  /** A flush of a prefix sends no request for a key that is missing, as those being computed are. */
+  onPrefixFlush(prefix: Uint8Array): void {
+    const start = toLatin1(prefix);
+    for (const name of this.computations.keys()) if (name.startsWith(start)) this.invalidate(name);
   }
 
   private invalidate(name: string): void {

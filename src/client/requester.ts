@@ -5,6 +5,7 @@
  * (attempts.ts), only reads are retried, since a write could reappear after another client's later write.
  */
 import { Backoff } from '../base/backoff.js';
+import { toLatin1 } from '../base/bytes.js';
 import { DcacheError, UnsafeAddress } from '../base/errors.js';
 import { checkRequest } from '../core/store/operations/commands.js';
 import { type KvReply, type KvRequest, mayChange } from '../core/store/requests.js';
@@ -16,7 +17,7 @@ import { Attempts } from './attempts.js';
 import { Connections } from './connections.js';
 import type { Events } from './events.js';
 import type { NodeClient } from './node-client.js';
-import { type CallOptions, type CheckedClientOptions, checkTimeout } from './options.js';
+import { type CallOptions, type CheckedClientOptions, checkTimeout, encodeKey, type Key } from './options.js';
 import { type CallOutcome, mismatchError } from './order/batches.js';
 import { type BulkCall, CallOrder, type Submission } from './order/call-order.js';
 import { isTracing, traced } from './tracing.js';
@@ -129,23 +130,31 @@ export class Requester {
     });
   }
 
-  /** Runs a call that writes many keys. `work` passes its argument to `execute` with each request. */
+  /** Runs a call with many keys. `work` passes its argument to `execute` with each request. */
   async executeBulk<Result>(
     options: Omit<BulkCall, 'serial'>,
     work: (bulk: BulkCall) => Promise<Result>,
   ): Promise<Result> {
     this.checkOpen();
-    // Local copies and computations cannot tell which keys are still to be written.
-    const onComplete = this.onRequest({ type: 'flush' });
     const bulk = this.order.beginBulk(options);
     this.inProgress++;
     try {
       return await work(bulk);
     } finally {
       this.order.endBulk(bulk);
-      onComplete?.();
       this.onEnded();
     }
+  }
+
+  /** Submits the writes that bulk calls still owe a key. Call it before answering from a local copy or computation. */
+  expedite(key: Key): void {
+    if (this.order.hasBulkCalls) this.order.expedite(toLatin1(encodeKey(key)));
+  }
+
+  /** Resolves once no write with an unknown outcome can take effect any more. */
+  async fenceAll({ timeoutMs = this.timeoutMs, signal }: CallOptions = {}): Promise<void> {
+    const error = await this.attempts.fenceBefore({ request: { type: 'flush' }, signal }, timeoutMs);
+    if (error !== undefined) throw error;
   }
 
   /** Returns the keys that have unfinished calls, in Latin-1. */
@@ -175,7 +184,7 @@ export class Requester {
   }
 
   private send(work: Work, timeoutMs = leftMs(work)): void {
-    const fencing = this.attempts.fenceBefore(work);
+    const fencing = this.attempts.fenceBefore(work, timeoutMs);
     if (fencing === undefined) return this.attempts.send(work, this.connections.sessionFor(work.request), timeoutMs);
     void fencing.then((error) =>
       error

@@ -36,9 +36,11 @@ export class Transaction<V, Results extends readonly unknown[] = [], Json = IfAn
   private readonly keyspace: Keyspace<V>;
   private readonly seen: SeenKey[] = [];
   private readonly steps: Step[] = [];
-  /** The signals and the shortest timeout of the steps, which apply to the whole transaction. */
+  /** The signals of the steps, each of which aborts the whole transaction. */
   private readonly signals = new Set<AbortSignal>();
+  /** The shortest timeout of a step, which applies unless `execute` has one. */
   private timeoutMs: number | undefined;
+  private readonly stepOptions = new Set<unknown>();
 
   constructor(requester: Requester, keyspace: Keyspace<V>) {
     this.requester = requester;
@@ -114,7 +116,8 @@ export class Transaction<V, Results extends readonly unknown[] = [], Json = IfAn
    * MiB.
    */
   async execute(options?: CallOptions): Promise<Results | undefined> {
-    checkCallOptions('execute', options);
+    // An object that a step has honoured may be passed again.
+    if (!this.stepOptions.has(options)) checkCallOptions('execute', options);
     const { seen: unchanged, steps } = this;
     const requests = steps.map(([request]) => request);
     const key = (requests[0] ?? unchanged[0])?.key;
@@ -131,6 +134,7 @@ export class Transaction<V, Results extends readonly unknown[] = [], Json = IfAn
 
   private accept(method: Method, options: CallOptions = {}): void {
     checkCallOptions(method, options);
+    this.stepOptions.add(options);
     const { signal, timeoutMs } = options;
     if (signal) this.signals.add(signal);
     if (timeoutMs !== undefined) this.timeoutMs = Math.min(this.timeoutMs ?? Infinity, checkTimeout(timeoutMs));

@@ -80,6 +80,8 @@ test('conditions and signals are honoured by every method that accepts them', as
       .delete('a')
       .execute({ nx: true } as object),
   ).rejects.toThrow('give it to a step');
+  const shared = { ttlMs: 5_000, timeoutMs: 60_000 };
+  expect(await client.transaction().set('b', '1', shared).execute(shared)).toEqual([true]);
   expect(await client.ttl('a')).toBe(5_000);
   expect(await client.getAndDelete('a', { ifVersion: version })).toBe('1');
 });

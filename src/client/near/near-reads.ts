@@ -61,6 +61,7 @@ export class NearReads<V> {
     shape: ToResult<V, Answer>,
     isOptional = false,
   ): Answer | Promise<Answer> {
+    this.deps.requester.expedite(key);
     const copy = options === undefined || isWanted(options) ? this.cache.find(key) : undefined;
     if (copy === undefined) return this.readRemote(key, options, shape, isOptional);
     const answer = shape(this.valueOf(copy), copy.version);

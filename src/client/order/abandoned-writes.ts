@@ -31,14 +31,14 @@ export class AbandonedWrites {
     return this.bySlot.size === 0;
   }
 
-  /** Returns the writes that must be fenced before a write to the key. */
-  before(key: Uint8Array, nowMs: number): readonly AbandonedWrite[] {
+  /** Returns the writes that must be fenced before a write to the key, or without one before a flush. */
+  before(key: Uint8Array | undefined, nowMs: number): readonly AbandonedWrite[] {
     // No node keeps a request for longer.
     for (const [slot, writes] of this.bySlot) {
       if (writes.some(({ atMs }) => nowMs - atMs < LIMITS.maxRequestTimeoutMs)) break;
       this.bySlot.delete(slot);
     }
-    return this.bySlot.get(slotOf(key)) ?? NO_ITEMS;
+    return key === undefined ? [...this.bySlot.values()].flat() : (this.bySlot.get(slotOf(key)) ?? NO_ITEMS);
   }
 
   onFenced(write: AbandonedWrite): void {

@@ -2,8 +2,8 @@
  * Makes one client's calls on a key take effect in call order (docs/internals/exactly-once.md, I98).
  *
  * A key has either one write or any number of reads in flight, so it does not matter in which order a node executes
- * requests. The other calls wait in the queues of their keys, and leave as a batch. A flush waits for all earlier
- * calls, and all later ones wait for it.
+ * requests. The other calls wait in the queues of their keys, and leave as a batch. A flush counts as a write to
+ * every key.
  */
 import { assert } from '../../base/assert.js';
 import { toLatin1 } from '../../base/bytes.js';
@@ -51,6 +51,8 @@ interface Call extends Submission, RpcCall {
   /** The number of its queues in which it is known to be next. */
   readyQueues: number;
   removeAbortListener: (() => void) | undefined;
+  /** Tells its batch that it has ended first. */
+  onLeft: (() => void) | undefined;
 }
 
 export class CallOrder {
@@ -83,8 +85,7 @@ export class CallOrder {
     const names = namesOf(request);
     if (names.length === 0 && request.type !== 'flush' && bulk === undefined) return this.deps.send(submission, false);
     const serial = bulk?.serial ?? this.nextSerial++;
-    for (const earlier of this.bulkCalls)
-      if (earlier.serial < serial) for (const name of names) earlier.expedite(name, earlier);
+    if (this.hasBulkCalls) for (const name of names) this.expedite(name, serial);
     const call: Call = {
       id: 0,
       sequence: 0,
@@ -100,12 +101,22 @@ export class CallOrder {
       maxBatch: Infinity,
       readyQueues: 0,
       removeAbortListener: undefined,
+      onLeft: undefined,
     };
     this.enqueue(call);
     this.advance();
     if (call.state !== 'waiting' && call.state !== 'batched') return;
     this.deadlines.add(call);
     call.removeAbortListener = signal && onAbort(signal, () => this.end(call, abortOf(call)));
+  }
+
+  get hasBulkCalls(): boolean {
+    return this.bulkCalls.length > 0;
+  }
+
+  /** Makes the bulk calls before `serial` submit their requests for a key. */
+  expedite(name: string, serial = Infinity): void {
+    for (const bulk of this.bulkCalls) if (bulk.serial < serial) bulk.expedite(name, bulk);
   }
 
   beginBulk(options: Omit<BulkCall, 'serial'>): BulkCall {
@@ -208,6 +219,7 @@ export class CallOrder {
     if (calls.length === 1) return this.sendAlone(first);
     assert('key' in first.request, 'a queued call has a key');
     const last = calls.reduce((a, b) => (a.deadlineMs > b.deadlineMs ? a : b));
+    const signal = signalOf(calls);
     const unlock = (): void => {
       for (const { queues } of calls) for (const each of queues) each.writers = undefined;
       for (const call of calls) this.markChanged(call);
@@ -218,13 +230,14 @@ export class CallOrder {
         this.onBatchFailed(calls, outcome);
         return unlock();
       }
+      queue.outage = undefined;
       const outcomes = batch.outcomesOf(outcome);
       calls.forEach((call, i) => this.settle(call, outcomes[i] ?? mismatchError()));
       // The callers' next calls then form one batch. Otherwise the first of them would leave alone.
       this.deps.scheduler.nextIteration(unlock);
     };
     const request = batch.toRequest(first.request.key);
-    this.deps.send({ request, timeoutMs: Math.max(1, this.leftMs(last)), signal: undefined, onSettled }, true);
+    this.deps.send({ request, timeoutMs: Math.max(1, this.leftMs(last)), signal, onSettled }, true);
   }
 
   /**
@@ -239,6 +252,7 @@ export class CallOrder {
       else if (call === remaining[0]) call.maxBatch = 1;
       call.state = 'waiting';
       call.readyQueues = 0;
+      call.onLeft = undefined;
       for (const queue of call.queues) queue.unshift(call);
     }
   }
@@ -252,6 +266,7 @@ export class CallOrder {
       for (const queue of call.queues) {
         if (isWrite(request)) queue.writers = undefined;
         else queue.readers--;
+        queue.outage = outcome instanceof DcacheError && outcome.retryable ? outcome : undefined;
       }
       this.end(call, outcome);
     };
@@ -270,7 +285,9 @@ export class CallOrder {
   }
 
   private end(call: Call, outcome: CallOutcome): void {
+    const wasBatched = call.state === 'batched';
     this.settle(call, outcome);
+    if (wasBatched) call.onLeft?.();
     this.advance();
   }
 
@@ -316,6 +333,18 @@ function lock(call: Call, batch: Call[]): void {
   batch.push(call);
 }
 
+/** Returns a signal that aborts a batch once all its calls have ended, if all of them can be aborted. */
+function signalOf(calls: readonly Call[]): AbortSignal | undefined {
+  if (calls.some(({ signal }) => signal === undefined)) return undefined;
+  const controller = new AbortController();
+  let left = calls.length;
+  const onLeft = (): void => {
+    if (--left === 0) controller.abort();
+  };
+  for (const call of calls) call.onLeft = onLeft;
+  return controller.signal;
+}
+
 function namesOf(request: KvRequest): readonly string[] {
   if (request.type !== 'transaction') return 'key' in request ? [toLatin1(request.key)] : NO_ITEMS;
   return [...new Set([...request.unchanged, ...request.requests].map(({ key }) => toLatin1(key)))];
@@ -325,8 +354,8 @@ function abortOf({ request, state }: Call): DcacheError {
   return abortError({ request, mayHaveApplied: state === 'batched' });
 }
 
-function timeoutOf({ request, state, timeoutMs }: Call): DcacheError {
+function timeoutOf({ request, state, timeoutMs, queues }: Call): DcacheError {
   if (state === 'batched') return timeoutError({ request, mayHaveApplied: true }, 'the cluster', timeoutMs);
   const reason = 'earlier calls of this client for the same keys are still in progress';
-  return new DcacheError('OVERLOADED', `not sent within ${timeoutMs} ms: ${reason}`);
+  return queues[0]?.outage ?? new DcacheError('OVERLOADED', `not sent within ${timeoutMs} ms: ${reason}`);
 }

@@ -1,3 +1,4 @@
+import type { DcacheError } from '../../base/errors.js';
 import { appended, inserted, NO_ITEMS } from '../../base/short-lists.js';
 
 /** The calls of one client for one key: those in flight, and behind them those that wait. */
@@ -7,6 +8,8 @@ export class KeyQueue<Call extends { readonly state: string }> {
   /** The calls of the write in flight. While there is one, `readers` is 0. */
   writers: readonly Call[] | undefined;
   readers = 0;
+  /** The transient error with which the latest request ended. It tells the calls that time out behind it why. */
+  outage: DcacheError | undefined;
   /** The waiting calls in call order, from `head` on. One that has been sent or has ended leaves when it is first. */
   private waiting: readonly Call[] = NO_ITEMS;
   private head = 0;

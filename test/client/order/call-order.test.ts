@@ -141,6 +141,26 @@ test('a batched call has its own timeout and signal, and is not sent again once 
   expect(fixture.outcomes[3]).toMatchObject({ value: 2n });
 });
 
+test('a batch is aborted with the last of its calls', () => {
+  const [fixture, controllers] = [new Fixture(), [new AbortController(), new AbortController()]];
+  fixture.submit(STEPS.increment(A));
+  for (const { signal } of controllers) fixture.submit(STEPS.increment(A), 10_000, signal);
+  fixture.answer();
+  for (const controller of controllers) {
+    expect(fixture.sent[0]?.signal?.aborted).toBe(false);
+    controller.abort();
+  }
+  expect(fixture.sent[0]?.signal?.aborted).toBe(true);
+});
+
+test('a call that times out behind a failed one reports the outage', () => {
+  const fixture = new Fixture();
+  for (let i = 0; i < 2; i++) fixture.submit(STEPS.increment(A), 50);
+  fixture.scheduler.hold(50);
+  fixture.answer(0, new DcacheError('NO_LEADER', 'no leader'));
+  expect(fixture.outcomes[1]).toMatchObject({ code: 'NO_LEADER' });
+});
+
 test('a batch with an unknown outcome repeats only its reads', () => {
   const fixture = new Fixture();
   for (const step of [STEPS.increment, STEPS.increment, STEPS.get]) fixture.submit(step(A));

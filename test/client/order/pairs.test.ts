@@ -97,6 +97,24 @@ test.each(['aborted', 'timed out'])(
   },
 );
 
+test.each([{}, { prefix: KEY }])('an aborted write cannot take effect after flush(%j)', async (options) => {
+  const store = await startStoreNode();
+  const [client, controller] = [store.connect(), new AbortController()];
+  const { arrived, release } = holdNext(store, isWrite);
+  void arrived.then(() => controller.abort());
+  await expect(client.set(KEY, 'old', { signal: controller.signal })).rejects.toMatchObject({ outcome: 'unknown' });
+  await client.flush(options);
+  release();
+  expect(await client.get(KEY)).toBeUndefined();
+});
+
+test('a flush of a prefix invalidates only the earlier computations of its keys', async () => {
+  const client = (await startStoreNode()).connect();
+  const compute = (key: string): Promise<string> => client.getOrSet(key, () => 'x');
+  await Promise.all([compute('a1'), compute('b'), client.flush({ prefix: 'a' }), compute('a2')]);
+  expect(await client.mget(['a1', 'b', 'a2'])).toEqual([undefined, 'x', 'x']);
+});
+
 test('calls with more keys than may be in flight keep their position', async () => {
   const client = (await startStoreNode()).connect();
   const keys = Array.from({ length: 1_500 }, (_, i) => `ké${i}`);
@@ -105,6 +123,7 @@ test('calls with more keys than may be in flight keep their position', async () 
   const results = await Promise.all([
     fill('1'),
     client.increment(last),
+    client.mget(keys).then((values) => values.filter(Boolean).length),
     client.mdel(keys.toReversed()).then((deleted) => deleted.filter(Boolean).length),
     client.get('ké0'),
     fill('5'),
@@ -114,6 +133,6 @@ test('calls with more keys than may be in flight keep their position', async () 
     client.flush(),
     client.increment(last),
   ]);
-  expect(results).toEqual([1_500, 2n, 1_500, undefined, 1_500, 1_500, 1n, 1_500, 1_500, 1n]);
+  expect(results).toEqual([1_500, 2n, 1_500, 1_500, undefined, 1_500, 1_500, 1n, 1_500, 1_500, 1n]);
   expect(await client.count()).toBe(1);
 });

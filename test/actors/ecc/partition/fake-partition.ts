@@ -84,6 +84,11 @@ export class FakePartition implements PrimaryPartition {
     this.lastIndex++;
   }
 
+  skipVersions(count: number): number {
+    this.lastIndex += count;
+    return this.nextVersion();
+  }
+
   nextVersion(): number {
     return this.lastIndex + 1;
   }
