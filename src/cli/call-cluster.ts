@@ -1,6 +1,8 @@
 /** Sends one request to a cluster, trying the endpoints in order until one replies. */
 import { DcacheError, UnsafeAddress, type ErrorCode } from '../base/errors.js';
-import type { Dialer } from '../net/security/dialer.js';
+import { UnresponsiveAddress } from '../net/grpc/channel.js';
+import { firstToConnect } from '../net/grpc/cluster-client.js';
+import { asLastResort, type Dialer } from '../net/security/dialer.js';
 import { parseDuration, splitEndpoints, type Connection } from './base-command.js';
 import { dialerOf } from './flags/credentials.js';
 import { portHint } from './hints/port-hint.js';
@@ -21,19 +23,24 @@ export async function callCluster<T>(
   const dialer = dialerOf(flags);
   const startedAtMs = performance.now();
   let rejection: DcacheError | undefined;
+  const isOnly = addresses.length === 1;
+  const slow: string[] = [];
   for (const address of addresses) {
     try {
-      return await ask(address, timeoutMs, dialer);
+      return await ask(address, timeoutMs, isOnly ? asLastResort(dialer) : dialer);
     } catch (error) {
       if (!(error instanceof DcacheError)) throw error;
       if (error.code === 'UNREACHABLE') {
         if (error instanceof UnsafeAddress) rejection ??= error;
+        if (error instanceof UnresponsiveAddress && !isOnly) slow.push(address);
         continue;
       }
       if (!FAILOVER_CODES.includes(error.code) || performance.now() - startedAtMs > timeoutMs) throw error;
       rejection = error;
     }
   }
+  const distant = rejection === undefined ? await firstToConnect(slow, timeoutMs, dialer) : undefined;
+  if (distant !== undefined) return ask(distant, timeoutMs, asLastResort(dialer));
   throw rejection ?? unreachableError(addresses);
 }
 

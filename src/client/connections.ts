@@ -11,13 +11,18 @@
  * point to it, since they may not have noticed the failure yet. Each further failure doubles that time, because an
  * address may be reachable only between nodes. Requests never wait for a node that another node points to: they switch
  * over once it is connected. The client leaves a home node that the cluster has excluded as slow in the same way.
+ *
+ * A distant node cannot be told from a paused one until its handshake completes. Requests therefore move on after a
+ * second while the handshake continues, and return if it is the first to complete.
  */
 import { parseAddress } from '../base/address.js';
 import { backoffDelayMs } from '../base/backoff.js';
 import type { DcacheError } from '../base/errors.js';
 import { partitionOfSlot, slotOf } from '../base/slots.js';
 import type { KvRequest } from '../core/store/requests.js';
+import { UnresponsiveAddress } from '../net/grpc/channel.js';
 import { FirstClusterPin } from '../net/grpc/cluster-pin.js';
+import { CONNECT_TIMEOUT_MS } from '../net/grpc/session/session-client.js';
 import type { Dialer } from '../net/security/dialer.js';
 import { nowMs, setTimeout } from '../platform/system/real-timers.js';
 import type { Topology } from '../service/topology.js';
@@ -32,8 +37,8 @@ const RETIRE_POLL_MS = 250;
 export class Connections {
   /** The addresses given by the caller. They are tried first and never forgotten. */
   private readonly seeds: readonly string[];
-  /** The seeds, followed by the addresses learned from nodes, without duplicates. */
-  private addresses: readonly string[];
+  /** The seeds, followed by the addresses learned from nodes, without duplicates. Callers only read it. */
+  addresses: readonly string[];
   /** The default node for requests that have no better target. It is one of `addresses` or the leader. */
   private home: string;
   /** The connections that requests are sent on, by address. */
@@ -42,6 +47,11 @@ export class Connections {
   private readonly retired = new Set<NodeClient>();
   /** The connections being established. Their requests take another route meanwhile. */
   private readonly connecting = new Set<NodeClient>();
+  /**
+   * The oldest handshake with each address that requests have left. A retry still opens a new connection, which a load
+   * balancer may direct to another node.
+   */
+  private readonly slow = new Map<string, NodeClient>();
   private readonly dialer: Dialer;
   private readonly pin = new FirstClusterPin();
   private readonly slots = new SlotTable();
@@ -97,7 +107,7 @@ export class Connections {
    * responded. Call it every `SILENCE.checkMs` while requests are in flight.
    */
   checkLiveness(): NodeClient[] {
-    const silent = [...this.sessions.values(), ...this.retired].filter((session) => session.checkSilence());
+    const silent = this.all.filter((session) => session.checkSilence());
     if (silent.length === 0 || this.count === 1) return [];
     for (const session of silent) this.failOver(session);
     const home = this.sessionTo(this.home);
@@ -129,7 +139,8 @@ export class Connections {
     if (this.sessions.get(address) !== failed) return; // Another request has already replaced the session.
     if (error?.code === 'UNREACHABLE') this.events.emit('error', error);
     this.failures.set(address, { atMs: nowMs(), count: (this.failures.get(address)?.count ?? 0) + 1 });
-    this.retire(failed);
+    if (failed.isHandshaking && !this.slow.has(address)) void this.setAside(failed);
+    else this.retire(failed);
     if (this.home === address) this.home = this.nextAfter(address);
   }
 
@@ -143,7 +154,45 @@ export class Connections {
 
   /** Closes all connections. Requests in flight fail. */
   close(): void {
-    for (const session of [...this.sessions.values(), ...this.retired]) session.close();
+    for (const session of this.all) session.close();
+  }
+
+  /** Learns the addresses of a cluster's nodes. Returns false if the client is pinned to another cluster. */
+  tryAdoptNodes({ clusterId, nodes }: Topology): boolean {
+    if (!this.pin.accepts(clusterId)) return false;
+    this.addresses = [...new Set([...this.seeds, ...nodes.filter((address) => parseAddress(address) !== undefined)])];
+    return true;
+  }
+
+  private get all(): NodeClient[] {
+    return [...this.sessions.values(), ...this.slow.values(), ...this.retired];
+  }
+
+  /** Takes a session out of use until its handshake completes. Never rejects. */
+  private async setAside(session: NodeClient): Promise<void> {
+    const { address } = session;
+    this.sessions.delete(address);
+    this.slow.set(address, session);
+    await session.prepare();
+    this.slow.delete(address);
+    const newer = this.sessions.get(address);
+    const home = this.sessions.get(this.home);
+    if (!session.isConnected || newer?.isConnected === true) return this.retire(session);
+    if (newer !== undefined) this.abandon(newer);
+    this.sessions.set(address, session);
+    this.failures.delete(address);
+    if (home?.isConnected !== true) {
+      this.home = address;
+      if (home !== undefined && home !== newer) this.abandon(home);
+    }
+    this.maybeMoveHome();
+    this.retireUnused();
+  }
+
+  /** Gives up a handshake that another has overtaken. Its requests are retried. */
+  private abandon(session: NodeClient): void {
+    this.retire(session);
+    session.withdraw(new UnresponsiveAddress(session.address, CONNECT_TIMEOUT_MS));
   }
 
   /** Connects the session in the background. Never rejects. */
@@ -165,7 +214,10 @@ export class Connections {
       this.pin,
       this.dialer,
     );
-    session.watch((isConnected) => this.events.emit(isConnected ? 'connect' : 'disconnect', { address }));
+    session.watch(
+      (isConnected) => this.events.emit(isConnected ? 'connect' : 'disconnect', { address }),
+      () => this.failOver(session),
+    );
     this.sessions.set(address, session);
     return session;
   }
@@ -176,12 +228,12 @@ export class Connections {
     // Cluster versions never decrease, but a node may be behind.
     if (topology.writeIds === true && this.batchSupport !== 'all')
       this.batchSupport = topology.stepVersions === true || topology.mode === 'raft' ? 'all' : 'unversioned';
-    const usable = topology.nodes.filter((address) => parseAddress(address) !== undefined);
-    this.addresses = [...new Set([...this.seeds, ...usable])];
+    this.tryAdoptNodes(topology);
     const isNewer = this.slots.update(topology);
     // Only the node in use is trusted about the leader, because another node may be out of date.
     if (source.address === this.home) {
-      this.leader = usable.includes(topology.leader) ? topology.leader : '';
+      const { leader, nodes } = topology;
+      this.leader = nodes.includes(leader) && this.addresses.includes(leader) ? leader : '';
       this.excluded = topology.excluded ?? [];
     }
     this.maybeMoveHome();
@@ -227,7 +279,7 @@ export class Connections {
 
   /** Closes the session once it is idle, because its requests in flight may still be answered. */
   private retire(session: NodeClient): void {
-    this.sessions.delete(session.address);
+    if (this.sessions.get(session.address) === session) this.sessions.delete(session.address);
     this.retired.add(session);
     const disconnect = (): void => {
       if (session.pending > 0) {

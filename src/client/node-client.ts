@@ -31,8 +31,13 @@ const BURST_MS = 5;
 const IDLE_TIMEOUT_MS = 2_000;
 /** The backoff between a link closing and the next attempt. It doubles while attempts fail. */
 const BACKOFF = { initialDelayMs: 1_000, maxDelayMs: 60_000 };
+/** The connect timeouts that a handshake outlasts even if no request has waited for it. */
+const KEPT_TIMEOUTS = 4;
 
-/** A node that owes a reply is probed after `probeAfter` checks without any, and is silent after `checks`. */
+/**
+ * A node that owes a reply is probed after `probeAfter` checks without any, and is silent after `checks` and a round
+ * trip.
+ */
 export const SILENCE = { checkMs: 100, probeAfter: 2, checks: 5 };
 
 /** A request and the callbacks of its caller. */
@@ -70,6 +75,8 @@ export class NodeClient {
   health: Health | undefined;
   private quietChecks = 0;
   private isProbing = false;
+  /** The latest deadline of the requests that have waited for a handshake. */
+  private handshakeUntilMs = 0;
 
   /** Takes the same arguments as `SessionClient`. */
   constructor(address: string, onTopology: (topology: Topology) => void, pin: ClusterPin, dialer: Dialer) {
@@ -82,14 +89,16 @@ export class NodeClient {
       onTopology(topology);
     };
     this.session = new SessionClient(address, adopt, undefined, pin, dialer);
+    this.session.keepsHandshake = (timeouts) => timeouts < KEPT_TIMEOUTS || nowMs() < this.handshakeUntilMs;
     this.session.negotiateId = (request, id) => {
       if (!this.acceptsIdOf(request)) this.omittedIds.add(id);
       return !this.omittedIds.has(id);
     };
   }
 
-  /** See `SessionClient.onConnectionChange`. */
-  watch(listener: (isConnected: boolean) => void): void {
+  /** See `SessionClient.onConnectionChange` and `onSlowHandshake`. */
+  watch(listener: (isConnected: boolean) => void, onSlowHandshake: () => void): void {
+    this.session.onSlowHandshake = onSlowHandshake;
     this.session.onConnectionChange = listener;
   }
 
@@ -115,7 +124,7 @@ export class NodeClient {
     if ((this.pending === 0 && !this.isProbing) || (!this.isConnected && this.acceptsWriteIds === undefined))
       this.quietChecks = 0;
     else if (++this.quietChecks >= SILENCE.probeAfter) this.probe();
-    return this.quietChecks >= SILENCE.checks;
+    return this.quietChecks >= SILENCE.checks + Math.floor(this.session.roundTripMs / SILENCE.checkMs);
   }
 
   /** Asks for a sign of life, which a node gives even while its requests wait. One that cannot serve counts as silent. */
@@ -130,6 +139,10 @@ export class NodeClient {
   /** Fails the requests that wait for the node's first response. */
   withdraw(error: DcacheError): void {
     if (!this.hasResponded) this.session.failWaiting(error);
+  }
+
+  get isHandshaking(): boolean {
+    return this.session.isHandshaking;
   }
 
   get hasResponded(): boolean {
@@ -218,6 +231,7 @@ export class NodeClient {
     const { request, timeoutMs, startedAtMs, signal, resolve, reject } = call;
     const leftMs = Math.ceil(timeoutMs - (nowMs() - startedAtMs));
     if (leftMs < 1) return reject(timeoutError({ request, mayHaveApplied: false }, this.address, timeoutMs));
+    if (!this.isConnected) this.handshakeUntilMs = Math.max(this.handshakeUntilMs, startedAtMs + timeoutMs);
     const onReply = (reply: KvReply): void => {
       this.quietChecks = 0;
       resolve(reply);

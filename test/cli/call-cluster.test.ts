@@ -3,9 +3,11 @@ import { expect, test } from 'vitest';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import { callCluster } from '../../src/cli/call-cluster.js';
 import { portHint } from '../../src/cli/hints/port-hint.js';
+import { UnresponsiveAddress } from '../../src/net/grpc/channel.js';
 import { ClientServer } from '../../src/net/grpc/client-server.js';
 import { addNode } from '../../src/net/grpc/cluster-client.js';
 import { FakeCache, NO_ADMIN } from '../support/fake-cache.js';
+import { heldPort } from '../support/held-port.js';
 
 /** Starts a fake node whose `add` the test implements. */
 async function startNode(
@@ -39,4 +41,16 @@ test.each([
   [['127.0.0.1:7101', 'n1:80'], ''],
 ])('of %j is reported as "%s"', (addresses, hint) => {
   expect(portHint(addresses)).toBe(hint);
+});
+
+test('if all endpoints miss the connect timeout, the first to complete a handshake gets the whole timeout', async () => {
+  const { server, address: distant } = await startNode(() => Promise.resolve());
+  const paused = await heldPort(distant);
+  for (const endpoints of [distant, `${paused.address},${distant}`]) {
+    const asked = await callCluster({ endpoints, timeout: '60s' }, (address, _, { isLastResort }) =>
+      isLastResort ? Promise.resolve(address) : Promise.reject(new UnresponsiveAddress(address, 2_000)),
+    );
+    expect(asked).toBe(distant);
+  }
+  await server.close(0);
 });

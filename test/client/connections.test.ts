@@ -5,8 +5,9 @@ import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { DcacheClient } from '../../src/client/client.js';
 import { NodeClient } from '../../src/client/node-client.js';
 import { FakeNode, mapAnswers } from '../support/fake-node.js';
+import { heldPort } from '../support/held-port.js';
 import { raftTopology } from '../support/topology.js';
-import { waitFor } from '../support/wait-for.js';
+import { LONG_TIMEOUT_MS, waitFor } from '../support/wait-for.js';
 
 const nodes: FakeNode[] = [];
 const clients: DcacheClient[] = [];
@@ -125,3 +126,18 @@ test('requests do not wait for an unreachable leader address, as behind forwarde
   for (const socket of sockets) socket.destroy();
   silent.close();
 });
+
+test.each([0, 1])(
+  'a request moves on from a slow handshake, and uses endpoint %i if that completes first',
+  async (first) => {
+    const node = await FakeNode.start(mapAnswers());
+    nodes.push(node);
+    const ports = [await heldPort(node.address), await heldPort(node.address)] as const;
+    const client = new DcacheClient({ endpoints: ports.map(({ address }) => address) });
+    clients.push(client);
+    const written = client.set('a', '1', { timeoutMs: LONG_TIMEOUT_MS });
+    await waitFor('the client tries the second endpoint', () => ports[1].accepted.length > 0);
+    ports[first]?.release();
+    expect(await written).toMatchObject({ applied: true });
+  },
+);

@@ -277,6 +277,25 @@ export async function killScripts(
   return killed;
 }
 
+/** Gives nodes that have missed the connect timeout all of `timeoutMs`, and returns the first to complete a handshake. */
+export async function firstToConnect(
+  addresses: readonly string[],
+  timeoutMs: number,
+  dialer: Dialer,
+): Promise<string | undefined> {
+  if (timeoutMs <= CONNECT_TIMEOUT_MS) return undefined;
+  const channels = addresses.map((address) => ({
+    address,
+    client: openChannel(address, LIMITS.maxClientMessageBytes, dialer),
+  }));
+  const handshakes = channels.map(({ address, client }) =>
+    waitUntilReady(client, address, timeoutMs).then(() => address),
+  );
+  const first = await Promise.any(handshakes).catch(() => undefined);
+  for (const { client } of channels) client.close();
+  return first;
+}
+
 /**
  * Makes a call that changes state. It rejects with UNREACHABLE only if the call was not sent: the connection is
  * established first, and any later failure leaves the outcome unknown.
@@ -304,7 +323,7 @@ function withConnection<T>(
   call: (client: Client) => Promise<T>,
 ): Promise<T> {
   return withChannel(address, dialer, async (client) => {
-    await waitUntilReady(client, address, Math.min(timeoutMs, CONNECT_TIMEOUT_MS));
+    await waitUntilReady(client, address, dialer?.isLastResort ? timeoutMs : Math.min(timeoutMs, CONNECT_TIMEOUT_MS));
     return call(client);
   });
 }

@@ -22,6 +22,18 @@ export interface Dialer {
   readonly certificateProblem?: string | undefined;
   /** The headers to send with each gRPC call. */
   readonly callHeaders?: Readonly<Record<string, string>>;
+  /** Whether the handshake of a Cluster call may take its whole timeout, because no other node is left to try. */
+  readonly isLastResort?: boolean;
+}
+
+export function asLastResort(dialer: Dialer): Dialer {
+  return {
+    connect: (options) => dialer.connect(options),
+    secure: (socket, host, port, protocols) => dialer.secure(socket, host, port, protocols),
+    certificateProblem: dialer.certificateProblem,
+    ...(dialer.callHeaders && { callHeaders: dialer.callHeaders }),
+    isLastResort: true,
+  };
 }
 
 export const PLAIN: Dialer = {

@@ -32,7 +32,7 @@ import { abortError, brokenError, timeoutError } from '../../link/request-outcom
 import { GRACE_MS, type RpcCall, RpcChannel, leftMs } from '../../link/rpc-channel.js';
 import { CLIENT_LINK_VERSION } from '../../protocols/forwarding/kv-frames.js';
 import { type Dialer, PLAIN } from '../../security/dialer.js';
-import { awaitsHandshake, openChannel, waitUntilReady } from '../channel.js';
+import { awaitsHandshake, openChannel, UnresponsiveAddress, waitUntilReady } from '../channel.js';
 import { type ClusterPin, FirstClusterPin } from '../cluster-pin.js';
 import {
   KvDefinition,
@@ -52,7 +52,8 @@ import { SessionDownloads } from './session-downloads.js';
 import { OutgoingValues } from './value-pieces.js';
 
 const METHODS = serviceDefinition(KvDefinition);
-const CONNECT_TIMEOUT_MS = 1_000;
+/** The time after which the requests that wait for a handshake try another node. */
+export const CONNECT_TIMEOUT_MS = 1_000;
 
 /** The errors with which a node refuses a session: the password is wrong, or cannot be checked right now. */
 const HANDSHAKE_REFUSALS: ReadonlySet<ErrorCode> = new Set(['NOT_AUTHENTICATED', 'OVERLOADED', 'NO_LEADER']);
@@ -84,8 +85,12 @@ export class SessionClient {
   negotiateId: ((request: KvRequest, id: WriteId) => boolean) | undefined;
   /** Called when the node first responds on a stream, and when that stream ends. */
   onConnectionChange: ((isConnected: boolean) => void) | undefined;
-  /** The number of connect timeouts that a connection outlasts once the peer's kernel has accepted it. */
-  keptTimeouts = 0;
+  /** Decides whether a handshake outlasts another connect timeout, given whether TCP has connected. */
+  keepsHandshake: ((timeouts: number, isAccepted: boolean) => boolean) | undefined;
+  /** Called each time that it does. */
+  onSlowHandshake: (() => void) | undefined;
+  /** The shortest time in which the node has answered anything on this connection. Callers only read it. */
+  roundTripMs = 0;
   private readonly calls = new RpcChannel<PendingCall>({
     scheduler: realScheduler,
     sweepMs: 20,
@@ -209,6 +214,10 @@ export class SessionClient {
   /** Whether a request would be sent immediately. */
   get isConnected(): boolean {
     return this.stream !== undefined;
+  }
+
+  get isHandshaking(): boolean {
+    return this.connecting !== undefined && this.client !== undefined && this.stream === undefined;
   }
 
   /** Whether the node has sent its first message on this stream. */
@@ -396,7 +405,9 @@ export class SessionClient {
   private async connect(): Promise<void> {
     const client = (this.client ??= openChannel(this.address, LIMITS.maxClientMessageBytes, this.dialer));
     try {
+      const startedAtMs = nowMs();
       await this.untilReady(client);
+      this.roundTripMs = nowMs() - startedAtMs;
       if (this.client === client) this.openStream(client);
     } catch (error) {
       const failure = asDcacheError(error);
@@ -415,8 +426,10 @@ export class SessionClient {
       try {
         return await waitUntilReady(client, this.address, CONNECT_TIMEOUT_MS);
       } catch (error) {
-        if (timeouts === this.keptTimeouts || !awaitsHandshake(client)) throw error;
-        this.failWaiting(asDcacheError(error));
+        if (!(error instanceof UnresponsiveAddress) || !this.keepsHandshake?.(timeouts, awaitsHandshake(client)))
+          throw error;
+        this.failWaiting(error);
+        this.onSlowHandshake?.();
       }
     }
   }
@@ -437,10 +450,12 @@ export class SessionClient {
     });
     this.idleProbe = idleProbe;
     let hasResponse = false;
+    const openedAtMs = nowMs();
     stream.on('data', (batch: SessionResponse) => {
       idleProbe.onReceived();
       this.calls.onRead();
       this.receivedAtMs = nowMs();
+      this.roundTripMs = Math.min(this.roundTripMs, this.receivedAtMs - openedAtMs);
       if (this.stream === stream && !this.pin.accepts(batch.topology?.clusterId ?? ''))
         return this.onForeignCluster(stream);
       if (this.stream === stream && !hasResponse) this.onFirstResponse(batch);
@@ -507,6 +522,7 @@ export class SessionClient {
       if (valueBytes > 0) this.cancel(id); // The request has already timed out.
       return;
     }
+    this.roundTripMs = Math.min(this.roundTripMs, this.receivedAtMs - open.startedAtMs);
     try {
       const answer = readReply(reply);
       if (valueBytes > 0) this.downloads.announce(id, answer, valueBytes, open.request);

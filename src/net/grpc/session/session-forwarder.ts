@@ -98,7 +98,7 @@ export class SessionForwarder implements Forwarder {
       session.close();
     }
     const session = new SessionClient(clientAddress, () => undefined, this.memory, this.pin, this.dialer);
-    session.keptTimeouts = KEPT_TIMEOUTS;
+    session.keepsHandshake = (timeouts, isAccepted) => isAccepted && timeouts < KEPT_TIMEOUTS;
     const opened = { session, usedAtMs: 0, hasFailed: false };
     this.sessions.set(clientAddress, opened);
     return opened;
