@@ -2,29 +2,30 @@
  * Implements Pub/Sub for the client library over one link to any node, since channels are cluster-wide. If the link
  * breaks, the client connects to another node and notifies subscribers that they may have missed messages.
  */
-import { Backoff } from '../base/backoff.js';
+import { copyBytes } from '../base/bytes.js';
 import { DcacheError } from '../base/errors.js';
 import type { Message, Subject } from '../net/protocols/pubsub/channels.js';
-import { PeerLink } from '../net/protocols/pubsub/peer-link.js';
-import type { Answer, PubSubRequest } from '../net/protocols/pubsub/pubsub-requests.js';
+import type { PeerLink } from '../net/protocols/pubsub/peer-link.js';
+import type { Answer } from '../net/protocols/pubsub/pubsub-requests.js';
 import type { Dialer } from '../net/security/dialer.js';
+import { onAbort } from '../platform/system/abort-listeners.js';
 import { pause } from '../platform/system/pause.js';
-import { nowMs, queueMicrotask } from '../platform/system/real-timers.js';
-import { encodeKey, type Key } from './options.js';
+import { clearTimeout, nowMs, queueMicrotask, setTimeout } from '../platform/system/real-timers.js';
+import { ChannelConnector } from './channel-connector.js';
+import type { Connections } from './connections.js';
+import { type CallOptions, checkTimeout, encodeKey, type Key } from './options.js';
 
-/** The initial and maximum backoff between attempts, once all nodes have been tried. */
-const BACKOFF = { initialDelayMs: 50, maxDelayMs: 1_000 };
+/** The longest time for which a confirmed subscription waits for the addresses of the other nodes. */
+const MAX_DISCOVERY_MS = 1_000;
+const MAYBE_DELIVERED = 'some subscribers may have received the message';
 
 export interface Listener {
   readonly subject: Subject;
   readonly name: Uint8Array;
   /** Receives a message. Its bytes are valid only during the call. */
   onMessage(message: Message): void;
-  /**
-   * Called when the connection was lost and has been restored. Messages published in between are lost.
-   * @param refusal If given, the subscription was refused and no further messages will arrive.
-   */
-  onMissed(refusal?: DcacheError): void;
+  /** Called when a lost subscription is restored or refused, and before that if the outage outlasts the timeout. */
+  onMissed(reason: DcacheError): void;
 }
 
 /** @param take Handles a message, and may throw a DcacheError for one that it cannot decode. */
@@ -48,134 +49,200 @@ export function listenerOf(
         });
       }
     },
-    onMissed: (refusal) => onMissed(refusal ?? new DcacheError('UNREACHABLE', 'the connection was lost temporarily')),
+    onMissed: (reason) => queueMicrotask(() => onMissed(reason)),
   };
 }
 
+/** A `publish` or `subscribe` in progress. */
+interface Call {
+  readonly timeoutMs: number;
+  /** A subscription may be sent again on the next link, but a message may not. */
+  readonly isRepeatable: boolean;
+  isSent: boolean;
+  readonly send: (link: PeerLink) => Promise<Answer | undefined>;
+  /** Only the first outcome counts. */
+  readonly settle: (outcome: Answer | DcacheError) => void;
+}
+
 export class ClientChannels {
-  private readonly endpoints: readonly string[];
-  private readonly dialer: Dialer;
+  private readonly connections: Connections;
+  private readonly connector: ChannelConnector;
   private readonly timeoutMs: number;
-  private link: PeerLink | undefined;
-  /** The index of the endpoint in use. */
-  private at = 0;
   /** The listeners by request number on the current link. */
-  private listening = new Map<number, Listener>();
+  private readonly listening = new Map<number, Listener>();
+  /** The confirmed listeners, which subscribe again on each new link. */
   private readonly listeners = new Set<Listener>();
-  private isResubscribing = false;
-  /** The number of the application's unanswered requests. */
-  private inProgress = 0;
+  /** In call order. */
+  private readonly calls = new Set<Call>();
+  /** Set from the loss of a link until a subscription is restored. */
+  private outageTimer: NodeJS.Timeout | undefined;
+  /** Why a node has refused the client since it last had a link. */
+  private refusal: DcacheError | undefined;
   private isClosed = false;
 
-  constructor(endpoints: readonly string[], dialer: Dialer, timeoutMs: number) {
-    this.endpoints = endpoints;
-    this.dialer = dialer;
+  constructor(connections: Connections, dialer: Dialer, timeoutMs: number) {
+    this.connections = connections;
     this.timeoutMs = timeoutMs;
+    this.connector = new ChannelConnector({
+      connections,
+      dialer,
+      handshakeMs: () => [...this.calls].reduce((ms, call) => Math.max(ms, call.timeoutMs), timeoutMs),
+      onConnected: (link) => this.onConnected(link),
+      onMessage: (number, message) => this.listening.get(number)?.onMessage(message),
+      onLost: () => this.onLost(),
+      onRefused: (error) => {
+        this.refusal = error;
+        for (const call of this.calls) call.settle(error);
+      },
+    });
   }
 
-  /** Publishes a message and resolves with the number of subscribers that received it, across all nodes. */
-  async publish(channel: Uint8Array, data: Uint8Array): Promise<number> {
-    const { numbers } = await this.ask((link) => link.ask({ type: 'publish', isSharded: false, channel, data }));
-    return numbers[0] ?? 0;
+  /**
+   * Publishes a message and resolves with the number of subscribers that received it, across all nodes. The bytes are
+   * borrowed until it returns.
+   */
+  async publish(channel: Uint8Array, data: Uint8Array, options: CallOptions = {}): Promise<number> {
+    const message = this.connector.link ? { channel, data } : { channel: copyBytes(channel), data: copyBytes(data) };
+    const send: Call['send'] = (link) => link.ask({ type: 'publish', isSharded: false, ...message });
+    return (await this.ask({ send, isRepeatable: false }, options)).numbers[0] ?? 0;
   }
 
   /** Resolves with an unsubscribe function once the subscription receives messages published at any node. */
-  async listen(listener: Listener): Promise<() => Promise<void>> {
-    await this.ask((link) => this.subscribeOn(link, listener));
-    this.listeners.add(listener);
-    return async () => {
-      if (!this.listeners.delete(listener)) return;
-      for (const [number, one] of this.listening) {
-        if (one !== listener) continue;
-        this.listening.delete(number);
-        await this.link?.ask({ type: 'unlisten', number });
-      }
-      if (this.listeners.size === 0 && this.inProgress === 0) this.link?.close();
-    };
+  async listen(listener: Listener, options: CallOptions = {}): Promise<() => Promise<void>> {
+    const endMs = nowMs() + (options.timeoutMs ?? this.timeoutMs);
+    const send: Call['send'] = (link) => this.subscribeOn(link, listener);
+    try {
+      await this.ask({ send, isRepeatable: true }, options, () => this.listeners.add(listener));
+    } catch (error) {
+      void this.unsubscribe(listener);
+      throw error;
+    }
+    const { discovery } = this.connector;
+    if (discovery !== undefined) await pause(Math.max(0, Math.min(MAX_DISCOVERY_MS, endMs - nowMs())), discovery);
+    return () => this.unsubscribe(listener);
   }
 
   close(): void {
     this.isClosed = true;
     this.listeners.clear();
-    this.link?.close();
+    for (const call of this.calls) interrupt(call, 'the client was closed', closedError());
+    this.stopIfIdle();
   }
 
   private subscribeOn(link: PeerLink, listener: Listener): Promise<Answer | undefined> {
-    const { subject, name } = listener;
-    const request: PubSubRequest = { type: 'listen', subject, name };
-    const answer = link.ask(request);
+    const answer = link.ask({ type: 'listen', subject: listener.subject, name: listener.name });
     this.listening.set(link.lastNumber, listener);
     return answer;
   }
 
-  /** Tries one node after another until one replies. */
-  private async ask(work: (link: PeerLink) => Promise<Answer | undefined>): Promise<Answer> {
-    const endMs = nowMs() + this.timeoutMs;
-    const backoff = new Backoff(BACKOFF);
-    for (let tries = 1; ; tries++) {
-      if (this.isClosed) throw new DcacheError('SHUTTING_DOWN', 'the client is closed; create a new one');
-      const link = this.established();
-      const wasEstablished = link.wasEstablished;
-      this.inProgress++;
-      const answer = await work(link);
-      this.inProgress--;
-      if (answer?.failure !== undefined) throw answer.failure;
-      if (answer !== undefined) return answer;
-      if (wasEstablished || link.wasEstablished) {
-        throw new DcacheError(
-          'OUTCOME_UNKNOWN',
-          'the connection broke before the reply; some subscribers may have received the message',
-        );
-      }
-      if (link.refusal !== '') throw new DcacheError('NOT_ALLOWED', link.refusal);
-      if (nowMs() + backoff.delayMs > endMs) throw this.unreachable();
-      if (tries % this.endpoints.length > 0) continue;
-      await pause(backoff.next());
+  private async unsubscribe(listener: Listener): Promise<void> {
+    this.listeners.delete(listener);
+    for (const [number, one] of this.listening) {
+      if (one !== listener) continue;
+      this.listening.delete(number);
+      await this.connector.link?.ask({ type: 'unlisten', number });
     }
+    this.stopIfIdle();
   }
 
-  private unreachable(): DcacheError {
-    const endpointList = this.endpoints.join(', ');
-    return new DcacheError(
-      'UNREACHABLE',
-      `no node accepted it: ${endpointList}. Channels need release 0.3.0 on the nodes`,
-    );
-  }
-
-  private established(): PeerLink {
-    if (this.link !== undefined) return this.link;
-    const listening = new Map<number, Listener>();
-    const link = new PeerLink(this.endpoints[this.at % this.endpoints.length] ?? '', {
-      greeting: { clusterId: '', authorization: this.dialer.callHeaders?.['authorization'] ?? '' },
-      dialer: this.dialer,
-      onMessage: (number, message) => listening.get(number)?.onMessage(message),
-      onOver: () => {
-        if (this.link !== link) return;
-        this.link = undefined;
-        this.at++;
-        if (this.listeners.size > 0 && !this.isResubscribing) void this.resubscribe();
-      },
+  /** Sends a request as soon as there is a link. */
+  private ask(work: Pick<Call, 'send' | 'isRepeatable'>, options: CallOptions, onDone?: () => void): Promise<Answer> {
+    return new Promise((resolve, reject) => {
+      const { signal } = options;
+      const timeoutMs = checkTimeout(options.timeoutMs ?? this.timeoutMs);
+      if (this.isClosed) throw closedError();
+      if (signal?.aborted === true) throw cancelledError();
+      const settle: Call['settle'] = (outcome) => {
+        if (!this.calls.delete(call)) return;
+        clearTimeout(timer);
+        removeAbortListener?.();
+        if (outcome instanceof DcacheError) reject(outcome);
+        else {
+          onDone?.();
+          resolve(outcome);
+        }
+        if (this.connector.link === undefined) this.stopIfIdle();
+      };
+      const call: Call = { ...work, timeoutMs, isSent: false, settle };
+      const timer = setTimeout(() => settle(this.timeoutOf(call)), timeoutMs);
+      const removeAbortListener = signal && onAbort(signal, () => interrupt(call, 'aborted', cancelledError()));
+      this.calls.add(call);
+      const { link } = this.connector;
+      if (link === undefined) this.connector.start();
+      else void sendOn(link, call);
     });
-    this.link = link;
-    this.listening = listening;
-    return link;
   }
 
-  /** Resubscribes, retrying until a node replies or no listeners remain. */
-  private async resubscribe(): Promise<void> {
-    this.isResubscribing = true;
-    const backoff = new Backoff(BACKOFF);
-    while (this.listeners.size > 0) {
-      const link = this.established();
-      const subscribed = new Set(this.listening.values());
-      const listeners = [...this.listeners].filter((listener) => !subscribed.has(listener));
-      const answers = await Promise.all(listeners.map((listener) => this.subscribeOn(link, listener)));
-      if (this.link === link) {
-        this.isResubscribing = false;
-        return listeners.forEach((listener, i) => listener.onMissed(answers[i]?.failure));
-      }
-      await pause(backoff.next());
-    }
-    this.isResubscribing = false;
+  private onConnected(link: PeerLink): void {
+    this.refusal = undefined;
+    for (const listener of this.listeners) void this.resubscribe(link, listener);
+    for (const call of this.calls) void sendOn(link, call);
   }
+
+  private async resubscribe(link: PeerLink, listener: Listener): Promise<void> {
+    const answer = await this.subscribeOn(link, listener);
+    if (answer === undefined) return;
+    this.endOutage();
+    if (this.listeners.has(listener))
+      listener.onMissed(answer.failure ?? new DcacheError('UNREACHABLE', 'the connection was lost temporarily'));
+  }
+
+  private onLost(): void {
+    this.listening.clear();
+    for (const call of this.calls) {
+      if (call.isRepeatable) call.isSent = false;
+      else if (call.isSent) call.settle(unknownError('the connection broke'));
+    }
+    if (this.listeners.size === 0) return this.stopIfIdle();
+    this.outageTimer ??= setTimeout(() => {
+      for (const listener of this.listeners) listener.onMissed(this.refusal ?? this.unreachable(this.timeoutMs));
+    }, this.timeoutMs);
+  }
+
+  private endOutage(): void {
+    clearTimeout(this.outageTimer);
+    this.outageTimer = undefined;
+  }
+
+  private stopIfIdle(): void {
+    if (this.listeners.size > 0) return;
+    this.endOutage();
+    if (this.calls.size > 0) return;
+    this.listening.clear();
+    this.connector.stop();
+  }
+
+  private timeoutOf({ isSent, isRepeatable, timeoutMs }: Call): DcacheError {
+    if (!isSent || isRepeatable) return this.unreachable(timeoutMs);
+    return new DcacheError('DEADLINE_EXCEEDED', `no reply within ${timeoutMs} ms; ${MAYBE_DELIVERED}`);
+  }
+
+  private unreachable(timeoutMs: number): DcacheError {
+    const { addresses, batchSupport } = this.connections;
+    const hint = batchSupport === 'none' ? '. Channels need release 0.3.0 on the nodes' : '';
+    return new DcacheError('UNREACHABLE', `no node responded within ${timeoutMs} ms: ${addresses.join(', ')}${hint}`);
+  }
+}
+
+async function sendOn(link: PeerLink, call: Call): Promise<void> {
+  call.isSent = true;
+  const answer = await call.send(link);
+  if (answer !== undefined) call.settle(answer.failure ?? answer);
+}
+
+/** @param notDone The error for a call that has had no lasting effect. */
+function interrupt(call: Call, reason: string, notDone: DcacheError): void {
+  call.settle(call.isSent && !call.isRepeatable ? unknownError(reason) : notDone);
+}
+
+function unknownError(reason: string): DcacheError {
+  return new DcacheError('OUTCOME_UNKNOWN', `${reason} before the reply; ${MAYBE_DELIVERED}`);
+}
+
+function closedError(): DcacheError {
+  return new DcacheError('SHUTTING_DOWN', 'the client is closed; create a new one');
+}
+
+function cancelledError(): DcacheError {
+  return new DcacheError('CANCELLED', 'aborted before anything was changed');
 }

@@ -98,7 +98,7 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     const checked = checkClientOptions(options);
     const requester = new Requester(checked, this.events);
     this.requester = requester;
-    this.channels = new ClientChannels(checked.endpoints, checked.dialer, checked.timeoutMs);
+    this.channels = new ClientChannels(requester.connections, checked.dialer, checked.timeoutMs);
     // Without a codec, V cannot be inferred and defaults to string.
     const codec = options.codec ?? (stringCodec as unknown as Codec<V>);
     this.keyspace = new Keyspace(codec, checked);
@@ -480,24 +480,29 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
    * Messages are not stored. Await any writes that the message announces before publishing it.
    * @returns The number of subscribers.
    */
-  async publish<T = V>(channel: Key, value: V | Typed<Json, T>): Promise<number> {
-    return this.channels.publish(encodeKey(channel), this.keyspace.encode(value as V));
+  async publish<T = V>(channel: Key, value: V | Typed<Json, T>, options?: CallOptions): Promise<number> {
+    checkCallOptions('publish', options);
+    return this.channels.publish(encodeKey(channel), this.keyspace.encode(value as V), options);
   }
 
   /**
    * Calls `listener` with each value published on a channel, or, with `{ pattern: 'news:*' }`, on all matching
    * channels.
-   * @param onMissed Called if messages may have been missed during a brief disconnect, or a message could not be
-   *   decoded.
+   * @param onMissed Called after each reconnect, once during an outage that outlasts the client's timeout, and for a
+   *   message that cannot be decoded.
+   * @param options They apply until the subscription is active.
    * @returns An unsubscribe function, once the subscription is active.
    */
   async subscribe<T = V>(
     channel: Key | { readonly pattern: Key },
     listener: (value: T, channel: string) => void,
     onMissed: (why: DcacheError) => void = () => undefined,
+    options?: CallOptions,
   ): Promise<() => Promise<void>> {
+    checkCallOptions('read', options);
     return this.channels.listen(
       listenerOf(channel, onMissed, (data, name) => listener(this.keyspace.decode(data) as unknown as T, name)),
+      options,
     );
   }
 

@@ -57,6 +57,7 @@ const METHODS = {
   add: IN_PLACE,
   append: IN_PLACE,
   setRange: IN_PLACE,
+  publish: { refuses: CONDITIONS },
   execute: { refuses: [...EXPIRY, 'keepTtl', ...CONDITIONS] },
 } as const satisfies Record<string, MethodRule>;
 

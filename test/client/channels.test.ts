@@ -11,8 +11,9 @@ import { TopologyUpdates } from '../../src/service/topology.js';
 import { FakeCache, NO_ADMIN } from '../support/fake-cache.js';
 import { newPubSub } from '../support/fake-pubsub.js';
 import { freePorts } from '../support/free-ports.js';
+import { heldPort } from '../support/held-port.js';
 import { raftTopology } from '../support/topology.js';
-import { waitFor } from '../support/wait-for.js';
+import { LONG_TIMEOUT_MS, waitFor } from '../support/wait-for.js';
 
 const cleanups: (() => unknown)[] = [];
 afterEach(async () => {
@@ -25,9 +26,9 @@ interface OpenNode {
   stop(): Promise<void>;
 }
 
-async function openNodes(count: number, access?: Access): Promise<readonly OpenNode[]> {
+async function openNodes(count: number, access?: Access, clusterId = 'c'.repeat(32)): Promise<readonly OpenNode[]> {
   const nodes = (await freePorts(count)).map((port) => `127.0.0.1:${port}`);
-  const topology = { ...raftTopology(nodes), clusterId: 'c'.repeat(32) };
+  const topology = { ...raftTopology(nodes), clusterId };
   const open = async (address: string): Promise<OpenNode> => {
     const { service } = new FakeCache(() => Promise.reject(new Error('unexpected request')), topology, access);
     const pubSub = newPubSub(new TopologyUpdates(() => topology), address);
@@ -144,4 +145,72 @@ test('subscriptions count against the limit of their node until the client close
   await expect(client.subscribe('second', () => undefined)).rejects.toMatchObject({ code: 'OVERLOADED' });
   await client.close();
   await waitFor('the memory is released', () => retained.usageOf('subscriptions').bytes === otherBytes);
+});
+
+test('a client that only subscribes fails over to a discovered node, and not to another cluster', async () => {
+  const [seed] = await openNodes(2);
+  const [foreign] = await openNodes(1, undefined, 'd'.repeat(32));
+  const client = clientOf<string>({ endpoints: [seed!.address, foreign!.address] });
+  let missed = 0;
+  await client.subscribe(
+    'news',
+    () => undefined,
+    () => missed++,
+  );
+  await waitFor('the other node is discovered', () => client['requester'].connections.count === 3);
+  await seed?.stop();
+  await waitFor('the client has resubscribed', () => missed > 0);
+  expect(await client.publish('news', 'own')).toBe(1);
+  expect(foreign?.retained.usageOf('subscriptions').bytes).toBe(0);
+});
+
+test('a subscriber is notified of an outage that does not end', async () => {
+  const [node] = await openNodes(1);
+  const client = clientOf<string>({ endpoints: [node!.address], timeoutMs: 20 });
+  const codes: string[] = [];
+  await client.subscribe(
+    'news',
+    () => undefined,
+    ({ code }) => codes.push(code),
+    { timeoutMs: LONG_TIMEOUT_MS },
+  );
+  await node?.stop();
+  await waitFor('the client is notified', () => codes.includes('UNREACHABLE'));
+});
+
+test.each([0, 1])(
+  'a subscriber moves on from a slow handshake, and uses endpoint %i if that completes first',
+  async (first) => {
+    const [node] = await openNodes(1);
+    const ports = [await heldPort(node!.address), await heldPort(node!.address)] as const;
+    const client = clientOf<string>({ endpoints: ports.map(({ address }) => address), timeoutMs: LONG_TIMEOUT_MS });
+    const subscribed = client.subscribe('news', () => undefined);
+    await waitFor('the second endpoint has a link and a session', () => ports[1].accepted.length >= 2);
+    ports[first]?.release();
+    await subscribed;
+    expect(await client.publish('news', '1')).toBe(1);
+  },
+);
+
+test.each([
+  ['before', ['UNREACHABLE', 'CANCELLED', 'UNREACHABLE']],
+  ['after', ['DEADLINE_EXCEEDED', 'OUTCOME_UNKNOWN', 'UNREACHABLE']],
+])('a timeout or an abort ends a call %s it is sent', async (when, codes) => {
+  const port = await heldPort((await openNodes(1))[0]!.address);
+  const client = clientOf<string>({ endpoints: [port.address], timeoutMs: LONG_TIMEOUT_MS });
+  if (when === 'after') {
+    const published = client.publish('news', '1');
+    await waitFor('the client has a link and a session', () => port.accepted.length >= 2);
+    port.release();
+    await published;
+    port.hold();
+  }
+  const controller = new AbortController();
+  const outcomes = Promise.allSettled([
+    client.publish('news', '2', { timeoutMs: 10 }),
+    client.publish('news', '3', { signal: controller.signal }),
+    client.subscribe('news', () => undefined, undefined, { timeoutMs: 10 }),
+  ]);
+  controller.abort();
+  expect(await outcomes).toMatchObject(codes.map((code) => ({ reason: { code } })));
 });

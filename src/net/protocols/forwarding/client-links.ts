@@ -87,7 +87,9 @@ export class ClientLinks {
       if (protocol === undefined) return link.close();
       link.admit(clientHandshakeFrame(type, { clusterId }), protocol);
     } catch (error) {
-      link.refuse({ reason: 'other', message: asDcacheError(error).message });
+      const { code, message } = asDcacheError(error);
+      const reason = code === 'WRONG_CLUSTER' ? 'cluster' : code === 'NO_LEADER' ? 'not-founded' : 'other';
+      link.refuse({ reason, message });
     }
   }
 

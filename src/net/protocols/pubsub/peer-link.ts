@@ -7,8 +7,8 @@
 import { realScheduler } from '../../../platform/system/real-timers.js';
 import type { Position, Ticket, WakeReason, WaitQueueOwner } from '../../../service/waiting/wait-queues.js';
 import { type Frame, LinkFault, unexpectedFrame } from '../../link/frame.js';
-import { clientDialHandshake, type ClientIdentity } from '../../link/handshake.js';
-import { type LinkTimings, Link, type LinkProtocol, type LinkEnd } from '../../link/link.js';
+import { clientDialHandshake, type ClientIdentity, type Refusal } from '../../link/handshake.js';
+import { type LinkTimings, Link, type LinkProtocol } from '../../link/link.js';
 import { RpcChannel, type RpcCall } from '../../link/rpc-channel.js';
 import type { Dialer } from '../../security/dialer.js';
 import type { Message } from './channels.js';
@@ -42,6 +42,9 @@ export interface PeerLinkDeps {
   /** The handshake. An empty cluster id accepts any cluster. */
   readonly greeting: ClientIdentity;
   readonly dialer: Dialer;
+  /** Replaces the handshake timeout that applies between nodes. */
+  readonly handshakeMs?: number;
+  readonly onEstablished?: () => void;
   /** Receives a message for the subscription request with that number. Its bytes may be reused afterwards. */
   readonly onMessage?: (number: number, message: Message) => void;
   /** Returns whether the other node is excluded as slow. */
@@ -71,15 +74,17 @@ export class PeerLink implements LinkProtocol, WaitQueueOwner {
   private isGapReported = false;
   /** Whether the link closed before a message, or the report of a gap, was acknowledged. */
   hasLeftGap = false;
-  /** The reason why the link was refused, or empty if none was given. */
-  refusal = '';
+  /** The reason why the link was refused, if it was. */
+  refusal: Refusal | undefined;
   /** The number of the latest request. */
   lastNumber = 0;
 
   constructor(address: string, deps: PeerLinkDeps) {
     const introduction = clientDialHandshake('pubsub', address, deps.greeting);
     this.deps = deps;
-    this.link = Link.dial({ introduction, dialer: deps.dialer, timings: TIMINGS, scheduler: realScheduler }, this);
+    const timings = { ...TIMINGS, handshakeMs: deps.handshakeMs ?? TIMINGS.handshakeMs };
+    const onRefused = (refusal: Refusal): void => void (this.refusal = refusal);
+    this.link = Link.dial({ introduction, dialer: deps.dialer, timings, onRefused, scheduler: realScheduler }, this);
   }
 
   /** Whether the handshake has completed. */
@@ -172,6 +177,10 @@ export class PeerLink implements LinkProtocol, WaitQueueOwner {
     this.link.close();
   }
 
+  onEstablished(): void {
+    this.deps.onEstablished?.();
+  }
+
   onFrames(frames: readonly Frame[]): boolean {
     let isKept = false;
     this.silentChecks = 0;
@@ -195,8 +204,7 @@ export class PeerLink implements LinkProtocol, WaitQueueOwner {
     this.link.sendBatch(this.batch);
   }
 
-  onClosed({ type, cause }: LinkEnd): void {
-    if (type === 'refused') this.refusal = cause;
+  onClosed(): void {
     for (const { resolve, leavesGap } of this.calls.close()) {
       this.hasLeftGap ||= leavesGap;
       resolve(undefined);
