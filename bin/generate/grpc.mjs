@@ -58,7 +58,24 @@ function withSharedEmptyBytes(source) {
   return result === source ? source : `${result}\nconst NO_BYTES = new Uint8Array(0);\n`;
 }
 
-const CHANGES = [withoutSecondCopy, withoutTextualNumbers, withSharedEmptyBytes];
+/**
+ * A client may choose any 64 bits as a request id. Decoding every id as text would slow down all sessions, so only
+ * those that no number can hold stay BigInts.
+ */
+function withWideRequestIds(source, path) {
+  if (!path.endsWith('/kv.ts')) return source;
+  const result = source.replace(/(message\.id = |message\.grants\.push\()longToNumber\(/g, '$1toRequestId(');
+  if (result === source) throw new ToolError(`${path}: ts-proto reads ids in a new way; adapt bin/generate/grpc.mjs.`);
+  const convert =
+    '\n/** Written by bin/generate/grpc.mjs: an id from 2^53 on is a BigInt, so ids may only be compared and echoed. */\n' +
+    'function toRequestId(int64: bigint | string): number {\n' +
+    '  const id = globalThis.Number(int64);\n' +
+    '  return id <= globalThis.Number.MAX_SAFE_INTEGER ? id : (int64 as unknown as number);\n' +
+    '}\n';
+  return result + convert;
+}
+
+const CHANGES = [withoutSecondCopy, withWideRequestIds, withoutTextualNumbers, withSharedEmptyBytes];
 
 /** @returns {Promise<Map<string, string>>} The contents by path from the project root. */
 export async function generateGrpc() {

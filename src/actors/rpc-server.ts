@@ -423,6 +423,8 @@ export class RpcServer {
       authContext.check(request);
       checkRequest(request);
       checkWriteId(request);
+      if (request.type === 'flush' && request.partition !== undefined && this.topology.mode === 'raft')
+        throw new DcacheError('INVALID_ARGUMENT', 'raft mode has no partitions; omit partition to flush all keys');
       // A fence changes the log, and a record may hold the key's value.
       if (isRecordRequest(request) && 'key' in request)
         authContext.check({ type: 'delete', key: request.key, condition: ALWAYS });

@@ -251,6 +251,8 @@ export type ReadRequest =
       readonly withFieldExpiry?: true;
       /** States that the client can tell documents from strings. */
       readonly withDocuments?: true;
+      /** Leaves collections out of a scan with values, despite `withHashes`. Older nodes ignore it. */
+      readonly skipsCollections?: true;
       /** Restricts the scan to this partition. The cursor is then that of its store (all-partitions.ts). */
       readonly partition?: number;
       /** In ecc mode, skips the partitions that have none of these slots. It is never sent to another node. */

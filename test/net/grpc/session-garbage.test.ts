@@ -166,3 +166,12 @@ test('a client may send all of its requests before it reads a reply', async () =
   await waitFor('all replies have arrived', () => replies.length === total);
   expect(replies.filter(({ reply }) => reply?.$case !== 'get')).toEqual([]);
 });
+
+test('request ids keep all 64 bits', async () => {
+  const { stream, replies } = openSession();
+  const ids = [1, 2n ** 53n, 2n ** 53n + 1n, 2n ** 64n - 1n];
+  stream.write(Buffer.concat(ids.map((id) => count(id as number))));
+  await waitFor('all are answered', () => replies.length === ids.length);
+  expect(replies).toMatchObject(ids.map((id) => ({ id, reply: { $case: 'count' } })));
+  stream.cancel();
+});

@@ -108,7 +108,7 @@ class Page {
     if (request.withValues && entry.isLongString) throw tooLongToScan(key, entry.valueBytes);
     const withValue = request.withValues && entry.valueBytes <= LIMITS.maxValueBytes;
     if (isHash && request.withValues) {
-      if (request.withHashes !== true || (withValue && store.hashes.found(key).isBroken)) return true;
+      if (!wantsCollections(request) || (withValue && store.hashes.found(key).isBroken)) return true;
       store.lookUp(key, store.clockMs);
     }
     const bytes = key.length + (withValue ? entry.valueBytes : 0);
@@ -132,6 +132,10 @@ class Page {
   }
 }
 
+function wantsCollections({ withHashes, skipsCollections }: ScanRequest): boolean {
+  return withHashes === true && skipsCollections !== true;
+}
+
 function tooLongToScan(key: Uint8Array, bytes: number): DcacheError {
   const problem = `the string ${formatLine(displayName(key)).slice(0, 200)} has ${bytes} bytes, and a scan returns at most ${LIMITS.maxValueBytes}`;
   return new DcacheError('VALUE_TOO_LARGE', `${problem}: read it with GETRANGE, or save all keys with dcache backup`);
@@ -149,7 +153,7 @@ export function neededForValue(
   if (!request.withValues) return NONE;
   if (!partition.tryReadAt(location, record)) return new Set([location]);
   if (record.kind === RECORD_HEAD) return neededFor(partition, record.key().slice(), true);
-  const readsFields = record.kind === RECORD_COLLECTION_HEAD && request.withHashes === true;
+  const readsFields = record.kind === RECORD_COLLECTION_HEAD && wantsCollections(request);
   return readsFields ? neededForFields(partition, record.key().slice()) : NONE;
 }
 

@@ -2,7 +2,7 @@
 import { ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
 import { EMPTY_BYTES } from '../../../base/bytes.js';
-import { DcacheError } from '../../../base/errors.js';
+import { DcacheError, invalid } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import {
   decodeChange,
@@ -45,6 +45,7 @@ export function readRequest(wire: WireRequest | undefined): KvRequest {
     case 'get': {
       const { key, range, notesMiss, hash } = wire.value;
       if ((range ?? hash) === undefined && notesMiss !== true) return { type: 'get', key };
+      if (range !== undefined && hash !== undefined) throw invalid('range and hash are mutually exclusive');
       return {
         type: 'get',
         key,
@@ -88,6 +89,7 @@ export function readRequest(wire: WireRequest | undefined): KvRequest {
               withHashes,
               ...(withFieldExpiry === true && { withFieldExpiry }),
               ...(withDocuments === true && { withDocuments }),
+              ...(wire.value.skipsCollections === true && { skipsCollections: true as const }),
             }
           : {};
       return { type: 'scan', prefix, cursor, withValues, ...hashes, limit, ...onlyPartition(partition) };
@@ -191,7 +193,9 @@ function readLifetimeCondition(wire: WireLifetimeCondition): LifetimeCondition {
 }
 
 function readTransaction({ unchanged, requests, script }: TransactionRequest): KvRequest {
-  const parts = requests.map(({ request }) => {
+  const parts = requests.map(({ request, valueBytes, writeId }) => {
+    if (valueBytes > 0 || (writeId?.length ?? 0) > 0)
+      throw invalid('the requests of a transaction take neither value_bytes nor write_id');
     // This is checked first, because deeply nested transactions would overflow the stack.
     const part = request?.$case === 'transaction' ? undefined : readRequest(request);
     if (part !== undefined && 'key' in part && part.type !== 'transaction') return part;
@@ -204,17 +208,19 @@ function readTransaction({ unchanged, requests, script }: TransactionRequest): K
   return { type: 'transaction', key, unchanged: seen, requests: parts, ...(script === undefined ? {} : { script }) };
 }
 
-/** Converts a condition. `false` for absent or present means no condition. */
+/** Converts a condition. `false` is refused, because it could mean the opposite condition or none. */
 function readCondition(wire: WireCondition | undefined): Condition {
   const { condition } = wire ?? {};
+  if (condition?.value === false)
+    throw invalid(`the condition has ${condition.$case}: false; set absent or present to true, or omit the condition`);
+  if (wire?.miss && condition?.$case !== 'absent') throw invalid('a condition with miss needs absent: true');
   switch (condition?.$case) {
     case undefined:
       return ALWAYS;
     case 'absent':
-      if (!condition.value) return ALWAYS;
       return wire?.miss === undefined ? { type: 'absent' } : { type: 'absent', miss: wire.miss };
     case 'present':
-      return condition.value ? { type: 'present' } : ALWAYS;
+      return { type: 'present' };
     case 'version':
       return { type: 'version', version: condition.value };
   }
@@ -288,7 +294,17 @@ function writeFields(request: KvRequest): WireRequest {
       const { prefix, cursor, limit, withValues, withHashes, withFieldExpiry, withDocuments, partition } = request;
       return {
         $case: 'scan',
-        value: { prefix, cursor, limit, withValues, withHashes, withFieldExpiry, withDocuments, partition },
+        value: {
+          prefix,
+          cursor,
+          limit,
+          withValues,
+          withHashes,
+          withFieldExpiry,
+          withDocuments,
+          skipsCollections: request.skipsCollections,
+          partition,
+        },
       };
     }
     case 'count':

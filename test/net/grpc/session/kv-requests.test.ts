@@ -6,7 +6,7 @@ import { DcacheError, ERROR_CODES } from '../../../../src/base/errors.js';
 import { LIMITS } from '../../../../src/base/limits.js';
 import { KvReply, KvRequest } from '../../../../src/net/grpc/generated/dcache/v1/kv.js';
 import { readReply, writeError, writeReply } from '../../../../src/net/grpc/session/kv-replies.js';
-import { readRequest, writeRequest } from '../../../../src/net/grpc/session/kv-requests.js';
+import { readRequest, type WireRequest, writeRequest } from '../../../../src/net/grpc/session/kv-requests.js';
 import { someReply, someRequest } from '../../../support/request-arbitraries.js';
 
 const ENVELOPE = { id: 1, timeoutMs: 0, forwarded: false, valueBytes: 0 };
@@ -66,14 +66,6 @@ test('a set cannot both keep and replace its time to live', () => {
   expect(() => readRequest({ $case: 'set', value })).toThrow('ttl_ms, ends_at_ms and keep_ttl are mutually exclusive');
 });
 
-test('a condition that is explicitly false is ignored', () => {
-  const key = Uint8Array.of(1);
-  for (const $case of ['absent', 'present'] as const) {
-    const value = { key, condition: { condition: { $case, value: false } } };
-    expect(readRequest({ $case: 'delete', value })).toMatchObject({ condition: { type: 'always' } });
-  }
-});
-
 test('a scan without a limit gets the default page', () => {
   const value = { prefix: Uint8Array.of(), cursor: Uint8Array.of(), limit: 0, withValues: false };
   expect(readRequest({ $case: 'scan', value })).toMatchObject({ limit: LIMITS.defaultScanPage });
@@ -83,4 +75,22 @@ test('a timeout has a default and a maximum', () => {
   expect(requestTimeout(0)).toBe(LIMITS.defaultRequestTimeoutMs);
   expect(requestTimeout(250)).toBe(250);
   expect(requestTimeout(2 ** 32 - 1)).toBe(LIMITS.maxRequestTimeoutMs);
+});
+
+test('a field that would be ignored is refused', () => {
+  const key = Buffer.from('k');
+  const step = { ...ENVELOPE, request: { $case: 'append', value: { key, value: key } } } as const;
+  const transaction = (only: KvRequest): WireRequest => ({
+    $case: 'transaction',
+    value: { unchanged: [], requests: [only], script: undefined },
+  });
+  const refused: Record<string, WireRequest> = {
+    'present: false': { $case: 'delete', value: { key, condition: { condition: { $case: 'present', value: false } } } },
+    'absent: false': { $case: 'delete', value: { key, condition: { condition: { $case: 'absent', value: false } } } },
+    'miss needs': { $case: 'delete', value: { key, condition: { condition: undefined, miss: '1.1' } } },
+    'range and hash': { $case: 'get', value: { key, range: { first: 0, last: 1 }, hash: key } },
+    value_bytes: transaction({ ...step, valueBytes: 9 }),
+    write_id: transaction({ ...step, writeId: key }),
+  };
+  for (const [message, wire] of Object.entries(refused)) expect(() => readRequest(wire)).toThrow(message);
 });

@@ -14,6 +14,9 @@ import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
  * RESOURCE_EXHAUSTED. Set `grpc.max_receive_message_length` (C++, Python, Node), MaxCallRecvMsgSize (Go),
  * maxInboundMessageSize (Java), or -max-msg-sz (grpcurl).
  *
+ * Numbers: request ids and the integers of Increment use all 64 bits. Any other number must be below 2^53 in
+ * magnitude. Otherwise the message is malformed, and its call or its whole session fails with INVALID_ARGUMENT.
+ *
  * Pings: dcache clients and servers send an HTTP/2 ping every 2 s, even while no call is active. A proxy in between
  * must allow that (in gRPC servers, set MinTime and PermitWithoutStream in the keepalive enforcement policy), or it
  * closes idle connections with too_many_pings.
@@ -42,7 +45,10 @@ export namespace LifetimeCondition {
   export type LIFETIME_CONDITION_SHORTER = typeof LifetimeCondition.LIFETIME_CONDITION_SHORTER;
 }
 
-/** The precondition of a write. At most one alternative is set; if none is, the write is unconditional. */
+/**
+ * The precondition of a write. At most one alternative is set; if none is, the write is unconditional.
+ * `absent: false` and `present: false` fail with INVALID_ARGUMENT, as does `miss` without `absent`.
+ */
 export interface Condition {
   condition:
     | //
@@ -73,8 +79,8 @@ export interface GetRequest {
     | boolean
     | undefined;
   /**
-   * A query on the hash that the key holds. The query is encoded by src/core/store/collections/hash-codec.ts and the reply by
-   * hash-answers.ts in the same directory; both formats may change.
+   * A query on the hash that the key holds. Mutually exclusive with range. The encodings of the query and the reply are
+   * internal and may change.
    */
   hash?: Uint8Array | undefined;
 }
@@ -157,7 +163,7 @@ export interface InspectResponse {
   fieldCount?:
     | number
     | undefined;
-  /** The kind of collection, by its number in src/core/store/data-types.ts. Absent for a hash. */
+  /** The kind of collection: 1 for a set, 2 for a sorted set, 3 for a list and 4 for a stream. Absent for a hash. */
   collection?:
     | number
     | undefined;
@@ -168,7 +174,7 @@ export interface InspectResponse {
 /** Used between nodes. Hashes are changed through the Redis protocol and have no dedicated RPC here. */
 export interface ChangeHashRequest {
   key: Uint8Array;
-  /** The change, encoded by src/core/store/collections/hash-codec.ts. The format may change. */
+  /** The change, in an internal encoding that may change. */
   change: Uint8Array;
 }
 
@@ -244,7 +250,7 @@ export interface TransactionRequest {
   unchanged: SeenKey[];
   /**
    * Single-key requests: get, set, delete, inspect, expire, increment, add, append or overwrite. Their ids and timeouts
-   * are ignored.
+   * are ignored, and value_bytes and write_id are refused.
    */
   requests: KvRequest[];
   /**
@@ -299,6 +305,7 @@ export interface ScanRequest {
   cursor: Uint8Array;
   /** The maximum number of keys per page; 0 means 1000. */
   limit: number;
+  /** Returns the values too. Without with_hashes, keys that hold no string are then skipped. */
   withValues: boolean;
   /**
    * Restricts the scan to one partition, whose store the cursor then refers to. Used in forwarded requests between
@@ -308,8 +315,8 @@ export interface ScanRequest {
     | number
     | undefined;
   /**
-   * Marks the entries that are hashes. With with_values, hashes are returned too, with their fields encoded as in
-   * src/core/store/collections/fields.ts. It is meant for the programs in this repository and may change.
+   * Marks the entries that are hashes. With with_values, hashes are returned too, with their fields in an internal
+   * encoding that may change.
    */
   withHashes?:
     | boolean
@@ -322,7 +329,11 @@ export interface ScanRequest {
    * States that the client knows ScanEntry.document. Otherwise a scan with with_hashes and with_values fails at a
    * document.
    */
-  withDocuments?: boolean | undefined;
+  withDocuments?:
+    | boolean
+    | undefined;
+  /** With with_values and with_hashes, leaves out collections. Nodes up to release 0.7.0 still return them. */
+  skipsCollections?: boolean | undefined;
 }
 
 export interface ScanEntry {
@@ -334,7 +345,7 @@ export interface ScanEntry {
   isHash?:
     | boolean
     | undefined;
-  /** The kind of collection, by its number in src/core/store/data-types.ts. Absent for a hash. */
+  /** The kind of collection: 1 for a set, 2 for a sorted set, 3 for a list and 4 for a stream. Absent for a hash. */
   collection?:
     | number
     | undefined;
@@ -364,7 +375,7 @@ export interface CountResponse {
 }
 
 export interface FlushRequest {
-  /** Restricts the flush to one partition. Used in forwarded requests between nodes in ecc mode. */
+  /** Restricts the flush to one partition. Used in forwarded requests between nodes in ecc mode; raft mode refuses it. */
   partition?:
     | number
     | undefined;
@@ -384,7 +395,7 @@ export interface FlushResponse {
 }
 
 export interface KvRequest {
-  /** Chosen by the client; must be unique among its requests in flight on this stream. */
+  /** Any 64 bits, chosen by the client; must be unique among its requests in flight on this stream. */
   id: number;
   /** The client's timeout; 0 means 5 s. */
   timeoutMs: number;
@@ -437,7 +448,7 @@ export interface NewerRequest {
  * repository and may change.
  */
 export interface DocumentRequest {
-  /** The kind of document, by its number in src/core/store/data-types.ts. */
+  /** The kind of document: 1 for JSON. */
   kind: number;
   /** Makes a set fail on a key of another type. */
   keepsType: boolean;
@@ -2474,6 +2485,7 @@ function createBaseScanRequest(): ScanRequest {
     withHashes: undefined,
     withFieldExpiry: undefined,
     withDocuments: undefined,
+    skipsCollections: undefined,
   };
 }
 
@@ -2502,6 +2514,9 @@ export const ScanRequest: MessageFns<ScanRequest> = {
     }
     if (message.withDocuments !== undefined) {
       writer.uint32(64).bool(message.withDocuments);
+    }
+    if (message.skipsCollections !== undefined) {
+      writer.uint32(72).bool(message.skipsCollections);
     }
     return writer;
   },
@@ -2581,6 +2596,14 @@ export const ScanRequest: MessageFns<ScanRequest> = {
             }
 
             message.withDocuments = reader.bool();
+            continue;
+          }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.skipsCollections = reader.bool();
             continue;
           }
         }
@@ -3104,7 +3127,7 @@ export const KvRequest: MessageFns<KvRequest> = {
               break;
             }
 
-            message.id = longToNumber(reader.uint64());
+            message.id = toRequestId(reader.uint64());
             continue;
           }
           case 2: {
@@ -3593,7 +3616,7 @@ export const KvReply: MessageFns<KvReply> = {
               break;
             }
 
-            message.id = longToNumber(reader.uint64());
+            message.id = toRequestId(reader.uint64());
             continue;
           }
           case 2: {
@@ -3773,7 +3796,7 @@ export const ValuePiece: MessageFns<ValuePiece> = {
               break;
             }
 
-            message.id = longToNumber(reader.uint64());
+            message.id = toRequestId(reader.uint64());
             continue;
           }
           case 2: {
@@ -3864,7 +3887,7 @@ export const SessionRequest: MessageFns<SessionRequest> = {
           }
           case 3: {
             if (tag === 24) {
-              message.grants.push(longToNumber(reader.uint64()));
+              message.grants.push(toRequestId(reader.uint64()));
 
               continue;
             }
@@ -3872,7 +3895,7 @@ export const SessionRequest: MessageFns<SessionRequest> = {
             if (tag === 26) {
               const end2 = reader.uint32() + reader.pos;
               while (reader.pos < end2) {
-                message.grants.push(longToNumber(reader.uint64()));
+                message.grants.push(toRequestId(reader.uint64()));
               }
 
               continue;
@@ -4245,7 +4268,7 @@ export const SessionResponse: MessageFns<SessionResponse> = {
           }
           case 5: {
             if (tag === 40) {
-              message.grants.push(longToNumber(reader.uint64()));
+              message.grants.push(toRequestId(reader.uint64()));
 
               continue;
             }
@@ -4253,7 +4276,7 @@ export const SessionResponse: MessageFns<SessionResponse> = {
             if (tag === 42) {
               const end2 = reader.uint32() + reader.pos;
               while (reader.pos < end2) {
-                message.grants.push(longToNumber(reader.uint64()));
+                message.grants.push(toRequestId(reader.uint64()));
               }
 
               continue;
@@ -4313,7 +4336,8 @@ export const KvDefinition = {
   methods: {
     /**
      * Returns the value of a key. Linearizable. For values above 4 MiB, the client must raise its message size limit as
-     * described above.
+     * described above. A JSON document is returned as its text, and a collection fails with WRONG_TYPE. A get within a
+     * Session or a Transaction reads only strings.
      */
     get: {
       name: "Get",
@@ -4470,6 +4494,12 @@ function longToNumber(int64: { toString(): string }): number {
 interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): T;
+}
+
+/** Written by bin/generate/grpc.mjs: an id from 2^53 on is a BigInt, so ids may only be compared and echoed. */
+function toRequestId(int64: bigint | string): number {
+  const id = globalThis.Number(int64);
+  return id <= globalThis.Number.MAX_SAFE_INTEGER ? id : (int64 as unknown as number);
 }
 
 const NO_BYTES = new Uint8Array(0);
