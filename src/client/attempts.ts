@@ -12,6 +12,7 @@ import { type KvReply, type KvRequest, mayChange } from '../core/store/requests.
 import { UnresponsiveAddress } from '../net/grpc/channel.js';
 import { abortError } from '../net/link/request-outcomes.js';
 import { nowMs, queueMicrotask, setTimeout } from '../platform/system/real-timers.js';
+import { decodeTextSteps, encodeTextSteps, isTextGet, readAfterMismatch } from '../service/text-reads.js';
 import type { Connections } from './connections.js';
 import { type NodeClient, SILENCE } from './node-client.js';
 import { AbandonedWrites } from './order/abandoned-writes.js';
@@ -65,7 +66,7 @@ export class Attempts<Call extends Attempted> {
     this.open.add(attempt);
     if (!this.isWatching) this.watch();
     node.send(
-      withWriteId(request, write?.id),
+      withWriteId(encodeTextSteps(request), write?.id),
       timeoutMs,
       signal,
       (reply) => this.end(attempt, reply),
@@ -143,7 +144,20 @@ export class Attempts<Call extends Attempted> {
       } else if (outcome.outcome === 'unknown' && !attempt.isFenced && 'key' in call.request)
         this.abandoned.add(write.id, call.request.key, nowMs());
     }
-    this.deps.onOutcome(call, node, outcome);
+    this.report(call, node, outcome);
+  }
+
+  /** A get that has met a document ends only once it has read it, so that no later write passes it. */
+  private report(call: Call, node: NodeClient, outcome: KvReply | DcacheError): void {
+    const { deps } = this;
+    const { request, signal } = call;
+    if (!(outcome instanceof DcacheError)) return deps.onOutcome(call, node, decodeTextSteps(request, outcome));
+    if (outcome.code !== 'WRONG_TYPE' || !isTextGet(request)) return deps.onOutcome(call, node, outcome);
+    void readAfterMismatch({ type: 'get', key: request.key }, outcome, (next) =>
+      deps.execute(next, deps.leftMs(call), signal),
+    )
+      .catch(asDcacheError)
+      .then((last) => deps.onOutcome(call, node, last));
   }
 
   private watch(): void {

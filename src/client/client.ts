@@ -12,6 +12,7 @@ import { EMPTY_BYTES } from '../base/bytes.js';
 import { DcacheError } from '../base/errors.js';
 import type { RequestOf } from '../core/store/operations/command.js';
 import { ALWAYS, NO_EXPIRY } from '../core/store/requests.js';
+import { textGet } from '../service/text-reads.js';
 import { countPrefix, flushPrefix, submitEach } from './bulk-calls.js';
 import { ClientChannels, listenerOf } from './channels.js';
 import { bufferCodec, type Codec, decodeReply, kindOf, stringCodec } from './codec.js';
@@ -19,7 +20,7 @@ import { type ClientEvents, type EventListener, Events } from './events.js';
 import { GetOrSet } from './get-or-set.js';
 import type { IfAnyJson, Typed } from './json-types.js';
 import { Keyspace } from './keyspace.js';
-import { CallDeadline } from './multi-key.js';
+import { CallDeadline, forEachKey } from './multi-key.js';
 import type { NearStatistics } from './near/near-cache.js';
 import { NearReads } from './near/near-reads.js';
 import { checkCallOptions } from './option-names.js';
@@ -39,6 +40,7 @@ import {
   timeOf,
   toBigInteger,
 } from './options.js';
+import type { BulkCall } from './order/call-order.js';
 import { Requester } from './requester.js';
 import { type BytesKeys, keyOf, scanEntries, type ScanItem, type ScanOptions } from './scan.js';
 import { Transaction } from './transaction.js';
@@ -138,17 +140,14 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
   }
 
   /**
-   * Returns the value of a key, or undefined if it does not exist.
+   * Returns the value of a key, or undefined if it does not exist. A JSON document is read as its text.
    * @typeParam T With `jsonCodec`, here and below: the assumed type of the value, unchecked as with JSON.parse.
    *   Example: `get<User>(key)`.
    */
   get<T = V>(key: Key & Json, options?: CallOptions): Promise<T | undefined>;
   get(key: Key, options?: CallOptions): Promise<V | undefined>;
-  async get(key: Key, options?: CallOptions): Promise<V | undefined> {
-    checkCallOptions('read', options);
-    if (this.near !== undefined) return this.near.read(this.keyspace.withPrefix(key), options, identity);
-    const { value } = await this.requester.execute({ type: 'get', key: this.keyspace.key(key) }, options);
-    return value === null ? undefined : this.keyspace.decode(value);
+  get(key: Key, options?: CallOptions): Promise<V | undefined> {
+    return this.read(key, options);
   }
 
   /** Returns the value of a key with its version, for a later `ifVersion`, or undefined if it does not exist. */
@@ -157,7 +156,7 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
   async getWithVersion(key: Key, options?: CallOptions): Promise<Versioned<V> | undefined> {
     checkCallOptions('read', options);
     if (this.near !== undefined) return this.near.read(this.keyspace.withPrefix(key), options, withVersion);
-    const { value, version } = await this.requester.execute({ type: 'get', key: this.keyspace.key(key) }, options);
+    const { value, version } = await this.requester.execute(textGet(this.keyspace.key(key)), options);
     return value === null ? undefined : { value: this.keyspace.decode(value), version };
   }
 
@@ -344,6 +343,9 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
   async mget(keys: Iterable<Key>, options?: CallOptions): Promise<(V | undefined)[]> {
     checkCallOptions('read', options);
     const time = new CallDeadline(options, this.requester.timeoutMs);
+    // Reads through the near cache are not ordered before later writes.
+    if (this.near !== undefined)
+      return forEachKey(listOf('keys', keys), (key) => time.run((rest) => this.get(key, rest)));
     return submitEach(this.requester, listOf('keys', keys), {
       createsKeys: false,
       keyOf: (key) => this.keyspace.tryWithPrefix(key),
@@ -394,7 +396,7 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
   /**
    * Iterates over the keys with a prefix and their values, in unspecified order. A key that exists throughout the scan
    * is returned at least once; one that is set or deleted meanwhile may or may not be. Each value is one that the key
-   * had during the scan.
+   * had during the scan. JSON documents are read as their text, and collections are skipped.
    */
   scan(options: ScanOptions & BytesKeys): AsyncIterableIterator<ScanItem<Buffer, V>>;
   scan(options?: ScanOptions): AsyncIterableIterator<ScanItem<string, V>>;
@@ -516,6 +518,13 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
   /** Closes the client at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  private async read(key: Key, options?: CallOptions, bulk?: BulkCall): Promise<V | undefined> {
+    checkCallOptions('read', options);
+    if (this.near !== undefined) return this.near.read(this.keyspace.withPrefix(key), options, identity);
+    const { value } = await this.requester.execute(textGet(this.keyspace.key(key)), options, bulk);
+    return value === null ? undefined : this.keyspace.decode(value);
   }
 
   private setRequest(key: Key, value: V, options: SetOptions): RequestOf<'set'> {

@@ -42,10 +42,13 @@ export async function* scanEntries(
   do {
     const what = withHashes
       ? ({ withValues, withHashes, withFieldExpiry: true, withDocuments: true } as const)
-      : { withValues };
+      : withValues
+        ? ({ withValues, withHashes: true, withDocuments: true, skipsCollections: true } as const)
+        : { withValues };
     const page = await requester.execute({ type: 'scan', prefix, cursor, limit, ...what }, options);
     onPage?.();
-    yield* page.entries;
+    // Nodes up to release 0.7.0 return documents only together with collections.
+    yield* withHashes ? page.entries : page.entries.filter(({ isHash }) => isHash !== true);
     cursor = page.cursor;
   } while (cursor.length > 0);
 }

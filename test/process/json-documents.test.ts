@@ -195,6 +195,29 @@ describe.each(SHAPES)('in %s', { timeout: SCENARIO_TIMEOUT_MS }, (_, shape) => {
     expect(await redis.exists('bad')).toBe(0);
   });
 
+  test('the library and kv get read the text, and GET does not', async () => {
+    const client = scenario.client();
+    const scanned = new Map<string, string>();
+    for await (const { key, value } of client.scan()) scanned.set(key, String(value));
+    for (const [key, text] of SAMPLES) {
+      const [alone, , batched] = await Promise.all([client.get(key), client.persist(key), client.get(key)]);
+      expect(
+        [alone, batched, scanned.get(key)].map((value) => String(value) === text),
+        key,
+      ).toEqual([true, true, true]);
+    }
+    await redis.rpush('queue', 'a');
+    const calls = [client.exists('queue'), client.persist('queue'), client.get('queue'), client.delete('queue')];
+    expect(await Promise.allSettled(calls)).toMatchObject([
+      {},
+      {},
+      { reason: { code: 'WRONG_TYPE' } },
+      { value: true },
+    ]);
+    expect(await dcache('kv', 'get', 'number')).toBe('7');
+    await expect(redis.get('number')).rejects.toThrow('WRONGTYPE');
+  });
+
   test('a client that does not know documents never gets one as a string', async () => {
     const scan = {
       type: 'scan',

@@ -6,6 +6,7 @@ import type { Dialer } from '../../net/security/dialer.js';
 import { onAbort } from '../../platform/system/abort-listeners.js';
 import { clearTimeout, nowMs, setTimeout } from '../../platform/system/real-timers.js';
 import type { Found } from '../../service/near/messages.js';
+import { textGet } from '../../service/text-reads.js';
 import { type CallOptions, checkTimeout, encodeKey, type Key } from '../options.js';
 import type { Requester } from '../requester.js';
 import type { Copy } from './copies.js';
@@ -88,7 +89,7 @@ export class NearReads<V> {
 
   private fetch(key: Uint8Array, options: CallOptions | undefined, isOptional: boolean): Promise<Found> {
     const { requester } = this.deps;
-    const request = { type: 'get', key } as const;
+    const request = textGet(key);
     const timeoutMs = requester.check(request, options ?? {});
     const name = nameOf(key);
     const isPlain = options === undefined && !isOptional && !this.cache.isWritten(name);

@@ -20,6 +20,7 @@ import { errorFields, type Logger } from '../../base/log.js';
 import type { GroupLossReport } from '../../core/cluster/loss/loss-report.js';
 import type { MapReport } from '../../core/cluster/map/map-report.js';
 import type { Role } from '../../core/cluster/users/users.js';
+import type { KvReply, KvRequest } from '../../core/store/requests.js';
 import { type Access, type Identity, AuthContext } from '../../service/access.js';
 import { CAPTURE_STEPS } from '../../service/capture-messages.js';
 import type { ClusterAdmin } from '../../service/cluster-admin.js';
@@ -27,6 +28,7 @@ import type { Connected } from '../../service/reports/activity/connected-clients
 import { type NodeActivity, visibleTo } from '../../service/reports/activity/node-activity.js';
 import type { ClusterReport, EccNodeReport, NodeReport } from '../../service/reports/cluster-report.js';
 import type { ScrubProgress, ScrubRun } from '../../service/scrub-run.js';
+import { readAfterMismatch } from '../../service/text-reads.js';
 import { ClientLinks } from '../protocols/forwarding/client-links.js';
 import type { PubSub } from '../protocols/pubsub/pubsub.js';
 import { authContextWith } from '../security/basic-login.js';
@@ -324,12 +326,19 @@ export class ClientServer {
   }
 
   private async execute(
-    request: WireRequest,
+    wire: WireRequest,
     authContext: AuthContext,
     call: ServerUnaryCall<unknown, unknown>,
   ): Promise<WireReply> {
     authContext.checkConnection(false);
-    const reply = await this.service.execute(authContext, readRequest(request), timeoutOf(call), false);
+    const request = readRequest(wire);
+    const execute = (next: KvRequest): Promise<KvReply> =>
+      this.service.execute(authContext, next, timeoutOf(call), false);
+    const reply = await execute(request).catch((error: unknown) => {
+      const failure = asDcacheError(error);
+      if (failure.code !== 'WRONG_TYPE' || request.type !== 'get' || request.hash !== undefined) throw error;
+      return readAfterMismatch(request, failure, execute);
+    });
     assert(reply.type !== 'pinned', 'a unary get does not ask for a pinned value');
     return writeReply(reply);
   }
