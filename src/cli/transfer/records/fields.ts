@@ -51,6 +51,12 @@ export function fieldOf(name: string): FieldName | undefined {
   return NAMES.get(name.toLowerCase().replace(/[^\p{L}\p{N}]/gu, ''));
 }
 
+/** Returns the member or column that holds a JSON document. Beside a value, it is an unknown field like any other. */
+export function documentNameIn(names: readonly string[]): string | undefined {
+  const found = names.includes('json') ? 'json' : names.find((name) => /^json$/i.test(name));
+  return found === undefined || names.some((name) => fieldOf(name)?.startsWith('value')) ? undefined : found;
+}
+
 /** Returns whether the name might denote a TTL. Ignoring such a field would make the key persistent. */
 export function looksLikeTtl(name: string): boolean {
   const letters = name.toLowerCase().replace(/[^\p{L}\p{N}]/gu, '');

@@ -3,7 +3,7 @@ import { OmissionReport } from '../../../base/omission-report.js';
 import { quoted } from '../../../base/shell-words.js';
 import { typeNamed } from '../../../core/store/data-types.js';
 import { locate, malformed, NotTextError, type OnNote } from './fields.js';
-import { withExcerpt } from './json-source.js';
+import { withDocumentText, withExcerpt } from './json-source.js';
 import { type KvRecord, recordOf, recordOfJson } from './record.js';
 import { TrailerCheck } from './trailer.js';
 
@@ -49,7 +49,9 @@ export async function* recordsOf(
       const wrong = only ?? object;
       throw malformed(name, wrong.line, missingKeyMessage(name, wrong.json));
     } else {
-      const record = locate(name, line, () => withExcerpt(text, () => recordOfObject(trailer.take(json), seen)));
+      const record = locate(name, line, () =>
+        withExcerpt(text, () => recordOfObject(withDocumentText(trailer.take(json), text), seen)),
+      );
       if (record !== undefined) yield record;
     }
     isFirst = false;

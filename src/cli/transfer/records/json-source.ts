@@ -2,7 +2,7 @@
  * Extracts the original source text of a JSON member, because JSON.parse turns 12345678901234567890 into
  * 12345678901234567000.
  */
-import { type FieldName, fieldOf, NotTextError, RecordError } from './fields.js';
+import { documentNameIn, type FieldName, fieldOf, type Json, NotTextError, RecordError } from './fields.js';
 
 const MAX_SHOWN = 60;
 
@@ -23,7 +23,17 @@ export function withExcerpt<T>(text: string, work: () => T): T {
   }
 }
 
-const TOKENS = /"(?:[^"\\]|\\.)*"|[{}[\],:]|[^\s{}[\],:"]+/g;
+/**
+ * Replaces a record's inline document by its source text. `null` stays, because exports write it for a missing value.
+ * @param text The source text of the record.
+ */
+export function withDocumentText(record: Json, text: string): Json {
+  const name = documentNameIn(Object.keys(record));
+  if (name === undefined || record[name] === null || typeof record[name] === 'string') return record;
+  return { ...record, [name]: memberOf(text, name) };
+}
+
+const TOKENS = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\],:]|[^\s{}[\],:"]+/g;
 
 /**
  * @param object The JSON text of an object.

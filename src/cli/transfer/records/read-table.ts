@@ -4,7 +4,7 @@ import type { Field } from '../../../core/store/collections/fields.js';
 import { CsvReader, type Row } from './csv-reader.js';
 import { tableRows } from './drawn-table.js';
 import { locate, RecordError, type OnNote } from './fields.js';
-import { type Fields, type KvRecord, recordOf, withFields } from './record.js';
+import { type Fields, type KvRecord, recordOf, recordOfJson, withFields } from './record.js';
 import type { Header } from './table-header.js';
 
 /** @param name The file name, for messages. */
@@ -22,6 +22,7 @@ export async function* readTable(
     const record = locate(name, row.line, () => {
       const cells = cellsOf(row, header);
       if (!ambiguities.mayLoad(row, cells)) return undefined;
+      if (cells.json !== undefined) return recordOfJson(cells, new Set());
       return hashes === undefined ? recordOf(cells) : hashes.add(cells);
     });
     if (record !== undefined) yield record;
@@ -53,7 +54,7 @@ async function* rowsOf(name: string, header: Header, pieces: AsyncIterable<strin
   if (last !== undefined && isDataRow(last) && last.fields.join() !== '\x1a') yield last;
 }
 
-type Cells = Fields & { field?: string };
+type Cells = Fields & { field?: string; json?: string };
 
 /** Maps a row's fields to their columns. Throws RecordError. */
 function cellsOf({ fields }: Row, { columns, names }: Header): Cells {
@@ -106,8 +107,8 @@ class Ambiguities {
   }
 
   /** Returns whether the row has a value. */
-  mayLoad({ line, hasBlanks }: Row, { key, value }: Cells): boolean {
-    if (value === '\\N') {
+  mayLoad({ line, hasBlanks }: Row, { key, value, json }: Cells): boolean {
+    if ((value ?? json) === '\\N') {
       this.count(NO_VALUE, line);
       return false;
     }

@@ -1,6 +1,6 @@
 /** Finds a table's header row, and from it the delimiter: comma, semicolon, tab or vertical bar. */
 import { splitCells, isBorderLine } from './drawn-table.js';
-import { type FieldName, fieldOf, looksLikeTtl, RecordError, TIME_FIELDS } from './fields.js';
+import { documentNameIn, type FieldName, fieldOf, looksLikeTtl, RecordError, TIME_FIELDS } from './fields.js';
 
 export interface Header {
   /** The 1-based line number. */
@@ -17,8 +17,8 @@ export interface Header {
   readonly names: readonly string[];
 }
 
-/** A `field` column holds hash field names, with one row per field. */
-export type Column = FieldName | 'field';
+/** A `field` column holds hash field names, with one row per field. A `json` column holds documents. */
+export type Column = FieldName | 'field' | 'json';
 
 /** The number of leading rows that are searched for the header. */
 const MAX_ROWS = 20;
@@ -49,7 +49,7 @@ export function findHeader(text: string): Header | undefined {
           .trim(),
       );
       const columns = columnsOf(names);
-      if (!has(columns, 'key') || !has(columns, 'value')) continue;
+      if (!has(columns, 'key') || !(has(columns, 'value') || columns.includes('json'))) continue;
       const above = lines
         .slice(0, i)
         .findIndex((other) => !PREAMBLE_LINE.test(other) && !(isTextTable && isBorderLine(other)));
@@ -70,6 +70,8 @@ export function findHeader(text: string): Header | undefined {
  */
 function columnsOf(names: readonly string[]): (Column | undefined)[] {
   const columns: (Column | undefined)[] = names.map(fieldOf);
+  const document = documentNameIn(names);
+  if (document !== undefined) return columns.with(names.indexOf(document), 'json');
   const field = names.findIndex((name) => /^(?:hash[ _-]?)?field$/i.test(name));
   const isBetween = columns.indexOf('key') < field && field < columns.indexOf('value');
   return isBetween && columns.includes('key') ? columns.with(field, 'field') : columns;

@@ -11,7 +11,7 @@ import {
   QUOTE,
 } from '../../../redis/json/syntax.js';
 import { importJson } from '../../../redis/rdb/dump-json.js';
-import { fieldOf, RecordError, textBytes } from '../records/fields.js';
+import { documentNameIn, RecordError, textBytes } from '../records/fields.js';
 import { call, KeyChanged, type Reads } from './paged-reads.js';
 import type { StringTransfer } from './transfer-type.js';
 
@@ -21,11 +21,10 @@ const MAX_SAMPLED_BYTES = 4 * 1024 * 1024;
 export const JSON_DOCUMENT: StringTransfer = {
   format: (text) => ({ json: Buffer.from(text).toString() }),
   parse(record) {
-    if (record['json'] === undefined) return undefined;
-    const { json, ...others } = record;
-    // Beside a value, it is an unknown field like any other.
-    if (Object.keys(others).some((name) => fieldOf(name)?.startsWith('value'))) return undefined;
-    const stored = finished(importJson(textBytes(['json'], json)));
+    const name = documentNameIn(Object.keys(record));
+    if (name === undefined) return undefined;
+    const { [name]: json, ...others } = record;
+    const stored = finished(importJson(textBytes([name], json)));
     if (typeof stored === 'string') throw new RecordError(`json is invalid: ${stored}`);
     return { others: { ...others, value: Buffer.from(stored).toString() } };
   },

@@ -256,3 +256,19 @@ test.each([
   const line = writeJsonLine(item, 1_000).replace('"ttlMs":7,', edited);
   expect(await recordsOf('jsonl', line)).toEqual([{ key, value, ttlMs }]);
 });
+
+test.each([
+  '{"key":"k","json": {"2": 1.0, "1": [9223372036854775807, "}"]}}',
+  '[{"JSON":\n{"2":1.0,"1":[9223372036854775807,"}"]},"key":"k"}]',
+  'key,Json\nk,"{""2"":1.0,""1"":[9223372036854775807,""}""]}"',
+])('the document in %j keeps its numbers and its order', async (text) => {
+  const { records } = await read(text);
+  expect(records.map(({ as, value }) => [as, String(value)])).toEqual([
+    ['json', '{"2":1.0,"1":[9223372036854775807,"}"]}'],
+  ]);
+});
+
+test('a json column beside a value is not loaded, and a null is no document', async () => {
+  expect(await shown('key,json,value\nk,{},v\n')).toEqual(['k=v']);
+  await expect(read('{"key":"k","json":null}')).rejects.toThrow('json is null');
+});
