@@ -64,6 +64,12 @@ const STOP = ['stop', 'down', 'shutdown', 'quit', 'exit', 'kill'];
 /** @param ids The ids of all commands, such as "kv:get". */
 export function noSuchCommand(words: readonly string[], ids: readonly string[]): DcacheError {
   const names = ids.map((id) => id.replaceAll(':', ' '));
+  // oclif takes the arguments of a command that has none for a part of its name.
+  const known = names.find((name) => words.join(' ').startsWith(`${name} `));
+  if (known !== undefined) {
+    const problem = `"dcache ${known}" does not take the argument "${words[known.split(' ').length]}"`;
+    return new DcacheError('INVALID_ARGUMENT', `${problem}; see \`dcache ${known} --help\` for its flags`);
+  }
   const typed = `dcache ${words.slice(0, 2).join(' ')}`;
   return new DcacheError('INVALID_ARGUMENT', `there is no command "${typed}"; ${adviceFor(words, names)}`);
 }

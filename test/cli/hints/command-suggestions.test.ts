@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { adviceFor } from '../../../src/cli/hints/command-suggestions.js';
+import { adviceFor, noSuchCommand } from '../../../src/cli/hints/command-suggestions.js';
 import { normalizeArgv } from '../../../src/cli/flags/typed-arguments.js';
 
 const KV = 'append clear del dump exists expire get incr load mget mset persist scan set ttl'.split(' ');
@@ -89,4 +89,9 @@ test.each([
   ['', ''],
 ])('`%s` is interpreted as `%s`', (typed, taken) => {
   expect(normalizeArgv(typed.split(' ').filter(Boolean), ['kv'])).toEqual(taken.split(' ').filter(Boolean));
+});
+
+test.each(['node start', 'doctor'])('`%s` with a stray argument is not suggested in its own place', (name) => {
+  const { message } = noSuchCommand([...name.split(' '), 'ecc'], ['node:start', 'doctor']);
+  expect(message).toContain(`"dcache ${name}" does not take the argument "ecc"`);
 });
