@@ -1,9 +1,14 @@
 /**
- * Lets the CLI copy the keys of all Redis databases (store/databases.ts). The library itself exposes only database 0.
+ * Lets the CLI use the keys of all Redis databases (store/databases.ts). The library itself exposes only database 0.
  */
 import { keyIn } from '../core/store/databases.js';
 import type { DcacheClient } from './client.js';
 import { type ItemOrHash, scanWithHashes } from './hashes.js';
+
+/** Makes the client's methods use a database. The functions here and in hashes.ts still take stored keys. */
+export function selectDatabase(client: DcacheClient<Buffer>, database: number): void {
+  client['keyspace'].select(database);
+}
 
 /** Returns the number of keys in each database, indexed by database number. */
 export async function countDatabases(client: DcacheClient<Buffer>): Promise<readonly number[]> {
@@ -12,8 +17,13 @@ export async function countDatabases(client: DcacheClient<Buffer>): Promise<read
 }
 
 /** Yields all keys whose names have the prefix, database by database, in the store's form. */
-export async function* scanDatabases(client: DcacheClient<Buffer>, prefix: Uint8Array): AsyncGenerator<ItemOrHash> {
+export async function* scanDatabases(
+  client: DcacheClient<Buffer>,
+  prefix: Uint8Array,
+  only?: number,
+): AsyncGenerator<ItemOrHash> {
   for (const [database, count] of (await countDatabases(client)).entries()) {
+    if (only !== undefined && database !== only) continue;
     // Keys may have been set in database 0 meanwhile.
     if (count > 0 || database === 0) yield* scanWithHashes(client, { prefix: Buffer.from(keyIn(database, prefix)) });
   }

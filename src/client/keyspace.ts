@@ -1,5 +1,6 @@
 /** Applies a client's key prefix, default TTL and codec to the arguments and results of its calls. */
 import { asDcacheError, DcacheError } from '../base/errors.js';
+import { keyIn } from '../core/store/databases.js';
 import type { Lifetime } from '../core/store/requests.js';
 import { type Codec, decodeReply } from './codec.js';
 import { type CheckedClientOptions, encodeKey, type Key, lifetimeOf, type SetOptions } from './options.js';
@@ -7,7 +8,8 @@ import { type CheckedClientOptions, encodeKey, type Key, lifetimeOf, type SetOpt
 export class Keyspace<V> {
   private readonly codec: Codec<V>;
   private readonly prefix: string;
-  private readonly prefixBytes: Uint8Array;
+  private prefixBytes: Uint8Array;
+  private database = 0;
   private readonly defaultTtlMs: number | undefined;
 
   constructor(codec: Codec<V>, { keyPrefix, defaultTtlMs }: CheckedClientOptions) {
@@ -17,9 +19,17 @@ export class Keyspace<V> {
     this.defaultTtlMs = defaultTtlMs;
   }
 
+  /** Selects a Redis database, whose mark precedes the prefix. */
+  select(database: number): void {
+    this.database = database;
+    this.prefixBytes = keyIn(database, encodeKey(this.prefix));
+  }
+
   withPrefix(key: Key): Key {
-    if (this.prefix === '') return key;
-    return typeof key === 'string' ? this.prefix + key : Buffer.concat([this.prefixBytes, encodeKey(key)]);
+    if (this.prefixBytes.length === 0) return key;
+    return typeof key === 'string' && this.database === 0
+      ? this.prefix + key
+      : Buffer.concat([this.prefixBytes, encodeKey(key)]);
   }
 
   /** Returns undefined for anything but a key. */

@@ -319,3 +319,22 @@ test('a malformed line is named, and the lines before it are loaded', async () =
   expect(result.err).toContain('1 key was set');
   expect((await dcache(['kv', 'get', 'before'])).out).toBe('1');
 });
+
+test('--db confines a command to one database', async () => {
+  const kv = async (line: string, input?: string): Promise<string> =>
+    (await dcache(['kv', ...line.split(' ')], input)).out;
+  await kv('set where zero');
+  await kv('set where five --db 5');
+  await kv('load - --db 12', await kv('dump --db 5'));
+  expect([await kv('get where --db 12'), await kv('scan --db 12'), await kv('scan wh --values --db 5')]).toEqual([
+    'five',
+    'where\n',
+    'where\tfive\n',
+  ]);
+  expect((await dcache(['kv', 'load', '-', '--db', '6'], await kv('dump where'))).err).toContain('would merge');
+  expect([await kv('clear --yes --db 5'), await kv('get where --db 5'), await kv('get where')]).toEqual([
+    '1 key deleted\n',
+    '',
+    'zero',
+  ]);
+});

@@ -1,7 +1,29 @@
 /** Defines the flags and arguments that several kv commands share, and converts them for the client. */
 import { Args, Flags } from '@oclif/core';
 import { DcacheError } from '../../base/errors.js';
-import { parseDuration } from '../base-command.js';
+import type { DcacheClient } from '../../client/client.js';
+import { selectDatabase } from '../../client/databases.js';
+import { DATABASES } from '../../core/store/databases.js';
+import { type Connection, connectionFlags, parseDuration, withClient } from '../base-command.js';
+
+export const DB_RANGE = { min: 0, max: DATABASES - 1, helpValue: 'NUMBER' };
+
+/** The flags of commands that work in one database. */
+export const databaseFlags = {
+  ...connectionFlags,
+  db: Flags.integer({ ...DB_RANGE, description: 'Redis database, 0 to 15', env: 'DCACHE_DB', default: 0 }),
+};
+
+/** Works like `withClient`, in the database of `--db`. */
+export function withDatabase<T>(
+  flags: Connection & { readonly db: number },
+  work: (client: DcacheClient<Buffer>) => Promise<T>,
+): Promise<T> {
+  return withClient(flags, (client) => {
+    selectDatabase(client, flags.db);
+    return work(client);
+  });
+}
 
 export const keyArg = { key: Args.string({ description: 'the key', required: true }) };
 

@@ -1,7 +1,7 @@
 import { Args } from '@oclif/core';
 import { parseKeyArgument } from '../../../base/bytes.js';
-import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
-import { fileFlag, keyArg } from '../../flags/kv-flags.js';
+import { BaseCommand } from '../../base-command.js';
+import { databaseFlags, fileFlag, keyArg, withDatabase } from '../../flags/kv-flags.js';
 import { pipedNote, readValue } from '../../flags/read-value.js';
 
 export default class KvAppend extends BaseCommand {
@@ -17,14 +17,14 @@ export default class KvAppend extends BaseCommand {
     ...keyArg,
     value: Args.string({ description: 'data to append; if omitted, --file or stdin' }),
   };
-  static override flags = { ...connectionFlags, ...fileFlag };
+  static override flags = { ...databaseFlags, ...fileFlag };
 
   async run(): Promise<object> {
     const { args, flags } = await this.parse(KvAppend);
     const value = await readValue(args.value, flags.file);
     const note = pipedNote(value, args.value, flags.file);
     if (note !== undefined) this.logToStderr(note);
-    const valueBytes = await withClient(flags, (client) => client.append(parseKeyArgument(args.key), value));
+    const valueBytes = await withDatabase(flags, (client) => client.append(parseKeyArgument(args.key), value));
     this.log(String(valueBytes));
     return { key: args.key, valueBytes };
   }

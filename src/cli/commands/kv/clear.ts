@@ -2,9 +2,9 @@ import { Flags } from '@oclif/core';
 import { parseKeyArgument } from '../../../base/bytes.js';
 import { asDcacheError, DcacheError } from '../../../base/errors.js';
 import type { DcacheClient } from '../../../client/client.js';
-import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
+import { BaseCommand } from '../../base-command.js';
 import { NegativeAnswer } from '../../failure.js';
-import { patternHint, prefixArg } from '../../flags/kv-flags.js';
+import { databaseFlags, patternHint, prefixArg, withDatabase } from '../../flags/kv-flags.js';
 import { startProgress } from '../../output/progress.js';
 import { confirmWithOperator } from '../../recover/accept-loss.js';
 
@@ -19,7 +19,7 @@ export default class KvClear extends BaseCommand {
   static override examples = ['<%= config.bin %> kv clear', '<%= config.bin %> kv clear session: --yes'];
   static override args = prefixArg;
   static override flags = {
-    ...connectionFlags,
+    ...databaseFlags,
     yes: Flags.boolean({ char: 'y', description: 'do not ask for confirmation' }),
   };
 
@@ -36,7 +36,7 @@ export default class KvClear extends BaseCommand {
     if (!flags.yes && (ask === undefined || this.jsonEnabled())) {
       throw new DcacheError('INVALID_ARGUMENT', 'there is no terminal to confirm on: pass --yes to delete the keys');
     }
-    return withClient(flags, async (client) => {
+    return withDatabase(flags, async (client) => {
       const count = prefix === undefined ? await client.count() : await countKeys(client, prefix);
       if (count === 0) throw new NegativeAnswer(patternHint(args.prefix) ?? 'no keys match');
       const keys = `${count} ${count === 1 ? 'key' : 'keys'}${args.prefix === undefined ? '' : ` that begin with ${args.prefix}`}`;

@@ -1,9 +1,9 @@
 import { Flags } from '@oclif/core';
 import { parseKeyArgument } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
-import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
+import { BaseCommand } from '../../base-command.js';
 import { NegativeAnswer } from '../../failure.js';
-import { keyArg } from '../../flags/kv-flags.js';
+import { databaseFlags, keyArg, withDatabase } from '../../flags/kv-flags.js';
 
 export default class KvDel extends BaseCommand {
   static override summary = 'Delete keys';
@@ -16,7 +16,7 @@ export default class KvDel extends BaseCommand {
   static override args = keyArg;
   static override strict = false;
   static override flags = {
-    ...connectionFlags,
+    ...databaseFlags,
     'if-version': Flags.integer({
       description: 'only if the key has this version',
       env: 'DCACHE_IF_VERSION',
@@ -34,7 +34,7 @@ export default class KvDel extends BaseCommand {
       }
       return this.deleteAll(keys, flags);
     }
-    const deleted = await withClient(flags, (client) => client.delete(parseKeyArgument(args.key), { ifVersion }));
+    const deleted = await withDatabase(flags, (client) => client.delete(parseKeyArgument(args.key), { ifVersion }));
     if (!deleted) {
       const also = ifVersion === undefined ? '' : `, or its version is not ${ifVersion}`;
       throw new NegativeAnswer(`no such key: ${args.key}${also}`);
@@ -43,8 +43,8 @@ export default class KvDel extends BaseCommand {
     return { key: args.key, deleted };
   }
 
-  private async deleteAll(keys: readonly string[], flags: Parameters<typeof withClient>[0]): Promise<object> {
-    const results = await withClient(flags, (client) => client.mdel(keys.map(parseKeyArgument)));
+  private async deleteAll(keys: readonly string[], flags: Parameters<typeof withDatabase>[0]): Promise<object> {
+    const results = await withDatabase(flags, (client) => client.mdel(keys.map(parseKeyArgument)));
     const count = results.filter((deleted) => deleted).length;
     if (count === 0) throw new NegativeAnswer(`no such keys: ${keys.join(', ')}`);
     this.log(`${count} of ${keys.length} keys deleted`);

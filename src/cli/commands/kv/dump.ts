@@ -4,7 +4,7 @@ import { DcacheError } from '../../../base/errors.js';
 import { countDatabases, scanDatabases } from '../../../client/databases.js';
 import type { ItemOrHash } from '../../../client/hashes.js';
 import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
-import { patternHint, prefixArg } from '../../flags/kv-flags.js';
+import { DB_RANGE, patternHint, prefixArg } from '../../flags/kv-flags.js';
 import { isStdoutClosed, writeStdout } from '../../output/output.js';
 import { OutputFile } from '../../output/output-file.js';
 import { startProgress } from '../../output/progress.js';
@@ -28,6 +28,7 @@ export default class KvDump extends BaseCommand {
   static override args = prefixArg;
   static override flags = {
     ...connectionFlags,
+    db: Flags.integer({ ...DB_RANGE, description: 'export only this Redis database' }),
     output: Flags.file({
       char: 'o',
       description: 'write to this file instead of stdout; it is replaced only if the dump succeeds',
@@ -46,12 +47,14 @@ export default class KvDump extends BaseCommand {
     const file = flags.output === undefined ? undefined : new OutputFile(flags.output);
     try {
       const dumped = await withClient(flags, async (client) => {
-        const isCounted = args.prefix === undefined && flags.output !== undefined;
+        const isCounted = (args.prefix ?? flags.db) === undefined && flags.output !== undefined;
         const total = isCounted ? (await countDatabases(client)).reduce((sum, count) => sum + count, 0) : undefined;
         const progress = await startProgress(total, !this.jsonEnabled());
         try {
           const prefix = Buffer.from(args.prefix === undefined ? '' : parseKeyArgument(args.prefix));
-          return await dump(scanDatabases(client, prefix), file, (count) => progress.update(count, `${count} keys`));
+          return await dump(scanDatabases(client, prefix, flags.db), file, (count) =>
+            progress.update(count, `${count} keys`),
+          );
         } finally {
           progress.stop();
         }

@@ -1,9 +1,9 @@
 import { Args, Flags } from '@oclif/core';
 import { parseKeyArgument } from '../../../base/bytes.js';
 import { LIFETIME_CONDITIONS } from '../../../core/store/requests.js';
-import { BaseCommand, connectionFlags, parseTime, withClient } from '../../base-command.js';
+import { BaseCommand, parseTime } from '../../base-command.js';
 import { NegativeAnswer } from '../../failure.js';
-import { keyArg } from '../../flags/kv-flags.js';
+import { databaseFlags, keyArg, withDatabase } from '../../flags/kv-flags.js';
 
 export default class KvExpire extends BaseCommand {
   static override summary = 'Set the TTL of a key';
@@ -20,7 +20,7 @@ export default class KvExpire extends BaseCommand {
     time: Args.string({ description: 'TTL, like 500ms, 30s, 12h or 7d', required: true }),
   };
   static override flags = {
-    ...connectionFlags,
+    ...databaseFlags,
     'only-if': Flags.option({
       options: LIFETIME_CONDITIONS,
       description:
@@ -34,7 +34,7 @@ export default class KvExpire extends BaseCommand {
     const { args, flags } = await this.parse(KvExpire);
     const ttlMs = parseTime('the TTL', args.time);
     const onlyIf = flags['only-if'];
-    const exists = await withClient(flags, (client) => client.expire(parseKeyArgument(args.key), ttlMs, { onlyIf }));
+    const exists = await withDatabase(flags, (client) => client.expire(parseKeyArgument(args.key), ttlMs, { onlyIf }));
     if (!exists) {
       const other = onlyIf === undefined ? '' : ', or its TTL does not meet --only-if';
       throw new NegativeAnswer(`no such key: ${args.key}${other}`);

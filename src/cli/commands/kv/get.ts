@@ -1,8 +1,8 @@
 import { Flags } from '@oclif/core';
 import { formatValue, parseKeyArgument } from '../../../base/bytes.js';
-import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
+import { BaseCommand } from '../../base-command.js';
 import { NegativeAnswer } from '../../failure.js';
-import { keyArg } from '../../flags/kv-flags.js';
+import { databaseFlags, keyArg, withDatabase } from '../../flags/kv-flags.js';
 import { checkOutput, replaceFiles } from '../../output/output-file.js';
 import { readableTtl, printValue } from '../../tables/values.js';
 
@@ -10,7 +10,7 @@ export default class KvGet extends BaseCommand {
   static override summary = 'Print the value of a key';
   static override description =
     'The read is linearizable. The exit code is 1 if the key does not exist. A file or pipe receives exactly ' +
-    'the stored bytes; a terminal also gets a newline.';
+    'the stored bytes; a terminal also gets a newline. A JSON document is printed as its text.';
   static override examples = [
     '<%= config.bin %> kv get fruit',
     '<%= config.bin %> kv get photo > photo.jpg',
@@ -20,7 +20,7 @@ export default class KvGet extends BaseCommand {
   ];
   static override args = keyArg;
   static override flags = {
-    ...connectionFlags,
+    ...databaseFlags,
     output: Flags.file({
       char: 'o',
       description: 'write the exact value to this file instead of printing it',
@@ -37,7 +37,7 @@ export default class KvGet extends BaseCommand {
   async run(): Promise<object> {
     const { args, flags } = await this.parse(KvGet);
     if (flags.delete) return this.take(args.key, flags);
-    const [found, state] = await withClient(flags, (client) =>
+    const [found, state] = await withDatabase(flags, (client) =>
       Promise.all([
         client.getWithVersion(parseKeyArgument(args.key)),
         flags.meta ? client.inspect(parseKeyArgument(args.key)) : undefined,
@@ -56,11 +56,11 @@ export default class KvGet extends BaseCommand {
 
   private async take(
     key: string,
-    flags: Parameters<typeof withClient>[0] & { output?: string | undefined },
+    flags: Parameters<typeof withDatabase>[0] & { output?: string | undefined },
   ): Promise<object> {
     // The value would be lost if the file turned out to be unwritable after the deletion.
     if (flags.output !== undefined) checkOutput(flags.output);
-    const value = await withClient(flags, (client) => client.getAndDelete(parseKeyArgument(key)));
+    const value = await withDatabase(flags, (client) => client.getAndDelete(parseKeyArgument(key)));
     if (value === undefined) throw new NegativeAnswer(`no such key: ${key}`);
     this.show(key, value, flags.output);
     return { key, ...formatValue(value) };

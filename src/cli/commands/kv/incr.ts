@@ -1,8 +1,8 @@
 import { Args } from '@oclif/core';
 import { parseKeyArgument } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
-import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
-import { keyArg, parseInteger } from '../../flags/kv-flags.js';
+import { BaseCommand } from '../../base-command.js';
+import { databaseFlags, keyArg, parseInteger, withDatabase } from '../../flags/kv-flags.js';
 
 const MAX_SHOWN_BYTES = 40;
 
@@ -36,13 +36,13 @@ export default class KvIncr extends BaseCommand {
     ...keyArg,
     by: Args.string({ description: 'amount to add', default: '1' }),
   };
-  static override flags = connectionFlags;
+  static override flags = databaseFlags;
 
   async run(): Promise<object> {
     const { args, flags } = await this.parse(KvIncr);
     const isInteger = !/[.e]/i.test(args.by);
     const by = isInteger ? parseInteger('BY', args.by) : args.by;
-    const value = await withClient<bigint | string>(flags, async (client) => {
+    const value = await withDatabase<bigint | string>(flags, async (client) => {
       const key = parseKeyArgument(args.key);
       try {
         return await (typeof by === 'bigint' ? client.increment(key, by) : client.add(key, by));

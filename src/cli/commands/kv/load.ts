@@ -2,11 +2,11 @@ import { Args, Flags } from '@oclif/core';
 import { DcacheError } from '../../../base/errors.js';
 import { type Features, featuresOf } from '../../../base/features.js';
 import { counted, OmissionReport } from '../../../base/omission-report.js';
-import { databaseOf } from '../../../core/store/databases.js';
+import { databaseOf, keyIn, nameOf } from '../../../core/store/databases.js';
 import { encodingNamed } from '../../../node/config/text-encoding.js';
 import { BaseCommand, connectionFlags, parseDuration, withClient, type Connection } from '../../base-command.js';
 import { allowFlag } from '../../flags/allow-flag.js';
-import { ttlFlag, ttlOf } from '../../flags/kv-flags.js';
+import { DB_RANGE, ttlFlag, ttlOf } from '../../flags/kv-flags.js';
 import { scratchOf, tempDirFlag } from '../../flags/temp-dir-flag.js';
 import { startProgress } from '../../output/progress.js';
 import { fetchCaughtUpReport, fetchReport } from '../../report-source.js';
@@ -60,6 +60,10 @@ export default class KvLoad extends BaseCommand {
   static override flags = {
     ...connectionFlags,
     ...ttlFlag,
+    db: Flags.integer({
+      ...DB_RANGE,
+      description: 'load the keys, which must come from one database, into this one; not for RDB and AOF files',
+    }),
     format: Flags.option({
       options: FORMATS,
       description: 'file format; detected if omitted',
@@ -91,9 +95,8 @@ export default class KvLoad extends BaseCommand {
     const load = async (batches: AsyncIterable<RecordBatch>, total: number | undefined): Promise<void> => {
       const pacer = await ImportPacer.open(flags);
       const progress = await startProgress(total, showsProgress);
-      add(
-        await withClient(flags, (client) => setRecords(client, supported(batches, flags), progress, { ttlMs, pacer })),
-      );
+      const moved = flags.db === undefined ? batches : intoDatabase(flags.db, batches);
+      add(await withClient(flags, (client) => setRecords(client, supported(moved, flags), progress, { ttlMs, pacer })));
     };
     const reportEvictions = flags.strict ? await watchEvictions(flags) : undefined;
     const finish = async (omissions: OmissionReport, isRedisSource: boolean): Promise<object> => {
@@ -122,6 +125,8 @@ export default class KvLoad extends BaseCommand {
       } as const;
       let isRedisSource = false;
       for await (const input of inputsOf(sources)) {
+        if (input.isRedisSource && flags.db !== undefined)
+          throw new DcacheError('INVALID_ARGUMENT', 'the keys of RDB and AOF files keep their databases; omit --db');
         isRedisSource ||= input.isRedisSource;
         if (input.isRedisSource) add(await restoreFiles(input, options));
         else await load(batchesOf(input.files, { format: flags.format, encoding }, onNote), sizeOf(input.files));
@@ -197,6 +202,23 @@ async function* batchesOf(
       yield { records, position: before + position };
     }
     before += size;
+  }
+}
+
+/** Rejects with INVALID_ARGUMENT at a second source database, whose keys could overwrite those of the first. */
+async function* intoDatabase(database: number, batches: AsyncIterable<RecordBatch>): AsyncGenerator<RecordBatch> {
+  let source: number | undefined;
+  for await (const { records, position } of batches) {
+    const moved = records.map((record) => {
+      const own = databaseOf(record.key);
+      source ??= own;
+      if (own === source) return { ...record, key: Buffer.from(keyIn(database, nameOf(record.key))) };
+      throw new DcacheError(
+        'INVALID_ARGUMENT',
+        `--db would merge the databases ${source} and ${own}; load one at a time`,
+      );
+    });
+    yield { records: moved, position };
   }
 }
 

@@ -1,6 +1,6 @@
 import { formatLine, formatValue, parseKeyArgument } from '../../../base/bytes.js';
-import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
-import { keyArg } from '../../flags/kv-flags.js';
+import { BaseCommand } from '../../base-command.js';
+import { databaseFlags, keyArg, withDatabase } from '../../flags/kv-flags.js';
 
 export default class KvMget extends BaseCommand {
   static override summary = 'Print the values of several keys';
@@ -11,12 +11,12 @@ export default class KvMget extends BaseCommand {
   static override examples = ['<%= config.bin %> kv mget fruit nut', '<%= config.bin %> kv mget fruit nut --json'];
   static override args = keyArg;
   static override strict = false;
-  static override flags = connectionFlags;
+  static override flags = databaseFlags;
 
   async run(): Promise<object> {
     const { argv, flags } = await this.parse(KvMget);
     const keys = argv.map(String);
-    const values = await withClient(flags, (client) => client.mget(keys.map(parseKeyArgument)));
+    const values = await withDatabase(flags, (client) => client.mget(keys.map(parseKeyArgument)));
     const entries = keys.map((key, i) => {
       const value = values[i];
       this.log(`${key}\t${value === undefined ? '' : formatLine(value)}`);

@@ -1,6 +1,6 @@
 import { Args } from '@oclif/core';
-import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
-import { parseEntry, ttlFlag, ttlOf } from '../../flags/kv-flags.js';
+import { BaseCommand } from '../../base-command.js';
+import { databaseFlags, parseEntry, ttlFlag, ttlOf, withDatabase } from '../../flags/kv-flags.js';
 
 export default class KvMset extends BaseCommand {
   static override summary = 'Set several keys';
@@ -13,13 +13,13 @@ export default class KvMset extends BaseCommand {
   ];
   static override args = { entry: Args.string({ description: 'KEY=VALUE, one or more', required: true }) };
   static override strict = false;
-  static override flags = { ...connectionFlags, ...ttlFlag };
+  static override flags = { ...databaseFlags, ...ttlFlag };
 
   async run(): Promise<object> {
     const { argv, flags } = await this.parse(KvMset);
     const entries = argv.map((text) => parseEntry(String(text)));
     const ttlMs = ttlOf(flags);
-    const versions = await withClient(flags, (client) => client.mset(entries, { ttlMs }));
+    const versions = await withDatabase(flags, (client) => client.mset(entries, { ttlMs }));
     this.log('OK');
     return { entries: entries.map(([key], i) => ({ key, version: versions[i] })) };
   }

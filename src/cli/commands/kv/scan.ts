@@ -1,8 +1,9 @@
 import { Flags } from '@oclif/core';
 import { formatKey, formatLine, parseKeyArgument } from '../../../base/bytes.js';
 import { scanWithHashes, type ItemOrHash } from '../../../client/hashes.js';
-import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
-import { patternHint, prefixArg } from '../../flags/kv-flags.js';
+import { keyIn, markOf } from '../../../core/store/databases.js';
+import { BaseCommand } from '../../base-command.js';
+import { databaseFlags, patternHint, prefixArg, withDatabase } from '../../flags/kv-flags.js';
 import { isStdoutClosed } from '../../output/output.js';
 import { formatCollection, TRANSFER_TYPES } from '../../transfer/types/table.js';
 
@@ -19,7 +20,7 @@ export default class KvScan extends BaseCommand {
   ];
   static override args = prefixArg;
   static override flags = {
-    ...connectionFlags,
+    ...databaseFlags,
     values: Flags.boolean({ description: 'show the values too', env: 'DCACHE_VALUES' }),
     limit: Flags.integer({ description: 'stop after this many keys', env: 'DCACHE_LIMIT', min: 1 }),
   };
@@ -38,9 +39,11 @@ export default class KvScan extends BaseCommand {
       return ++count < limit && !isStdoutClosed();
     };
     let count = 0;
-    await withClient(flags, async (client) => {
+    await withDatabase(flags, async (client) => {
       if (values) {
-        for await (const item of scanWithHashes(client, options)) if (!show(item.key, item)) return;
+        const prefix = keyIn(flags.db, Buffer.from(options.prefix ?? ''));
+        for await (const item of scanWithHashes(client, { prefix }))
+          if (!show(item.key.subarray(markOf(flags.db).length), item)) return;
       }
       if (!values) for await (const key of client.keys(options)) if (!show(key)) return;
     });

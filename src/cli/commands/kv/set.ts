@@ -1,8 +1,8 @@
 import { Args, Flags } from '@oclif/core';
 import { formatValue, parseKeyArgument } from '../../../base/bytes.js';
-import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
+import { BaseCommand } from '../../base-command.js';
 import { NegativeAnswer } from '../../failure.js';
-import { fileFlag, keyArg, ttlFlag, ttlOf } from '../../flags/kv-flags.js';
+import { databaseFlags, fileFlag, keyArg, ttlFlag, ttlOf, withDatabase } from '../../flags/kv-flags.js';
 import { pipedNote, readNewValue } from '../../flags/read-value.js';
 import { printValue } from '../../tables/values.js';
 
@@ -23,7 +23,7 @@ export default class KvSet extends BaseCommand {
     value: Args.string({ description: 'the value; if omitted, --file or stdin' }),
   };
   static override flags = {
-    ...connectionFlags,
+    ...databaseFlags,
     ...fileFlag,
     ...ttlFlag,
     'keep-ttl': Flags.boolean({
@@ -50,7 +50,7 @@ export default class KvSet extends BaseCommand {
     const value = await readNewValue(args.key, args.value, flags.file);
     const note = pipedNote(value, args.value, flags.file);
     if (note !== undefined) this.logToStderr(note);
-    const { applied, version, old } = await withClient(flags, (client) =>
+    const { applied, version, old } = await withDatabase(flags, (client) =>
       client.set(parseKeyArgument(args.key), value, {
         ttlMs: ttlOf(flags),
         keepTtl: flags['keep-ttl'],

@@ -1,7 +1,7 @@
 import { parseKeyArgument } from '../../../base/bytes.js';
-import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
+import { BaseCommand } from '../../base-command.js';
 import { NegativeAnswer } from '../../failure.js';
-import { keyArg } from '../../flags/kv-flags.js';
+import { databaseFlags, keyArg, withDatabase } from '../../flags/kv-flags.js';
 import { formatTtl, readableTtl } from '../../tables/values.js';
 
 export default class KvTtl extends BaseCommand {
@@ -10,11 +10,11 @@ export default class KvTtl extends BaseCommand {
     'Prints the remaining time, or "for ever". With --json, ttlMs is null for a key without a TTL.';
   static override examples = ['<%= config.bin %> kv ttl fruit'];
   static override args = keyArg;
-  static override flags = connectionFlags;
+  static override flags = databaseFlags;
 
   async run(): Promise<object> {
     const { args, flags } = await this.parse(KvTtl);
-    const ttlMs = await withClient(flags, (client) => client.ttl(parseKeyArgument(args.key)));
+    const ttlMs = await withDatabase(flags, (client) => client.ttl(parseKeyArgument(args.key)));
     if (ttlMs === undefined) throw new NegativeAnswer(`no such key: ${args.key}`);
     this.log(process.stdout.isTTY ? readableTtl(ttlMs) : formatTtl(ttlMs));
     return { key: args.key, ttlMs };
