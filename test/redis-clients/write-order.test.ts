@@ -1,6 +1,6 @@
 /** Tests what a second client can see of a pipeline (docs/internals/replication.md, I40). */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { runs } from '../support/effort.js';
+import { runs, IS_EXHAUSTIVE } from '../support/effort.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 import { RedisSocket, request } from '../support/redis-socket.js';
 import { until } from '../support/until.js';
@@ -117,7 +117,8 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     }
   });
 
-  if (shape.mode === 'raft') {
+  // The count depends on how many commands a node reads in a turn, so only nodes that all rounds have warmed up reach it.
+  if (shape.mode === 'raft' && IS_EXHAUSTIVE) {
     test.each([
       ['INCR', 'leader'],
       ['INCR', 'follower'],

@@ -17,6 +17,8 @@ import { seededRandom } from '../support/seeds.js';
 const NOW_MS = 5_000;
 
 class OneNode {
+  /** Concurrent collectors must draw different numbers. */
+  private readonly random = seededRandom();
   readonly compressor = newCompressor();
   readonly store = new SegmentStore({ hash: new SipKeyHash(seedOfCluster('c')), compressor: this.compressor });
   readonly captures = new Captures({
@@ -44,7 +46,7 @@ class OneNode {
         close: () => undefined,
       }),
       sleep: () => new Promise((resolve) => setImmediate(resolve)),
-      random: seededRandom(),
+      random: this.random,
       onProgress: () => undefined,
     });
     return new SpooledCapture(collected, spool, ZSTANDARD);

@@ -4,6 +4,7 @@
  */
 import { afterAll, beforeAll, describe, test } from 'vitest';
 import { type RedisServers, redisVersion, startRedisServers } from '../../../src/bench/rivals/redis.js';
+import { IS_EXHAUSTIVE } from '../../support/effort.js';
 import { ProcessCluster } from '../../support/process-cluster.js';
 import { seedsOf } from '../../support/seeds.js';
 import { startKvrocks } from '../kvrocks.js';
@@ -13,7 +14,8 @@ import { compareWorkload } from './compare-workload.js';
 import { JsonWorkload } from './json-workload.js';
 import { Workload } from './workload.js';
 
-const SEEDS = seedsOf(12);
+/** The gate's half still reaches three nodes and every newer server. */
+const SEEDS = IS_EXHAUSTIVE ? seedsOf(12) : seedsOf(6, 7);
 const PIPELINES_PER_SEED = 25;
 
 let redis: RedisServers | undefined;
@@ -53,8 +55,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   test('JSON commands get the replies of Kvrocks', needsServer(NEWER_SERVERS.kvrocks), async () => {
     const kvrocks = await startKvrocks();
     try {
-      for (const seed of SEEDS.filter((each) => each % 12 === 0))
-        await expectSameReplies(seed, new JsonWorkload(seed), kvrocks);
+      for (const seed of SEEDS.slice(-1)) await expectSameReplies(seed, new JsonWorkload(seed), kvrocks);
     } finally {
       await kvrocks.stop();
     }
