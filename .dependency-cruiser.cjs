@@ -93,7 +93,7 @@ module.exports = {
     {
       name: 'every-file-is-in-a-module',
       severity: 'error',
-      from: { path: '^src/(?!index\\.ts$)', pathNot: within(modules) },
+      from: { path: '^src/(?!(index|keyv)\\.ts$)', pathNot: within(modules) },
       to: {},
     },
     ...Object.entries(mayImport).map(([name, allowed]) => ({

@@ -19,6 +19,7 @@ export type { LossEvent } from './client/loss-watch.js';
 export type { BytesKeys, ScanItem, ScanOptions } from './client/scan.js';
 export type { SeenState, Transaction } from './client/transaction.js';
 export { DcacheError, ERRORS, type ErrorCode, type Outcome } from './base/errors.js';
-export { startNode, type StartedNode } from './node/start-node.js';
+export { startNode } from './node/embedded-node.js';
+export type { StartedNode } from './node/start-node.js';
 export type { NodeOptions } from './node/config/node-options.js';
 export type { NodeListener } from './node/node-listener.js';

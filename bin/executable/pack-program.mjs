@@ -34,7 +34,7 @@ function isUsed(name, path, arch) {
 export function packProgram(arch, folders, version) {
   const own = [
     ...['package.json', 'oclif.manifest.json', 'LICENSE', 'bin/dcache', 'bin/node-version.mjs', 'bin/package.json'],
-    ...filesUnder('bundle', (path) => !path.endsWith('.map') && !path.startsWith('bundle/commonjs/')),
+    ...filesUnder('bundle', (path) => !path.endsWith('.map') && !/^bundle\/(commonjs|esm)\//.test(path)),
   ].map((path) => ({ path, from: join(ROOT, path) }));
   const packages = runtimePackages(arch)
     .map(({ path, name }) => ({ path, name, folder: folders.get(path) ?? join(ROOT, path) }))

@@ -4,8 +4,8 @@
  */
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { bundleCommonjs } from './bundle-commonjs.mjs';
 import { bundleDcache } from './bundle-dcache.mjs';
+import { bundleLibrary } from './bundle-library.mjs';
 import { bundlePage } from './bundle-page.mjs';
 import { ROOT, filesUnder, fingerprint } from './files.mjs';
 import { writeBundleNotices } from './notices.mjs';
@@ -25,7 +25,7 @@ const sources = () => [
     'package-lock.json',
     'tsconfig.json',
     'bin/tooling/bundle-dcache.mjs',
-    'bin/tooling/bundle-commonjs.mjs',
+    'bin/tooling/bundle-library.mjs',
     'bin/tooling/bundle-page.mjs',
     'bin/tooling/notices.mjs',
   ],
@@ -60,7 +60,7 @@ export async function ensureBuild() {
   }
   removeOrphans();
   const bundled = await bundleDcache();
-  await bundleCommonjs();
+  bundled.push(...(await bundleLibrary()));
   bundled.push(...(await bundlePage()));
   if (bundled.length > 0) writeBundleNotices(bundled);
   mkdirSync(join(ROOT, 'dist'), { recursive: true });

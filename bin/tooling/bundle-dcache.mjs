@@ -1,7 +1,7 @@
 /**
  * Builds the bundle that `bin/dcache` runs: dist/ and most of its dependencies, as a few files in bundle/ instead of
  * six hundred. Resolving and reading the modules individually took half of the CPU time of a node's startup. The client
- * library stays unbundled in dist/.
+ * library has its own bundles (bundle-library.mjs).
  */
 import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
@@ -51,7 +51,7 @@ const OUTSIDE = ['lmdb', 'piscina', '@ronomon/reed-solomon', 'pino-pretty', 'typ
  * grpc-js needs it only for channelz and load reports, which nodes do not serve. If it were bundled, both threads would
  * parse it at every start.
  */
-const NEVER_LOADED = ['@grpc/proto-loader'];
+export const NEVER_LOADED = ['@grpc/proto-loader'];
 
 /** CommonJS packages expect these three. */
 const BANNER = `
@@ -70,7 +70,7 @@ const names = new Map();
  * The output file of a module is not known in advance, so each gets the URL that it would have if bundle/ had the
  * layout of dist/. The threads, package.json and bin/ are at the same relative paths.
  */
-const ownAddresses = {
+export const ownAddresses = {
   name: 'own-addresses',
   setup(build) {
     const dist = join(ROOT, 'dist/');
@@ -91,7 +91,7 @@ const ownAddresses = {
  * esbuild turns top-level constants into variables, which optimized code must load and check at each use; that doubled
  * the time to hash a segment. This makes them constants again.
  */
-function withConstants(text) {
+export function withConstants(text) {
   let known;
   const lines = text.split('\n').map((line) => {
     const [, module] = /^\/\/ (\S+\.[cm]?js)$/.exec(line) ?? [];
@@ -105,7 +105,7 @@ function withConstants(text) {
 }
 
 /** V8 keeps the source of a module, with two bytes per character if any is not ASCII. esbuild escapes all but those in regular expressions. */
-function inAscii(text) {
+export function inAscii(text) {
   return text.replace(/[\u0080-\uffff]/g, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }
 
