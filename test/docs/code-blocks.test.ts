@@ -16,6 +16,7 @@ import { blocksOf, ROOT } from './pages.js';
 const PAGES = [
   'README.md',
   'docs/guides/node-client.md',
+  'docs/guides/node-integration.md',
   'docs/guides/redis-compatibility.md',
   'docs/guides/data-types.md',
   'docs/guides/scripting.md',
@@ -51,7 +52,7 @@ async function startQuickstart(): Promise<() => Promise<void>> {
   folder = mkdtempSync(join(tmpdir(), 'dcache-typed-'));
   mkdirSync(join(folder, 'node_modules/@types'), { recursive: true });
   symlinkSync(ROOT, join(folder, 'node_modules/dcache'));
-  for (const name of ['ioredis', '@types/node']) {
+  for (const name of ['ioredis', 'keyv', 'cache-manager', '@types/node']) {
     symlinkSync(join(ROOT, 'node_modules', name), join(folder, 'node_modules', name));
   }
   cluster = new Child('npm run quickstart', [join(ROOT, 'bin/quickstart.mjs')], { cwd: folder });
