@@ -26,6 +26,14 @@ function compileErrorsIn(file: string): CompileError[] {
   }));
 }
 
+test('the declarations of the package compile', () => {
+  const dist = join(import.meta.dirname, '../../dist');
+  const declarations = program.getSourceFiles().filter(({ fileName }) => fileName.startsWith(dist));
+  expect(declarations.length).toBeGreaterThan(0);
+  const errors = declarations.flatMap((source) => program.getSemanticDiagnostics(source));
+  expect(errors.map(({ file, messageText }) => [file?.fileName, messageText])).toEqual([]);
+});
+
 test.each(fileNames.map((file) => [basename(file), file]))(
   '%s compiles, except for the lines annotated as errors',
   (_, file) => {

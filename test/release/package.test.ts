@@ -253,10 +253,13 @@ describe('without addons', () => {
 });
 
 describe('a program that is', () => {
-  beforeAll(() => installed.linkTools('@types/node', 'vitest'));
+  beforeAll(() => installed.linkTools('@types/node', 'vitest', 'keyv', 'cache-manager'));
 
-  const asImport = (): string => `import { DcacheClient } from 'dcache'; ${CLIENT(address)}`;
-  const asRequire = (): string => `const { DcacheClient } = require('dcache'); ${CLIENT(address)}`;
+  const body = (): string => `${CLIENT(address)} new KeyvDcache(client);`;
+  const asImport = (): string =>
+    `import { DcacheClient } from 'dcache'; import { KeyvDcache } from 'dcache/keyv'; ${body()}`;
+  const asRequire = (): string =>
+    `const { DcacheClient } = require('dcache'); const { KeyvDcache } = require('dcache/keyv'); ${body()}`;
 
   test('CommonJS', async () => {
     installed.write('main.cjs', asRequire());
@@ -278,8 +281,13 @@ describe('a program that is', () => {
   ])('TypeScript, type %s, module %s, moduleResolution %s', async (type, module, moduleResolution) => {
     installed.write('package.json', JSON.stringify({ type }));
     installed.write('main.ts', asImport());
+    const application = readFileSync(join(ROOT, 'test/client/programs/application.ts'), 'utf8');
+    installed.write('application.ts', application.replace(/^.*\/\/ refused: /gm, '// @ts-expect-error\n$&'));
     const compilerOptions = {
       strict: true,
+      exactOptionalPropertyTypes: true,
+      // The declarations of cache-manager need it.
+      allowSyntheticDefaultImports: true,
       target: 'es2022',
       types: ['node'],
       // The compiler's own declarations: those of packages are checked.
@@ -288,28 +296,23 @@ describe('a program that is', () => {
       moduleResolution,
       outDir: 'out',
     };
-    installed.write('tsconfig.json', JSON.stringify({ compilerOptions, files: ['main.ts'] }));
+    installed.write('tsconfig.json', JSON.stringify({ compilerOptions, files: ['main.ts', 'application.ts'] }));
     expect(await installed.tool('typescript/bin/tsc')).toEqual({ exitCode: 0, output: '' });
     expect(await installed.run('out/main.js')).toEqual(CHERRY);
   });
 
   test.each([
     ['esm', asImport],
+    ['esm', asRequire],
     ['cjs', asImport],
     ['cjs', asRequire],
   ] as const)('an esbuild bundle, format %s, run elsewhere', async (format, source) => {
     installed.write('main.js', source());
     const esbuild = await import('esbuild');
     const outfile = join(outsideDir, `elsewhere-${format}-${source.name}`, format === 'esm' ? 'main.mjs' : 'main.cjs');
-    const banner = "import { createRequire } from 'node:module'; const require = createRequire(import.meta.url);";
     const installations = { absWorkingDir: installed.folder, entryPoints: ['main.js'], outfile };
-    await esbuild.build({
-      ...installations,
-      bundle: true,
-      platform: 'node',
-      format,
-      banner: { js: format === 'esm' ? banner : '' },
-    });
+    const { warnings } = await esbuild.build({ ...installations, bundle: true, platform: 'node', format });
+    expect(warnings).toEqual([]);
     expect(await installed.run(outfile)).toEqual(CHERRY);
   });
 
@@ -319,8 +322,24 @@ describe('a program that is', () => {
       await client.set('user', { roles: ['reader'] });
       expect(await client.get('user')).toStrictEqual({ roles: ['reader'] });
       await expect(client.set('user', 1, { ttl: 1 })).rejects.toThrow(DcacheError);
+      expect(await new KeyvDcache(client).has('user')).toBe(false);
       await client.close();
     });`;
+
+  async function embeddingTest(dataDir: string): Promise<string> {
+    const [listen, controlListen] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
+    const ports = { listen, controlListen, peers: [`n1=${controlListen}`], httpListen: 'off', redisListen: 'off' };
+    const options = { mode: 'raft', id: 'n1', dataDir, logLevel: 'error', ...ports };
+    return `
+      test('embeds a node', async () => {
+        const { node, closeLog } = await startNode(${JSON.stringify(options)});
+        const client = new DcacheClient({ endpoints: [node.config.clientListen], timeoutMs: 300000 });
+        expect(await client.increment('visits')).toBe(1n);
+        await client.close();
+        await node.stop();
+        await closeLog();
+      }, 300000);`;
+  }
 
   test('a Jest test with the default configuration', async () => {
     const tests = new Project('jest');
@@ -328,18 +347,21 @@ describe('a program that is', () => {
       recursive: true,
       verbatimSymlinks: true,
     });
-    const names = "const { DcacheClient, DcacheError, jsonCodec } = require('dcache');";
-    tests.write('a.test.js', `${names} const ADDRESS = '${address}'; ${TEST}`);
+    const names = `const { DcacheClient, DcacheError, jsonCodec, startNode } = require('dcache');
+      const { KeyvDcache } = require('dcache/keyv');`;
+    tests.write('a.test.js', `${names} const ADDRESS = '${address}'; ${TEST} ${await embeddingTest('embedded')}`);
     const { exitCode, output } = await tests.tool('jest/bin/jest.js');
-    expect(output).toContain('1 passed');
+    expect(output).toContain('2 passed');
     expect(exitCode).toBe(0);
   });
 
   test('a Vitest test with the default configuration', async () => {
-    const names = `import { expect, test } from 'vitest'; import { DcacheClient, DcacheError, jsonCodec } from 'dcache';`;
-    installed.write('b.test.mjs', `${names} const ADDRESS = '${address}'; ${TEST}`);
+    const names = `import { expect, test } from 'vitest';
+      import { DcacheClient, DcacheError, jsonCodec, startNode } from 'dcache';
+      import { KeyvDcache } from 'dcache/keyv';`;
+    installed.write('b.test.mjs', `${names} const ADDRESS = '${address}'; ${TEST} ${await embeddingTest('embedded')}`);
     const { exitCode, output } = await installed.tool('vitest/vitest.mjs', 'run', 'b.test.mjs');
-    expect(output).toContain('1 passed');
+    expect(output).toContain('2 passed');
     expect(exitCode).toBe(0);
   });
 });
