@@ -25,12 +25,13 @@ export async function startNode(...args) {
   return (await import(/* webpackIgnore: true */ /* @vite-ignore */ url)).startNode(...args);
 }`;
 
-/** The errors of the node are converted to this copy's class. */
+/** Jest replaces `process` and the loader, so both come from the main context. Errors get this copy's class. */
 const START_NODE_COMMONJS = `
+import { runInThisContext } from 'node:vm';
 import { DcacheError } from '../base/errors.js';
 export async function startNode(...args) {
   try {
-    const { createRequire } = process.getBuiltinModule('node:module');
+    const { createRequire } = runInThisContext('process').getBuiltinModule('node:module');
     return await createRequire(__filename)('../../dist/node/start-node.js').startNode(...args);
   } catch (error) {
     throw error?.name === 'DcacheError' ? new DcacheError(error.code, error.message, { cause: error }) : error;
