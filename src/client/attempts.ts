@@ -80,7 +80,7 @@ export class Attempts<Call extends Attempted> {
    */
   fenceBefore({ request, signal }: Attempted, timeoutMs: number): Promise<DcacheError | undefined> | undefined {
     if (this.abandoned.isEmpty || !mayChange(request)) return undefined;
-    const fences = this.abandoned.before('key' in request ? request.key : undefined, nowMs()).map(async (write) => {
+    const fences = this.abandoned.before(request, nowMs()).map(async (write) => {
       decodeResolution(await this.deps.execute(recordRequest('resolve', write.id, write.key), timeoutMs, signal));
       this.abandoned.onFenced(write);
     });
@@ -141,8 +141,8 @@ export class Attempts<Call extends Attempted> {
       if (!(outcome instanceof DcacheError)) {
         this.noteRecord(call, write.id);
         if (needsRelease(outcome)) void this.release(write.id, keyOf(call));
-      } else if (outcome.outcome === 'unknown' && !attempt.isFenced && 'key' in call.request)
-        this.abandoned.add(write.id, call.request.key, nowMs());
+      } else if (outcome.outcome === 'unknown' && !attempt.isFenced)
+        this.abandoned.add(write.id, call.request, nowMs());
     }
     this.report(call, node, outcome);
   }

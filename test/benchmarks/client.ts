@@ -2,8 +2,8 @@
  * `npm run bench -- client` measures one Node.js client on distinct keys and on one key, with three nodes.
  * `--beside=DIRECTORY` adds the client of another built dcache package, on the same cluster.
  */
+import { createRequire } from 'node:module';
 import { resolve } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import Table from 'cli-table3';
 import type * as Library from '../../src/index.js';
 import { ProcessCluster } from '../support/process-cluster.js';
@@ -32,9 +32,9 @@ async function run(client: Library.DcacheClient, workload: Workload, times: numb
   await Promise.all(Array.from({ length: CALLS }, caller));
 }
 
-const load = (directory: string): Promise<typeof Library> =>
-  import(pathToFileURL(resolve(directory, 'dist/index.js')).href) as Promise<typeof Library>;
-const libraries = await Promise.all(['.', ...(flags.beside === undefined ? [] : [flags.beside])].map(load));
+const load = (directory: string): typeof Library =>
+  createRequire(resolve(directory, 'package.json'))('dcache') as typeof Library;
+const libraries = ['.', ...(flags.beside === undefined ? [] : [flags.beside])].map(load);
 const cluster = await ProcessCluster.start({ mode: flags.mode === 'raft' ? 'raft' : 'ecc', nodes: 3 });
 const clients = libraries.map(({ DcacheClient }) => new DcacheClient({ endpoints: cluster.endpoints }));
 try {

@@ -88,7 +88,11 @@ test.each(['aborted', 'timed out'])(
     await client.ping();
     const controller = new AbortController();
     const { arrived, release } = holdNext(store, isWrite);
-    const old = client.set(KEY, 'old', how === 'aborted' ? { signal: controller.signal } : { timeoutMs: 200 });
+    const old = client
+      .transaction()
+      .set('other slot', 'x')
+      .set(KEY, 'old')
+      .execute(how === 'aborted' ? { signal: controller.signal } : { timeoutMs: 200 });
     void arrived.then(() => controller.abort());
     await expect(old).rejects.toMatchObject({ outcome: 'unknown' });
     await client.set(KEY, 'new');
