@@ -12,6 +12,7 @@ import { interleave } from './shared/interleave.js';
 
 const flags = parseFlags({ mode: 'ecc', calls: '100', rounds: '7', ms: '300', beside: undefined });
 const CALLS = positive('calls', flags.calls);
+const WARM_UP_CALLS = 30_000;
 const VALUE = 'x'.repeat(100);
 
 type Workload = (client: Library.DcacheClient, i: number) => Promise<unknown>;
@@ -42,6 +43,7 @@ try {
   const table = new Table({ head, style: { head: [], border: [], compact: true } });
   for (const [name, workload] of Object.entries(WORKLOADS)) {
     const contenders = clients.map((client) => ({ name, run: (times: number) => run(client, workload, times) }));
+    for (const contender of contenders) await contender.run(WARM_UP_CALLS);
     const results = await interleave(contenders, positive('rounds', flags.rounds), positive('ms', flags.ms));
     table.push([
       name,
