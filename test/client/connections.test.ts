@@ -1,9 +1,10 @@
 /** Tests which node the client connects to, and how requests are routed. */
 import { once } from 'node:events';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
-import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
+import { afterEach, expect, onTestFinished, onTestFinished, test, vi } from 'vitest';
 import { DcacheClient } from '../../src/client/client.js';
 import { NodeClient } from '../../src/client/node-client.js';
+import { BatchPacer } from '../../src/net/grpc/session/batch-pacer.js';
 import { FakeNode, mapAnswers } from '../support/fake-node.js';
 import { heldPort } from '../support/held-port.js';
 import { raftTopology } from '../support/topology.js';
@@ -86,22 +87,15 @@ test('a node that names a dead leader is not trusted', async () => {
   expect(n2?.received).toHaveLength(2);
 });
 
-test('the requests of one iteration arrive in one iteration, whatever their outcomes', async () => {
+test('the requests of one iteration leave in one message', async () => {
   const [n1] = await cluster(1, 0);
   const client = clientOf(n1);
   await client.count();
-  const turns: number[] = [];
-  let attempt = 0;
-  const answers = mapAnswers();
-  if (n1 === undefined) throw new Error('there is one node');
-  n1.answer = (request, timeoutMs) => {
-    setImmediate(() => attempt++);
-    turns.push(attempt);
-    return answers(request, timeoutMs);
-  };
+  const batches = vi.spyOn(BatchPacer.prototype, 'beginBatch');
+  onTestFinished(() => batches.mockRestore());
   await Promise.all(Array.from({ length: 100 }, (_, i) => client.set(`key ${i}`, 'v')));
-  expect(turns).toHaveLength(100);
-  expect(new Set(turns).size).toBe(1);
+  expect(n1?.received.filter(({ type }) => type === 'set')).toHaveLength(100);
+  expect(batches).toHaveBeenCalledTimes(1);
 });
 
 test('requests do not wait for an unreachable leader address, as behind forwarded ports', async () => {
