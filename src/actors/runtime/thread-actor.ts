@@ -9,6 +9,7 @@ import { type Remote, transfer, wrap } from 'comlink';
 import { assert, assertNever } from '../../base/assert.js';
 import { asDcacheError, DcacheError, isErrorCode, reasonOf } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import { workerFlags } from '../../base/worker-flags.js';
 import type { ActorRef } from './actor.js';
 import { transferListOf } from './hand-over.js';
 import {
@@ -98,7 +99,13 @@ export class ThreadActor<A, Event = never> {
     this.deps = deps;
     this.mailbox = new Mailbox(name, maxMessages ?? LIMITS.maxMailboxMessages, maxBytes ?? LIMITS.maxMailboxBytes);
     this.port = ours;
-    this.worker = new Worker(entry, { workerData, transferList: [theirs], name, resourceLimits });
+    this.worker = new Worker(entry, {
+      ...workerFlags(process.execArgv),
+      workerData,
+      transferList: [theirs],
+      name,
+      resourceLimits,
+    });
     this.worker.once('error', (error) => this.afterLastMessages(asThrown(error)));
     this.worker.once('exit', (code) => {
       this.afterLastMessages(new DcacheError('INTERNAL', `the thread of ${name} exited with code ${code}`));

@@ -11,6 +11,7 @@ import type { RebuildPool } from '../../../actors/recovery/segment-solver.js';
 import { assert } from '../../../base/assert.js';
 import { DcacheError } from '../../../base/errors.js';
 import type { Metrics } from '../../../base/metrics.js';
+import { workerFlags } from '../../../base/worker-flags.js';
 import type { ErasureCodec } from '../../../core/erasure/erasure-codec.js';
 import { runRebuild, type RebuildJob } from '../../../core/recovery/rebuild-plan.js';
 import type { Outcome, WorkerSetup } from './worker.js';
@@ -169,6 +170,7 @@ export class CodecPool implements RebuildPool {
     const { codec, threads, idleTimeoutMs = IDLE_TIMEOUT_MS, workerFile } = this.options;
     const setup: WorkerSetup = { k: codec.code.k, m: codec.code.m, kernel: codec.kernel.name };
     const piscina: RebuildPiscina = new Piscina({
+      ...workerFlags(process.execArgv),
       filename: (workerFile ?? new URL('./worker.js', import.meta.url)).href,
       workerData: setup,
       minThreads: 0,
