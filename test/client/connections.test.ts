@@ -1,7 +1,7 @@
 /** Tests which node the client connects to, and how requests are routed. */
 import { once } from 'node:events';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
-import { afterEach, expect, onTestFinished, onTestFinished, test, vi } from 'vitest';
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { DcacheClient } from '../../src/client/client.js';
 import { NodeClient } from '../../src/client/node-client.js';
 import { BatchPacer } from '../../src/net/grpc/session/batch-pacer.js';

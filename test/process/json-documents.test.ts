@@ -100,7 +100,7 @@ describe.each(SHAPES)('in %s', { timeout: SCENARIO_TIMEOUT_MS }, (_, shape) => {
         expect(await client.mget(key, 'string', 'small')).toEqual([null, '7', null]);
       }
     }
-    await expect(scenario.client().get('small')).rejects.toThrow('holds a JSON document');
+    await expect(scenario.client().append('small', 'x')).rejects.toThrow('holds a JSON document');
     await expectSamples();
   });
 

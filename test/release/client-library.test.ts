@@ -19,8 +19,18 @@ const SHAPES: readonly ClusterShape[] = [
 const HOUR_MS = 3_600_000;
 /** A value that is large enough to be sent in pieces. */
 const LARGE = 'large '.repeat(500_000);
-/** The private methods, and those that depend on the release (publishing and near caches), which are tested below. */
-const NOT_CALLED = ['constructor', 'encode', 'decode', 'publish', 'subscribe', 'nearStatistics'];
+/** The private methods, and those that depend on the release (ping, publishing and near caches), which are tested below. */
+const NOT_CALLED = [
+  'constructor',
+  'encode',
+  'decode',
+  'read',
+  'setRequest',
+  'ping',
+  'publish',
+  'subscribe',
+  'nearStatistics',
+];
 
 async function listOf<T>(items: AsyncIterable<T>): Promise<T[]> {
   const list: T[] = [];
@@ -128,6 +138,16 @@ async function useLibrary(
   expect(Object.getOwnPropertyNames(Client.prototype).filter((name) => !called.has(name))).toEqual([]);
 }
 
+async function useCallOrder({ endpoints }: ReleaseScenario): Promise<void> {
+  const client = new thisBuild.DcacheClient({ endpoints, timeoutMs: 60_000, keyPrefix: 'order:' });
+  expect(await client.ping()).toBe('PONG');
+  const sets = ['1', '2', '3', '4'].map(async (value) => (await client.set('n', value)).version);
+  const rest = [client.increment('n'), client.increment('n'), client.get('n'), client.flush()];
+  expect(await Promise.all(rest)).toEqual([5n, 6n, '6', 1]);
+  expect(new Set(await Promise.all(sets)).size).toBe(sets.length);
+  await client.close();
+}
+
 /** Nodes before release 0.3.0 have no Pub/Sub and grant no near-cache leases, so every read goes to a node. */
 async function expectNoChannelsOrNearCache({ endpoints }: ReleaseScenario): Promise<void> {
   const client = new thisBuild.DcacheClient({ endpoints, timeoutMs: 1_000, nearCache: '1mb' });
@@ -168,6 +188,7 @@ describe.each(SHAPES)('$mode mode', NEEDS_RELEASES, (shape) => {
     await withRelease(old, shape, async (scenario) => {
       await scenario.startAll();
       await useLibrary(thisBuild, scenario.endpoints, old.release === '0.1.0' ? 'refused' : 'done');
+      await useCallOrder(scenario);
       await (isAtLeast(old, '0.3.0') ? useChannelsAndNearCache(scenario) : expectNoChannelsOrNearCache(scenario));
     });
   });
