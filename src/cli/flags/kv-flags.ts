@@ -11,7 +11,7 @@ export const DB_RANGE = { min: 0, max: DATABASES - 1, helpValue: 'NUMBER' };
 /** The flags of commands that work in one database. */
 export const databaseFlags = {
   ...connectionFlags,
-  db: Flags.integer({ ...DB_RANGE, description: 'Redis database, 0 to 15', env: 'DCACHE_DB', default: 0 }),
+  db: Flags.integer({ ...DB_RANGE, description: 'Redis database, 0 to 15', default: 0 }),
 };
 
 /** Works like `withClient`, in the database of `--db`. */
