@@ -25,7 +25,12 @@ export default defineConfig({
     // A worker runs many files, because loading the sources again for each would take longer than most tests.
     isolate: false,
     execArgv: V8_FLAGS,
-    setupFiles: ['test/support/equal-bytes.ts', 'test/support/failure-logs.ts', 'test/support/property-seed.ts'],
+    setupFiles: [
+      'test/support/equal-bytes.ts',
+      'test/support/exit-on-interrupt.ts',
+      'test/support/failure-logs.ts',
+      'test/support/property-seed.ts',
+    ],
     projects: [
       {
         extends: true,
