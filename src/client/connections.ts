@@ -29,7 +29,6 @@ import type { Topology } from '../service/topology.js';
 import type { Events } from './events.js';
 import { LossWatch } from './loss-watch.js';
 import { NodeClient } from './node-client.js';
-import type { BatchSupport } from './order/batches.js';
 
 const BACKOFF = { initialDelayMs: 1_000, maxDelayMs: 60_000 };
 const RETIRE_POLL_MS = 250;
@@ -61,8 +60,8 @@ export class Connections {
   private leader = '';
   /** The slow nodes according to the node in use. */
   private excluded: readonly string[] = [];
-  /** What the cluster can batch. Callers only read it. */
-  batchSupport: BatchSupport = 'none';
+  /** Whether batched calls get their own versions (I98 c). Callers only read it. */
+  canBatch = false;
   private readonly losses = new LossWatch();
   private readonly events: Events;
 
@@ -226,8 +225,7 @@ export class Connections {
     if (this.sessions.get(source.address) !== source) return;
     this.failures.delete(source.address);
     // Cluster versions never decrease, but a node may be behind.
-    if (topology.writeIds === true && this.batchSupport !== 'all')
-      this.batchSupport = topology.stepVersions === true || topology.mode === 'raft' ? 'all' : 'unversioned';
+    this.canBatch ||= topology.stepVersions === true || (topology.mode === 'raft' && topology.writeIds === true);
     this.tryAdoptNodes(topology);
     const isNewer = this.slots.update(topology);
     // Only the node in use is trusted about the leader, because another node may be out of date.

@@ -64,7 +64,7 @@ export class Requester {
     this.connections = new Connections(options.endpoints, options.dialer, events);
     this.order = new CallOrder({
       scheduler: realScheduler,
-      batchSupport: () => this.connections.batchSupport,
+      canBatch: () => this.connections.canBatch,
       send: (submission, isBatch) => this.start(submission, isBatch),
     });
     this.attempts = new Attempts({

@@ -112,7 +112,7 @@ test('requests for one key arrive in order, whichever transport they use', async
   const { client, node } = scenario;
   const order = new CallOrder({
     scheduler: realScheduler,
-    batchSupport: () => 'none',
+    canBatch: () => false,
     send: ({ request, timeoutMs, onSettled }) => client.send(request, timeoutMs, undefined, onSettled, onSettled),
   });
   // Replies arrive in bursts, so that a request is always in flight.

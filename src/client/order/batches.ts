@@ -3,25 +3,16 @@ import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { requestBytes } from '../../core/store/request-sizes.js';
 import type { KeyRequest, KvReply, KvRequest } from '../../core/store/requests.js';
-import { reportsVersion } from '../../core/store/step-versions.js';
 
 export type CallOutcome = KvReply | DcacheError;
-
-/** What a cluster can batch. With `unversioned`, the values that one transaction writes share a version. */
-export type BatchSupport = 'none' | 'unversioned' | 'all';
 
 /** A batch stays well below the limit of a transaction, which also counts the overhead of its steps. */
 const MAX_BYTES = LIMITS.maxTransactionBytes / 2;
 
 export class Batch {
-  private readonly support: BatchSupport;
   private readonly requests: KvRequest[] = [];
   private readonly steps: KeyRequest[] = [];
   private bytes = 0;
-
-  constructor(support: BatchSupport) {
-    this.support = support;
-  }
 
   /** Returns false if the request does not fit, or would mean something else in a transaction. */
   tryAdd(request: KvRequest): boolean {
@@ -53,12 +44,12 @@ export class Batch {
   }
 
   private stepsOf(request: KvRequest): readonly KeyRequest[] | undefined {
-    if (this.support === 'none' || !('key' in request)) return undefined;
+    if (!('key' in request)) return undefined;
     if (request.type === 'transaction') {
       const { unchanged, script, requests } = request;
       return unchanged.length === 0 && script === undefined && requests.every(isPlain) ? requests : undefined;
     }
-    return isPlain(request) && (this.support === 'all' || !reportsVersion(request)) ? [request] : undefined;
+    return isPlain(request) ? [request] : undefined;
   }
 }
 

@@ -14,7 +14,7 @@ import { isWrite, type KvRequest, mayChange } from '../../core/store/requests.js
 import { abortError, timeoutError } from '../../net/link/request-outcomes.js';
 import { GRACE_MS, type RpcCall, RpcChannel } from '../../net/link/rpc-channel.js';
 import { onAbort } from '../../platform/system/abort-listeners.js';
-import { Batch, type BatchSupport, type CallOutcome, mismatchError } from './batches.js';
+import { Batch, type CallOutcome, mismatchError } from './batches.js';
 import { KeyQueue } from './key-queue.js';
 
 export interface Submission {
@@ -27,7 +27,7 @@ export interface Submission {
 
 export interface CallOrderDeps {
   readonly scheduler: Scheduler;
-  batchSupport(): BatchSupport;
+  canBatch(): boolean;
   /** Executes a request with retries. A batch that had no effect is not retried, since some of its calls may have ended. */
   send(submission: Submission, isBatch: boolean): void;
 }
@@ -209,7 +209,7 @@ export class CallOrder {
   private sendWrites(first: Call, queue: KeyQueue<Call>): void {
     const calls: Call[] = [];
     lock(first, calls);
-    const batch = queue.first() && new Batch(this.deps.batchSupport());
+    const batch = queue.first() !== undefined && this.deps.canBatch() ? new Batch() : undefined;
     if (batch?.tryAdd(first.request) !== true) return this.sendAlone(first);
     for (let next = queue.first(); next !== undefined && calls.length < first.maxBatch; next = queue.first()) {
       if (this.endIfOverdue(next)) continue;

@@ -4,7 +4,7 @@ import { fromLatin1 } from '../../../src/base/bytes.js';
 import { asDcacheError, DcacheError } from '../../../src/base/errors.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { Prng } from '../../../src/base/prng.js';
-import type { BatchSupport, CallOutcome } from '../../../src/client/order/batches.js';
+import type { CallOutcome } from '../../../src/client/order/batches.js';
 import { CallOrder, type Submission } from '../../../src/client/order/call-order.js';
 import { ALWAYS, type KeyRequest, type KvRequest, NO_EXPIRY } from '../../../src/core/store/requests.js';
 import { runs } from '../../support/effort.js';
@@ -34,12 +34,12 @@ class Fixture {
   readonly order: CallOrder;
   private readonly execute = storeAnswers();
 
-  constructor(support: BatchSupport = 'all') {
+  constructor(canBatch = true) {
     const { scheduler, sent } = this;
     scheduler.nextIteration = (task): void => task();
     this.order = new CallOrder({
       scheduler,
-      batchSupport: () => support,
+      canBatch: () => canBatch,
       send: (each, isBatch) => void sent.push({ ...each, isBatch }),
     });
   }
@@ -111,12 +111,11 @@ test('calls get the results of call order, in whatever order requests are execut
 });
 
 test.each([
-  ['all', 'set', 3],
-  ['unversioned', 'increment', 3],
-  ['unversioned', 'set', LIMITS.maxBatchedSteps + 2],
-  ['none', 'increment', LIMITS.maxBatchedSteps + 2],
-] as const)('if a cluster batches %s, a burst of %s takes %i requests', (support, type, count) => {
-  const fixture = new Fixture(support);
+  [true, 'set', 3],
+  [true, 'increment', 3],
+  [false, 'increment', LIMITS.maxBatchedSteps + 2],
+] as const)('with canBatch %s, a burst of %s takes %i requests', (canBatch, type, count) => {
+  const fixture = new Fixture(canBatch);
   for (let i = 0; i < LIMITS.maxBatchedSteps + 2; i++) fixture.submit(STEPS[type](A));
   expect(fixture.drain()).toBe(count);
 });

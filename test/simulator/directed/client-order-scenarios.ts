@@ -14,7 +14,7 @@ function clientOf(sim: Director): Client {
   const onDefect = (error: unknown): void => sim.expect('the client does not fail', String(error));
   const order = new CallOrder({
     scheduler: new SimThread(sim.world.time, { clockRate: 1, onDefect }),
-    batchSupport: () => 'all',
+    canBatch: () => true,
     send: ({ request, onSettled }) => void sim.ask(sim.primary(A), request).then(onSettled),
   });
   return (request) =>
@@ -100,6 +100,7 @@ export const CLIENT_ORDER_SCENARIOS: Record<string, Scenario> = {
         refused,
         setOf(A, '2'),
         appendOf(A, '3'),
+        appendOf(A, '3'),
         getOf(A),
         setOf(A, '4'),
       ];
@@ -111,7 +112,7 @@ export const CLIENT_ORDER_SCENARIOS: Record<string, Scenario> = {
       sim.expect(
         'I98: each value has its own version',
         versions.map((version) => ascending.indexOf(version)),
-        [0, 0, 1, 1, 1, 2, 3, 3, 4, 4],
+        [0, 0, 1, 1, 1, 2, 3, 4, 4, 5, 5],
       );
     },
   }),

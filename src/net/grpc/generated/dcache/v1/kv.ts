@@ -597,10 +597,7 @@ export interface Topology {
     | undefined;
   /** The addresses of the nodes that are excluded as slow. They still serve, but clients should prefer others. */
   excluded: string[];
-  /**
-   * Whether a value that a Set, Get or Inspect of a transaction reports has another version than the values that later
-   * steps give its key. This holds for transactions of up to 256 steps.
-   */
+  /** Whether each value that a transaction of up to 256 steps writes to a key has its own version. */
   stepVersions?: boolean | undefined;
 }
 
