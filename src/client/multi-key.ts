@@ -73,7 +73,7 @@ export class CallDeadline<Options extends CallOptions> {
     this.now = now;
     this.options = options;
     this.isShared = options?.timeoutMs !== undefined;
-    this.timeoutMs = options?.timeoutMs === undefined ? timeoutMs : checkTimeout(options.timeoutMs);
+    this.timeoutMs = checkTimeout(options?.timeoutMs ?? timeoutMs);
     this.endMs = now() + this.timeoutMs;
   }
 

@@ -125,3 +125,10 @@ test('each call is traced with its own error, and without values', async () => {
     { operation: 'get', key: 'traced:a' },
   ]);
 });
+
+test('calls on several keys take a null timeout for that of the client, as earlier releases do', async () => {
+  const client = (await startStoreNode()).connect();
+  const options: object = { timeoutMs: null };
+  await client.mset([['a', '1']], options);
+  expect([await client.mget(['a'], options), await client.mdel(['a'], options)]).toEqual([['1'], [true]]);
+});
