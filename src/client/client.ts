@@ -369,7 +369,10 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     return submitEach(this.requester, listOf('entries', entries), {
       createsKeys: true,
       keyOf: (entry) => this.keyspace.tryWithPrefix(entry?.[0]),
-      submit: async ([key, value], bulk) => {
+      submit: async (entry, bulk) => {
+        if (!isIterable(entry))
+          throw new DcacheError('INVALID_ARGUMENT', `an entry is ${kindOf(entry)}; it must be [key, value]`);
+        const [key, value] = entry;
         const request = this.setRequest(key, value as V, options);
         return (await time.run((rest) => this.requester.execute(request, rest, bulk))).version;
       },
@@ -547,9 +550,13 @@ function withVersion<V>(value: V | undefined, version: number): Versioned<V> | u
   return value === undefined ? undefined : { value, version };
 }
 
-/** Converts an iterable to an array. A string is rejected, since iterating over its characters is never intended. */
+/** A string does not count, since iterating over its characters is never intended. */
+function isIterable(items: unknown): boolean {
+  return typeof items === 'object' && items !== null && Symbol.iterator in items;
+}
+
 function listOf<T>(what: string, items: Iterable<T>): T[] {
-  if (typeof items === 'object' && items !== null && Symbol.iterator in items) return [...items];
+  if (isIterable(items)) return [...items];
   throw new DcacheError(
     'INVALID_ARGUMENT',
     `the ${what} are ${kindOf(items)}; they must be an array or another iterable`,
