@@ -12,7 +12,7 @@ import type { BulkCall } from './order/call-order.js';
 import type { Requester } from './requester.js';
 
 export interface EachKey<Item, Result> {
-  readonly createsKeys: boolean;
+  readonly effect: BulkCall['effect'];
   /** Returns the key with the client's prefix, or undefined for an invalid item, which `submit` refuses. */
   keyOf(item: Item): Key | undefined;
   /** Submits its request before it returns. */
@@ -41,7 +41,7 @@ export function submitEach<Item, Result>(
     }
     byName.delete(name);
   };
-  return requester.executeBulk({ createsKeys: each.createsKeys, expedite }, (bulk) =>
+  return requester.executeBulk({ effect: each.effect, expedite }, (bulk) =>
     forEachKey(items, (item) => expedited.get(started++) ?? each.submit(item, bulk)),
   );
 }
@@ -116,7 +116,7 @@ export function flushPrefix(requester: Requester, prefix: Uint8Array, options: C
       if (failure !== undefined) return;
     }
   };
-  return requester.executeBulk({ createsKeys: false, expedite }, async (bulk) => {
+  return requester.executeBulk({ effect: 'deletes', expedite }, async (bulk) => {
     // The scan might miss the keys that earlier calls are about to create.
     for (const name of requester.busyNames()) expedite(name, bulk);
     await scan(bulk).catch(onFailure);

@@ -347,7 +347,7 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     if (this.near !== undefined)
       return forEachKey(listOf('keys', keys), (key) => time.run((rest) => this.get(key, rest)));
     return submitEach(this.requester, listOf('keys', keys), {
-      createsKeys: false,
+      effect: 'reads',
       keyOf: (key) => this.keyspace.tryWithPrefix(key),
       submit: (key, bulk) => time.run((rest) => this.read(key, rest, bulk)),
     });
@@ -367,7 +367,7 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     checkCallOptions('mset', options);
     const time = new CallDeadline(options, this.requester.timeoutMs);
     return submitEach(this.requester, listOf('entries', entries), {
-      createsKeys: true,
+      effect: 'creates',
       keyOf: (entry) => this.keyspace.tryWithPrefix(entry?.[0]),
       submit: async (entry, bulk) => {
         if (!isIterable(entry))
@@ -387,7 +387,7 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     checkCallOptions('mdel', options);
     const time = new CallDeadline(options, this.requester.timeoutMs);
     return submitEach(this.requester, listOf('keys', keys), {
-      createsKeys: false,
+      effect: 'deletes',
       keyOf: (key) => this.keyspace.tryWithPrefix(key),
       submit: async (key, bulk) => {
         const request = { type: 'delete', key: this.keyspace.key(key), condition: conditionOf(options ?? {}) } as const;

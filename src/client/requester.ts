@@ -148,7 +148,7 @@ export class Requester {
 
   /** Submits the writes that bulk calls still owe a key. Call it before answering from a local copy or computation. */
   expedite(key: Key): void {
-    if (this.order.hasBulkCalls) this.order.expedite(toLatin1(encodeKey(key)));
+    if (this.order.hasBulkCalls) this.order.expedite(toLatin1(encodeKey(key)), false);
   }
 
   /** Resolves once no write with an unknown outcome can take effect any more. */

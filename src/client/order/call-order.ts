@@ -35,7 +35,7 @@ export interface CallOrderDeps {
 /** A call with too many keys to submit them at once. All its requests take its position in call order. */
 export interface BulkCall {
   readonly serial: number;
-  readonly createsKeys: boolean;
+  readonly effect: 'reads' | 'creates' | 'deletes';
   /** Submits its remaining requests for a key now, because a later call needs that key. */
   expedite(name: string, self: BulkCall): void;
 }
@@ -85,7 +85,7 @@ export class CallOrder {
     const names = namesOf(request);
     if (names.length === 0 && request.type !== 'flush' && bulk === undefined) return this.deps.send(submission, false);
     const serial = bulk?.serial ?? this.nextSerial++;
-    if (this.hasBulkCalls) for (const name of names) this.expedite(name, serial);
+    if (this.hasBulkCalls) for (const name of names) this.expedite(name, isWrite(request), serial);
     const call: Call = {
       id: 0,
       sequence: 0,
@@ -114,9 +114,10 @@ export class CallOrder {
     return this.bulkCalls.length > 0;
   }
 
-  /** Makes the bulk calls before `serial` submit their requests for a key. */
-  expedite(name: string, serial = Infinity): void {
-    for (const bulk of this.bulkCalls) if (bulk.serial < serial) bulk.expedite(name, bulk);
+  /** Makes the bulk calls before `serial` submit their requests for a key. Reads need no order among themselves. */
+  expedite(name: string, isForWrite: boolean, serial = Infinity): void {
+    for (const bulk of this.bulkCalls)
+      if (bulk.serial < serial && (isForWrite || bulk.effect !== 'reads')) bulk.expedite(name, bulk);
   }
 
   beginBulk(options: Omit<BulkCall, 'serial'>): BulkCall {
@@ -150,7 +151,7 @@ export class CallOrder {
   /** The scan of a bulk call must find the keys that earlier ones have yet to create. */
   private mustHold({ serial, request }: Call): boolean {
     if (this.flush !== undefined && this.flush.serial < serial) return true;
-    return request.type === 'scan' && this.bulkCalls.some((bulk) => bulk.createsKeys && bulk.serial < serial);
+    return request.type === 'scan' && this.bulkCalls.some((bulk) => bulk.effect === 'creates' && bulk.serial < serial);
   }
 
   private queueOf(name: string): KeyQueue<Call> {

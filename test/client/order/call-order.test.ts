@@ -140,6 +140,15 @@ test('a batched call has its own timeout and signal, and is not sent again once 
   expect(fixture.outcomes[3]).toMatchObject({ value: 2n });
 });
 
+test('only a write makes a wide read submit its key early', () => {
+  const fixture = new Fixture();
+  const expedited: string[] = [];
+  fixture.order.beginBulk({ effect: 'reads', expedite: (name) => void expedited.push(name) });
+  fixture.submit(STEPS.get(A));
+  fixture.submit(STEPS.delete(fromLatin1('b')));
+  expect(expedited).toEqual(['b']);
+});
+
 test('a batch is aborted with the last of its calls', () => {
   const [fixture, controllers] = [new Fixture(), [new AbortController(), new AbortController()]];
   fixture.submit(STEPS.increment(A));
