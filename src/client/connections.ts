@@ -12,7 +12,7 @@
  * address may be reachable only between nodes. Requests never wait for a node that another node points to: they switch
  * over once it is connected. The client leaves a home node that the cluster has excluded as slow in the same way.
  *
- * A distant node cannot be told from a paused one until its handshake completes. Requests therefore move on after a
+ * A distant node is indistinguishable from a paused one until its handshake completes. Requests therefore move on after a
  * second while the handshake continues, and return if it is the first to complete.
  */
 import { parseAddress } from '../base/address.js';

@@ -1,5 +1,5 @@
 /**
- * Keeps the order of writes that a client with its own IDs has pipelined, and that this node must forward
+ * Keeps the order of writes that a client up to release 0.7.0 has pipelined, and that this node must forward
  * (docs/internals/exactly-once.md, I98). A node that is about to become primary may refuse one and accept the next.
  *
  * The requests for a hash slot therefore leave in batches, each after the previous one has ended. A batch has a single

@@ -1,5 +1,5 @@
 /**
- * Remembers the writes whose callers were told that the outcome is unknown, as after a timeout. Such a write may still
+ * Tracks the writes that have failed with an unknown outcome, as after a timeout. Such a write may still
  * be on its way, so it is fenced before the next write to its hash slot (I98). Slots, unlike keys, are bounded.
  */
 import { copyBytes } from '../../base/bytes.js';

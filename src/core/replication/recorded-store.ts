@@ -109,8 +109,8 @@ const LOST_RECORD_BYTES = 9;
  * command immediately, and records it for the log entry that the other members will apply.
  *
  * Changes share an entry until a caller takes it. No two of them write the same key in one entry, since a value's
- * version is the index of its entry. The changes of one atomic step may, because the intermediate values are never
- * visible.
+ * version is the index of its entry. The changes of one atomic step may, because no other request sees the intermediate
+ * values. Their versions in its reply come from `skip` (store/step-versions.ts).
  *
  * A release only begins here: the number becomes free when every member has applied it (I9,
  * `PartitionStore.finishRelease`). A segment is sealed into the stripe with its own number.

@@ -291,6 +291,7 @@ export async function firstToConnect(
   const handshakes = channels.map(({ address, client }) =>
     waitUntilReady(client, address, timeoutMs).then(() => address),
   );
+  // If all fail, the caller reports these addresses as unreachable.
   const first = await Promise.any(handshakes).catch(() => undefined);
   for (const { client } of channels) client.close();
   return first;
