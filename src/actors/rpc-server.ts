@@ -15,20 +15,14 @@ import { slotOf, type SlotRange } from '../base/slots.js';
 import { checkWriteId, isRecordRequest } from '../core/store/completions/completions.js';
 import { type OtherDbCounts, NO_OTHER_DB_KEYS } from '../core/store/databases.js';
 import { checkRequest } from '../core/store/operations/commands.js';
+import type { Caller, GetReply, ScanEntry } from '../core/store/replies.js';
 import { checkValueBytes } from '../core/store/request-checks.js';
-import {
-  type Caller,
-  type GetReply,
-  type GetRequest,
-  type KvRequest,
-  type ScanEntry,
-  ALWAYS,
-  isDocumentRequest,
-} from '../core/store/requests.js';
+import { type GetRequest, type KvRequest, ALWAYS, isDocumentRequest } from '../core/store/requests.js';
 import type { ScanReply } from '../core/store/scan/scan-page.js';
 import { type FastRequest, isScripted } from '../core/store/scripts.js';
 import { Access, notCaughtUp, type AuthContext } from '../service/access.js';
 import { awaitReply, type KvAnswer } from '../service/ask.js';
+import { type NormalizeDocument, withValidDocument } from '../service/client-documents.js';
 import { fromPortable, toPortable } from '../service/compat/portable-collections.js';
 import { VersionGate } from '../service/compat/version-gate.js';
 import { afterRetirement, retiresDictionaries } from '../service/dictionary-retirement.js';
@@ -46,7 +40,6 @@ import {
   LONGEST_PAUSE_MS,
 } from './data/request-retries.js';
 import { WorkingMemory } from './data/working-memory.js';
-import { type NormalizeDocument, withValidDocument } from '../service/client-documents.js';
 
 /** The executor of requests: the shard store, or its counterpart in raft mode. */
 export interface KvPlane extends Pick<

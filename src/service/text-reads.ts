@@ -4,7 +4,8 @@
  */
 import { asDcacheError, type DcacheError } from '../base/errors.js';
 import { decodeAny } from '../core/store/collections/hash-answers.js';
-import { type GetRequest, type KeyReply, type KvReply, type KvRequest, wrongType } from '../core/store/requests.js';
+import { type KeyReply, type KvReply, wrongType } from '../core/store/replies.js';
+import type { GetRequest, KvRequest } from '../core/store/requests.js';
 
 /** A read is repeated only if the key changes its type between two requests. */
 const MAX_READS = 16;

@@ -8,7 +8,8 @@ import type { Collection } from '../core/store/collection.js';
 import { type Field, fieldBytes } from '../core/store/collections/fields.js';
 import { decodePage } from '../core/store/collections/hash-answers.js';
 import { nameOf } from '../core/store/databases.js';
-import type { GetRequest, KvReply } from '../core/store/requests.js';
+import type { KvReply } from '../core/store/replies.js';
+import type { GetRequest } from '../core/store/requests.js';
 
 const CHUNK_BYTES = LIMITS.maxTransactionBytes / 4;
 /** The maximum number of fields per chunk. Each may be in a different bucket. */

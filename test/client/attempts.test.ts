@@ -4,7 +4,7 @@ import { DcacheError } from '../../src/base/errors.js';
 import { DcacheClient } from '../../src/client/client.js';
 import type { DcacheClientOptions } from '../../src/client/options.js';
 import { encodeReply, encodeResolution, isRecordRequest } from '../../src/core/store/completions/completions.js';
-import type { KvReply } from '../../src/core/store/requests.js';
+import type { KvReply } from '../../src/core/store/replies.js';
 import { type Answer, FakeNode, mapAnswers } from '../support/fake-node.js';
 import { eccTopology, raftTopology } from '../support/topology.js';
 import { MAX_WAIT_MS } from '../support/until.js';

@@ -23,17 +23,14 @@ import { isUnchanged, transactionRefusal } from '../../src/core/store/operations
 import { conditionHolds, expiryOf, mayExpireAt, timeLeftMs } from '../../src/core/store/operations/write-options.js';
 import { type MemoryRules, NO_LIMIT } from '../../src/core/store/reclaim/memory-limiter.js';
 import {
-  isWrite,
   type KeyReply,
-  type KeyRequest,
   type KvReply,
   type ReadReply,
-  type ReadRequest,
   type ScanEntry,
   type WriteReply,
-  type WriteRequest,
   wrongType,
-} from '../../src/core/store/requests.js';
+} from '../../src/core/store/replies.js';
+import { isWrite, type KeyRequest, type ReadRequest, type WriteRequest } from '../../src/core/store/requests.js';
 import { LoggedBatches } from '../../src/core/store/staged/logged-batches.js';
 import type { KvStore, StoreRestore, StoreSnapshot, StoreStats } from '../../src/core/store/store.js';
 import { Heap } from './heap.js';

@@ -5,7 +5,8 @@
 import { assert } from '../../src/base/assert.js';
 import { DcacheError } from '../../src/base/errors.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
-import type { KvReply, KvRequest } from '../../src/core/store/requests.js';
+import type { KvReply } from '../../src/core/store/replies.js';
+import type { KvRequest } from '../../src/core/store/requests.js';
 import { asLongProgram, type ScriptEngine } from '../../src/core/store/scripts.js';
 import type { KeyWatch } from '../../src/core/store/watch/key-watch.js';
 import { encodeProgram } from '../../src/redis/program/program.js';

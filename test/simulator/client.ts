@@ -6,7 +6,8 @@
 import { assert } from '../../src/base/assert.js';
 import { asDcacheError, DcacheError } from '../../src/base/errors.js';
 import type { Prng } from '../../src/base/prng.js';
-import { isWrite, type KvReply, type KvRequest } from '../../src/core/store/requests.js';
+import type { KvReply } from '../../src/core/store/replies.js';
+import { isWrite, type KvRequest } from '../../src/core/store/requests.js';
 import { isLongScript, isScripted } from '../../src/core/store/scripts.js';
 import { STANDARD_LAYOUT } from '../../src/core/store/segments/layout.js';
 import { FirstClusterPin } from '../../src/net/grpc/cluster-pin.js';

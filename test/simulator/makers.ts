@@ -7,7 +7,8 @@
  */
 import { assert } from '../../src/base/assert.js';
 import type { Prng } from '../../src/base/prng.js';
-import { ALWAYS, NO_EXPIRY, type KvReply, type KvRequest } from '../../src/core/store/requests.js';
+import type { KvReply } from '../../src/core/store/replies.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../src/core/store/requests.js';
 import type { Coverage } from './coverage.js';
 
 const KEYS = 3;

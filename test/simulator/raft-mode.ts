@@ -13,7 +13,8 @@ import type { DictionaryCommand } from '../../src/core/cluster/dictionaries/dict
 import { decodeDictionaryCommand } from '../../src/core/cluster/dictionaries/dictionary-codec.js';
 import type { ValueCompressor } from '../../src/core/compression/value-compressor.js';
 import type { Entry } from '../../src/core/raft/types.js';
-import type { Caller, KvRequest, WriteReply } from '../../src/core/store/requests.js';
+import type { Caller, WriteReply } from '../../src/core/store/replies.js';
+import type { KvRequest } from '../../src/core/store/requests.js';
 import { SegmentKvStore } from '../../src/core/store/segment-kv-store.js';
 import type { KvStore } from '../../src/core/store/store.js';
 import { KeyEventBuffer } from '../../src/core/store/watch/key-event-buffer.js';

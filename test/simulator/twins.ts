@@ -3,7 +3,8 @@
  * and deleted together. An atomic read of both must find them equal.
  */
 import type { Prng } from '../../src/base/prng.js';
-import { ALWAYS, NO_EXPIRY, type KeyRequest, type KvReply, type KvRequest } from '../../src/core/store/requests.js';
+import type { KvReply } from '../../src/core/store/replies.js';
+import { ALWAYS, NO_EXPIRY, type KeyRequest, type KvRequest } from '../../src/core/store/requests.js';
 
 const PAIRS = 2;
 /** Together, two values exceed a segment of the smallest size. */

@@ -1,21 +1,17 @@
 /** Generates requests and replies of every kind, for property tests of the code that transports and executes them. */
 import fc from 'fast-check';
 import { DATABASES } from '../../src/core/store/databases.js';
+import type { KeyReply, KvReply, Rejection, ScanEntry, WriteReply } from '../../src/core/store/replies.js';
 import {
   LIFETIME_CONDITIONS,
   type Condition,
   type HashChange,
   type FieldQuery,
-  type KeyReply,
   type KeyRequest,
-  type KvReply,
   type KvRequest,
   type Lifetime,
   type ReadRequest,
-  type Rejection,
-  type ScanEntry,
   type SeenKey,
-  type WriteReply,
   type WriteRequest,
 } from '../../src/core/store/requests.js';
 

@@ -15,7 +15,8 @@ import { type Field, FieldCursor, fieldsIn } from '../../core/store/collections/
 import { encodeNamedFields, decodeNamedFields } from '../../core/store/collections/hash-answers.js';
 import { partOf } from '../../core/store/operations/get.js';
 import type { ReadKey, RemoteKeys } from '../../core/store/overlay/overlay-key.js';
-import { type GetRequest, type KeyRequest, type ReadReply, rejected } from '../../core/store/requests.js';
+import { type ReadReply, rejected } from '../../core/store/replies.js';
+import type { GetRequest, KeyRequest } from '../../core/store/requests.js';
 import { isMemberField } from '../../core/types/sorted-set.js';
 import { GROUPS_FIELD } from '../../core/types/stream.js';
 import { type KeySnapshot, fullRead } from './key-snapshots.js';

@@ -11,18 +11,12 @@ import { unlessUndecodable } from '../../core/compression/undecodable-value.js';
 import { type Collection, collectionNumber, collectionOf } from '../../core/store/collection.js';
 import { STATE_FIELD } from '../../core/store/collections/bucket-tables.js';
 import { encodeFields, type Field } from '../../core/store/collections/fields.js';
+import { type DocumentKind, documentNumber, documentOf } from '../../core/store/data-types.js';
 import { wallExpiry } from '../../core/store/operations/write-options.js';
-import {
-  type FieldReader,
-  type GetRequest,
-  type KeyRequest,
-  type ReadReply,
-  type ReadRequest,
-  throwIfUndecodable,
-} from '../../core/store/requests.js';
+import { type FieldReader, type ReadReply, throwIfUndecodable } from '../../core/store/replies.js';
+import type { GetRequest, KeyRequest, ReadRequest } from '../../core/store/requests.js';
 import type { SegmentStore } from '../../core/store/segments/segment-store.js';
 import { CountedBTree } from '../../core/types/counted-btree.js';
-import { type DocumentKind, documentNumber, documentOf } from '../../core/store/data-types.js';
 
 export interface KeySnapshot {
   readonly version: number;

@@ -2,8 +2,9 @@
 import { backoffDelayMs } from '../../base/backoff.js';
 import type { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import type { Caller } from '../../core/store/replies.js';
 import { requestBytes } from '../../core/store/request-sizes.js';
-import { type Caller, type KvRequest, mayChange } from '../../core/store/requests.js';
+import { type KvRequest, mayChange } from '../../core/store/requests.js';
 import { isLongScript, isScripted, isStaged } from '../../core/store/scripts.js';
 import type { KvAnswer } from '../../service/ask.js';
 import type { Activity } from '../../service/reports/activity/activity.js';

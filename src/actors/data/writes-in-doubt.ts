@@ -15,7 +15,8 @@ import {
   type Resolution,
 } from '../../core/store/completions/completions.js';
 import { WriteAttempt, WriteIds } from '../../core/store/completions/write-ids.js';
-import { type KvReply, type KvRequest, mayChange } from '../../core/store/requests.js';
+import type { KvReply } from '../../core/store/replies.js';
+import { type KvRequest, mayChange } from '../../core/store/requests.js';
 import { isMessage } from '../../core/store/scripts.js';
 import type { PendingRequest } from './pending-request.js';
 

@@ -8,7 +8,8 @@ import { ALL_SLOTS, overlap, SLOT_COUNT, slotOf, type SlotRange } from '../../ba
 import { joinCursor, rangeNumberAt, rangeOfNumber, splitCursor } from '../../core/cluster/map/scan-ranges.js';
 import type { OwnedRange, SlotTable } from '../../core/cluster/map/slot-table.js';
 import { NO_OTHER_DB_KEYS, sumOfCounts } from '../../core/store/databases.js';
-import type { KvReply, KvRequest, ScanEntry } from '../../core/store/requests.js';
+import type { KvReply, ScanEntry } from '../../core/store/replies.js';
+import type { KvRequest } from '../../core/store/requests.js';
 import { mergePages } from '../../core/store/scan/merge-pages.js';
 import type { ScanReply, ScanRequest } from '../../core/store/scan/scan-page.js';
 import { LONGEST_PAUSE_MS, SHORTAGE_RETRY_MS } from '../data/request-retries.js';

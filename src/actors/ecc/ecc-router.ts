@@ -24,7 +24,8 @@ import { rangeCode, type SlotTable, slotTableOf } from '../../core/cluster/map/s
 import { targetOf } from '../../core/cluster/reshape/reshape.js';
 import type { ClusterView } from '../../core/cluster/view.js';
 import { type KeyHash, seedOfCluster, SipKeyHash } from '../../core/store/index/key-hash.js';
-import { type Caller, type KvRequest, mayChange } from '../../core/store/requests.js';
+import type { Caller } from '../../core/store/replies.js';
+import { type KvRequest, mayChange } from '../../core/store/requests.js';
 import {
   isMessage,
   mayHaveEffect,

@@ -1,6 +1,7 @@
 /** Divides a flush into log entries. */
 import { asDcacheError, DcacheError } from '../../base/errors.js';
-import type { KvReply, KvRequest } from '../../core/store/requests.js';
+import type { KvReply } from '../../core/store/replies.js';
+import type { KvRequest } from '../../core/store/requests.js';
 import type { PendingRequest } from '../data/pending-request.js';
 
 export type Flush = Extract<KvRequest, { readonly type: 'flush' }>;

@@ -8,7 +8,7 @@ import {
   isApplied,
 } from '../../core/store/completions/completions.js';
 import type { LoggedWrite } from '../../core/store/log/logged-writes.js';
-import type { WriteReply } from '../../core/store/requests.js';
+import type { WriteReply } from '../../core/store/replies.js';
 import type { KvStore } from '../../core/store/store.js';
 
 /** Returns the reply if the write itself must not be applied. */

@@ -14,8 +14,9 @@ import { type Completion, completionsOf } from '../../core/store/completions/com
 import { withLastDeletes } from '../../core/store/log/last-deletes.js';
 import type { LogTime } from '../../core/store/log/log-clock.js';
 import type { ReadKey } from '../../core/store/overlay/transaction-overlay.js';
+import type { Caller } from '../../core/store/replies.js';
 import { requestBytes } from '../../core/store/request-sizes.js';
-import type { Caller, KeyEvent, KeyRequest, KvRequest } from '../../core/store/requests.js';
+import type { KeyEvent, KeyRequest, KvRequest } from '../../core/store/requests.js';
 import { isLongScript, KeyNeeded, type ScriptEngine } from '../../core/store/scripts.js';
 import { KeyReserved } from '../../core/store/watch/reservations.js';
 import type { LongScripts } from '../data/long-scripts.js';

@@ -11,7 +11,7 @@ import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import { inSlices } from '../../base/scheduling/slices.js';
 import { type Completion, completionsOf } from '../../core/store/completions/completions.js';
 import type { BatchWrite, LoggedWrite } from '../../core/store/log/logged-writes.js';
-import { throwIfUndecodable } from '../../core/store/requests.js';
+import { throwIfUndecodable } from '../../core/store/replies.js';
 import { noScripts, type ScriptEngine } from '../../core/store/scripts.js';
 import { SegmentKvStore } from '../../core/store/segment-kv-store.js';
 import { CompressedSize } from '../../core/store/staged/compressed-size.js';

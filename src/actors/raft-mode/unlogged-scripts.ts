@@ -5,7 +5,8 @@
  * later state of the local store is then recent enough for it, so it needs one confirmation at most and cannot starve.
  */
 import type { ReadKey } from '../../core/store/overlay/transaction-overlay.js';
-import type { KeyRequest, KvReply, SeenKey } from '../../core/store/requests.js';
+import type { KvReply } from '../../core/store/replies.js';
+import type { KeyRequest, SeenKey } from '../../core/store/requests.js';
 import {
   isLongScript,
   isStaged,

@@ -15,8 +15,9 @@ import { type Completion, completionBytes, isRecordRequest } from '../../core/st
 import type { LoggedWrite } from '../../core/store/log/logged-writes.js';
 import { encodeWriteBatch, WRITE_OVERHEAD_BYTES, type WriteBatch } from '../../core/store/log/write-batch.js';
 import { NotedMisses } from '../../core/store/noted-misses.js';
+import type { ReadReply, WriteReply } from '../../core/store/replies.js';
 import { requestBytes } from '../../core/store/request-sizes.js';
-import type { KeyWrite, ReadReply, ReadRequest, WriteReply, WriteRequest } from '../../core/store/requests.js';
+import type { KeyWrite, ReadRequest, WriteRequest } from '../../core/store/requests.js';
 import type { PendingRequest } from '../data/pending-request.js';
 import { PIECE_SIZES, type PieceSizes } from '../data/piece-sizes.js';
 import { UploadQueue, type UploadStep } from './upload-queue.js';

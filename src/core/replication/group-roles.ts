@@ -25,22 +25,20 @@ import type { ValueCompressor } from '../compression/value-compressor.js';
 import type { ErasureCodec } from '../erasure/erasure-codec.js';
 import type { KeyHash } from '../store/index/key-hash.js';
 import { STANDARD_LAYOUT, type SegmentLayout } from '../store/segments/layout.js';
-import { PartitionStore } from '../store/segments/partition-store.js';
-import { segmentCharge } from '../store/segments/segment.js';
+import type { PartitionStore } from '../store/segments/partition-store.js';
 import { cleanableParityBytes } from './cleanable-parity.js';
-import { costOfEntry, EMPTY_HEADER } from './codecs/entry-codec.js';
 import { type GroupHoldings, heldPositions, type LiveHoldings, type PartitionImage } from './group-image.js';
 import type { GroupJournal } from './group-journal.js';
+import { countMemory, type Holding, liveImages, resyncNeedOf, stateOf } from './holdings.js';
+import { emptyState, newLog, newStore, stateOfImage } from './initial-state.js';
 import type { NodeMemory } from './memory/node-memory.js';
 import type { DataShard, GroupPort } from './messages.js';
-import { Notes } from './notes.js';
 import { ParityFolds, ParityShards } from './parity-shards.js';
-import { PartitionLog } from './partition-log.js';
 import { applierTo, applyThrough, imageOfState, type PartitionState } from './partition-state.js';
 import { Primary, type PartitionConfiguration } from './primary.js';
 import { Receiver, type ReceiverConfiguration } from './receiver.js';
 import { RecordedStore } from './recorded-store.js';
-import { MemorySumsCache, type MemorySums } from './resync/memory-sums-cache.js';
+import { MemorySumsCache } from './resync/memory-sums-cache.js';
 import type { ResyncNeed } from './resync/resync-space.js';
 import { type ReusableSegments, ReusableShards, SegmentCandidates } from './resync/reusable-segments.js';
 import { TransferPace } from './resync/transfer-pace.js';
@@ -70,15 +68,10 @@ export interface GroupRolesDeps {
   readonly port: GroupPort;
 }
 
-/** This node's role and state for one partition. */
-export type Holding =
-  | { readonly role: 'primary'; readonly primary: Primary; readonly state: PartitionState }
-  | { readonly role: 'receiver'; readonly receiver: Receiver };
-
 export class GroupRoles {
   /** Set at a parity position. */
   readonly parity: ParityShards | undefined;
-  readonly sums = new MemorySumsCache(() => this.countMemory());
+  readonly sums = new MemorySumsCache(() => countMemory(this.holdings, this.parity, this.retained));
   /** The primaries among the holdings. */
   primaries: readonly Primary[] = [];
   private readonly deps: GroupRolesDeps;
@@ -95,7 +88,8 @@ export class GroupRoles {
   /** The predecessor's partition images, kept until this incarnation has taken up its roles. */
   private inherited: readonly PartitionImage[] = [];
   readonly retained = new RetainedCopy();
-  private attempt = 0;
+  /** The Raft index of this node's current join attempt, or 0 if there is none. Read-only for other classes. */
+  joinIndex = 0;
   /** The partitions for which this attempt uses the retained state. */
   private orphans: readonly number[] = [];
   /**
@@ -139,49 +133,9 @@ export class GroupRoles {
   }
 
   get resyncNeed(): ResyncNeed | undefined {
-    if (this.attempt === 0) return undefined;
+    if (this.joinIndex === 0) return undefined;
     const { layout = STANDARD_LAYOUT } = this.deps;
-    const stripes = new Set<number>();
-    let longest: { readonly receiver: Receiver; readonly segments: number } | undefined;
-    for (const receiver of this.receivers()) {
-      const missing = receiver.missingSegments();
-      const segments = missing.length + (receiver.state?.store.table.count ?? 0);
-      if (missing.length > 0 && segments > (longest?.segments ?? 0)) longest = { receiver, segments };
-      for (const number of missing) if (this.parity?.shard(number) === undefined) stripes.add(number);
-    }
-    if (longest === undefined) return undefined;
-    const awaitedBytes = [...stripes].reduce((sum, number) => sum + segmentCharge(layout.sizeBytes(number)), 0);
-    const heldBytes = this.parity?.heldBytes ?? longest.receiver.state?.store.table.chargedBytes ?? 0;
-    return { awaitedBytes, finalBytes: heldBytes + awaitedBytes, longest: longest.receiver };
-  }
-
-  private countMemory(): MemorySums {
-    let heldBytes = (this.parity?.overheadBytes ?? 0) + this.retained.overheadBytes;
-    let reservedBytes = 0;
-    let transientBytes = 0;
-    for (const holding of this.holdings) {
-      if (holding === undefined) continue;
-      const state = holding.role === 'primary' ? holding.state : holding.receiver.state;
-      reservedBytes += holding.role === 'primary' ? holding.primary.reservedBytes : holding.receiver.reservedBytes;
-      if (state === undefined) continue;
-      const { index, table } = state.store;
-      heldBytes += index.heldBytes + table.overheadBytes + state.log.heldBytes;
-      reservedBytes += table.openGrowthBytes;
-      transientBytes += state.log.heldBytes;
-      if (holding.role === 'primary') {
-        heldBytes += holding.primary.frameBytes;
-        transientBytes += holding.primary.frameBytes;
-      } else if (this.parity === undefined) {
-        // A data holder's grant ends when it becomes primary.
-        transientBytes += holding.receiver.reservedBytes;
-      }
-    }
-    return { heldBytes, reservedBytes, transientBytes };
-  }
-
-  /** The Raft index of this node's current join attempt, or 0 if there is none. */
-  get joinIndex(): number {
-    return this.attempt;
+    return resyncNeedOf(this.receivers(), this.parity, layout);
   }
 
   get isInSync(): boolean {
@@ -197,7 +151,7 @@ export class GroupRoles {
     const { retained, orphans } = this;
     if (!retained.hasShards) return [];
     const isReconciled = orphans.length > 0 && orphans.every((position) => retained.isReconciled(position));
-    const readyJoinIndex = isReconciled && this.deps.journal?.mayComplete !== false ? this.attempt : 0;
+    const readyJoinIndex = isReconciled && this.deps.journal?.mayComplete !== false ? this.joinIndex : 0;
     return [{ group: this.group.id, partitions: retained.report, readyJoinIndex }];
   }
 
@@ -213,8 +167,7 @@ export class GroupRoles {
 
   /** Returns this node's state of a partition, in any role. */
   state(position: number): PartitionState | undefined {
-    const holding = this.holdings[position];
-    return holding?.role === 'primary' ? holding.state : holding?.receiver.state;
+    return stateOf(this.holdings[position]);
   }
 
   /** Recreates a stripe's corrupt parity shard from the local raw segments. The remaining segments are owed. */
@@ -241,15 +194,15 @@ export class GroupRoles {
     this.group = group;
     const { joinIndex = 0, orphans = [] } = group.joining.find((member) => sameMember(member, self)) ?? {};
     const isOutOrRejoining =
-      !this.isInSync && !this.hasDeparted && (joinIndex === 0 || joinIndex !== this.attempt || hasLost);
+      !this.isInSync && !this.hasDeparted && (joinIndex === 0 || joinIndex !== this.joinIndex || hasLost);
     if (hasRestartedEmpty || isOutOrRejoining) this.releaseRoles();
     // The state belongs to what was lost, in any role, or can no longer be used.
     const isObsolete = hasRestartedEmpty || shardPosition < 0;
     if (isObsolete) this.discardRetained();
     // The group continues without these states. Checksums still tell which shards are of use (I61 c).
     if (hasLost) this.retained.dropStates();
-    if (joinIndex > 0 && joinIndex !== this.attempt) this.reusableShards?.begin();
-    this.attempt = joinIndex;
+    if (joinIndex > 0 && joinIndex !== this.joinIndex) this.reusableShards?.begin();
+    this.joinIndex = joinIndex;
     this.orphans = orphans;
     for (let position = 0; position < k; position++) this.assumeRole(position);
     this.primaries = this.holdings.flatMap((holding) => (holding?.role === 'primary' ? [holding.primary] : []));
@@ -276,7 +229,7 @@ export class GroupRoles {
   freeRetained(): void {
     this.released.clear();
     this.retained.dropReplaced();
-    if (!this.isInSync && !this.hasDeparted && this.attempt === 0 && !this.isRetainedNeeded) this.discardRetained();
+    if (!this.isInSync && !this.hasDeparted && this.joinIndex === 0 && !this.isRetainedNeeded) this.discardRetained();
   }
 
   /** Whether the group depends on what this node has retained, or would after one more failure (I60). */
@@ -313,20 +266,10 @@ export class GroupRoles {
     return imageOfState(position, state);
   }
 
-  /**
-   * Returns the committed state for an image. Returns `changing` if a primary has uncommitted changes, and undefined if
-   * some state is missing or has not arrived yet.
-   */
+  /** See `liveImages`. */
   liveHoldings(): LiveHoldings | 'changing' | undefined {
-    const partitions: PartitionImage[] = [];
-    for (const position of heldPositions({ shardPosition: this.shardPosition, logStarts: this.group.logStarts })) {
-      const holding = this.holdings[position];
-      const state = this.state(position);
-      if (state === undefined || (holding?.role === 'receiver' && !holding.receiver.isSettled)) return undefined;
-      partitions.push(imageOfState(position, state));
-    }
-    if (this.primaries.some(({ isAhead }) => isAhead)) return 'changing';
-    return { partitions, parity: this.parity?.all() ?? { shards: [], owed: [] } };
+    const positions = heldPositions({ shardPosition: this.shardPosition, logStarts: this.group.logStarts });
+    return liveImages(this.holdings, positions, this.parity);
   }
 
   /** Turns the primary's state into that of a replica. */
@@ -419,9 +362,9 @@ export class GroupRoles {
         newStore: () => {
           this.retained.onReplacing(position);
           if (!this.deps.memory.hasSpareMemory(this.retained.overheadBytes)) this.retained.dropReplaced();
-          return this.newStore();
+          return newStore(this.deps);
         },
-        newLog: (index, epoch) => this.newLog(index, epoch),
+        newLog: (index, epoch) => newLog(this.deps, index, epoch),
         memory: this.deps.memory,
         journal: this.deps.journal,
         port: this.deps.port,
@@ -464,53 +407,22 @@ export class GroupRoles {
 
   private receiverConfiguration(position: number): ReceiverConfiguration {
     const primary = this.hasDeparted || this.orphans.includes(position) ? undefined : primaryOf(this.group, position);
-    return { epoch: this.group.epoch, primary, joinIndex: this.attempt };
+    return { epoch: this.group.epoch, primary, joinIndex: this.joinIndex };
   }
 
   private inherit({ partitions, parity }: GroupHoldings): void {
     this.parity?.attach(parity);
     if (this.isInSync) this.inherited = partitions;
-    else for (const image of partitions) this.retain(image.position, this.stateOf(image));
+    else for (const image of partitions) this.retain(image.position, stateOfImage(this.deps, image));
     this.retained.hasShards = !this.isInSync;
   }
 
   /** Returns the initial state for an incarnation that is in sync without having been a learner. */
   private firstState(position: number): PartitionState {
     const image = this.inherited.find((partition) => partition.position === position);
-    const state = image === undefined ? this.emptyState(position) : this.stateOf(image);
+    const state = image === undefined ? emptyState(this.deps, this.group, position) : stateOfImage(this.deps, image);
     this.deps.journal?.onLog(position, state.log, image !== undefined);
     return state;
-  }
-
-  private stateOf(image: PartitionImage): PartitionState {
-    const { store, appliedIndex, header } = image;
-    const log = this.newLog(appliedIndex, image.appliedEpoch);
-    log.append(image.entries);
-    return { store, log, appliedIndex, header, notes: new Notes(header.notes) };
-  }
-
-  /** Used only when the partition itself starts empty. */
-  private emptyState(position: number): PartitionState {
-    const logStart = this.group.logStarts[position];
-    assert(logStart !== undefined, 'every partition has a log start');
-    return {
-      store: this.newStore(),
-      log: this.newLog(logStart, 0),
-      appliedIndex: logStart,
-      header: EMPTY_HEADER,
-      notes: new Notes(),
-    };
-  }
-
-  private newStore(): PartitionStore {
-    const { memory, hash, layout } = this.deps;
-    return new PartitionStore(memory.pool, layout ?? STANDARD_LAYOUT, hash);
-  }
-
-  private newLog(index: number, epoch: number): PartitionLog {
-    const { memory, layout = STANDARD_LAYOUT } = this.deps;
-    const costOf = (bytes: Uint8Array): number => (memory.isLimited ? costOfEntry(bytes, layout) : 0);
-    return new PartitionLog(index, epoch, costOf, memory.entryBuffers);
   }
 
   private retainedAt(position: number): ReusableSegments {
@@ -519,7 +431,7 @@ export class GroupRoles {
 
   /** Releases every role, but keeps the bytes and the complete states. */
   private releaseRoles(): void {
-    this.attempt = 0;
+    this.joinIndex = 0;
     for (let position = 0; position < this.deps.k; position++) this.drop(position);
     this.parity?.clearMissing();
   }
@@ -557,7 +469,7 @@ export class GroupRoles {
     this.retainBytesOf(store);
     applyThrough(state, lastIndex, applierTo(store, this.folds[position], new Set()));
     this.retainBytesOf(store);
-    const log = this.newLog(lastIndex, lastEpoch);
+    const log = newLog(this.deps, lastIndex, lastEpoch);
     log.durableIndex = lastIndex;
     this.retained.keep(position, { ...state, log }, Math.max(0, header.timeMs - header.clockOffsetMs));
   }

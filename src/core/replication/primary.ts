@@ -29,7 +29,7 @@ import { type CompletionTable, writeChange } from '../store/completions/completi
 import { encodeReply, isApplied } from '../store/completions/completions.js';
 import type { WriteId } from '../store/completions/write-ids.js';
 import { subtractTotals } from '../store/migration/key-totals.js';
-import type { KvReply } from '../store/requests.js';
+import type { KvReply } from '../store/replies.js';
 import type { RecordObserver } from '../store/segments/location-commands.js';
 import type { SegmentStore } from '../store/segments/segment-store.js';
 import { decodeHeader, encodeHeader, type EntryHeader } from './codecs/entry-codec.js';

@@ -1,6 +1,7 @@
 /** This module keeps a stale result from filling a cache miss. */
 import { fnv1a } from '../../base/fnv.js';
-import type { KeyRequest, ReadReply, ReadRequest, WriteRequest } from './requests.js';
+import type { ReadReply } from './replies.js';
+import type { KeyRequest, ReadRequest, WriteRequest } from './requests.js';
 
 /** The maximum number of recorded misses, about 4 MB. The oldest are forgotten first. */
 const MAX_MISSES = 65_536;

@@ -9,10 +9,10 @@ import { eachFieldIn, type Field, FieldCursor } from '../../core/store/collectio
 import { stubAt } from '../../core/store/collections/overflow.js';
 import { StoredCollection } from '../../core/store/collections/stored-collection.js';
 import type { CollectionFields } from '../../core/store/keyspace.js';
+import { bytesOf } from '../../core/store/replies.js';
 import { visitRange } from '../../core/store/segments/extents.js';
 import { decodeHeadValue, hasExtents } from '../../core/store/segments/fragments.js';
 import { RECORD_HEAD, type RecordView } from '../../core/store/segments/record.js';
-import { bytesOf } from '../../core/store/requests.js';
 import type { SpooledPartition } from '../../core/store/snapshot/spooled-partition.js';
 import { SortedSet } from '../../core/types/sorted-set.js';
 import type { CollectionSource, StringSource } from '../rdb/write-values.js';

@@ -4,6 +4,7 @@
  */
 import { bytesEqual, EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
+import type { Features } from '../../base/features.js';
 import { LargeMap } from '../../base/large-map.js';
 import { LIMITS } from '../../base/limits.js';
 import { finished, type Paced } from '../../base/paced.js';
@@ -15,9 +16,10 @@ import { nameOf } from '../../core/store/databases.js';
 import type { AnswerTo, CollectionFields, Keyspace, OpenCollection, RequestOfType } from '../../core/store/keyspace.js';
 import { namesOf } from '../../core/store/operations/change-hash.js';
 import type { KeyListener, TransactionOverlay } from '../../core/store/overlay/transaction-overlay.js';
+import type { KeyReply } from '../../core/store/replies.js';
 import { checkKey, isStorableKey } from '../../core/store/request-checks.js';
 import { requestBytes } from '../../core/store/request-sizes.js';
-import type { EventClass, KeyEvent, KeyReply, KeyRequest } from '../../core/store/requests.js';
+import type { EventClass, KeyEvent, KeyRequest } from '../../core/store/requests.js';
 import type { BuiltKeys } from '../../core/store/scripts.js';
 import { eventsOf } from '../../core/store/watch/key-events.js';
 import { missingCommandError, isUnknownCommand } from '../../service/compat/version-gate.js';
@@ -36,7 +38,6 @@ import { unsupportedReason } from '../spec/unsupported-commands.js';
 import type { DeclaredKeys } from './declared-keys.js';
 import type { KeyLists } from './key-lists.js';
 import type { OnWrite } from './memory-claim.js';
-import type { Features } from '../../base/features.js';
 
 interface WiderScope extends Pick<ScriptScope, 'isCluster' | 'prefixes'> {
   /** The database for subsequent commands. A script may select another one. */

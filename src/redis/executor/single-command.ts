@@ -19,11 +19,13 @@ import type {
   RequestOfType,
 } from '../../core/store/keyspace.js';
 import type { ReadKey } from '../../core/store/overlay/overlay-key.js';
-import type { FieldReader, KeyEvent, KeyRequest, Script } from '../../core/store/requests.js';
+import type { FieldReader } from '../../core/store/replies.js';
+import type { KeyEvent, KeyRequest, Script } from '../../core/store/requests.js';
 import { KeyNeeded, type SingleCommandResult } from '../../core/store/scripts.js';
 import type { KeyWatch } from '../../core/store/watch/key-watch.js';
 import { ROOT_NAME } from '../../core/types/tree-root.js';
 import { type Command, hasArity } from '../definition/command.js';
+import { encodeBatchResults, LazyBatch } from '../program/program-batch.js';
 import {
   type CommandList,
   decodeProgram,
@@ -32,7 +34,6 @@ import {
   type WatchedKey,
   LazyProgram,
 } from '../program/program.js';
-import { encodeBatchResults, LazyBatch } from '../program/program-batch.js';
 import { onlyPushes, withWokenKeys } from '../program/woken-keys.js';
 import { toEncodedReply } from '../resp/encode-reply.js';
 import type { Protocol, Reply } from '../resp/replies.js';

@@ -4,8 +4,9 @@
  */
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import type { KeyReply } from '../../core/store/replies.js';
 import { isStorableKey } from '../../core/store/request-checks.js';
-import type { KeyReply, KeyRequest, SeenKey } from '../../core/store/requests.js';
+import type { KeyRequest, SeenKey } from '../../core/store/requests.js';
 import type { Ask } from '../../service/ask.js';
 import type { QueuedCommand } from '../client/redis-client.js';
 import { CommandError } from '../definition/command.js';

@@ -5,7 +5,7 @@
 import { finished, forEachPaced, ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import type { StringSink } from '../../base/packed-strings.js';
 import { FieldCursor } from '../../core/store/collections/fields.js';
-import type { PinnedValue } from '../../core/store/requests.js';
+import type { PinnedValue } from '../../core/store/replies.js';
 import { MAX_FRAMING_BYTES, writeBulkAt, writeReply } from './encode-reply.js';
 import { isList, type Pieces, type Protocol, type Reply } from './replies.js';
 import { ReplyBuffer } from './reply-buffer.js';

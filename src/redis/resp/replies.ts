@@ -2,7 +2,7 @@
 import { copyText } from '../../base/bytes.js';
 import type { Paced } from '../../base/paced.js';
 import type { StoredStrings } from '../../base/packed-strings.js';
-import type { PinnedValue } from '../../core/store/requests.js';
+import type { PinnedValue } from '../../core/store/replies.js';
 
 export type Protocol = 2 | 3;
 

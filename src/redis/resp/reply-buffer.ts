@@ -1,7 +1,7 @@
 /** Writes replies to sockets, without copying large values. */
 import { tryWrite } from '../../net/link/socket-writes.js';
 import type { Socket } from 'node:net';
-import { bytesOf, type PinnedValue } from '../../core/store/requests.js';
+import { bytesOf, type PinnedValue } from '../../core/store/replies.js';
 import { type ReplySink, MAX_FRAMING_BYTES, writeBulkAt, writeLine } from './encode-reply.js';
 import type { Part } from './replies.js';
 

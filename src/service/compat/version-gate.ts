@@ -7,9 +7,9 @@ import { type Feature, FEATURE_VERSIONS, type Features } from '../../base/featur
 import { LIMITS } from '../../base/limits.js';
 import { releaseOf } from '../../core/cluster/cluster-version.js';
 import { requiresVersion2 } from '../../core/store/operations/commands.js';
+import type { Caller } from '../../core/store/replies.js';
 import { isOversized, requestBytes } from '../../core/store/request-sizes.js';
 import {
-  type Caller,
   isCollectionRequest,
   isHashRequest,
   type KvRequest,

@@ -2,7 +2,8 @@ import { beforeEach, expect, test } from 'vitest';
 import { PendingRequests, type PendingRequest } from '../../../src/actors/data/pending-request.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { LIMITS } from '../../../src/base/limits.js';
-import type { KvReply, KvRequest } from '../../../src/core/store/requests.js';
+import type { KvReply } from '../../../src/core/store/replies.js';
+import type { KvRequest } from '../../../src/core/store/requests.js';
 import { awaitReply } from '../../../src/service/ask.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 

@@ -16,14 +16,15 @@ import type { ClusterView } from '../../../src/core/cluster/view.js';
 import type { ValueCompressor } from '../../../src/core/compression/value-compressor.js';
 import { decodeWriteBatch } from '../../../src/core/store/log/write-batch.js';
 import { NO_LIMIT, type MemoryRules } from '../../../src/core/store/reclaim/memory-limiter.js';
-import { ALWAYS, NO_EXPIRY, type KvReply, type KvRequest } from '../../../src/core/store/requests.js';
+import type { KvReply } from '../../../src/core/store/replies.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/core/store/requests.js';
 import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
 import { CLUSTER, member } from '../../core/cluster/some-members.js';
 import { MapStore } from '../../oracle/map-store.js';
 import { headerAt } from '../../support/batch-header.js';
+import { newCompressor, recompressionFor } from '../../support/compression.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 import { firstEntryOf } from './first-entry.js';
-import { newCompressor, recompressionFor } from '../../support/compression.js';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const set = (value: string, changed: object = {}): KvRequest => {

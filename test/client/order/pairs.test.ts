@@ -4,7 +4,8 @@ import { asDcacheError, DcacheError, type ErrorCode } from '../../../src/base/er
 import { LIMITS } from '../../../src/base/limits.js';
 import type { DcacheClient } from '../../../src/client/client.js';
 import { isRecordRequest } from '../../../src/core/store/completions/completions.js';
-import { isWrite, type KvReply, type KvRequest } from '../../../src/core/store/requests.js';
+import type { KvReply } from '../../../src/core/store/replies.js';
+import { isWrite, type KvRequest } from '../../../src/core/store/requests.js';
 import { holdNext, startStoreNode } from '../store-node.js';
 
 const KEY = '{t}key';

@@ -2,7 +2,8 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import type { Stage, WorkingMemory } from '../../../src/actors/data/working-memory.js';
 import { LIMITS } from '../../../src/base/limits.js';
-import type { KvReply, KvRequest } from '../../../src/core/store/requests.js';
+import type { KvReply } from '../../../src/core/store/replies.js';
+import type { KvRequest } from '../../../src/core/store/requests.js';
 import { FakeRedisPort } from '../../support/fake-redis-port.js';
 import { type RedisSocket, request } from '../../support/redis-socket.js';
 import { waitFor } from '../../support/wait-for.js';

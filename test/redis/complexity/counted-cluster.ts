@@ -7,8 +7,9 @@ import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-versio
 import { writeAnswer } from '../../../src/core/store/codecs/answer-codec.js';
 import { LazyFree } from '../../../src/core/store/collections/lazy-free.js';
 import { Cleaner } from '../../../src/core/store/reclaim/cleaner.js';
+import type { Caller, KvReply } from '../../../src/core/store/replies.js';
 import { requestBytes } from '../../../src/core/store/request-sizes.js';
-import type { Caller, KvReply, KvRequest } from '../../../src/core/store/requests.js';
+import type { KvRequest } from '../../../src/core/store/requests.js';
 import { PartitionStore } from '../../../src/core/store/segments/partition-store.js';
 import { KeyWatch } from '../../../src/core/store/watch/key-watch.js';
 import { NodeScripts } from '../../../src/redis/server/node-scripts.js';

@@ -6,13 +6,8 @@ import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-versio
 import type { RemoteKeys } from '../../../src/core/store/overlay/overlay-key.js';
 import type { ReadKey } from '../../../src/core/store/overlay/transaction-overlay.js';
 import { NO_LIMIT } from '../../../src/core/store/reclaim/memory-limiter.js';
-import {
-  isWrite,
-  type KeyRequest,
-  type KvReply,
-  type KvRequest,
-  type Script,
-} from '../../../src/core/store/requests.js';
+import type { KvReply } from '../../../src/core/store/replies.js';
+import { isWrite, type KeyRequest, type KvRequest, type Script } from '../../../src/core/store/requests.js';
 import {
   asLongProgram,
   isLongScript,

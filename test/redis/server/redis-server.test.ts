@@ -1,7 +1,8 @@
 /** Tests connections to the Redis port, in front of a fake cache that replies when the test tells it to. */
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
-import type { KeyReply, KvReply, KvRequest } from '../../../src/core/store/requests.js';
+import type { KeyReply, KvReply } from '../../../src/core/store/replies.js';
+import type { KvRequest } from '../../../src/core/store/requests.js';
 import type { SlotOwners } from '../../../src/redis/client/slot-owners.js';
 import { encodeDump } from '../../../src/redis/rdb/dump-format.js';
 import { SLOW_MS } from '../../../src/service/reports/activity/slow-requests.js';

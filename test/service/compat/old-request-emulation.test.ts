@@ -5,17 +5,16 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { requiresVersion2 } from '../../../src/core/store/operations/commands.js';
+import type { KvReply } from '../../../src/core/store/replies.js';
 import {
   ALWAYS,
   NO_EXPIRY,
   isHashRequest,
   isWrite,
-  type KvReply,
   type KvRequest,
   type WriteRequest,
 } from '../../../src/core/store/requests.js';
-import type { KvAnswer } from '../../../src/service/ask.js';
-import type { Ask } from '../../../src/service/ask.js';
+import type { KvAnswer, Ask } from '../../../src/service/ask.js';
 import { emulateWithOldRequests } from '../../../src/service/compat/old-request-emulation.js';
 import { MapStore } from '../../oracle/map-store.js';
 import { someKeyRequest } from '../../support/request-arbitraries.js';

@@ -11,7 +11,8 @@ import {
 } from '../../../src/core/store/completions/completions.js';
 import type { WriteId } from '../../../src/core/store/completions/write-ids.js';
 import { keyIn } from '../../../src/core/store/databases.js';
-import type { KeyWrite, KvReply, KvRequest } from '../../../src/core/store/requests.js';
+import type { KvReply } from '../../../src/core/store/replies.js';
+import type { KeyWrite, KvRequest } from '../../../src/core/store/requests.js';
 import { asStaged } from '../as-staged.js';
 import type { SimNode } from '../node.js';
 import { RaftSimPlane } from '../raft-mode.js';

@@ -5,7 +5,8 @@
 import { assert } from '../../../src/base/assert.js';
 import { fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
-import type { KvReply, KvRequest } from '../../../src/core/store/requests.js';
+import type { KvReply } from '../../../src/core/store/replies.js';
+import type { KvRequest } from '../../../src/core/store/requests.js';
 import { probeOf } from '../../../src/core/store/watch/reservations.js';
 import { decodeReplies, encodeCommands } from '../../../src/redis/program/program.js';
 import { encodedReplyOf } from '../../../src/redis/requests/program-request.js';

@@ -1,20 +1,19 @@
 /** Executes requests against a partition's store, by the same rules as in raft mode (store/kv-decisions.ts). */
-import { isUnchanged } from '../../../core/store/operations/transaction.js';
 import { writeEdit } from '../../../core/store/collections/hash-edits.js';
 import type { RequestOfType } from '../../../core/store/keyspace.js';
 import { KvDecisions } from '../../../core/store/kv-decisions.js';
 import type { ValueWrite } from '../../../core/store/log/logged-writes.js';
 import { NotedMisses } from '../../../core/store/noted-misses.js';
 import type { PreparedChange } from '../../../core/store/operations/change-hash.js';
+import { isUnchanged } from '../../../core/store/operations/transaction.js';
 import { recordsNeeded } from '../../../core/store/records-needed.js';
+import type { ReadReply, WriteReply } from '../../../core/store/replies.js';
 import type {
   KeyRequest,
   KeyWrite,
   KvRequest,
-  ReadReply,
   ReadRequest,
   SeenKey,
-  WriteReply,
   WriteRequest,
 } from '../../../core/store/requests.js';
 import type { FragmentRun } from '../../../core/store/segments/values.js';

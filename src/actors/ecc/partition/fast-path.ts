@@ -5,21 +5,14 @@
  */
 import type { ByteSlab } from '../../../base/bytes.js';
 import { unlessUndecodable } from '../../../core/compression/undecodable-value.js';
-import { encodeValues } from '../../../core/store/collections/hash-answers.js';
 import { NO_COST } from '../../../core/store/collections/collection-store.js';
+import { encodeValues } from '../../../core/store/collections/hash-answers.js';
 import { StoredCollection } from '../../../core/store/collections/stored-collection.js';
 import { prepareChange } from '../../../core/store/operations/change-hash.js';
 import { storedExpiry } from '../../../core/store/operations/write-options.js';
 import type { ReadKey } from '../../../core/store/overlay/overlay-key.js';
-import type {
-  GetReply,
-  GetRequest,
-  KeyWrite,
-  KvReply,
-  WriteReply,
-  KeyReply,
-  ReadReply,
-} from '../../../core/store/requests.js';
+import type { GetReply, KvReply, WriteReply, KeyReply, ReadReply } from '../../../core/store/replies.js';
+import type { GetRequest, KeyWrite } from '../../../core/store/requests.js';
 import {
   type FastRequest,
   isScripted,

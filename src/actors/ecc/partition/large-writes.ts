@@ -13,13 +13,8 @@ import { LIMITS } from '../../../base/limits.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
 import type { PartitionClock } from '../../../core/store/log/log-clock.js';
 import type { ValueWrite } from '../../../core/store/log/logged-writes.js';
-import {
-  bytesOf,
-  type KeyWrite,
-  type KvRequest,
-  type PinnedValue,
-  type WriteReply,
-} from '../../../core/store/requests.js';
+import { bytesOf, type PinnedValue, type WriteReply } from '../../../core/store/replies.js';
+import type { KeyWrite, KvRequest } from '../../../core/store/requests.js';
 import { patchOf } from '../../../core/store/segments/patches.js';
 import type { FragmentRun } from '../../../core/store/segments/values.js';
 import type { PendingRequest } from '../../data/pending-request.js';

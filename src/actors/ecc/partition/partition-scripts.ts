@@ -2,19 +2,14 @@
  * Runs scripts on the primary of their keys. Each runs on an overlay of its keys, and its effects are applied in the
  * same event-loop iteration (docs/internals/replication.md, I27).
  */
-import { NO_ITEMS } from '../../../base/short-lists.js';
 import { bytesEqual } from '../../../base/bytes.js';
+import { NO_ITEMS } from '../../../base/short-lists.js';
 import { slotOf } from '../../../base/slots.js';
 import { isApplied } from '../../../core/store/completions/completions.js';
 import type { ReadKey } from '../../../core/store/overlay/transaction-overlay.js';
+import type { KvReply } from '../../../core/store/replies.js';
 import { requestBytes } from '../../../core/store/request-sizes.js';
-import {
-  type KeyRequest,
-  type KeyWrite,
-  type KvReply,
-  type KvRequest,
-  mayChange,
-} from '../../../core/store/requests.js';
+import { type KeyRequest, type KeyWrite, type KvRequest, mayChange } from '../../../core/store/requests.js';
 import {
   type BuiltKeys,
   isLongScript,

@@ -7,7 +7,8 @@
 import { assert } from '../../../base/assert.js';
 import { toLatin1 } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
-import type { GetRequest, KeyRequest, ReadReply } from '../../../core/store/requests.js';
+import type { ReadReply } from '../../../core/store/replies.js';
+import type { GetRequest, KeyRequest } from '../../../core/store/requests.js';
 import type { ScriptedTransaction } from '../../../core/store/scripts.js';
 import { areComplete, NO_INVALIDATIONS } from '../../../core/store/watch/invalidations.js';
 import {

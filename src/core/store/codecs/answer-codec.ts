@@ -10,10 +10,10 @@ import type { ByteWriter } from '../../../base/byte-writer.js';
 import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import { DcacheError, isErrorCode } from '../../../base/errors.js';
 import { type Collection, collectionNumber, tryCollectionOf } from '../collection.js';
-import { DATABASES } from '../databases.js';
-import { collectionEntry, asRejection, type KeyReply, type ScanEntry, type KvReply } from '../requests.js';
-import { flags, readTime, REQUEST, SCRIPTED, writeTime } from './request-codec.js';
 import { documentNumber, documentOf } from '../data-types.js';
+import { DATABASES } from '../databases.js';
+import { collectionEntry, asRejection, type KeyReply, type ScanEntry, type KvReply } from '../replies.js';
+import { flags, readTime, REQUEST, SCRIPTED, writeTime } from './request-codec.js';
 
 /**
  * A reply on a link. `by-session` means that nothing was done, because the request or its reply is too large for a

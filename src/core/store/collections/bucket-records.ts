@@ -12,7 +12,7 @@
 import { assert } from '../../../base/assert.js';
 import { concatBytes, EMPTY_BYTES } from '../../../base/bytes.js';
 import { unlessUndecodable } from '../../compression/undecodable-value.js';
-import type { ValuePart } from '../requests.js';
+import type { ValuePart } from '../replies.js';
 import { decodeHeadValue } from '../segments/fragments.js';
 import type { Location } from '../segments/layout.js';
 import type { PartitionStore, RecordSource } from '../segments/partition-store.js';

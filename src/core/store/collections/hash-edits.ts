@@ -1,10 +1,10 @@
 /** This module changes collections in a segment store, each change in one step of its log. */
 import type { Collection } from '../collection.js';
+import { wrongTypeError } from '../replies.js';
+import type { SegmentStore } from '../segments/segment-store.js';
 import { BucketMissing, type CollectionDraft } from './collection-draft.js';
 import type { HashPlan } from './collection-store.js';
 import type { StoredCollection } from './stored-collection.js';
-import { wrongTypeError } from '../requests.js';
-import type { SegmentStore } from '../segments/segment-store.js';
 
 /**
  * Applies `edit` to the hash at `key` in one step, creating the hash if necessary. A hash without fields is deleted.

@@ -1,12 +1,13 @@
 /** Encodes completion records, the requests that ask for them, and their answers (docs/internals/exactly-once.md). */
-import { appended, NO_ITEMS } from '../../../base/short-lists.js';
 import { ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
 import { copyBytes, EMPTY_BYTES } from '../../../base/bytes.js';
 import { invalid } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
+import { appended, NO_ITEMS } from '../../../base/short-lists.js';
 import { readAnswer, writeAnswer } from '../codecs/answer-codec.js';
-import { type KvReply, type KvRequest, rejected, type Rejection, type WriteReply, mayChange } from '../requests.js';
+import { type KvReply, rejected, type Rejection, type WriteReply } from '../replies.js';
+import { type KvRequest, mayChange } from '../requests.js';
 import { decodeWriteId, encodeWriteId, type WriteId } from './write-ids.js';
 
 /** A record on its way to the log. */

@@ -1,8 +1,8 @@
 /** This module implements partial updates of a value: `append` writes after its end, and `overwrite` from an offset. */
 import { concatBytes, EMPTY_BYTES } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
+import { rejected, type Rejection } from '../replies.js';
 import { checkKey, checkValueBytes, checkInteger } from '../request-checks.js';
-import { rejected, type Rejection } from '../requests.js';
 import type { ValueWriteCommand } from './command.js';
 
 const KIND = { append: 5, overwrite: 13 } as const;

@@ -8,22 +8,14 @@ import type { ByteReader } from '../../../base/byte-reader.js';
 import type { ByteWriter } from '../../../base/byte-writer.js';
 import type { Collection } from '../collection.js';
 import type { CollectionDraft } from '../collections/collection-draft.js';
+import type { DocumentKind } from '../data-types.js';
 import type { ExpiryPause } from '../log/expiry-pause.js';
-import type {
-  KeyReply,
-  KeyRequest,
-  KeyWrite,
-  KvRequest,
-  ReadReply,
-  ReadRequest,
-  Rejection,
-  WriteReply,
-} from '../requests.js';
+import type { KeyReply, ReadReply, Rejection, WriteReply } from '../replies.js';
+import type { KeyRequest, KeyWrite, KvRequest, ReadRequest } from '../requests.js';
 import type { SegmentStore } from '../segments/segment-store.js';
 import type { StoredEntry } from '../segments/stored-entry.js';
 import type { FragmentRun } from '../segments/values.js';
 import type { CurrentValue } from './write-options.js';
-import type { DocumentKind } from '../data-types.js';
 
 /** The writes that may be part of a transaction. */
 export type SingleWrite = Exclude<KeyWrite['type'], 'transaction'>;

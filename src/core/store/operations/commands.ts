@@ -4,7 +4,8 @@
  */
 import { type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import type { ByteWriter } from '../../../base/byte-writer.js';
-import type { KeyWrite, KvRequest, WriteReply, WriteRequest } from '../requests.js';
+import type { WriteReply } from '../replies.js';
+import type { KeyWrite, KvRequest, WriteRequest } from '../requests.js';
 import {
   byKind,
   type Command,

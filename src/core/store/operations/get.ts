@@ -4,16 +4,17 @@
  */
 import { LIMITS } from '../../../base/limits.js';
 import { SCAN_END } from '../collections/buckets.js';
+import { BucketMissing } from '../collections/collection-draft.js';
 import { unexpired } from '../collections/field-expiry.js';
 import { encodeAny, encodePage, encodeSample, encodeValues, lengthOf } from '../collections/hash-answers.js';
 import { decodeFieldQuery, encodeFieldQuery } from '../collections/hash-codec.js';
-import { BucketMissing } from '../collections/collection-draft.js';
 import type { StoredCollection } from '../collections/stored-collection.js';
+import { documentNumber, documentOf } from '../data-types.js';
+import { type ReadReply, rejected, wrongType } from '../replies.js';
 import { checkKey, checkInteger, tooLongToRead } from '../request-checks.js';
-import { type ByteRange, type FieldQuery, type ReadReply, rejected, wrongType } from '../requests.js';
+import type { ByteRange, FieldQuery } from '../requests.js';
 import type { KeyReadCommand } from './command.js';
 import { timeLeftMs, wallExpiry } from './write-options.js';
-import { documentNumber, documentOf } from '../data-types.js';
 
 const KIND = { get: 15, inspect: 16, 'get-hash': 20 } as const;
 /** This flag shares a byte with the number of a document's kind. */

@@ -3,14 +3,15 @@
  * size of all writes is computed before anything is done, because a bucket may be rewritten many times and everything
  * goes into one log entry.
  */
-import { appended, NO_ITEMS } from '../../../base/short-lists.js';
 import { bytesEqual, toLatin1 } from '../../../base/bytes.js';
+import { appended, NO_ITEMS } from '../../../base/short-lists.js';
 import type { Collection } from '../collection.js';
 import { largeBytesFor, stepsFor } from '../collections/bucket-sizes.js';
 import { BucketMissing, type CollectionDraft } from '../collections/collection-draft.js';
-import { decodeHashHead } from '../collections/hash-head.js';
 import { type HashCost, inlineBytesFor, NO_COST } from '../collections/collection-store.js';
-import type { HashChange, KeyReply, KeyRequest } from '../requests.js';
+import { decodeHashHead } from '../collections/hash-head.js';
+import type { KeyReply } from '../replies.js';
+import type { HashChange, KeyRequest } from '../requests.js';
 import { RECORD_BUCKET, RECORD_COLLECTION_HEAD, recordBytes } from '../segments/record.js';
 import type { SegmentStore } from '../segments/segment-store.js';
 import { applyChange, changedBytes } from './change-hash.js';

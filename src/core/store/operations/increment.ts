@@ -10,8 +10,8 @@ import {
   MAX_LENGTH,
   parseDecimal,
 } from '../number-values.js';
+import { rejected, type Rejection } from '../replies.js';
 import { checkKey } from '../request-checks.js';
-import { rejected, type Rejection } from '../requests.js';
 import type { StoredEntry } from '../segments/stored-entry.js';
 import type { HexRule, ValueWriteCommand } from './command.js';
 

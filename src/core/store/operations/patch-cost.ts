@@ -4,7 +4,8 @@
  */
 import { toLatin1 } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
-import { type KeyRequest, rejected, type Rejection } from '../requests.js';
+import { rejected, type Rejection } from '../replies.js';
+import type { KeyRequest } from '../requests.js';
 import { Extents, pageBytesAt, pageBytesOf, pagesBetween } from '../segments/extents.js';
 import { HEAD_VALUE_BYTES } from '../segments/fragments.js';
 import { HEAD_BYTES_PER_FRAGMENT, patchOf } from '../segments/patches.js';

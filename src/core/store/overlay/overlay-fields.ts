@@ -12,7 +12,8 @@ import { eachFieldIn, encodeFields, type Field, fieldBytes, fieldsIn, writeField
 import { encodeAny, encodeNamedFields, decodeNamedFields, decodePage, pageOf } from '../collections/hash-answers.js';
 import type { OpenCollection } from '../keyspace.js';
 import type { ChangedFields } from '../operations/change-hash.js';
-import type { FieldQuery, FieldReader, HashChange } from '../requests.js';
+import type { FieldReader } from '../replies.js';
+import type { FieldQuery, HashChange } from '../requests.js';
 
 /** A collection as it is stored. */
 export interface StoredFields {

@@ -7,11 +7,14 @@ import { concatBytes, EMPTY_BYTES } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { Paced } from '../../../base/paced.js';
+import type { Collection } from '../collection.js';
+import type { DocumentKind } from '../data-types.js';
 import { nameOf } from '../databases.js';
 import type { ExpiryPause } from '../log/expiry-pause.js';
 import type { RequestOf, ValueKeys } from '../operations/command.js';
 import { partOf } from '../operations/get.js';
 import type { CurrentValue } from '../operations/write-options.js';
+import { type ReadReply, type Rejection, type WriteReply, wrongTypeError, throwIfUndecodable } from '../replies.js';
 import { checkKey, tooLongToRead } from '../request-checks.js';
 import {
   ALWAYS,
@@ -20,20 +23,13 @@ import {
   type HashChange,
   type KeyRequest,
   type Lifetime,
-  type ReadReply,
-  type Rejection,
   type SeenKey,
-  type WriteReply,
-  wrongTypeError,
-  throwIfUndecodable,
   replacement,
 } from '../requests.js';
 import { STANDARD_LAYOUT } from '../segments/layout.js';
 import { longestPatchedKey } from '../segments/patches.js';
 import { OverlayFields } from './overlay-fields.js';
 import { CHUNK_BYTES, PatchedString } from './patched-string.js';
-import type { DocumentKind } from '../data-types.js';
-import type { Collection } from '../collection.js';
 
 /** A string of this size costs about as much to fetch as another round trip. */
 const REMOTE_FULL_READ_BYTES = 64 * 1024;

@@ -3,12 +3,12 @@
  * (commands/) without changing the store. At the end, their combined effect is returned as requests that have the same
  * effect on keys that are still as they were seen. Each field is written once.
  */
-import { markProgress } from '../../../base/progress.js';
-import { appended, NO_ITEMS } from '../../../base/short-lists.js';
 import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LargeMap } from '../../../base/large-map.js';
 import { finished, ITEMS_PER_SLICE, type Paced } from '../../../base/paced.js';
+import { markProgress } from '../../../base/progress.js';
+import { appended, NO_ITEMS } from '../../../base/short-lists.js';
 import type { Collection } from '../collection.js';
 import { encodeAny } from '../collections/hash-answers.js';
 import type { CollectionFields, OpenCollection } from '../keyspace.js';
@@ -16,17 +16,9 @@ import { applyChange, namesOf } from '../operations/change-hash.js';
 import type { RequestOf, ValueWriteCommand } from '../operations/command.js';
 import { VALUE_WRITES } from '../operations/key-commands.js';
 import { timeLeftMs } from '../operations/write-options.js';
+import { type KeyReply, rejected, wrongType, wrongTypeError } from '../replies.js';
 import { isStorableKey } from '../request-checks.js';
-import {
-  type GetRequest,
-  type HashChange,
-  type KeyReply,
-  type KeyRequest,
-  rejected,
-  type SeenKey,
-  wrongType,
-  wrongTypeError,
-} from '../requests.js';
+import type { GetRequest, HashChange, KeyRequest, SeenKey } from '../requests.js';
 import { type CollectionHost, OverlayCollection } from './overlay-collection.js';
 import { OverlayFields } from './overlay-fields.js';
 import { type KeyListener, OverlayKey, type ReadKey, type RemoteKeys, Usage } from './overlay-key.js';

@@ -5,15 +5,15 @@
 import type { ByteSlab } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
 import { type Collection, collectionOf } from '../collection.js';
+import { type DocumentKind, documentOf } from '../data-types.js';
+import { bytesOf, type PinnedValue, type ValuePart } from '../replies.js';
 import { tooLongToRead } from '../request-checks.js';
-import { bytesOf, type PinnedValue, type ValuePart } from '../requests.js';
 import { visitRange } from './extents.js';
 import { hasExtents } from './fragments.js';
 import { offsetOf, segmentOf } from './layout.js';
 import type { PartitionStore } from './partition-store.js';
 import { type RecordView, isHead, RECORD_COLLECTION, RECORD_COLLECTION_HEAD } from './record.js';
 import type { Values } from './values.js';
-import { type DocumentKind, documentOf } from '../data-types.js';
 
 export class StoredEntry {
   /** The key's index tag. */

@@ -10,7 +10,7 @@ import { LazyFree } from '../collections/lazy-free.js';
 import type { RecordCompression } from '../compression/record-compression.js';
 import { adjustCounts, MARK_BYTE, type OtherDbCounts, NO_OTHER_DB_KEYS } from '../databases.js';
 import type { MemoryLimiter } from '../reclaim/memory-limiter.js';
-import { bytesOf } from '../requests.js';
+import { bytesOf } from '../replies.js';
 import type { KeyEventBuffer } from '../watch/key-event-buffer.js';
 import { visitRange } from './extents.js';
 import { decodeHeadValue, encodeHeadValue, hasExtents } from './fragments.js';

@@ -6,14 +6,8 @@ import { ByteReader } from '../../../base/byte-reader.js';
 import type { ByteWriter } from '../../../base/byte-writer.js';
 import { bytesEqual, concatBytes } from '../../../base/bytes.js';
 import { type Effects, readEffects, readOneOf } from '../log/effects.js';
-import {
-  type HashChange,
-  isWrite,
-  type KeyRequest,
-  type KeyWrite,
-  type Rejection,
-  type WriteReply,
-} from '../requests.js';
+import type { Rejection, WriteReply } from '../replies.js';
+import { type HashChange, isWrite, type KeyRequest, type KeyWrite } from '../requests.js';
 import type { SegmentStore } from '../segments/segment-store.js';
 import { decodePiece, type Piece } from './pieces.js';
 import { restoreTtl } from './suspended-ttls.js';

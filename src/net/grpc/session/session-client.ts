@@ -21,8 +21,9 @@ import { asDcacheError, DcacheError, type ErrorCode } from '../../../base/errors
 import { isNodeId } from '../../../base/ids.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { WriteId } from '../../../core/store/completions/write-ids.js';
+import type { KvReply } from '../../../core/store/replies.js';
 import { requestBytes } from '../../../core/store/request-sizes.js';
-import type { KvReply, KvRequest } from '../../../core/store/requests.js';
+import type { KvRequest } from '../../../core/store/requests.js';
 import { isStaged } from '../../../core/store/scripts.js';
 import { onAbort } from '../../../platform/system/abort-listeners.js';
 import { nowMs, realScheduler, setImmediate } from '../../../platform/system/real-timers.js';

@@ -6,7 +6,8 @@
 import type { WorkingMemory } from '../../../actors/data/working-memory.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
-import type { KvReply, KvRequest } from '../../../core/store/requests.js';
+import type { KvReply } from '../../../core/store/replies.js';
+import type { KvRequest } from '../../../core/store/requests.js';
 import { isStaged } from '../../../core/store/scripts.js';
 import type { InlineReply } from './kv-replies.js';
 import { joinReply } from './large-replies.js';

@@ -6,7 +6,7 @@
  * requests.
  */
 import { LIMITS } from '../../../base/limits.js';
-import type { KvReply } from '../../../core/store/requests.js';
+import type { KvReply } from '../../../core/store/replies.js';
 import { deferredFlush } from '../../link/deferred-flush.js';
 import { CLIENT_LINK_VERSION } from '../../protocols/forwarding/kv-frames.js';
 import type { KvReply as WireKvReply, SessionResponse } from '../generated/dcache/v1/kv.js';

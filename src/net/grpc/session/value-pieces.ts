@@ -10,7 +10,7 @@ import { concatBytes } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { UndecodableValue } from '../../../core/compression/undecodable-value.js';
-import { bytesOf, type PinnedValue } from '../../../core/store/requests.js';
+import { bytesOf, type PinnedValue } from '../../../core/store/replies.js';
 
 const MIN_PIECE_BYTES = LIMITS.valuePieceBytes / 2;
 

@@ -2,12 +2,13 @@
  * This module is the requesting end of a link for small requests. The handshake determines who opened the link and whom
  * the requests are for.
  */
-import { appended, NO_ITEMS } from '../../../base/short-lists.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
+import { appended, NO_ITEMS } from '../../../base/short-lists.js';
 import { type Answer, hasBytes } from '../../../core/store/codecs/answer-codec.js';
+import type { Caller } from '../../../core/store/replies.js';
 import { requestBytes } from '../../../core/store/request-sizes.js';
-import type { Caller, KvRequest } from '../../../core/store/requests.js';
+import type { KvRequest } from '../../../core/store/requests.js';
 import { type Frame, LinkFault, unexpectedFrame } from '../../link/frame.js';
 import { Link, type LinkProtocol, type LinkEnd, type DialOptions, SOCKET_SHARE_BYTES } from '../../link/link.js';
 import { brokenError, timeoutError } from '../../link/request-outcomes.js';

@@ -5,7 +5,8 @@
  */
 import { Fifo } from '../../../base/fifo.js';
 import { type ClientWork, WorkSequence } from '../../../base/scheduling/work-queue.js';
-import { type Caller, type KvRequest, mayChange } from '../../../core/store/requests.js';
+import type { Caller } from '../../../core/store/replies.js';
+import { type KvRequest, mayChange } from '../../../core/store/requests.js';
 import { REQUEST_BYTES } from '../../link/paced-input.js';
 
 export const WINDOW_BYTES = 8 * 1024 * 1024;

@@ -5,16 +5,11 @@ import { finished, ITEMS_PER_SLICE, type Paced } from '../../../base/paced.js';
 import { inSlices } from '../../../base/scheduling/slices.js';
 import type { Collection } from '../../../core/store/collection.js';
 import { decodeAny } from '../../../core/store/collections/hash-answers.js';
-import {
-  ALWAYS,
-  bytesOf,
-  NO_EXPIRY,
-  type Lifetime,
-  type PinnedValue,
-  type SeenKey,
-  replacement,
-} from '../../../core/store/requests.js';
+import { type DocumentKind, isCollection } from '../../../core/store/data-types.js';
+import { bytesOf, type PinnedValue } from '../../../core/store/replies.js';
+import { ALWAYS, NO_EXPIRY, type Lifetime, type SeenKey, replacement } from '../../../core/store/requests.js';
 import { compacted } from '../../../core/types/elements.js';
+import { missingFeatureError } from '../../../service/compat/version-gate.js';
 import type { RedisClient } from '../../client/redis-client.js';
 import {
   arg,
@@ -41,8 +36,6 @@ import {
 import { isCompressed, joined } from '../../resp/large-replies.js';
 import { OK, type Pieces, type Reply } from '../../resp/replies.js';
 import type { CommandContext, Handler } from '../../spec/handler.js';
-import { type DocumentKind, isCollection } from '../../../core/store/data-types.js';
-import { missingFeatureError } from '../../../service/compat/version-gate.js';
 
 /** The size above which processing takes more than about a millisecond. */
 const LARGE_BYTES = 256 * 1024;

@@ -2,7 +2,8 @@
 import { bytesEqual, EMPTY_BYTES, fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import { type ErrorCode, ERRORS, type GrpcStatusName } from '../../../base/errors.js';
 import type { Metrics } from '../../../base/metrics.js';
-import { isWrite, type KvReply, type KvRequest } from '../../../core/store/requests.js';
+import type { KvReply } from '../../../core/store/replies.js';
+import { isWrite, type KvRequest } from '../../../core/store/requests.js';
 import { isProbe } from '../../../core/store/watch/reservations.js';
 import { SlowRequests } from './slow-requests.js';
 

@@ -5,7 +5,8 @@ import { DcacheError } from '../../../../src/base/errors.js';
 import type { KvRecord } from '../../../../src/cli/transfer/records/record.js';
 import { setRecords } from '../../../../src/cli/transfer/records/set-records.js';
 import type { DcacheClient } from '../../../../src/client/client.js';
-import type { KvReply, KvRequest } from '../../../../src/core/store/requests.js';
+import type { KvReply } from '../../../../src/core/store/replies.js';
+import type { KvRequest } from '../../../../src/core/store/requests.js';
 import { EmptyCache } from '../../../redis/scripts/empty-cache.js';
 
 /** Returns what the process would print if it ended now. */

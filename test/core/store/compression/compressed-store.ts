@@ -2,24 +2,19 @@
 import { expect } from 'vitest';
 import { dictionaryOf } from '../../../../src/core/compression/value-compressor.js';
 import type { Recompression, RecompressionDeps } from '../../../../src/core/store/compression/recompression.js';
+import type { DocumentKind } from '../../../../src/core/store/data-types.js';
 import { FIRST_TAG, IndexCursor } from '../../../../src/core/store/index/hash-index.js';
 import type { LoggedWrite } from '../../../../src/core/store/log/logged-writes.js';
 import { decodeWriteBatch, encodeWriteBatch } from '../../../../src/core/store/log/write-batch.js';
 import type { MemoryRules } from '../../../../src/core/store/reclaim/memory-limiter.js';
-import {
-  ALWAYS,
-  type GetRequest,
-  type Lifetime,
-  NO_EXPIRY,
-  type WriteReply,
-} from '../../../../src/core/store/requests.js';
+import type { WriteReply } from '../../../../src/core/store/replies.js';
+import { ALWAYS, type GetRequest, type Lifetime, NO_EXPIRY } from '../../../../src/core/store/requests.js';
 import { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
 import type { SegmentLayout } from '../../../../src/core/store/segments/layout.js';
 import { RecordView } from '../../../../src/core/store/segments/record.js';
 import type { SegmentStore } from '../../../../src/core/store/segments/segment-store.js';
 import { newCompressor, openDictionary, recompressionFor } from '../../../support/compression.js';
 import { bytes } from '../store-fixture.js';
-import type { DocumentKind } from '../../../../src/core/store/data-types.js';
 
 export const COMMON = '{"cookie":{"originalMaxAge":86400000,"httpOnly":true,"path":"/","sameSite":"lax"},"user":';
 const FORMATS = {

@@ -4,14 +4,14 @@ import { LIMITS } from '../../../../src/base/limits.js';
 import { Prng } from '../../../../src/base/prng.js';
 import { editHash } from '../../../../src/core/store/collections/hash-edits.js';
 import { SipKeyHash } from '../../../../src/core/store/index/key-hash.js';
+import { bytesOf } from '../../../../src/core/store/replies.js';
 import { accountOf } from '../../../../src/core/store/segment-kv-store.js';
 import { offsetOf, segmentOf } from '../../../../src/core/store/segments/layout.js';
-import { NO_STRIPE } from '../../../../src/core/store/segments/segment.js';
 import { SegmentStore } from '../../../../src/core/store/segments/segment-store.js';
+import { NO_STRIPE } from '../../../../src/core/store/segments/segment.js';
 import type { SegmentStoreOptions } from '../../../../src/core/store/segments/store-options.js';
 import { hashOfStore } from '../../../../src/core/store/snapshot/state-hash.js';
 import { collidingHash, SEED, bytes, patterned, smallStore } from '../store-fixture.js';
-import { bytesOf } from '../../../../src/core/store/requests.js';
 
 const MIB = 1024 * 1024;
 const full = expect.objectContaining({ code: 'STORE_FULL' }) as Error;

@@ -2,7 +2,8 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { DcacheError } from '../../../../src/base/errors.js';
 import { LIMITS } from '../../../../src/base/limits.js';
-import { ALWAYS, NO_EXPIRY, type KvReply, type KvRequest } from '../../../../src/core/store/requests.js';
+import type { KvReply } from '../../../../src/core/store/replies.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../../src/core/store/requests.js';
 import { handshakeFrame } from '../../../../src/net/link/handshake.js';
 import { forward } from '../../../support/callers.js';
 import { beforeTimeout, LONG_TIMEOUT_MS, waitFor } from '../../../support/wait-for.js';

@@ -5,7 +5,8 @@
 import type { DataLinkHandler } from '../../../../src/actors/ecc/ports.js';
 import { NULL_LOGGER } from '../../../../src/base/log.js';
 import { eventLoopScheduler } from '../../../../src/base/scheduling/scheduler.js';
-import type { KvReply, KvRequest } from '../../../../src/core/store/requests.js';
+import type { KvReply } from '../../../../src/core/store/replies.js';
+import type { KvRequest } from '../../../../src/core/store/requests.js';
 import { ClientServer } from '../../../../src/net/grpc/client-server.js';
 import { LinkForwarder } from '../../../../src/net/grpc/session/link-forwarder.js';
 import { openDataLinks, type SocketDataLinks } from '../../../../src/net/protocols/data/data-links.js';

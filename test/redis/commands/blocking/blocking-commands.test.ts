@@ -1,7 +1,8 @@
 /** Tests clients that block waiting for elements. */
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { DcacheError } from '../../../../src/base/errors.js';
-import type { KvReply, KvRequest } from '../../../../src/core/store/requests.js';
+import type { KvReply } from '../../../../src/core/store/replies.js';
+import type { KvRequest } from '../../../../src/core/store/requests.js';
 import { isScripted } from '../../../../src/core/store/scripts.js';
 import { decodeProgram } from '../../../../src/redis/program/program.js';
 import { Access } from '../../../../src/service/access.js';

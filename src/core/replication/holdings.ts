@@ -1,0 +1,87 @@
+/** Describes what a node holds of a group's partitions, without changing it: its memory, its needs and its images. */
+import type { SegmentLayout } from '../store/segments/layout.js';
+import { segmentCharge } from '../store/segments/segment.js';
+import type { LiveHoldings, PartitionImage } from './group-image.js';
+import type { ParityShards } from './parity-shards.js';
+import { imageOfState, type PartitionState } from './partition-state.js';
+import type { Primary } from './primary.js';
+import type { Receiver } from './receiver.js';
+import type { MemorySums } from './resync/memory-sums-cache.js';
+import type { ResyncNeed } from './resync/resync-space.js';
+import type { RetainedCopy } from './retained-copy.js';
+
+/** This node's role and state for one partition. */
+export type Holding =
+  | { readonly role: 'primary'; readonly primary: Primary; readonly state: PartitionState }
+  | { readonly role: 'receiver'; readonly receiver: Receiver };
+
+/** The holdings of a group, by data position. */
+type Holdings = readonly (Holding | undefined)[];
+
+export function stateOf(holding: Holding | undefined): PartitionState | undefined {
+  return holding?.role === 'primary' ? holding.state : holding?.receiver.state;
+}
+
+export function countMemory(holdings: Holdings, parity: ParityShards | undefined, retained: RetainedCopy): MemorySums {
+  let heldBytes = (parity?.overheadBytes ?? 0) + retained.overheadBytes;
+  let reservedBytes = 0;
+  let transientBytes = 0;
+  for (const holding of holdings) {
+    if (holding === undefined) continue;
+    const state = stateOf(holding);
+    reservedBytes += holding.role === 'primary' ? holding.primary.reservedBytes : holding.receiver.reservedBytes;
+    if (state === undefined) continue;
+    const { index, table } = state.store;
+    heldBytes += index.heldBytes + table.overheadBytes + state.log.heldBytes;
+    reservedBytes += table.openGrowthBytes;
+    transientBytes += state.log.heldBytes;
+    if (holding.role === 'primary') {
+      heldBytes += holding.primary.frameBytes;
+      transientBytes += holding.primary.frameBytes;
+    } else if (parity === undefined) {
+      // A data holder's grant ends when it becomes primary.
+      transientBytes += holding.receiver.reservedBytes;
+    }
+  }
+  return { heldBytes, reservedBytes, transientBytes };
+}
+
+/** Returns the memory that a learner needs, or undefined if it awaits no segment. */
+export function resyncNeedOf(
+  receivers: Iterable<Receiver>,
+  parity: ParityShards | undefined,
+  layout: SegmentLayout,
+): ResyncNeed | undefined {
+  const stripes = new Set<number>();
+  let longest: { readonly receiver: Receiver; readonly segments: number } | undefined;
+  for (const receiver of receivers) {
+    const missing = receiver.missingSegments();
+    const segments = missing.length + (receiver.state?.store.table.count ?? 0);
+    if (missing.length > 0 && segments > (longest?.segments ?? 0)) longest = { receiver, segments };
+    for (const number of missing) if (parity?.shard(number) === undefined) stripes.add(number);
+  }
+  if (longest === undefined) return undefined;
+  const awaitedBytes = [...stripes].reduce((sum, number) => sum + segmentCharge(layout.sizeBytes(number)), 0);
+  const heldBytes = parity?.heldBytes ?? longest.receiver.state?.store.table.chargedBytes ?? 0;
+  return { awaitedBytes, finalBytes: heldBytes + awaitedBytes, longest: longest.receiver };
+}
+
+/**
+ * Returns the committed state for an image. Returns `changing` if a primary has uncommitted changes, and undefined if
+ * some state is missing or has not arrived yet.
+ */
+export function liveImages(
+  holdings: Holdings,
+  positions: Iterable<number>,
+  parity: ParityShards | undefined,
+): LiveHoldings | 'changing' | undefined {
+  const partitions: PartitionImage[] = [];
+  for (const position of positions) {
+    const holding = holdings[position];
+    const state = stateOf(holding);
+    if (state === undefined || (holding?.role === 'receiver' && !holding.receiver.isSettled)) return undefined;
+    partitions.push(imageOfState(position, state));
+  }
+  if (holdings.some((holding) => holding?.role === 'primary' && holding.primary.isAhead)) return 'changing';
+  return { partitions, parity: parity?.all() ?? { shards: [], owed: [] } };
+}
