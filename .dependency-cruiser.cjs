@@ -135,6 +135,13 @@ module.exports = {
       from: { path: '^src/', pathNot: '^src/redis/fallback/' },
       to: { path: '^src/redis/fallback/', pathNot: '/index\\.ts$' },
     },
+    {
+      name: 'recovery-does-not-import-ecc',
+      severity: 'error',
+      comment: 'The shard store uses the recovery actor, which declares what it needs in RecoveryDeps.',
+      from: { path: '^src/actors/recovery' },
+      to: { path: '^src/actors/ecc/' },
+    },
     { name: 'not-to-unresolvable', severity: 'error', from: {}, to: { couldNotResolve: true } },
     { name: 'src-does-not-import-test', severity: 'error', from: { path: '^src/' }, to: { path: '^test/' } },
     {

@@ -11,25 +11,49 @@
  */
 import type { DcacheError } from '../base/errors.js';
 import { featuresOf } from '../base/features.js';
-import { errorFields } from '../base/log.js';
+import type { NodeId } from '../base/ids.js';
+import { type Logger, errorFields } from '../base/log.js';
+import type { Metrics } from '../base/metrics.js';
+import type { Scheduler } from '../base/scheduling/scheduler.js';
 import { sameMember, type Group, type GroupMember } from '../core/cluster/map/cluster-map.js';
-import type { ShardReply } from '../core/replication/messages.js';
+import type { DataMessage, ShardReply } from '../core/replication/messages.js';
+import type { ReplicaSpec, PrimaryPartition, Replica } from '../core/replication/replica.js';
 import type { Segment } from '../core/store/segments/segment.js';
-import type { GroupDeps } from './ecc/group-deps.js';
-import type { Rebuilder, RecordHold } from './ecc/ports.js';
-import type { PrimaryPartition, Replica } from './ecc/replica.js';
 import { BackgroundRebuild, type RebuildProgress } from './recovery/background-rebuild.js';
 import { DegradedReads, REBUILT_BYTES } from './recovery/degraded-reads.js';
 import { KeyRecounts } from './recovery/key-recounts.js';
 import { LossSweep } from './recovery/loss-sweep.js';
+import type { Rebuilder, RecordHold } from './recovery/ports.js';
 import { RangeReads } from './recovery/range-reads.js';
-import type { RebuildPriority } from './recovery/rebuild-scheduler.js';
+import type { RebuildScheduler, RebuildPriority } from './recovery/rebuild-scheduler.js';
 import { RecordCache } from './recovery/record-cache.js';
 import { RecordReads } from './recovery/record-reads.js';
 import type { ScrubbedGroup } from './recovery/scrubber.js';
-import { SegmentSolver } from './recovery/segment-solver.js';
+import { type RebuildPool, SegmentSolver } from './recovery/segment-solver.js';
+import type { ShardBuffers } from './recovery/shard-buffers.js';
 import { ShardFetcher } from './recovery/shard-fetcher.js';
 import { StripeCheck } from './recovery/stripe-check.js';
+
+export interface RecoveryDeps {
+  readonly spec: ReplicaSpec;
+  readonly scheduler: Scheduler;
+  readonly logger: Logger;
+  readonly metrics: Metrics;
+  readonly links: { send(to: NodeId, message: DataMessage): void };
+  readonly unavailableGroups: { withoutShards(group: number): DcacheError | undefined };
+  readonly pool: RebuildPool;
+  readonly buffers: ShardBuffers;
+  readonly turns: RebuildScheduler;
+  /** After a holder has been down this long, its segments are rebuilt proactively. 0 means never. */
+  readonly rebuildDelayMs: number;
+  clusterVersion(): number;
+  /** Scrubs this stripe soon. */
+  suspect(group: number, stripe: number): void;
+  /** Steps the cores of all groups and carries out their output. */
+  pump(): void;
+  /** Steps that group once, in the next event-loop iteration. */
+  pumpLater(group: number): void;
+}
 
 export interface LocalPrimaries {
   /** Returns the partition, or undefined if this node is not its primary. */
@@ -42,7 +66,7 @@ export class Recovery implements Rebuilder {
   private readonly replica: Replica;
   private readonly records: RecordReads;
   private readonly recordCache: RecordCache;
-  private readonly deps: GroupDeps;
+  private readonly deps: RecoveryDeps;
   private readonly fetcher: ShardFetcher;
   private readonly reads: DegradedReads;
   private readonly background: BackgroundRebuild;
@@ -53,7 +77,7 @@ export class Recovery implements Rebuilder {
   private readonly needed = new Set<string>();
 
   /** @param primaries A live view of this group's partitions of which this node is primary. */
-  constructor(group: Group, replica: Replica, primaries: LocalPrimaries, deps: GroupDeps) {
+  constructor(group: Group, replica: Replica, primaries: LocalPrimaries, deps: RecoveryDeps) {
     const { spec, scheduler, logger, metrics, unavailableGroups, buffers, turns, rebuildDelayMs: delayMs } = deps;
     const { k, codec, memory } = spec;
     const self = spec.self.nodeId;

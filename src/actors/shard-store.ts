@@ -41,7 +41,6 @@ import type { ScrubRun } from '../service/scrub-run.js';
 import { Compression } from './compression/compression.js';
 import { LeaseReader } from './control/ecc/lease-memory.js';
 import type { ControlEvent } from './control/events.js';
-import { Captures } from './data/capture.js';
 import type { DataPlane, DataStats, EccReport } from './data/data-plane.js';
 import type { PendingRequest } from './data/pending-request.js';
 import { DataPeers } from './ecc/data-peers.js';
@@ -60,6 +59,7 @@ import { RestoredImages } from './ecc/restored-images.js';
 import { ResyncWatch } from './ecc/resync-watch.js';
 import { Ticks } from './ecc/ticks.js';
 import { UnavailableGroups } from './ecc/unavailable-groups.js';
+import { Captures } from './snapshots/capture.js';
 
 export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
   private readonly deps: ShardStoreDeps;

@@ -81,7 +81,7 @@ export const FEATURE_VERSIONS = {
   crossPartition: 9,
   /** Every node executes the Redis commands that this version adds, such as those for bitmaps. */
   valkey9Commands: 9,
-  /** Every node takes part in backups (actors/data/capture.ts). */
+  /** Every node takes part in backups (actors/snapshots/capture.ts). */
   capture: 9,
   /** Every node counts the keys that have a TTL. */
   expiringCounts: 9,

@@ -2,11 +2,11 @@
 import { randomInt } from 'node:crypto';
 import { Compression } from '../actors/compression/compression.js';
 import type { ControlEvent } from '../actors/control/events.js';
-import { batchInProgress, Captures, type PartitionToCut } from '../actors/data/capture.js';
 import type { DataPlane, DataStats } from '../actors/data/data-plane.js';
 import { DataSide } from '../actors/raft-mode/data-side.js';
 import { Router } from '../actors/raft-mode/raft-router.js';
 import { StateMachine } from '../actors/raft-mode/state-machine.js';
+import { batchInProgress, Captures, type PartitionToCut } from '../actors/snapshots/capture.js';
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import { eventLoopScheduler } from '../base/scheduling/scheduler.js';

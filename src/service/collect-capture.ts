@@ -1,6 +1,6 @@
 /**
  * The collector of a capture (docs/internals/backup.md, I47). It leads all primaries through the steps of
- * actors/data/capture.ts, and copies their segments into a spool. After any failure it discards all cuts and starts again.
+ * actors/snapshots/capture.ts, and copies their segments into a spool. After any failure it discards all cuts and starts again.
  */
 import { assert } from '../base/assert.js';
 import { backoffDelayMs } from '../base/backoff.js';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { Captures } from '../../src/actors/data/capture.js';
+import { Captures } from '../../src/actors/snapshots/capture.js';
 import { fromLatin1 } from '../../src/base/bytes.js';
 import { OmissionReport } from '../../src/base/omission-report.js';
 import { eventLoopScheduler } from '../../src/base/scheduling/scheduler.js';

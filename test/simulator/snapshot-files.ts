@@ -3,15 +3,15 @@
  * has resolved, and unfinished files disappear when the process exits. Both threads of a process use the same
  * directory.
  */
-import { DcacheError } from '../../src/base/errors.js';
-import { concatBytes } from '../../src/base/bytes.js';
 import {
   indexOfSnapshot,
   snapshotName,
   type SnapshotFile,
   type SnapshotFiles,
   type SnapshotWriter,
-} from '../../src/actors/data/snapshot-files.js';
+} from '../../src/actors/snapshots/snapshot-files.js';
+import { concatBytes } from '../../src/base/bytes.js';
+import { DcacheError } from '../../src/base/errors.js';
 import type { Prng } from '../../src/base/prng.js';
 import { crc32c } from '../../src/platform/disk/crc32c.js';
 import type { SimThread } from './thread.js';

@@ -5,7 +5,7 @@ import {
   type SnapshotFile,
   type SnapshotFiles,
   type SnapshotWriter,
-} from '../../src/actors/data/snapshot-files.js';
+} from '../../src/actors/snapshots/snapshot-files.js';
 import { concatBytes, copyBytes } from '../../src/base/bytes.js';
 import { DcacheError } from '../../src/base/errors.js';
 import { crc32c } from '../../src/platform/disk/crc32c.js';

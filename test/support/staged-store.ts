@@ -1,6 +1,6 @@
 /** Runs programs on one store of raft mode, in one step or as staged batches whose keys all count as remote. */
-import { snapshotOf, type SnapshotReader } from '../../src/actors/data/key-snapshots.js';
 import { PIECE_SIZES } from '../../src/actors/data/piece-sizes.js';
+import { snapshotOf, type SnapshotReader } from '../../src/actors/locked-keys/key-snapshots.js';
 import type { KeySource } from '../../src/actors/staged/key-source.js';
 import { runStaged, type StagedRunDeps, withKeyOverhead } from '../../src/actors/staged/run-staged.js';
 import { assert } from '../../src/base/assert.js';

@@ -23,9 +23,10 @@ import type { UserChange, Users } from '../../core/cluster/users/users.js';
 import type { PeerMessage, SnapshotMessage } from '../../core/raft/messages.js';
 import type { NodeStatus } from '../../core/raft/status.js';
 import type { ActorContext } from '../runtime/actor.js';
+import type { WrittenSnapshot } from '../snapshots/snapshot-files.js';
 import { ClusterState } from './cluster-state.js';
 import type { ControlMessage } from './control-message.js';
-import { type ControlOptions, type ControlDeps, type ControlRequests } from './control-options.js';
+import type { ControlOptions, ControlDeps, ControlRequests } from './control-options.js';
 import type { ControlEvent } from './events.js';
 import { MainWatchdog } from './main-watchdog.js';
 import { ClusterIdentity } from './membership/cluster-identity.js';
@@ -38,7 +39,7 @@ import type { ControlSender, JoinAnswer, PeerHandler, SnapshotReceiver } from '.
 import { LogWatch } from './raft/log-watch.js';
 import { RaftClock } from './raft/raft-clock.js';
 import { submitToRaft } from './raft/raft-requests.js';
-import { SnapshotStore, type WrittenSnapshot } from './snapshots/snapshot-store.js';
+import { SnapshotStore } from './snapshots/snapshot-store.js';
 import { type SnapshotSending, SnapshotTransfer } from './snapshots/snapshot-transfer.js';
 import { ViewPublisher } from './view-publisher.js';
 

@@ -11,8 +11,8 @@ import type { LeaseGrant } from '../../core/cluster/leases/lease-holder.js';
 import type { LossPolicy } from '../../core/cluster/loss/losses.js';
 import type { Founder, NodeIdentity } from '../../core/cluster/membership/node-identity.js';
 import type { RaftLog } from '../../core/raft/log-store.js';
-import type { SnapshotFiles } from '../data/snapshot-files.js';
 import { MIN_TRANSFER_BYTES, handOver } from '../runtime/hand-over.js';
+import type { SnapshotFiles } from '../snapshots/snapshot-files.js';
 import type { PeerTransport } from './ports.js';
 import type { SnapshotPolicy } from './snapshots/snapshot-store.js';
 

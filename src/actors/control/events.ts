@@ -9,7 +9,7 @@ import type { Users } from '../../core/cluster/users/users.js';
 import type { ClusterView } from '../../core/cluster/view.js';
 import type { DropReason, Refusal } from '../../core/raft/messages.js';
 import type { Entry } from '../../core/raft/types.js';
-import type { SnapshotFile } from '../data/snapshot-files.js';
+import type { SnapshotFile } from '../snapshots/snapshot-files.js';
 
 export type ControlEvent =
   /** The view has changed. */

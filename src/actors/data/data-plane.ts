@@ -15,7 +15,7 @@ import type { Holdable } from '../../service/near/near-holds.js';
 import type { ScrubRun } from '../../service/scrub-run.js';
 import type { Compression } from '../compression/compression.js';
 import type { ControlEvent } from '../control/events.js';
-import type { Captures } from './capture.js';
+import type { Captures } from '../snapshots/capture.js';
 
 export interface DataPlane {
   /**

@@ -1,17 +1,15 @@
 /** Defines the dependencies that a node's groups share: memory, threads, links and clocks. */
 import type { DcacheError } from '../../base/errors.js';
 import type { Slices } from '../../base/scheduling/slices.js';
+import type { ReplicaSpec } from '../../core/replication/replica.js';
 import type { Recompression } from '../../core/store/compression/recompression.js';
 import type { KeyWrite } from '../../core/store/requests.js';
 import type { NearRules } from '../../service/near/near-holds.js';
 import type { PendingRequest } from '../data/pending-request.js';
-import type { TransactionGate } from '../data/transaction-gate.js';
-import type { RebuildScheduler } from '../recovery/rebuild-scheduler.js';
-import type { RebuildPool } from '../recovery/segment-solver.js';
-import type { ShardBuffers } from '../recovery/shard-buffers.js';
+import type { RecoveryDeps } from '../recovery.js';
+import type { TransactionGate } from '../snapshots/transaction-gate.js';
 import type { GroupSteps } from './group-steps.js';
 import type { DataLinks, ShardStoreDeps } from './ports.js';
-import type { ReplicaSpec } from './replica.js';
 import type { CoordinatorState, PartitionRoutes } from './transactions/transaction-deps.js';
 import type { UnavailableGroups } from './unavailable-groups.js';
 
@@ -51,18 +49,9 @@ export interface NodeDeps extends Pick<ShardStoreDeps, Services | Settings> {
 }
 
 /** The dependencies that LocalGroups adds for each of its groups. */
-export interface GroupDeps extends NodeDeps {
+export interface GroupDeps extends NodeDeps, Omit<RecoveryDeps, keyof NodeDeps> {
   readonly spec: ReplicaSpec;
-  readonly pool: RebuildPool;
-  readonly buffers: ShardBuffers;
   /** Time slices for maintenance, which can be deferred. */
   readonly slices: Slices;
-  readonly turns: RebuildScheduler;
   readonly steps: GroupSteps;
-  /** Scrubs this stripe soon. */
-  suspect(group: number, stripe: number): void;
-  /** Steps the cores of all groups and carries out their output. */
-  pump(): void;
-  /** Steps that group once, in the next event-loop iteration. */
-  pumpLater(group: number): void;
 }

@@ -7,8 +7,8 @@
  * again in its next reply. A planned handover must not cause an outage.
  */
 import type { Logger } from '../../base/log.js';
+import type { Replica } from '../../core/replication/replica.js';
 import type { PartitionService } from './partition/partition-service.js';
-import type { Replica } from './replica.js';
 
 /** The drain timeout, which allows for several round trips between busy nodes. */
 const MAX_WAIT_MS = 500;

@@ -3,11 +3,11 @@
  * recovery actor. It feeds the pure core and implements the core's port. LocalGroups opens and closes it; requests and
  * messages come to it directly.
  */
-import { appended, NO_ITEMS } from '../../base/short-lists.js';
 import { assert } from '../../base/assert.js';
 import { featuresOf } from '../../base/features.js';
 import type { NodeId } from '../../base/ids.js';
 import { LIMITS } from '../../base/limits.js';
+import { appended, NO_ITEMS } from '../../base/short-lists.js';
 import type { SlotRange } from '../../base/slots.js';
 import {
   type ClusterMap,
@@ -19,6 +19,7 @@ import {
 import { ownedSlots, rangeCode, shareOfSlots } from '../../core/cluster/map/slot-table.js';
 import { positionReserveBytes } from '../../core/replication/memory/memory-reserve.js';
 import type { DataMessage, GroupPort, ShardRequest } from '../../core/replication/messages.js';
+import type { PrimaryPartition, Replica } from '../../core/replication/replica.js';
 import { PartitionClock } from '../../core/store/log/log-clock.js';
 import { tracksReads } from '../../core/store/reclaim/eviction-policy.js';
 import type { PartitionStore } from '../../core/store/segments/partition-store.js';
@@ -30,7 +31,6 @@ import type { MeteredPosition } from './load-meter.js';
 import { Decisions } from './partition/decisions.js';
 import { PartitionService } from './partition/partition-service.js';
 import { ReadConfirmation } from './read-confirmation.js';
-import type { PrimaryPartition, Replica } from './replica.js';
 import { lacksReplicas, replicaRefusal } from './write-redundancy.js';
 
 /** Long enough for an orchestrator to stop the remaining nodes after the first one has handed over. */

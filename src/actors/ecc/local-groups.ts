@@ -19,6 +19,7 @@ import {
 import { TransferWatch, type TransferReport } from '../../core/recovery/transfer-watch.js';
 import { type GroupImage, heldBytesOf } from '../../core/replication/group-image.js';
 import { type ImageHistory, staleReason } from '../../core/replication/image-history.js';
+import { newGroupReplica, type Replica } from '../../core/replication/replica.js';
 import { sweepCompletions, type CompletionTable } from '../../core/store/completions/completion-table.js';
 import type { EvictionPolicy } from '../../core/store/reclaim/eviction-policy.js';
 import type { SegmentStore } from '../../core/store/segments/segment-store.js';
@@ -34,7 +35,6 @@ import { LocalGroup } from './local-group.js';
 import { MemoryReclaim } from './memory-reclaim.js';
 import type { PartitionService } from './partition/partition-service.js';
 import type { Coding } from './ports.js';
-import { newGroupReplica, type Replica } from './replica.js';
 import { Migrations, type MigrationsDeps } from './reshape/migrations.js';
 import type { RestoredImages } from './restored-images.js';
 

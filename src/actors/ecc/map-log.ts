@@ -6,9 +6,8 @@
 import { assert } from '../../base/assert.js';
 import type { Logger } from '../../base/log.js';
 import type { Entry } from '../../core/raft/types.js';
-import type { WrittenSnapshot } from '../control/snapshots/snapshot-store.js';
-import type { SnapshotFiles } from '../data/snapshot-files.js';
-import { writeSnapshot } from '../data/write-snapshot.js';
+import type { WrittenSnapshot, SnapshotFiles } from '../snapshots/snapshot-files.js';
+import { writeSnapshot } from '../snapshots/write-snapshot.js';
 
 const CONTENT = new TextEncoder().encode('dcache ecc mode: the cluster map is in the description of this snapshot\n');
 

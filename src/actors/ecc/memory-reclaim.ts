@@ -18,11 +18,11 @@
  * A partition that is short of address space (memory/address-space.ts) reclaims by itself, whatever memory is free.
  */
 import type { NodeMemory } from '../../core/replication/memory/node-memory.js';
-import type { ReclaimOptions } from '../../core/store/reclaim/reclaim.js';
+import type { PrimaryPartition } from '../../core/replication/replica.js';
 import { LAST_RANK } from '../../core/store/reclaim/persistent-segments.js';
+import type { ReclaimOptions } from '../../core/store/reclaim/reclaim.js';
 import type { PartitionMaintenance } from './partition/partition-maintenance.js';
 import { RemoteCleaning } from './remote-cleaning.js';
-import type { PrimaryPartition } from './replica.js';
 
 /** The maximum number of partitions that one call works on, which bounds the pause. */
 const MAX_STEPS = 6;

@@ -13,8 +13,8 @@ import { observeCompletions } from '../../core/store/completions/completion-tabl
 import { STANDARD_LAYOUT } from '../../core/store/segments/layout.js';
 import { nearRules } from '../../service/near/near-holds.js';
 import type { LeaseReader } from '../control/ecc/lease-memory.js';
-import type { Captures } from '../data/capture.js';
 import type { DataPlane } from '../data/data-plane.js';
+import type { Captures } from '../snapshots/capture.js';
 import type { DataPeers } from './data-peers.js';
 import { Checkpoints, type DiskDeps } from './disk/checkpoints.js';
 import type { EccRouter } from './ecc-router.js';

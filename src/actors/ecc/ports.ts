@@ -12,24 +12,21 @@ import type { DataReport } from '../../core/cluster/leases/heartbeat.js';
 import type { GroupMember } from '../../core/cluster/map/cluster-map.js';
 import type { ErasureCodec } from '../../core/erasure/erasure-codec.js';
 import type { DataMessage } from '../../core/replication/messages.js';
+import type { newGroupReplica } from '../../core/replication/replica.js';
 import type { MemoryRules } from '../../core/store/reclaim/memory-limiter.js';
 import type { ScriptEngine } from '../../core/store/scripts.js';
-import type { RecordPart } from '../../core/store/segments/decoded-record.js';
-import type { SegmentLayout, Location } from '../../core/store/segments/layout.js';
+import type { SegmentLayout } from '../../core/store/segments/layout.js';
 import type { KeyWatch } from '../../core/store/watch/key-watch.js';
 import type { CompressionOptions } from '../compression/compression.js';
 import type { ControlRequests } from '../control/control-options.js';
 import type { PublishedGrant } from '../control/ecc/lease-memory.js';
-import type { WrittenSnapshot } from '../control/snapshots/snapshot-store.js';
 import type { PieceSizes } from '../data/piece-sizes.js';
 import type { Forwarder } from '../data/request-router.js';
-import type { SnapshotFiles } from '../data/snapshot-files.js';
 import type { WorkingMemory } from '../data/working-memory.js';
 import type { IssuerDeps } from '../data/writes-in-doubt.js';
-import type { RebuildPriority } from '../recovery/rebuild-scheduler.js';
 import type { RebuildPool } from '../recovery/segment-solver.js';
+import type { WrittenSnapshot, SnapshotFiles } from '../snapshots/snapshot-files.js';
 import type { DiskDeps } from './disk/checkpoints.js';
-import type { newGroupReplica } from './replica.js';
 import type { RestoredImages } from './restored-images.js';
 
 export interface DataPeer {
@@ -78,34 +75,6 @@ export interface DataLinkHandler {
    * sending on the previous one may be lost.
    */
   onIncoming(peer: GroupMember): void;
-}
-
-export interface SegmentRebuilder {
-  /**
-   * Restores the bytes of a partition's sealed segments to its store. They are present in the event-loop iteration in
-   * which the promise resolves. Segments that are already present, or gone by then, are skipped. Rejects with a
-   * DcacheError if they cannot be rebuilt in reasonable time.
-   * @param priority Defaults to urgent.
-   */
-  rebuild(position: number, numbers: readonly number[], priority?: RebuildPriority): Promise<void>;
-}
-
-/** The decoded records of one partition that a request needs. They stay readable in its store until `release`. */
-export interface RecordHold {
-  /**
-   * Decodes records, and skips those that have gone by then. Rejects with a DcacheError if one cannot be decoded in
-   * reasonable time.
-   */
-  fetch(locations: readonly Location[], part: RecordPart): Promise<void>;
-  /** Returns how many of the leading records can be read ahead without rebuilding more than a few segments. */
-  affordable(locations: readonly Location[]): number;
-  count(): number;
-  /** Ends the hold. A fetch in progress resolves early. */
-  release(): void;
-}
-
-export interface Rebuilder extends SegmentRebuilder {
-  hold(position: number): RecordHold;
 }
 
 /** A cluster's erasure code: the codec on this thread, and the pool that runs its larger jobs. */

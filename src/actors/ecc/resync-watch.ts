@@ -4,8 +4,8 @@
  */
 import { ResyncBackoff } from '../../core/recovery/resync-backoff.js';
 import type { NodeMemory } from '../../core/replication/memory/node-memory.js';
+import type { Replica } from '../../core/replication/replica.js';
 import type { ShardStoreDeps } from './ports.js';
-import type { Replica } from './replica.js';
 
 type ResyncWatchDeps = Pick<ShardStoreDeps, 'tryRaiseLimit' | 'memoryRules' | 'logger'>;
 

@@ -8,9 +8,8 @@ import type { Logger } from '../../base/log.js';
 import { NO_DICTIONARIES } from '../../core/cluster/dictionaries/dictionaries.js';
 import type { Compression } from '../compression/compression.js';
 import type { ControlEvent } from '../control/events.js';
-import type { WrittenSnapshot } from '../control/snapshots/snapshot-store.js';
-import type { SnapshotFile, SnapshotFiles } from '../data/snapshot-files.js';
-import { writeSnapshot } from '../data/write-snapshot.js';
+import type { WrittenSnapshot, SnapshotFile, SnapshotFiles } from '../snapshots/snapshot-files.js';
+import { writeSnapshot } from '../snapshots/write-snapshot.js';
 import type { Router } from './raft-router.js';
 import type { StateMachine } from './state-machine.js';
 

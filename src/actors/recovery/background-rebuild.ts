@@ -7,7 +7,7 @@
 import { asDcacheError } from '../../base/errors.js';
 import { errorFields, type Logger } from '../../base/log.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
-import type { Replica } from '../ecc/replica.js';
+import type { Replica } from '../../core/replication/replica.js';
 import type { DegradedReads } from './degraded-reads.js';
 
 export interface BackgroundRebuildDeps {

@@ -3,9 +3,9 @@
  * done, so each new primary counts once in the background.
  */
 import { type Group, kOf } from '../../core/cluster/map/cluster-map.js';
+import type { PrimaryPartition } from '../../core/replication/replica.js';
 import { KeyRecount } from '../../core/store/key-recount.js';
 import type { SegmentStore } from '../../core/store/segments/segment-store.js';
-import type { PrimaryPartition } from '../ecc/replica.js';
 
 const RECORDS_PER_STEP = 256;
 

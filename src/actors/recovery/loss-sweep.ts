@@ -23,9 +23,9 @@
  */
 import { errorFields, type Logger } from '../../base/log.js';
 import type { Group } from '../../core/cluster/map/cluster-map.js';
-import type { Segment } from '../../core/store/segments/segment.js';
+import type { PrimaryPartition, Replica } from '../../core/replication/replica.js';
 import type { SegmentTable } from '../../core/store/segments/segment-table.js';
-import type { PrimaryPartition, Replica } from '../ecc/replica.js';
+import type { Segment } from '../../core/store/segments/segment.js';
 import type { DegradedReads } from './degraded-reads.js';
 
 export interface LossSweepDeps {

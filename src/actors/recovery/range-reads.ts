@@ -13,8 +13,8 @@ import { type ErasureCode, hasPosition, type PositionSet, withPosition } from '.
 import { addTerm, isVerified, planRange, type RangeSource, xorWords } from '../../core/recovery/range-code.js';
 import { MAX_REPLY_WORDS, replyWords, TERM_HEADER_WORDS } from '../../core/replication/codecs/range-codec.js';
 import type { DataMessage, RangeReply, RangeRequest, ShardRange } from '../../core/replication/messages.js';
+import type { Replica } from '../../core/replication/replica.js';
 import type { Segment } from '../../core/store/segments/segment.js';
-import type { Replica } from '../ecc/replica.js';
 
 /** After this time without a reply, other shards are tried. */
 const SLOW_MS = 100;

@@ -10,14 +10,14 @@ import { errorFields, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import type { NodeMemory } from '../../core/replication/memory/node-memory.js';
+import type { Replica } from '../../core/replication/replica.js';
 import { DECODED_OBJECT_BYTES, type DecodedRecord, type RecordPart } from '../../core/store/segments/decoded-record.js';
 import { HEAD_VALUE_BYTES } from '../../core/store/segments/fragments.js';
 import { type Location, locationAt, offsetOf, segmentOf } from '../../core/store/segments/layout.js';
 import { RecordView } from '../../core/store/segments/record.js';
 import type { Segment } from '../../core/store/segments/segment.js';
-import type { RecordHold } from '../ecc/ports.js';
-import type { Replica } from '../ecc/replica.js';
 import type { DegradedReads } from './degraded-reads.js';
+import type { RecordHold } from './ports.js';
 import type { RangeOutcome, RangeReads } from './range-reads.js';
 import type { RecordCache } from './record-cache.js';
 

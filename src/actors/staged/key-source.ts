@@ -2,7 +2,7 @@
 import type { ReadKey, RemoteKeys } from '../../core/store/overlay/overlay-key.js';
 import type { GetReply, ReadReply } from '../../core/store/replies.js';
 import type { GetRequest } from '../../core/store/requests.js';
-import type { KeySnapshot } from '../data/key-snapshots.js';
+import type { KeySnapshot } from '../locked-keys/key-snapshots.js';
 
 /** Signals that an attempt has lost a lock or seen a key change. It has had no effect. */
 export class Conflict extends Error {}

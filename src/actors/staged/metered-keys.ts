@@ -3,7 +3,7 @@ import { toLatin1 } from '../../base/bytes.js';
 import type { ReadKey } from '../../core/store/overlay/overlay-key.js';
 import type { GetReply } from '../../core/store/replies.js';
 import type { GetRequest } from '../../core/store/requests.js';
-import type { KeySnapshot } from '../data/key-snapshots.js';
+import type { KeySnapshot } from '../locked-keys/key-snapshots.js';
 import type { ExecutionClaim } from './execution-claim.js';
 import type { KeySource } from './key-source.js';
 import { StagedKeys } from './staged-keys.js';

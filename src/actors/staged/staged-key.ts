@@ -13,8 +13,8 @@ import { pageTagOf } from '../../core/store/collections/bucket-tables.js';
 import { encodeFields, type Field, fieldsIn } from '../../core/store/collections/fields.js';
 import { encodeAny } from '../../core/store/collections/hash-answers.js';
 import type { GetRequest } from '../../core/store/requests.js';
-import { describeRead, FetchedKey, pagesAround } from '../data/fetched-keys.js';
-import { fullRead } from '../data/key-snapshots.js';
+import { describeRead, FetchedKey, pagesAround } from '../locked-keys/fetched-keys.js';
+import { fullRead } from '../locked-keys/key-snapshots.js';
 
 const PART_BYTES = LIMITS.valuePieceBytes;
 const FIELDS_PER_PAGE = 2_000;

@@ -14,8 +14,8 @@ import type { Collection } from '../../core/store/collection.js';
 import type { ReadKey } from '../../core/store/overlay/overlay-key.js';
 import type { GetReply } from '../../core/store/replies.js';
 import type { GetRequest } from '../../core/store/requests.js';
-import { GuessedKeys, isFullRead } from '../data/fetched-keys.js';
-import type { KeySnapshot } from '../data/key-snapshots.js';
+import { GuessedKeys, isFullRead } from '../locked-keys/fetched-keys.js';
+import type { KeySnapshot } from '../locked-keys/key-snapshots.js';
 import { Conflict, type KeySource, type ReadReceiver, type StagedRead } from './key-source.js';
 import { StagedKey } from './staged-key.js';
 

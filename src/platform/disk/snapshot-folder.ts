@@ -13,7 +13,7 @@ import {
   type SnapshotFile,
   type SnapshotFiles,
   type SnapshotWriter,
-} from '../../actors/data/snapshot-files.js';
+} from '../../actors/snapshots/snapshot-files.js';
 import { DcacheError, reasonOf } from '../../base/errors.js';
 import { crc32c } from './crc32c.js';
 import { namesIn, syncDir } from './folders.js';

@@ -1,7 +1,7 @@
 import { beforeEach, expect, test } from 'vitest';
 import { MapTable } from '../../../src/actors/control/cluster-state.js';
 import { encodeDescription } from '../../../src/actors/control/snapshots/snapshot-description.js';
-import { snapshotName } from '../../../src/actors/data/snapshot-files.js';
+import { snapshotName } from '../../../src/actors/snapshots/snapshot-files.js';
 import { defaultGroups } from '../../../src/core/cluster/default-layout.js';
 import { NO_DICTIONARIES } from '../../../src/core/cluster/dictionaries/dictionaries.js';
 import { EMPTY_MAP } from '../../../src/core/cluster/map/cluster-map.js';

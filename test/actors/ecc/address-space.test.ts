@@ -3,12 +3,12 @@
  * real cores and stores in virtual time, with a layout of few segments.
  */
 import { afterEach, describe, expect, test } from 'vitest';
-import { newGroupReplica } from '../../../src/actors/ecc/replica.js';
 import { fromLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { type Logger, NULL_LOGGER } from '../../../src/base/log.js';
 import { Prng } from '../../../src/base/prng.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
+import { newGroupReplica } from '../../../src/core/replication/replica.js';
 import type { EvictionPolicy } from '../../../src/core/store/reclaim/eviction-policy.js';
 import { ALWAYS, type KvRequest, type Lifetime, NO_EXPIRY } from '../../../src/core/store/requests.js';
 import { SegmentLayout } from '../../../src/core/store/segments/layout.js';

@@ -1,7 +1,7 @@
 /** The shared fixture for tests of an acting primary: three nodes with RS(2,1), of which n2 goes down. */
-import type { Replica } from '../../../src/actors/ecc/replica.js';
 import { partitionOfSlot, slotOf } from '../../../src/base/slots.js';
 import type { ClusterMap } from '../../../src/core/cluster/map/cluster-map.js';
+import type { Replica } from '../../../src/core/replication/replica.js';
 import type { SegmentTable } from '../../../src/core/store/segments/segment-table.js';
 import { applyAll, incarnationOf, newMap } from '../../core/cluster/some-maps.js';
 import type { VirtualNodes } from './virtual-nodes.js';

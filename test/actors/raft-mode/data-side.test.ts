@@ -1,11 +1,10 @@
 import { beforeEach, expect, test } from 'vitest';
 import type { ControlEvent } from '../../../src/actors/control/events.js';
-import type { WrittenSnapshot } from '../../../src/actors/control/snapshots/snapshot-store.js';
-import type { SnapshotFile } from '../../../src/actors/data/snapshot-files.js';
 import { WorkingMemory } from '../../../src/actors/data/working-memory.js';
 import { DataSide } from '../../../src/actors/raft-mode/data-side.js';
 import { Router } from '../../../src/actors/raft-mode/raft-router.js';
 import { StateMachine } from '../../../src/actors/raft-mode/state-machine.js';
+import type { WrittenSnapshot, SnapshotFile } from '../../../src/actors/snapshots/snapshot-files.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import type { Entry } from '../../../src/core/raft/types.js';

@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { decodeControlMessage, encodeControlMessage } from '../../../src/actors/control/control-message-codec.js';
 import { decodeDescription, encodeDescription } from '../../../src/actors/control/snapshots/snapshot-description.js';
-import { snapshotName } from '../../../src/actors/data/snapshot-files.js';
+import { snapshotName } from '../../../src/actors/snapshots/snapshot-files.js';
 import type { DictionaryCommand } from '../../../src/core/cluster/dictionaries/dictionaries.js';
 import {
   decodeDictionaryCommand,

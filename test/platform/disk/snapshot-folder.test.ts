@@ -2,7 +2,7 @@ import { mkdtemp, readdir, readFile, rm, truncate, writeFile } from 'node:fs/pro
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { snapshotName, type SnapshotFile } from '../../../src/actors/data/snapshot-files.js';
+import { snapshotName, type SnapshotFile } from '../../../src/actors/snapshots/snapshot-files.js';
 import { bytesEqual, concatBytes } from '../../../src/base/bytes.js';
 import { crc32c } from '../../../src/platform/disk/crc32c.js';
 import { SnapshotFolder } from '../../../src/platform/disk/snapshot-folder.js';

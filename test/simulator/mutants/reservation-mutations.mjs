@@ -14,7 +14,7 @@ export const RESERVATION_MUTATIONS = [
     name: 'coordinator-ignores-reservation',
     breaks: 'I56: no request sees a reserved element',
     scenario: 'requests follow a push that wakes a client in ecc mode',
-    file: 'src/actors/data/fetched-keys.ts',
+    file: 'src/actors/locked-keys/fetched-keys.ts',
     find: 'snapshot?.reservedMs !== undefined',
     put: 'false',
   },

@@ -17,7 +17,7 @@ import { decodeMembers, encodeMembers } from '../../../core/cluster/membership/m
 import type { Members } from '../../../core/cluster/membership/members.js';
 import { decodeUsers, encodeUsers } from '../../../core/cluster/users/user-codec.js';
 import { NO_USERS, type Users } from '../../../core/cluster/users/users.js';
-import { indexOfSnapshot, type SnapshotFile } from '../../data/snapshot-files.js';
+import { indexOfSnapshot, type SnapshotFile } from '../../snapshots/snapshot-files.js';
 
 const FORMAT = 4;
 const FORMAT_WITHOUT_DICTIONARIES = 3;

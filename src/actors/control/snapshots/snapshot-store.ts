@@ -14,7 +14,7 @@ import type { Users } from '../../../core/cluster/users/users.js';
 import { entryBytes } from '../../../core/raft/entry-size.js';
 import type { RaftLog } from '../../../core/raft/log-store.js';
 import type { ConfState, Entry, Snapshot } from '../../../core/raft/types.js';
-import type { SnapshotFile, SnapshotFiles } from '../../data/snapshot-files.js';
+import type { WrittenSnapshot, SnapshotFile, SnapshotFiles } from '../../snapshots/snapshot-files.js';
 import { decodeDescription, encodeDescription } from './snapshot-description.js';
 
 export interface SnapshotPolicy {
@@ -34,13 +34,6 @@ export interface Configuration {
   readonly map: ClusterMap;
   readonly users: Users;
   readonly dictionaries: Dictionaries;
-}
-
-/** A snapshot whose file is durable. */
-export interface WrittenSnapshot {
-  readonly index: number;
-  readonly term: number;
-  readonly file: SnapshotFile;
 }
 
 export class SnapshotStore {

@@ -5,7 +5,7 @@
 import { DcacheError } from '../../../base/errors.js';
 import { errorFields, type Logger } from '../../../base/log.js';
 import type { SnapshotMessage } from '../../../core/raft/messages.js';
-import type { SnapshotFiles } from '../../data/snapshot-files.js';
+import type { SnapshotFiles } from '../../snapshots/snapshot-files.js';
 import type { PeerTransport, SnapshotReceiver } from '../ports.js';
 import { decodeDescription } from './snapshot-description.js';
 

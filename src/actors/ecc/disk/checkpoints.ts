@@ -19,8 +19,8 @@ import { cutImage, isIncomplete } from '../../../core/replication/codecs/image-c
 import type { GroupImage, ImageHead, LiveHoldings } from '../../../core/replication/group-image.js';
 import type { ImageHistory } from '../../../core/replication/image-history.js';
 import type { ReadJournal } from '../../../core/replication/journal-replay.js';
+import type { Replica } from '../../../core/replication/replica.js';
 import { FlushWatchdog } from '../../runtime/flush-watchdog.js';
-import type { Replica } from '../replica.js';
 import { type FlushMode, Journal } from './journal.js';
 import { PersistedGroup, type NextImage } from './persisted-group.js';
 import type { DiskRules, ValueDisk } from './value-disk.js';

@@ -10,9 +10,9 @@
  */
 import { formatBytes } from '../../../base/amounts.js';
 import { DcacheError } from '../../../base/errors.js';
+import type { PrimaryPartition } from '../../../core/replication/replica.js';
 import type { KeyWrite } from '../../../core/store/requests.js';
 import { costOfWrite, type WriteCost } from '../../../core/store/write-cost.js';
-import type { PrimaryPartition } from '../replica.js';
 
 /** How long a member's memory report counts as fresh. */
 const REPORT_AGE_MS = 50;

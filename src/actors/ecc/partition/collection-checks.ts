@@ -3,10 +3,10 @@
  * iteration. Most of its work is to verify each bucket against what was sealed and to check that none is lost, so for a
  * large collection that is done in the preceding iterations. Buckets written meanwhile need neither check.
  */
+import type { PrimaryPartition } from '../../../core/replication/replica.js';
 import { ROOT_BUCKET } from '../../../core/store/collections/bucket-tables.js';
 import { RECORD_COLLECTION_HEAD } from '../../../core/store/segments/record.js';
 import type { PendingRequest } from '../../data/pending-request.js';
-import type { PrimaryPartition } from '../replica.js';
 import type { KeyedRequest } from './decisions.js';
 
 /** The buckets checked per event-loop iteration, which takes a few milliseconds. */

@@ -1,4 +1,5 @@
 /** Executes requests against a partition's store, by the same rules as in raft mode (store/kv-decisions.ts). */
+import type { PrimaryPartition } from '../../../core/replication/replica.js';
 import { writeEdit } from '../../../core/store/collections/hash-edits.js';
 import type { RequestOfType } from '../../../core/store/keyspace.js';
 import { KvDecisions } from '../../../core/store/kv-decisions.js';
@@ -17,7 +18,6 @@ import type {
   WriteRequest,
 } from '../../../core/store/requests.js';
 import type { FragmentRun } from '../../../core/store/segments/values.js';
-import type { PrimaryPartition } from '../replica.js';
 
 /** Requests that name a key. */
 export type KeyedRequest = Exclude<ReadRequest | WriteRequest, { type: 'scan' | 'count' | 'flush' }>;

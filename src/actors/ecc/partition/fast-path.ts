@@ -5,6 +5,7 @@
  */
 import type { ByteSlab } from '../../../base/bytes.js';
 import { unlessUndecodable } from '../../../core/compression/undecodable-value.js';
+import type { PrimaryPartition } from '../../../core/replication/replica.js';
 import { NO_COST } from '../../../core/store/collections/collection-store.js';
 import { encodeValues } from '../../../core/store/collections/hash-answers.js';
 import { StoredCollection } from '../../../core/store/collections/stored-collection.js';
@@ -22,10 +23,9 @@ import {
 } from '../../../core/store/scripts.js';
 import { NO_INVALIDATIONS } from '../../../core/store/watch/invalidations.js';
 import { costOfBuckets, SMALL_SET_BYTES } from '../../../core/store/write-cost.js';
-import { type KeySnapshot, snapshotOf, trySnapshotOfString } from '../../data/key-snapshots.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import { PIECE_SIZES } from '../../data/piece-sizes.js';
-import type { PrimaryPartition } from '../replica.js';
+import { type KeySnapshot, snapshotOf, trySnapshotOfString } from '../../locked-keys/key-snapshots.js';
 import type { Stamp, StampedReader } from '../transactions/optimistic-reads.js';
 import { adoptFormats, type PartitionServiceDeps, type Serving, isFenced } from './partition-deps.js';
 import type { SlowPath } from './slow-path.js';

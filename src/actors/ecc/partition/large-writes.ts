@@ -11,6 +11,7 @@ import { bytesEqual } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
+import type { PrimaryPartition } from '../../../core/replication/replica.js';
 import type { PartitionClock } from '../../../core/store/log/log-clock.js';
 import type { ValueWrite } from '../../../core/store/log/logged-writes.js';
 import { bytesOf, type PinnedValue, type WriteReply } from '../../../core/store/replies.js';
@@ -19,7 +20,6 @@ import { patchOf } from '../../../core/store/segments/patches.js';
 import type { FragmentRun } from '../../../core/store/segments/values.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import type { PieceSizes } from '../../data/piece-sizes.js';
-import type { PrimaryPartition } from '../replica.js';
 
 export interface LargeWritesDeps {
   readonly primary: Pick<PrimaryPartition, 'store'>;

@@ -4,9 +4,9 @@
  * so a large one is copied in the preceding iterations. If the value changes meanwhile, the write copies the new one
  * itself.
  */
+import type { PrimaryPartition } from '../../../core/replication/replica.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import type { PieceSizes } from '../../data/piece-sizes.js';
-import type { PrimaryPartition } from '../replica.js';
 import type { KeyedRequest } from './decisions.js';
 
 /** The number of pieces copied per event-loop iteration. */

@@ -3,12 +3,12 @@
  * (docs/internals/replication.md, I23), and otherwise one chunk per event-loop iteration.
  */
 import { DcacheError } from '../../../base/errors.js';
+import type { PrimaryPartition } from '../../../core/replication/replica.js';
 import { FENCED } from '../../../core/store/completions/completions.js';
 import { ALL_DATABASES } from '../../../core/store/databases.js';
 import { FIRST_TAG } from '../../../core/store/index/hash-index.js';
 import { removeKeys } from '../../../core/store/remove-keys.js';
 import type { PendingRequest } from '../../data/pending-request.js';
-import type { PrimaryPartition } from '../replica.js';
 import type { PartitionLocks } from '../transactions/partition-locks.js';
 import { type PartitionServiceDeps, type Serving, isFenced } from './partition-deps.js';
 

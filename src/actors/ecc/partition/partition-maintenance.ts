@@ -5,6 +5,7 @@
  */
 import { errorFields, type Logger } from '../../../base/log.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
+import type { PrimaryPartition } from '../../../core/replication/replica.js';
 import type { Recompression } from '../../../core/store/compression/recompression.js';
 import type { PartitionClock } from '../../../core/store/log/log-clock.js';
 import {
@@ -13,8 +14,7 @@ import {
   toleratedDeadShare,
   type NeededSegment,
 } from '../../../core/store/reclaim/reclaim.js';
-import type { SegmentRebuilder } from '../ports.js';
-import type { PrimaryPartition } from '../replica.js';
+import type { SegmentRebuilder } from '../../recovery/ports.js';
 import { PrimaryRecompression } from './primary-recompression.js';
 import { StripeCompaction } from './stripe-compaction.js';
 

@@ -5,7 +5,7 @@ import { type ClusterMap, type Group, kOf } from '../../../core/cluster/map/clus
 import { slotTableOf } from '../../../core/cluster/map/slot-table.js';
 import { owningGroups } from '../../../core/cluster/reshape/reshape.js';
 import { type CutNumbering, interrupted } from '../../../service/capture-messages.js';
-import { batchInProgress, type PartitionToCut } from '../../data/capture.js';
+import { batchInProgress, type PartitionToCut } from '../../snapshots/capture.js';
 import type { LocalGroup } from '../local-group.js';
 import type { PartitionRoutes } from '../transactions/transaction-deps.js';
 

@@ -4,11 +4,11 @@
  * unless it grows the data (I79).
  */
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
+import type { PrimaryPartition } from '../../../core/replication/replica.js';
 import type { Recompression } from '../../../core/store/compression/recompression.js';
 import type { Rewrite } from '../../../core/store/compression/record-compression.js';
 import { applyRewrite, costOfRewrite } from '../../../core/store/compression/rewrite.js';
 import { costOfBuckets } from '../../../core/store/write-cost.js';
-import type { PrimaryPartition } from '../replica.js';
 
 /** A rewrite that has not been granted its memory within this time is given up. */
 const GRANT_TIMEOUT_MS = 1_000;

@@ -7,7 +7,7 @@ import type { PageNeeds } from '../../../core/store/scan/page-needs.js';
 import type { RecordPart } from '../../../core/store/segments/decoded-record.js';
 import type { Location } from '../../../core/store/segments/layout.js';
 import type { PendingRequest } from '../../data/pending-request.js';
-import type { RecordHold } from '../ports.js';
+import type { RecordHold } from '../../recovery/ports.js';
 
 export class RequestRecords {
   private readonly newHold: () => RecordHold;

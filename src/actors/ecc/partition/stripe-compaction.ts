@@ -3,7 +3,7 @@
  * writes fill gaps for nothing: compaction is for the gaps that the current rate of writes leaves open.
  */
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
-import type { PrimaryPartition } from '../replica.js';
+import type { PrimaryPartition } from '../../../core/replication/replica.js';
 
 const CHECK_INTERVAL_MS = 3_000;
 /** Cleaning opens and closes this many gaps as a matter of course while there are writes. */

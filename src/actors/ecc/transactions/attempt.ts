@@ -20,8 +20,8 @@ import {
   type ScriptedTransaction,
   type ScriptEngine,
 } from '../../../core/store/scripts.js';
-import { FetchedKeys, tooLarge } from '../../data/fetched-keys.js';
-import { readSnapshot } from '../../data/key-snapshots.js';
+import { FetchedKeys, tooLarge } from '../../locked-keys/fetched-keys.js';
+import { readSnapshot } from '../../locked-keys/key-snapshots.js';
 import { Conflict } from '../../staged/key-source.js';
 import { replyForCoordinator, snapshotForCoordinator, writeForOwner } from './clock-skew.js';
 import type { DerivedKeys } from './derived-keys.js';

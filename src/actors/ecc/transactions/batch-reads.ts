@@ -11,14 +11,14 @@ import type { ReadReply } from '../../../core/store/replies.js';
 import type { GetRequest, KeyRequest } from '../../../core/store/requests.js';
 import type { ScriptedTransaction } from '../../../core/store/scripts.js';
 import { areComplete, NO_INVALIDATIONS } from '../../../core/store/watch/invalidations.js';
+import type { PendingRequest } from '../../data/pending-request.js';
 import {
   type KeySnapshot,
   snapshotOf,
   type SnapshotOptions,
   trySnapshotOfString,
   writeSnapshot,
-} from '../../data/key-snapshots.js';
-import type { PendingRequest } from '../../data/pending-request.js';
+} from '../../locked-keys/key-snapshots.js';
 import { BatchGrant } from './batch-grant.js';
 import type { Grant } from './lock-table.js';
 import { beginResponse, type MessageOf } from './messages.js';

@@ -16,7 +16,7 @@ import { type BatchStep, executeStaged, joinEdits } from '../../../core/store/st
 import { canSuspend, suspendTtl } from '../../../core/store/staged/suspended-ttls.js';
 import { costOfWrite, type WriteCost } from '../../../core/store/write-cost.js';
 import type { PendingRequest } from '../../data/pending-request.js';
-import type { RecordHold } from '../ports.js';
+import type { RecordHold } from '../../recovery/ports.js';
 import { type BatchGrant, batchNoteName, intentOfBatch } from './batch-grant.js';
 import { decompressPiece, RECORDS_FACTOR, usesNodeReserve } from './batch-memory.js';
 import { MAX_DECODED_RECORDS } from './batch-reads.js';

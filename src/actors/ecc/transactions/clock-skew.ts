@@ -11,7 +11,7 @@ import {
 } from '../../../core/store/collections/hash-answers.js';
 import type { GetRequest, KeyRequest } from '../../../core/store/requests.js';
 import type { StoredKey } from '../../../core/store/staged/plan-batch.js';
-import type { KeySnapshot } from '../../data/key-snapshots.js';
+import type { KeySnapshot } from '../../locked-keys/key-snapshots.js';
 
 export function writeForOwner(write: KeyRequest, skewMs: number): KeyRequest {
   if (skewMs === 0) return write;

@@ -20,8 +20,8 @@ import type { SegmentStore } from '../../../core/store/segments/segment-store.js
 import { CompressedSize } from '../../../core/store/staged/compressed-size.js';
 import { type BatchPlan, type BatchEffects, planBatch, type StepSizes } from '../../../core/store/staged/plan-batch.js';
 import { splitStagedProgram } from '../../../core/store/staged/staged-program.js';
-import { type KeySnapshot, readSnapshot } from '../../data/key-snapshots.js';
-import type { TransactionGate } from '../../data/transaction-gate.js';
+import { type KeySnapshot, readSnapshot } from '../../locked-keys/key-snapshots.js';
+import type { TransactionGate } from '../../snapshots/transaction-gate.js';
 import type { ExecutionClaim } from '../../staged/execution-claim.js';
 import { Conflict, type KeySource, type ReadReceiver, type StagedRead } from '../../staged/key-source.js';
 import { runStaged, type StagedOutcome, withKeyOverhead } from '../../staged/run-staged.js';

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import { snapshotName } from '../../../../src/actors/data/snapshot-files.js';
+import { snapshotName } from '../../../../src/actors/snapshots/snapshot-files.js';
 import { asDcacheError } from '../../../../src/base/errors.js';
 import {
   DEFAULT_ECC_TIMINGS,

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { decodeDescription, encodeDescription } from '../../../../src/actors/control/snapshots/snapshot-description.js';
-import { snapshotName } from '../../../../src/actors/data/snapshot-files.js';
+import { snapshotName } from '../../../../src/actors/snapshots/snapshot-files.js';
 import { MalformedBytes } from '../../../../src/base/byte-reader.js';
 import { NO_DICTIONARIES } from '../../../../src/core/cluster/dictionaries/dictionaries.js';
 import { EMPTY_MAP } from '../../../../src/core/cluster/map/cluster-map.js';

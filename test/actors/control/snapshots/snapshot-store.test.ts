@@ -1,7 +1,7 @@
 import { beforeEach, expect, test } from 'vitest';
 import { decodeDescription, encodeDescription } from '../../../../src/actors/control/snapshots/snapshot-description.js';
 import { SnapshotStore } from '../../../../src/actors/control/snapshots/snapshot-store.js';
-import type { SnapshotFile } from '../../../../src/actors/data/snapshot-files.js';
+import type { SnapshotFile } from '../../../../src/actors/snapshots/snapshot-files.js';
 import { NULL_LOGGER } from '../../../../src/base/log.js';
 import { NO_DICTIONARIES } from '../../../../src/core/cluster/dictionaries/dictionaries.js';
 import { EMPTY_MAP } from '../../../../src/core/cluster/map/cluster-map.js';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { encodeDescription } from '../../../../src/actors/control/snapshots/snapshot-description.js';
 import { SnapshotTransfer } from '../../../../src/actors/control/snapshots/snapshot-transfer.js';
-import { snapshotName, type SnapshotFiles } from '../../../../src/actors/data/snapshot-files.js';
+import { snapshotName, type SnapshotFiles } from '../../../../src/actors/snapshots/snapshot-files.js';
 import { NULL_LOGGER } from '../../../../src/base/log.js';
 import { NO_DICTIONARIES } from '../../../../src/core/cluster/dictionaries/dictionaries.js';
 import { EMPTY_MAP } from '../../../../src/core/cluster/map/cluster-map.js';

@@ -1,8 +1,8 @@
 /** A fake primary on a real store. The test decides when its log commits. */
-import type { PrimaryPartition } from '../../../../src/actors/ecc/replica.js';
 import { ValueCompressor } from '../../../../src/core/compression/value-compressor.js';
 import type { Pressure } from '../../../../src/core/replication/memory/node-memory.js';
 import { type Note, Notes } from '../../../../src/core/replication/notes.js';
+import type { PrimaryPartition } from '../../../../src/core/replication/replica.js';
 import { CompletionTable } from '../../../../src/core/store/completions/completion-table.js';
 import { seedOfCluster, SipKeyHash } from '../../../../src/core/store/index/key-hash.js';
 import type { LocationCommands } from '../../../../src/core/store/segments/location-commands.js';

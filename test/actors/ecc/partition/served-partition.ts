@@ -1,10 +1,10 @@
 /** A fixture with the service of one partition. The test controls the primary's commits and all other dependencies. */
 import type { PendingRequest } from '../../../../src/actors/data/pending-request.js';
-import { TransactionGate } from '../../../../src/actors/data/transaction-gate.js';
 import { WorkingMemory } from '../../../../src/actors/data/working-memory.js';
 import { Decisions } from '../../../../src/actors/ecc/partition/decisions.js';
 import { PartitionService } from '../../../../src/actors/ecc/partition/partition-service.js';
 import { CoordinatorState, type TransactionDeps } from '../../../../src/actors/ecc/transactions/transaction-deps.js';
+import { TransactionGate } from '../../../../src/actors/snapshots/transaction-gate.js';
 import type { DcacheError } from '../../../../src/base/errors.js';
 import { featuresOf } from '../../../../src/base/features.js';
 import { NULL_LOGGER } from '../../../../src/base/log.js';

@@ -4,22 +4,22 @@
  */
 import { assert } from '../../base/assert.js';
 import type { ClusterId } from '../../base/ids.js';
-import { type Group, type GroupMember, shardPositionOf } from '../../core/cluster/map/cluster-map.js';
-import type { ValueCompressor } from '../../core/compression/value-compressor.js';
-import type { ErasureCodec } from '../../core/erasure/erasure-codec.js';
-import type { GroupHoldings } from '../../core/replication/group-image.js';
-import type { GroupJournal } from '../../core/replication/group-journal.js';
-import { GroupReplica } from '../../core/replication/group-replica.js';
-import type { AddressSpace } from '../../core/replication/memory/address-space.js';
-import type { NodeMemory, Pressure } from '../../core/replication/memory/node-memory.js';
-import type { GroupPort } from '../../core/replication/messages.js';
-import type { Note, Notes } from '../../core/replication/notes.js';
-import type { Primary } from '../../core/replication/primary.js';
-import type { TransferPace } from '../../core/replication/resync/transfer-pace.js';
-import type { WriteId } from '../../core/store/completions/write-ids.js';
-import { seedOfCluster, SipKeyHash } from '../../core/store/index/key-hash.js';
-import type { RecordObserver } from '../../core/store/segments/location-commands.js';
-import type { SegmentStore } from '../../core/store/segments/segment-store.js';
+import { type Group, type GroupMember, shardPositionOf } from '../cluster/map/cluster-map.js';
+import type { ValueCompressor } from '../compression/value-compressor.js';
+import type { ErasureCodec } from '../erasure/erasure-codec.js';
+import type { WriteId } from '../store/completions/write-ids.js';
+import { seedOfCluster, SipKeyHash } from '../store/index/key-hash.js';
+import type { RecordObserver } from '../store/segments/location-commands.js';
+import type { SegmentStore } from '../store/segments/segment-store.js';
+import type { GroupHoldings } from './group-image.js';
+import type { GroupJournal } from './group-journal.js';
+import { GroupReplica } from './group-replica.js';
+import type { AddressSpace } from './memory/address-space.js';
+import type { NodeMemory, Pressure } from './memory/node-memory.js';
+import type { GroupPort } from './messages.js';
+import type { Note, Notes } from './notes.js';
+import type { Primary } from './primary.js';
+import type { TransferPace } from './resync/transfer-pace.js';
 
 /** A partition as seen by its primary. */
 export interface PrimaryPartition extends Pick<Primary, 'recorded' | 'completions' | 'logCompletions'> {

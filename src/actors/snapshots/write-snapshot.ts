@@ -1,7 +1,6 @@
 /** Makes a snapshot of the state machine durable, in both modes. It writes the file and notifies the control side. */
 import { errorFields, type Logger } from '../../base/log.js';
-import type { WrittenSnapshot } from '../control/snapshots/snapshot-store.js';
-import type { SnapshotFiles } from './snapshot-files.js';
+import type { WrittenSnapshot, SnapshotFiles } from './snapshot-files.js';
 
 export interface SnapshotToWrite {
   /** The last entry that the snapshot includes. */

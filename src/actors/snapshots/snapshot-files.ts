@@ -54,3 +54,10 @@ export function indexOfSnapshot(name: string): number | undefined {
   const match = NAME.exec(name);
   return match === null ? undefined : Number(match[1]);
 }
+
+/** A snapshot whose file is durable. */
+export interface WrittenSnapshot {
+  readonly index: number;
+  readonly term: number;
+  readonly file: SnapshotFile;
+}
