@@ -5,12 +5,12 @@
  * In raft mode all requests go to one node: the leader once it is known, since writes have the shortest path there and
  * reads are confirmed there, and otherwise the first node that responds. In ecc mode a request for a key goes directly
  * to the primary of its slot. If that primary is unknown, unresponsive or not yet connected, the request goes to the
- * home node, which forwards it.
+ * contact node, which forwards it.
  *
  * Nodes report the topology in their sessions. The client avoids a failed node for a second even if other nodes
  * point to it, since they may not have noticed the failure yet. Each further failure doubles that time, because an
  * address may be reachable only between nodes. Requests never wait for a node that another node points to: they switch
- * over once it is connected. The client leaves a home node that the cluster has excluded as slow in the same way.
+ * over once it is connected. The client leaves a contact node that the cluster has excluded as slow in the same way.
  *
  * A distant node is indistinguishable from a paused one until its handshake completes. Requests therefore move on after a
  * second while the handshake continues, and return if it is the first to complete.
@@ -39,7 +39,7 @@ export class Connections {
   /** The seeds, followed by the addresses learned from nodes, without duplicates. Callers only read it. */
   addresses: readonly string[];
   /** The default node for requests that have no better target. It is one of `addresses` or the leader. */
-  private home: string;
+  private contact: string;
   /** The connections that requests are sent on, by address. */
   private readonly sessions = new Map<string, NodeClient>();
   /** The connections that only wait for outstanding replies. */
@@ -73,7 +73,7 @@ export class Connections {
     this.events = events;
     this.seeds = seeds;
     this.addresses = seeds;
-    this.home = seeds[0] ?? '';
+    this.contact = seeds[0] ?? '';
   }
 
   /** The number of known node addresses. */
@@ -109,25 +109,27 @@ export class Connections {
     const silent = this.all.filter((session) => session.checkSilence());
     if (silent.length === 0 || this.count === 1) return [];
     for (const session of silent) this.failOver(session);
-    const home = this.sessionTo(this.home);
-    if (!home.isConnected) void this.prepare(home);
+    const contact = this.sessionTo(this.contact);
+    if (!contact.isConnected) void this.prepare(contact);
     // It may have failed too, without any request that would show it.
-    home.probe();
+    contact.probe();
     // If no node serves, as in an election, requests may as well wait where they are.
-    return silent.filter(({ health }) => (health === 'not-serving' ? home.health === 'serving' : home.hasResponded));
+    return silent.filter(({ health }) =>
+      health === 'not-serving' ? contact.health === 'serving' : contact.hasResponded,
+    );
   }
 
   /** Returns the session on which to send a request. */
   sessionFor(request: KvRequest): NodeClient {
-    this.maybeMoveHome();
+    this.maybeMoveContact();
     const primary = this.slots.primaryFor(request);
-    const home = this.sessionTo(this.home);
-    if (primary === undefined || primary === this.home || this.isSuspect(primary)) return home;
+    const contact = this.sessionTo(this.contact);
+    if (primary === undefined || primary === this.contact || this.isSuspect(primary)) return contact;
     const session = this.sessionTo(primary);
-    if (session.isConnected || (!home.isConnected && !this.failures.has(primary))) return session;
+    if (session.isConnected || (!contact.isConnected && !this.failures.has(primary))) return session;
     // Connecting to a process that has just started takes longer than forwarding through another node.
     void this.prepare(session);
-    return home;
+    return contact;
   }
 
   /**
@@ -140,7 +142,7 @@ export class Connections {
     this.failures.set(address, { atMs: nowMs(), count: (this.failures.get(address)?.count ?? 0) + 1 });
     if (failed.isHandshaking && !this.slow.has(address)) void this.setAside(failed);
     else this.retire(failed);
-    if (this.home === address) this.home = this.nextAfter(address);
+    if (this.contact === address) this.contact = this.nextAfter(address);
   }
 
   /**
@@ -175,16 +177,16 @@ export class Connections {
     await session.prepare();
     this.slow.delete(address);
     const newer = this.sessions.get(address);
-    const home = this.sessions.get(this.home);
+    const contact = this.sessions.get(this.contact);
     if (!session.isConnected || newer?.isConnected === true) return this.retire(session);
     if (newer !== undefined) this.abandon(newer);
     this.sessions.set(address, session);
     this.failures.delete(address);
-    if (home?.isConnected !== true) {
-      this.home = address;
-      if (home !== undefined && home !== newer) this.abandon(home);
+    if (contact?.isConnected !== true) {
+      this.contact = address;
+      if (contact !== undefined && contact !== newer) this.abandon(contact);
     }
-    this.maybeMoveHome();
+    this.maybeMoveContact();
     this.retireUnused();
   }
 
@@ -201,7 +203,7 @@ export class Connections {
     await session.prepare();
     this.connecting.delete(session);
     if (!session.isConnected) this.failOver(session);
-    else this.maybeMoveHome();
+    else this.maybeMoveContact();
   }
 
   private sessionTo(address: string): NodeClient {
@@ -229,21 +231,21 @@ export class Connections {
     this.tryAdoptNodes(topology);
     const isNewer = this.slots.update(topology);
     // Only the node in use is trusted about the leader, because another node may be out of date.
-    if (source.address === this.home) {
+    if (source.address === this.contact) {
       const { leader, nodes } = topology;
       this.leader = nodes.includes(leader) && this.addresses.includes(leader) ? leader : '';
       this.excluded = topology.excluded ?? [];
     }
-    this.maybeMoveHome();
+    this.maybeMoveContact();
     if (isNewer) this.retireUnused();
     const loss = this.losses.update(topology);
     if (loss !== undefined) this.events.emit('loss', loss);
   }
 
-  private maybeMoveHome(): void {
-    const { leader, home } = this;
-    const target = leader === '' && this.excluded.includes(home) ? this.nextAfter(home) : leader;
-    if (target === '' || target === home || this.isSuspect(target)) return;
+  private maybeMoveContact(): void {
+    const { leader, contact } = this;
+    const target = leader === '' && this.excluded.includes(contact) ? this.nextAfter(contact) : leader;
+    if (target === '' || target === contact || this.isSuspect(target)) return;
     if (target !== leader && this.excluded.includes(target)) return;
     const session = this.sessionTo(target);
     if (session.isConnected) this.setPreferredNode(target);
@@ -251,7 +253,7 @@ export class Connections {
   }
 
   private setPreferredNode(address: string): void {
-    this.home = address;
+    this.contact = address;
     this.retireUnused();
   }
 
@@ -270,7 +272,7 @@ export class Connections {
 
   private retireUnused(): void {
     for (const [address, session] of [...this.sessions]) {
-      const isWanted = address === this.home || this.slots.names(address) || this.connecting.has(session);
+      const isWanted = address === this.contact || this.slots.names(address) || this.connecting.has(session);
       if (!isWanted) this.retire(session);
     }
   }

@@ -41,7 +41,7 @@ export async function forEachKey<Item, Result>(
   const results = new Array<Result>(items.length);
   const failures: KeyFailure[] = [];
   const rest = items.entries();
-  const lane = async (): Promise<void> => {
+  const worker = async (): Promise<void> => {
     for (const [position, item] of rest) {
       try {
         results[position] = await work(item);
@@ -50,7 +50,7 @@ export async function forEachKey<Item, Result>(
       }
     }
   };
-  await Promise.all(Array.from({ length: Math.min(MAX_CONCURRENCY, items.length) }, lane));
+  await Promise.all(Array.from({ length: Math.min(MAX_CONCURRENCY, items.length) }, worker));
   if (failures.length === 0) return results;
   failures.sort((a, b) => a.position - b.position);
   throw new DcacheBatchError(failures, items.length);

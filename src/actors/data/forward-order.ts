@@ -45,7 +45,7 @@ export class ForwardOrder {
   }
 
   /** Call it before a request is executed or forwarded. Returns false if it will be routed again later. */
-  admits(pending: PendingRequest): boolean {
+  tryAdmit(pending: PendingRequest): boolean {
     const queue = this.bySlot.size === 0 ? undefined : this.bySlot.get(orderedSlotOf(pending) ?? -1);
     if (queue === undefined || queue.batch.has(pending.serial)) return true;
     this.bySerial.set(pending.serial, queue);

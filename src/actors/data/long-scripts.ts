@@ -60,7 +60,7 @@ export class LongScripts {
   }
 
   /** Returns whether a script must wait for the one in progress. */
-  delays(request: ScriptedTransaction): boolean {
+  mustWait(request: ScriptedTransaction): boolean {
     const { inProgress } = this;
     if (inProgress === undefined || inProgress.pending.request === request) return false;
     return isLongScript(request) || request.requests.some(({ key }) => inProgress.keys.has(toLatin1(key)));

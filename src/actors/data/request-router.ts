@@ -198,7 +198,7 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
   protected forward(pending: PendingRequest, nodeId: NodeId, address: string): void {
     const { request, writeId } = pending;
     if (pending.hasDeadline && !this.forwardOrder.mayForward(pending, nodeId)) return;
-    if (!isMessage(request) && !isRecordRequest(request) && !this.windowOf(address).admits(pending)) return;
+    if (!isMessage(request) && !isRecordRequest(request) && !this.windowOf(address).tryAdmit(pending)) return;
     pending.forwardedTo = nodeId;
     pending.mayHaveApplied = true;
     // The transfer of a large value needs a real timeout.

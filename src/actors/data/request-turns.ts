@@ -32,7 +32,7 @@ export class RequestTurns<Pending extends PendingRequest = PendingRequest> {
   }
 
   /** Returns false if the request may run now. Otherwise `run` is called in its turn, unless it has expired by then. */
-  delays(pending: Pending, run: (pending: Pending) => void): boolean {
+  maybeDefer(pending: Pending, run: (pending: Pending) => void): boolean {
     let queue = this.queues.size === 0 ? undefined : this.queues.get(pending.clientNumber);
     if (queue === undefined) {
       if (this.work.hasTime()) return false;

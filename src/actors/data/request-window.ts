@@ -54,7 +54,7 @@ export class RequestWindow {
   }
 
   /** Returns whether the request may proceed now. It then counts until it is released. */
-  admits(pending: PendingRequest): boolean {
+  tryAdmit(pending: PendingRequest): boolean {
     const { clientNumber: client } = pending;
     const { waiting } = this;
     // Space that has just been freed belongs to those who wait.

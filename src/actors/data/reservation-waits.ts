@@ -25,7 +25,7 @@ export class ReservationWaits {
    * Returns whether the request has been parked. A program finds out about reservations while it runs.
    * @param isPushing Returns whether a push to the key is ahead of the request in the log.
    */
-  delays(pending: PendingRequest, isPushing?: (key: Uint8Array) => boolean): boolean {
+  maybeDefer(pending: PendingRequest, isPushing?: (key: Uint8Array) => boolean): boolean {
     const { watch } = this;
     if (watch === undefined || watch.isEmpty) return false;
     const waitedMs = waitedMsOf(pending, this.scheduler);

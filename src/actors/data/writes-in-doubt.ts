@@ -84,7 +84,7 @@ export class WritesInDoubt {
   }
 
   /** Call it before a request is executed or forwarded. Returns false if it has been parked or refused. */
-  admits(pending: PendingRequest, log: number): boolean {
+  tryAdmit(pending: PendingRequest, log: number): boolean {
     const { request } = pending;
     const { deps, barriers } = this;
     if (pending.forwarded || isMessage(request) || isRecordRequest(request)) return true;
@@ -109,7 +109,7 @@ export class WritesInDoubt {
     return true;
   }
 
-  /** Returns whether new reads of the log must pass `admits`. */
+  /** Returns whether new reads of the log must pass `tryAdmit`. */
   delaysReads(log: number): boolean {
     return this.barriers.size > 0 && (this.barriers.get(log)?.reads ?? Infinity) < Infinity;
   }

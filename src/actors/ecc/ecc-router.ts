@@ -302,8 +302,8 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
     const unavailable = this.isImpaired ? this.deps.unavailableGroups.withoutPrimary(name) : undefined;
     if (unavailable !== undefined) return pending.failed(this.shortage ?? unavailable);
     if (primary === undefined) return this.park(pending);
-    if (pending.hasDeadline && !this.forwardOrder.admits(pending)) return;
-    if (this.doubts?.admits(pending, route.number) === false) return;
+    if (pending.hasDeadline && !this.forwardOrder.tryAdmit(pending)) return;
+    if (this.doubts?.tryAdmit(pending, route.number) === false) return;
     if (isScripted(pending.request) && this.tryRunHere(pending, pending.request, route)) return;
     if (primary === this.deps.self) {
       if (!this.deps.serve(name, pending)) this.park(pending);

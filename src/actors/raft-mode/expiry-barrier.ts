@@ -40,11 +40,11 @@ export class ExpiryBarrier {
   }
 
   /** Returns whether the read will be routed again. `nowMs` is this node's estimate of the log time. */
-  delays(read: PendingRequest, nowMs: number): boolean {
+  maybeDefer(read: PendingRequest, nowMs: number): boolean {
     return this.isBehind(nowMs) && this.mayFindExpired(read.request, nowMs) && this.maybeHold(read);
   }
 
-  /** Like `delays`, for a page of a scan. */
+  /** Like `maybeDefer`, for a page of a scan. */
   delaysPage(scan: PendingRequest, entries: readonly ScanEntry[], nowMs: number): boolean {
     return entries.some(({ ttlMs }) => ttlMs === OVERDUE_TTL_MS) && this.isBehind(nowMs) && this.maybeHold(scan);
   }

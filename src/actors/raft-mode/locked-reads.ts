@@ -15,7 +15,7 @@ export class LockedReads {
   }
 
   /** Returns whether the read has been parked. A script finds out about locks while it runs. */
-  delays(read: PendingRead): boolean {
+  maybeDefer(read: PendingRead): boolean {
     if (this.batches.isEmpty || !this.isBlocked(read.request)) return false;
     this.waiters.add(read);
     return true;

@@ -59,7 +59,7 @@ export class ReservedKeys {
     const isPushing = (key: Uint8Array): boolean =>
       this.pushes.size > 0 && this.pushes.get(toLatin1(key))?.settled === false;
     // Only the effects of programs have events, and those programs have waited already.
-    writes.removeQueued((write) => !hasEvents(write) && this.waits.delays(write, isPushing));
+    writes.removeQueued((write) => !hasEvents(write) && this.waits.maybeDefer(write, isPushing));
   }
 
   /** Returns whether a read of the local store could see elements that belong to blocked clients. */

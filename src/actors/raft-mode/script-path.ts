@@ -160,7 +160,7 @@ export class ScriptPath {
       (each) =>
         isLongScript(each.request) &&
         !each.settled &&
-        !long.delays(each.request) &&
+        !long.mustWait(each.request) &&
         !keysOf(each).some((key) => this.uploading.has(key)),
     );
     if (pending === undefined) return false;
@@ -213,7 +213,7 @@ export class ScriptPath {
     const blockedKeys = new Set<string>();
     for (const pending of this.waiting) {
       if (pending.settled) continue;
-      if (isLongScript(pending.request) || this.deps.long.delays(pending.request)) {
+      if (isLongScript(pending.request) || this.deps.long.mustWait(pending.request)) {
         left.push(pending);
         continue;
       }

@@ -111,7 +111,7 @@ export class StagedPath {
   }
 
   /** Returns whether a write or script has been parked, because it names a locked key. */
-  delays(pending: PendingRequest): boolean {
+  maybeDefer(pending: PendingRequest): boolean {
     const { locks } = this.deps;
     const { request } = pending;
     if (request.type === 'flush')

@@ -2,7 +2,7 @@
  * Detects a disk that hangs instead of returning an error (docs/internals/persistence.md, I38). It is pure: flushes and
  * the time are passed in.
  *
- * After an overdue flush the disk is on probation until another flush completes in time. Otherwise a disk that is
+ * After an overdue flush the disk is unproven until another flush completes in time. Otherwise a disk that is
  * always too slow would take its node in and out of its groups forever.
  */
 
@@ -20,7 +20,7 @@ export interface OutstandingWrite {
 }
 
 export class FlushWatchdog {
-  state: 'healthy' | 'overdue' | 'probation' = 'healthy';
+  state: 'healthy' | 'overdue' | 'unproven' = 'healthy';
   /** How long the current write has been seen outstanding. */
   waitedMs = 0;
   private write: OutstandingWrite | undefined;
@@ -39,11 +39,11 @@ export class FlushWatchdog {
   }
 
   onCompleted(): void {
-    this.state = this.state === 'overdue' ? 'probation' : 'healthy';
+    this.state = this.state === 'overdue' ? 'unproven' : 'healthy';
     this.write = undefined;
   }
 
-  /** Forgets an overdue write without a probation. */
+  /** Forgets an overdue write, and counts the disk as healthy. */
   reset(): void {
     this.state = 'healthy';
     this.write = undefined;

@@ -80,8 +80,8 @@ export class AppendSender {
       this.send(peer, epoch, peer.next - 1, entries, commitIndex, nowMs);
     }
     const waitMs = !isUrgent && log.journal?.hasWaiters === true ? FLUSHED_COMMIT_NOTICE_MS : COMMIT_NOTICE_MS;
-    const reportsFlushes = this.isUpToDate(peer, commitIndex) || nowMs - peer.lastSentMs < waitMs;
-    if (peer.needsAppend || !reportsFlushes || this.isProbeDue(peer, nowMs)) {
+    const isNoticeDue = !this.isUpToDate(peer, commitIndex) && nowMs - peer.lastSentMs >= waitMs;
+    if (peer.needsAppend || isNoticeDue || this.isProbeDue(peer, nowMs)) {
       this.send(peer, epoch, peer.next - 1, [], commitIndex, nowMs);
     }
   }

@@ -176,8 +176,8 @@ function neededForHash(partition: PartitionStore, key: Uint8Array, query: FieldQ
   if (partition.find(tag, key, 0, key.length) === 0 || partition.found.kind !== RECORD_COLLECTION_HEAD) return first;
   const hash = new StoredCollection(partition, key, partition.found);
   const needed = new Set<Location>();
-  // The signpost is replaced by the next rename, and deleted when the collection becomes small again.
-  if (hash.head?.home !== undefined && hash.records !== undefined)
+  // The key pointer is replaced by the next rename, and deleted when the collection becomes small again.
+  if (hash.head?.origin !== undefined && hash.records !== undefined)
     addUnreadable(partition, hash.records.tagOf(KEY_POINTER), needed);
   for (const bucket of bucketsFor(hash, query)) {
     for (const bucketTag of hash.unreadableTags(bucket, namesIn(query))) addUnreadable(partition, bucketTag, needed);

@@ -39,7 +39,7 @@ export class RequestIntake {
   }
 
   /** Returns whether a new request may start now. Otherwise it must be passed to `add`. */
-  admits(): boolean {
+  tryAdmit(): boolean {
     return this.length === 0 && this.hasSpace && this.deps.scheduler.work.hasTime();
   }
 

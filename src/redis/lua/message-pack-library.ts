@@ -71,10 +71,10 @@ function* openTable(machine: Machine, output: TextBuilder, table: LuaTable): Pac
  */
 function head(
   length: number,
-  [sign, max]: readonly [sign: number, max: number],
+  [typeByte, max]: readonly [typeByte: number, max: number],
   [one, two, four]: readonly [number | undefined, number, number],
 ): string {
-  if (length <= max) return String.fromCharCode(sign + length);
+  if (length <= max) return String.fromCharCode(typeByte + length);
   if (one !== undefined && length < 2 ** 8) return String.fromCharCode(one) + integerBytes(length, 1);
   return length < 2 ** 16
     ? String.fromCharCode(two) + integerBytes(length, 2)
@@ -114,18 +114,18 @@ class MessageReader {
   /** Returns a scalar, or the work that reads a table. */
   value(level = 1): Value | Paced<LuaTable> {
     this.machine.step(VALUE_STEPS);
-    const sign = this.integer(1, false);
-    if (sign < 0x80) return sign;
-    if (sign < 0x90) return this.map(sign - 0x80, level);
-    if (sign < 0xa0) return this.list(sign - 0x90, level);
-    if (sign < 0xc0) return this.string(sign - 0xa0);
-    if (sign >= 0xe0) return sign - 0x100;
-    switch (sign) {
+    const typeByte = this.integer(1, false);
+    if (typeByte < 0x80) return typeByte;
+    if (typeByte < 0x90) return this.map(typeByte - 0x80, level);
+    if (typeByte < 0xa0) return this.list(typeByte - 0x90, level);
+    if (typeByte < 0xc0) return this.string(typeByte - 0xa0);
+    if (typeByte >= 0xe0) return typeByte - 0x100;
+    switch (typeByte) {
       case 0xc0:
         return undefined;
       case 0xc2:
       case 0xc3:
-        return sign === 0xc3;
+        return typeByte === 0xc3;
       case 0xca:
         return floatAt(this.text, this.take(4), 4);
       case 0xcb:
@@ -133,7 +133,7 @@ class MessageReader {
       case 0xcc:
       case 0xcd:
       case 0xce:
-        return this.integer(2 ** (sign - 0xcc), false);
+        return this.integer(2 ** (typeByte - 0xcc), false);
       // Redis reads it as signed.
       case 0xcf:
         return this.integer(8, true);
@@ -141,17 +141,17 @@ class MessageReader {
       case 0xd1:
       case 0xd2:
       case 0xd3:
-        return this.integer(2 ** (sign - 0xd0), true);
+        return this.integer(2 ** (typeByte - 0xd0), true);
       case 0xd9:
       case 0xda:
       case 0xdb:
-        return this.string(this.integer(2 ** (sign - 0xd9), false));
+        return this.string(this.integer(2 ** (typeByte - 0xd9), false));
       case 0xdc:
       case 0xdd:
-        return this.list(this.integer(sign === 0xdc ? 2 : 4, false), level);
+        return this.list(this.integer(typeByte === 0xdc ? 2 : 4, false), level);
       case 0xde:
       case 0xdf:
-        return this.map(this.integer(sign === 0xde ? 2 : 4, false), level);
+        return this.map(this.integer(typeByte === 0xde ? 2 : 4, false), level);
       default:
         throw this.machine.error('Bad data format in input.');
     }

@@ -24,7 +24,7 @@ beforeEach(() => {
 });
 
 function route(pending: PendingRequest): void {
-  if (order.admits(pending) && order.mayForward(pending, primary as NodeId)) sent.push(pending);
+  if (order.tryAdmit(pending) && order.mayForward(pending, primary as NodeId)) sent.push(pending);
 }
 
 function submit(...requests: KvRequest[]): PendingRequest[] {

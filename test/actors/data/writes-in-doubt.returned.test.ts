@@ -31,9 +31,9 @@ test('a write does not overtake one of its stream that was returned as not appli
       { onReply: () => void outcomes.push('done'), onFailure: ({ code }) => void outcomes.push(code) },
     );
   const first = write(7, 0);
-  expect(doubts.admits(first, 0)).toBe(true);
+  expect(doubts.tryAdmit(first, 0)).toBe(true);
   doubts.suspect(first);
   await waitFor('it is returned', () => first.settled);
-  expect([doubts.admits(write(7, 1), 0), doubts.admits(write(8, 0), 0)]).toEqual([false, true]);
+  expect([doubts.tryAdmit(write(7, 1), 0), doubts.tryAdmit(write(8, 0), 0)]).toEqual([false, true]);
   expect(outcomes).toEqual(['NO_LEADER', 'NO_LEADER']);
 });

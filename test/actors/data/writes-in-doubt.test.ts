@@ -56,7 +56,7 @@ async function outcomesOf(answer: Answer, isIsolated: boolean): Promise<string[]
     onFailure: ({ outcome }) => note(outcome),
     hasDeadline: false,
   })!;
-  doubts.admits(write, 0);
+  doubts.tryAdmit(write, 0);
   write.onFailure(new DcacheError('OUTCOME_UNKNOWN', 'the link broke'));
   await vi.advanceTimersByTimeAsync(100_000);
   expect(requests.count).toBe(0);

@@ -29,7 +29,7 @@ test('after an overdue write, the disk is healthy only when another write has co
   const watchdog = new FlushWatchdog();
   overdueAtMs({ bytes: 0 }, 50, watchdog);
   watchdog.onCompleted();
-  expect(watchdog.state).toBe('probation');
+  expect(watchdog.state).toBe('unproven');
   watchdog.onCompleted();
   expect(watchdog.state).toBe('healthy');
 });

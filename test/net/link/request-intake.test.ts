@@ -9,7 +9,7 @@ function onFullNode() {
   const started: [id: number, waitedMs: number][] = [];
   const intake = new RequestIntake({ scheduler, ofNode: () => node.inFlight, ofClient: () => started.length });
   const send = (id: number, bytes = 1): void => {
-    if (intake.admits()) started.push([id, 0]);
+    if (intake.tryAdmit()) started.push([id, 0]);
     else intake.add(bytes, (waitedMs) => started.push([id, waitedMs]));
   };
   return { scheduler, node, started, send };

@@ -46,12 +46,12 @@ test('a large element is rejected immediately until all nodes support it', async
 
 test('databases are available as soon as all nodes support them, and no request waits long for that', async () => {
   const { service } = cache;
-  let reportsFlushes = false;
-  void service.untilFeature('databases').then(() => (reportsFlushes = true));
+  let hasResolved = false;
+  void service.untilFeature('databases').then(() => (hasResolved = true));
   await vi.advanceTimersByTimeAsync(500);
-  expect([reportsFlushes, service.features.databases]).toEqual([false, false]);
+  expect([hasResolved, service.features.databases]).toEqual([false, false]);
   await vi.runAllTimersAsync();
-  expect([reportsFlushes, service.features.databases]).toEqual([true, false]);
+  expect([hasResolved, service.features.databases]).toEqual([true, false]);
   cache.clusterVersion = FEATURE_VERSIONS.databases;
   await service.untilFeature('databases');
   expect(service.features.databases).toBe(true);

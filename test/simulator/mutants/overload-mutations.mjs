@@ -39,7 +39,7 @@ export const OVERLOAD_MUTATIONS = [
     breaks: 'I87: other clients are served during a flood',
     scenario: 'a flood of reads is confirmed at once',
     file: 'src/actors/raft-mode/raft-router.ts',
-    find: '!this.turns.delays(read, this.onTurn)',
+    find: '!this.turns.maybeDefer(read, this.onTurn)',
     put: 'true',
   },
   {
@@ -158,7 +158,7 @@ export const OVERLOAD_MUTATIONS = [
     name: 'lanes-report-no-progress',
     breaks: 'I89: no request times out in a queue that advances',
     scenario: 'a wide read falls back behind a flood of younger ones',
-    file: 'src/actors/ecc/transactions/lane.ts',
+    file: 'src/actors/ecc/transactions/attempt-queue.ts',
     find: 'NOTIFY_MS = 250',
     put: 'NOTIFY_MS = Infinity',
   },

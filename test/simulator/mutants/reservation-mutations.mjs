@@ -7,7 +7,7 @@ export const RESERVATION_MUTATIONS = [
     breaks: 'I56: no request sees a reserved element',
     scenario: 'requests follow a push that wakes a client in ecc mode',
     file: 'src/actors/ecc/partition/slow-path.ts',
-    find: 'if (this.reservations.delays(pending)) return;',
+    find: 'if (this.reservations.maybeDefer(pending)) return;',
     put: '',
   },
   {
@@ -31,8 +31,8 @@ export const RESERVATION_MUTATIONS = [
     breaks: 'I56: no request sees a reserved element',
     scenario: 'requests follow a push that wakes a client in raft mode',
     file: 'src/actors/raft-mode/reserved-keys.ts',
-    find: 'delays(write, isPushing)',
-    put: 'delays(write)',
+    find: 'maybeDefer(write, isPushing)',
+    put: 'maybeDefer(write)',
   },
   {
     name: 'program-sees-push-on-its-overlay',

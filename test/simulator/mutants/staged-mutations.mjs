@@ -103,7 +103,7 @@ export const STAGED_MUTATIONS = [
     breaks: 'I50: every replica holds back reads of locked keys',
     scenario: 'clients read while a batch is applied in raft mode',
     file: 'src/actors/raft-mode/raft-router.ts',
-    find: 'read.settled || this.lockedReads.delays(read)',
+    find: 'read.settled || this.lockedReads.maybeDefer(read)',
     put: 'read.settled',
   },
   {

@@ -350,14 +350,14 @@ export const TRANSACTION_MUTATIONS = [
     scenario: 'memory fills up and the epoch changes before the apply',
     file: 'src/actors/ecc/transactions/participant.ts',
     find: 'if (!steps.hasRecords(pending, write))',
-    put: 'if (!steps.hasRecords(pending, write) || !this.admits(pending, write, nowMs))',
+    put: 'if (!steps.hasRecords(pending, write) || !this.tryAdmit(pending, write, nowMs))',
   },
   {
     name: 'flush-passes-intents',
     breaks: 'I41: a flush waits for intents',
     scenario: 'a flush meets an intent',
     file: 'src/actors/ecc/partition/partition-flush.ts',
-    find: 'this.locks.delays(pending, pending.request)',
+    find: 'this.locks.maybeDefer(pending, pending.request)',
     put: 'false',
   },
   {

@@ -304,7 +304,7 @@ export class Checkpoints {
     const onFlushed = (groups: ReadonlySet<number>): void => {
       this.watchdog.onCompleted();
       const isSignificant = this.isContinued || (this.failure !== undefined && scheduler.nowMs() >= this.retryAtMs);
-      if (this.watchdog.state === 'probation') this.deps.onReportDue();
+      if (this.watchdog.state === 'unproven') this.deps.onReportDue();
       else if (isSignificant) this.onDiskHealthy();
       for (const group of groups) this.deps.onProgress(group);
     };
@@ -324,7 +324,7 @@ export class Checkpoints {
     if (this.watchdog.check(journal.outstanding, limitMs, scheduler.nowMs())) {
       this.onFailure(`a flush has not completed within ${Math.round(limitMs)} ms`);
     }
-    if (this.watchdog.state === 'probation') journal.probe();
+    if (this.watchdog.state === 'unproven') journal.probe();
   }
 
   private closeJournal(journal: Journal): void {

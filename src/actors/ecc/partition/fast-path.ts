@@ -228,8 +228,8 @@ export class FastPath implements StampedReader {
     const prepared = prepareChange(store, request, before);
     if (prepared === undefined) return undefined;
     const { plan } = prepared;
-    // The signpost of a renamed collection may have to be removed, and has not been verified.
-    if (before?.head?.home !== undefined && plan?.isSmall !== false) return undefined;
+    // The key pointer of a renamed collection may have to be removed, and has not been verified.
+    if (before?.head?.origin !== undefined && plan?.isSmall !== false) return undefined;
     if (!memory.hasSpaceFor(costOfBuckets(store, request.key.length, plan ?? NO_COST).bytes)) return undefined;
     const write = (): WriteReply => {
       store.advanceClock(nowMs);

@@ -91,7 +91,7 @@ export class LargeWrites {
   }
 
   /** Returns whether a write must wait for a partial update that has restarted. */
-  delays(pending: PendingRequest, write: KeyWrite): boolean {
+  mustWait(pending: PendingRequest, write: KeyWrite): boolean {
     if (this.contended.size === 0) return false;
     const parts = write.type === 'transaction' ? write.requests : [write];
     for (const [update, key] of this.contended) {

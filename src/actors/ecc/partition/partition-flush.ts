@@ -46,7 +46,7 @@ export class PartitionFlush {
       return this.service.wait(pending, () => this.flush(pending));
     const lack = this.deps.replicaRefusal?.();
     if (lack !== undefined) return pending.failed(lack);
-    if (this.locks.delays(pending, pending.request)) return;
+    if (this.locks.maybeDefer(pending, pending.request)) return;
     if (isFenced(this.deps, pending)) return pending.done(FENCED);
     const fromTag = pending.request.type === 'flush' ? pending.request.fromTag : undefined;
     if (fromTag !== undefined || !this.deps.deletesKeysAtomically() || isPartialFlush(primary, pending))

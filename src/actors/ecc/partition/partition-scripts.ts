@@ -36,7 +36,7 @@ interface SharedSteps {
   readonly reservations: ReservationWaits;
   attempt(pending: PendingRequest): void;
   parkForRetry(pending: PendingRequest): void;
-  admits(pending: PendingRequest, write: KeyWrite, nowMs: number): boolean;
+  tryAdmit(pending: PendingRequest, write: KeyWrite, nowMs: number): boolean;
   onConsumerWrite(growthBytes: number): void;
   recordWrite(request: KeyWrite, reply: KvReply, nowMs: number): void;
   newestOf(request: KeyedRequest): number;
@@ -133,7 +133,7 @@ export class PartitionScripts {
   run(pending: PendingRequest, request: ScriptedTransaction, nowMs: number): void {
     const { decisions, scripts } = this.deps;
     if (scripts === undefined) return pending.failed(noScripts());
-    if (this.long.delays(request)) return this.steps.parkForRetry(pending);
+    if (this.long.mustWait(request)) return this.steps.parkForRetry(pending);
     const needed = this.keysNeeded.get(pending);
     if (needed !== undefined) this.removeLost(needed, nowMs);
     const slot = slotOf(request.key);
@@ -187,7 +187,7 @@ export class PartitionScripts {
    */
   private executeScript(pending: PendingRequest, write: ScriptedWrite, done: KvReply, nowMs: number): void {
     const { primary, decisions, scheduler } = this.deps;
-    if (!this.steps.admits(pending, write, nowMs)) return;
+    if (!this.steps.tryAdmit(pending, write, nowMs)) return;
     const { table } = primary.store.partition;
     const liveBytesBefore = table.liveBytes;
     const execute = (): KvReply => {

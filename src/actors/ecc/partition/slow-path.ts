@@ -114,12 +114,12 @@ export class SlowPath {
     else this.attemptNow(pending);
   }
 
-  /** Works like `RequestTurns.delays`. Whatever finishes a transaction or a write in doubt goes first, as others wait for it. */
-  delays(pending: PendingRequest, run: (pending: PendingRequest) => void): boolean {
+  /** Works like `RequestTurns.maybeDefer`. Whatever finishes a transaction or a write in doubt goes first, as others wait for it. */
+  maybeDefer(pending: PendingRequest, run: (pending: PendingRequest) => void): boolean {
     const { request } = pending;
     const type = messageTypeOf(request) ?? 'lock';
     const isUrgent = (type !== 'lock' && type !== 'read') || isRecordRequest(request);
-    return !isUrgent && !this.service.hasEnded && this.turns.delays(pending, run);
+    return !isUrgent && !this.service.hasEnded && this.turns.maybeDefer(pending, run);
   }
 
   /** Releases the resources of settled requests, and finishes the transactions that they or a failure have left. */
@@ -139,7 +139,7 @@ export class SlowPath {
   }
 
   attempt(pending: PendingRequest): void {
-    if (!this.delays(pending, this.attemptNow)) this.attemptNow(pending);
+    if (!this.maybeDefer(pending, this.attemptNow)) this.attemptNow(pending);
   }
 
   private readonly attemptNow = (pending: PendingRequest): void => {
@@ -176,8 +176,8 @@ export class SlowPath {
       );
     if (isFenced(this.deps, pending)) return pending.done(FENCED);
     if (isScripted(original) && this.tryTransaction(pending, original)) return;
-    if (this.locks.delays(pending, request)) return;
-    if (this.reservations.delays(pending)) return;
+    if (this.locks.maybeDefer(pending, request)) return;
+    if (this.reservations.maybeDefer(pending)) return;
     switch (request.type) {
       case 'scan':
         return this.scan(pending, request);
@@ -239,7 +239,7 @@ export class SlowPath {
 
   private decide(pending: PendingRequest, request: KeyedRequest): void {
     const { primary, decisions, clock } = this.deps;
-    if (isWrite(request) && this.uploads.delays(pending, request)) return this.parkForRetry(pending);
+    if (isWrite(request) && this.uploads.mustWait(pending, request)) return this.parkForRetry(pending);
     adoptFormats(this.deps);
     const check = this.checks.of(pending, request);
     if (check === 'in progress') return;
@@ -253,7 +253,7 @@ export class SlowPath {
       if (large !== undefined && primary.delaysLargeWrite(large.key)) return this.parkForRetry(pending);
       const write = large === undefined ? request : this.uploads.restOf(pending, large);
       const spareVersions = request.type === 'transaction' ? spareVersionsFor(request.requests) : 0;
-      if (!this.admits(pending, write, nowMs, spareVersions * EMPTY_ENTRY_BYTES)) return;
+      if (!this.tryAdmit(pending, write, nowMs, spareVersions * EMPTY_ENTRY_BYTES)) return;
       const run = large && this.uploads.completeRunOf(pending, large);
       if (large !== undefined && run === undefined) return this.uploads.resume(pending, large);
       const old = this.oldValues.of(pending, request, nowMs);
@@ -325,7 +325,7 @@ export class SlowPath {
   }
 
   /** Returns whether there is memory for the write now. If not, the request is parked or has been refused. */
-  admits(pending: PendingRequest, write: KeyWrite, nowMs: number, extraBytes = 0, cost?: WriteCost): boolean {
+  tryAdmit(pending: PendingRequest, write: KeyWrite, nowMs: number, extraBytes = 0, cost?: WriteCost): boolean {
     const lack = this.deps.replicaRefusal?.();
     if (lack !== undefined && needsReplicas(pending.request, write)) {
       pending.failed(lack);

@@ -35,7 +35,7 @@ export class MigrationTarget {
     let applied = this.applied.get(source) ?? { serial: 0, index: 0 };
     if (partition.isImporting !== true || serial > applied.serial + 1) return refuse(pending);
     if (serial > applied.serial) {
-      if (!steps.admits(pending, asWrite(key, NO_EFFECTS), 0, 0, costOfImport(store, batch.length))) return;
+      if (!steps.tryAdmit(pending, asWrite(key, NO_EFFECTS), 0, 0, costOfImport(store, batch.length))) return;
       adoptFormats(partition);
       // `Serving.change` would notify watchers, although no key changes for a client.
       const { index } = primary.change(() => {

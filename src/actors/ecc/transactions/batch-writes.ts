@@ -99,7 +99,7 @@ export class BatchWrites {
       growthBytes: planned.growthBytes,
       totalBytes: isFree ? 0 : Math.max(planned.totalBytes, planned.growthBytes),
     };
-    if (!steps.admits(pending, planned.mayUseReserve ? { ...write, mayUseReserve: true } : write, nowMs, 0, cost))
+    if (!steps.tryAdmit(pending, planned.mayUseReserve ? { ...write, mayUseReserve: true } : write, nowMs, 0, cost))
       return;
     const intent = (grant.intent ??= intentOfBatch(grant.homeKey, [key]));
     const name = batchNoteName(grant.id, planned.number);

@@ -20,10 +20,10 @@ import { waitedMsOf } from '../../data/reservation-waits.js';
 import { ExecutionClaim } from '../../staged/execution-claim.js';
 import { Conflict, copyHorizonMs } from '../../staged/key-source.js';
 import { type PartitionServiceDeps, type Serving, isFenced } from '../partition/partition-deps.js';
+import { AttemptQueue } from './attempt-queue.js';
 import { Attempt, type AttemptDeps } from './attempt.js';
 import type { BatchReads } from './batch-reads.js';
 import { BLIND_WRITES, usesAllKeys } from './home-choice.js';
-import { Lane } from './lane.js';
 import type { LockMode } from './messages.js';
 import { MAX_MIXED_REQUESTS, MAX_SHARED_REQUESTS } from './program-queues.js';
 import type { Resolver } from './resolver.js';
@@ -61,9 +61,9 @@ export class Coordinator {
   private readonly service: Serving;
   private readonly resolver: Resolver;
   private readonly local: BatchReads;
-  private readonly small = new Lane(MAX_ATTEMPTS);
+  private readonly small = new AttemptQueue(MAX_ATTEMPTS);
   /** The node's working memory limits these. */
-  private readonly staged = new Lane(Infinity);
+  private readonly staged = new AttemptQueue(Infinity);
   private readonly running = new Set<string>();
   private lastSerial = 0;
   /** The number of programs that wait before they ask for a locked key again. */
@@ -121,7 +121,7 @@ export class Coordinator {
       ? new ExecutionClaim(transactions.memory, first.pending, scheduler)
       : undefined;
     const isWide = all.reduce((keys, { request }) => keys + request.requests.length, 0) > MAX_NARROW_KEYS * all.length;
-    const lane = claim !== undefined ? this.staged : isWide ? transactions.shared.wide : this.small;
+    const queue = claim !== undefined ? this.staged : isWide ? transactions.shared.wide : this.small;
     // The time in a queue does not count, or the backlog of one node would starve the queues of the others.
     const ageMs = this.wallMs();
     let failedMs: number | undefined;
@@ -129,7 +129,7 @@ export class Coordinator {
     for (let tries = 0; ; tries++) {
       if (transactions.gate.isClosed && first.mode === 'write') await transactions.gate.untilOpen();
       // I89 b does not cover this queue, because a retry waits behind younger programs.
-      const slot = lane.enter((nowMs) => {
+      const slot = queue.enter((nowMs) => {
         if (timeouts >= MAX_EXCUSED_TIMEOUTS) return;
         for (const { pending } of all) if (!pending.settled) pending.extendDeadline(nowMs);
         onProgress?.(nowMs);
@@ -144,8 +144,8 @@ export class Coordinator {
       if (claim !== undefined) transactions.shared.runningBatches--;
       claim?.release();
       failedMs = Math.max(failedMs ?? 0, scheduler.nowMs() - startMs);
-      if (next === 'done' && batch.length > 0) lane.onCompleted(scheduler.nowMs());
-      lane.leave();
+      if (next === 'done' && batch.length > 0) queue.onCompleted(scheduler.nowMs());
+      queue.leave();
       if (next === 'separate' || next === 'done') onProgress?.(scheduler.nowMs());
       if (next === 'separate') for (const queued of batch) await queued.complete([queued], onProgress);
       if (next === 'separate' || next === 'done') return;

@@ -17,7 +17,7 @@ import type { ScriptedTransaction, ScriptEngine } from '../../../core/store/scri
 import type { PendingRequest } from '../../data/pending-request.js';
 import { FetchedKeys } from '../../locked-keys/fetched-keys.js';
 import { type KeySnapshot, readSnapshot, writeSnapshot } from '../../locked-keys/key-snapshots.js';
-import { Lane } from './lane.js';
+import { AttemptQueue } from './attempt-queue.js';
 import { beginResponse, type MessageOf, NO_TOKEN, requestWith } from './messages.js';
 import { PREFETCH_BYTES } from './participation.js';
 import { exchange, type PartitionRoutes } from './transaction-deps.js';
@@ -85,9 +85,9 @@ type NodeReads = readonly [NodeId, readonly KeyRead[]];
 
 export class OptimisticReads {
   private readonly deps: OptimisticReadsDeps;
-  /** The lanes bound the values in flight. */
-  private readonly narrow = new Lane(16);
-  private readonly wide = new Lane(4);
+  /** The queues bound the values in flight. */
+  private readonly narrow = new AttemptQueue(16);
+  private readonly wide = new AttemptQueue(4);
   /** The batch that further programs may join. */
   private open: Batch | undefined;
   private readonly failedAtMs = new Map<NodeId, number>();
@@ -125,8 +125,8 @@ export class OptimisticReads {
   /** Never rejects. */
   private async complete(batch: Batch): Promise<void> {
     const { scheduler } = this.deps;
-    const lane = batch.keys > MAX_BATCH_KEYS ? this.wide : this.narrow;
-    await (lane.enter() ?? new Promise<void>((resolve) => scheduler.nextIteration(resolve)));
+    const queue = batch.keys > MAX_BATCH_KEYS ? this.wide : this.narrow;
+    await (queue.enter() ?? new Promise<void>((resolve) => scheduler.nextIteration(resolve)));
     if (!scheduler.work.hasTime()) await this.nextTurn(batch.programs[0]!);
     if (this.open === batch) this.open = undefined;
     for (const { pending } of batch.programs) pending.setQueued(false);
@@ -135,7 +135,7 @@ export class OptimisticReads {
     } catch (error) {
       for (const { pending } of batch.programs) pending.failed(asDcacheError(error));
     }
-    lane.leave();
+    queue.leave();
   }
 
   private async attempt(programs: readonly Program[]): Promise<void> {

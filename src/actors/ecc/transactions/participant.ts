@@ -196,7 +196,7 @@ export class Participant {
     const intent: Intent = { type: 'intent', homeKey: grant.homeKey, keys, patchedKeys, onCommit, onAbort };
     const bytes = encodeRecord(intent);
     // Members hold the intent in their log and as a note.
-    if (!this.deps.steps.hasRecords(pending, write) || !this.admits(pending, write, nowMs, 2 * bytes.length)) return;
+    if (!this.deps.steps.hasRecords(pending, write) || !this.tryAdmit(pending, write, nowMs, 2 * bytes.length)) return;
     const isLimited = primary.memory.allowanceBytes < Infinity;
     const reservedBytes = isLimited ? Math.ceil(costOfWrite(primary.store, write, nowMs).bytes) : 0;
     const index = this.logAnnounced(asWrite(key, { ...NO_EFFECTS, writes: onPrepare }), nowMs, () =>
@@ -219,7 +219,7 @@ export class Participant {
     const { partition, locks, resolver, isRunning } = this.deps;
     if (!isRunning(id)) return refuse(pending);
     const write = asWrite(key, effects);
-    if (!this.admits(pending, write, nowMs)) return;
+    if (!this.tryAdmit(pending, write, nowMs)) return;
     const bytes = participants.length > 0 ? encodeRecord({ type: 'commit', participants }) : undefined;
     const index = this.log(write, nowMs, () => {
       partition.primary.setNote(id, bytes && { bytes, reservedBytes: 0 });
@@ -286,12 +286,12 @@ export class Participant {
   }
 
   /** Makes every check that could refuse the write. Returns false if the request has been parked or refused. */
-  private admits(pending: PendingRequest, write: Write, nowMs: number, extraBytes = 0): boolean {
+  private tryAdmit(pending: PendingRequest, write: Write, nowMs: number, extraBytes = 0): boolean {
     const { store, notes } = this.deps.partition.primary;
     if (notes.sizeBytes > LIMITS.maxNoteBytes) {
       pending.failed(new DcacheError('OVERLOADED', 'a partition has too many unresolved transactions; retry shortly'));
     } else if (costOfRuns(store, write.requests).bytes > LIMITS.maxHashChangeBytes) pending.failed(tooLarge('write'));
-    return !pending.settled && this.deps.steps.admits(pending, write, nowMs, extraBytes);
+    return !pending.settled && this.deps.steps.tryAdmit(pending, write, nowMs, extraBytes);
   }
 
   /** Works like `log` for the writes of an intent, of which tracking clients are notified only once. */

@@ -46,7 +46,7 @@ export class PartitionLocks {
    * Returns whether a request within this partition has been parked. It waits only for grants that preceded it or are
    * prepared, so it cannot starve.
    */
-  delays(pending: PendingRequest, request: KvRequest): boolean {
+  maybeDefer(pending: PendingRequest, request: KvRequest): boolean {
     const { table } = this;
     if (request.type === 'flush' && !this.flushes.includes(pending)) this.flushes.push(pending);
     if (table.isEmpty) return false;
@@ -66,7 +66,7 @@ export class PartitionLocks {
     return isParked;
   }
 
-  /** Works like `delays`, for a request for locks. */
+  /** Works like `maybeDefer`, for a request for locks. */
   delaysLock(pending: PendingRequest, message: MessageOf<'lock'>, reads: readonly KeyRequest[]): boolean {
     const { table, steps } = this;
     const { id, mode, ageMs } = message;

@@ -10,10 +10,10 @@ import type { WriteCost } from '../../../core/store/write-cost.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import type { WorkingMemory } from '../../data/working-memory.js';
 import type { TransactionGate } from '../../snapshots/transaction-gate.js';
+import { AttemptQueue } from './attempt-queue.js';
 import type { PartitionDemand } from './batch-memory.js';
 import { DerivedKeys } from './derived-keys.js';
 import { HomeChoice } from './home-choice.js';
-import { Lane } from './lane.js';
 import { decodeResponse, type LockMode, type Response, beginResponse, type MessageOf } from './messages.js';
 import { ProgramQueues } from './program-queues.js';
 
@@ -59,7 +59,7 @@ export class CoordinatorState {
   /** The programs of one kind do not queue behind those of another. */
   readonly queues: Readonly<Record<'write' | 'read' | 'staged', ProgramQueues<QueuedProgram>>>;
   /** A few programs with many keys keep all nodes busy, and the messages of more would time out in their queues. */
-  readonly wide = new Lane(4);
+  readonly wide = new AttemptQueue(4);
   readonly derivedKeys = new DerivedKeys();
   readonly homes = new HomeChoice();
   /** Answers a round of an optimistic read. The router sets it. */
@@ -95,7 +95,7 @@ export interface RequestSteps {
   parkForRetry(pending: PendingRequest): void;
   /** Each of the next two returns false if the request has been parked or refused. */
   hasRecords(pending: PendingRequest, request: KvRequest): boolean;
-  admits(pending: PendingRequest, write: KeyWrite, nowMs: number, extraBytes: number, cost?: WriteCost): boolean;
+  tryAdmit(pending: PendingRequest, write: KeyWrite, nowMs: number, extraBytes: number, cost?: WriteCost): boolean;
   /** Returns whether a write that cannot be refused lacks this much memory, and should keep waiting for it. */
   isMemoryExpected(bytes: number, sinceMs: number): boolean;
   onConsumerWrite(growthBytes: number): void;

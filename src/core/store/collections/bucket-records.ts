@@ -1,12 +1,12 @@
 /**
  * This module locates the records of a large collection. Each record carries the collection's run, a number, and its
- * *home*, which is the key under which the collection became large.
+ * *origin*, which is the key under which the collection became large.
  *
  * - A bucket is one record. A bucket that exceeds the preferred record size is split into pieces, and its own record
  *   holds only their count. The head therefore stays small, whatever lies below it. Before cluster version 5 the head
  *   listed such buckets; they are read in that form until they change.
  * - A large field has overflow records, to which a stub in its bucket leads (overflow.ts).
- * - A renamed collection keeps its home, so that no bucket is rewritten. An extra record, the *signpost*, then leads
+ * - A renamed collection keeps its origin, so that no bucket is rewritten. An extra record, the *key pointer*, then leads
  *   from the buckets to the key.
  */
 import { assert } from '../../../base/assert.js';
@@ -37,7 +37,7 @@ export function numberOf(bucket: number, piece = 0): number {
   return piece === 0 && bucket < LISTED_STEP ? bucket : (1 << 31) | (piece << 24) | bucket;
 }
 
-/** Returns the bucket to which a record belongs, or undefined for an overflow record or the signpost. */
+/** Returns the bucket to which a record belongs, or undefined for an overflow record or the key pointer. */
 export function bucketOfNumber(number: number): number | undefined {
   if (number < 0) return number === KEY_POINTER ? undefined : number & (2 ** 24 - 1);
   if (number >= 2 * OVERFLOW_NUMBERS) return ROOT_BUCKET + (number & (2 ** 23 - 1));
@@ -74,29 +74,29 @@ export type VisitContent = (part: ValuePart, location: Location | undefined) => 
  * The fragments of one large value, or the records of one collection. Any lookup of them overwrites `partition.found`.
  */
 export class NumberedRecords {
-  readonly home: Uint8Array;
+  readonly origin: Uint8Array;
   readonly run: number;
   protected readonly partition: RecordSource;
   /** The number of fragments or buckets. */
   readonly count: number;
-  private readonly homeTag: number;
+  private readonly originTag: number;
 
-  /** @param home The home key, which is borrowed for as long as this object is used. */
-  constructor(partition: RecordSource, home: Uint8Array, run: number, count: number) {
+  /** @param origin The origin key, which is borrowed for as long as this object is used. */
+  constructor(partition: RecordSource, origin: Uint8Array, run: number, count: number) {
     this.partition = partition;
-    this.home = home;
-    this.homeTag = partition.keyTag(home);
+    this.origin = origin;
+    this.originTag = partition.keyTag(origin);
     this.run = run;
     this.count = count;
   }
 
   /** Finds a record by number, like `PartitionStore.findFragment`. */
   find(number: number): Location {
-    return this.partition.findFragment(this.home, this.homeTag, this.run, number);
+    return this.partition.findFragment(this.origin, this.originTag, this.run, number);
   }
 
   tagOf(number: number): number {
-    return this.partition.hash.fragmentTag(this.homeTag, this.run, number);
+    return this.partition.hash.fragmentTag(this.originTag, this.run, number);
   }
 
   /** Visits the borrowed parts whose concatenation is the whole content. All records must be local. */
@@ -114,7 +114,7 @@ export class NumberedRecords {
   }
 }
 
-type BucketsOfHead = BucketTables & Pick<HashHead, 'home' | 'run' | 'pieces' | 'root' | 'overflowBytes'>;
+type BucketsOfHead = BucketTables & Pick<HashHead, 'origin' | 'run' | 'pieces' | 'root' | 'overflowBytes'>;
 
 const NO_STUBS: readonly Stub[] = [];
 
@@ -123,7 +123,7 @@ export class BucketRecords extends NumberedRecords {
   private readonly head: BucketsOfHead;
 
   constructor(partition: RecordSource, key: Uint8Array, head: BucketsOfHead) {
-    super(partition, head.home ?? key, head.run, bucketCount(head));
+    super(partition, head.origin ?? key, head.run, bucketCount(head));
     this.listed = head.pieces;
     this.head = head;
   }
@@ -235,7 +235,7 @@ export class BucketRecords extends NumberedRecords {
 
   override all(): readonly number[] {
     const numbers = super.all().flatMap((index) => this.recordsOfIndex(index));
-    return this.head.home === undefined ? numbers : [...numbers, KEY_POINTER];
+    return this.head.origin === undefined ? numbers : [...numbers, KEY_POINTER];
   }
 }
 

@@ -150,21 +150,21 @@ export class CollectionStore {
   ): CollectionDraft {
     const { partition, limiter } = this.deps;
     const source = before ?? new StoredCollection(partition, key, undefined);
-    const home = source.head?.home ?? key;
-    const largeBytes = largeBytesFor(partition.table.layout, home);
+    const origin = source.head?.origin ?? key;
+    const largeBytes = largeBytesFor(partition.table.layout, origin);
     // A paged collection proves that the cluster version has risen, even to a primary that has not heard of it yet.
     const mayOverflow = limiter.hasLargeElements || source.overflowBytes > 0;
-    const pieceBytes = pieceBytesFor(partition.table.layout, home);
+    const pieceBytes = pieceBytesFor(partition.table.layout, origin);
     const isCurrent = mayOverflow || limiter.hasSmallRecords || source.pageBuckets > 0;
     const rules = {
       nowMs: this.deps.wallMs(),
       earliestExpiryMs: this.deps.earliestExpiryMs(),
       largeBytes,
-      smallBytes: isCurrent ? smallBytesFor(largeBytes, home) : undefined,
+      smallBytes: isCurrent ? smallBytesFor(largeBytes, origin) : undefined,
       growingFrom: this.hasAnySize(before) ? Infinity : GROWING_FROM_BUCKETS,
       hasPages: isCurrent && of !== 'hash' && of !== 'set',
       overflowAboveBytes: mayOverflow ? Math.max(pieceBytes, largeBytes) : Infinity,
-      overflowPieceBytes: Math.max(pieceBytes - home.length - RECORD_HEADER_BYTES, pieceBytes >> 1),
+      overflowPieceBytes: Math.max(pieceBytes - origin.length - RECORD_HEADER_BYTES, pieceBytes >> 1),
       conversionBytes: CONVERSION_BYTES / this.changesInRequest,
       memory: limiter,
     };
@@ -185,16 +185,16 @@ export class CollectionStore {
     const valueBytes = this.deps.partition.found.contentBytes;
     const { records, head } = this.found(from);
     if (records === undefined || head === undefined) return recordBytes(RECORD_COLLECTION, to.length, valueBytes, true);
-    const homeBytes = records.home.length;
-    const headSize = headBytes(head, head.root) + (1 + head.pieces.size) * PAIR_BYTES + homeBytes;
+    const originBytes = records.origin.length;
+    const headSize = headBytes(head, head.root) + (1 + head.pieces.size) * PAIR_BYTES + originBytes;
     return (
       recordBytes(RECORD_COLLECTION_HEAD, to.length, headSize, true) +
-      recordBytes(RECORD_BUCKET, homeBytes, to.length, false)
+      recordBytes(RECORD_BUCKET, originBytes, to.length, false)
     );
   }
 
   /**
-   * Rewrites the first record at `location` under another key, and writes the signpost of a large collection.
+   * Rewrites the first record at `location` under another key, and writes the key pointer of a large collection.
    * @param bytes The result of `renamingBytes`. There must be space for that many bytes.
    */
   rename(location: Location, key: Uint8Array, version: number, bytes: number): void {
@@ -213,7 +213,7 @@ export class CollectionStore {
       let storedBytes = 0;
       if (head !== undefined && records !== undefined) {
         storedBytes = head.storedBytes + this.putRecord(records, KEY_POINTER, { bytes: key, isCompressed: false });
-        value = encodeHashHead({ ...head, root, storedBytes, home: records.home });
+        value = encodeHashHead({ ...head, root, storedBytes, origin: records.origin });
       }
       const [to, size] = this.appendFirst(kind, key, value, version, expiresAtMs, number);
       values.replace(key, to, partition.keyTag(key), expiresAtMs > 0 ? size + storedBytes : 0);
@@ -367,7 +367,7 @@ export class CollectionStore {
       sweep: draft.sweep,
       storedBytes,
       pieces: listed ?? NO_PIECES,
-      home: old?.home,
+      origin: old?.origin,
       root,
     };
     this.put(RECORD_COLLECTION_HEAD, key, before, encodeHashHead(head), version, storedBytes, collection);
@@ -421,11 +421,11 @@ export class CollectionStore {
   ): number {
     const { partition, commands, placement } = this.deps;
     const { bytes, isCompressed } = form;
-    const { home, run } = records;
+    const { origin, run } = records;
     const oldBytes = old === 0 ? 0 : partition.found.sizeBytes;
-    const size = recordBytes(RECORD_BUCKET, home.length, bytes.length, false);
+    const size = recordBytes(RECORD_BUCKET, origin.length, bytes.length, false);
     const segment = placement.place(target, size);
-    const to = partition.append(segment, RECORD_BUCKET, home, bytes, run, 0, number, size, isCompressed);
+    const to = partition.append(segment, RECORD_BUCKET, origin, bytes, run, 0, number, size, isCompressed);
     const tag = records.tagOf(number);
     this.refs.clear();
     if (old !== 0) this.refs.add(tag, old, oldBytes);
@@ -487,9 +487,9 @@ export class CollectionStore {
   plan(key: Uint8Array, before: StoredCollection | undefined, draft: CollectionDraft): HashPlan {
     const { layout } = this.deps.partition.table;
     const old = before?.head;
-    const home = old?.home;
-    const pieceBytes = pieceBytesFor(layout, home ?? key);
-    const keyBytes = Math.max(key.length, home?.length ?? 0);
+    const origin = old?.origin;
+    const pieceBytes = pieceBytesFor(layout, origin ?? key);
+    const keyBytes = Math.max(key.length, origin?.length ?? 0);
     const hasAnySize = this.hasAnySize(before);
     const buckets: PlannedBucket[] = [];
     const isSmall = bucketCount(draft) === 1 && draft.valueBytes <= pieceBytes;
@@ -519,8 +519,8 @@ export class CollectionStore {
       else if (pieces > 1) pairs++;
     }
     if (!isSmall) {
-      const homeBytes = home === undefined ? 0 : PAIR_BYTES + home.length;
-      const valueBytes = headBytes(draft, root) + pairs * PAIR_BYTES + homeBytes;
+      const originBytes = origin === undefined ? 0 : PAIR_BYTES + origin.length;
+      const valueBytes = headBytes(draft, root) + pairs * PAIR_BYTES + originBytes;
       const head = recordBytes(RECORD_COLLECTION_HEAD, key.length, valueBytes, true);
       bytes += head;
       largestBytes = Math.max(largestBytes, head);
@@ -536,7 +536,7 @@ const NO_BUCKETS = {
   isMixed: false,
   overflowBytes: 0,
   pieces: NO_PIECES,
-  home: undefined,
+  origin: undefined,
   root: undefined,
 };
 
@@ -567,7 +567,7 @@ function recordsOf(
   return isListed ? cut : [[numberOf(bucket), encodePieceCount(pieces)], ...cut];
 }
 
-/** Returns the maximum size of a head's value, excluding the pairs and the home. */
+/** Returns the maximum size of a head's value, excluding the pairs and the origin. */
 function headBytes({ pageBuckets, overflowBytes, sweep }: HashCounts, root: Uint8Array | undefined): number {
   const optionalBytes = (overflowBytes === 0 ? 0 : 12) + (sweep === undefined ? 0 : 21);
   return HEAD_VALUE_BYTES + 3 * 5 + optionalBytes + (pageBuckets === 0 ? 0 : 12 + (root?.length ?? 0));

@@ -3,7 +3,7 @@
  * large value (fragments.ts), with the number of all buckets in place of the number of fragments, and continues with
  * varints:
  *
- *   head   := fields weight stored bytes (bucket records)* [overflow] [sweep] [paging] [0 0 home]
+ *   head   := fields weight stored bytes (bucket records)* [overflow] [sweep] [paging] [0 0 origin]
  *   paging := page buckets 0 (2 * page weight + is mixed) (0 | length + 1 root bucket)      from cluster version 8 on
  *   overflow := 0 1 overflow bytes next position                                         from cluster version 9 on
  *   sweep  := 1 1 due time position (soonest expiry | 0)                                 from cluster version 9 on
@@ -26,7 +26,7 @@ export interface HashHead extends HashCounts {
   /** The record count of each multi-record bucket that was written before cluster version 5. */
   readonly pieces: ReadonlyMap<number, number>;
   /** The key that the buckets carry, if the collection has been renamed since they were created. */
-  readonly home: Uint8Array | undefined;
+  readonly origin: Uint8Array | undefined;
   /** The root bucket, if the head holds it. In a decoded head it is borrowed from the record. */
   readonly root: Uint8Array | undefined;
 }
@@ -56,7 +56,7 @@ export function encodeHashHead(head: HashHead): Uint8Array {
     if (root === undefined) writer.varint(0);
     else writer.varint(root.length + 1).raw(root);
   }
-  if (head.home !== undefined) writer.varint(0).varint(0).raw(head.home);
+  if (head.origin !== undefined) writer.varint(0).varint(0).raw(head.origin);
   return writer.written();
 }
 
@@ -68,7 +68,7 @@ export function decodeHashHead(view: RecordView): HashHead {
   const weight = reader.varint();
   const storedBytes = reader.varint();
   let pieces: Map<number, number> | undefined;
-  let home: Uint8Array | undefined;
+  let origin: Uint8Array | undefined;
   let root: Uint8Array | undefined;
   let sweep: SweepSchedule | undefined;
   let pageBuckets = 0;
@@ -82,7 +82,7 @@ export function decodeHashHead(view: RecordView): HashHead {
     else if (records === 1 && first === 1)
       sweep = { dueMs: reader.varint(), position: reader.varint(), soonestMs: reader.varint() || Infinity };
     else if (records === 1) [overflowBytes, nextOverflow] = [reader.varint(), reader.varint()];
-    else if (first === 0) home = new Uint8Array(reader.raw(reader.remaining));
+    else if (first === 0) origin = new Uint8Array(reader.raw(reader.remaining));
     else {
       pageBuckets = first;
       paging = reader.varint();
@@ -104,7 +104,7 @@ export function decodeHashHead(view: RecordView): HashHead {
     sweep,
     storedBytes,
     pieces: pieces ?? NO_PIECES,
-    home,
+    origin,
     root,
   };
 }

@@ -4,7 +4,7 @@
  *
  *   put      := 1 record                                  replaces the record with that key, or that run and number
  *   delete   := 2 key                                     removes only the first record of the key
- *   drop     := 3 tag of the home key(4 bytes) run first number(4 bytes) count
+ *   drop     := 3 tag of the origin key(4 bytes) run first number(4 bytes) count
  *   expiring := 4 is negative(1 byte) bytes               a change in the fragments and buckets that have a TTL
  *   note     := 5 name bytes
  *   clock    := 6 time
@@ -22,7 +22,7 @@ const NUMBER_BYTES = 4;
 
 /** The numbered records `from` to `from + count - 1` of one value. */
 export interface PartRange {
-  readonly homeTag: number;
+  readonly originTag: number;
   readonly run: number;
   readonly from: number;
   readonly count: number;
@@ -56,8 +56,8 @@ export class BatchWriter {
     this.writer.uint8(KIND.delete).lengthAndBytes(key);
   }
 
-  drop({ homeTag, run, from, count }: PartRange): void {
-    this.writer.uint8(KIND.drop).int32(homeTag).varint(run).int32(from).varint(count);
+  drop({ originTag, run, from, count }: PartRange): void {
+    this.writer.uint8(KIND.drop).int32(originTag).varint(run).int32(from).varint(count);
   }
 
   expiring(bytes: number): void {
@@ -99,7 +99,7 @@ export function visitBatch(batch: Uint8Array, visitor: BatchVisitor): void {
     if (kind === KIND.put) visitor.put(reader.lengthAndBytes());
     else if (kind === KIND.delete) visitor.delete(reader.lengthAndBytes());
     else if (kind === KIND.drop)
-      visitor.drop({ homeTag: reader.int32(), run: reader.varint(), from: reader.int32(), count: reader.varint() });
+      visitor.drop({ originTag: reader.int32(), run: reader.varint(), from: reader.int32(), count: reader.varint() });
     else if (kind === KIND.expiring) visitor.expiring((reader.uint8() === 0 ? 1 : -1) * reader.varint());
     else if (kind === KIND.note) visitor.note(toLatin1(reader.lengthAndBytes()), reader.lengthAndBytes());
     else if (kind === KIND.clock) visitor.clock(reader.varint());

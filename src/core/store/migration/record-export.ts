@@ -259,11 +259,11 @@ export class RecordExport implements RecordObserver {
     return true;
   }
 
-  private beginCopy(stream: number, key: Uint8Array, { run, home }: NumberedRecords): RunCopy {
+  private beginCopy(stream: number, key: Uint8Array, { run, origin }: NumberedRecords): RunCopy {
     const { source, sources } = this.options;
-    const homeTag = this.store.partition.hash.keyTag(home, 0, home.length);
-    const isRenamed = toLatin1(home) !== toLatin1(key);
-    const name = { stream, run: 1 + source + sources * this.copyCount++, homeTag, key: isRenamed ? key : undefined };
+    const originTag = this.store.partition.hash.keyTag(origin, 0, origin.length);
+    const isRenamed = toLatin1(origin) !== toLatin1(key);
+    const name = { stream, run: 1 + source + sources * this.copyCount++, originTag, key: isRenamed ? key : undefined };
     const copy = new RunCopy(name);
     this.copies.set(run, copy);
     return copy;

@@ -86,11 +86,11 @@ export class RecordImport {
     this.store.commands.remove(this.refs, 'delete');
   }
 
-  private drop({ homeTag, run, from, count }: PartRange): void {
+  private drop({ originTag, run, from, count }: PartRange): void {
     const { partition, commands } = this.store;
     for (let number = from; number < from + count; number++) {
       this.refs.clear();
-      if (this.listPart(partition.hash.fragmentTag(homeTag, run, number), run, number))
+      if (this.listPart(partition.hash.fragmentTag(originTag, run, number), run, number))
         commands.remove(this.refs, 'delete');
     }
   }

@@ -11,7 +11,7 @@ export interface RunCopyName {
   /** The index of the partition that receives it, and the run that it has there. */
   readonly stream: number;
   readonly run: number;
-  readonly homeTag: number;
+  readonly originTag: number;
   /** The key, if the collection has been renamed, so that its buckets carry another. */
   readonly key: Uint8Array | undefined;
 }

@@ -109,8 +109,8 @@ function costOfParts(store: SegmentStore, parts: readonly (KeyRequest | Run)[]):
   for (const part of parts) {
     if (!isRun(part)) {
       if (part.type === 'change-hash' && part.change.type === 'rename') {
-        // This covers the head record, at the largest size that earlier changes may give it, and a signpost.
-        const keyBytes = part.key.length + homeOf(store, part.change.from).length;
+        // This covers the head record, at the largest size that earlier changes may give it, and a key pointer.
+        const keyBytes = part.key.length + originOf(store, part.change.from).length;
         bytes += 2 * recordBytes(RECORD_BUCKET, keyBytes, store.partition.table.layout.fragmentAboveBytes, true);
         records += 2;
       }
@@ -131,7 +131,7 @@ function costOfParts(store: SegmentStore, parts: readonly (KeyRequest | Run)[]):
     if (!dryRun(store, draft, steps, changes)) dryRun(store, (draft = draftOf(store, key, of, true)), steps, changes);
     drafts.set(name, draft);
     const written = draft.touchedBuckets;
-    const empty = recordBytes(RECORD_BUCKET, Math.max(key.length, homeOf(store, key).length), 0, true);
+    const empty = recordBytes(RECORD_BUCKET, Math.max(key.length, originOf(store, key).length), 0, true);
     // The head record is written too.
     bytes += draft.touchedBytes + (written + 2) * empty;
     if (draft.hasUntouchedRoot) bytes += inlineBytesFor(store.partition.table.layout);
@@ -143,10 +143,10 @@ function costOfParts(store: SegmentStore, parts: readonly (KeyRequest | Run)[]):
 }
 
 /** Returns the key that a collection's buckets carry. */
-function homeOf(store: SegmentStore, key: Uint8Array): Uint8Array {
+function originOf(store: SegmentStore, key: Uint8Array): Uint8Array {
   const { found } = store.partition;
   const isLarge = store.lookUp(key, store.clockMs) === 'hit' && found.kind === RECORD_COLLECTION_HEAD;
-  return (isLarge ? decodeHashHead(found).home : undefined) ?? key;
+  return (isLarge ? decodeHashHead(found).origin : undefined) ?? key;
 }
 
 /**

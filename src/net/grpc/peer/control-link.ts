@@ -42,7 +42,7 @@ const MAX_IDENTITY_BYTES = 16 * 1024;
 const WELCOME = emptyFrame('control');
 
 /** An ordered stream of messages to a peer. */
-export interface Lane {
+export interface PeerQueue {
   /** The number of bytes that the operating system has not yet accepted. */
   readonly unsentBytes: number;
   send(message: PeerMessage): void;
@@ -50,7 +50,7 @@ export interface Lane {
   close(): void;
 }
 
-export class ControlSendQueue implements Lane, LinkProtocol {
+export class ControlSendQueue implements PeerQueue, LinkProtocol {
   readonly limits = SENDER_LIMITS;
   /** Resolves when the link is established or has closed. */
   readonly made: Promise<void>;

@@ -1,7 +1,7 @@
 /**
- * Maintains this node's connection to one peer: a handshake that verifies the peer's identity, then two lanes of
- * messages. Raft heartbeats, votes and node heartbeats have their own lane, so that they do not wait behind log
- * entries. Lanes are control links (control-link.ts), or gRPC streams for earlier releases and where a middlebox passes
+ * Maintains this node's connection to one peer: a handshake that verifies the peer's identity, then two queues of
+ * messages. Raft heartbeats, votes and node heartbeats have their own queue, so that they do not wait behind log
+ * entries. They are control links (control-link.ts), or gRPC streams for earlier releases and where a middlebox passes
  * only gRPC. On any failure everything is closed and reopened after a growing backoff.
  */
 import type { Client, ClientWritableStream } from '@grpc/grpc-js';
@@ -23,7 +23,7 @@ import type { Dialer } from '../../security/dialer.js';
 import { openChannel, unsafeErrorOf } from '../channel.js';
 import type { RaftMessages } from '../generated/dcache/v1/raft.js';
 import { fromGrpcError } from '../status.js';
-import { type Lane, ControlSendQueue } from './control-link.js';
+import { type PeerQueue, ControlSendQueue } from './control-link.js';
 import { writeControlMessage } from './control-messages.js';
 import { sendHello, openMessageStream } from './peer-calls.js';
 
@@ -55,9 +55,9 @@ export interface PeerLinkListener {
   onRefused(peer: PeerAddress, message: string): void;
 }
 
-interface Lanes {
-  readonly urgent: Lane;
-  readonly bulk: Lane;
+interface PeerQueues {
+  readonly urgent: PeerQueue;
+  readonly bulk: PeerQueue;
 }
 
 const EMPTY_BATCH: RaftMessages = { speaker: undefined, messages: [], control: [], controlMessages: [] };
@@ -68,9 +68,9 @@ export class PeerLink {
   private readonly reconnector: Reconnector;
   private readonly dialer: Dialer;
   private client: Client | undefined;
-  private lanes: Lanes | undefined;
-  /** The open lanes, including those still connecting. */
-  private opened: readonly Lane[] = [];
+  private queues: PeerQueues | undefined;
+  /** The open queues, including those still connecting. */
+  private opened: readonly PeerQueue[] = [];
   private failedLinkAttempts = 0;
   /** The peer's last refusal. It is reported once, regardless of the number of retries. */
   private refusal = '';
@@ -85,20 +85,20 @@ export class PeerLink {
   }
 
   get connected(): boolean {
-    return this.lanes !== undefined;
+    return this.queues !== undefined;
   }
 
   send(message: PeerMessage): void {
-    const { lanes } = this;
-    if (lanes === undefined) return;
-    if (isUrgent(message)) lanes.urgent.send(message);
-    else if (lanes.bulk.unsentBytes <= MAX_UNSENT_BYTES) lanes.bulk.send(message);
+    const { queues } = this;
+    if (queues === undefined) return;
+    if (isUrgent(message)) queues.urgent.send(message);
+    else if (queues.bulk.unsentBytes <= MAX_UNSENT_BYTES) queues.bulk.send(message);
   }
 
   sendControl(message: ControlMessage): void {
-    // In ecc mode the lane for entries is nearly idle, and a padded probe that gets stuck there delays no heartbeat.
+    // In ecc mode the queue for entries is nearly idle, and a padded probe that gets stuck there delays no heartbeat.
     const isBulk = message.type === 'probe' && this.listener.nodeIdentity().mode === 'ecc';
-    this.lanes?.[isBulk ? 'bulk' : 'urgent'].sendControl(message);
+    this.queues?.[isBulk ? 'bulk' : 'urgent'].sendControl(message);
   }
 
   resetBackoff(incarnation: number): void {
@@ -121,7 +121,7 @@ export class PeerLink {
       const supportsLinks = featuresOf(other.newestVersion).controlLinks;
       const links = supportsLinks && this.client === client ? await this.openLinks(client) : undefined;
       if (this.closed || this.client !== client) return;
-      this.lanes = links ?? this.openStreams(client);
+      this.queues = links ?? this.openStreams(client);
       this.reconnector.reset();
       this.failedLinkAttempts = 0;
       this.refusal = '';
@@ -143,19 +143,19 @@ export class PeerLink {
   }
 
   /** Returns undefined if the links could not be established although the peer responds over gRPC. */
-  private async openLinks(client: Client): Promise<Lanes | undefined> {
+  private async openLinks(client: Client): Promise<PeerQueues | undefined> {
     const { controlAddress } = this.peer;
     if (parseAddress(controlAddress) === undefined) return undefined;
     const open = (): ControlSendQueue =>
       new ControlSendQueue(controlAddress, this.listener.nodeIdentity(), this.dialer);
-    const lanes = { urgent: open(), bulk: open() };
-    const links = Object.values(lanes);
+    const queues = { urgent: open(), bulk: open() };
+    const links = Object.values(queues);
     this.opened = links;
     await Promise.all(links.map(({ made }) => made));
     if (links.every(({ isOpen }) => isOpen)) {
       for (const link of links) link.onBroken = (cause) => this.onBroken(client, new DcacheError('UNREACHABLE', cause));
       client.close();
-      return lanes;
+      return queues;
     }
     for (const link of links) link.close();
     // The peer has usually just gone down, so only repeated failures cause the fallback to gRPC streams.
@@ -164,12 +164,12 @@ export class PeerLink {
     return undefined;
   }
 
-  private openStreams(client: Client): Lanes {
+  private openStreams(client: Client): PeerQueues {
     const nodeIdentity = (): NodeIdentity => this.listener.nodeIdentity();
-    const open = (): Lane => new StreamLane(client, nodeIdentity, (error) => this.onBroken(client, error));
-    const lanes = { urgent: open(), bulk: open() };
-    this.opened = Object.values(lanes);
-    return lanes;
+    const open = (): PeerQueue => new StreamSendQueue(client, nodeIdentity, (error) => this.onBroken(client, error));
+    const queues = { urgent: open(), bulk: open() };
+    this.opened = Object.values(queues);
+    return queues;
   }
 
   /** @param client The connection that broke. It is ignored unless it is the current one. */
@@ -197,17 +197,17 @@ export class PeerLink {
   private disconnect(): void {
     const { client, opened } = this;
     this.client = undefined;
-    this.lanes = undefined;
+    this.queues = undefined;
     this.opened = [];
     setImmediate(() => {
-      for (const lane of opened) lane.close();
+      for (const queue of opened) queue.close();
       client?.close();
     });
   }
 }
 
-/** A lane that sends all messages of an event-loop iteration in one gRPC message, or in a few if they are large. */
-class StreamLane implements Lane {
+/** A queue that sends all messages of an event-loop iteration in one gRPC message, or in a few if they are large. */
+class StreamSendQueue implements PeerQueue {
   unsentBytes = 0;
   private readonly stream: ClientWritableStream<RaftMessages>;
   private readonly nodeIdentity: () => NodeIdentity;

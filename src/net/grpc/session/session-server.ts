@@ -173,7 +173,7 @@ export class SessionServer {
       if (this.deps.authContext.mustReconnect) this.shutDown();
       if (this.shuttingDown) return;
       for (const request of batch.requests) {
-        if (request.forwarded || this.intake.admits()) this.onRequest(request);
+        if (request.forwarded || this.intake.tryAdmit()) this.onRequest(request);
         else this.intake.add(Math.ceil(bytes.length / batch.requests.length), this.onRequest.bind(this, request));
       }
       if (batch.pieces.length > 0) this.intake.startAll();

@@ -133,7 +133,7 @@ class ResponderLink implements LinkProtocol {
       if (this.stopping) continue;
       for (const framed of requestsIn(payload)) {
         // Another node has many clients, which take their turns at each partition.
-        if (forwards || this.intake.admits()) this.serve(framed);
+        if (forwards || this.intake.tryAdmit()) this.serve(framed);
         else this.serveLater(framed);
       }
     }

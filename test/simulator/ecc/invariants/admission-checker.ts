@@ -24,7 +24,7 @@ function slowPathObjection(service: PartitionService, request: GetRequest | KeyW
   const barrier = slowPath.barrierTo(request);
   if (barrier !== undefined) return barrier === 'wait' ? 'the partition delays it' : barrier.message;
   if (slowPath.locks['blockersOf'](request, Infinity).length > 0) return 'its key is locked';
-  if (isScripted(request) && slowPath['scripts']['long'].delays(request)) return 'a long script delays it';
+  if (isScripted(request) && slowPath['scripts']['long'].mustWait(request)) return 'a long script delays it';
   if (request.type !== 'get') return deps.replicaRefusal?.()?.message;
   if (slowPath.newestOf(request) > deps.primary.commitIndex) return 'its key has an uncommitted change';
   if (!areComplete(deps.holds?.invalidationsOf([request]) ?? [])) return 'a near cache may serve an older value';

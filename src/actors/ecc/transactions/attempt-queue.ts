@@ -5,7 +5,7 @@ const NOTIFY_MS = 250;
 
 type OnProgress = (nowMs: number) => void;
 
-export class Lane {
+export class AttemptQueue {
   private freeSlots: number;
   private readonly waiting: { readonly admit: () => void; readonly onProgress: OnProgress | undefined }[] = [];
   private notifiedAtMs = -Infinity;
