@@ -90,7 +90,7 @@ export class LocalGroups {
     this.policy = memory.rules.policy;
     this.reclaim = new MemoryReclaim({
       memory,
-      services: () => this.reclaimable,
+      partitions: () => this.reclaimable.map(({ maintenance }) => maintenance),
       nowMs: () => deps.scheduler.nowMs(),
       trimCaches: () => this.groups.forEach((group) => group.trimCache()),
       reportPressure: () => this.groups.forEach(({ replica }) => replica.maybeReportPressure()),

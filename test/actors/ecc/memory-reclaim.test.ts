@@ -7,6 +7,7 @@ import { MemoryReclaim } from '../../../src/actors/ecc/memory-reclaim.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { Prng } from '../../../src/base/prng.js';
 import { NodeMemory } from '../../../src/core/replication/memory/node-memory.js';
+import { PartitionHistory } from '../../../src/core/replication/memory/reclaim-planner.js';
 import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/core/store/requests.js';
 import { STANDARD_LAYOUT } from '../../../src/core/store/segments/layout.js';
 import { SlabPool } from '../../../src/core/store/segments/slab-pool.js';
@@ -135,10 +136,9 @@ test('a node that is low on memory skips a partition that it is still taking ove
     { k: 2, m: 1, layout: STANDARD_LAYOUT },
   );
   expect(memory.isShort).toBe(true);
-  const maintenance = { relieve: () => false, relieveMembers: () => undefined, cleanForMembers: () => false };
   new MemoryReclaim({
     memory,
-    services: () => [{ primary, maintenance }],
+    partitions: () => [{ primary, history: new PartitionHistory(), mayChange: false, reclaim: () => false }],
     nowMs: () => 0,
     trimCaches: () => undefined,
     reportPressure: () => undefined,

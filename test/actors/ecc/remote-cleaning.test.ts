@@ -1,6 +1,5 @@
 /** Tests that no node evicts or refuses while cleaning, on any node, can free the memory. */
 import { afterEach, describe, expect, test } from 'vitest';
-import { RemoteCleaning } from '../../../src/actors/ecc/remote-cleaning.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { Prng } from '../../../src/base/prng.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
@@ -80,26 +79,4 @@ describe('three nodes with RS(2,1)', () => {
       expect(reads.filter(isHit)).toHaveLength(others.length);
     },
   );
-});
-
-describe('RemoteCleaning', () => {
-  test('waits for as long as the parity shrinks, and only if that can end the shortage', () => {
-    const memory = { cleanableParityBytes: 10 * MIB, parityBytes: 20 * MIB };
-    const cleaning = new RemoteCleaning(memory);
-    expect(cleaning.shouldAwait(11 * MIB, 0)).toBe(false);
-    for (const second of range(5)) {
-      expect(cleaning.shouldAwait(MIB, 1_000 * second)).toBe(true);
-      memory.parityBytes -= 4_096;
-    }
-  });
-
-  test('does not wait again for bytes that were not freed, but for new ones', () => {
-    const memory = { cleanableParityBytes: 10 * MIB, parityBytes: 20 * MIB };
-    const cleaning = new RemoteCleaning(memory);
-    expect([0, 1_000, 2_000].map((nowMs) => cleaning.shouldAwait(MIB, nowMs))).toEqual([true, true, false]);
-    cleaning.onShortageEnded();
-    expect(cleaning.shouldAwait(MIB, 3_000)).toBe(false);
-    memory.cleanableParityBytes += 2 * MIB;
-    expect(cleaning.shouldAwait(MIB, 4_000)).toBe(true);
-  });
 });

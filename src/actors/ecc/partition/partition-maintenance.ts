@@ -1,11 +1,19 @@
 /**
  * The background work of a partition's primary: expiry, eviction, cleaning, returning memory when idle, and reclaiming
- * memory for this node and for members that are short of it. PartitionService owns it, and all changes to the partition
- * go through that service.
+ * memory for this node and for members that are short of it. The planner chooses among those actions
+ * (core/replication/memory/reclaim-planner.ts). PartitionService owns this class, and makes all its changes.
  */
+import { assertNever } from '../../../base/assert.js';
 import { errorFields, type Logger } from '../../../base/log.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
 import type { PrimaryPartition } from '../../../core/replication/replica.js';
+import {
+  PartitionHistory,
+  planUpkeep,
+  type ReclaimAction,
+  runPlan,
+  type UpkeepAction,
+} from '../../../core/replication/memory/reclaim-planner.js';
 import type { Recompression } from '../../../core/store/compression/recompression.js';
 import type { PartitionClock } from '../../../core/store/log/log-clock.js';
 import {
@@ -16,7 +24,6 @@ import {
 } from '../../../core/store/reclaim/reclaim.js';
 import type { SegmentRebuilder } from '../../recovery/ports.js';
 import { PrimaryRecompression } from './primary-recompression.js';
-import { StripeCompaction } from './stripe-compaction.js';
 
 /**
  * The budget of one step of expiry, cleaning or eviction after a lowered memory limit. It takes about a millisecond.
@@ -24,10 +31,10 @@ import { StripeCompaction } from './stripe-compaction.js';
 const STEP_BYTES = 64 * 1024;
 /** How long cleaning waits for a reply from the members that it has asked for memory. */
 const REPLY_TIMEOUT_MS = 50;
-/** The interval at which members that are short of memory are polled while nothing is written. */
-const IDLE_REPORT_AGE_MS = 100;
-/** The pause after a search for something to clean has found nothing, since it visits every segment. */
-const SEARCH_PAUSE_MS = 50;
+/** The bytes that a step of upkeep moves, which takes about a millisecond. */
+const UPKEEP_BYTES = 256 * 1024;
+/** A partition's allowance of dead bytes is at most what it writes in about this time. */
+const RECENT_MS = 3_000;
 const FOR_MEMBERS: ReclaimOptions = { isLastResort: true, isForMembers: true };
 
 export interface PartitionMaintenanceDeps extends Omit<RemoteMaintenanceDeps, 'mayChange'> {
@@ -47,22 +54,19 @@ export interface PartitionMaintenanceDeps extends Omit<RemoteMaintenanceDeps, 'm
 }
 
 export class PartitionMaintenance {
+  readonly primary: PrimaryPartition;
+  readonly history = new PartitionHistory();
   private readonly deps: PartitionMaintenanceDeps;
   private readonly remote: RemoteMaintenance;
-  private readonly rest: IdleShrinker;
-  private readonly compaction: StripeCompaction;
   private readonly recompression: PrimaryRecompression;
   /** The number of bytes moved to free memory that have already been reported. */
   private reportedMoved = 0;
   private reportedEvicted = 0;
-  /** The last time that data was evicted for members that are full. Earlier reports do not reflect that eviction. */
-  private peerEvictionAtMs = Number.MIN_SAFE_INTEGER;
-  private nextSearchMs = -Infinity;
+  private steppedAtMs = Infinity;
 
   constructor(deps: PartitionMaintenanceDeps) {
     this.deps = deps;
-    this.rest = new IdleShrinker(deps.primary, deps.scheduler);
-    this.compaction = new StripeCompaction(deps);
+    this.primary = deps.primary;
     this.recompression = new PrimaryRecompression(deps);
     this.remote = new RemoteMaintenance({ ...deps, mayChange: () => this.mayChange });
   }
@@ -84,9 +88,8 @@ export class PartitionMaintenance {
     this.reportFreedMemory();
     this.remote.step();
     const isRecompressing = this.recompression.step();
-    if (this.rest.poll()) this.rest.onShrunk(this.deps.change(() => this.rest.shrink()).index);
-    const { store } = this.deps.primary;
-    this.compaction.step();
+    this.stepUpkeep();
+    const { store } = this.primary;
     if (store.hasCleaningDebt) this.deps.change(() => store.catchUp(STEP_BYTES));
     const nowMs = this.deps.clock.timeMs();
     if (this.deps.clock.maybeLogTime(nowMs)) this.deps.onChanged();
@@ -94,6 +97,33 @@ export class PartitionMaintenance {
       return isRecompressing || store.hasCleaningDebt;
     const hasChanged = this.deps.change(() => store.tick(nowMs, STEP_BYTES)).index > 0;
     return hasChanged || isRecompressing || store.hasCleaningDebt;
+  }
+
+  private stepUpkeep(): void {
+    const nowMs = this.deps.scheduler.nowMs();
+    this.primary.store.recentBytes /= 1 + Math.max(0, nowMs - this.steppedAtMs) / RECENT_MS;
+    this.steppedAtMs = nowMs;
+    runPlan(planUpkeep(this, nowMs), (action) => this.performUpkeep(action, nowMs));
+  }
+
+  private performUpkeep(action: UpkeepAction, nowMs: number): boolean {
+    const { store, memory } = this.primary;
+    const { cleaner } = store;
+    switch (action.type) {
+      case 'renew-dead-allowance':
+        // Cleaning costs little where little is written, so such a partition stays dense.
+        cleaner.toleratedDeadBytes = Math.min(store.recentBytes, memory.claimDeadBytes(nowMs));
+        return false;
+      case 'shrink':
+        return this.deps.change(() => cleaner.stepInOne(UPKEEP_BYTES) || cleaner.vacateOpen(UPKEEP_BYTES)).index > 0;
+      case 'compact':
+        return (
+          cleaner.needsCompaction(action.toleratedGaps) &&
+          this.deps.change(() => cleaner.compact(UPKEEP_BYTES)).index > 0
+        );
+      default:
+        return assertNever(action, 'upkeep action');
+    }
   }
 
   private reportFreedMemory(): void {
@@ -105,8 +135,38 @@ export class PartitionMaintenance {
     this.reportedEvicted = evicted;
   }
 
-  /** Frees memory with about `budgetBytes` of work. Returns false if nothing can be gained in this partition. */
-  relieve(budgetBytes: number, terms: ReclaimOptions = {}): boolean {
+  /** Performs an action with at most about `unitBytes` of work. Returns false if it can gain nothing here. */
+  reclaim(action: ReclaimAction, unitBytes: number): boolean {
+    const { memory } = this.primary;
+    const budgetBytes = unitBytes / 2;
+    switch (action) {
+      case 'clean':
+        return this.relieve(budgetBytes, { onlyCleans: true });
+      case 'evict':
+        return this.relieve(budgetBytes, {});
+      case 'evict-last-resort':
+        return this.relieve(budgetBytes, { isLastResort: true });
+      case 'evict-for-address-space': {
+        const hasFreed = this.relieve(unitBytes, { isLastResort: true, isForNumbers: true });
+        memory.addressSpace.onReclaim(hasFreed);
+        return hasFreed;
+      }
+      case 'clean-for-members': {
+        const { cleaner, limiter } = this.primary.store;
+        const deadShare = toleratedDeadShare(limiter.policy);
+        return this.deps.change(() => cleaner.shrink(budgetBytes, deadShare, COMPACTED_GAP_SHARE)).result;
+      }
+      case 'evict-for-members':
+        return this.evictForMembers(budgetBytes);
+      case 'poll-members':
+        if (memory.ask(memory.deniedBytes, this.deps.scheduler.nowMs())) this.deps.onChanged();
+        return false;
+      default:
+        return assertNever(action, 'reclaim action');
+    }
+  }
+
+  private relieve(budgetBytes: number, terms: ReclaimOptions): boolean {
     const { primary, clock } = this.deps;
     if (this.deps.hasEnded() || !primary.serving) return false;
     // The reclaimable memory is not known yet.
@@ -122,99 +182,14 @@ export class PartitionMaintenance {
     return memory.allowanceBytes < memory.deniedBytes && !memory.isKnownSince(nowMs - REPLY_TIMEOUT_MS);
   }
 
-  /**
-   * Cleans and compacts while a member is short of memory, under any policy, because that frees its parity. Returns
-   * whether there may be more to do after the next commit.
-   */
-  cleanForMembers(budgetBytes: number): boolean {
-    const { primary, scheduler } = this.deps;
-    const { memory } = primary;
-    if (!memory.isMemberShort || !this.mayChange) return false;
-    const nowMs = scheduler.nowMs();
-    if (nowMs < this.nextSearchMs) return false;
-    if (memory.isReleasing) return true;
-    const { cleaner, limiter } = primary.store;
-    const deadShare = toleratedDeadShare(limiter.policy);
-    if (this.deps.change(() => cleaner.shrink(budgetBytes, deadShare, COMPACTED_GAP_SHARE)).result) return true;
-    this.nextSearchMs = nowMs + SEARCH_PAUSE_MS;
-    return false;
-  }
-
-  /**
-   * Frees memory for members that are full and are not primaries themselves, a little after each of their memory
-   * reports. Called when members are short of memory.
-   */
-  relieveMembers(budgetBytes: number): void {
-    const { primary, scheduler, clock } = this.deps;
-    const { memory } = primary;
-    if (!this.mayChange || memory.isReleasing) return;
-    const nowMs = scheduler.nowMs();
-    const isKnown = memory.areNeedsKnownSince(this.peerEvictionAtMs);
-    if (memory.isReclaimRequested && isKnown) {
-      const { result } = this.deps.change(() => primary.store.reclaimStep(clock.timeMs(), budgetBytes, FOR_MEMBERS));
-      // With `lru`, an acting primary may have to wait until the other primaries leave the stripes that it shares.
-      const { limiter, partition } = primary.store;
-      const mayEvictLater = limiter.policy === 'lru' && partition.table.droppedCount > 0;
-      memory.onHelped(result || this.remote.relieve(true) || mayEvictLater);
-      if (memory.isReleasing) this.peerEvictionAtMs = nowMs;
-    }
-    // An idle partition would otherwise never learn of a member's shortage.
-    const isStale = !memory.areNeedsKnownSince(nowMs - IDLE_REPORT_AGE_MS);
-    if ((memory.isReclaimRequested || isStale) && memory.ask(memory.deniedBytes, nowMs)) this.deps.onChanged();
-  }
-}
-
-/** The time since the last change from another source after which the partition counts as idle. */
-const IDLE_MS = 500;
-/** A partition's allowance of dead bytes is at most what it writes in about this time. */
-const RECENT_MS = 3_000;
-/** The bytes moved per step, which takes about a millisecond. */
-const BUDGET_BYTES = 256 * 1024;
-
-/**
- * Returns memory from a partition that is no longer written to, since cleaning is otherwise driven by writes. It first
- * removes dead records, and then shrinks open segments that are much larger than their live data, for whose growth
- * every member reserves memory. It handles one segment at a time, because a release occupies space in every member's
- * log.
- */
-class IdleShrinker {
-  private readonly primary: PrimaryPartition;
-  private readonly scheduler: Scheduler;
-  private lastIndex = -1;
-  private polledAtMs = Infinity;
-  /** The time since which the partition has been idle, or Infinity if there is nothing to gain until it changes. */
-  private idleSinceMs = Infinity;
-
-  constructor(primary: PrimaryPartition, scheduler: Scheduler) {
-    this.primary = primary;
-    this.scheduler = scheduler;
-  }
-
-  /** Notes whether the partition is being written to, and returns whether to call `shrink`. Call it often. */
-  poll(): boolean {
-    const { lastIndex, memory, store } = this.primary;
-    const nowMs = this.scheduler.nowMs();
-    store.recentBytes /= 1 + Math.max(0, nowMs - this.polledAtMs) / RECENT_MS;
-    this.polledAtMs = nowMs;
-    if (lastIndex !== this.lastIndex) {
-      this.lastIndex = lastIndex;
-      this.idleSinceMs = nowMs;
-      // Cleaning costs little where little is written, so such a partition stays dense.
-      store.cleaner.toleratedDeadBytes = Math.min(store.recentBytes, memory.claimDeadBytes(nowMs));
-    }
-    return nowMs - this.idleSinceMs >= IDLE_MS && !memory.isReleasing;
-  }
-
-  /** Changes the partition if there is memory to gain. */
-  shrink(): void {
-    const { cleaner } = this.primary.store;
-    if (!cleaner.stepInOne(BUDGET_BYTES)) cleaner.vacateOpen(BUDGET_BYTES);
-  }
-
-  /** @param index The index of the change, or 0 if there was nothing to gain. */
-  onShrunk(index: number): void {
-    if (index === 0) this.idleSinceMs = Infinity;
-    else this.lastIndex = this.primary.lastIndex;
+  private evictForMembers(budgetBytes: number): boolean {
+    const { store, memory } = this.primary;
+    const { result } = this.deps.change(() => store.reclaimStep(this.deps.clock.timeMs(), budgetBytes, FOR_MEMBERS));
+    // With `lru`, an acting primary may have to wait until the other primaries leave the stripes that it shares.
+    const mayEvictLater = store.limiter.policy === 'lru' && store.partition.table.droppedCount > 0;
+    const isHelping = result || this.remote.relieve(true) || mayEvictLater;
+    memory.onHelped(isHelping);
+    return isHelping;
   }
 }
 

@@ -419,11 +419,6 @@ export class NodeMemory {
     return Math.max(0, missing, Math.min(toTarget, DESCENT_UNITS * this.unitBytes));
   }
 
-  /** Returns whether there will be enough memory once `releasingBytes` are freed. */
-  willSuffice(releasingBytes: number): boolean {
-    return releasingBytes >= this.missingBytes;
-  }
-
   /** Resets the reclamation state when no memory needs to be freed. */
   onShortageEnded(): void {
     this.canReclaim = true;

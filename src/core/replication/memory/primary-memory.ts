@@ -8,7 +8,7 @@
  * progress.
  *
  * A member may be full of parity and not be primary of anything that it could evict. With an eviction policy, the
- * primary then frees memory in its own partition even though its own node has enough (actors/ecc/local-groups.ts). As
+ * primary then frees memory in its own partition even though its own node has enough (reclaim-planner.ts). As
  * long as that gains anything, the member counts as relieving.
  */
 import type { EvictionPolicy } from '../../store/reclaim/eviction-policy.js';

@@ -16,9 +16,7 @@ test.each([
     vi.spyOn(store.limiter, 'frees').mockReturnValue(false);
     vi.spyOn(store.limiter, 'isShared').mockReturnValue(true);
     const onPeerReclaim = vi.spyOn(memory, 'onHelped');
-    memory.isReclaimRequested = true;
-    memory.heardAtMs = 0;
-    served.service.maintenance.relieveMembers(1_024);
+    served.service.maintenance.reclaim('evict-for-members', 2_048);
     expect(served.rebuilds).toEqual([]);
     expect(onPeerReclaim).toHaveBeenCalledExactlyOnceWith(expected);
   },

@@ -1,0 +1,112 @@
+import { expect, test } from 'vitest';
+import {
+  NodeHistory,
+  PartitionHistory,
+  planReclaim,
+  planUpkeep,
+  runPlan,
+} from '../../../../src/core/replication/memory/reclaim-planner.js';
+import type { EvictionPolicy } from '../../../../src/core/store/reclaim/eviction-policy.js';
+
+const MIB = 1024 ** 2;
+
+function partitionOf({ coldestAt = 0, deadMib = 0, releasingBytes = 0, isMemberFull = false } = {}) {
+  const table = { writtenBytes: 100 * MIB, liveBytes: (100 - deadMib) * MIB, opened: 0 };
+  const store = { coldestAt, limiter: { isAmple: true }, partition: { table } };
+  const memory = {
+    addressSpace: { isShort: false },
+    isReleasing: releasingBytes > 0,
+    releasingBytes,
+    isMemberShort: isMemberFull,
+    isReclaimRequested: isMemberFull,
+    mayGetReclaimRequest: isMemberFull,
+    areNeedsKnownSince: () => true,
+  };
+  return { history: new PartitionHistory(), mayChange: true, primary: { serving: true, lastIndex: 0, store, memory } };
+}
+
+class ShortNode {
+  readonly rules: { policy: EvictionPolicy } = { policy: 'lru' };
+  readonly unitBytes = MIB / 4;
+  isShort = true;
+  missingBytes = MIB;
+  parityBytes = 20 * MIB;
+  cleanableParityBytes = 0;
+  private readonly history = new NodeHistory();
+
+  /** Returns the actions in partitions, followed by the verdict. */
+  plan(nowMs: number, partitions = [partitionOf()], gains = true): string {
+    const actions: string[] = [];
+    const verdict = runPlan(planReclaim(this, partitions, this.history, nowMs), (action) => {
+      if ('partition' in action) actions.push(action.type);
+      return gains;
+    });
+    return [...actions, verdict].join(' ');
+  }
+}
+
+test('only the coldest partitions evict', () => {
+  expect(new ShortNode().plan(0, [partitionOf({ coldestAt: 100 }), partitionOf()])).toBe('clean evict freeing');
+});
+
+test('nothing is started while pending releases will suffice', () => {
+  expect(new ShortNode().plan(0, [partitionOf({ releasingBytes: MIB })])).toBe('unchanged');
+});
+
+test.each([
+  ['lru', 10, 'evict'],
+  ['lru', 20, 'clean'],
+  ['noeviction', 10, 'clean'],
+] as const)('with %s and %i percent of dead bytes, the action is to %s', (policy, deadMib, action) => {
+  const node = new ShortNode();
+  node.rules.policy = policy;
+  expect(node.plan(0, [partitionOf({ deadMib })])).toBe(`${action} freeing`);
+});
+
+test('a node that gains nothing asks the largest groups, and then all', () => {
+  const node = new ShortNode();
+  expect(node.plan(0, undefined, false)).toBe('evict evict-last-resort ask-largest-to-evict');
+  expect(node.plan(500, undefined, false)).toBe('evict evict-last-resort ask-all-to-evict');
+});
+
+test('a node waits for its peers to clean while its parity shrinks, and only if that can end the shortage', () => {
+  const node = Object.assign(new ShortNode(), { cleanableParityBytes: 10 * MIB, missingBytes: 11 * MIB });
+  expect(node.plan(0)).toBe('evict freeing');
+  node.missingBytes = MIB;
+  for (let second = 0; second < 5; second++) {
+    expect(node.plan(1_000 * second)).toBe('ask-peers-to-clean');
+    node.parityBytes -= 4_096;
+  }
+});
+
+test('a node does not wait again for bytes that were not freed, but for new ones', () => {
+  const node = Object.assign(new ShortNode(), { cleanableParityBytes: 10 * MIB });
+  const waits = (nowMs: number): boolean => node.plan(nowMs) === 'ask-peers-to-clean';
+  expect([0, 1_000, 2_000].map(waits)).toEqual([true, true, false]);
+  node.isShort = false;
+  expect(node.plan(2_500)).toBe('enough');
+  node.isShort = true;
+  expect(waits(3_000)).toBe(false);
+  node.cleanableParityBytes += 2 * MIB;
+  expect(waits(4_000)).toBe(true);
+});
+
+test('a node with enough memory cleans for a full member before it evicts', () => {
+  const node = Object.assign(new ShortNode(), { isShort: false });
+  expect(node.plan(0, [partitionOf({ isMemberFull: true })], false)).toBe(
+    'clean-for-members evict-for-members poll-members enough',
+  );
+});
+
+test('an idle partition shrinks until that gains nothing, and later compacts', () => {
+  const partition = partitionOf();
+  const actionsAt = (nowMs: number): string[] => {
+    const actions: string[] = [];
+    runPlan(planUpkeep(partition, nowMs), ({ type }) => {
+      actions.push(type);
+      return false;
+    });
+    return actions;
+  };
+  expect([0, 100, 500, 600, 3_000].map(actionsAt)).toEqual([['renew-dead-allowance'], [], ['shrink'], [], ['compact']]);
+});
