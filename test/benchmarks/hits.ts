@@ -13,6 +13,10 @@
  *   --exponent=0.99                   of the Zipf distribution, above 0 and below 1
  *   --valkey=PROGRAM                  by default valkey-server from PATH; "none" measures dcache alone
  *   --program=FILE                    the bin/dcache of another build
+ *   --trace=FILE                      replays a file with one key per line, which may be compressed with gzip, instead of Zipf reads
+ *
+ * A trace starts on caches that are full of other keys, and all its reads are measured. The defaults are then --shapes=20+4000,
+ * --max-memory=32mb and the whole file.
  */
 import { resolve } from 'node:path';
 import { versionOf } from '../../src/bench/rivals/rival.js';
@@ -23,22 +27,45 @@ import { plainTable } from '../../src/cli/tables/tables.js';
 import { parseBytes } from '../../src/node/config/option-checks.js';
 import { KEY_DIGITS } from './hits/filling-client.js';
 import { measureShape, type Plan } from './hits/measure.js';
+import { readTraceFile, type TraceFile } from './hits/trace-file.js';
 import { runBenchmark } from './redis/generator.js';
-import { parseFlags } from './shared/command-line.js';
+import { parseFlags, print, refuse } from './shared/command-line.js';
 
 const MIB = 2 ** 20;
 const HEAD = ['Key + value', 'Cache', 'Resident MiB', 'Keys held', 'Miss ratio', 'Reads per key held'];
 
-function readPlans(): Plan[] {
-  const flags = parseFlags({
-    shapes: '20+273,44+1030,67+2439',
-    'max-memory': '192mb',
-    reads: '3000000',
-    'key-space': '8',
-    exponent: '0.99',
+const DEFAULTS = {
+  zipf: { shapes: '20+273,44+1030,67+2439', maxMemory: '192mb', reads: '3000000' },
+  trace: { shapes: '20+4000', maxMemory: '32mb', reads: '9999999999' },
+} as const;
+
+interface Options {
+  readonly plans: readonly Plan[];
+  readonly tracePath: string | undefined;
+}
+
+function readOptions(): Options {
+  const given = parseFlags({
+    shapes: undefined,
+    'max-memory': undefined,
+    reads: undefined,
+    'key-space': undefined,
+    exponent: undefined,
     valkey: 'valkey-server',
     program: undefined,
+    trace: undefined,
   });
+  if (given.trace !== undefined && (given['key-space'] ?? given.exponent) !== undefined)
+    throw new RangeError('--key-space and --exponent describe Zipf reads; omit them with --trace');
+  const defaults = DEFAULTS[given.trace === undefined ? 'zipf' : 'trace'];
+  const flags = {
+    ...given,
+    shapes: given.shapes ?? defaults.shapes,
+    'max-memory': given['max-memory'] ?? defaults.maxMemory,
+    reads: given.reads ?? defaults.reads,
+    'key-space': given['key-space'] ?? '8',
+    exponent: given.exponent ?? '0.99',
+  };
   const between = (flag: 'reads' | 'key-space' | 'exponent', above: number, below: number): number => {
     const value = Number(flags[flag]);
     if (value > above && value < below) return value;
@@ -50,7 +77,7 @@ function readPlans(): Plan[] {
   const valkey = flags.valkey === 'none' ? undefined : flags.valkey;
   const common = {
     maxMemoryBytes,
-    reads: between('reads', 0, 1e10),
+    reads: Math.ceil(between('reads', 0, 1e10)),
     keySpace: between('key-space', 2, 100),
     exponent: between('exponent', 0, 1),
     valkey,
@@ -59,7 +86,15 @@ function readPlans(): Plan[] {
   const plans = flags.shapes.split(',').map((shape) => ({ ...common, size: parseShape(shape) }));
   if (valkey !== undefined && versionOf(valkey) === undefined)
     throw new RangeError(`${valkey} cannot be run; name the server with --valkey=PROGRAM, or pass --valkey=none`);
-  return plans;
+  // npm runs scripts in the package's root, and names the caller's directory in INIT_CWD.
+  const tracePath = flags.trace === undefined ? undefined : resolve(process.env['INIT_CWD'] ?? '', flags.trace);
+  return { plans, tracePath };
+}
+
+function loadTrace(path: string, maxReads: number | undefined): Promise<TraceFile> {
+  return readTraceFile(path, maxReads).catch((error: unknown) =>
+    refuse(`the trace ${path} cannot be replayed: ${error instanceof Error ? error.message : String(error)}`),
+  );
 }
 
 function parseShape(shape: string): EntrySize {
@@ -68,14 +103,17 @@ function parseShape(shape: string): EntrySize {
   throw new RangeError(`--shapes has "${shape}"; a shape is KEY+VALUE in bytes, with a key of at least ${KEY_DIGITS}`);
 }
 
-async function main(plans: readonly Plan[]): Promise<void> {
+async function main({ plans, tracePath }: Options): Promise<void> {
   const formatInteger = (amount: number): string => Math.round(amount).toLocaleString('en-US');
+  const trace = tracePath === undefined ? undefined : await loadTrace(tracePath, plans[0]?.reads);
+  if (trace !== undefined) print(`${formatInteger(trace.reads)} reads of ${formatInteger(trace.distinctKeys)} keys`);
   const body: string[][] = [];
   for (const plan of plans) {
     const shape = `${plan.size.keyBytes} + ${formatInteger(plan.size.valueBytes)}`;
-    const print = (line: string): void =>
-      void process.stderr.write(`${formatInteger(process.uptime())} s, ${shape}: ${line}\n`);
-    const rows = await untilStopped((signal) => measureShape(plan, print, signal));
+    const report = (line: string): void => print(`${formatInteger(process.uptime())} s, ${shape}: ${line}`);
+    const rows = await untilStopped((signal) => measureShape({ ...plan, trace }, report, signal));
+    if (trace !== undefined && rows.every(({ keys }) => keys >= trace.distinctKeys))
+      report('all keys of the trace fit; lower --max-memory or enlarge --shapes to compare eviction');
     for (const { system, residentBytes, keys, missRatio } of rows) {
       const misses = `${(100 * missRatio).toFixed(2)}%`;
       body.push([
@@ -84,7 +122,7 @@ async function main(plans: readonly Plan[]): Promise<void> {
         formatInteger(residentBytes / MIB),
         formatInteger(keys),
         misses,
-        (plan.reads / keys).toFixed(1),
+        ((trace ?? plan).reads / keys).toFixed(1),
       ]);
     }
   }
@@ -94,4 +132,4 @@ async function main(plans: readonly Plan[]): Promise<void> {
   process.stdout.write(`${plainTable(HEAD, body)}\n${cpus} cores (${cpuModel}), Node ${node}${baseline}.\n`);
 }
 
-await runBenchmark(readPlans, main);
+await runBenchmark(readOptions, main);

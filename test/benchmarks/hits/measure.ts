@@ -4,10 +4,8 @@ import type { EntrySize } from '../../../src/bench/workload/entries.js';
 import { RS_3_2 } from '../ecc/shapes.js';
 import { type Cache, startDcache, startValkey } from './caches.js';
 import { ROUND_KEYS } from './filling-client.js';
-import { Trace } from './trace.js';
+import { type Workload, ZipfTrace } from './trace.js';
 
-/** The last part of the reads, which is measured. The rest is warm-up. */
-const MEASURED_SHARE = 1 / 4;
 const SAMPLES = 20;
 /**
  * Valkey's LRU clock counts whole seconds. In one second it gets at most this many reads for each key that it holds, so that an unused key stays
@@ -24,6 +22,8 @@ export interface Plan {
   readonly keySpace: number;
   readonly exponent: number;
   readonly reads: number;
+  /** Replaces the Zipf reads, which the three fields above describe. */
+  readonly trace?: Workload | undefined;
   /** Undefined: dcache is measured alone. */
   readonly valkey: string | undefined;
   readonly program: string | undefined;
@@ -49,12 +49,12 @@ interface Limit {
 export async function measureShape(plan: Plan, print: (line: string) => void, signal: AbortSignal): Promise<Row[]> {
   const { size, valkey } = plan;
   const maxKeys = Math.ceil((RS_3_2.k * plan.maxMemoryBytes) / (size.keyBytes + size.valueBytes));
-  const trace = new Trace(Math.ceil(maxKeys * plan.keySpace), plan.exponent);
+  const trace = plan.trace ?? new ZipfTrace(Math.ceil(maxKeys * plan.keySpace), plan.exponent, plan.reads);
   print('dcache');
   const dcache = await using(startDcache(size, plan.maxMemoryBytes, plan.program), async (cache) => {
     await prefill(cache, trace.recentKeys(maxKeys), signal);
     print('dcache is full');
-    return replay(cache, trace, plan.reads, Infinity, signal);
+    return replay(cache, trace, Infinity, signal);
   });
   const rows: Row[] = [{ system: 'dcache lru', ...dcache }];
   if (valkey === undefined) return rows;
@@ -66,7 +66,7 @@ export async function measureShape(plan: Plan, print: (line: string) => void, si
       const flags = ['--maxmemory', String(maxMemoryBytes), '--maxmemory-policy', policy];
       const result = await using(startValkey(size, valkey, flags, signal), async (cache) => {
         await prefill(cache, trace.recentKeys(keys), signal);
-        return replay(cache, trace, plan.reads, keys * READS_PER_KEY_AND_SECOND, signal);
+        return replay(cache, trace, keys * READS_PER_KEY_AND_SECOND, signal);
       });
       return { system: `Valkey ${policy}, ${name}`, ...result };
     }),
@@ -107,26 +107,23 @@ async function prefill({ client }: Cache, keys: Int32Array, signal: AbortSignal)
   }
 }
 
-async function replay(
-  cache: Cache,
-  trace: Trace,
-  reads: number,
-  maxReadsPerSecond: number,
-  signal: AbortSignal,
-): Promise<Result> {
+async function replay(cache: Cache, trace: Workload, maxReadsPerSecond: number, signal: AbortSignal): Promise<Result> {
   const next = trace.requests();
-  const rounds = Math.ceil(reads / ROUND_KEYS);
-  const measuredRounds = Math.ceil(rounds * MEASURED_SHARE);
+  const { reads, roundKeys, measuredShare } = trace;
+  const rounds = Math.ceil(reads / roundKeys);
+  const measuredRounds = Math.ceil(rounds * measuredShare);
   const roundsPerSample = Math.ceil(measuredRounds / SAMPLES);
-  const sums = { misses: 0, keys: 0, residentBytes: 0, samples: 0 };
+  const sums = { reads: 0, misses: 0, keys: 0, residentBytes: 0, samples: 0 };
   const startMs = performance.now();
   for (let round = 0; round < rounds; round++) {
     signal.throwIfAborted();
-    const aheadMs = startMs + (1000 * round * ROUND_KEYS) / maxReadsPerSecond - performance.now();
+    const aheadMs = startMs + (1000 * round * roundKeys) / maxReadsPerSecond - performance.now();
     if (aheadMs > 0) await pause(aheadMs, signal);
-    const misses = await cache.client.read(Array.from({ length: ROUND_KEYS }, next));
+    const length = Math.min(roundKeys, reads - round * roundKeys);
+    const misses = await cache.client.read(Array.from({ length }, next));
     const roundsLeft = rounds - 1 - round;
     if (roundsLeft >= measuredRounds) continue;
+    sums.reads += length;
     sums.misses += misses;
     if (roundsLeft % roundsPerSample !== 0) continue;
     sums.keys += await cache.admin.dbsize();
@@ -136,6 +133,6 @@ async function replay(
   return {
     residentBytes: sums.residentBytes / sums.samples,
     keys: sums.keys / sums.samples,
-    missRatio: sums.misses / (measuredRounds * ROUND_KEYS),
+    missRatio: sums.misses / sums.reads,
   };
 }

@@ -4,21 +4,37 @@
  */
 import { Prng } from '../../../src/base/prng.js';
 import { unitInterval, ZipfianRanks } from '../../../src/bench/workload/key-chooser.js';
+import { ROUND_KEYS } from './filling-client.js';
 
 const PAST_SEED = 1;
 const REQUEST_SEED = 2;
 
-export class Trace {
+export interface Workload {
+  readonly reads: number;
+  /** The number of reads that are sent together, at most `ROUND_KEYS`. */
+  readonly roundKeys: number;
+  /** The last part of the reads, which is measured. The rest is warm-up. */
+  readonly measuredShare: number;
+  /** Starts the requests from their beginning. */
+  requests(): () => number;
+  /** Returns what a cache of `count` keys holds before the first request, the least recently used key first. */
+  recentKeys(count: number): Int32Array;
+}
+
+export class ZipfTrace implements Workload {
+  readonly reads: number;
+  readonly roundKeys = ROUND_KEYS;
+  readonly measuredShare = 1 / 4;
   private readonly keys: number;
   private readonly ranks: ZipfianRanks;
 
   /** @param keys how many different keys exist */
-  constructor(keys: number, exponent: number) {
+  constructor(keys: number, exponent: number, reads: number) {
+    this.reads = reads;
     this.keys = keys;
     this.ranks = new ZipfianRanks(exponent);
   }
 
-  /** Starts the requests from their beginning. */
   requests(): () => number {
     return this.sequence(REQUEST_SEED);
   }
