@@ -145,6 +145,8 @@ export const FEATURE_VERSIONS = {
 
   /** Every primary gives the values within a transaction their own versions (store/step-versions.ts). */
   stepVersions: 13,
+  /** Members report the surplus of their memory grants, and primaries return it (I110). */
+  grantReturns: 13,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

@@ -358,16 +358,18 @@ export class LocalGroups {
     const nowMs = this.deps.scheduler.nowMs();
     for (const group of active) group.maybeMarkIdle(nowMs);
     this.reclaim.step();
-    this.maybeReportHeadroom();
+    this.maybeReportMemory();
     for (const service of this.services) service.onProgress();
     this.migrations.tick();
     if (!this.stopped) this.scrubber.tick();
   }
 
-  private maybeReportHeadroom(): void {
+  private maybeReportMemory(): void {
     const { memory } = this.deps.spec;
-    const lacksHeadroom = !memory.hasHeadroom && featuresOf(this.groupDeps.clusterVersion()).headroomReports;
-    if (lacksHeadroom === memory.reportsNoHeadroom) return;
+    const { headroomReports, grantReturns } = featuresOf(this.groupDeps.clusterVersion());
+    const lacksHeadroom = !memory.hasHeadroom && headroomReports;
+    const mayHaveSurplus = memory.adjustGrants(grantReturns);
+    if (lacksHeadroom === memory.reportsNoHeadroom && !mayHaveSurplus) return;
     memory.reportsNoHeadroom = lacksHeadroom;
     for (const { replica } of this.groups.values()) replica.maybeReportPressure();
   }

@@ -42,6 +42,15 @@ export interface Append extends PartitionName {
   readonly askedBytes: number;
   /** The durable index (see PartitionLog), sent only to a peer that has reported its flushed index. */
   readonly durableIndex?: number | undefined;
+  /** Sent only to a peer that has reported a surplus. */
+  readonly grantReturn?: GrantReturn | undefined;
+}
+
+/** Gives back the unused part of a memory grant (I110). */
+export interface GrantReturn {
+  readonly serial: number;
+  /** What the entries after those of this Append may still cost. */
+  readonly keptBytes: number;
 }
 
 export interface AppendReply extends PartitionName {
@@ -63,6 +72,10 @@ export interface AppendReply extends PartitionName {
    * The memory granted to this partition: what the entries after `index` may cost the replying node (`MemoryGrant`).
    */
   readonly freeBytes: number;
+  /** The part of the grant that the node wants back, if any (I110). It is sent from cluster version 13 on. */
+  readonly surplusBytes?: number | undefined;
+  /** The serial of the last `GrantReturn` that the node has accepted, if any. */
+  readonly returnSerial?: number | undefined;
   /** The replying node's memory pressure. */
   readonly pressure: Pressure;
   /** Set if the node has no headroom for background work (I79). It is sent from cluster version 11 on. */

@@ -1,9 +1,9 @@
 /** Tracks a partition's other members on its primary: the progress of each, and what to send to them. */
 import { LIMITS } from '../../base/limits.js';
 import type { GroupMember, PartitionName } from '../cluster/map/cluster-map.js';
+import { HeldGrant } from './memory/grants.js';
 import type { Pressure } from './memory/node-memory.js';
 import type { GroupPort, LogEntry } from './messages.js';
-import type { PartitionLog } from './partition-log.js';
 import type { PartitionState } from './partition-state.js';
 import type { TransferStream } from './resync/transfer-stream.js';
 
@@ -125,6 +125,7 @@ export class AppendSender {
       entries,
       askedBytes,
       durableIndex: peer.hasJournal ? peer.reportedDurable : undefined,
+      grantReturn: peer.grant.pendingReturn(this.state.log, prevIndex + entries.length),
     });
     peer.onSent(prevIndex + entries.length, commitIndex, nowMs);
   }
@@ -177,8 +178,7 @@ export class PeerProgress {
   lastSentMs = -Infinity;
   /** When the oldest unacknowledged Append was sent, or undefined if all are acknowledged. */
   unacknowledgedSinceMs: number | undefined;
-  /** The cumulative log cost up to which the peer has granted memory. */
-  private grantedThrough = 0;
+  readonly grant = new HeldGrant();
   /** Its last reported memory pressure, received at `heardAtMs`. */
   pressure: Pressure = 'none';
   hasHeadroom = true;
@@ -210,27 +210,10 @@ export class PeerProgress {
     return this.unacknowledgedSinceMs !== undefined || this.flushed < this.matched;
   }
 
-  /** Returns the memory that it has granted for entries after the last one of `log`. */
-  grantedBytes(log: PartitionLog): number {
-    if (this.grantedThrough >= Number.MAX_SAFE_INTEGER) return Infinity;
-    return this.grantedThrough - log.costAt(log.lastIndex);
-  }
-
   /** Drops its grant, and asks for a new one. */
   revokeGrant(): void {
-    this.grantedThrough = 0;
+    this.grant.revoke();
     this.needsAppend = true;
-  }
-
-  /**
-   * Records that it has granted `freeBytes` for the entries after `index`.
-   * @param mayShrink Whether a memory limit has been lowered, which the peer may learn later than this node.
-   */
-  onGranted(log: PartitionLog, index: number, freeBytes: number, mayShrink = false): void {
-    // A late reply for a dropped index is older than what the peer has reported since.
-    if (index < log.firstIndex - 1) return;
-    if (mayShrink || this.grantedThrough >= Number.MAX_SAFE_INTEGER) this.grantedThrough = 0;
-    this.grantedThrough = Math.max(this.grantedThrough, log.costAt(index) + freeBytes);
   }
 
   /** Starts a learner's progress from the state at `index`, where its stream begins. */

@@ -479,7 +479,7 @@ export class Primary {
         if (reply.index > this.deps.state.log.lastIndex) return;
         peer.applied = Math.max(peer.applied, reply.appliedIndex);
         peer.onMatched(reply.index, nowMs, reply.flushedIndex);
-        peer.onGranted(this.deps.state.log, reply.index, reply.freeBytes, this.memory.mayGrantsShrink);
+        peer.grant.onReply(this.deps.state.log, reply, this.memory.mayGrantsShrink);
         peer.pressure = reply.pressure;
         peer.hasHeadroom = reply.lacksHeadroom !== true;
         peer.heardAtMs = nowMs;

@@ -20,6 +20,7 @@ import { segmentCharge } from '../store/segments/segment.js';
 import { decodeHeader } from './codecs/entry-codec.js';
 import { digestOfListings } from './codecs/transfer-codec.js';
 import type { GroupJournal } from './group-journal.js';
+import { MemoryGrant } from './memory/grants.js';
 import type { NodeMemory, Pressure } from './memory/node-memory.js';
 import type {
   Append,
@@ -90,6 +91,7 @@ export class Receiver {
   /** The pressure in the last reply. */
   private reportedPressure: Pressure = 'none';
   private reportedLackOfHeadroom = false;
+  private reportedSurplusBytes = 0;
   /** The highest commit index received while applying was suspended. */
   private reportedCommit = 0;
   private readonly grant: MemoryGrant;
@@ -210,6 +212,7 @@ export class Receiver {
     }
     appendEntries(current.log, append, current.appliedIndex);
     const matched = append.prevIndex + append.entries.length;
+    if (append.grantReturn !== undefined) this.grant.onReturn(current.log, matched, append.grantReturn);
     if (this.phase === 'undecided') this.hold(current, Math.min(append.commitIndex, matched));
     else this.applyThrough(current, Math.min(append.commitIndex, matched));
     const { log } = current;
@@ -234,12 +237,16 @@ export class Receiver {
     this.deps.port.send(withheld.to, withheld.answer);
   }
 
-  /** Reports a changed memory pressure. Without writes there are no acknowledgements that would carry it. */
+  /** Reports a changed pressure or surplus. Without writes there are no acknowledgements that would carry it. */
   maybeReportPressure(): void {
     const { current, matched } = this;
     const { primary } = this.configuration;
     if (current === undefined || primary === undefined || matched < 0 || this.isBroken) return;
-    if (this.pressure !== this.reportedPressure || this.deps.memory.reportsNoHeadroom !== this.reportedLackOfHeadroom)
+    if (
+      this.pressure !== this.reportedPressure ||
+      this.deps.memory.reportsNoHeadroom !== this.reportedLackOfHeadroom ||
+      this.grant.surplusBytes(current.log) !== this.reportedSurplusBytes
+    )
       this.acknowledge(primary, Math.min(matched, current.log.ackableIndex));
   }
 
@@ -385,6 +392,7 @@ export class Receiver {
     const isGranted = status === 'matched' && current !== undefined;
     const freeBytes = isGranted ? this.grant.renew(current.log, index, this.requestedBytes) : 0;
     if (isGranted) this.requestedBytes = 0;
+    this.reportedSurplusBytes = isGranted ? this.grant.surplusBytes(current.log) : 0;
     const journal = current?.log.journal;
     const { group, position } = name;
     const { pressure } = this;
@@ -404,6 +412,8 @@ export class Receiver {
       pressure,
       lacksHeadroom: lacksHeadroom || undefined,
       flushedIndex: isGranted && journal?.reportsFlushes === true ? Math.min(index, journal.flushedIndex) : undefined,
+      returnSerial: this.grant.returnSerial || undefined,
+      surplusBytes: this.reportedSurplusBytes || undefined,
     });
   }
 
@@ -444,49 +454,5 @@ function appendEntries(log: PartitionLog, { entries }: Append, appliedIndex: num
     }
     log.appendCopies(entries.slice(i));
     return;
-  }
-}
-
-/**
- * The memory that a partition's member has granted to its primary, which may send entries of that cost without asking
- * (entry-codec.ts). A grant is a point on the log's cumulative cost scale, reported relative to an acknowledged index.
- * It is never revoked during its epoch, because the primary may be using it at that moment. In a new epoch, another
- * primary may resend entries that the previous one was granted memory for but did not deliver to every member. A grant
- * therefore outlives its epoch until it is renewed, and may shrink only then.
- */
-class MemoryGrant {
-  private readonly memory: NodeMemory;
-  /** The cumulative log cost up to which entries may be sent. */
-  private limit = 0;
-  private mayShrink = true;
-  /** `NodeMemory.lowerings` at the last renewal. A grant from a higher limit could fill the node by itself. */
-  private limitReductions = 0;
-
-  constructor(memory: NodeMemory) {
-    this.memory = memory;
-  }
-
-  /** Returns the unused part of the grant. */
-  outstanding(log: PartitionLog): number {
-    if (this.limitReductions !== this.memory.limitReductions) return 0;
-    return Math.max(0, this.limit - log.costAt(log.lastIndex));
-  }
-
-  onNewEpoch(): void {
-    this.mayShrink = true;
-  }
-
-  /**
-   * Renews the grant and returns what the entries after `index` may cost.
-   * @param requestedBytes The amount that the primary needs in one piece, if that exceeds its usual grant.
-   */
-  renew(log: PartitionLog, index: number, requestedBytes: number): number {
-    if (!this.memory.isLimited) return Number.MAX_SAFE_INTEGER;
-    const outstanding = this.outstanding(log);
-    const granted = this.memory.grantableBytes(requestedBytes, outstanding);
-    this.limit = log.costAt(log.lastIndex) + (this.mayShrink ? granted : Math.max(granted, outstanding));
-    this.mayShrink = false;
-    this.limitReductions = this.memory.limitReductions;
-    return Math.max(0, Math.floor(this.limit - log.costAt(index)));
   }
 }

@@ -111,6 +111,8 @@ export interface PartitionMemory {
    * was sent now.
    */
   ask(bytes: number, nowMs: number): boolean;
+  /** Gives unused grants back to the members, and returns whether there is something to send. */
+  maybeReturnGrants(nowMs: number): boolean;
 }
 
 /** This node's part in one group. */

@@ -6,6 +6,7 @@ import { COMPRESSION_SCENARIOS } from './compression-scenarios.js';
 import type { Scenario } from './director.js';
 import { EVICTION_SCENARIOS } from './eviction-scenarios.js';
 import { EXACTLY_ONCE_SCENARIOS } from './exactly-once-scenarios.js';
+import { GRANT_SCENARIOS } from './grant-scenarios.js';
 import { GRAY_SCENARIOS } from './gray-scenarios.js';
 import { LEASE_SCENARIOS } from './lease-scenarios.js';
 import { LINK_SCENARIOS } from './link-scenarios.js';
@@ -45,6 +46,7 @@ export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
     ...SAVED_COPY_SCENARIOS,
     ...BACKUP_SCENARIOS,
     ...EVICTION_SCENARIOS,
+    ...GRANT_SCENARIOS,
     ...SETTING_SCENARIOS,
     ...COMPRESSION_SCENARIOS,
     ...VOTER_SCENARIOS,

@@ -10,6 +10,7 @@ import { JOURNAL_MUTATIONS } from './journal-mutations.mjs';
 import { LINK_MUTATIONS } from './link-mutations.mjs';
 import { MEMORY_MUTATIONS } from './memory-mutations.mjs';
 import { NEAR_MUTATIONS } from './near-mutations.mjs';
+import { GRANT_MUTATIONS } from './grant-mutations.mjs';
 import { GRAY_MUTATIONS } from './gray-mutations.mjs';
 import { OVERLOAD_MUTATIONS } from './overload-mutations.mjs';
 import { RANGE_MUTATIONS } from './range-mutations.mjs';
@@ -586,6 +587,7 @@ export const ECC_MUTATIONS = [
   ...BACKUP_MUTATIONS,
   ...RETAINED_MUTATIONS,
   ...SETTING_MUTATIONS,
+  ...GRANT_MUTATIONS,
   ...VOTER_MUTATIONS,
   ...JOURNAL_MUTATIONS,
   ...RESHAPE_MUTATIONS,

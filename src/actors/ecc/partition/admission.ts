@@ -122,7 +122,7 @@ export class Admission {
     this.reserveUsedBytes = Math.max(0, this.reserveUsedBytes + growthBytes);
   }
 
-  /** Grants are never returned, so a write that is about to be refused asks only for fresh reports. */
+  /** A write that is about to be refused asks only for fresh reports, since its grant would tie up the slack. */
   private ask({ bytes, grows }: WriteCost, firstWaitAtMs: number, nowMs: number): void {
     const { memory, store } = this.deps.primary;
     const hasStayedFull = memory.pressure === 'full' && this.lastNotFullAtMs < firstWaitAtMs;

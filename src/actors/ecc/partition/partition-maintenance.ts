@@ -104,6 +104,7 @@ export class PartitionMaintenance {
     this.primary.store.recentBytes /= 1 + Math.max(0, nowMs - this.steppedAtMs) / RECENT_MS;
     this.steppedAtMs = nowMs;
     runPlan(planUpkeep(this, nowMs), (action) => this.performUpkeep(action, nowMs));
+    if (this.primary.memory.maybeReturnGrants(nowMs)) this.deps.onChanged();
   }
 
   private performUpkeep(action: UpkeepAction, nowMs: number): boolean {

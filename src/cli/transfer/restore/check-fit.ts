@@ -136,7 +136,7 @@ function demands(
     const shape = { k, m, layout: STANDARD_LAYOUT, shardCounts };
     const grantedBytes = k * parity * defaultGrantBytes(capBytes, shape);
     const freeBytes = Math.max(
-      (1 - slackShareOf(node)) * slackBytes(capBytes, shape),
+      (1 - slackShareOf(node)) * slackBytes(capBytes, shape, mayEvict(node)),
       ENTRY_COST * (data.largestEntryBytes ?? 0),
     );
     const bytes = needs.get(nodeId) ?? 0;

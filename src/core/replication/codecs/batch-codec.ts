@@ -3,8 +3,8 @@
  * for all partitions form one message, and so do its replies (I33).
  *
  *   batch   := count (message | appends | answers)...      (count: the number of message-codec.ts messages plus parts)
- *   appends := 27 parts (marks group position epoch prevIndex commitIndex [rare] [durableIndex] entries ([epoch] bytes)...)...
- *   answers := 28 parts (marks group position epoch index appliedIndex [rare] [flushedIndex] [freeBytes])...
+ *   appends := 27 parts (marks group position epoch prevIndex commitIndex [rare] [durableIndex] [return] entries ([epoch] bytes)...)...
+ *   answers := 28 parts (marks group position epoch index appliedIndex [rare] [flushedIndex] [freeBytes] [surplus])...
  *
  * A part is decoded as the standalone Append or reply that it stands for. Its marks indicate which of the bracketed
  * fields are present; in steady-state replication few are.
@@ -32,6 +32,8 @@ const WITH_DISK = 2;
 /** Marks a reply from a node with a memory limit, whose memory grant is finite. */
 const LIMITED = 4;
 const NO_HEADROOM = 8;
+/** Marks the fields of I110: serial and keptBytes in an Append, and returnSerial and surplusBytes in a reply. */
+const WITH_RETURN = 16;
 
 /** @param joinsPartitions Whether every node of the cluster can read `appends` and `answers`. */
 export function encodeMessageBatch(
@@ -80,13 +82,15 @@ export function decodeMessageBatch(reader: ByteReader): readonly DataMessage[] {
 }
 
 function writeAppend(writer: ByteWriter, append: Append): void {
-  const { epoch, prevIndex, entries, durableIndex } = append;
+  const { epoch, prevIndex, entries, durableIndex, grantReturn } = append;
   let isExtended = append.joinIndex > 0 || append.askedBytes > 0 || append.prevEpoch !== epoch;
   for (const entry of entries) isExtended ||= entry.epoch !== epoch;
-  writer.uint8((isExtended ? EXTENDED : 0) | (durableIndex === undefined ? 0 : WITH_DISK));
+  const returnMark = grantReturn === undefined ? 0 : WITH_RETURN;
+  writer.uint8((isExtended ? EXTENDED : 0) | (durableIndex === undefined ? 0 : WITH_DISK) | returnMark);
   writer.varint(append.group).varint(append.position).varint(epoch).varint(prevIndex).varint(append.commitIndex);
   if (isExtended) writer.varint(append.joinIndex).varint(append.askedBytes).varint(append.prevEpoch);
   if (durableIndex !== undefined) writer.varint(durableIndex);
+  if (grantReturn !== undefined) writer.varint(grantReturn.serial).varint(grantReturn.keptBytes);
   writer.varint(entries.length);
   let index = prevIndex;
   for (const entry of entries) {
@@ -97,7 +101,7 @@ function writeAppend(writer: ByteWriter, append: Append): void {
 }
 
 function readAppend(reader: ByteReader): Append {
-  const marks = readFlags(reader, EXTENDED | WITH_DISK);
+  const marks = readFlags(reader, EXTENDED | WITH_DISK | WITH_RETURN);
   const isExtended = (marks & EXTENDED) !== 0;
   const group = reader.varint();
   const position = readBelow(reader, LIMITS.maxDataPositions, 'data position');
@@ -108,6 +112,7 @@ function readAppend(reader: ByteReader): Append {
   const askedBytes = isExtended ? reader.varint() : 0;
   const prevEpoch = isExtended ? reader.varint() : epoch;
   const durableIndex = (marks & WITH_DISK) === 0 ? undefined : reader.varint();
+  const grantReturn = (marks & WITH_RETURN) === 0 ? undefined : { serial: reader.varint(), keptBytes: reader.varint() };
   let entries: readonly LogEntry[] = NO_ITEMS;
   for (let left = reader.varint(); left > 0; left--) {
     const index = readIndexAfter(prevIndex, entries.length);
@@ -125,14 +130,17 @@ function readAppend(reader: ByteReader): Append {
     entries,
     askedBytes,
     durableIndex,
+    grantReturn,
   };
 }
 
 function writeAppendReply(writer: ByteWriter, answer: AppendReply): void {
-  const { joinIndex, status, pressure, flushedIndex, freeBytes } = answer;
+  const { joinIndex, status, pressure, flushedIndex, freeBytes, returnSerial = 0, surplusBytes = 0 } = answer;
+  const hasReturn = returnSerial > 0 || surplusBytes > 0;
   const isExtended = joinIndex > 0 || status !== 'matched' || pressure !== 'none';
   const isLimited = freeBytes !== Number.MAX_SAFE_INTEGER;
-  const memoryMarks = (isLimited ? LIMITED : 0) | (answer.lacksHeadroom ? NO_HEADROOM : 0);
+  const memoryMarks =
+    (isLimited ? LIMITED : 0) | (answer.lacksHeadroom ? NO_HEADROOM : 0) | (hasReturn ? WITH_RETURN : 0);
   writer.uint8((isExtended ? EXTENDED : 0) | (flushedIndex === undefined ? 0 : WITH_DISK) | memoryMarks);
   writer
     .varint(answer.group)
@@ -143,10 +151,11 @@ function writeAppendReply(writer: ByteWriter, answer: AppendReply): void {
   if (isExtended) writer.varint(joinIndex).uint8(STATUSES.indexOf(status)).uint8(PRESSURES.indexOf(pressure));
   if (flushedIndex !== undefined) writer.varint(flushedIndex);
   if (isLimited) writer.varint(freeBytes);
+  if (hasReturn) writer.varint(returnSerial).varint(surplusBytes);
 }
 
 function readAppendReply(reader: ByteReader): AppendReply {
-  const marks = readFlags(reader, EXTENDED | WITH_DISK | LIMITED | NO_HEADROOM);
+  const marks = readFlags(reader, EXTENDED | WITH_DISK | LIMITED | NO_HEADROOM | WITH_RETURN);
   const isExtended = (marks & EXTENDED) !== 0;
   const group = reader.varint();
   const position = readBelow(reader, LIMITS.maxDataPositions, 'data position');
@@ -158,6 +167,8 @@ function readAppendReply(reader: ByteReader): AppendReply {
   const pressure = isExtended ? readPressure(reader) : 'none';
   const flushedIndex = (marks & WITH_DISK) === 0 ? undefined : reader.varint();
   const freeBytes = (marks & LIMITED) === 0 ? Number.MAX_SAFE_INTEGER : reader.varint();
+  const returnSerial = (marks & WITH_RETURN) === 0 ? 0 : reader.varint();
+  const surplusBytes = (marks & WITH_RETURN) === 0 ? 0 : reader.varint();
   return {
     type: 'append-reply',
     group,
@@ -171,6 +182,8 @@ function readAppendReply(reader: ByteReader): AppendReply {
     pressure,
     lacksHeadroom: (marks & NO_HEADROOM) !== 0 || undefined,
     flushedIndex,
+    returnSerial: returnSerial || undefined,
+    surplusBytes: surplusBytes || undefined,
   };
 }
 

@@ -268,6 +268,7 @@ function readAppend(reader: ByteReader, durableIndex?: number): Append {
     entries,
     askedBytes,
     durableIndex,
+    grantReturn: undefined,
   };
 }
 
@@ -293,6 +294,8 @@ function readAppendReply(reader: ByteReader, flushedIndex?: number): AppendReply
     pressure,
     lacksHeadroom: undefined,
     flushedIndex,
+    returnSerial: undefined,
+    surplusBytes: undefined,
   };
 }
 

@@ -24,16 +24,18 @@ const SPARE_REGIONS = 3;
 const MIN_RESERVES = 1.5;
 const LIMIT_STEP_BYTES = 256 * 1024;
 /**
- * The fraction of the memory above the reserve that growing writes leave free. Without dead bytes, cleaning is too
- * expensive.
+ * The fraction of the memory above the reserve that growing writes leave free. Without eviction, nothing else makes room
+ * for the overwrites, consumers, restores and reshapes of a full node.
  */
 const SLACK_SHARE = 0.1;
+/** A node that evicts frees memory on demand. Its slack is for logs and rebuilds, which hardly grow with the limit. */
+const EVICTING_SLACK = { bytes: 16 * 1024 * 1024, share: 1 / 128 } as const;
 /** The fraction of that slack which a reshape may borrow. */
 export const RESHAPE_SLACK_SHARE = 0.75;
 /**
  * The approximate fraction of the memory limit that is granted to primaries at a time, divided among all partitions.
  */
-const GRANT_SHARE = 1 / 32;
+const GRANT_SHARES = { ample: 1 / 32, scarce: 1 / 128 } as const;
 const MAX_GRANT_BYTES = 4 * 1024 * 1024;
 const ENTRY_RESERVE_BYTES = 64 * 1024;
 
@@ -86,16 +88,25 @@ export function positionReserveBytes(partitions: number, unit: number): number {
 }
 
 /** Returns the bytes above the reserve that growing writes leave free. */
-export function slackBytes(limitBytes: number, shape: NodeShape): number {
-  const share = (limitBytes - reserveBytes(limitBytes, shape)) * SLACK_SHARE;
+export function slackBytes(limitBytes: number, shape: NodeShape, mayEvict = false): number {
+  const usableBytes = limitBytes - reserveBytes(limitBytes, shape);
+  const maxBytes = mayEvict ? EVICTING_SLACK.bytes + usableBytes * EVICTING_SLACK.share : Infinity;
+  const share = Math.min(usableBytes * SLACK_SHARE, maxBytes);
   // One partition may be larger than the others, and need a larger segment to move to.
   return Math.floor(Math.max(share, segmentCharge(shape.layout.largestBytes) + ENTRY_RESERVE_BYTES));
 }
 
-/** Returns the memory granted at a time to a remote primary while memory is plentiful (`MemoryGrant`). */
-export function defaultGrantBytes(limitBytes: number, shape: NodeShape): number {
+/** Returns the memory granted at a time to a remote primary (grants.ts), by default that of a nearly full node. */
+export function defaultGrantBytes(
+  limitBytes: number,
+  shape: NodeShape,
+  memory: keyof typeof GRANT_SHARES = 'scarce',
+): number {
   const min = 1.25 * unitBytes(limitBytes, shape) + ENTRY_RESERVE_BYTES;
-  return Math.min(MAX_GRANT_BYTES, Math.max(min, (limitBytes * GRANT_SHARE) / Math.max(1, partitionsHeld(shape))));
+  return Math.min(
+    MAX_GRANT_BYTES,
+    Math.max(min, (limitBytes * GRANT_SHARES[memory]) / Math.max(1, partitionsHeld(shape))),
+  );
 }
 
 /**
@@ -137,7 +148,7 @@ export function mostPlaces(limitBytes: number, shape: NodeShape): number {
 }
 
 /**
- * Returns whether the memory limit suffices. Grants are never revoked, every partition keeps a segment open, and a pool
+ * Returns whether the memory limit suffices. Every partition keeps a grant and an open segment, and a pool
  * region counts in full even if barely used. With less memory, a node could be filled by reservations and hold no data.
  */
 export function isSufficient(limitBytes: number, shape: NodeShape): boolean {

@@ -84,7 +84,9 @@ interface MemoryBudget {
   readonly reserveBytes: number;
   readonly unitBytes: number;
   readonly slackBytes: number;
+  readonly evictingSlackBytes: number;
   readonly defaultGrantBytes: number;
+  readonly ampleGrantBytes: number;
   readonly mostPlaces: number;
   /** The minimum memory limit for the node's shard positions if its own limit is too low for them, otherwise 0. */
   readonly requiredLimitBytes: number;
@@ -97,7 +99,9 @@ function budgetOf(maxBytes: number, shape: NodeShape, targetBytes = maxBytes): M
     reserveBytes: isLimited ? reserveBytes(maxBytes, shape) : 0,
     unitBytes: unitBytes(maxBytes, shape),
     slackBytes: isLimited ? slackBytes(maxBytes, shape) : 0,
+    evictingSlackBytes: isLimited ? slackBytes(maxBytes, shape, true) : 0,
     defaultGrantBytes: defaultGrantBytes(targetBytes, shape),
+    ampleGrantBytes: defaultGrantBytes(targetBytes, shape, 'ample'),
     mostPlaces: mostPlaces(targetBytes, shape),
     requiredLimitBytes: isLimited && !isSufficient(maxBytes, shape) ? minMemoryLimitBytes(shape) : 0,
   };
@@ -142,6 +146,11 @@ export class NodeMemory {
   evictedAt = 0;
   /** The value for `AppendReply.lacksHeadroom`, which is updated at each tick. */
   reportsNoHeadroom = false;
+  /** Whether all primaries can return the surplus of a grant (I110). Read-only for other classes. */
+  reportsSurplus = false;
+  private grantsAmply = false;
+  /** The usual grant at the last `adjustGrants`. */
+  private adjustedGrantBytes = 0;
   /** Set during a reshape. It returns about how much memory is held or reserved for slots that are stored twice. */
   duplicateBytes: (() => number) | undefined;
 
@@ -192,6 +201,7 @@ export class NodeMemory {
     if (maxBytes === this.targetBytes && ceilingBytes === this.ceilingBytes) return undefined;
     const isLowered = maxBytes < this.targetBytes;
     if (isLowered) this.limitReductions++;
+    this.grantsAmply = false;
     this.ceilingBytes = ceilingBytes;
     this.targetBytes = maxBytes;
     this.isLimited = maxBytes !== Infinity;
@@ -263,14 +273,30 @@ export class NodeMemory {
     return this.share.unitBytes;
   }
 
-  /** The memory that a remote primary is granted unless it asks for more. */
+  /** The memory that a remote primary is now granted unless it asks for more. */
+  get usualGrantBytes(): number {
+    return this.grantsAmply ? this.share.ampleGrantBytes : this.share.defaultGrantBytes;
+  }
+
+  /** Adapts the usual grant to the free memory, at each tick. Returns whether there may be a new surplus to report. */
+  adjustGrants(reportsSurplus: boolean): boolean {
+    const before = this.reportsSurplus ? this.adjustedGrantBytes : Infinity;
+    const totalBytes = partitionsHeld(this.shape) * this.share.ampleGrantBytes;
+    // The thresholds are further apart than the grants themselves change the free memory.
+    this.grantsAmply = !this.isDescending && this.hasSpareMemory((this.grantsAmply ? 1 : 2) * totalBytes);
+    this.reportsSurplus = reportsSurplus;
+    this.adjustedGrantBytes = this.usualGrantBytes;
+    return reportsSurplus && this.adjustedGrantBytes < before;
+  }
+
+  /** The usual grant while the node is nearly full. */
   get defaultGrantBytes(): number {
     return this.share.defaultGrantBytes;
   }
 
   /** The free bytes above which values may grow. 0 without a memory limit. */
   get slackBytes(): number {
-    return this.share.slackBytes;
+    return this.mayEvict ? this.share.evictingSlackBytes : this.share.slackBytes;
   }
 
   /**
@@ -470,7 +496,7 @@ export class NodeMemory {
     const fits = requestedBytes <= this.freeBytes + grantedBytes;
     if (!fits) this.recordDemand(requestedBytes);
     // Without eviction the rest may never come, and a partial grant would keep the slack from all other partitions.
-    const target = Math.max(this.share.defaultGrantBytes, fits || this.mayEvict ? requestedBytes : 0);
+    const target = Math.max(this.usualGrantBytes, fits || this.mayEvict ? requestedBytes : 0);
     return Math.floor(Math.min(target, grantedBytes + this.freeBytes));
   }
 

@@ -26,6 +26,8 @@ import { type NodeMemory, type Pressure, PRESSURES } from './node-memory.js';
 const RETRY_MS = 5;
 /** How much later than this node a member usually learns of new memory rules, at most. */
 const RULES_LAG_MS = 200;
+/** How long the surplus of a grant must go unused before it is returned. */
+const UNUSED_GRANT_MS = 1_000;
 /** Cleaning starts no step while this fraction of a unit has not been applied on all members. */
 const PACE_SHARE = 0.5;
 /** An allowance of this many units counts as plentiful. */
@@ -61,6 +63,8 @@ export class PrimaryMemory implements SharedMemory {
   private canReclaimForPeers = true;
   /** Reports from before this time may go by earlier memory rules, and are no reason to refuse a write. */
   private rulesKnownAtMs = -Infinity;
+  /** The time and the log's cost at the last check for unused grants, and the most that was asked for since. */
+  private grantUse = { sinceMs: -Infinity, cost: -Infinity, askedBytes: 0 };
 
   constructor(deps: PrimaryMemoryDeps) {
     this.deps = deps;
@@ -73,7 +77,7 @@ export class PrimaryMemory implements SharedMemory {
     let bytes = Math.min(memory.freeBytes, this.addressSpace.allowanceBytes);
     const { log } = state;
     const openCostBytes = recorder()?.costBytes ?? 0;
-    for (const peer of peers()) bytes = Math.min(bytes, peer.grantedBytes(log) - openCostBytes);
+    for (const peer of peers()) bytes = Math.min(bytes, peer.grant.availableBytes(log) - openCostBytes);
     return bytes;
   }
 
@@ -174,6 +178,7 @@ export class PrimaryMemory implements SharedMemory {
   ask(bytes: number, nowMs: number): boolean {
     const { memory, peers, pausedLearners } = this.deps;
     if (memory.freeBytes < bytes) memory.recordDemand(bytes);
+    this.grantUse.askedBytes = Math.max(this.grantUse.askedBytes, bytes);
     let hasRequested = false;
     for (const peer of [...peers(), ...pausedLearners()]) {
       if (nowMs - peer.askedAtMs < RETRY_MS) continue;
@@ -183,6 +188,21 @@ export class PrimaryMemory implements SharedMemory {
       hasRequested = true;
     }
     return hasRequested;
+  }
+
+  /** Gives unused grants back to the members (I110). Call it often. Returns whether there is something to send. */
+  maybeReturnGrants(nowMs: number): boolean {
+    const { sinceMs, cost, askedBytes } = this.grantUse;
+    if (nowMs - sinceMs < UNUSED_GRANT_MS) return false;
+    const { memory, state, peers, recorder } = this.deps;
+    const { log } = state;
+    this.grantUse = { sinceMs: nowMs, cost: log.costAt(log.lastIndex), askedBytes: 0 };
+    // A busy partition uses the surplus up, and may be in the middle of the large value that it was granted for.
+    if (this.grantUse.cost - cost >= memory.unitBytes) return false;
+    const neededBytes = askedBytes + (recorder()?.costBytes ?? 0);
+    let hasReturned = false;
+    for (const peer of peers()) if (peer.grant.tryReturn(log, neededBytes)) hasReturned = peer.needsAppend = true;
+    return hasReturned;
   }
 
   /** Whether work is in progress that will free memory, or that must at least finish before more is started. */

@@ -208,7 +208,8 @@ class NodeReplay {
     this.beforeBytes = this.peakBytes = this.bytes;
     if (this.limitBytes === 0) return;
     const shape = this.shapeFor(code);
-    // A full node is often a little short while it reclaims memory, which is not due to the reshape.
+    // A full node is often a little short while it reclaims memory, which is not due to the reshape. One that
+    // evicts has a smaller slack, and evicts for the difference.
     const freeBytes = Math.max(this.freeBytes, slackBytes(this.limitBytes, shape));
     this.otherBytes = this.limitBytes - freeBytes - this.demandBytes(shape);
   }

@@ -39,6 +39,7 @@ export class FakePartition implements PrimaryPartition {
     asked: [] as number[],
     isKnownSince: (sinceMs: number): boolean => this.memory.heardAtMs >= sinceMs,
     areNeedsKnownSince: (sinceMs: number): boolean => this.memory.isKnownSince(sinceMs),
+    maybeReturnGrants: (): boolean => false,
     onRulesChanged: (): void => undefined,
     ask: (bytes: number): boolean => this.memory.asked.push(bytes) > 0,
   };

@@ -105,7 +105,7 @@ test('in a cluster of an earlier version, messages are sent singly, as earlier r
 
 test.each([
   ['more parts than the batch has', [1, 28, 2, ...[0, 3, 1, 7, 20, 19], ...[0, 4, 1, 2, 90, 89]]],
-  ['an unknown marker', [1, 28, 1, ...[16, 3, 1, 7, 20, 19]]],
+  ['an unknown marker', [1, 28, 1, ...[32, 3, 1, 7, 20, 19]]],
   ['an Append with the mark of an answer', [1, 27, 1, ...[4, 5, 1, 8, 30, 30, 0]]],
   ['more entries than bytes', [1, 27, 1, ...[0, 5, 1, 8, 30, 30, 255, 255, 255, 127]]],
 ])('%s: refused', (_, bytes) => {
@@ -114,4 +114,13 @@ test.each([
 
 test('a reply may report a lack of headroom (I79)', () => {
   expect(decode(Uint8Array.of(1, 28, 1, 8, 3, 1, 7, 20, 19))).toEqual([{ ...answer(3, 7, 20), lacksHeadroom: true }]);
+});
+
+test('a reply may report a surplus, and an Append may return it (I110)', () => {
+  const messages = [
+    { ...answer(3, 7, 20), surplusBytes: 5_000_000 },
+    { ...append(5, 8, 30), grantReturn: { serial: 1, keptBytes: 400_000 } },
+    { ...answer(3, 7, 20), returnSerial: 1 },
+  ];
+  expect(decode(encode(messages, true))).toEqual(messages);
 });

@@ -94,3 +94,14 @@ test.each([32, 34, 36, 40].map((bits) => 2 ** bits + MIB))(
     expect(memory).toMatchObject({ missingBytes: 1, pressure: 'relieving' });
   },
 );
+
+test('a large node that evicts lets data take 95% of its limit, and shrinks its grants as it fills', () => {
+  const shape = { k: 3, m: 2, layout: STANDARD_LAYOUT, shardCounts: { data: 12, parity: 8 } };
+  const memory = new NodeMemory(new SlabPool(), { maxBytes: 2_000 * MIB, policy: 'lru' }, shape);
+  expect(memory.capacityBytes).toBeGreaterThan(1_900 * MIB);
+  memory.adjustGrants(true);
+  expect(memory.usualGrantBytes).toBe(4 * memory.defaultGrantBytes);
+  memory.join(user(1_900 * MIB));
+  expect([memory.adjustGrants(true), memory.adjustGrants(true)]).toEqual([true, false]);
+  expect(memory).toMatchObject({ usualGrantBytes: memory.defaultGrantBytes, pressure: 'none' });
+});

@@ -1,0 +1,23 @@
+/** Lists the planted bugs in the return of memory grants (docs/internals/storage.md, I110). */
+
+const file = 'src/core/replication/memory/grants.ts';
+
+/** @type {readonly import('./mutations.mjs').Mutation[]} */
+export const GRANT_MUTATIONS = [
+  {
+    name: 'late-reply-restores-grant',
+    breaks: 'I110 b: grants from before a return are ignored',
+    scenario: 'a return crosses an acknowledgement',
+    file,
+    find: 'if (this.isReturning) return;',
+    put: '',
+  },
+  {
+    name: 'returned-grant-stays-reserved',
+    breaks: 'I110 c: an unused surplus is returned',
+    scenario: 'a large grant stays unused',
+    file,
+    find: 'this.limit = Math.min(this.limit, log.costAt(index) + keptBytes);',
+    put: '',
+  },
+];
