@@ -93,11 +93,11 @@ describe('any series of changes', () => {
       fc.property(fc.array(series, { maxLength: 5 }), (rounds) => {
         let conf = base;
         for (const changes of rounds) {
-          for (const next of [change('joint-implicit', ...changes), LEAVE_JOINT]) {
-            const outcome = changeConfiguration(conf, next);
-            if (outcome.type === 'changed') conf = outcome.conf;
-            expect(isValidConfiguration(conf)).toBe(true);
-          }
+          const joint = changed(conf, 'joint-implicit', ...changes);
+          expect([isJoint(joint), isValidConfiguration(joint)]).toEqual([true, true]);
+          expect(joint.votersOutgoing).toEqual(conf.voters);
+          conf = changed(joint, 'auto');
+          expect([isJoint(conf), isValidConfiguration(conf)]).toEqual([false, true]);
         }
       }),
     );
