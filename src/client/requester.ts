@@ -278,12 +278,15 @@ function asOutcomeUnknown(last: DcacheError): DcacheError {
 }
 
 /**
- * Returns how many nodes the failing node could see. A node that misses many others may be partitioned or removed, so
- * the error of the node that reaches the most peers is preferred.
+ * Returns the shortage that most nodes report, since a node that disagrees with the others may be partitioned or
+ * removed. After a tie, the error has each of the reports.
  */
-function nodesSeen({ code, message }: DcacheError): number {
-  const count = code === 'NOT_ENOUGH_NODES' ? /^(\d+) of \d+ nodes up/.exec(message)?.[1] : undefined;
-  return count === undefined ? Infinity : Number(count);
+function agreedShortage(reports: readonly DcacheError[]): DcacheError {
+  const votes = new Map<string, number>();
+  for (const { message } of reports) votes.set(message, (votes.get(message) ?? 0) + 1);
+  const most = Math.max(...votes.values());
+  const messages = [...votes].flatMap(([message, count]) => (count === most ? [message] : []));
+  return new DcacheError('NOT_ENOUGH_NODES', messages.join('; another node reports: '));
 }
 
 interface Failure {
@@ -315,12 +318,10 @@ export class Round {
     );
   }
 
-  /** Returns the error for the caller: that of the last node that responded, or that no node did. */
+  /** Returns the error for the caller: that of the last node with enough peers, a shortage, or that no node responded. */
   verdict(): DcacheError {
-    const answers = this.failures.filter(({ error }) => error.code !== 'UNREACHABLE');
-    const max = Math.max(...answers.map(({ error }) => nodesSeen(error)));
-    const answer = answers.findLast(({ error }) => nodesSeen(error) === max);
-    if (answer !== undefined) return answer.error;
+    const errors = this.failures.map(({ error }) => error).filter(({ code }) => code !== 'UNREACHABLE');
+    if (errors.length > 0) return errors.findLast(({ code }) => code !== 'NOT_ENOUGH_NODES') ?? agreedShortage(errors);
     const unsafe = this.failures.find(({ error }) => error instanceof UnsafeAddress);
     if (unsafe !== undefined) return unsafe.error;
     const [only, ...others] = this.failures;

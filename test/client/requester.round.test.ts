@@ -24,17 +24,18 @@ test('is not final while a node may only be slow to answer', () => {
 
 test("reports a node's error in preference to another's silence", () => {
   expect(roundOf('NOT_ENOUGH_NODES', 'UNREACHABLE').verdict().message).toBe('NOT_ENOUGH_NODES of n1');
-  expect(roundOf('NO_LEADER', 'NOT_ENOUGH_NODES', 'UNREACHABLE').verdict().message).toBe('NOT_ENOUGH_NODES of n2');
+  expect(roundOf('NO_LEADER', 'NOT_ENOUGH_NODES', 'UNREACHABLE').verdict().message).toBe('NO_LEADER of n1');
 });
 
-test('prefers the node that sees the most peers if several report missing nodes', () => {
+test('reports the shortage on which most nodes agree, or each of them after a tie', () => {
   const reported = (...messages: string[]): string => {
     const round = new Round();
     messages.forEach((message, i) => round.add(`n${i}:1`, new DcacheError('NOT_ENOUGH_NODES', message)));
     return round.verdict().message;
   };
-  expect(reported('group 0 waits for n4', '1 of 5 nodes up, 3 needed')).toBe('group 0 waits for n4');
-  expect(reported('2 of 5 nodes up, 3 needed', '1 of 5 nodes up, 3 needed')).toBe('2 of 5 nodes up, 3 needed');
+  const [two, one] = ['2 of 5 nodes up, 3 needed', '1 of 5 nodes up, 3 needed'];
+  expect(reported(two, two, one)).toBe(two);
+  expect(reported('group 0 waits for n4', one)).toBe(`group 0 waits for n4; another node reports: ${one}`);
 });
 
 test('names all nodes that were asked if none responds', () => {
