@@ -1,34 +1,46 @@
 /**
- * Starts the requests of a session or client link in their order, as the thread's budget (I87) and the node's capacity
- * (I90 b) allow. The wait counts against their timeouts.
+ * Starts the requests of a session or an accepted link in their order, as the thread's budget (I87) and the node's
+ * capacity (I90 b) allow. The wait counts against their timeouts.
  */
 import { DcacheError } from '../../base/errors.js';
 import { Fifo } from '../../base/fifo.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
+import type { Link } from './link.js';
 
 /** A client may have this many requests in flight even on a full node. */
 const MIN_SHARE = 4;
 const RECHECK_MS = 5;
 
+/** The approximate heap size of a request in progress, without its payload. */
+export const REQUEST_BYTES = 1024;
+const MAX_PENDING_BYTES = 4 * 1024 * 1024;
+
 export interface RequestIntakeDeps {
   readonly scheduler: Scheduler;
-  /** These return the numbers of requests in flight. */
-  ofNode(): number;
-  ofClient(): number;
+  /** The name under which the work queue schedules the requests. By default it depends on how many wait. */
+  readonly command?: string;
+  /** Returns the numbers of requests in flight, for requests that take up the router's capacity. */
+  readonly inFlight?: { ofNode(): number; ofClient(): number };
+  /** A link that is not read while its requests exceed `maxPendingBytes`. Without one, the excess starts at once. */
+  readonly link?: Pick<Link, 'setPaused'>;
+  readonly maxPendingBytes?: number | undefined;
 }
 
 interface Waiting {
-  readonly start: (waitedMs: number) => void;
+  /** If it returns a promise, the request's bytes count until that resolves. */
+  readonly start: (waitedMs: number) => Promise<void> | void;
   readonly bytes: number;
   readonly sinceMs: number;
 }
 
 export class RequestIntake {
   private readonly deps: RequestIntakeDeps;
-  private waiting = new Fifo<Waiting>();
+  private readonly waiting = new Fifo<Waiting>();
   private bytes = 0;
   private isScheduled = false;
+  /** A request may close its link, and the notice of that must not run within the request. */
+  private isStarting = false;
 
   constructor(deps: RequestIntakeDeps) {
     this.deps = deps;
@@ -38,16 +50,20 @@ export class RequestIntake {
     return this.waiting.length;
   }
 
-  /** Returns whether a new request may start now. Otherwise it must be passed to `add`. */
-  tryAdmit(): boolean {
-    return this.length === 0 && this.hasSpace && this.deps.scheduler.work.hasTime();
+  /** Returns whether a new request may start now. A caller can then save the closure that `add` takes. */
+  mayStart(): boolean {
+    return this.length === 0 && !this.isStarting && this.hasSpace && this.deps.scheduler.work.hasTime();
   }
 
-  add(bytes: number, start: Waiting['start']): void {
-    this.waiting.push({ start, bytes, sinceMs: this.deps.scheduler.nowMs() });
-    this.bytes += bytes;
+  /** Starts a request after all earlier ones, at once if possible. */
+  add(payloadBytes: number, start: Waiting['start']): void {
+    const { link, scheduler } = this.deps;
+    const bytes = link === undefined ? payloadBytes : REQUEST_BYTES + payloadBytes;
+    this.count(bytes);
+    if (this.mayStart()) return this.start(start, bytes, 0);
+    this.waiting.push({ start, bytes, sinceMs: scheduler.nowMs() });
     // Beyond the limits of a connection, the limits of the node apply.
-    while (this.length > LIMITS.maxRequestsPerSession || this.bytes > LIMITS.maxClientBacklogBytes) this.startFirst();
+    if (link === undefined) while (this.isOverLimit) this.startFirst();
     if (!this.isScheduled) this.schedule();
   }
 
@@ -57,18 +73,40 @@ export class RequestIntake {
   }
 
   clear(): void {
-    this.waiting = new Fifo();
-    this.bytes = 0;
+    while (this.length > 0) this.count(-this.waiting.shift()!.bytes);
+  }
+
+  private get isOverLimit(): boolean {
+    return this.length > LIMITS.maxRequestsPerSession || (this.length > 0 && this.bytes > LIMITS.maxClientBacklogBytes);
   }
 
   private get hasSpace(): boolean {
-    return this.deps.ofClient() < MIN_SHARE || this.deps.ofNode() < LIMITS.maxRequestsInFlight / 2;
+    const { inFlight } = this.deps;
+    return (
+      inFlight === undefined || inFlight.ofClient() < MIN_SHARE || inFlight.ofNode() < LIMITS.maxRequestsInFlight / 2
+    );
   }
 
   private startFirst(): void {
     const { start, bytes, sinceMs } = this.waiting.shift()!;
-    this.bytes -= bytes;
-    start(Math.floor(this.deps.scheduler.nowMs() - sinceMs));
+    this.start(start, bytes, Math.floor(this.deps.scheduler.nowMs() - sinceMs));
+  }
+
+  private start(start: Waiting['start'], bytes: number, waitedMs: number): void {
+    let done: ReturnType<Waiting['start']> = undefined;
+    this.isStarting = true;
+    try {
+      done = start(waitedMs);
+    } finally {
+      this.isStarting = false;
+      if (done instanceof Promise) void done.then(() => this.count(-bytes));
+      else this.count(-bytes);
+    }
+  }
+
+  private count(change: number): void {
+    this.bytes += change;
+    this.deps.link?.setPaused(this.bytes > (this.deps.maxPendingBytes ?? MAX_PENDING_BYTES));
   }
 
   private readonly schedule = (): void => {
@@ -76,10 +114,13 @@ export class RequestIntake {
     this.isScheduled = this.length > 0;
     if (!this.isScheduled) return;
     if (!this.hasSpace) return void scheduler.after(RECHECK_MS, this.schedule);
-    scheduler.work.enqueue(this.length > MIN_SHARE ? 'client batches' : 'client requests', () => {
-      while (this.length > 0 && this.hasSpace && scheduler.work.hasTime()) this.startFirst();
-      this.schedule();
-    });
+    scheduler.work.enqueue(
+      this.deps.command ?? (this.length > MIN_SHARE ? 'client batches' : 'client requests'),
+      () => {
+        while (this.length > 0 && this.hasSpace && scheduler.work.hasTime()) this.startFirst();
+        this.schedule();
+      },
+    );
   };
 }
 

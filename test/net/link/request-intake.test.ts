@@ -1,16 +1,19 @@
 import { expect, test } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.js';
-import { RequestIntake } from '../../../src/net/link/request-intake.js';
+import { BUDGET_MS } from '../../../src/base/scheduling/work-queue.js';
+import { REQUEST_BYTES, RequestIntake } from '../../../src/net/link/request-intake.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 
 function onFullNode() {
   const scheduler = new VirtualScheduler();
   const node = { inFlight: Number(LIMITS.maxRequestsInFlight) };
   const started: [id: number, waitedMs: number][] = [];
-  const intake = new RequestIntake({ scheduler, ofNode: () => node.inFlight, ofClient: () => started.length });
+  const intake = new RequestIntake({
+    scheduler,
+    inFlight: { ofNode: () => node.inFlight, ofClient: () => started.length },
+  });
   const send = (id: number, bytes = 1): void => {
-    if (intake.tryAdmit()) started.push([id, 0]);
-    else intake.add(bytes, (waitedMs) => started.push([id, waitedMs]));
+    intake.add(bytes, (waitedMs) => void started.push([id, waitedMs]));
   };
   return { scheduler, node, started, send };
 }
@@ -33,4 +36,39 @@ test('the waiting requests of a client are bounded in bytes', () => {
   const { started, send } = onFullNode();
   for (let id = 0; id < 10; id++) send(id, LIMITS.maxClientBacklogBytes / 2);
   expect(started).toHaveLength(8);
+});
+
+test('a link is not read while too many of its requests are waiting or in progress', async () => {
+  const scheduler = new VirtualScheduler();
+  let isPaused = false;
+  const intake = new RequestIntake({
+    scheduler,
+    link: { setPaused: (is) => void (isPaused = is) },
+    maxPendingBytes: 2 * REQUEST_BYTES,
+  });
+  const started: number[] = [];
+  for (const i of [0, 1, 2]) {
+    intake.add(0, () => {
+      started.push(i);
+      scheduler.hold(BUDGET_MS);
+      return new Promise((resolve) => scheduler.after(100, resolve));
+    });
+  }
+  expect([started, intake.length === 0, isPaused]).toEqual([[0], false, true]);
+  await scheduler.settle();
+  expect([started, intake.length === 0, isPaused]).toEqual([[0, 1, 2], true, true]);
+  await scheduler.advance(100);
+  expect(isPaused).toBe(false);
+});
+
+test('a request that is added by another starts after that has returned', async () => {
+  const scheduler = new VirtualScheduler();
+  const intake = new RequestIntake({ scheduler });
+  const events: string[] = [];
+  intake.add(0, () => {
+    intake.add(0, () => void events.push('closed'));
+    events.push('subscribed');
+  });
+  await scheduler.settle();
+  expect(events).toEqual(['subscribed', 'closed']);
 });

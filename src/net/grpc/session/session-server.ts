@@ -64,8 +64,7 @@ export class SessionServer {
   private readonly input: ReadAhead;
   private readonly intake = new RequestIntake({
     scheduler: eventLoopScheduler,
-    ofNode: () => this.deps.service.plane.requestsInFlight ?? 0,
-    ofClient: () => this.open,
+    inFlight: { ofNode: () => this.deps.service.plane.requestsInFlight ?? 0, ofClient: () => this.open },
   });
   private receivedBytes = 0;
   private isTakeDue = false;
@@ -173,7 +172,7 @@ export class SessionServer {
       if (this.deps.authContext.mustReconnect) this.shutDown();
       if (this.shuttingDown) return;
       for (const request of batch.requests) {
-        if (request.forwarded || this.intake.tryAdmit()) this.onRequest(request);
+        if (request.forwarded || this.intake.mayStart()) this.onRequest(request);
         else this.intake.add(Math.ceil(bytes.length / batch.requests.length), this.onRequest.bind(this, request));
       }
       if (batch.pieces.length > 0) this.intake.startAll();

@@ -94,8 +94,7 @@ class ResponderLink implements LinkProtocol {
   private open = 0;
   private readonly intake = new RequestIntake({
     scheduler: eventLoopScheduler,
-    ofNode: () => this.service.plane.requestsInFlight ?? 0,
-    ofClient: () => this.open,
+    inFlight: { ofNode: () => this.service.plane.requestsInFlight ?? 0, ofClient: () => this.open },
   });
   private stopping = false;
   /** The number of frames that the operating system has not accepted yet. */
@@ -133,7 +132,7 @@ class ResponderLink implements LinkProtocol {
       if (this.stopping) continue;
       for (const framed of requestsIn(payload)) {
         // Another node has many clients, which take their turns at each partition.
-        if (forwards || this.intake.tryAdmit()) this.serve(framed);
+        if (forwards || this.intake.mayStart()) this.serve(framed);
         else this.serveLater(framed);
       }
     }

@@ -3,14 +3,14 @@
  * one event-loop iteration leave together and in order.
  */
 import { LIMITS } from '../../../base/limits.js';
-import { clientWork, type Scheduler } from '../../../base/scheduling/scheduler.js';
+import { eventLoopScheduler, type Scheduler } from '../../../base/scheduling/scheduler.js';
 import { clearTimeout, realScheduler, setTimeout } from '../../../platform/system/real-timers.js';
 import type { ToHolder, ToNode } from '../../../service/near/messages.js';
-import { type Frame, unexpectedFrame } from '../../link/frame.js';
 import { FrameCollector } from '../../link/frame-collector.js';
+import { type Frame, unexpectedFrame } from '../../link/frame.js';
 import { clientDialHandshake } from '../../link/handshake.js';
 import { type LinkTimings, Link, type LinkProtocol, type LinkLimits, type DialOptions } from '../../link/link.js';
-import { PacedInput } from '../../link/paced-input.js';
+import { RequestIntake } from '../../link/request-intake.js';
 import type { Dialer } from '../../security/dialer.js';
 import { decodeMessages, type NearCodec, TO_HOLDER, TO_NODE } from './near-codec.js';
 
@@ -100,23 +100,23 @@ class NearEndpoint<Sent, Received> implements LinkProtocol {
 
 /** The node's end of the link. */
 export class NearResponder extends NearEndpoint<ToHolder, ToNode> {
-  private readonly input: PacedInput;
+  private readonly intake: RequestIntake;
 
   constructor(link: Link, listener: NearListener<ToNode>) {
-    const input = new PacedInput(link, clientWork, 'get');
+    const intake = new RequestIntake({ scheduler: eventLoopScheduler, command: 'get', link });
     super(() => link, TO_HOLDER, TO_NODE, {
       onMessage: (message) => {
         // Writers wait for an acknowledgement, and its meaning does not depend on the messages before it.
         if (message.type === 'released') listener.onMessage(message);
-        else input.add(message.type === 'read' ? message.key.length : 0, () => listener.onMessage(message));
+        else intake.add(message.type === 'read' ? message.key.length : 0, () => listener.onMessage(message));
       },
-      onClosed: () => input.add(0, () => listener.onClosed()),
+      onClosed: () => intake.add(0, () => listener.onClosed()),
     });
-    this.input = input;
+    this.intake = intake;
   }
 
   override onFrames(frames: readonly Frame[]): boolean {
-    return super.onFrames(frames) && this.input.isEmpty;
+    return super.onFrames(frames) && this.intake.length === 0;
   }
 }
 

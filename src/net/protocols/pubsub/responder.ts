@@ -2,10 +2,10 @@
  * This module is the responding end of a Pub/Sub link. Requests are processed in the order in which they were written.
  */
 import { asDcacheError } from '../../../base/errors.js';
-import { clientWork } from '../../../base/scheduling/scheduler.js';
+import { eventLoopScheduler } from '../../../base/scheduling/scheduler.js';
 import { type Frame, type LinkFault, unexpectedFrame } from '../../link/frame.js';
 import type { Link, LinkProtocol, LinkLimits, LinkEnd } from '../../link/link.js';
-import { PacedInput } from '../../link/paced-input.js';
+import { RequestIntake } from '../../link/request-intake.js';
 import type { Message } from './channels.js';
 import { type Answer, Batch, type PubSubRequest, decodeRequests, PUBSUB_LIMITS } from './pubsub-requests.js';
 
@@ -23,14 +23,19 @@ export interface ResponderDeps {
 export class PubSubResponder implements LinkProtocol {
   readonly limits: LinkLimits;
   private readonly deps: ResponderDeps;
-  private readonly input: PacedInput;
+  private readonly intake: RequestIntake;
   private readonly answers = new Batch('answers');
   private readonly messages = new Batch('messages');
 
   constructor(deps: ResponderDeps) {
     this.limits = { ...PUBSUB_LIMITS, maxPayloadBytes: deps.maxPayloadBytes ?? PUBSUB_LIMITS.maxPayloadBytes };
     this.deps = deps;
-    this.input = new PacedInput(deps.link, clientWork, 'pubsub', deps.maxPendingBytes);
+    this.intake = new RequestIntake({
+      scheduler: eventLoopScheduler,
+      command: 'pubsub',
+      link: deps.link,
+      maxPendingBytes: deps.maxPendingBytes,
+    });
   }
 
   onFrames(frames: readonly Frame[]): boolean {
@@ -39,18 +44,18 @@ export class PubSubResponder implements LinkProtocol {
       const requests = decodeRequests(payload);
       const meanBytes = Math.ceil(payload.length / requests.length);
       for (const [number, request] of requests) {
-        this.input.add(meanBytes, () => {
+        this.intake.add(meanBytes, () => {
           const answered = this.take(number, request);
           // Other replies may depend on further input, as a wake-up does.
           return request.type === 'publish' ? answered : undefined;
         });
       }
     }
-    return this.input.isEmpty;
+    return this.intake.length === 0;
   }
 
   onClosed({ fault }: LinkEnd): void {
-    this.input.add(0, () => this.deps.onClosed(fault));
+    this.intake.add(0, () => this.deps.onClosed(fault));
   }
 
   /**
