@@ -32,13 +32,8 @@ import { RequestCounts } from '../service/reports/activity/request-counts.js';
 import { openCursor, sealCursor } from '../service/sealed-cursor.js';
 import { slotsOf, type TopologyUpdates } from '../service/topology.js';
 import type { DataPlane } from './data/data-plane.js';
-import {
-  FIRST_PAUSE_MS,
-  Outcomes,
-  retryWindowOf,
-  SHORTAGE_RETRY_MS,
-  LONGEST_PAUSE_MS,
-} from './data/request-retries.js';
+import { Outcomes } from './data/outcomes.js';
+import { retryWindowOf, SHORTAGE_RETRY_MS, LONGEST_PAUSE_MS } from './data/request-retries.js';
 import { WorkingMemory } from './data/working-memory.js';
 
 /** The executor of requests: the shard store, or its counterpart in raft mode. */
@@ -235,7 +230,7 @@ export class RpcServer {
       current,
       forwarded ? caller : this.callerFor(request, caller),
       forwarded ? undefined : authContext.slowLogAddress,
-      0,
+      true,
       authContext.clientNumber,
     );
     // Cursors between nodes are not sealed.
@@ -269,7 +264,7 @@ export class RpcServer {
       current,
       this.callerFor(request, caller),
       authContext.slowLogAddress,
-      FIRST_PAUSE_MS,
+      false,
       authContext.clientNumber,
     );
     this.plane.ask(current, retryWindowOf(current), false, this.throttle(current, pending));

@@ -55,6 +55,6 @@ export function pendingRequest<Request extends KvRequest>(
 ): PendingRequest<Request> {
   const caller = { onReply: settle, onFailure: settle };
   const owner = { onSettled: () => undefined, onForwardFailed: () => undefined };
-  const terms = { owner, bytes: requestBytes(request), timeoutMs: 1_000, deadlineMs: 1_000 };
+  const terms = { owner, stage: 'accepted', bytes: requestBytes(request), timeoutMs: 1_000, deadlineMs: 1_000 };
   return Object.assign(pendingOf(request, caller), terms);
 }

@@ -3,8 +3,10 @@
  * to define how the reply is sent. The RPC server, the router and the partition keep their per-request state on it,
  * because many requests are in flight and every extra object on the reply path is costly.
  *
- * A request is settled once. A retry after that is a new request, which replies through this one (`retryCaller`).
+ * request-stages.ts has its life cycle. A request is settled once. A retry after that is a `successor`, which replies
+ * through this one.
  */
+import { assert } from '../../base/assert.js';
 import { DcacheError } from '../../base/errors.js';
 import type { NodeId } from '../../base/ids.js';
 import { IndexedSet } from '../../base/indexed-set.js';
@@ -18,12 +20,12 @@ import type { KvRequest } from '../../core/store/requests.js';
 import { isMessage, isStaged } from '../../core/store/scripts.js';
 import { NO_INVALIDATIONS } from '../../core/store/watch/invalidations.js';
 import type { KvAnswer } from '../../service/ask.js';
+import { isTransition, type RequestStage } from './request-stages.js';
 
 /** Observes a request's outcome before the listener does. */
 export interface OutcomeObserver {
   onReply(pending: PendingRequest, answer: KvAnswer): void;
-  /** Returns false if the request is being retried and has not failed yet. */
-  onFailure(pending: PendingRequest, error: DcacheError): boolean;
+  onFailure(pending: PendingRequest, error: DcacheError): void;
 }
 
 /** The set of in-flight requests that a request belongs to. */
@@ -47,7 +49,8 @@ const PLACEHOLDER_REQUEST: KvRequest = { type: 'count' };
 export abstract class PendingRequest<Request extends KvRequest = KvRequest> implements Caller {
   /** The request, set when it is counted or accepted. */
   request = PLACEHOLDER_REQUEST as Request;
-  settled = false;
+  /** Between acceptance and settlement, only `enter` changes it. */
+  stage: RequestStage = 'new';
   /** Whether its change has a position in a log. Later changes may follow it there, so only I86 retries it. */
   hasLogPosition = false;
   /** See `Caller` for this field and the next. */
@@ -60,8 +63,6 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
   from: string | null | undefined;
   /** The arrival time, by performance.now(). */
   askedAtMs = 0;
-  /** The backoff before the next retry. 0 means that the client retries by itself. */
-  pauseMs = 0;
 
   // The fields of the router.
   owner: RequestSet | undefined;
@@ -82,11 +83,13 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
   timeoutMs = 0;
   /** The deadline, on the scheduler's clock. */
   deadlineMs = 0;
-  /** By how much `extendDeadline` has moved it. */
-  extendedMs = 0;
-  /** Whether the request may have had an effect. Once it is set, a failed write has an unknown outcome. */
-  mayHaveApplied = false;
-  /** The node that it was forwarded to, or empty if none. */
+  /** When the router accepted it, in whole milliseconds on the same clock. */
+  acceptedAtMs = 0;
+  /** Set for a client that cannot be told to retry. Successors leave the decision to the original. */
+  retries: { tryRetry(pending: PendingRequest, error: DcacheError): boolean } | undefined;
+  /** How often it has been retried, which determines its next backoff. */
+  retryCount = 0;
+  /** The node that has it while it is `forwarded`. */
   forwardedTo: NodeId | '' = '';
   /** In ecc mode, whether the node that was asked has tried to run it without the hop to its first key. */
   hasTriedHere = false;
@@ -94,8 +97,6 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
   homeKey: Uint8Array | undefined;
   /** The window in which it counts. */
   window: RequestWindow | undefined;
-  /** Whether it waits for a turn on this thread, or for a window. */
-  isQueued = false;
   /** The approximate time since it entered that window or queue. */
   waitedMs = 0;
   /** A script's keys as text, in raft mode, where a waiting script is examined in every event-loop iteration. */
@@ -115,17 +116,27 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
   protected abstract answered(answer: KvAnswer): void;
   protected abstract refused(error: DcacheError): void;
 
+  get settled(): boolean {
+    return this.stage === 'settled';
+  }
+
+  /** Whether the unsettled request may have had an effect, so that a failed write would have an unknown outcome. */
+  get mayHaveApplied(): boolean {
+    const { stage } = this;
+    return stage === 'applying' || stage === 'forwarded' || stage === 'in-doubt';
+  }
+
   /** Settles the request with its reply. A reply that is a refusal makes the request fail. */
   done(reply: KvReply): void {
-    if (this.settled) return releaseReply(reply);
-    this.settled = true;
+    if (this.stage === 'settled') return releaseReply(reply);
+    this.stage = 'settled';
     this.owner?.onSettled(this, reply);
     this.deliver(reply);
   }
 
   failed(error: DcacheError): void {
     if (this.settled || (this.attempt !== undefined && this.owner?.tryRecover(this, error) === true)) return;
-    this.settled = true;
+    this.stage = 'settled';
     this.owner?.onSettled(this);
     this.replyWithFailure(error);
   }
@@ -134,14 +145,22 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
     this.hasLogPosition = true;
   }
 
+  /** Moves to another stage. A deadline may settle a request while an executor holds it, and it then stays settled. */
+  enter(stage: RequestStage): void {
+    const from = this.stage;
+    if (from === 'settled') return;
+    if (!isTransition(from, stage)) assert(false, `a request that is ${from} does not become ${stage}`);
+    this.stage = stage;
+  }
+
   setQueued(isQueued: boolean): void {
-    this.isQueued = isQueued;
+    if (isQueued) this.enter('queued');
+    else if (this.stage === 'queued') this.enter('accepted');
     this.waitedMs = 0;
   }
 
   extendDeadline(nowMs: number): void {
     if (this.hasDeadline) return;
-    if (this.owner !== undefined) this.extendedMs += Math.round(nowMs + this.timeoutMs - this.deadlineMs);
     this.deadlineMs = nowMs + this.timeoutMs;
   }
 
@@ -165,9 +184,9 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
     else if (!this.settled) this.owner.onForwardFailed(this, failure);
   }
 
-  /** For a request that was settled without an outcome, returns the caller for the request that replaces it. */
-  retryCaller(): Caller {
-    return {
+  /** For a request that was settled without an outcome, returns a new one with its place in the order of arrival. */
+  successor(): PendingRequest {
+    const successor = pendingOf<KvRequest>(this.request, {
       clientNumber: this.clientNumber,
       hasDeadline: this.hasDeadline,
       onReply: (reply) => this.deliver(reply),
@@ -176,7 +195,9 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
         if (!this.hasLogPosition) this.onPlaced();
       },
       extendDeadline: (nowMs) => this.extendDeadline(nowMs),
-    };
+    });
+    successor.serial = this.serial;
+    return successor;
   }
 
   private deliver(reply: KvReply): void {
@@ -186,7 +207,9 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
   }
 
   private replyWithFailure(error: DcacheError): void {
-    if (this.observer?.onFailure(this, error) !== false) this.refused(error);
+    if (this.retries?.tryRetry(this, error) === true) return;
+    this.observer?.onFailure(this, error);
+    this.refused(error);
   }
 }
 
@@ -232,7 +255,7 @@ export function pendingOf<Request extends KvRequest>(
   request: Request,
   caller: Caller<KvAnswer>,
 ): PendingRequest<Request> {
-  const isFresh = caller instanceof PendingRequest && caller.owner === undefined;
+  const isFresh = caller instanceof PendingRequest && caller.stage === 'new';
   const pending = (isFresh ? caller : new RelayedRequest(caller)) as PendingRequest<Request>;
   pending.request = request;
   return pending;
@@ -326,13 +349,17 @@ export class PendingRequests implements RequestSet {
       return undefined;
     }
     const pending = pendingOf(request, caller);
+    pending.stage = 'accepted';
     pending.owner = this;
     pending.bytes = bytes;
     pending.forwarded = forwarded;
     pending.timeoutMs = timeoutMs;
-    pending.deadlineMs = this.scheduler.nowMs() + timeoutMs;
+    const nowMs = this.scheduler.nowMs();
+    pending.acceptedAtMs = Math.floor(nowMs);
+    pending.deadlineMs = nowMs + timeoutMs;
     this.open.add(pending);
-    pending.serial = ++this.acceptedTotal;
+    this.acceptedTotal++;
+    pending.serial ||= this.acceptedTotal;
     pending.writeId = request.writeId;
     this.openBytes += bytes;
     if (pending.hasDeadline) this.withDeadline++;
@@ -341,13 +368,24 @@ export class PendingRequests implements RequestSet {
   }
 
   /** Replaces a request that its executor may never answer. A late reply to the original is ignored. */
-  renew(pending: PendingRequest): PendingRequest {
-    const { request, bytes, forwarded, timeoutMs, deadlineMs, serial, writeId, attempt, hasLogPosition } = pending;
-    pending.settled = true;
+  renew(pending: PendingRequest, stage: 'accepted' | 'in-doubt' = 'accepted'): PendingRequest {
+    const { bytes, forwarded, timeoutMs, acceptedAtMs, deadlineMs, writeId, attempt, hasLogPosition } = pending;
+    pending.stage = 'settled';
     pending.window?.release(pending);
     this.open.delete(pending);
-    const terms = { owner: this, bytes, forwarded, timeoutMs, deadlineMs, serial, writeId, attempt, hasLogPosition };
-    const renewed = Object.assign(pendingOf(request, pending.retryCaller()), terms);
+    const terms = {
+      owner: this,
+      bytes,
+      forwarded,
+      timeoutMs,
+      acceptedAtMs,
+      deadlineMs,
+      writeId,
+      attempt,
+      hasLogPosition,
+    };
+    const renewed = Object.assign(pending.successor(), terms);
+    renewed.enter(stage);
     this.open.add(renewed);
     return renewed;
   }
@@ -412,11 +450,12 @@ export class PendingRequests implements RequestSet {
     });
   }
 
-  private isAdvancing({ serial, waitedMs, timeoutMs, isQueued, window }: PendingRequest): boolean {
+  private isAdvancing({ serial, waitedMs, timeoutMs, stage, window }: PendingRequest): boolean {
     if (this.oldestAnswered > 0 && this.oldestAnswered < serial) return true;
     if (waitedMs < minWaitMs(timeoutMs)) return false;
     return (
-      isQueued || (window !== undefined && window.address !== '' && this.deps.isResponsive?.(window.address) === true)
+      stage === 'queued' ||
+      (window !== undefined && window.address !== '' && this.deps.isResponsive?.(window.address) === true)
     );
   }
 }

@@ -1,19 +1,21 @@
-/** This module times, counts and retries the requests that the RPC server sends to the data plane. */
+/**
+ * Retries the requests that were not executed, with exponential backoff. Each router has one. A retry keeps its place
+ * in the order of arrival.
+ *
+ * A request that another node has returned is routed again, whoever its client is. After any other transient failure,
+ * only a request without a deadline is retried, because other clients retry by themselves.
+ */
 import { backoffDelayMs } from '../../base/backoff.js';
 import type { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import type { Caller } from '../../core/store/replies.js';
+import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import { requestBytes } from '../../core/store/request-sizes.js';
 import { type KvRequest, mayChange } from '../../core/store/requests.js';
 import { isLongScript, isScripted, isStaged } from '../../core/store/scripts.js';
-import type { KvAnswer } from '../../service/ask.js';
-import type { Activity } from '../../service/reports/activity/activity.js';
-import type { RequestCounts } from '../../service/reports/activity/request-counts.js';
-import type { DataPlane } from './data-plane.js';
-import { type OutcomeObserver, pendingOf, type PendingRequest } from './pending-request.js';
+import type { PendingRequest } from './pending-request.js';
 
 /** The initial and maximum backoff between attempts of a request that was not executed. */
-export const FIRST_PAUSE_MS = 2;
+const FIRST_PAUSE_MS = 2;
 export const LONGEST_PAUSE_MS = 100;
 
 /**
@@ -43,90 +45,92 @@ function bytesToMove(request: KvRequest): number {
   return isLarge ? bytes + LIMITS.workingMemoryBytes : bytes;
 }
 
-interface OutcomesDeps {
-  readonly counts: RequestCounts;
-  readonly activity: Activity;
-  readonly plane: Pick<DataPlane, 'ask'>;
+export interface RequestRetriesDeps {
+  readonly scheduler: Scheduler;
+  /** Routes a request again, after accepting it if it is new. */
+  resume(pending: PendingRequest): void;
 }
 
-export class Outcomes implements OutcomeObserver {
-  private readonly deps: OutcomesDeps;
-  /** When each request first found too few nodes up. It may have waited for a failover before. */
-  private readonly shortageAtMs = new WeakMap<PendingRequest, number>();
-  /** By how much each request had been extended when it first failed. */
-  private readonly firstExtendedMs = new WeakMap<PendingRequest, number>();
+/** The time for the retries of one request, from its first failure on. */
+interface RetryBudget {
+  /** The time that is added to its deadline. */
+  readonly graceMs: number;
+  /** Waits for a queue, a lock or a resolution move the deadline, but retries must not extend each other for ever. */
+  readonly maxDeadlineMs: number;
+  /** When it first found too few nodes up. It may have waited for a failover before. */
+  shortageAtMs: number | undefined;
+}
 
-  constructor(deps: OutcomesDeps) {
+export class RequestRetries {
+  private readonly deps: RequestRetriesDeps;
+  private readonly budgets = new WeakMap<PendingRequest, RetryBudget>();
+  private readonly waiting = new Set<PendingRequest>();
+
+  constructor(deps: RequestRetriesDeps) {
     this.deps = deps;
   }
 
-  /**
-   * @param from Undefined for a request forwarded by another node.
-   * @param pauseMs The backoff before a retry, or 0 for no retry.
-   */
-  begin(
-    request: KvRequest,
-    caller: Caller<KvAnswer>,
-    from: string | null | undefined,
-    pauseMs: number,
-    client = 0,
-  ): PendingRequest {
-    const pending = pendingOf(request, caller);
-    pending.observer = this;
-    pending.from = from;
-    pending.pauseMs = pauseMs;
-    pending.clientNumber = client;
-    pending.hasDeadline = pauseMs === 0;
-    pending.askedAtMs = performance.now();
-    return pending;
+  /** Resumes a request that has had no effect after its next backoff. */
+  schedule(pending: PendingRequest, maxPauseMs: number): void {
+    this.waiting.add(pending);
+    this.deps.scheduler.after(pauseMsOf(pending, maxPauseMs), () => {
+      this.waiting.delete(pending);
+      if (!pending.settled) this.deps.resume(pending);
+    });
+    pending.retryCount++;
   }
 
-  onReply({ request, from, askedAtMs }: PendingRequest, answer: KvAnswer): void {
-    const ms = this.deps.counts.onAnswered(request.type, 'OK', askedAtMs);
-    if (from !== undefined) this.deps.activity.onReply(request, answer, ms, from);
-  }
-
-  onFailure(pending: PendingRequest, error: DcacheError): boolean {
-    const { request, from, askedAtMs, pauseMs, hasLogPosition } = pending;
-    if (pauseMs > 0 && !hasLogPosition && this.mayRetry(pending, error) && this.maybeRetry(pending, error))
-      return false;
-    const ms = this.deps.counts.onAnswered(request.type, error.code, askedAtMs);
-    if (from !== undefined) this.deps.activity.onFailure(request, error.code, ms, from);
-    return true;
-  }
-
-  /**
-   * A first attempt that has timed out without effect gets more time, because the leader may need longer than that to
-   * find a broken link that carries no entries (I66).
-   */
-  private mayRetry(pending: PendingRequest, error: DcacheError): boolean {
-    const { request, pauseMs, askedAtMs } = pending;
-    const isTimeout = error.code === 'NO_LEADER' || (error.code === 'DEADLINE_EXCEEDED' && !mayChange(request));
-    const isLate = performance.now() + LONGEST_PAUSE_MS > askedAtMs + retryWindowOf(request);
-    if (!isTimeout || !isLate || pauseMs !== FIRST_PAUSE_MS) return isRetryable(error, request);
-    pending.extendedMs += LIMITS.defaultRequestTimeoutMs;
-    return true;
-  }
-
-  /** Schedules a retry after a backoff, unless no time is left for one. */
-  private maybeRetry(pending: PendingRequest, { code }: DcacheError): boolean {
-    const { request, pauseMs } = pending;
-    const retryAtMs = performance.now() + pauseMs;
-    if (code === 'NOT_ENOUGH_NODES') {
-      const sinceMs = this.shortageAtMs.get(pending) ?? retryAtMs;
-      if (retryAtMs - sinceMs >= SHORTAGE_RETRY_MS) return false;
-      this.shortageAtMs.set(pending, sinceMs);
+  /** Schedules a successor for a failed request. Returns false if the failure is final, or no time is left. */
+  tryRetry(pending: PendingRequest, error: DcacheError): boolean {
+    if (pending.hasLogPosition) return false;
+    const nowMs = this.deps.scheduler.nowMs();
+    const known = this.budgets.get(pending);
+    // The router has refused it on arrival.
+    if (known === undefined && pending.owner === undefined) {
+      pending.acceptedAtMs = Math.floor(nowMs);
+      pending.deadlineMs = nowMs + pending.timeoutMs;
     }
-    // Waiting for a queue, a lock or a resolution leaves time for retries, but these must not extend each other for ever.
-    const firstMs = this.firstExtendedMs.get(pending) ?? pending.extendedMs;
-    this.firstExtendedMs.set(pending, firstMs);
-    const extendedMs = Math.min(pending.extendedMs, firstMs + LIMITS.maxInDoubtMs);
-    const leftMs = Math.floor(pending.askedAtMs + extendedMs + retryWindowOf(request) - retryAtMs);
+    const getsGrace = known === undefined && hasTimedOut(pending, error, nowMs);
+    if (!getsGrace && !isRetryable(error, pending.request)) return false;
+    const budget = known ?? {
+      graceMs: getsGrace ? LIMITS.defaultRequestTimeoutMs : 0,
+      maxDeadlineMs: pending.deadlineMs + LIMITS.maxInDoubtMs,
+      shortageAtMs: undefined,
+    };
+    this.budgets.set(pending, budget);
+    const retryAtMs = nowMs + pauseMsOf(pending, LONGEST_PAUSE_MS);
+    if (error.code === 'NOT_ENOUGH_NODES' && retryAtMs - (budget.shortageAtMs ??= retryAtMs) >= SHORTAGE_RETRY_MS)
+      return false;
+    const leftMs = Math.floor(Math.min(pending.deadlineMs, budget.maxDeadlineMs) + budget.graceMs - retryAtMs);
     if (leftMs < 1) return false;
-    pending.pauseMs = backoffDelayMs({ initialDelayMs: pauseMs, maxDelayMs: LONGEST_PAUSE_MS }, 1);
-    setTimeout(() => this.deps.plane.ask(request, leftMs, false, pending.retryCaller()), pauseMs);
+    const successor = pending.successor();
+    successor.timeoutMs = leftMs;
+    successor.retryCount = pending.retryCount++;
+    this.schedule(successor, LONGEST_PAUSE_MS);
     return true;
   }
+
+  /** Fails the requests that wait for a retry. */
+  failAll(error: DcacheError): void {
+    for (const pending of [...this.waiting]) pending.failed(error);
+  }
+}
+
+function pauseMsOf({ retryCount }: PendingRequest, maxDelayMs: number): number {
+  return backoffDelayMs({ initialDelayMs: FIRST_PAUSE_MS, maxDelayMs }, retryCount);
+}
+
+/**
+ * Returns whether an attempt has used up its time without effect. The first such attempt gets more time, because the
+ * leader may need longer than that to find a broken link that carries no entries (I66).
+ */
+function hasTimedOut(
+  { request, acceptedAtMs, timeoutMs }: PendingRequest,
+  { code }: DcacheError,
+  nowMs: number,
+): boolean {
+  const isTimeout = code === 'NO_LEADER' || (code === 'DEADLINE_EXCEEDED' && !mayChange(request));
+  return isTimeout && nowMs + LONGEST_PAUSE_MS > acceptedAtMs + timeoutMs;
 }
 
 /**

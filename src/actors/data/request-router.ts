@@ -3,7 +3,6 @@
  * requests while no node can take them, forwards them to the node that can, reroutes them after a refusal, and fails
  * them at their deadline.
  */
-import { backoffDelayMs } from '../../base/backoff.js';
 import { DcacheError } from '../../base/errors.js';
 import { appliedVersion, featuresOf } from '../../base/features.js';
 import type { NodeId } from '../../base/ids.js';
@@ -17,7 +16,7 @@ import type { KvRequest } from '../../core/store/requests.js';
 import { isMessage, mayHaveEffect } from '../../core/store/scripts.js';
 import { ForwardOrder } from './forward-order.js';
 import { type PendingRequest, PendingRequests, onBehalfOf, pendingOf } from './pending-request.js';
-import { retryWindowOf } from './request-retries.js';
+import { RequestRetries, retryWindowOf } from './request-retries.js';
 import { PEER_WINDOW_BYTES, RequestWindow } from './request-window.js';
 import { type IssuerDeps, WritesInDoubt } from './writes-in-doubt.js';
 
@@ -55,7 +54,8 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
   /** See `DataPlane.setTimingAdvice`. */
   timingAdvice: string | undefined;
   protected draining = false;
-  private readonly backoff: RetryBackoff;
+  private readonly retries: RequestRetries;
+  private readonly maxBackoffMs: number;
   /** By client address. */
   private readonly windows = new Map<string, RequestWindow>();
   private parked: PendingRequest[] = [];
@@ -74,7 +74,7 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
         keyOf: (request) => this.keyOf(request),
         logOf: (key) => this.logOf(key),
         send: (request, timeoutMs, parent) => this.send(request, timeoutMs, parent),
-        renew: (pending) => this.pending.renew(pending),
+        renew: (pending, stage) => this.pending.renew(pending, stage),
         park: (pending) => this.park(pending),
         unpark: () => this.unpark(),
       });
@@ -94,7 +94,14 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
         this.reroute(pending);
       },
     });
-    this.backoff = new RetryBackoff(maxBackoffMs);
+    this.maxBackoffMs = maxBackoffMs;
+    this.retries = new RequestRetries({
+      scheduler: deps.scheduler,
+      resume: (pending) => {
+        if (pending.stage === 'new') this.admit(pending, false);
+        else if (!this.forwardOrder.tryRequeue(pending)) this.route(pending);
+      },
+    });
   }
 
   /** The reason why this node cannot serve now, or undefined if it can. */
@@ -123,18 +130,22 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
    * @param forwarded Whether it comes from another node, in which case it is never forwarded again.
    */
   ask(request: KvRequest, timeoutMs: number, forwarded: boolean, caller: Caller): void {
-    if (this.draining) return caller.onFailure(stopping());
-    if (this.outOfService !== undefined) {
-      return caller.onFailure(new DcacheError('NO_LEADER', `${this.outOfService}; try another node`));
-    }
     const asked = pendingOf(request, caller);
     if (forwarded && timeoutMs >= LIMITS.noDeadlineMs) {
       asked.clientNumber = timeoutMs - LIMITS.noDeadlineMs;
       asked.hasDeadline = false;
       timeoutMs = retryWindowOf(request);
     }
-    const pending = this.pending.accept(request, timeoutMs, forwarded, asked);
-    if (pending !== undefined) this.route(pending);
+    if (!forwarded && !asked.hasDeadline) asked.retries = this.retries;
+    asked.timeoutMs = timeoutMs;
+    this.admit(asked, forwarded);
+  }
+
+  private admit(pending: PendingRequest, forwarded: boolean): void {
+    if (this.draining) return pending.failed(stopping());
+    if (this.outOfService !== undefined)
+      return pending.failed(new DcacheError('NO_LEADER', `${this.outOfService}; try another node`));
+    if (this.pending.accept(pending.request, pending.timeoutMs, forwarded, pending) !== undefined) this.route(pending);
   }
 
   /**
@@ -175,6 +186,7 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
         ? new DcacheError('OUTCOME_UNKNOWN', 'this node stopped while the write was in flight')
         : stopping(),
     );
+    this.retries.failAll(stopping());
   }
 
   /** Drops parked requests that have timed out. */
@@ -200,7 +212,7 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
     if (pending.hasDeadline && !this.forwardOrder.mayForward(pending, nodeId)) return;
     if (!isMessage(request) && !isRecordRequest(request) && !this.windowOf(address).tryAdmit(pending)) return;
     pending.forwardedTo = nodeId;
-    pending.mayHaveApplied = true;
+    pending.enter('forwarded');
     // The transfer of a large value needs a real timeout.
     const timeoutMs =
       pending.hasDeadline || pending.bytes > LIMITS.largeValueBytes
@@ -229,8 +241,8 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
       if (window.isIdle) this.windows.delete(address);
     }
     for (const pending of [...this.pending.all]) {
-      const { request, forwardedTo, settled } = pending;
-      if (settled || forwardedTo === '' || ownerOf(request) === forwardedTo) continue;
+      const { request, forwardedTo, stage } = pending;
+      if (stage !== 'forwarded' || ownerOf(request) === forwardedTo) continue;
       pending.extendDeadline(this.deps.scheduler.nowMs());
       if (mayRepeat(request)) this.route(this.pending.renew(pending));
       else this.doubts?.suspect(pending);
@@ -242,12 +254,9 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
    * first.
    */
   protected reroute(pending: PendingRequest): void {
-    pending.mayHaveApplied = false;
-    pending.forwardedTo = '';
+    pending.enter('accepted');
     this.doubts?.onNotApplied(pending);
-    this.deps.scheduler.after(this.backoff.waitMs(pending), () => {
-      if (!pending.settled && !this.forwardOrder.tryRequeue(pending)) this.route(pending);
-    });
+    this.retries.schedule(pending, this.maxBackoffMs);
   }
 
   private takeParked(): PendingRequest[] {
@@ -279,28 +288,6 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
 
 function stopping(): DcacheError {
   return new DcacheError('SHUTTING_DOWN', 'this node is stopping; try another node');
-}
-
-const INITIAL_BACKOFF_MS = 2;
-
-/**
- * Exponential backoff for rerouting a request that another node has refused. The first delay is short, because two
- * nodes' views differ only briefly, and each further delay doubles.
- */
-export class RetryBackoff {
-  private readonly maxMs: number;
-  private readonly nextMs = new WeakMap<PendingRequest, number>();
-
-  constructor(maxMs: number) {
-    this.maxMs = maxMs;
-  }
-
-  /** Returns the request's next delay, in ms. */
-  waitMs(pending: PendingRequest): number {
-    const waitMs = this.nextMs.get(pending) ?? INITIAL_BACKOFF_MS;
-    this.nextMs.set(pending, backoffDelayMs({ initialDelayMs: waitMs, maxDelayMs: this.maxMs }, 1));
-    return waitMs;
-  }
 }
 
 /**

@@ -51,7 +51,7 @@ export interface WritesInDoubtDeps extends IssuerDeps {
   logOf(key: Uint8Array): number;
   /** The router's and `PendingRequests`' methods of the same names. */
   send(request: KvRequest, timeoutMs: number, parent?: PendingRequest): Promise<KvReply>;
-  renew(pending: PendingRequest): PendingRequest;
+  renew(pending: PendingRequest, stage: 'in-doubt'): PendingRequest;
   park(pending: PendingRequest): void;
   unpark(): void;
 }
@@ -199,7 +199,7 @@ export class WritesInDoubt {
     if (!attempt.isCoveredBy(resolution.completeForMs, nowMs, deps.wallMs())) return this.giveUp(doubt);
     this.count('not_applied');
     const pending = this.detach(doubt);
-    pending.mayHaveApplied = false;
+    pending.enter('accepted');
     if (!attempt.isOwn) this.onReturned(attempt.id.stream);
     const timeouts = (this.timeouts.get(pending.request) ?? 0) + Number(doubt.failure?.code === 'DEADLINE_EXCEEDED');
     this.timeouts.set(pending.request, timeouts);
@@ -249,8 +249,7 @@ export class WritesInDoubt {
   private detach(doubt: Doubt): PendingRequest {
     if (doubt.failure !== undefined) return doubt.pending;
     this.doubts.delete(doubt.pending);
-    doubt.pending = this.deps.renew(doubt.pending);
-    doubt.pending.mayHaveApplied = true;
+    doubt.pending = this.deps.renew(doubt.pending, 'in-doubt');
     this.doubts.set(doubt.pending, doubt);
     return doubt.pending;
   }

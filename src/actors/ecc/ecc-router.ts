@@ -288,7 +288,7 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
       if (request.type === 'count') pending.done(await countAll(partitions, request));
       else if (request.type === 'scan') pending.done(await scanAll(partitions, request, isLate));
       else if (request.type === 'flush') {
-        pending.mayHaveApplied = true;
+        pending.enter('applying');
         pending.done(await flushAll(partitions, request));
       }
     } catch (error) {

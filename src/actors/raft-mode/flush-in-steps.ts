@@ -16,7 +16,7 @@ export async function flushInSteps(
   log: (step: Flush) => Promise<KvReply>,
 ): Promise<void> {
   let removed = 0;
-  pending.mayHaveApplied = true;
+  pending.enter('applying');
   try {
     for (let step = request; ;) {
       const reply = await log(step);

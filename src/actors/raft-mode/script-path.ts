@@ -128,7 +128,7 @@ export class ScriptPath {
       // All writes have been held up for a script that was overtaken.
       const mayRun: boolean = (isInTurn && this.deps.work.hasTime()) || (!hasRun && this.repeated.has(first));
       hasRun ||= mayRun;
-      for (const pending of group.scripts) if (pending.isQueued === mayRun) pending.setQueued(!mayRun);
+      for (const pending of group.scripts) if ((pending.stage === 'queued') === mayRun) pending.setQueued(!mayRun);
       if (mayRun) this.runAsBatch(group, now.timeMs - now.clockOffsetMs);
       else {
         deferred.push(...group.scripts);
@@ -323,14 +323,14 @@ export class ScriptPath {
     if (request.unchanged.length === 0) return settle((pending, index) => pending.done(scriptReply(answers[index]!)));
     for (const key of keys) this.busy.add(key);
     if (isUploaded) for (const key of keys) this.uploading.add(key);
-    for (const pending of scripts) pending.mayHaveApplied = true;
+    for (const pending of scripts) pending.enter('applying');
     const timeoutMs = Math.max(...scripts.map((pending) => pending.timeoutMs));
     const caller: Caller = {
       onReply: (reply) => {
         const isDone = reply.type === 'transaction' && reply.replies !== null;
         settle((pending, index) => {
           if (isDone) pending.done(scriptReply(answers[index]!));
-          else pending.mayHaveApplied = false;
+          else pending.enter('accepted');
         });
         if (isDone) return;
         this.overtaken = true;
@@ -342,7 +342,7 @@ export class ScriptPath {
         const isReturned = error.code === 'NO_LEADER' || error.code === 'KEY_LOCKED';
         if (!isReturned && (!isSizeError || scripts.length === 1)) return settle((pending) => pending.failed(error));
         settle((pending) => {
-          pending.mayHaveApplied = false;
+          pending.enter('accepted');
           if (isSizeError) this.separated.add(pending);
         });
         this.waiting.unshift(...scripts);

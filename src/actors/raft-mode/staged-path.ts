@@ -264,7 +264,7 @@ export class StagedPath {
       this.deps.metrics.counter('stagedEntries', { phase: 'stage' }).add();
       await this.validate(running);
     }
-    pending.mayHaveApplied = true;
+    pending.enter('applying');
     const outcome = await this.log(
       [{ type: 'resolve', batch, commits: true }],
       completionsOf(pending.writeId, encodedReply),
@@ -274,7 +274,7 @@ export class StagedPath {
         'OUTCOME_UNKNOWN',
         'the commit was not replicated in time; the write may or may not have been applied',
       );
-    pending.mayHaveApplied = isDone(outcome);
+    if (!isDone(outcome)) pending.enter('accepted');
     requireDone(outcome);
     this.onProgress();
     // The reply follows the invalidations and events, unless another leader applies the steps.

@@ -177,7 +177,7 @@ export class WritePath {
     const cut = (): void => {
       if (batch.length === 0) return;
       const ticket = this.nextTicket++;
-      for (const write of batch) write.mayHaveApplied = true;
+      for (const write of batch) write.enter('applying');
       this.proposed.set(ticket, { writes: batch });
       const writes = batch.map(({ request }) => this.asLogged(this.noted.settle(request)));
       proposals.push({
@@ -263,7 +263,7 @@ export class WritePath {
     const { writes: batch = [], step, onOutcome } = this.proposed.get(ticket) ?? {};
     this.proposed.delete(ticket);
     onOutcome?.('not-done');
-    for (const write of batch) write.mayHaveApplied = false;
+    for (const write of batch) write.enter('accepted');
     if (step !== undefined) {
       if (reason !== 'uncommitted-limit') return this.uploads.onRefused(step);
       this.uploads.onBlocked(step);
@@ -339,7 +339,7 @@ function proposedBy(step: UploadStep): Proposed {
     case 'piece':
       return { writes: [], step };
     case 'finish':
-      step.upload.pending.mayHaveApplied = true;
+      step.upload.pending.enter('applying');
       return { writes: [step.upload.pending], step };
     case 'drop':
       return { writes: [], step };

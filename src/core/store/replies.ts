@@ -201,7 +201,10 @@ export function releaseReply(reply: KvReply): void {
 export interface Caller<Reply = KvReply> {
   /** The number of the client's connection. Clients take turns, and 0 stands for the node itself. */
   readonly clientNumber?: number;
-  /** False for a client that cannot state a timeout, whose requests wait for as long as their queue advances (I89). */
+  /**
+   * False for a client that cannot state a timeout. Its requests wait for as long as their queue advances (I89), and the
+   * router retries those that were not executed.
+   */
   readonly hasDeadline?: boolean;
   onReply(reply: Reply): void;
   /** Reports a failure. The error's `outcome` says whether the request may have had an effect. */

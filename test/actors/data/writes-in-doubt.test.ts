@@ -42,7 +42,7 @@ async function outcomesOf(answer: Answer, isIsolated: boolean): Promise<string[]
       const outcome = answer(Date.now());
       return outcome instanceof DcacheError ? Promise.reject(outcome) : Promise.resolve(outcome);
     },
-    renew: (pending) => requests.renew(pending),
+    renew: (pending, stage) => requests.renew(pending, stage),
     park: (pending) => pending.done({ type: 'increment', value: 1n, version: 2 }),
     unpark: () => undefined,
   });

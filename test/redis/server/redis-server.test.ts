@@ -1,11 +1,13 @@
 /** Tests connections to the Redis port, in front of a fake cache that replies when the test tells it to. */
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
+import { eventLoopScheduler } from '../../../src/base/scheduling/scheduler.js';
 import type { KeyReply, KvReply } from '../../../src/core/store/replies.js';
 import type { KvRequest } from '../../../src/core/store/requests.js';
 import type { SlotOwners } from '../../../src/redis/client/slot-owners.js';
 import { encodeDump } from '../../../src/redis/rdb/dump-format.js';
 import { SLOW_MS } from '../../../src/service/reports/activity/slow-requests.js';
+import { DirectRouter } from '../../support/direct-router.js';
 import { UNSTAGED_VERSION } from '../../support/fake-cache.js';
 import { FakeRedisPort } from '../../support/fake-redis-port.js';
 import { type RedisSocket, request } from '../../support/redis-socket.js';
@@ -219,11 +221,12 @@ describe('the error reply to a failure', () => {
   });
 
   test('a transient failure without effect is retried before the client sees it', async () => {
+    const router = new DirectRouter(eventLoopScheduler, (pending) => {
+      if (pending.retryCount === 0) pending.failed(new DcacheError('NO_LEADER', 'an election is in progress'));
+      else pending.done(DONE);
+    });
+    vi.spyOn(port.cache.service.plane, 'ask').mockImplementation(router.ask.bind(router));
     send('SET a 1');
-    await arrived(1);
-    received[0]?.fail(new DcacheError('NO_LEADER', 'an election is in progress'));
-    await arrived(2);
-    received[1]?.answer(DONE);
     expect(await client.reply()).toBe('+OK\r\n');
   });
 });

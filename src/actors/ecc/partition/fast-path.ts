@@ -241,7 +241,7 @@ export class FastPath implements StampedReader {
 
   private respondToWrite(pending: PendingRequest, write: ChangeRequest, reply: KvReply, index: number): void {
     if (index === 0) return this.service.respond(pending, reply, this.slowPath.newestOf(write), false);
-    pending.mayHaveApplied = true;
+    pending.enter('applying');
     this.service.respond(pending, reply, index, true);
     if (reply.type !== 'rejected') pending.onPlaced();
   }
@@ -279,7 +279,7 @@ export class FastPath implements StampedReader {
     };
     const { result, index } = primary.change(() => primary.recorded(pending.writeId, key, write));
     deps.onChanged();
-    pending.mayHaveApplied = true;
+    pending.enter('applying');
     if (isWanted) pending.recalls = deps.holds?.recallsFor(request) ?? NO_INVALIDATIONS;
     this.service.answerFrom(pending, result, index, true);
     pending.onPlaced();

@@ -55,7 +55,7 @@ export class PartitionFlush {
     const { removed, index } = primary.removeAllKeys(pending.writeId);
     this.service.keyEvents.onAllChanged();
     this.deps.onChanged();
-    pending.mayHaveApplied = true;
+    pending.enter('applying');
     this.service.respond(pending, { type: 'flush', removed }, index, true);
   }
 
@@ -88,7 +88,7 @@ export class PartitionFlush {
       return step;
     });
     if (last > 0 && !pending.mayHaveApplied) {
-      pending.mayHaveApplied = true;
+      pending.enter('applying');
       this.started.push(pending);
     }
     const total = removed + result.removed;

@@ -201,7 +201,7 @@ export class PartitionScripts {
       // One of its keys was evicted or has expired.
       return scheduler.nextIteration(() => this.steps.attempt(pending));
     }
-    if (index > 0 && mayChange(pending.request)) pending.mayHaveApplied = true;
+    if (index > 0 && mayChange(pending.request)) pending.enter('applying');
     // A time-sliced script does not list all the keys that it has read.
     if (isLongScript(pending.request)) this.deps.holds?.recalls.extendToAllKeys();
     this.steps.recordWrite(write, result, nowMs);

@@ -277,7 +277,7 @@ export class SlowPath {
       store.entry.prepared = undefined;
       if (answer === undefined) return this.deps.scheduler.nextIteration(() => this.attempt(pending));
       this.recordWrite(request, answer, nowMs);
-      if (index > 0 && mayChange(request)) pending.mayHaveApplied = true;
+      if (index > 0 && mayChange(request)) pending.enter('applying');
       this.service.respond(pending, answer, Math.max(index, this.newestOf(request)), index > 0);
       if (pending.mayHaveApplied && isApplied(answer)) pending.onPlaced();
       return;

@@ -270,7 +270,7 @@ export class Coordinator {
       if (!isStopped && attempt.hasWrites) {
         if (!isWanted()) return 'conflict';
         mayBeCommitted = true;
-        for (const { pending } of batch) pending.mayHaveApplied = true;
+        for (const { pending } of batch) pending.enter('applying');
         await attempt.decide();
         void this.resolver.deliver(id);
       }
@@ -284,7 +284,7 @@ export class Coordinator {
       if (failure?.code === 'INTERNAL') logger.error(errorFields(error), 'a cross-partition transaction failed');
       if (mayBeCommitted && failure !== undefined && failure.outcome !== 'not-done') return failAll(batch, failure);
       mayBeCommitted = false;
-      for (const { pending } of batch) pending.mayHaveApplied = false;
+      for (const { pending } of batch) pending.enter('accepted');
       if (failure === undefined) return 'conflict';
       if (failure.code === 'KEY_LOCKED') return 'locked';
       const isTransient = TRANSIENT.includes(failure.code);

@@ -47,6 +47,6 @@ export function respondAfter(
   index: number,
   hasCommand: boolean,
 ): void {
-  if (hasCommand && index > 0) pending.mayHaveApplied = true;
+  if (hasCommand && index > 0) pending.enter('applying');
   service.respond(pending, { type: 'transaction', replies: [], encodedReply: response.written() }, index, hasCommand);
 }

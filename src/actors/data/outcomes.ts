@@ -1,0 +1,51 @@
+/** Times and counts the requests that the RPC server sends to the data plane. */
+import type { DcacheError } from '../../base/errors.js';
+import type { Caller } from '../../core/store/replies.js';
+import type { KvRequest } from '../../core/store/requests.js';
+import type { KvAnswer } from '../../service/ask.js';
+import type { Activity } from '../../service/reports/activity/activity.js';
+import type { RequestCounts } from '../../service/reports/activity/request-counts.js';
+import { type OutcomeObserver, pendingOf, type PendingRequest } from './pending-request.js';
+
+interface OutcomesDeps {
+  readonly counts: RequestCounts;
+  readonly activity: Activity;
+}
+
+export class Outcomes implements OutcomeObserver {
+  private readonly deps: OutcomesDeps;
+
+  constructor(deps: OutcomesDeps) {
+    this.deps = deps;
+  }
+
+  /**
+   * @param from Undefined for a request forwarded by another node.
+   * @param hasDeadline See `Caller`.
+   */
+  begin(
+    request: KvRequest,
+    caller: Caller<KvAnswer>,
+    from: string | null | undefined,
+    hasDeadline: boolean,
+    client = 0,
+  ): PendingRequest {
+    const pending = pendingOf(request, caller);
+    pending.observer = this;
+    pending.from = from;
+    pending.clientNumber = client;
+    pending.hasDeadline = hasDeadline;
+    pending.askedAtMs = performance.now();
+    return pending;
+  }
+
+  onReply({ request, from, askedAtMs }: PendingRequest, answer: KvAnswer): void {
+    const ms = this.deps.counts.onAnswered(request.type, 'OK', askedAtMs);
+    if (from !== undefined) this.deps.activity.onReply(request, answer, ms, from);
+  }
+
+  onFailure({ request, from, askedAtMs }: PendingRequest, error: DcacheError): void {
+    const ms = this.deps.counts.onAnswered(request.type, error.code, askedAtMs);
+    if (from !== undefined) this.deps.activity.onFailure(request, error.code, ms, from);
+  }
+}
