@@ -12,6 +12,7 @@ packages=()
 for program in redis-server memcached fish zsh; do has "$program" || packages+=("$program"); done
 has sidekiq || packages+=(ruby-sidekiq)
 has ip || packages+=(iproute2)
+has curl || packages+=(curl)
 has chromium || has google-chrome || packages+=(chromium)
 if [ ${#packages[@]} -gt 0 ] || ! has promtool; then
   as_root apt-get update -qq

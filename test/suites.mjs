@@ -74,6 +74,7 @@ export const LONG = [
   'deploy/recipes',
   'docs/client-failover',
   'docs/code-blocks',
+  'docs/tutorials',
   'kv-conformance/ecc',
   'kv-conformance/ecc.five-nodes',
   'kv-conformance/ecc.three-nodes',

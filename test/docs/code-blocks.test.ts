@@ -11,7 +11,7 @@ import { clientDialer } from '../../src/net/security/client-dialer.js';
 import { takeDefaultPorts } from '../process/default-ports.js';
 import { Child } from '../support/child.js';
 import { MAX_WAIT_MS, until } from '../support/until.js';
-import { blocksOf, ROOT } from './pages.js';
+import { blocksOf, commandsIn, ROOT, type ShellCommand } from './pages.js';
 
 const PAGES = [
   'README.md',
@@ -21,26 +21,6 @@ const PAGES = [
   'docs/guides/data-types.md',
   'docs/guides/scripting.md',
 ];
-
-interface ShellCommand {
-  readonly command: string;
-  /** Undefined where the page does not show it. */
-  readonly output: string | undefined;
-}
-
-/** Lines after a `$` are commands, and the others are their output. Without any `$`, all lines are commands. */
-function commandsIn(text: string): ShellCommand[] {
-  const lines = text.trimEnd().split('\n');
-  if (!text.startsWith('$ ')) return lines.map((command) => ({ command, output: undefined }));
-  return text
-    .trimEnd()
-    .split(/^\$ /m)
-    .slice(1)
-    .map((part) => {
-      const [command = '', ...output] = part.trimEnd().split('\n');
-      return { command, output: output.join('\n') };
-    });
-}
 
 let folder: string;
 let cluster: Child;

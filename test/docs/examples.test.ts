@@ -1,6 +1,7 @@
 /**
  * Checks every example of the manual without running it, since many need several machines or another language's client. Shell commands
- * must parse and use existing commands, flags, scripts and files. code-blocks.test.ts and client-failover.test.ts run the examples that they can.
+ * must parse and use existing commands, flags, scripts and files. code-blocks.test.ts, client-failover.test.ts and
+ * tutorials.test.ts run the examples that they can.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
@@ -8,7 +9,7 @@ import { join } from 'node:path';
 import ts from 'typescript';
 import { describe, expect, test } from 'vitest';
 import { parseConfig } from '../../src/node/config/config-file.js';
-import { blocksOf, PAGES, proseOf, read, ROOT } from './pages.js';
+import { blocksOf, commandsIn, PAGES, proseOf, read, ROOT } from './pages.js';
 
 interface Flag {
   readonly name: string;
@@ -90,6 +91,7 @@ function checkPorts(text: string): string[] {
 /** A block in a language that is not listed here fails. */
 const CHECKS: Readonly<Record<string, (text: string) => string[]>> = {
   sh: checkShell,
+  console: (text) => commandsIn(text).flatMap(({ command }) => checkShell(command)),
   js: checkScript,
   ts: checkScript,
   python: (text) => syntaxProblems(text, 'python3', '-c', 'import ast, sys; ast.parse(sys.stdin.read())'),

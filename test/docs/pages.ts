@@ -40,3 +40,23 @@ export function proseOf(page: string): string {
 export function headingsOf(page: string): string[] {
   return [...proseOf(page).matchAll(/^#+ (.+)$/gm)].map(([, heading = '']) => heading);
 }
+
+export interface ShellCommand {
+  readonly command: string;
+  /** Undefined where the page does not show it. */
+  readonly output: string | undefined;
+}
+
+/** Lines after a `$` are commands, and the others are their output. Without any `$`, all lines are commands. */
+export function commandsIn(text: string): ShellCommand[] {
+  const lines = text.trimEnd().split('\n');
+  if (!text.startsWith('$ ')) return lines.map((command) => ({ command, output: undefined }));
+  return text
+    .trimEnd()
+    .split(/^\$ /m)
+    .slice(1)
+    .map((part) => {
+      const [command = '', ...output] = part.trimEnd().split('\n');
+      return { command, output: output.join('\n') };
+    });
+}
