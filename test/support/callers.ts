@@ -25,6 +25,13 @@ export function execute(
   return awaitReply((caller) => plane.ask(request, timeoutMs, forwarded, caller));
 }
 
+/** Asks without the router's retries, which would hide a timeout from the test. */
+export function askOnce(plane: Pick<KvPlane, 'ask'>, request: KvRequest, timeoutMs: number, caller: Caller): void {
+  const pending = pendingOf(request, caller);
+  plane.ask(request, timeoutMs, false, pending);
+  pending.retries = undefined;
+}
+
 export function forward(to: Forwarder, address: string, request: KvRequest, timeoutMs: number): Promise<KvReply> {
   return awaitReply((caller) => to.forward(address, request, timeoutMs, caller));
 }

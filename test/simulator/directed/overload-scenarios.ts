@@ -6,6 +6,7 @@ import { DcacheError } from '../../../src/base/errors.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import type { KvReply } from '../../../src/core/store/replies.js';
 import type { KvRequest } from '../../../src/core/store/requests.js';
+import { askOnce } from '../../support/callers.js';
 import type { SimNode } from '../node.js';
 import { repliesIn } from '../transaction-clients.js';
 import { ECC, FAULT_FREE_RAFT, faultFreeEcc } from './calm-parameters.js';
@@ -24,7 +25,7 @@ async function send(node: SimNode, clientNumber: number, request: KvRequest, dea
   const { plane, dataThread } = processOf(node);
   const outcome = await new Promise<KvReply | DcacheError>((settle) => {
     const caller = { clientNumber, hasDeadline: deadlineMs !== undefined, onReply: settle, onFailure: settle };
-    dataThread.post(() => plane.ask(request, deadlineMs ?? LIMITS.defaultRequestTimeoutMs, false, caller));
+    dataThread.post(() => askOnce(plane, request, deadlineMs ?? LIMITS.defaultRequestTimeoutMs, caller));
   });
   if (outcome instanceof DcacheError) return outcome.code;
   return outcome.type === 'transaction' ? repliesIn(outcome)?.[0] : outcome.type;

@@ -7,6 +7,7 @@ import type { Caller } from '../../../src/core/store/replies.js';
 import type { KvRequest } from '../../../src/core/store/requests.js';
 import { encodeProgram } from '../../../src/redis/program/program.js';
 import { requestFor } from '../../../src/redis/requests/program-request.js';
+import { askOnce } from '../../support/callers.js';
 import { asStaged } from '../as-staged.js';
 import type { SimNode } from '../node.js';
 import { RaftSimPlane } from '../raft-mode.js';
@@ -158,7 +159,7 @@ function askWithoutDeadline(node: SimNode, request: KvRequest, timeoutMs: number
       onFailure: ({ code }) => resolve(code),
       hasDeadline: false,
     };
-    dataThread.post(() => plane.ask(request, timeoutMs, false, caller));
+    dataThread.post(() => askOnce(plane, request, timeoutMs, caller));
   });
 }
 
