@@ -29,7 +29,7 @@ const DCACHE = /(?:^(?:\$ )?|npx |\.\/|exec n\d |docker run .* )dcache ([a-z].*)
 const DEFAULT_PORT = /^7[1-7]0[1-5]$/;
 
 function checkDcache(line: string): string[] {
-  const words = DCACHE.exec(line)?.[1]?.split(/\s+/) ?? [];
+  const words = DCACHE.exec(line)?.[1]?.split(' | ')[0]?.split(/\s+/) ?? [];
   const [first, second] = words;
   if (first === undefined || first === 'help') return [];
   const command = commands[`${first}:${second}`] ?? commands[first];
