@@ -335,25 +335,31 @@ export class PendingRequests implements RequestSet {
     forwarded: boolean,
     caller: Caller,
   ): PendingRequest<Request> | undefined {
+    const pending = pendingOf(request, caller);
+    pending.timeoutMs = timeoutMs;
+    return this.tryAccept(pending, forwarded) ? pending : undefined;
+  }
+
+  /** Works like `accept` for a new request that has its timeout. */
+  tryAccept(pending: PendingRequest, forwarded: boolean): boolean {
+    const { request, timeoutMs } = pending;
     // The largest staged batch must fit, and batches must leave capacity for other requests while they run.
     const bytes = Math.min(requestBytes(request), LIMITS.maxAtomicBytes);
-    const spareBytes = isStaged(request) ? LIMITS.workingMemoryBytes / 2 : 0;
+    const spareBytes = request.type === 'transaction' && isStaged(request) ? LIMITS.workingMemoryBytes / 2 : 0;
     const isFull =
-      (caller.hasDeadline !== false && this.withDeadline >= LIMITS.maxRequestsInFlight) ||
+      (pending.hasDeadline && this.withDeadline >= LIMITS.maxRequestsInFlight) ||
       this.openBytes + bytes + spareBytes > LIMITS.maxRequestBytesInFlight;
     // The requests in flight may be waiting for a transaction's message or a resolution, and bound their number.
     if (isFull && !isMessage(request) && !isRecordRequest(request)) {
       const inProgress = `this node has ${this.open.size} requests of ${this.openBytes} bytes in flight`;
       const limits = `its limits are ${LIMITS.maxRequestsInFlight} and ${LIMITS.maxRequestBytesInFlight}`;
-      caller.onFailure(new DcacheError('OVERLOADED', `${inProgress}, ${limits}; retry shortly`));
-      return undefined;
+      pending.failed(new DcacheError('OVERLOADED', `${inProgress}, ${limits}; retry shortly`));
+      return false;
     }
-    const pending = pendingOf(request, caller);
     pending.stage = 'accepted';
     pending.owner = this;
     pending.bytes = bytes;
     pending.forwarded = forwarded;
-    pending.timeoutMs = timeoutMs;
     const nowMs = this.scheduler.nowMs();
     pending.acceptedAtMs = Math.floor(nowMs);
     pending.deadlineMs = nowMs + timeoutMs;
@@ -364,7 +370,7 @@ export class PendingRequests implements RequestSet {
     this.openBytes += bytes;
     if (pending.hasDeadline) this.withDeadline++;
     if (!this.sweeping) this.sweepLater();
-    return pending;
+    return true;
   }
 
   /** Replaces a request that its executor may never answer. A late reply to the original is ignored. */

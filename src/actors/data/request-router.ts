@@ -145,7 +145,7 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
     if (this.draining) return pending.failed(stopping());
     if (this.outOfService !== undefined)
       return pending.failed(new DcacheError('NO_LEADER', `${this.outOfService}; try another node`));
-    if (this.pending.accept(pending.request, pending.timeoutMs, forwarded, pending) !== undefined) this.route(pending);
+    if (this.pending.tryAccept(pending, forwarded)) this.route(pending);
   }
 
   /**
@@ -210,7 +210,8 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
   protected forward(pending: PendingRequest, nodeId: NodeId, address: string): void {
     const { request, writeId } = pending;
     if (pending.hasDeadline && !this.forwardOrder.mayForward(pending, nodeId)) return;
-    if (!isMessage(request) && !isRecordRequest(request) && !this.windowOf(address).tryAdmit(pending)) return;
+    const skipsWindow = (request.type === 'transaction' && isMessage(request)) || isRecordRequest(request);
+    if (!skipsWindow && !this.windowOf(address).tryAdmit(pending)) return;
     pending.forwardedTo = nodeId;
     pending.enter('forwarded');
     // The transfer of a large value needs a real timeout.

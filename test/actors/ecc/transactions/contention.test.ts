@@ -12,6 +12,7 @@ import { requestFor } from '../../../../src/redis/requests/program-request.js';
 import { NodeScripts } from '../../../../src/redis/server/node-scripts.js';
 import { newMap } from '../../../core/cluster/some-maps.js';
 import { commandsRequest, repliesIn } from '../../../simulator/transaction-clients.js';
+import { askOnce } from '../../../support/callers.js';
 import { VirtualNodes } from '../virtual-nodes.js';
 
 const CLIENTS = 200;
@@ -129,7 +130,7 @@ test('a queue that takes longer than the timeout fails no request whose deadline
   const failures: DcacheError[] = [];
   let done = 0;
   for (let i = 0; i < count; i++) {
-    nodes.node(1 + (i % 3)).side.ask(increments([`own:${i}`, ...HOT_KEYS]), timeoutMs, false, {
+    askOnce(nodes.node(1 + (i % 3)).side, increments([`own:${i}`, ...HOT_KEYS]), timeoutMs, {
       onReply: () => done++,
       onFailure: (error) => failures.push(error),
       hasDeadline: false,
