@@ -49,6 +49,16 @@ export interface AdmissionDeps {
   onWaiting(): void;
 }
 
+/** The times of a write that may have to wait for memory, on the scheduler's clock. */
+export interface WaitTimes {
+  /** When the write began to wait. It must be answered within `timeoutMs`. */
+  readonly sinceMs: number;
+  readonly timeoutMs: number;
+  readonly nowMs: number;
+  /** When the members were first asked for its memory, if it had waited for other things before. */
+  readonly firstWaitAtMs?: number | undefined;
+}
+
 export class Admission {
   private readonly deps: AdmissionDeps;
   /** The last time that a write had to wait while no member was full. */
@@ -64,17 +74,12 @@ export class Admission {
 
   /**
    * Returns `now` if the write may execute, an error if it is refused, or its cost if it must wait.
-   * @param sinceMs When the write began to wait. It must be answered within `timeoutMs`.
-   * @param firstWaitAtMs When the members were first asked for its memory. It may have waited for other things before.
    * @param extraBytes What is logged with the write. One that only frees memory takes that from the reserve.
    */
   admit(
     request: KeyWrite,
     wallMs: number,
-    sinceMs: number,
-    timeoutMs: number,
-    nowMs: number,
-    firstWaitAtMs = sinceMs,
+    { sinceMs, timeoutMs, nowMs, firstWaitAtMs = sinceMs }: WaitTimes,
     extraBytes = 0,
     knownCost?: WriteCost,
   ): 'now' | WriteCost | DcacheError {
@@ -108,7 +113,7 @@ export class Admission {
    * if it lies in a remote segment, its records would be decoded repeatedly, in the very memory that the write waits
    * for.
    */
-  keepsWaiting(cost: WriteCost, sinceMs: number, timeoutMs: number, nowMs: number, firstWaitAtMs = sinceMs): boolean {
+  keepsWaiting(cost: WriteCost, { sinceMs, timeoutMs, nowMs, firstWaitAtMs = sinceMs }: WaitTimes): boolean {
     if (this.hasSpaceFor(cost, nowMs - firstWaitAtMs)) return false;
     this.ask(cost, firstWaitAtMs, nowMs);
     return (

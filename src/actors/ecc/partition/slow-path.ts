@@ -343,10 +343,12 @@ export class SlowPath {
     const verdict = this.admission.admit(
       write,
       nowMs,
-      acceptedAtMsOf(pending),
-      pending.timeoutMs,
-      monotonicMs,
-      askedAtMs,
+      {
+        sinceMs: timeoutStartMsOf(pending),
+        timeoutMs: pending.timeoutMs,
+        nowMs: monotonicMs,
+        firstWaitAtMs: askedAtMs,
+      },
       extraBytes,
       cost,
     );
@@ -370,9 +372,7 @@ export class SlowPath {
   isMemoryExpected(bytes: number, sinceMs: number): boolean {
     return this.admission.keepsWaiting(
       { bytes, grows: false },
-      sinceMs,
-      LIMITS.defaultRequestTimeoutMs,
-      this.deps.scheduler.nowMs(),
+      { sinceMs, timeoutMs: LIMITS.defaultRequestTimeoutMs, nowMs: this.deps.scheduler.nowMs() },
     );
   }
 
@@ -388,13 +388,12 @@ export class SlowPath {
   /** Holds a write of the given cost until memory is available. */
   private waitForSpace(pending: PendingRequest, cost: WriteCost): void {
     this.service.wait(pending, () => {
-      const keepsWaiting = this.admission.keepsWaiting(
-        cost,
-        acceptedAtMsOf(pending),
-        pending.timeoutMs,
-        this.deps.scheduler.nowMs(),
-        this.memoryWaitSinceMs.get(pending),
-      );
+      const keepsWaiting = this.admission.keepsWaiting(cost, {
+        sinceMs: timeoutStartMsOf(pending),
+        timeoutMs: pending.timeoutMs,
+        nowMs: this.deps.scheduler.nowMs(),
+        firstWaitAtMs: this.memoryWaitSinceMs.get(pending),
+      });
       if (keepsWaiting && this.deps.primary.serving && !this.service.hasEnded) this.waitForSpace(pending, cost);
       else this.attempt(pending);
     });
@@ -416,7 +415,7 @@ export class SlowPath {
   }
 }
 
-/** Returns the time at which the request was accepted. */
-function acceptedAtMsOf({ deadlineMs, timeoutMs }: PendingRequest): number {
+/** Returns when the request's timeout last started. It restarts while a queue advances (I89). */
+function timeoutStartMsOf({ deadlineMs, timeoutMs }: PendingRequest): number {
   return deadlineMs - timeoutMs;
 }

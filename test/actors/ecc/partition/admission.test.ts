@@ -33,7 +33,7 @@ beforeEach(() => {
 });
 
 const admit = (write: KeyWrite, nowMs: number, timeoutMs = 5_000): unknown => {
-  const verdict = admission.admit(write, 0, 0, timeoutMs, nowMs);
+  const verdict = admission.admit(write, 0, { sinceMs: 0, timeoutMs, nowMs });
   if (verdict instanceof DcacheError) return verdict.code;
   return verdict === 'now' ? 'now' : 'wait';
 };
@@ -73,7 +73,8 @@ test('a growing write takes no grant from members that stay full', () => {
   primary.memory.allowanceBytes = 0;
   for (const pressure of ['full', 'relieving', 'full'] as const) {
     primary.memory.pressure = pressure;
-    for (const grows of [true, false]) admission.keepsWaiting({ bytes: 900, grows }, 100, 5_000, 100);
+    for (const grows of [true, false])
+      admission.keepsWaiting({ bytes: 900, grows }, { sinceMs: 100, timeoutMs: 5_000, nowMs: 100 });
   }
   expect(ask.mock.calls.map(([asked]) => asked)).toEqual([1, 900, 900, 900, 900, 900]);
 });
@@ -83,11 +84,11 @@ test('a write that has found a member full is refused even if its retry outlasts
   primary.memory.pressure = 'full';
   primary.memory.heardAtMs = 0;
   const retry = (firstWaitAtMs: number, nowMs: number): unknown =>
-    admission.admit(SET, 0, firstWaitAtMs, 5_000, nowMs, firstWaitAtMs);
+    admission.admit(SET, 0, { sinceMs: firstWaitAtMs, timeoutMs: 5_000, nowMs, firstWaitAtMs });
   const cost = { bytes: 100, grows: true };
-  expect(admission.keepsWaiting(cost, 100, 5_000, 100)).toBe(true);
+  expect(admission.keepsWaiting(cost, { sinceMs: 100, timeoutMs: 5_000, nowMs: 100 })).toBe(true);
   primary.memory.heardAtMs = 110;
-  expect(admission.keepsWaiting(cost, 100, 5_000, 110)).toBe(false);
+  expect(admission.keepsWaiting(cost, { sinceMs: 100, timeoutMs: 5_000, nowMs: 110 })).toBe(false);
   expect(retry(100, 1_000)).toMatchObject({ code: 'STORE_FULL' });
   // A later write needs new reports, and so does the first once memory has been freed in between.
   expect(retry(900, 1_000)).not.toBeInstanceOf(DcacheError);
@@ -100,7 +101,7 @@ test('a write that has found a member full is refused even if its retry outlasts
 test('a write waits briefly for a full member if memory was being freed just before', () => {
   const write = (sinceMs: number, nowMs: number): unknown => {
     primary.memory.heardAtMs = nowMs;
-    const verdict = admission.admit(SET, 0, sinceMs, 5_000, nowMs);
+    const verdict = admission.admit(SET, 0, { sinceMs, timeoutMs: 5_000, nowMs });
     return verdict instanceof DcacheError ? verdict.code : 'wait';
   };
   primary.memory.allowanceBytes = 0;
@@ -137,9 +138,13 @@ test('a consumer that needs a larger grant waits for it, although full members h
 test('time spent waiting for something else does not count as waiting for a grant', () => {
   const consumer: KeyWrite = { type: 'transaction', key: SET.key, unchanged: [], requests: [SET], mayUseReserve: true };
   Object.assign(primary.memory, { allowanceBytes: 0, pressure: 'full', heardAtMs: 1_000, consumerReserveBytes: 1_000 });
-  expect(admission.admit(consumer, 0, 0, 5_000, 1_000, 1_000)).toMatchObject({ grows: false });
+  expect(
+    admission.admit(consumer, 0, { sinceMs: 0, timeoutMs: 5_000, nowMs: 1_000, firstWaitAtMs: 1_000 }),
+  ).toMatchObject({ grows: false });
   primary.memory.heardAtMs = 1_500;
-  expect(admission.admit(consumer, 0, 0, 5_000, 1_500, 1_000)).toMatchObject({ code: 'STORE_FULL' });
+  expect(
+    admission.admit(consumer, 0, { sinceMs: 0, timeoutMs: 5_000, nowMs: 1_500, firstWaitAtMs: 1_000 }),
+  ).toMatchObject({ code: 'STORE_FULL' });
 });
 
 test('a write that can never fit under the limit is refused immediately', () => {
@@ -149,7 +154,7 @@ test('a write that can never fit under the limit is refused immediately', () => 
 
 test('a refusal names only remedies that apply', () => {
   const refusal = (write: KeyWrite): string => {
-    const verdict = admission.admit(write, 0, 0, 5_000, LONG_MS);
+    const verdict = admission.admit(write, 0, { sinceMs: 0, timeoutMs: 5_000, nowMs: LONG_MS });
     return verdict instanceof DcacheError ? verdict.message : 'no refusal';
   };
   primary.memory.allowanceBytes = 0;
