@@ -11,9 +11,9 @@ export async function renderChartSettings(compiled) {
   const { BASE_OVERHEAD_BYTES, PEAK_OVERHEAD_BYTES } = await compiled('node/memory/memory-limit.js');
   const { checkCode } = await compiled('core/cluster/code-layout.js');
   const { LIMITS } = await compiled('base/limits.js');
-  const { REDIS_POLICY_NAMES } = await compiled('core/store/reclaim/eviction-policy.js');
+  const { POLICY_NAMES } = await compiled('core/store/reclaim/eviction-policy.js');
   const choices = {
-    eviction: [...new Set(Object.entries(REDIS_POLICY_NAMES).flat())],
+    eviction: POLICY_NAMES,
     logLevel: ['debug', 'info', 'warn', 'error', 'fatal'],
     logFormat: ['json', 'pretty', 'auto'],
   };

@@ -147,6 +147,10 @@ export const FEATURE_VERSIONS = {
   stepVersions: 13,
   /** Members report the surplus of their memory grants, and primaries return it (I110). */
   grantReturns: 13,
+  /** Raft replicas evict by S3-FIFO, nodes tell each other of the use of keys, and all know the eight policy names (I100). */
+  keyUse: 13,
+  /** `protect-collections` is `no` by default. This depends on the version at which the cluster was founded. */
+  evictsCollectionsByDefault: 13,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

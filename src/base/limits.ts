@@ -183,8 +183,8 @@ export const LIMITS = {
   maxScanVisits: 20_000,
   /** The maximum size of a cursor, which holds at most one key and identifies what it belongs to. */
   maxCursorBytes: 65 * KIB,
-  /** Limits the values that one write batch marks as read for `lru` eviction. */
-  maxReadMarks: 1_024,
+  /** Limits the keys that a Raft leader notes as read until its next write batch, which takes them all. */
+  maxReadMarks: 32_768,
   /** The maximum TTL, about 100 years. */
   maxTtlMs: 100 * 366 * 24 * 3600 * 1000,
   /** The maximum number of voters and learners in one Raft group. */

@@ -205,6 +205,7 @@ export class Node {
     const startedAtMs = performance.now();
     const elapsedMs = (): number => Math.round(performance.now() - startedAtMs);
     try {
+      this.parts.dataPlane.onStopping?.();
       if (!isClusterStop) await this.handOver();
       const { requestsInFlight: requests } = this.parts.dataPlane;
       this.logger.info({ elapsedMs: elapsedMs(), requests }, 'stopping: completing the requests in flight');

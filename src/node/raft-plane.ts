@@ -127,6 +127,10 @@ export class RaftPlane implements NodePlane, DataPlane {
     this.dataSide.onEvents(events);
   }
 
+  onStopping(): void {
+    this.router.logReadMarks();
+  }
+
   leave(): Promise<void> {
     if (this.currentView?.role === 'leader') this.router.prepareToForward();
     return Promise.resolve();

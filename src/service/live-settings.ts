@@ -12,6 +12,7 @@ export const LIVE_SETTINGS = [
   'remove-slow-nodes',
   'cluster-port-events',
   'use-memory-slack',
+  'protect-collections',
 ] as const;
 export type LiveSetting = (typeof LIVE_SETTINGS)[number];
 

@@ -132,6 +132,10 @@ export class RaftSimPlane implements SimPlane {
     this.dataSide.onEvents(events);
   }
 
+  onStopping(): void {
+    this.router.logReadMarks();
+  }
+
   leave(): ReturnType<DataPlane['leave']> {
     return Promise.resolve();
   }

@@ -24,7 +24,7 @@ import type { SimThread } from './thread.js';
 /** The data side of one incarnation, on its main thread. */
 export type SimPlane = Pick<
   DataPlane,
-  'ask' | 'tryFastRead' | 'holdable' | 'whenSettled' | 'onEvents' | 'leave' | 'drain' | 'stop' | 'map'
+  'ask' | 'tryFastRead' | 'holdable' | 'whenSettled' | 'onEvents' | 'leave' | 'onStopping' | 'drain' | 'stop' | 'map'
 > & { readonly checkpoints?: Checkpoints };
 
 export interface PlaneDeps {

@@ -250,7 +250,10 @@ export class SimProcess implements PeerListener {
    */
   leave(onLeft: () => void): void {
     const { dataThread, controlThread } = this;
-    controlThread.post(() => this.control.handOverLeadership());
+    dataThread.post(() => {
+      this.plane.onStopping?.();
+      this.toControl.send(() => this.control.handOverLeadership());
+    });
     controlThread.post(() => this.control.reportNode({ ...this.nodeReport, isAccepting: false }));
     dataThread.post(() => void this.plane.leave().then(() => dataThread.soon(onLeft)));
   }

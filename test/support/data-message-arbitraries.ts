@@ -116,6 +116,19 @@ export const DATA_MESSAGES: {
     index: number,
     image: image('sealed'),
   }),
+  'use-report': fc.record({
+    type: type('use-report'),
+    ...partition,
+    segments: fc.array(
+      fc.record({
+        number: segmentNumber,
+        serial: number,
+        isProtected: fc.boolean(),
+        age: number,
+        touched: fc.uint8Array(),
+      }),
+    ),
+  }),
   'transfer-kept': fc.record({
     type: type('transfer-kept'),
     ...partition,

@@ -47,7 +47,7 @@ settings:
   kept-entries: {"eccOnly":false,"pattern":"^\\d+$","allowed":"an integer from 0 to 4294967296","min":0,"max":4294967296,"default":1000}
   recovery-rate: {"eccOnly":true,"pattern":"(?i)^(\\d+(\\.\\d+)? ?([kmg]?b)?|off)$","allowed":"BYTES, off"}
   max-memory: {"eccOnly":false,"pattern":"(?i)^(\\d+(\\.\\d+)? ?([kmg]?b)?|512mb|2gb|auto|off)$","allowed":"BYTES, 512mb, 2gb, auto, off"}
-  eviction: {"eccOnly":false,"pattern":"(?i)^(noeviction|lru|allkeys-lru|ttl|volatile-ttl|volatile-lru)$","allowed":"noeviction, lru, allkeys-lru, ttl, volatile-ttl, volatile-lru"}
+  eviction: {"eccOnly":false,"pattern":"(?i)^(noeviction|lru|ttl|volatile-lru|allkeys-lru|volatile-ttl|allkeys-lfu|volatile-lfu|allkeys-random|volatile-random)$","allowed":"noeviction, lru, ttl, volatile-lru, allkeys-lru, volatile-ttl, allkeys-lfu, volatile-lfu, allkeys-random, volatile-random"}
   compression: {"eccOnly":false,"pattern":"(?i)^(on|off)$","allowed":"on, off"}
   compression-except: {"eccOnly":false}
   tls-cert: {"eccOnly":false}

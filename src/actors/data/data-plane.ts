@@ -43,6 +43,8 @@ export interface DataPlane {
    * is Raft leadership.
    */
   leave(): Promise<void>;
+  /** Called first when the node stops, while it may still lead. */
+  onStopping?(): void;
   /** Stops accepting requests, and resolves when every request in flight is answered or past its deadline. */
   drain(): Promise<void>;
   /** Aborts the requests still in flight, and releases the data side's resources. */

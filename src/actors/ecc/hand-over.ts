@@ -1,6 +1,6 @@
 /**
- * Gracefully hands over this node's primary roles in one group (cluster/placement/planned-hand-over.ts): it drains the
- * partitions and then releases them. Reads are served until then. Writes wait in their service and are forwarded once
+ * Gracefully hands over this node's primary roles in one group (cluster/placement/planned-hand-over.ts): it reports
+ * the use of their keys, drains the partitions and then releases them. Reads are served until then. Writes wait in their service and are forwarded once
  * another node is primary.
  *
  * If draining takes too long, for example because a replica hangs, the partitions resume serving until the leader asks
@@ -12,6 +12,8 @@ import type { PartitionService } from './partition/partition-service.js';
 
 /** The drain timeout, which allows for several round trips between busy nodes. */
 const MAX_WAIT_MS = 500;
+/** How long draining waits for the use reports. The partitions serve meanwhile. */
+const MAX_REPORT_MS = 2_000;
 
 interface HandOverDeps {
   readonly group: number;
@@ -21,6 +23,9 @@ interface HandOverDeps {
   services(): Iterable<Pick<PartitionService, 'drain' | 'resume' | 'isDrained'>>;
   /** Returns whether the writes in flight can no longer be committed on this node. */
   isStuck?(): boolean;
+  /** Starts the use reports (use-reports.ts). */
+  reportUse(): void;
+  isReportingUse(): boolean;
 }
 
 export class HandOver {
@@ -28,7 +33,9 @@ export class HandOver {
   /** The epoch in which the group is being handed over, or 0 if no handover is in progress. */
   private epoch = 0;
   private sinceMs = 0;
-  private hasRelinquished = false;
+  private stage: 'reporting' | 'draining' | 'relinquished' = 'reporting';
+  /** A repeated handover sends no reports, since they may be what delayed the first one. */
+  private reportedEpoch = 0;
 
   constructor(deps: HandOverDeps) {
     this.deps = deps;
@@ -46,7 +53,17 @@ export class HandOver {
     if (hasStarted) return;
     this.epoch = epoch;
     this.sinceMs = nowMs;
-    this.hasRelinquished = false;
+    this.stage = 'reporting';
+    if (this.reportedEpoch !== epoch) this.deps.reportUse();
+    this.reportedEpoch = epoch;
+    this.maybeDrain(nowMs);
+  }
+
+  private maybeDrain(nowMs: number): void {
+    const mayWait = nowMs - this.sinceMs < MAX_REPORT_MS && this.deps.isStuck?.() !== true;
+    if (mayWait && this.deps.isReportingUse()) return;
+    this.stage = 'draining';
+    this.sinceMs = nowMs;
     for (const service of this.deps.services()) service.drain();
   }
 
@@ -58,12 +75,13 @@ export class HandOver {
     if (!this.isRequested) return false;
     const { group, replica, logger } = this.deps;
     const { epoch } = this;
-    const drainMs = Math.round(nowMs - this.sinceMs);
     const isOver = replica.epoch !== this.epoch;
     if (isOver) return this.end();
-    if (this.hasRelinquished) return false;
+    if (this.stage === 'reporting') this.maybeDrain(nowMs);
+    if (this.stage !== 'draining') return false;
+    const drainMs = Math.round(nowMs - this.sinceMs);
     if (this.deps.isStuck?.() === true || [...this.deps.services()].every(({ isDrained }) => isDrained)) {
-      this.hasRelinquished = true;
+      this.stage = 'relinquished';
       replica.letGo(epoch);
       logger.info({ group, epoch, drainMs }, 'handed over a group');
       return true;

@@ -15,6 +15,7 @@ import {
   type Group,
   type GroupMember,
   shardPositionOf,
+  sameMember,
 } from '../../core/cluster/map/cluster-map.js';
 import { ownedSlots, rangeCode, shareOfSlots } from '../../core/cluster/map/slot-table.js';
 import { positionReserveBytes } from '../../core/replication/memory/memory-reserve.js';
@@ -31,6 +32,7 @@ import type { MeteredPosition } from './load-meter.js';
 import { Decisions } from './partition/decisions.js';
 import { PartitionService } from './partition/partition-service.js';
 import { ReadConfirmation } from './read-confirmation.js';
+import { UseReports } from './use-reports.js';
 import { lacksReplicas, replicaRefusal } from './write-redundancy.js';
 
 /** Long enough for an orchestrator to stop the remaining nodes after the first one has handed over. */
@@ -48,6 +50,7 @@ export class LocalGroup implements GroupPort {
   /** The cached report, set while ticks have no work in this group. */
   private idleReport: ReturnType<Replica['report']> | undefined;
   private readonly confirmation: ReadConfirmation | undefined;
+  private readonly useReports: UseReports;
   private readonly deps: GroupDeps;
   private group: Group;
   /** The slots of each partition, or undefined for one that has none. */
@@ -79,7 +82,37 @@ export class LocalGroup implements GroupPort {
     const asking = { self: spec.self, k: spec.k, scheduler, send: links.send.bind(links) };
     this.confirmation = deps.confirmsReads ? new ReadConfirmation(group, asking) : undefined;
     const isStuck = (): boolean => deps.isDiskStuck();
-    this.handOver = new HandOver({ group: group.id, replica, logger, services: () => this.primaryServices(), isStuck });
+    this.handOver = new HandOver({
+      group: group.id,
+      replica,
+      logger,
+      services: () => this.primaryServices(),
+      isStuck,
+      reportUse: () => this.reportUse([...this.group.inSync, ...this.group.joining], true),
+      isReportingUse: () => this.useReports.isSending,
+    });
+    this.useReports = new UseReports({
+      group: group.id,
+      send: asking.send,
+      tableOf: (position) => {
+        const primary = replica.primary(position);
+        const isWanted = tracksReads(spec.memory.rules.policy) && featuresOf(deps.clusterVersion()).keyUse;
+        return isWanted && primary?.serving === true ? primary.store.partition.table : undefined;
+      },
+    });
+  }
+
+  /** Reports on each partition to those of the members that hold it. */
+  private reportUse(members: readonly GroupMember[], withCounts: boolean): void {
+    const { k, self } = this.deps.spec;
+    const others = members.map(({ nodeId }) => nodeId).filter((nodeId) => nodeId !== self.nodeId);
+    for (let position = 0; position < k; position++) {
+      const recipients = others.filter((nodeId) => {
+        const held = shardPositionOf(this.group, nodeId);
+        return held === position || held >= k;
+      });
+      this.useReports.begin(position, recipients, withCounts);
+    }
   }
 
   onMessage(from: GroupMember, message: DataMessage, nowMs: number): void {
@@ -105,6 +138,7 @@ export class LocalGroup implements GroupPort {
     this.isFlushing = true;
     this.replica.flush(nowMs);
     this.isFlushing = false;
+    if (this.useReports.isSending) this.useReports.step(nowMs);
     const { rolesChanged, committed, needed } = this;
     this.rolesChanged = false;
     this.committed = NO_ITEMS;
@@ -165,7 +199,8 @@ export class LocalGroup implements GroupPort {
 
   /** Marks the group as idle if it has nothing to do. Call it after a step. */
   maybeMarkIdle(nowMs: number): void {
-    if (!this.handOver.isRequested && this.replica.isIdle) this.idleReport = this.replica.report(nowMs);
+    if (!this.handOver.isRequested && !this.useReports.isSending && this.replica.isIdle)
+      this.idleReport = this.replica.report(nowMs);
   }
 
   /** Yields the services of the partitions of which this node is primary. */
@@ -221,11 +256,14 @@ export class LocalGroup implements GroupPort {
   }
 
   onMap(group: Group): void {
+    const promoted = group.inSync.filter((member) => !this.group.inSync.some((known) => sameMember(known, member)));
     this.group = group;
     this.recovery.onMap(group);
     this.replica.onMap(group);
     this.confirmation?.onMap(group);
     this.trackDeparted(group);
+    // A resync has carried the counts, but not the ages.
+    if (promoted.length > 0) this.reportUse(promoted, false);
   }
 
   /** Whether the group refuses writes (I61 b, I64). */

@@ -3,6 +3,7 @@
  * rules. They go into the header of each batch, or into a maintenance entry if no client writes.
  */
 import { appliedVersion, featuresOf } from '../../base/features.js';
+import { LIMITS } from '../../base/limits.js';
 import type { ClusterView } from '../../core/cluster/view.js';
 import type { LogTime } from '../../core/store/log/log-clock.js';
 import type { LoggedWrite } from '../../core/store/log/logged-writes.js';
@@ -34,6 +35,8 @@ export interface LogMaintenanceDeps {
 }
 
 export class LogMaintenance {
+  /** Read marks wait for the next write, unless there are very many or this node is about to stop. */
+  isLeaving = false;
   private readonly deps: LogMaintenanceDeps;
   private entry: MaintenanceInProgress | undefined;
   /** The rules of the last batch, which the store may not have applied yet. */
@@ -50,7 +53,8 @@ export class LogMaintenance {
   /** Returns a maintenance entry if one is due, or if there are recompressed values to log. */
   maybePropose(now: LogTime, recompressed: readonly LoggedWrite[] | undefined): Proposal | undefined {
     const { store, clock, writes } = this.deps;
-    const isDue = clock.isEntryDue(now) || !sameRules(store.memoryRules, this.memoryRules);
+    const areMarksDue = store.readMarkCount > (this.isLeaving ? 0 : LIMITS.maxReadMarks / 2);
+    const isDue = areMarksDue || clock.isEntryDue(now) || !sameRules(store.memoryRules, this.memoryRules);
     if (!isDue && recompressed === undefined) return undefined;
     const proposal = writes.proposeMaintenance(this.batchHeader(now), recompressed);
     this.entry = { ticket: proposal.ticket, term: this.deps.view()?.term ?? 0, index: undefined };
@@ -95,7 +99,7 @@ export class LogMaintenance {
 
   /** The memory rules for all replicas, restricted to what all of their releases support. */
   private get memoryRules(): MemoryRules {
-    const { maxBytes, policy, usesSlack } = this.deps.memoryRules();
+    const { maxBytes, policy, usesSlack, evictsCollections } = this.deps.memoryRules();
     const features = featuresOf(appliedVersion(this.deps.view()));
     return {
       maxBytes: usesSlack === true ? limitWithSlack(maxBytes) : maxBytes,
@@ -107,6 +111,8 @@ export class LogMaintenance {
       ...(features.patchedAppends && { patchesAppends: true }),
       ...(features.protectedKeys && { protectsKeys: true }),
       ...(features.hexAdditions && { addsToHex: true }),
+      ...(features.keyUse && { followsUse: true }),
+      ...(features.keyUse && policy === 'lru' && evictsCollections === true && { evictsCollections }),
     };
   }
 }

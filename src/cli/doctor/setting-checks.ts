@@ -1,11 +1,18 @@
 /** Checks that the nodes agree on their settings, have a memory limit, and admit clients at their Redis ports. */
+import { policyNamed } from '../../core/store/reclaim/eviction-policy.js';
 import type { ClusterReport } from '../../service/reports/cluster-report.js';
 import { describeMemoryLimits } from '../../service/reports/status/sentences.js';
 import { describeExpiryPause, RESUME_EXPIRY, summarizeSettings } from '../../service/reports/status/settings.js';
 import { type Finding, ok, warning } from './finding.js';
 
 export function checkSettings(report: ClusterReport): Finding[] {
-  return [...checkLimit(report), ...checkAgreement(report), ...checkExpiry(report), ...checkPorts(report)];
+  return [
+    ...checkLimit(report),
+    ...checkAgreement(report),
+    ...checkExpiry(report),
+    ...checkCollections(report),
+    ...checkPorts(report),
+  ];
 }
 
 function checkLimit(report: ClusterReport): Finding[] {
@@ -34,6 +41,20 @@ function checkAgreement(report: ClusterReport): Finding[] {
 function checkExpiry(report: ClusterReport): Finding[] {
   const paused = describeExpiryPause(report);
   return paused === undefined ? [] : [warning('settings', paused, `unless that is still running: ${RESUME_EXPIRY}`)];
+}
+
+/** An operator who has set the protection explicitly is not asked again. */
+function checkCollections({ nodes }: ClusterReport): Finding[] {
+  const isInherited = nodes.some(
+    ({ capBytes, settings }) =>
+      capBytes > 0 &&
+      settings?.values['protect-collections'] === 'yes' &&
+      settings.overrides['protect-collections'] === undefined &&
+      policyNamed(settings.values['maxmemory-policy'] ?? '') === 'lru',
+  );
+  const message = 'collections without a TTL are evicted last, so unused ones can displace the keys that are in use';
+  const fix = 'dcache cluster config protect-collections no; if queues or tags must stay, first switch to volatile-lru';
+  return isInherited ? [warning('settings', message, fix)] : [];
 }
 
 function checkPorts({ nodes }: ClusterReport): Finding[] {

@@ -93,7 +93,9 @@ export const CLUSTER_VERSIONS = [
   {
     version: 13,
     release: '0.8.0',
-    enables: 'versions for the values within a transaction, so that clients can batch writes; returns of memory grants',
+    enables:
+      'S3-FIFO in raft mode, and the use of keys in handovers and reshapes; ' +
+      'versions for the values within a transaction, so that clients can batch writes; returns of memory grants',
   },
 ] as const satisfies readonly ClusterVersion[];
 

@@ -11,6 +11,7 @@ import { assertNever } from '../../base/assert.js';
 import type { DataReport } from '../cluster/leases/heartbeat.js';
 import type { Group, GroupMember } from '../cluster/map/cluster-map.js';
 import type { CompletionTable } from '../store/completions/completion-table.js';
+import { adoptUse, useBytes } from '../store/reclaim/segment-use.js';
 import type { GroupHoldings } from './group-image.js';
 import { GroupRoles, type GroupRolesDeps } from './group-roles.js';
 import type { Append, DataMessage, DataShard, RecoveryMessage, ShardReply, TransferReleased } from './messages.js';
@@ -216,6 +217,13 @@ export class GroupReplica {
       case 'transfer-verify':
         if (holding.role === 'receiver') holding.receiver.onTransferVerify(from, message);
         return;
+      case 'use-report': {
+        // The map that makes this node the primary may have overtaken the report.
+        const table = this.roles.state(message.position)?.store.table;
+        if (table !== undefined)
+          adoptUse(table, message.segments, this.deps.memory.hasSpace(useBytes(message.segments)));
+        return;
+      }
       default:
         assertNever(message, 'partition message');
     }

@@ -6,6 +6,7 @@
 import { assertNever } from '../../base/assert.js';
 import type { NodeId } from '../../base/ids.js';
 import type { PartitionName } from '../cluster/map/cluster-map.js';
+import type { SegmentUse } from '../store/reclaim/segment-use.js';
 import type { HeadlessFragment } from '../store/segments/fragments.js';
 import type { SegmentMetadata, SegmentImage } from '../store/segments/segment-table.js';
 import type { Pressure } from './memory/node-memory.js';
@@ -265,6 +266,12 @@ export interface ShardSuspect {
   readonly stripe: number;
 }
 
+/** Tells a member how some segments of a partition are used (I100 c). It has no reply, and needs cluster version 13. */
+export interface UseReport extends PartitionName {
+  readonly type: 'use-report';
+  readonly segments: readonly SegmentUse[];
+}
+
 /**
  * Messages whose bytes are borrowed at both ends. The sending side copies them before anything else runs, and the
  * receiver consumes what it needs before it returns. They make up most of the traffic during a resync.
@@ -281,6 +288,7 @@ export type DataMessage =
   | TransferAck
   | TransferVerify
   | TransferReleased
+  | UseReport
   | RecoveryMessage;
 
 export function isBulk(message: DataMessage): message is BulkMessage {
@@ -300,6 +308,7 @@ export function isKept(message: DataMessage): boolean {
     case 'transfer-taken':
     case 'transfer-verify':
     case 'transfer-released':
+    case 'use-report':
     case 'shard-request':
     case 'shard-reply':
     case 'shard-suspect':

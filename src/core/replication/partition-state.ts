@@ -155,10 +155,10 @@ export class EntryApplier implements EntryVisitor {
     this.store.put(to, tag, this.withoutAwaited(supersedes));
   }
 
-  move(to: Location, from: Location, tag: number, record: Uint8Array): void {
+  move(to: Location, from: Location, tag: number, record: Uint8Array, isRenewed?: boolean): void {
     this.append(to, record);
     if (this.isAwaited(from)) this.store.moveIn(to, from, tag, record.length);
-    else this.store.move(to, from, tag, record.length);
+    else this.store.move(to, from, tag, record.length, isRenewed);
   }
 
   remove(records: RecordRefs): void {

@@ -270,10 +270,10 @@ export class EntryRecorder implements LocationCommands {
     if (!isNumbered(record.kind)) this.changedTags = appended(this.changedTags, tag);
   }
 
-  move(to: Location, from: Location, tag: number, sizeBytes: number): void {
+  move(to: Location, from: Location, tag: number, sizeBytes: number, isRenewed = false): void {
     this.makeSpace(sizeBytes);
-    this.store.move(to, from, tag, sizeBytes);
-    this.writer.move(to, from, tag, this.bytesAt(to, sizeBytes));
+    this.store.move(to, from, tag, sizeBytes, isRenewed);
+    this.writer.move(to, from, tag, this.bytesAt(to, sizeBytes), isRenewed && this.store.logsRenewals);
   }
 
   remove(records: RecordRefs, reason: RemoveReason): void {
@@ -442,7 +442,8 @@ class Inverter implements EntryVisitor {
 
   /** The record's expiry is unknown here, but a segment's soonest expiry is allowed to be too early. */
   private markPossiblyDue(location: Location): void {
-    this.store.table.get(segmentOf(location)).soonestExpiryMs = 0;
+    const { table } = this.store;
+    table.setSoonestExpiry(table.get(segmentOf(location)), 0);
   }
 }
 

@@ -66,6 +66,7 @@ export class KvDecisions implements StoreKeys {
   write(request: KeyWrite): WriteReply {
     return this.attempt(() => {
       this.dropExpired(request.key);
+      if (request.type !== 'transaction' && request.type !== 'delete') this.segments.values.use.onWrite(request.key);
       return decideWrite(this, request);
     });
   }
@@ -87,6 +88,7 @@ export class KvDecisions implements StoreKeys {
     const { segments } = this;
     try {
       this.dropExpired(request.key);
+      segments.values.use.onWrite(request.key);
       if (request.type !== 'set') {
         const value = segments.values.joinRun(run);
         segments.dropRun(run);
@@ -258,6 +260,7 @@ export class KvDecisions implements StoreKeys {
   ): { readonly result: Result; readonly version: number } {
     const { segments } = this;
     const version = this.deps.nextVersion(key);
+    segments.values.use.onWrite(key);
     const steps = stepsFor(changedBytes, largeBytesFor(segments.partition.table.layout, key));
     const { result, isChanged } = editHash(segments, key, version, this.timeMs, steps, edit, of);
     const now = this.find(key);

@@ -227,8 +227,17 @@ export type ReadRequest =
       /** Keeps the read from counting as a use. Only an overlay sets it, on the node that has the key. */
       readonly isNoTouch?: true;
     }
-  /** `opens` asks for the `reader` of a collection. Only an overlay sets it, on the node that has the key. */
-  | { readonly type: 'inspect'; readonly key: Uint8Array; readonly opens?: boolean; readonly isNoTouch?: true }
+  /**
+   * `opens` asks for the `reader` of a collection. Only an overlay sets it, on the node that has the key. Only with
+   * `opens` or `isUse` does the request count as a use of the key. `isUse` needs cluster version 13.
+   */
+  | {
+      readonly type: 'inspect';
+      readonly key: Uint8Array;
+      readonly opens?: boolean;
+      readonly isUse?: true;
+      readonly isNoTouch?: true;
+    }
   | {
       readonly type: 'scan';
       /** The key prefix, which includes a database's mark to scan that database (databases.ts). */

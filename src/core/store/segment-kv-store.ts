@@ -13,7 +13,6 @@
 import { assert } from '../../base/assert.js';
 import { toLatin1 } from '../../base/bytes.js';
 import { Fnv32 } from '../../base/fnv.js';
-import { LIMITS } from '../../base/limits.js';
 import { dictionaryOf, type ValueCompressor } from '../compression/value-compressor.js';
 import { CompletionTable } from './completions/completion-table.js';
 import { usesOnly } from './compression/recompression.js';
@@ -25,9 +24,11 @@ import { type HashSeed, seedOfCluster, SipKeyHash } from './index/key-hash.js';
 import { KvDecisions } from './kv-decisions.js';
 import type { ExpiryPause } from './log/expiry-pause.js';
 import { type LoggedWrite, UPLOAD_GONE } from './log/logged-writes.js';
+import { ReadMarks } from './log/read-marks.js';
 import { Uploads } from './log/uploads.js';
 import { tracksReads } from './reclaim/eviction-policy.js';
 import { FORMAT_RULES, formatLevelOf, formatRulesOf, type MemoryRules, sameRules } from './reclaim/memory-limiter.js';
+import { resetAges } from './reclaim/orders/frozen.js';
 import { ownKeysOf } from './reclaim/own-keys.js';
 import { removeKeys } from './remove-keys.js';
 import type { ReadReply, Rejection, WriteReply } from './replies.js';
@@ -87,8 +88,7 @@ export class SegmentKvStore implements KvStore {
   });
   private readonly uploads = new Uploads();
   private readonly compression: LoggedCompression;
-  /** The tags of values read on this node that are not marked yet. They are not part of the replicated state. */
-  private readonly readMarks = new Set<number>();
+  private readonly readMarks = new ReadMarks();
 
   constructor(options: SegmentKvStoreOptions = {}) {
     this.options = options;
@@ -135,23 +135,35 @@ export class SegmentKvStore implements KvStore {
 
   get memoryRules(): MemoryRules {
     const { limiter } = this.segments;
-    const { maxBytes, policy, keepsLarge } = limiter;
-    return { maxBytes, policy, ...(keepsLarge && { keepsLarge }), ...formatRulesOf(formatLevelOf(limiter)) };
+    const { maxBytes, policy, keepsLarge, evictsCollections } = limiter;
+    return {
+      maxBytes,
+      policy,
+      ...(keepsLarge && { keepsLarge }),
+      ...(evictsCollections && { evictsCollections }),
+      ...formatRulesOf(formatLevelOf(limiter)),
+    };
   }
 
   setMemoryRules(rules: MemoryRules): void {
     if (!sameRules(rules, this.memoryRules)) this.segments.setLimit(rules.maxBytes, rules.policy, rules.keepsLarge);
-    for (const rule of FORMAT_RULES) this.segments.limiter[rule] ||= rules[rule] === true;
+    const { limiter, evictor, partition, placement } = this.segments;
+    if (rules.followsUse === true && !limiter.followsUse) resetAges(partition.table, placement.headOf('move'));
+    for (const rule of FORMAT_RULES) limiter[rule] ||= rules[rule] === true;
+    limiter.evictsCollections = rules.evictsCollections === true;
+    evictor.adoptRules();
   }
 
   applyReadMarks(marks: readonly number[]): void {
-    for (const tag of marks) this.segments.touchTag(tag);
+    this.readMarks.apply(marks, this.segments.values.use);
+  }
+
+  get readMarkCount(): number {
+    return this.readMarks.count;
   }
 
   takeReadMarks(): readonly number[] {
-    const marks = [...this.readMarks];
-    this.readMarks.clear();
-    return marks;
+    return this.readMarks.take();
   }
 
   advanceTime(timeMs: number): void {
@@ -328,6 +340,7 @@ export class SegmentKvStore implements KvStore {
   private newStore(seed: HashSeed): SegmentStore {
     const store = new SegmentStore({ ...this.options, hash: new SipKeyHash(seed), pool: this.pool });
     store.values.keyEvents = this.options.keyEvents;
+    store.values.use.onReturned = (tag) => this.readMarks.add(tag, true);
     return store;
   }
 
@@ -337,6 +350,8 @@ export class SegmentKvStore implements KvStore {
     this.segments = this.newStore(this.seed);
     this.segments.setLimit(before.limiter.maxBytes, before.limiter.policy);
     for (const rule of FORMAT_RULES) this.segments.limiter[rule] = before.limiter[rule];
+    this.segments.limiter.evictsCollections = before.limiter.evictsCollections;
+    this.segments.evictor.adoptRules();
     this.segments.tick(before.clockMs, 0);
     this.clockOffsetMs = before.clockOffsetMs;
     this.expiryPause = before.expiryPause;
@@ -349,9 +364,8 @@ export class SegmentKvStore implements KvStore {
    * Marks the value that was just found as recently used. That is replicated state, so the mark goes through the log.
    */
   private markAsRead(): void {
-    const { limiter, entry } = this.segments;
-    if (!tracksReads(limiter.policy) || this.readMarks.size >= LIMITS.maxReadMarks || entry.isTouched) return;
-    this.readMarks.add(entry.tag);
+    const { limiter, entry, values } = this.segments;
+    if (tracksReads(limiter.policy) && values.use.nextCount(entry.location) > 0) this.readMarks.add(entry.tag, false);
   }
 }
 
@@ -372,7 +386,7 @@ interface StoreAccount {
   readonly deadBytes: number;
   /** The memory in segments after their last record. */
   readonly unusedBytes: number;
-  /** The memory of the segments' bitmaps and objects. */
+  /** The memory of the segments' bitmaps and objects, and of the ghost queue. */
   readonly tableBytes: number;
   readonly indexBytes: number;
   /** The blocks of released segments that readers still pin. */
@@ -393,7 +407,7 @@ export function accountOf(store: SegmentStore): StoreAccount {
   const partition = store.partition;
   let memoryBytes = 0;
   let lengths = 0;
-  let tableBytes = 0;
+  let tableBytes = partition.table.ghosts.heldBytes;
   for (const segment of partition.table.all()) {
     memoryBytes += segment.heldBytes;
     // A segment whose raw bytes were dropped has a length but no memory.

@@ -104,10 +104,12 @@ export interface KvStore {
    */
   read(request: ReadRequest, nowMs: number): ReadReply;
   /**
-   * Returns at most LIMITS.maxReadMarks marks for the values read here since the last call, as far as they matter for
+   * Returns the marks of at most LIMITS.maxReadMarks values that were read here since the last call, as far as they matter for
    * eviction.
    */
   takeReadMarks(): readonly number[];
+  /** The number of values that `takeReadMarks` would mark. */
+  readonly readMarkCount: number;
   stats(): StoreStats;
   /** Returns a hash that is equal on stores that received the same writes. A difference is a bug. */
   stateHash(): string;

@@ -19,7 +19,7 @@ import {
   defaultNode,
 } from '../../core/cluster/default-layout.js';
 import type { Founder } from '../../core/cluster/membership/node-identity.js';
-import { nearestPolicyHint, POLICIES, policyNamed } from '../../core/store/reclaim/eviction-policy.js';
+import { nearestPolicyHint, POLICY_NAMES, policyNamed } from '../../core/store/reclaim/eviction-policy.js';
 import type { MemoryRules } from '../../core/store/reclaim/memory-limiter.js';
 import { MAX_STORE_BYTES } from '../../core/store/segments/layout.js';
 import type { CertificateFiles } from '../../net/security/certificates.js';
@@ -64,6 +64,8 @@ export interface NodeConfig extends RedisPortsConfig {
   readonly snapshots: SnapshotPolicy;
   /** A `DerivedMemoryRules`, whose limit may rise, unless `--max-memory` is given. */
   readonly memoryRules: MemoryRules;
+  /** The name under which the policy was given, if it was. */
+  readonly policyName?: string | undefined;
   /** The node's cgroup, or undefined if it does not limit memory. */
   readonly cgroup: Cgroup | undefined;
   readonly connections: ConnectionBudget;
@@ -167,6 +169,7 @@ function resolve(options: NodeOptions, layoutIndex: number, limits: MachineLimit
       keptEntries: whole('keptEntries', options.keptEntries ?? SETTINGS.keptEntries.default, 0, 2 ** 32),
     },
     memoryRules,
+    policyName: options.eviction,
     cgroup,
     connections: planConnections(limits.openFiles),
     compression: resolveCompression(options),
@@ -278,7 +281,7 @@ function resolveTimings(options: NodeOptions): ControlTimings {
 function resolveMemoryRules(options: NodeOptions, nodes: number, cgroup: Cgroup | undefined): MemoryRules {
   const { eviction = 'noeviction', workers = 1 } = options;
   const policy = policyNamed(eviction);
-  if (policy === undefined) throw invalid('eviction', eviction, POLICIES.join(', ') + nearestPolicyHint(eviction));
+  if (policy === undefined) throw invalid('eviction', eviction, POLICY_NAMES.join(', ') + nearestPolicyHint(eviction));
   const text = String(options.maxMemory ?? SETTINGS.maxMemory.default);
   const isRaft = resolveMode(options.mode) === 'raft';
   if (text === 'auto' && cgroup !== undefined) {

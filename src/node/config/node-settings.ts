@@ -4,7 +4,8 @@
  */
 import type { CompressionRules } from '../../actors/compression/compressed-writes.js';
 import { DcacheError } from '../../base/errors.js';
-import { featuresOf } from '../../base/features.js';
+import { FEATURE_VERSIONS, featuresOf } from '../../base/features.js';
+import { releaseOf } from '../../core/cluster/cluster-version.js';
 import type { Code } from '../../core/cluster/code-layout.js';
 import type { ClusterMap } from '../../core/cluster/map/cluster-map.js';
 import type { RegistryEntry } from '../../core/cluster/membership/registry.js';
@@ -13,7 +14,9 @@ import {
   type EvictionPolicy,
   nearestPolicyHint,
   policyNamed,
+  REDIS_POLICIES,
   REDIS_POLICY_NAMES,
+  redisNameOf,
 } from '../../core/store/reclaim/eviction-policy.js';
 import type { MemoryRules } from '../../core/store/reclaim/memory-limiter.js';
 import { MAX_STORE_BYTES } from '../../core/store/segments/layout.js';
@@ -33,11 +36,12 @@ import { parseBytes } from './option-checks.js';
 const PREFIX = 'config:';
 /** This entry outlives a reset of `maxmemory`, as data that exceeds the nodes' own limits may. */
 const LIMIT_WAS_SET = 'config:maxmemory-was-set';
+const NEEDS_UPGRADE = `needs release ${releaseOf(FEATURE_VERSIONS.keyUse)} on all nodes`;
 const KIB = 1024;
 const MIB = 1024 ** 2;
 
-type OwnSettings = Pick<NodeConfig, 'memoryRules' | 'compression' | 'cgroup' | 'ecc' | 'machine'>;
-type SettingsView = Pick<ClusterView, 'registry' | 'foundingVersion' | 'persist' | 'members'>;
+type OwnSettings = Pick<NodeConfig, 'memoryRules' | 'policyName' | 'compression' | 'cgroup' | 'ecc' | 'machine'>;
+type SettingsView = Pick<ClusterView, 'registry' | 'clusterVersion' | 'foundingVersion' | 'persist' | 'members'>;
 type Propose = (entries: readonly RegistryEntry[]) => Promise<void>;
 /** A value in its stored form, or why there is none. */
 type Parsed = string | { readonly problem: string };
@@ -46,6 +50,7 @@ class LiveMemoryRules implements MemoryRules {
   policy: EvictionPolicy;
   ceilingBytes: number | undefined;
   usesSlack = false;
+  evictsCollections = false;
   /** The limit that is set for the cluster, if any. */
   overrideBytes: number | undefined;
   private readonly own: MemoryRules;
@@ -71,6 +76,9 @@ export class NodeSettings implements LiveSettings {
   private readonly compressionRules: CompressionRules & { isOn: boolean };
   private isCompressionDefault = false;
   private areLocalEventsDefault = false;
+  private evictsCollectionsByDefault = false;
+  /** Whether some node would ignore the values that came with the feature `keyUse`. */
+  private lacksKeyUse = false;
   private readonly own: OwnSettings;
   private readonly propose: Propose;
   private readonly map: () => ClusterMap | undefined;
@@ -113,7 +121,7 @@ export class NodeSettings implements LiveSettings {
     const { policy } = this.memory;
     return {
       maxmemory: String(this.machineLimitBytes),
-      'maxmemory-policy': REDIS_POLICY_NAMES[policy],
+      'maxmemory-policy': this.overrides['maxmemory-policy'] ?? redisNameOf(this.own.policyName ?? policy),
       'slowlog-log-slower-than': this.overrides['slowlog-log-slower-than'] ?? String(SLOW_MS * 1000),
       timeout: this.overrides.timeout ?? '0',
       'min-replicas-to-write': String(this.minReplicas),
@@ -122,6 +130,7 @@ export class NodeSettings implements LiveSettings {
       'remove-slow-nodes': this.overrides['remove-slow-nodes'] ?? 'yes',
       'cluster-port-events': this.hasLocalEvents ? 'local' : 'all',
       'use-memory-slack': this.overrides['use-memory-slack'] ?? 'no',
+      'protect-collections': this.memory.evictsCollections ? 'no' : 'yes',
     };
   }
 
@@ -137,6 +146,8 @@ export class NodeSettings implements LiveSettings {
       this.own.ecc !== undefined && featuresOf(view.foundingVersion ?? 0).localEventsByDefault;
     this.isCompressionDefault = compressesByDefault(view, this.own.ecc?.persist === 'off');
     this.compressionRules.isOn = this.isCompressing;
+    this.lacksKeyUse = !featuresOf(view.clusterVersion).keyUse;
+    this.evictsCollectionsByDefault = featuresOf(view.foundingVersion ?? 0).evictsCollectionsByDefault;
     this.onRegistry(view.registry?.entries);
   }
 
@@ -146,6 +157,8 @@ export class NodeSettings implements LiveSettings {
       const name = key.slice(PREFIX.length);
       if (key.startsWith(PREFIX) && isLiveSetting(name)) overrides[name] = value;
     }
+    const protection = overrides['protect-collections'];
+    this.memory.evictsCollections = protection === undefined ? this.evictsCollectionsByDefault : protection === 'no';
     const wasLimitSet = overrides.maxmemory !== undefined || entries.some(([key]) => key === LIMIT_WAS_SET);
     const isSame = LIVE_SETTINGS.every((name) => overrides[name] === this.overrides[name]);
     if (isSame && wasLimitSet === this.wasLimitSet) return;
@@ -237,7 +250,7 @@ export class NodeSettings implements LiveSettings {
       case 'maxmemory':
         return this.parseLimit(text);
       case 'maxmemory-policy':
-        return parsePolicy(text);
+        return this.parsePolicy(text);
       case 'slowlog-log-slower-than':
         return parseInteger(text, -1, 'microseconds');
       case 'timeout':
@@ -249,14 +262,25 @@ export class NodeSettings implements LiveSettings {
       case 'use-memory-slack':
         if (text === 'no') return '';
         return text === 'yes' ? text : { problem: 'argument must be yes or no' };
+      case 'protect-collections':
+        if (text === 'no' && this.lacksKeyUse) return { problem: `ending the protection ${NEEDS_UPGRADE}` };
+        return parseYesOrNo(text);
       case 'remove-slow-nodes':
-        return text === 'yes' || text === 'no' ? text : { problem: 'argument must be yes or no' };
+        return parseYesOrNo(text);
       case 'cluster-port-events':
         return text === 'all' || text === 'local' ? text : { problem: 'argument must be all or local' };
       case 'compression':
         if (text === 'on' || text === 'yes') return 'on';
         return text === 'off' || text === 'no' ? 'off' : { problem: 'argument must be on or off' };
     }
+  }
+
+  private parsePolicy(text: string): Parsed {
+    const [name, policy] = [redisNameOf(text), policyNamed(text)];
+    if (policy === undefined)
+      return { problem: `argument must be one of ${[...REDIS_POLICIES.keys()].join(', ')}${nearestPolicyHint(text)}` };
+    const equivalent = REDIS_POLICY_NAMES[policy];
+    return this.lacksKeyUse && name !== equivalent ? { problem: `${name} ${NEEDS_UPGRADE}; use ${equivalent}` } : name;
   }
 
   /** A pause keeps its start, because a later one would let the stores' clocks catch up. */
@@ -300,12 +324,8 @@ function compressesByDefault({ foundingVersion, persist, members }: SettingsView
   return !isOwnPersistOff && !members.some(({ isPersistOff }) => isPersistOff);
 }
 
-function parsePolicy(text: string): Parsed {
-  const policy = policyNamed(text);
-  if (policy !== undefined) return REDIS_POLICY_NAMES[policy];
-  return {
-    problem: `argument must be one of ${Object.values(REDIS_POLICY_NAMES).join(', ')}${nearestPolicyHint(text)}`,
-  };
+function parseYesOrNo(text: string): Parsed {
+  return text === 'yes' || text === 'no' ? text : { problem: 'argument must be yes or no' };
 }
 
 function parseInteger(text: string, min: number, unit: string): Parsed {

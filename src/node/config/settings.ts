@@ -311,8 +311,8 @@ export const SETTINGS = {
   eviction: {
     kind: 'text',
     description:
-      'policy when --max-memory is reached: reject writes, or evict the least recently used keys (lru, allkeys-lru), ' +
-      'those that expire first (ttl, volatile-ttl), or the least recently used with a TTL (volatile-lru)',
+      'policy when --max-memory is reached: reject writes, or evict the least used keys (lru), those that expire ' +
+      'first (ttl), or the least used with a TTL (volatile-lru); the names of maxmemory-policy are accepted too',
     helpValue: 'noeviction|lru|ttl|volatile-lru',
     anyCase: true,
   },

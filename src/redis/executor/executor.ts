@@ -88,6 +88,8 @@ const TYPICAL_FIELD_BYTES = 32;
 
 /** The commands on the whole keyspace, which are useless where only a few keys are available. */
 const KEYSPACE_COMMANDS = new Set(['scan', 'keys', 'randomkey', 'dbsize', 'flushdb', 'flushall']);
+/** The commands that do not count as a use of their keys, as in Redis. */
+const PROBES = new Set(['exists', 'type', 'ttl', 'pttl', 'expiretime', 'pexpiretime', 'object', 'memory']);
 const READ_ONLY = 'ERR Write commands are not allowed from read-only scripts.';
 
 export class Executor implements CommandContext, Keyspace, KeyListener {
@@ -240,6 +242,7 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
     this.deleted = undefined;
     this.overlay.meter = this.deps.meter;
     this.overlay.listener = this;
+    this.overlay.isProbing = PROBES.has(command.name);
   }
 
   /** @throws DeliveryTooLarge if the reply of a consumer command exceeds the quota. */

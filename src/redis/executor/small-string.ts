@@ -37,7 +37,7 @@ export class SmallString {
 
   /** Returns undefined if the key holds another type, or a larger string that may be written to. */
   static tryRead(read: ReadKey, key: Uint8Array, readsOnly: boolean, as?: DocumentKind): SmallString | undefined {
-    const stored = read({ type: 'inspect', key });
+    const stored = read({ type: 'inspect', key, isUse: true });
     if (stored.type !== 'inspect' || stored.fieldCount !== undefined || (stored.found && stored.as !== as))
       return undefined;
     if (stored.valueBytes > MAX_BYTES) return readsOnly ? new SmallString(read, stored, as) : undefined;

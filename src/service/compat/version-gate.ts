@@ -45,7 +45,8 @@ export class VersionGate {
   /** Returns whether the request must go through `divert`, and updates `isOpen`. */
   isTooNew(request: KvRequest): boolean {
     const features = this.deps.features();
-    this.isOpen = features.json;
+    this.isOpen = features.keyUse;
+    if (!features.keyUse && reportsUse(request)) return true;
     if (!features.longStrings && needsLongString(request)) return true;
     if (!features.largeElements && isOversized(request)) return true;
     return missingFeature(request, features) !== undefined || (!features.extendedRequests && requiresVersion2(request));
@@ -63,6 +64,7 @@ export class VersionGate {
     again: (known: KvRequest) => void,
     ask: Ask,
   ): void {
+    if (!this.deps.features().keyUse && reportsUse(request)) return again(withoutUse(request));
     const missing = missingFeature(request, this.deps.features());
     if (missing === undefined && needsLongString(request)) {
       const needed = `release ${releaseOf(FEATURE_VERSIONS.longStrings)} on all nodes`;
@@ -144,6 +146,16 @@ function withoutHashes(request: KvRequest): KvRequest | undefined {
   if (request.type !== 'scan') return undefined;
   const { withHashes: _none, ...known } = request;
   return known;
+}
+
+function reportsUse(request: KvRequest): boolean {
+  if (request.type === 'transaction') return request.requests.some(reportsUse);
+  return request.type === 'inspect' && request.isUse === true;
+}
+
+function withoutUse<Request extends KvRequest>(request: Request): Request {
+  if (request.type === 'transaction') return { ...request, requests: request.requests.map(withoutUse) };
+  return request.type === 'inspect' ? { ...request, isUse: undefined } : request;
 }
 
 function needsLongString(request: KvRequest): boolean {

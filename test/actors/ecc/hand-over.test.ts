@@ -17,12 +17,30 @@ let replica: { epoch: number; letGo(epoch: number): void };
 let letGo: number[];
 let services: Service[];
 let handOver: HandOver;
+let reports: { begun: number; isSending: boolean };
 
 beforeEach(() => {
   letGo = [];
   replica = { epoch: 3, letGo: (epoch) => letGo.push(epoch) };
   services = [new Service(), new Service()];
-  handOver = new HandOver({ group: 0, replica, logger: NULL_LOGGER, services: () => services });
+  reports = { begun: 0, isSending: false };
+  handOver = new HandOver({
+    group: 0,
+    replica,
+    logger: NULL_LOGGER,
+    services: () => services,
+    reportUse: () => reports.begun++,
+    isReportingUse: () => reports.isSending,
+  });
+});
+
+test('partitions serve for up to two seconds while their use is reported, which happens once per epoch', () => {
+  reports.isSending = true;
+  handOver.begin(3, 0);
+  const isDrainingAt = (nowMs: number): boolean => !handOver.step(nowMs) && services.some(({ draining }) => draining);
+  expect([1_999, 2_000, 2_499, 2_500].map(isDrainingAt)).toEqual([false, true, true, false]);
+  handOver.begin(3, 3_000);
+  expect(reports.begun).toBe(1);
 });
 
 test('the group is released once, when all its local partitions are drained', () => {

@@ -157,6 +157,8 @@ test('with lru, a key in a near cache counts as read without any request', async
     .flatMap(({ replicas }) => replicas)
     .flatMap((replica) => [0, 1].flatMap((position) => replica.primary(position)?.store ?? []));
   const isRead = (key: string): boolean =>
-    stores.some((store) => store.lookUp(bytes(key), 0) === 'hit' && store.entry.isTouched);
+    stores.some(
+      (store) => store.lookUp(bytes(key), 0) === 'hit' && store.values.use.creditOf(store.entry.location) > 0,
+    );
   expect([isRead('held'), isRead('unread')]).toEqual([true, false]);
 });

@@ -245,3 +245,23 @@ test('a missing limit, differing settings and a port that admits no client are w
     expect.stringContaining('warning: no client is admitted at n2:7501:'),
   ]);
 });
+
+test.each([
+  ['allkeys-lfu', {}, true],
+  ['volatile-lru', {}, false],
+  ['allkeys-lru', { 'protect-collections': 'yes' }, false],
+])('under %s with %o, ending the protection of collections is recommended: %s', (policy, overrides, isRecommended) => {
+  const values = { 'maxmemory-policy': policy, 'protect-collections': 'yes' };
+  const nodes = [node('n1', { capBytes: 2 ** 27, settings: { values, overrides, lockedPorts: {} } })];
+  const findings = checkSettings({
+    clusterId: 'abc',
+    mode: 'raft',
+    needed: 1,
+    up: 1,
+    nodes,
+    clusterVersion: 13,
+    heldBackBy: [],
+    map: undefined,
+  });
+  expect(JSON.stringify(findings).includes('protect-collections no')).toBe(isRecommended);
+});

@@ -16,8 +16,8 @@ test('a value of the cluster overrides the flag until it is reset', async () => 
   expect([memoryRules.maxBytes, memoryRules.policy, compression.isOn]).toEqual([64 * MIB, 'lru', false]);
 });
 
-const NEW = { foundingVersion: 10, members: [member(1)] };
-const UPGRADED = { members: [member(1)] };
+const NEW = { clusterVersion: 10, foundingVersion: 10, members: [member(1)] };
+const UPGRADED = { clusterVersion: 10, members: [member(1)] };
 const WITH_PERSIST_OFF = { ...NEW, members: [member(1), { ...member(2), isPersistOff: true }] } as const;
 
 test.each([
@@ -44,7 +44,7 @@ test.each([
 
 test.each([
   ['maxmemory', '17gb', 'from 1mb to 16gb, or 0 for no limit: raft mode'],
-  ['maxmemory-policy', 'volatile-lfu', 'the nearest to volatile-lfu is volatile-lru'],
+  ['maxmemory-policy', 'volatile-lrm', 'the nearest to volatile-lrm is volatile-lru'],
   ['timeout', '-1', 'at least 0'],
   ['min-replicas-to-write', '1', 'must be 0 in raft mode'],
   ['pause-expiry', '5', 'yes or no'],
@@ -104,4 +104,35 @@ test('in ecc mode the limit may exceed the address space of one store', async ()
   expect(settings.memoryRules.maxBytes).toBe(2 ** 36);
   await settings.change({ maxmemory: String(2 ** 40 + 1) });
   expect([settings.memoryRules.maxBytes, settings.values.maxmemory]).toEqual([2 ** 40 + 1, String(2 ** 40 + 1)]);
+});
+
+test.each([
+  ['noeviction', 'noeviction'],
+  ['volatile-ttl', 'ttl'],
+  ...['lru', 'lfu', 'random'].flatMap((order) => [
+    [`allkeys-${order}`, 'lru'],
+    [`volatile-${order}`, 'volatile-lru'],
+  ]),
+])('%s is served by %s, and reads back as it was given', async (name, policy) => {
+  const [flagged, changed] = [
+    fakeSettings(resolveConfig({ eviction: name, maxMemory: '64mb' }, 1)),
+    fakeSettings(resolveConfig({}, 1)),
+  ];
+  await changed.change({ 'maxmemory-policy': name });
+  for (const { values, memoryRules } of [flagged, changed])
+    expect([values['maxmemory-policy'], memoryRules.policy]).toEqual([name, policy]);
+});
+
+test('only an upgraded cluster protects collections, until that is ended once all nodes can', async () => {
+  const settings = fakeSettings(resolveConfig({}, 1));
+  const state = (): unknown => [settings.values['protect-collections'], settings.memoryRules.evictsCollections];
+  settings.onView({ ...NEW, clusterVersion: 13, foundingVersion: 13 });
+  expect(state()).toEqual(['no', true]);
+  settings.onView({ ...NEW, clusterVersion: 12 });
+  await expect(settings.change({ 'protect-collections': 'no' })).rejects.toThrow('needs release 0.8.0');
+  await expect(settings.change({ 'maxmemory-policy': 'allkeys-lfu' })).rejects.toThrow('use allkeys-lru');
+  settings.onView({ ...NEW, clusterVersion: 13 });
+  expect(state()).toEqual(['yes', false]);
+  await settings.change({ 'protect-collections': 'no' });
+  expect(state()).toEqual(['no', true]);
 });

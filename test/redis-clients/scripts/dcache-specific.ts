@@ -69,8 +69,8 @@ export const DCACHE_SPECIFIC: Scripts = {
       "-ERR CONFIG SET failed - 'maxclients' cannot be changed at run time; restart the node with other flags",
     ],
     [
-      'CONFIG SET maxmemory-policy allkeys-lfu',
-      "-ERR CONFIG SET failed (possibly related to argument 'maxmemory-policy') - argument must be one of noeviction, allkeys-lru, volatile-ttl, volatile-lru; the nearest to allkeys-lfu is allkeys-lru",
+      'CONFIG SET maxmemory-policy allkeys-lrm',
+      "-ERR CONFIG SET failed (possibly related to argument 'maxmemory-policy') - argument must be one of noeviction, allkeys-lru, volatile-ttl, volatile-lru, allkeys-lfu, volatile-lfu, allkeys-random, volatile-random; the nearest to allkeys-lrm is allkeys-lru",
     ],
     ['CONFIG SET timeout 0', '+OK'],
   ],

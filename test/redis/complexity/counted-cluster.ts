@@ -7,6 +7,7 @@ import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-versio
 import { writeAnswer } from '../../../src/core/store/codecs/answer-codec.js';
 import { LazyFree } from '../../../src/core/store/collections/lazy-free.js';
 import { Cleaner } from '../../../src/core/store/reclaim/cleaner.js';
+import { NO_LIMIT } from '../../../src/core/store/reclaim/memory-limiter.js';
 import type { Caller, KvReply } from '../../../src/core/store/replies.js';
 import { requestBytes } from '../../../src/core/store/request-sizes.js';
 import type { KvRequest } from '../../../src/core/store/requests.js';
@@ -63,7 +64,7 @@ class CountingNodes extends VirtualNodes {
 }
 
 export class CountedCluster {
-  private readonly nodes: CountingNodes;
+  readonly nodes: CountingNodes;
   private readonly port: FakeRedisPort;
   private readonly client: RedisSocket;
   private readonly restorers: (() => void)[] = [];
@@ -103,15 +104,19 @@ export class CountedCluster {
     this.restorers.push(() => Reflect.set(target, name, method));
   }
 
-  static async start(): Promise<CountedCluster> {
+  static async start(rules = NO_LIMIT): Promise<CountedCluster> {
     const startMs = Date.now();
-    const nodes: CountingNodes = new CountingNodes(3, undefined, () => {
-      const watch = new KeyWatch();
-      const { engine } = new NodeScripts(NULL_LOGGER, watch);
-      engine.clusterVersion = () => NEWEST_CLUSTER_VERSION;
-      engine.clusterId = () => nodes.node(1).side.currentView?.clusterId ?? '';
-      return { watch, scripts: engine, wallMs: () => startMs };
-    });
+    const nodes: CountingNodes = new CountingNodes(
+      3,
+      () => rules,
+      () => {
+        const watch = new KeyWatch();
+        const { engine } = new NodeScripts(NULL_LOGGER, watch);
+        engine.clusterVersion = () => NEWEST_CLUSTER_VERSION;
+        engine.clusterId = () => nodes.node(1).side.currentView?.clusterId ?? '';
+        return { watch, scripts: engine, wallMs: () => startMs };
+      },
+    );
     nodes.clusterVersion = NEWEST_CLUSTER_VERSION;
     await nodes.updateMap(5, newMap(2, 1));
     const port = await FakeRedisPort.open((request, timeoutMs) => execute(nodes.node(1).side, request, timeoutMs));
@@ -132,6 +137,12 @@ export class CountedCluster {
       if (/(^|\r\n)-[A-Z]{3}/.test(reply)) throw new Error(`${words.join(' ').slice(0, 80)}: ${reply.slice(0, 200)}`);
     }
     return reply;
+  }
+
+  /** Sends a command, and returns its reply, which may be an error. */
+  ask(words: readonly Uint8Array[]): Promise<string> {
+    this.client.send(request(...words));
+    return this.drive(this.client.reply());
   }
 
   /** Counts until the effects are applied everywhere. */

@@ -4,7 +4,7 @@ import { ECC, FAULT_FREE_RAFT, faultFreeEcc } from './calm-parameters.js';
 import { A, type Director, type Scenario, setOf, type Steps } from './director.js';
 
 const VALUE = 'x'.repeat(4_000);
-const LIMITS = { ecc: minMemoryLimitBytes({ ...ECC.code, layout: ECC.layout }) + 768 * 1024, raft: 1024 ** 2 };
+export const LIMITS = { ecc: minMemoryLimitBytes({ ...ECC.code, layout: ECC.layout }) + 768 * 1024, raft: 1024 ** 2 };
 const keyOf = (i: number): string => `${A}${i}`;
 
 export function evictingInBothModes(name: string, steps: Steps): Record<string, Scenario> {

@@ -8,6 +8,7 @@ import { EVICTION_SCENARIOS } from './eviction-scenarios.js';
 import { EXACTLY_ONCE_SCENARIOS } from './exactly-once-scenarios.js';
 import { GRANT_SCENARIOS } from './grant-scenarios.js';
 import { GRAY_SCENARIOS } from './gray-scenarios.js';
+import { KEY_USE_SCENARIOS } from './key-use-scenarios.js';
 import { LEASE_SCENARIOS } from './lease-scenarios.js';
 import { LINK_SCENARIOS } from './link-scenarios.js';
 import { LOCK_SCENARIOS } from './lock-scenarios.js';
@@ -47,6 +48,7 @@ export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
     ...BACKUP_SCENARIOS,
     ...EVICTION_SCENARIOS,
     ...GRANT_SCENARIOS,
+    ...KEY_USE_SCENARIOS,
     ...SETTING_SCENARIOS,
     ...COMPRESSION_SCENARIOS,
     ...VOTER_SCENARIOS,

@@ -7,6 +7,7 @@
 import { BACKUP_MUTATIONS } from './backup-mutations.mjs';
 import { EXACTLY_ONCE_MUTATIONS } from './exactly-once-mutations.mjs';
 import { JOURNAL_MUTATIONS } from './journal-mutations.mjs';
+import { KEY_USE_MUTATIONS } from './key-use-mutations.mjs';
 import { LINK_MUTATIONS } from './link-mutations.mjs';
 import { MEMORY_MUTATIONS } from './memory-mutations.mjs';
 import { NEAR_MUTATIONS } from './near-mutations.mjs';
@@ -576,6 +577,7 @@ export const ECC_MUTATIONS = [
   },
   ...LINK_MUTATIONS,
   ...MEMORY_MUTATIONS,
+  ...KEY_USE_MUTATIONS,
   ...NEAR_MUTATIONS,
   ...TRANSACTION_MUTATIONS,
   ...GRAY_MUTATIONS,

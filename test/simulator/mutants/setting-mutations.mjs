@@ -38,8 +38,8 @@ export const SETTING_MUTATIONS = [
     name: 'volatile-evicts-any-key',
     breaks: 'I48 e: volatile policies evict only keys with a TTL',
     scenario: 'a limit below the data evicts in raft mode',
-    file: 'src/core/store/reclaim/ttl-victims.ts',
-    find: 'this.view.expiresAtMs > 0 && rank',
-    put: 'rank',
+    file: 'src/core/store/reclaim/evictor.ts',
+    find: "if (exemption === 'persistent' && this.mayLackTtl(view)) continue;",
+    put: '',
   },
 ];

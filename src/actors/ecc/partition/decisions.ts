@@ -82,6 +82,7 @@ export class Decisions {
       return this.write(request);
     if (before === undefined && store.partition.index.first(tag) !== 0) return this.write(request);
     this.misses.invalidate(key);
+    if (before !== undefined) store.touchTag(tag);
     const version = this.primary.nextVersion(tag);
     writeEdit(store, prepared, plan, version);
     return { type: 'change-hash', count: result.count, value: result.value, version };

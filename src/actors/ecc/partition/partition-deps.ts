@@ -110,13 +110,14 @@ export interface Serving {
 
 /** Lets the partition's store write the formats that all members support by now. */
 export function adoptFormats(deps: PartitionServiceDeps): void {
-  const { limiter } = deps.primary.store;
-  if (limiter.patchesAppends) return;
-  const { collections, smallRecords, largeElements, patchedAppends } = deps.features();
+  const { limiter, partition } = deps.primary.store;
+  if (limiter.patchesAppends && partition.logsRenewals) return;
+  const { collections, smallRecords, largeElements, patchedAppends, keyUse } = deps.features();
+  partition.logsRenewals = keyUse;
   limiter.supportsCollections ||= collections;
   limiter.hasSmallRecords ||= smallRecords;
   limiter.hasLargeElements ||= largeElements;
-  limiter.patchesAppends = patchedAppends;
+  limiter.patchesAppends ||= patchedAppends;
 }
 
 /** Returns whether the write has been resolved, and so must not take effect any more (I84). */

@@ -32,13 +32,16 @@ import type { Weighted } from './priority-sample.js';
 import { type DataSample, PART_BYTES, type SampledKey } from './sample.js';
 
 /** The formats of a new cluster. The type makes a format that is added later a compile error here. */
-const FORMATS: Required<Omit<MemoryRules, 'maxBytes' | 'policy' | 'ceilingBytes' | 'usesSlack' | 'keepsLarge'>> = {
+const FORMATS: Required<
+  Omit<MemoryRules, 'maxBytes' | 'policy' | 'ceilingBytes' | 'usesSlack' | 'keepsLarge' | 'evictsCollections'>
+> = {
   supportsCollections: true,
   hasSmallRecords: true,
   hasLargeElements: true,
   patchesAppends: true,
   protectsKeys: true,
   addsToHex: true,
+  followsUse: true,
 };
 const DICTIONARY = 1;
 /** A record has the same size with any expiry time, and the store's clock never advances. */

@@ -8,7 +8,7 @@
  *            11 count (name, 0 | reserved bytes + 1, bytes)*
  *   open     1 segment, head
  *   put      2 to, tag, superseded records, adopted records, record
- *   move     3 to, from, tag, record
+ *   move     3 to, from, tag, record; 12 instead of 3 if the record is renewed, from cluster version 13 on
  *   remove   4 reason, version of the fragments or 0, records
  *   seal     5 segment, length, checksum, serial
  *   release  6 segment, checksum, bytes
@@ -52,7 +52,7 @@ export interface EntryVisitor {
   open(segment: number, head: Head): void;
   /** `adopted` lists the fragments that this record, if it is a head, makes visible. */
   put(to: Location, tag: number, supersedes: RecordRefs, record: Uint8Array, adopted: RecordRefs): void;
-  move(to: Location, from: Location, tag: number, record: Uint8Array): void;
+  move(to: Location, from: Location, tag: number, record: Uint8Array, isRenewed?: boolean): void;
   /** `fragmentsOf` is the records' version if they are fragments that never got a head, and otherwise 0. */
   remove(records: RecordRefs, reason: RemoveReason, fragmentsOf: number): void;
   seal(segment: number, length: number, checksum: number, serial: number): void;
@@ -81,6 +81,7 @@ const REMOVE = 4;
 const SEAL = 5;
 const RELEASE = 6;
 const LOSE = 7;
+const RENEW = 12;
 /** The markers of the optional header fields. */
 const LIVE_FROM = 8;
 const OTHER_DB_KEYS = 9;
@@ -204,8 +205,13 @@ export class EntryWriter implements EntryVisitor {
     this.writer.lengthAndBytes(record);
   }
 
-  move(to: Location, from: Location, tag: number, record: Uint8Array): void {
-    this.writer.uint8(MOVE).int32(to).int32(from).int32(tag).lengthAndBytes(record);
+  move(to: Location, from: Location, tag: number, record: Uint8Array, isRenewed = false): void {
+    this.writer
+      .uint8(isRenewed ? RENEW : MOVE)
+      .int32(to)
+      .int32(from)
+      .int32(tag)
+      .lengthAndBytes(record);
   }
 
   remove(records: RecordRefs, reason: RemoveReason, fragmentsOf: number): void {
@@ -292,10 +298,11 @@ function visitCommand(reader: ByteReader, visitor: Partial<EntryVisitor>, refs: 
       visitor.put?.(to, tag, refs, record, adopted);
       return;
     }
-    case MOVE: {
+    case MOVE:
+    case RENEW: {
       const [to, from, tag] = [reader.int32(), reader.int32(), reader.int32()];
       const record = reader.lengthAndBytes();
-      visitor.move?.(to, from, tag, record);
+      visitor.move?.(to, from, tag, record, kind === RENEW);
       return;
     }
     case REMOVE: {

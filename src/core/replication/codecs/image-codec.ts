@@ -6,7 +6,8 @@
  *   frame     := length(4 bytes) hash(4 bytes) payload, padded to a multiple of 8
  *   head      := format(1 byte) clusterId nodeId mapIndex group position logStart* incarnation* (cutIncarnation cutSerial)? numberOfPartitions
  *                lossGeneration droppedDictionaries [1 (number bytes isZstandard(1 byte))*]   the dictionaries from cluster version 11
- *   partition := frame(begin (epoch entry)*) frame(facts isRaw(1 byte) [1 line-sums])*   as sent to a learner (transfer-codec.ts); facts of each sealed segment
+ *   partition := frame(begin (epoch entry)* ages) frame(facts isRaw(1 byte) [1 line-sums])*   as sent to a learner (transfer-codec.ts); facts of each sealed segment
+ *   ages      := a list of reclaim/segment-use.ts without counts, from release 0.8.0 on
  *   batches   := frame(count) frame(name reservedBytes bytes)*        the notes of staged batches, for each partition; formats 3 and 4
  *   contents  := kept:(number serial length checksum)* shards:(number hash (position checksum)*)* owed:(position number checksum)*
  *   block     := the bytes of each raw segment, each kept one and each shard, in that order
@@ -23,6 +24,7 @@ import { readDictionaryList, writeDictionaryList } from '../../cluster/dictionar
 import { readFormat, readIncarnation, readNodeId, writeList, writeText } from '../../cluster/field-codec.js';
 import { FIRST_TAG, IndexCursor } from '../../store/index/hash-index.js';
 import { seedOfCluster, SipKeyHash } from '../../store/index/key-hash.js';
+import { adoptUse, readUse, useOf, writeUse } from '../../store/reclaim/segment-use.js';
 import { hashBytes } from '../../store/segments/byte-hash.js';
 import { type SegmentLayout, segmentOf } from '../../store/segments/layout.js';
 import { PartitionStore } from '../../store/segments/partition-store.js';
@@ -210,6 +212,10 @@ function* encodePartition(
     const header = encodeHeader({ ...partition.header, notes });
     writeBegin(writer, { type: 'transfer-begin', ...cut, ...start, epoch: 0, indexEpoch, header, sealed });
     writeList(writer, entries, ({ epoch, bytes }) => writer.varint(epoch).lengthAndBytes(bytes));
+    writeUse(
+      writer,
+      [...store.table.all()].map((segment) => useOf(store.table, segment, false)),
+    );
   });
   const recordsOf = recordsBySegment(store);
   for (const { number } of sealed) {
@@ -352,6 +358,8 @@ class ImageReader {
       epoch: reader.varint(),
       bytes: reader.lengthAndBytes(),
     }));
+    // Earlier releases write only zero padding here, and ignore the ages.
+    const ages = reader.remaining > 0 ? readUse(reader) : [];
     this.partitions.push({
       position,
       store,
@@ -365,6 +373,7 @@ class ImageReader {
       this.readSealed(store);
       yield;
     }
+    adoptUse(store.table, ages, false);
   }
 
   private *readBatches(): Generator<void, void> {

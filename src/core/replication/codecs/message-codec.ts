@@ -13,6 +13,7 @@ import { assert, assertNever } from '../../../base/assert.js';
 import { readList, type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import type { ByteWriter } from '../../../base/byte-writer.js';
 import { LIMITS } from '../../../base/limits.js';
+import { readUse, useBytes, writeUse } from '../../store/reclaim/segment-use.js';
 import { type Pressure, PRESSURES } from '../memory/node-memory.js';
 import type { Append, AppendReply, Contribution, DataMessage, DataShard, LogEntry, ShardReply } from '../messages.js';
 import { RANGE_BYTES, readRangeReply, readRangeRequest, writeRangeReply, writeRangeRequest } from './range-codec.js';
@@ -57,6 +58,7 @@ const KINDS = {
   'transfer-facts': 21,
   'range-request': 29,
   'range-reply': 30,
+  'use-report': 45,
 } as const satisfies Readonly<Record<DataMessage['type'], number>>;
 /** A prefix that adds the durable or flushed index to the following message. */
 const WITH_DISK = 26;
@@ -86,6 +88,8 @@ export function dataMessageBytes(message: DataMessage): number {
       return FIXED_BYTES + BLOCK_BYTES + message.bytes.length;
     case 'transfer-facts':
       return FIXED_BYTES + metadataBytes(message);
+    case 'use-report':
+      return FIXED_BYTES + useBytes(message.segments);
     case 'transfer-kept':
       return FIXED_BYTES + keptBytes(message);
     case 'shard-reply':
@@ -126,6 +130,8 @@ export function writeDataMessage(writer: ByteWriter, message: DataMessage): void
     case 'transfer-released':
       writePartition(writer, message).varint(message.number).float64(message.checksum);
       return writeBlock(writer, message.bytes);
+    case 'use-report':
+      return writeUse(writePartition(writer, message), message.segments);
     case 'transfer-kept':
       return writeRetained(writer, message);
     case 'transfer-facts':
@@ -186,6 +192,8 @@ export function readDataMessage(reader: ByteReader): DataMessage {
         checksum: readChecksum(reader),
         bytes: readBlock(reader),
       };
+    case 'use-report':
+      return { type, ...readPartition(reader), segments: readUse(reader) };
     case 'transfer-kept':
       return readRetained(reader);
     case 'transfer-facts':

@@ -237,6 +237,10 @@ export class PrimaryMemory implements SharedMemory {
 
   // ------------------------------------------------------------------ SharedMemory
 
+  get evictsCollections(): boolean | undefined {
+    return this.deps.memory.rules.evictsCollections;
+  }
+
   get policy(): EvictionPolicy {
     return this.deps.memory.rules.policy;
   }

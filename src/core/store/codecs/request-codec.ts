@@ -47,6 +47,8 @@ export const REQUEST = {
 const GET_PART = 18;
 /** The kind of a get with a field query on a hash. */
 const GET_HASH = 23;
+/** The kind of an inspect with `isUse`. */
+const INSPECT_AS_USE = 33;
 /**
  * Prefixes of a request. The first marks a get that records a miss; the second carries, as text, the miss that a set
  * depends on.
@@ -106,7 +108,7 @@ export function writeRequest(writer: ByteWriter, request: KvRequest): void {
     writer.uint8(GET_HASH).lengthAndBytes(request.key);
     return encodeFieldQuery(writer, request.hash);
   }
-  writer.uint8(REQUEST[request.type]);
+  writer.uint8(request.type === 'inspect' && request.isUse === true ? INSPECT_AS_USE : REQUEST[request.type]);
   switch (request.type) {
     case 'get':
     case 'inspect':
@@ -229,6 +231,8 @@ function readFields(reader: ByteReader): KvRequest {
       if (reader.uint8() !== REQUEST.transaction) throw new MalformedBytes('only a transaction has a script');
       return { script: { program, readsOnly }, ...readTransaction(reader) };
     }
+    case INSPECT_AS_USE:
+      return { type: 'inspect', key: reader.lengthAndBytes(), isUse: true };
     case REQUEST.inspect:
       return { type: 'inspect', key: reader.lengthAndBytes() };
     case REQUEST.set: {

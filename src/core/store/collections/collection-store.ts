@@ -208,6 +208,8 @@ export class CollectionStore {
     // A compressed value is not copied as it is, because recompression may have passed the new key (I21).
     let value: Uint8Array = partition.contents.copyOf(view);
     this.timing = this.timingOf(key, bytes);
+    values.use.onWrite(from);
+    const credit = values.use.creditOf(location);
     commands.atomically(bytes, () => {
       values.removeFirst(partition.keyTag(from), location, view, 'delete');
       let storedBytes = 0;
@@ -217,6 +219,7 @@ export class CollectionStore {
       }
       const [to, size] = this.appendFirst(kind, key, value, version, expiresAtMs, number);
       values.replace(key, to, partition.keyTag(key), expiresAtMs > 0 ? size + storedBytes : 0);
+      values.use.grant(to, credit);
     });
   }
 

@@ -185,7 +185,8 @@ function write(store: SegmentStore, prepared: PreparedRewrite, head: Head): void
   const superseded = new RecordRefs();
   superseded.add(tag, location, oldSize);
   values.putEquivalent(to, tag, superseded, expiresAtMs > 0 ? growthBytes + size - oldSize : 0);
-  if (wasRead) store.touchTag(tag);
+  // The orders of earlier Raft logs have no credit, and keep their mark here.
+  if (wasRead && !values.use.isTracked) store.touchTag(tag);
 }
 
 /** Writes the fragments or buckets, if any. Returns the new form of the first record, and the growth of the others. */

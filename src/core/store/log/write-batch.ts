@@ -6,7 +6,7 @@
  *   offset  := clockOffsetMs(varint) from format 5 on; earlier formats have none, and mean 0
  *   awaited := count(varint) key(length, bytes)* from format 6 on
  *   pause   := pausedSinceMs(varint) in format 7
- *   rules   := 0(1 byte) | (1..7)(1 byte) maxBytes(varint, 0: no limit) policy(1 byte)
+ *   rules   := 0(1 byte) | (1..8)(1 byte) maxBytes(varint, 0: no limit) policy(1 byte)
  *   write   := (36(1 byte) completions)? kind(1 byte) fields       completions from cluster version 11 on
  *
  * `timeMs` is the proposing leader's clock, from which TTLs count (docs/internals/raft.md). An empty batch only
@@ -56,6 +56,8 @@ const KIND = {
 const POLICY = { noeviction: 0, lru: 1, ttl: 2, 'volatile-lru': 4 } as const;
 /** The policy number of `lru` that keeps large values in use, from cluster version 4 on. */
 const LRU_KEEPS_LARGE = 3;
+/** That of `lru` which also evicts collections like other keys, from cluster version 13 on. */
+const LRU_EVICTS_COLLECTIONS = 5;
 
 export interface WriteBatch {
   readonly timeMs: number;
@@ -259,7 +261,12 @@ function encodeRules(writer: ByteWriter, rules: MemoryRules | undefined): void {
   writer
     .uint8(markerOf(rules))
     .varint(rules.maxBytes === Infinity ? 0 : rules.maxBytes)
-    .uint8(rules.keepsLarge === true ? LRU_KEEPS_LARGE : POLICY[rules.policy]);
+    .uint8(policyNumberOf(rules));
+}
+
+function policyNumberOf({ policy, keepsLarge, evictsCollections }: MemoryRules): number {
+  if (evictsCollections === true) return LRU_EVICTS_COLLECTIONS;
+  return keepsLarge === true ? LRU_KEEPS_LARGE : POLICY[policy];
 }
 
 /** Rules begin with a byte that is 0 if there are none, and otherwise their format level plus one. */
@@ -276,6 +283,7 @@ function decodeMemoryLimit(reader: ByteReader): MemoryRules {
   const declared = reader.varint();
   const maxBytes = declared === 0 ? Infinity : declared;
   const kind = reader.uint8();
+  if (kind === LRU_EVICTS_COLLECTIONS) return { maxBytes, policy: 'lru', keepsLarge: true, evictsCollections: true };
   return kind === LRU_KEEPS_LARGE
     ? { maxBytes, policy: 'lru', keepsLarge: true }
     : { maxBytes, policy: decodePolicy(kind) };

@@ -8,13 +8,14 @@
  *   expiring := 4 is negative(1 byte) bytes               a change in the fragments and buckets that have a TTL
  *   note     := 5 name bytes
  *   clock    := 6 time
+ *   use      := 7 is protected(1 byte) credit(1 byte)     of the record in the next put, from cluster version 13 on
  */
 import { ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
 import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import { isHead, isNumbered, type RecordView, write48 } from '../segments/record.js';
 
-const KIND = { put: 1, delete: 2, drop: 3, expiring: 4, note: 5, clock: 6 } as const;
+const KIND = { put: 1, delete: 2, drop: 3, expiring: 4, note: 5, clock: 6, use: 7 } as const;
 /** The sizes of the fields that end a record's header (segments/record.ts). */
 const TIME_BYTES = 6;
 const VERSION_BYTES = 6;
@@ -26,6 +27,12 @@ export interface PartRange {
   readonly run: number;
   readonly from: number;
   readonly count: number;
+}
+
+/** See reclaim/key-use.ts. */
+export interface RecordUse {
+  readonly isProtected: boolean;
+  readonly credit: number;
 }
 
 export class BatchWriter {
@@ -50,6 +57,10 @@ export class BatchWriter {
     if (isShifted) write48(copy, view.keyStart + shift - TIME_BYTES, Math.max(1, view.expiresAtMs - clockOffsetMs));
     if (isHead(view.kind)) write48(copy, view.keyEnd + shift, run);
     else if (isNumbered(view.kind)) write48(copy, view.keyStart + shift - NUMBER_BYTES - VERSION_BYTES, run);
+  }
+
+  use({ isProtected, credit }: RecordUse): void {
+    this.writer.uint8(KIND.use).uint8(Number(isProtected)).uint8(credit);
   }
 
   delete(key: Uint8Array): void {
@@ -84,7 +95,7 @@ export class BatchWriter {
 
 /** The arguments are views of the batch. */
 export interface BatchVisitor {
-  put(record: Uint8Array): void;
+  put(record: Uint8Array, use?: RecordUse): void;
   delete(key: Uint8Array): void;
   drop(parts: PartRange): void;
   expiring(bytes: number): void;
@@ -97,7 +108,11 @@ export function visitBatch(batch: Uint8Array, visitor: BatchVisitor): void {
   for (const reader = new ByteReader(batch); reader.remaining > 0;) {
     const kind = reader.uint8();
     if (kind === KIND.put) visitor.put(reader.lengthAndBytes());
-    else if (kind === KIND.delete) visitor.delete(reader.lengthAndBytes());
+    else if (kind === KIND.use) {
+      const use = { isProtected: reader.uint8() === 1, credit: reader.uint8() };
+      if (reader.uint8() !== KIND.put) throw new MalformedBytes('a migrated use without its record');
+      visitor.put(reader.lengthAndBytes(), use);
+    } else if (kind === KIND.delete) visitor.delete(reader.lengthAndBytes());
     else if (kind === KIND.drop)
       visitor.drop({ originTag: reader.int32(), run: reader.varint(), from: reader.int32(), count: reader.varint() });
     else if (kind === KIND.expiring) visitor.expiring((reader.uint8() === 0 ? 1 : -1) * reader.varint());

@@ -9,7 +9,7 @@ import { type NumberedRecords, recordsUnder } from '../collections/bucket-record
 import { decodeHashHead } from '../collections/hash-head.js';
 import { FIRST_TAG, IndexCursor } from '../index/hash-index.js';
 import { decodeHeadValue } from '../segments/fragments.js';
-import { type Location, offsetOf } from '../segments/layout.js';
+import { type Location, offsetOf, segmentOf } from '../segments/layout.js';
 import type { RecordObserver } from '../segments/location-commands.js';
 import {
   isHead,
@@ -39,6 +39,8 @@ export interface ExportOptions extends BacklogSizes {
   /** This store's index among all sources, and their number, which keep their runs distinct in the target. */
   readonly source: number;
   readonly sources: number;
+  /** Whether the target takes the use of each record. */
+  readonly sendsUse?: boolean;
 }
 
 function valueUnder(head: RecordView): ValueSize {
@@ -292,6 +294,10 @@ export class RecordExport implements RecordObserver {
   }
 
   private put(stream: number, record: RecordView, location: Location, run: number): void {
+    const { values, partition } = this.store;
+    const credit = this.options.sendsUse === true ? values.use.creditOf(location) : 0;
+    if (credit > 0)
+      this.batches[stream]?.use({ isProtected: partition.table.get(segmentOf(location)).isProtected, credit });
     this.batches[stream]?.put(record, offsetOf(location), run, this.clockOffsetMs);
     this.budget -= RECORD_COST_BYTES + record.sizeBytes;
   }

@@ -8,7 +8,7 @@ import { isHead, isKeyRecord, isNumbered, RecordRefs, RecordView } from '../segm
 import { HEADS } from '../segments/segment.js';
 import type { SegmentStore } from '../segments/segment-store.js';
 import { type KeyTotals, NO_KEYS, sumOfTotals } from './key-totals.js';
-import { type BatchVisitor, type PartRange, visitBatch } from './record-batch.js';
+import { type BatchVisitor, type PartRange, type RecordUse, visitBatch } from './record-batch.js';
 
 /** The most bytes that cleaning moves per byte that a batch has replaced or removed. */
 const CLEANING_PER_BYTE = 8;
@@ -40,7 +40,7 @@ export class RecordImport {
     const current = (this.current = { ...this.totalsOf(source) });
     this.deadBytes = 0;
     visitBatch(batch, {
-      put: (record) => this.put(record),
+      put: (record, use) => this.put(record, use),
       delete: (key) => this.delete(key),
       drop: (parts) => this.drop(parts),
       expiring: (bytes) => (current.expiringBytes += bytes),
@@ -54,9 +54,9 @@ export class RecordImport {
     store.limiter.settle();
   }
 
-  private put(bytes: Uint8Array): void {
+  private put(bytes: Uint8Array, use: RecordUse | undefined): void {
     const { incoming: record, old, refs } = this;
-    const { partition, placement, commands } = this.store;
+    const { partition, placement, commands, values } = this.store;
     record.read(bytes, 0);
     const { kind, version, number, sizeBytes } = record;
     const tag = partition.tagOf(record);
@@ -67,13 +67,21 @@ export class RecordImport {
       this.count(record, 1);
     }
     if (isHead(kind)) this.largestRun = Math.max(this.largestRun, decodeHeadValue(record).version);
-    // Fragments were cut to fit the segments of the source. With two open segments, they leave smaller gaps here.
-    const head = HEADS.find((each) => placement.availableBytes(each) >= sizeBytes) ?? this.headToSeal(sizeBytes);
-    commands.put(partition.appendCopy(placement.place(head, sizeBytes), bytes), tag, refs);
+    const queue = use?.isProtected === true ? 'move' : 'write';
+    const keepsQueue = values.use.isTracked && sizeBytes <= partition.table.layout.fragmentAboveBytes;
+    const to = partition.appendCopy(
+      placement.place(keepsQueue ? queue : this.densestHead(sizeBytes), sizeBytes),
+      bytes,
+    );
+    commands.put(to, tag, refs);
+    if (use !== undefined) values.use.grant(to, use.credit);
   }
 
-  private headToSeal(sizeBytes: number): (typeof HEADS)[number] {
+  /** Fragments were cut to fit the segments of the source. With two open segments, they leave smaller gaps here. */
+  private densestHead(sizeBytes: number): (typeof HEADS)[number] {
     const { placement, partition } = this.store;
+    const fitting = HEADS.find((each) => placement.availableBytes(each) >= sizeBytes);
+    if (fitting !== undefined) return fitting;
     const gapBytes = placement.availableBytes('write');
     const isWorthKeeping = gapBytes >= partition.table.layout.fragmentAboveBytes && sizeBytes > gapBytes;
     return isWorthKeeping && placement.availableBytes('move') < gapBytes ? 'move' : 'write';

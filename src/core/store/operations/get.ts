@@ -16,7 +16,7 @@ import type { ByteRange, FieldQuery } from '../requests.js';
 import type { KeyReadCommand } from './command.js';
 import { timeLeftMs, wallExpiry } from './write-options.js';
 
-const KIND = { get: 15, inspect: 16, 'get-hash': 20 } as const;
+const KIND = { get: 15, inspect: 16, 'get-hash': 20, 'inspect-as-use': 40 } as const;
 /** This flag shares a byte with the number of a document's kind. */
 const HAS_RANGE = 1;
 const DOCUMENT_SHIFT = 1;
@@ -58,6 +58,7 @@ export const get = {
   decide(keys, { key, range, pin, hash, isNoTouch, ifLarge, as }, nowMs) {
     const present = keys.find(key);
     if (present === undefined) return { type: 'get', value: null, version: 0 };
+    if (isNoTouch !== true) keys.onHit();
     const { entry } = keys.segments;
     const { collection, version } = entry;
     const held = collection ?? entry.document;
@@ -73,7 +74,6 @@ export const get = {
     const takesMemory = hash === undefined ? entry.mayHaveCompressedPages : hash.type === 'all';
     if (takesMemory && ifLarge === 'describe' && entry.valueBytes > LIMITS.largeValueBytes)
       return { type: 'inspect', found: true, version, valueBytes: entry.valueBytes, ttlMs: null, expiresAtMs: null };
-    if (isNoTouch !== true) keys.onHit();
     const wallMs = keys.segments.clockAt(nowMs) - keys.clockOffsetMs;
     if ((hash?.type === 'all' || hash?.type === 'any') && entry.hasExpiringFields) {
       const value = unexpired(entry.copyOfValue(), wallMs);
@@ -113,7 +113,7 @@ export const get = {
 } satisfies KeyReadCommand<'get'>;
 
 export const inspect = {
-  kinds: [KIND.inspect],
+  kinds: [KIND.inspect, KIND['inspect-as-use']],
   writes: 'nothing',
   check({ key }) {
     checkKey(key);
@@ -121,9 +121,10 @@ export const inspect = {
   requiresVersion2: () => false,
   writtenBytes: () => 0,
   replyBytes: () => 0,
-  decide(keys, { key, opens, isNoTouch }, nowMs) {
+  decide(keys, { key, opens, isUse, isNoTouch }, nowMs) {
     const present = keys.find(key);
     if (present === undefined) return NOT_FOUND;
+    if ((opens ?? isUse) === true && isNoTouch !== true) keys.onHit();
     const { version } = present;
     const ttlMs = timeLeftMs(present.expiresAtMs, nowMs);
     const { valueBytes, collection, document: as } = keys.segments.entry;
@@ -133,7 +134,6 @@ export const inspect = {
     const found = true;
     if (as !== undefined) return { type, found, version, valueBytes, ttlMs, expiresAtMs, as };
     if (collection === undefined) return { type, found, version, valueBytes, ttlMs, expiresAtMs };
-    if (opens === true && isNoTouch !== true) keys.onHit();
     const reader = keys.segments.hashes.found(key);
     const expiredCount = reader.expiredCount(keys.segments.clockAt(nowMs) - keys.clockOffsetMs);
     const fieldCount = opens === true ? reader.fieldCount : reader.fieldCount - expiredCount;
@@ -142,10 +142,14 @@ export const inspect = {
     if (collection === 'hash') return { type, found, version, valueBytes, ttlMs, expiresAtMs, fieldCount };
     return { type, found, version, valueBytes, ttlMs, expiresAtMs, fieldCount, of: collection };
   },
-  encode(writer, { key }) {
-    writer.uint8(KIND.inspect).lengthAndBytes(key);
+  encode(writer, { key, isUse }) {
+    writer.uint8(KIND[isUse === true ? 'inspect-as-use' : 'inspect']).lengthAndBytes(key);
   },
-  decode: (reader) => ({ type: 'inspect', key: reader.lengthAndBytes() }),
+  decode: (reader, kind) => ({
+    type: 'inspect',
+    key: reader.lengthAndBytes(),
+    ...(kind !== KIND.inspect && { isUse: true }),
+  }),
 } satisfies KeyReadCommand<'inspect'>;
 
 function answerQuery(

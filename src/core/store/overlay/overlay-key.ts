@@ -118,6 +118,9 @@ export class OverlayKey implements ValueKeys {
   isWritten = false;
   /** Whether the stored value has been replaced or deleted. */
   isReplaced = false;
+  /** Whether the store has counted a use of the key, and whether it must count one of a value that it does not have yet. */
+  isUsed = false;
+  isUsedSinceWrite = false;
   /** Whether the store still has the key although it has expired. */
   readonly isExpired: boolean;
   /** The size of the stored key with its value, or 0 if there is none. */
@@ -418,8 +421,29 @@ export class OverlayKey implements ValueKeys {
    * @param changes The changes of its collection.
    */
   lastWrites(isClean: boolean, changes: readonly HashChange[]): readonly KeyRequest[] {
-    const own = this.ownWrites(isClean, changes);
+    let own = this.ownWrites(isClean, changes);
+    // Setting the TTL that the key has changes nothing, but counts as a use.
+    if (this.needsUse && own.at(-1)?.type !== 'expire')
+      own = [...own, { type: 'expire', key: this.seen.key, lifetime: this.lifetime }];
     return this.earlier === undefined || this.fields !== undefined ? own : [...this.earlier, ...own];
+  }
+
+  /** Whether the key was used, but would look new to the store. A new collection deletes its predecessor. */
+  private get needsUse(): boolean {
+    const { content, fields, seen } = this;
+    const { writtenBytes, writtenKeys } = this.overlay.usage;
+    // The additional write is priced like the value, and must not take a transaction of many keys over its limits.
+    if (
+      (writtenKeys > 2 && 4 * writtenBytes > LIMITS.maxTransactionBytes) ||
+      4 * writtenKeys > LIMITS.maxTransactionRequests
+    )
+      return false;
+    if (content === undefined || fields?.stored !== undefined) return false;
+    return this.isUsedSinceWrite || (seen.version > 0 && fields !== undefined);
+  }
+
+  private get lifetime(): Lifetime {
+    return this.expiresAtMs === Infinity ? NO_EXPIRY : { type: 'until', atMs: this.expiresAtMs };
   }
 
   private ownWrites(isClean: boolean, changes: readonly HashChange[] = []): readonly KeyRequest[] {
@@ -429,7 +453,7 @@ export class OverlayKey implements ValueKeys {
     // The delete is logged even for a missing key, because a client that computes its value must notice every write
     // (kv-decisions.ts).
     if (content === undefined) return [deletion];
-    const lifetime: Lifetime = expiresAtMs === Infinity ? NO_EXPIRY : { type: 'until', atMs: expiresAtMs };
+    const { lifetime } = this;
     const expiry = (before: number): KeyRequest[] =>
       before === expiresAtMs ? [] : [{ type: 'expire', key, lifetime }];
     if (this.patched !== undefined) {

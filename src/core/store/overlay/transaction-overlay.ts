@@ -42,6 +42,8 @@ export class TransactionOverlay implements CollectionHost {
   allowsLongStrings = false;
   /** Whether the keys that the running request opens do not count as used. */
   isNoTouch = false;
+  /** Like `isNoTouch`, for the running command. */
+  isProbing = false;
   /** Set for a cross-partition transaction. */
   remote: RemoteKeys | undefined;
   /** The collections that the running command has changed. */
@@ -102,7 +104,7 @@ export class TransactionOverlay implements CollectionHost {
   /** Marks the start of another client request. */
   nextScript(): void {
     this.script++;
-    this.isNoTouch = false;
+    this.isNoTouch = this.isProbing = false;
   }
 
   /**
@@ -115,6 +117,7 @@ export class TransactionOverlay implements CollectionHost {
     const key = this.keyOf(request.key);
     switch (request.type) {
       case 'inspect':
+        if (request.isUse === true && key.isReplaced) key.isUsedSinceWrite = true;
         return this.inspect(key);
       case 'get':
         return this.get(key, request);
@@ -264,17 +267,19 @@ export class TransactionOverlay implements CollectionHost {
   }
 
   private keyOf(key: Uint8Array): OverlayKey {
-    if (this.last?.key === key) return this.last.drafted;
+    const isUse = !this.isNoTouch && !this.isProbing;
+    if (this.last?.key === key && (this.last.drafted.isUsed || !isUse)) return this.last.drafted;
     const name = toLatin1(key);
     let drafted = this.keys.get(name);
     if (drafted === undefined) {
       // It is always missing, so nothing depends on it and nothing is written to it.
       if (!isStorableKey(key)) return new OverlayKey(this, key, READ_NOTHING, this);
-      const read: ReadKey = this.isNoTouch ? (request) => this.read({ ...request, isNoTouch: true }) : this.read;
+      const read: ReadKey = isUse ? this.read : (request) => this.read({ ...request, isNoTouch: true });
       drafted = new OverlayKey(this, key, read, this, this.absent === undefined);
       this.keys.set(name, drafted);
       if (drafted.content !== undefined) this.foundKeys++;
-    }
+    } else if (isUse && !drafted.isUsed && drafted.seen.version > 0) this.read({ type: 'inspect', key, isUse });
+    drafted.isUsed ||= isUse;
     this.last = { key, drafted };
     return drafted;
   }

@@ -17,7 +17,9 @@ import type { LocationCommands } from '../segments/location-commands.js';
 import type { PartitionStore } from '../segments/partition-store.js';
 import type { Placement } from '../segments/placement.js';
 import { RecordView } from '../segments/record.js';
-import { type Head, HEADS, type Segment } from '../segments/segment.js';
+import { HEADS, type Segment } from '../segments/segment.js';
+import { tracksReads } from './eviction-policy.js';
+import type { KeyUse } from './key-use.js';
 import type { MemoryLimiter } from './memory-limiter.js';
 
 /**
@@ -68,6 +70,7 @@ export class Cleaner {
   private readonly commands: LocationCommands;
   private readonly limiter: MemoryLimiter;
   private readonly placement: Placement;
+  private readonly use: KeyUse;
   private readonly finishesWhenIdle: boolean;
   private readonly view = new RecordView();
   /** The segment being cleaned, by number and serial; 0 for none. */
@@ -85,9 +88,11 @@ export class Cleaner {
     commands: LocationCommands,
     limiter: MemoryLimiter,
     placement: Placement,
+    use: KeyUse,
     finishesWhenIdle = false,
   ) {
     this.store = store;
+    this.use = use;
     this.finishesWhenIdle = finishesWhenIdle;
     this.commands = commands;
     this.limiter = limiter;
@@ -297,7 +302,7 @@ export class Cleaner {
   get segmentToFetch(): number {
     if (this.store.table.droppedCount === 0 || !this.limiter.mayClean || !this.isWanted) return 0;
     // This work has no budget. Where eviction can end a shortage, nearly full segments are not worth their rebuilds.
-    const number = this.worstRemote(this.limiter.policy === 'lru' ? 1 - TARGET_LIVE_SHARE : MIN_DEAD_SHARE);
+    const number = this.worstRemote(tracksReads(this.limiter.policy) ? 1 - TARGET_LIVE_SHARE : MIN_DEAD_SHARE);
     if (number === 0) return 0;
     const local = this.worst(({ isCleanable }) => isCleanable, MIN_DEAD_SHARE);
     return local === undefined || deadShare(this.store.table.get(number)) > deadShare(local) ? number : 0;
@@ -339,12 +344,24 @@ export class Cleaner {
     this.offset = 0;
   }
 
+  /**
+   * The next segment to leave probation, which has dead bytes whenever a large value before it was evicted. Cleaning it
+   * would move and protect the records that are about to be evicted.
+   */
+  private get leftToEviction(): Segment | undefined {
+    const { sealed, liveBytes } = this.store.table;
+    const oldest = this.use.isTracked ? sealed.oldestWritten(this.limiter.policy !== 'lru') : undefined;
+    if (oldest === undefined || oldest.liveBytes === 0) return undefined;
+    return oldest.length - oldest.liveBytes <= liveBytes * MIN_DEAD_SHARE ? oldest : undefined;
+  }
+
   private worst(isCandidate: (segment: Segment) => boolean, minDeadShare: number): Segment | undefined {
     let worst: Segment | undefined;
     let worstShare = minDeadShare;
+    const { leftToEviction } = this;
     for (let number = 1; number < this.store.table.limit; number++) {
       const segment = this.store.table.maybe(number);
-      if (segment === undefined || !isCandidate(segment)) continue;
+      if (segment === undefined || segment === leftToEviction || !isCandidate(segment)) continue;
       const share = deadShare(segment);
       if (share > worstShare) {
         worst = segment;
@@ -384,20 +401,17 @@ export class Cleaner {
 
   /**
    * Moves the live record described by `view`. Returns false if there is no space.
-   * @param preferred With `write`, the record counts as new and goes to the write head, unless that needs memory that
-   *   moves may not use.
-   * @param spentReads The amount by which its read count decreases. In raft mode a move always resets the count.
+   * @param renewal If it is given, the record counts as new, and has this credit (key-use.ts).
    */
-  moveRecord(from: Segment, offset: number, view: RecordView, preferred: Head = 'move', spentReads = 0): boolean {
+  moveRecord(from: Segment, offset: number, view: RecordView, renewal?: number): boolean {
     const size = view.sizeBytes;
-    const head = this.placement.canMoveTo(preferred, size) ? preferred : 'move';
-    if (!this.placement.canPlace(head, size)) return false;
-    const target = this.placement.place(head, size);
+    if (!this.placement.canPlace('move', size)) return false;
+    const target = this.placement.place('move', size);
     const source = locationAt(from.number, offset);
     const to = this.store.appendMove(target, source, size);
-    const reads = this.limiter.usesNodeLimit ? from.readsOf(offset) - spentReads : 0;
-    this.commands.move(to, source, this.store.tagOf(view), size);
-    if (reads > 0) this.store.table.touch(to, reads);
+    const credit = renewal ?? this.use.creditOf(source);
+    this.commands.move(to, source, this.store.tagOf(view), size, renewal !== undefined);
+    if (credit > 0) this.use.grant(to, credit);
     this.movedBytesTotal += size;
     return true;
   }

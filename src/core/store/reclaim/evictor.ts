@@ -1,33 +1,20 @@
 /**
- * This module frees memory under the memory limit by evicting unexpired values.
+ * This module frees memory by evicting unexpired values. An order (orders/) chooses the victims, and this module removes
+ * them, as in Segcache (NSDI 2021).
  *
- * `lru` is CLOCK over the log. Segments are taken in order of age. A record that was touched since it was written moves
- * to the open segment and loses its mark, and any other record is evicted (compare Segcache, NSDI 2021). This costs one
- * bit per record, frees whole segments, and keeps what was read again. A multi-record value is in use while its first
- * record, which every change rewrites, is touched or young; segments with more such records than may be moved are
- * skipped. Collections without a TTL stay in place as long as any sealed segment has something else
- * (persistent-segments.ts). In ecc mode reads are counted, and records that were never read are evicted earlier than
- * others (probation.ts).
+ * `lru` and `volatile-lru` empty whole segments: a record that is in use moves to an open segment, and any other is
+ * evicted. A segment is skipped if a large value in it is in use and cannot be moved now. Exempt keys and protected keys
+ * (I80 a) stay in place. `ttl` evicts single values, and so does `volatile-lru` if no sealed segment has one with a TTL.
  *
- * `ttl` and `volatile-lru` evict the records that ttl-victims.ts chooses.
+ * If the next segment is not local, nothing is evicted: `segmentToFetch` names it, and `evictFrom` empties it once it has
+ * been fetched.
  *
- * In ecc mode a segment's bytes may not be local, and an acting primary must not evict the newest values merely because
- * only those are. The next segment is therefore chosen among all segments. If it is not local, nothing is evicted,
- * `segmentToFetch` names it, and `evictFrom` empties it once it has been fetched.
- *
- * At an acting primary, a release frees memory only if no other segment remains in its parity shard
- * (`MemoryLimiter.frees`). Other segments are still emptied, but one at a time: the next segment reuses the stripe and adds
- * no shard. While there is such a stripe, other partitions have to free memory. If they cannot (`isLastResort`), the
- * oldest segment whose release does free memory is chosen.
- *
- * Protected keys (I80 a) stay in place under every policy.
- *
- * A fragment whose head is not local is evicted without it. The value then no longer exists, and its other parts are
+ * `lru` evicts a fragment whose head is not local without it. The value then no longer exists, and its other parts are
  * evicted when their segments come up.
  */
 import { LIMITS } from '../../../base/limits.js';
 import { findHead } from '../collections/bucket-records.js';
-import { locationAt, offsetOf, segmentOf, STANDARD_LAYOUT } from '../segments/layout.js';
+import { locationAt, STANDARD_LAYOUT } from '../segments/layout.js';
 import type { LocationCommands } from '../segments/location-commands.js';
 import type { PartitionStore } from '../segments/partition-store.js';
 import type { Placement } from '../segments/placement.js';
@@ -41,29 +28,26 @@ import {
   RecordView,
 } from '../segments/record.js';
 import type { Segment } from '../segments/segment.js';
-import { isColder } from '../segments/segment-table.js';
 import type { Values } from '../segments/values.js';
 import type { Cleaner } from './cleaner.js';
+import { tracksReads } from './eviction-policy.js';
 import type { PartialDeletes } from './expirer.js';
 import type { MemoryLimiter } from './memory-limiter.js';
-import { PersistentSegments } from './persistent-segments.js';
-import { Probation } from './probation.js';
-import { TtlVictims } from './ttl-victims.js';
+import { ClockOrder, SAMPLED_RECENCY } from './orders/frozen.js';
+import { S3FifoOrder } from './orders/s3-fifo.js';
+import type { SegmentOrder } from './orders/segment-order.js';
+import { SoonestExpiryOrder } from './orders/soonest-expiry.js';
+import { type Exemption, PersistentSegments } from './persistent-segments.js';
+import { VictimSegments } from './victim-segments.js';
 
-/** The bytes of touched records that one call spares before it evicts the next one anyway. This bounds the pause. */
-const MAX_SPARED_BYTES = 256 * 1024;
+/** The most bytes of records that cannot be evicted yet which one call moves. */
+const MAX_KEPT_BYTES = 256 * 1024;
 /** The maximum number of segments that one call skips: twice as many as the largest value fills. */
 const MAX_SKIPPED = (2 * LIMITS.maxValueBytes) / STANDARD_LAYOUT.largestBytes;
-/** The result, in place of the evicted bytes, for a segment that must be skipped because it is in use. */
-const IN_USE = -1;
-/** The corresponding result for a segment that holds only collections without a TTL. */
-const NOT_EVICTABLE = -2;
-/** The corresponding result for a last-resort segment that holds a protected key. */
-const PROTECTED = -3;
-/** After searching this many such segments, one call leaves each further one at its first protected record. */
+/** After searching this many protected segments, one call leaves each further one at its first protected record. */
 const MAX_SEARCHED = 4;
 /**
- * Finding that a segment holds only such collections counts as evicting this share of it, so that budgets limit that
+ * Finding that a segment holds only exempt keys counts as evicting this share of it, so that budgets limit that
  * work too.
  */
 const SCANNED_SHARE = 1 / 16;
@@ -81,11 +65,19 @@ export interface EvictorDeps {
   readonly partialDeletes: PartialDeletes;
 }
 
+/** Why a segment stays: a large value in it is in use, it holds only exempt keys, or even as a last resort a protected one. */
+type SegmentKept = 'in-use' | 'exempt' | 'protected';
+
 /** The bytes that were moved instead of evicted, in one call or since a segment was started. */
 interface Spared {
   touched: number;
+  /** At this many bytes the call stops if it `mayPause`, and otherwise evicts a record although it is in use. */
+  readonly maxTouched: number;
+  readonly mayPause: boolean;
   headless: number;
   kept: number;
+  /** Segments with a higher serial hold what this call has moved. */
+  readonly openedBefore: number;
   /** The numbers of the segments to leave untouched; undefined once no segment is spared any more. */
   skipped: Set<number> | undefined;
   /** The numbers of the segments that hold protected keys. */
@@ -94,6 +86,9 @@ interface Spared {
 
 export class Evictor {
   readonly persistent: PersistentSegments;
+  readonly s3Fifo: S3FifoOrder;
+  /** The bytes of all records that were moved instead of evicted. Read-only for other classes. */
+  sparedBytes = 0;
   /** Returns whether a request in progress needs the key. In raft mode it must follow from the log. */
   isKeyProtected: ((key: Uint8Array) => boolean) | undefined;
   private readonly store: PartitionStore;
@@ -103,10 +98,11 @@ export class Evictor {
   private readonly cleaner: Cleaner;
   private readonly values: Values;
   private readonly partialDeletes: PartialDeletes;
-  private readonly probation = new Probation();
+  private readonly victims: VictimSegments;
+  private readonly clock: ClockOrder;
   private readonly view = new RecordView();
-  private readonly ttl: TtlVictims;
-  /** The segment that `lru` is emptying, by number and serial; 0 for none. */
+  private readonly ttl: SoonestExpiryOrder;
+  /** The segment that is being emptied, by number and serial; 0 for none. */
   private segmentNumber = 0;
   private segmentSerial = 0;
   private offset = 0;
@@ -121,7 +117,13 @@ export class Evictor {
     this.cleaner = cleaner;
     this.values = values;
     this.partialDeletes = partialDeletes;
-    this.ttl = new TtlVictims(partition, limiter, (view) => this.isEvictable(view) && !this.isProtected(view));
+    this.victims = new VictimSegments(partition, limiter, this.persistent);
+    this.s3Fifo = new S3FifoOrder(partition, {
+      bytes: () => (limiter.policy === 'lru' ? partition.table.liveBytes : values.expiringBytes),
+      coldest: this.victims.coldest,
+    });
+    this.clock = new ClockOrder(partition, limiter);
+    this.ttl = new SoonestExpiryOrder(partition, (view) => this.isEvictable(view) && !this.isProtected(view));
   }
 
   get position(): readonly number[] {
@@ -137,15 +139,64 @@ export class Evictor {
     return this.evictedTotal;
   }
 
+  get exemption(): Exemption {
+    const { policy, supportsCollections, evictsCollections } = this.limiter;
+    if (policy !== 'lru') return 'persistent';
+    return supportsCollections && !evictsCollections ? 'collections' : 'none';
+  }
+
+  /** See `VictimSegments.coldestAt`. It is 0 under a policy that does not follow use. */
+  get coldestAt(): number {
+    this.adoptRules();
+    return tracksReads(this.limiter.policy) ? this.victims.coldestAt : 0;
+  }
+
+  /** Forgets what was found under other rules. */
+  adoptRules(): void {
+    if (this.order !== this.s3Fifo || this.persistent.exemption === this.exemption) return;
+    this.persistent.exemption = this.exemption;
+    this.persistent.restore([]);
+    this.segmentSerial = 0;
+  }
+
   /**
-   * Evicts the next cold value. Returns the bytes that have become dead, or 0 if nothing is left to evict or it is not
-   * local. Fragments of a value that is still being written are moved instead.
+   * Evicts the next value that the policy allows. Returns the bytes that have become dead, or 0 if nothing is left to
+   * evict or it is not local.
    * @param isLastResort Whether no other partition of this node has anything to evict.
-   * @param maxTouched The bytes of touched records to spare before the next one is evicted anyway.
+   * @param stepBytes The most bytes to move, if a later step can continue.
    */
-  evictColdest(isLastResort: boolean, maxTouched = MAX_SPARED_BYTES): number {
-    const spared: Spared = { touched: 0, headless: 0, kept: 0, skipped: new Set() };
-    const openedBefore = this.store.table.opened;
+  evictNext(isLastResort: boolean, stepBytes?: number): number {
+    const bytes = this.victimKind() === 'segments' ? this.evictColdest(isLastResort, stepBytes) : 0;
+    // That may have emptied the last sealed segment with a TTL, without evicting anything.
+    return bytes === 0 && this.victimKind() === 'values' ? this.evictSoonest(isLastResort) : bytes;
+  }
+
+  private get order(): SegmentOrder {
+    return this.limiter.followsUse ? this.s3Fifo : this.clock;
+  }
+
+  private victimKind(): 'none' | 'segments' | 'values' {
+    this.adoptRules();
+    switch (this.limiter.policy) {
+      case 'noeviction':
+        return 'none';
+      case 'lru':
+        return 'segments';
+      case 'ttl':
+        return 'values';
+      case 'volatile-lru':
+        if (this.order !== this.s3Fifo) return 'values';
+        return this.currentSegment() !== undefined || this.victims.hasEligible(this.order) ? 'segments' : 'values';
+    }
+  }
+
+  private newSpared(skipped: Spared['skipped'], stepBytes: number | undefined): Spared {
+    const [maxTouched, mayPause] = [stepBytes ?? this.order.maxSparedBytes, stepBytes !== undefined];
+    return { touched: 0, maxTouched, mayPause, headless: 0, kept: 0, openedBefore: this.store.table.opened, skipped };
+  }
+
+  private evictColdest(isLastResort: boolean, stepBytes?: number): number {
+    const spared = this.newSpared(new Set(), stepBytes);
     for (;;) {
       const segment =
         this.currentSegment() ?? this.oldest(isLastResort, spared.skipped ?? spared.protectedIn ?? NO_NUMBERS);
@@ -155,18 +206,14 @@ export class Evictor {
         spared.skipped = undefined;
         continue;
       }
-      // A release is pending, and this segment may need more moves than are left: the next step takes it.
-      if (this.limiter.isReleasing && this.offset === 0 && segment.liveBytes > maxTouched - spared.touched) return 0;
-      // Under a node-wide limit, one call moves no more than the log's reserve allows (memory-reserve.ts). The next
-      // call continues.
-      const maxHeadless = this.limiter.isLimited ? Infinity : segment.length;
-      // Records that this call has spared are not spared again, because each round would hold a block until its release
-      // is committed.
-      const hasWrapped = this.limiter.usesNodeLimit && segment.serial > openedBefore;
-      const bytes = this.evictNextIn(segment, spared, hasWrapped ? 0 : maxTouched, maxHeadless);
-      if (bytes === NOT_EVICTABLE) return Math.ceil(segment.length * SCANNED_SHARE);
-      if (bytes === PROTECTED && (spared.protectedIn ??= new Set()).add(segment.number).size > MAX_SKIPPED) return 0;
-      if (bytes === IN_USE || bytes === PROTECTED) {
+      // A release is pending or the step has moved records, and this segment may need more moves than are left.
+      const leftBytes = spared.maxTouched - spared.touched;
+      const mayWait = this.limiter.isReleasing || (spared.mayPause && leftBytes < this.store.table.nextSegmentBytes);
+      if (mayWait && this.offset === 0 && segment.liveBytes > leftBytes) return 0;
+      const bytes = this.evictNextIn(segment, spared, this.limiter.maxHeadlessMoves(segment.length));
+      if (bytes === 'exempt') return Math.ceil(segment.length * SCANNED_SHARE);
+      if (bytes === 'protected' && (spared.protectedIn ??= new Set()).add(segment.number).size > MAX_SKIPPED) return 0;
+      if (bytes === 'in-use' || bytes === 'protected') {
         spared.skipped?.add(segment.number);
         this.segmentSerial = 0;
         continue;
@@ -177,20 +224,20 @@ export class Evictor {
   }
 
   /**
-   * In ecc mode, evicts the rest of the segment that `evictColdest` has started. Otherwise cleaning would choose it for
-   * its dead bytes, and move unread records to a protected segment. Returns the bytes that have become dead.
+   * Evicts the rest of the segment that `evictNext` has started, if the order asks for that. Returns the bytes that have
+   * become dead.
    * @param freedBytes What this step has evicted so far; a large value may have freed enough.
    */
-  finishSegment(freedBytes: number, maxTouched: number): number {
+  finishSegment(freedBytes: number, stepBytes?: number): number {
     // The segment may have been started under an earlier policy.
-    if (this.limiter.policy !== 'lru') return 0;
+    if (freedBytes === 0 || !this.order.emptiesAtOnce || this.victimKind() !== 'segments') return 0;
     const segment = this.currentSegment();
-    if (!this.limiter.usesNodeLimit || freedBytes === 0 || segment === undefined || this.offset === 0) return 0;
-    const spared: Spared = { touched: 0, headless: 0, kept: 0, skipped: new Set() };
+    if (segment === undefined || this.offset === 0) return 0;
+    const spared = this.newSpared(new Set(), stepBytes);
     let freed = 0;
     while (freedBytes + freed < 2 * segment.length && !this.values.lazyFree.isDue) {
-      const bytes = this.evictNextIn(segment, spared, maxTouched, segment.length);
-      if (bytes <= 0) break;
+      const bytes = this.evictNextIn(segment, spared, segment.length);
+      if (typeof bytes !== 'number' || bytes === 0) break;
       freed += bytes;
     }
     if (segment.liveBytes === 0) this.finish(segment);
@@ -205,41 +252,41 @@ export class Evictor {
     const segment = this.store.table.maybe(number);
     if (segment?.isCleanable !== true || !this.store.isIntact(segment)) return 0;
     // The policy may have changed during the fetch.
-    if (this.limiter.policy === 'noeviction') return 0;
-    if (this.limiter.policy !== 'lru') return this.evictExpiringIn(segment);
+    const kind = this.victimKind();
+    if (kind !== 'segments') return kind === 'values' ? this.evictExpiringIn(segment) : 0;
     this.begin(segment);
-    const spared: Spared = { touched: 0, headless: 0, kept: 0, skipped: undefined };
-    const maxTouched = Math.min(MAX_SPARED_BYTES, segment.liveBytes / 2);
-    let freed = 0;
-    let bytes;
-    do {
-      bytes = this.evictNextIn(segment, spared, maxTouched, Infinity);
-      freed += Math.max(0, bytes);
-    } while (bytes > 0);
+    const spared = this.newSpared(undefined, segment.length);
+    const evictNext = (): number | SegmentKept => this.evictNextIn(segment, spared, Infinity);
+    let [freed, bytes] = [0, evictNext()];
+    for (; typeof bytes === 'number' && bytes > 0; bytes = evictNext()) {
+      freed += bytes;
+      // The heads in one segment may stand for far more memory than is needed.
+      if (freed >= 2 * segment.length && this.exemption === 'persistent') break;
+    }
     if (segment.liveBytes === 0) this.finish(segment);
-    else if (bytes === NOT_EVICTABLE && freed >= segment.length * WORTH_EMPTYING_SHARE) this.cleaner.empty(number);
+    else if (bytes === 'exempt' && freed >= segment.length * WORTH_EMPTYING_SHARE) this.cleaner.empty(number);
     return freed;
   }
 
   /** Returns the number of the next segment to evict from if it is not local, or 0 if it is local or there is none. */
   segmentToFetch(isLastResort: boolean): number {
     if (this.store.table.droppedCount === 0) return 0;
-    switch (this.limiter.policy) {
-      case 'noeviction':
+    switch (this.victimKind()) {
+      case 'none':
         return 0;
-      case 'lru': {
-        const next = this.currentSegment() ?? this.nextSealed(isLastResort, NO_NUMBERS);
+      case 'segments': {
+        const next = this.currentSegment() ?? this.victims.next(this.order, isLastResort, NO_NUMBERS);
         return next === undefined || next.isRaw ? 0 : next.number;
       }
-      case 'ttl':
-      case 'volatile-lru':
-        return this.ttl.remoteSegment((segment) => this.mayEmpty(segment))?.number ?? 0;
+      case 'values':
+        return this.ttl.remoteSegment(this.victims.mayEmpty)?.number ?? 0;
     }
   }
 
   /** Evicts a value with a TTL. Returns the bytes that have become dead, or 0 if no value has a TTL. */
-  evictSoonest(isLastResort: boolean): number {
-    const location = this.ttl.next();
+  private evictSoonest(isLastResort: boolean): number {
+    const isFrozen = this.order === this.clock && this.limiter.policy === 'volatile-lru';
+    const location = this.ttl.next(isFrozen ? SAMPLED_RECENCY : undefined);
     if (location === 0) return 0;
     // Its segment is no longer local, so another value is chosen.
     if (!this.store.isReadable(location)) return this.evictSoonest(isLastResort);
@@ -254,14 +301,17 @@ export class Evictor {
    * Evicts the next value of a segment that is being emptied. Returns the bytes that became dead, or 0 if the segment
    * is empty or nothing can be evicted now.
    */
-  private evictNextIn(segment: Segment, spared: Spared, maxTouched: number, maxHeadless: number): number {
+  private evictNextIn(segment: Segment, spared: Spared, maxHeadless: number): number | SegmentKept {
+    const { order, exemption } = this;
     while (segment.liveBytes > 0) {
       const offset = this.offset;
       if (offset >= segment.length) {
         this.segmentSerial = 0;
-        if (this.isKeyProtected !== undefined && this.persistent.has(segment)) return PROTECTED;
+        if (this.isKeyProtected !== undefined && this.persistent.has(segment)) return 'protected';
         this.persistent.add(segment);
-        return NOT_EVICTABLE;
+        // With its exact expiry time, the segment leaves the queue of those that have a TTL.
+        if (exemption === 'persistent' && this.store.isIntact(segment)) this.ttl.soonestIn(segment);
+        return 'exempt';
       }
       const view = this.view;
       view.read(segment.bytes, offset);
@@ -279,46 +329,48 @@ export class Evictor {
         }
         continue;
       }
+      if (exemption === 'persistent' && this.mayLackTtl(view)) continue;
       const isLastResort = this.persistent.has(segment);
-      if (!isLastResort && this.isPersistent(view)) {
-        const mayMove = spared.touched < maxTouched && this.persistent.takeMove(view.sizeBytes);
+      const hasBudget = spared.touched < spared.maxTouched;
+      if (exemption === 'collections' && !isLastResort && this.isPersistentCollection(view)) {
+        const mayMove = hasBudget && this.persistent.takeMove(view.sizeBytes);
         if (mayMove && this.spare(segment, offset, view)) spared.touched += view.sizeBytes;
         continue;
       }
-      const isInUse = this.isInUse(segment, offset, view);
-      const maySpare = isInUse && spared.touched < maxTouched && this.isWithinDebt;
-      if (maySpare && this.spare(segment, offset, view)) {
+      const isInUse = order.isInUse(segment, offset, view);
+      const maySpare = isInUse && order.maySpare(segment.serial > spared.openedBefore);
+      if (maySpare && hasBudget && this.spare(segment, offset, view)) {
         spared.touched += view.sizeBytes;
-        this.probation.onSpared(view.sizeBytes);
-      } else if (maySpare && this.limiter.isReleasing) {
+        order.onSpared?.(view.sizeBytes);
+      } else if (maySpare && (hasBudget ? this.limiter.isReleasing : spared.mayPause)) {
         return this.stopAt(offset);
-      } else if (isInUse && this.isPart(view) && spared.skipped !== undefined) {
-        return IN_USE;
+      } else if (isInUse && order.isPart(view) && spared.skipped !== undefined) {
+        return 'in-use';
       } else if (this.isProtected(view)) {
         if (isLastResort && (spared.protectedIn?.size ?? 0) >= MAX_SEARCHED) this.offset = segment.length;
       } else if (this.isEvictable(view)) {
         const bytes = this.evict(segment, offset, view);
         // This is a bucket of a collection whose head has been deleted.
         if (segment.isLive(offset)) this.offset = offset;
-        if (!isLastResort && !this.limiter.isLimited) this.persistent.onOtherEvicted(bytes);
-        this.probation.onEvicted(bytes);
+        if (!isLastResort && order === this.s3Fifo) this.persistent.onOtherEvicted(bytes);
+        order.onEvicted?.(bytes);
+        return bytes;
+      } else if (exemption === 'persistent' && view.kind === RECORD_HEAD) {
+        // Its fragments show no TTL, so their segments would never come up.
+        this.evictedTotal++;
+        const bytes = this.values.valueBytes(view);
+        this.partialDeletes.remove(this.store.tagOf(view), locationAt(segment.number, offset), view, 'evict');
+        order.onEvicted?.(bytes);
         return bytes;
       } else {
         spared.kept += view.sizeBytes;
-        if (spared.kept > MAX_SPARED_BYTES || !this.cleaner.moveRecord(segment, offset, view))
-          return this.stopAt(offset);
+        if (spared.kept > MAX_KEPT_BYTES || !this.cleaner.moveRecord(segment, offset, view)) return this.stopAt(offset);
       }
     }
     return 0;
   }
 
-  private get isWithinDebt(): boolean {
-    const { layout, writtenBytes } = this.store.table;
-    return !this.limiter.usesNodeLimit || this.probation.maySpare(layout.sizeAtBytes(writtenBytes));
-  }
-
   private begin(segment: Segment): void {
-    this.probation.onStarted(segment);
     this.segmentNumber = segment.number;
     this.segmentSerial = segment.serial;
     this.persistent.startedAt = this.store.table.opened;
@@ -362,11 +414,11 @@ export class Evictor {
    * available locally.
    */
   private oldest(isLastResort: boolean, skipped: ReadonlySet<number>): Segment | undefined {
-    let oldest = this.nextSealed(isLastResort, skipped);
+    let oldest = this.victims.next(this.order, isLastResort, skipped);
     // At an acting primary the open segments hold the newest writes, so other segments are evicted first.
     const maySeal = oldest === undefined && skipped.size === 0 && this.store.table.droppedCount === 0;
-    if (maySeal && (this.placement.seal('write') || this.placement.seal('move')))
-      oldest = this.nextSealed(isLastResort, skipped);
+    if (maySeal && this.limiter.policy === 'lru' && (this.placement.seal('write') || this.placement.seal('move')))
+      oldest = this.victims.next(this.order, isLastResort, skipped);
     if (oldest?.isCleanable !== true) return undefined;
     // Nothing is moved out of a damaged segment; the next one is tried.
     if (!this.store.isIntact(oldest)) return this.oldest(isLastResort, skipped);
@@ -374,80 +426,11 @@ export class Evictor {
     return oldest;
   }
 
-  private nextSealed(isLastResort: boolean, skipped: ReadonlySet<number>): Segment | undefined {
-    const isOther = (segment: Segment): boolean => !this.persistent.has(segment);
-    const next = this.nextAmong(isLastResort, (segment) => isOther(segment) && !skipped.has(segment.number));
-    if (next !== undefined) return next;
-    const hasOthers = (skipped.size > 0 || !isLastResort) && this.oldestSealed(isOther) !== undefined;
-    return hasOthers ? undefined : this.nextAmong(isLastResort, ({ number }) => !skipped.has(number));
-  }
-
-  private nextAmong(isLastResort: boolean, isCandidate: (segment: Segment) => boolean): Segment | undefined {
-    // With a limit of its own, a store evicts only local segments.
-    if (this.limiter.isLimited) return this.oldestSealed((segment) => segment.isCleanable && isCandidate(segment));
-    const isOnProbation = (segment: Segment): boolean => !segment.isProtected && isCandidate(segment);
-    const prefersProbation = this.limiter.usesNodeLimit && this.probation.isNext;
-    const oldest = (prefersProbation ? this.oldestSealed(isOnProbation) : undefined) ?? this.oldestSealed(isCandidate);
-    if (oldest === undefined || this.mayEmpty(oldest)) return oldest;
-    return isLastResort
-      ? this.oldestSealed((segment) => isCandidate(segment) && this.limiter.frees(segment.number))
-      : undefined;
-  }
-
-  /**
-   * Returns whether releasing this segment helps, either by freeing memory or by sparing the next segment a new shard.
-   */
-  private mayEmpty({ number }: Segment): boolean {
-    return this.limiter.frees(number) || !this.limiter.isShared(this.store.table.lowestFree(0));
-  }
-
-  /**
-   * Skips segments that contain only fragments of values still being written. Nothing in them may be evicted, and
-   * moving the fragments would make them look new, so one upload would be moved again and again while cold values stay.
-   */
-  private oldestSealed(isCandidate: (segment: Segment) => boolean): Segment | undefined {
-    const beingWritten = this.store.headless.bytesBySegment();
-    let oldest: Segment | undefined;
-    for (let number = 1; number < this.store.table.limit; number++) {
-      const segment = this.store.table.maybe(number);
-      if (segment?.state !== 'sealed' || (oldest !== undefined && !this.isBefore(segment, oldest))) continue;
-      if (segment.liveBytes > 0 && segment.liveBytes === beingWritten.get(number)) continue;
-      if (isCandidate(segment)) oldest = segment;
-    }
-    return oldest;
-  }
-
-  /** A store with its own memory limit orders segments by state that all replicas share. */
-  private isBefore(a: Segment, b: Segment): boolean {
-    return this.limiter.isLimited ? a.serial < b.serial : isColder(a, b);
-  }
-
-  /** Moves a record that is in use out of the segment being emptied. Returns false if there is no space. */
+  /** Moves a record that stays out of the segment being emptied. Returns false if there is no space. */
   private spare(segment: Segment, offset: number, view: RecordView): boolean {
-    if (this.limiter.usesNodeLimit && !segment.isProtected)
-      return this.cleaner.moveRecord(segment, offset, view, 'move', 1);
-    return this.cleaner.moveRecord(segment, offset, view, this.limiter.isLimited ? 'move' : 'write');
-  }
-
-  /** Returns whether the value was accessed since this record was written, or was moved because of an access. */
-  private isInUse(segment: Segment, offset: number, view: RecordView): boolean {
-    if (!isNumbered(view.kind)) return segment.isTouched(offset);
-    const location = findHead(this.store, view);
-    if (location === 0) return false;
-    const { table } = this.store;
-    const head = table.get(segmentOf(location));
-    if (head.isTouched(offsetOf(location))) return true;
-    if (!this.isPart(view)) return false;
-    // The first record has passed probation, and the others follow it.
-    if (this.limiter.usesNodeLimit && head.isProtected && !segment.isProtected) return true;
-    // The head is closer to the newest segment than to this one.
-    if (this.limiter.isLimited) return 2 * head.serial > segment.serial + table.opened;
-    return 2 * head.usedAt > segment.usedAt + table.pool.openings;
-  }
-
-  /** Returns whether the record is one of many that are kept or evicted together. */
-  private isPart({ kind }: RecordView): boolean {
-    return isNumbered(kind) && (!this.limiter.isLimited || this.limiter.keepsLarge);
+    const hasMoved = this.cleaner.moveRecord(segment, offset, view, this.order.renewalOf?.(segment, offset));
+    if (hasMoved) this.sparedBytes += view.sizeBytes;
+    return hasMoved;
   }
 
   /**
@@ -476,9 +459,15 @@ export class Evictor {
     return findHead(store, view) !== 0 && isKeyProtected(store.found.key());
   }
 
+  /** Returns whether the record in `view` may belong to a key without a TTL. */
+  private mayLackTtl(view: RecordView): boolean {
+    const { store } = this;
+    if (!isNumbered(view.kind)) return view.expiresAtMs === 0 && view.kind !== RECORD_LAZY_FREE;
+    return findHead(store, view) === 0 ? store.unsettled !== 0 : store.found.expiresAtMs === 0;
+  }
+
   /** Returns whether the record in `view` belongs to a collection without a TTL. */
-  private isPersistent(view: RecordView): boolean {
-    if (!this.limiter.supportsCollections) return false;
+  private isPersistentCollection(view: RecordView): boolean {
     if (view.kind === RECORD_BUCKET) return findHead(this.store, view) !== 0 && this.store.found.expiresAtMs === 0;
     const isCollection = view.kind === RECORD_COLLECTION || view.kind === RECORD_COLLECTION_HEAD;
     return isCollection && view.expiresAtMs === 0 && !this.store.isFlushed(view);

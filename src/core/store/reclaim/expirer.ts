@@ -146,7 +146,7 @@ export class Expirer {
         }
       }
       if (this.offset < segment.length) return freed;
-      segment.soonestExpiryMs = this.soonestMs;
+      this.store.table.setSoonestExpiry(segment, this.soonestMs);
       this.store.flushedIn.delete(segment.number);
       this.segmentSerial = 0;
     }

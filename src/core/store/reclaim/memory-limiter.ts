@@ -45,10 +45,12 @@ export interface MemoryRules {
   /** Whether data may grow into the slack (I78 e). It is not logged: a Raft leader logs `limitWithSlack` instead. */
   readonly usesSlack?: boolean;
   /**
-   * With `lru`, multi-record values stay while they are in use (evictor.ts). This is a flag because replicas must
+   * With `lru`, multi-record values stay while they are in use (orders/frozen.ts). This is a flag because replicas must
    * decide alike, and those of release 0.2.0 lack the behaviour.
    */
   readonly keepsLarge?: true;
+  /** With `lru`, collections without a TTL are evicted like other keys, instead of last. It requires `followsUse`. */
+  readonly evictsCollections?: boolean;
   /**
    * Collections may have any size, are deleted by removing their heads, and are evicted last. It applies from cluster
    * version 5 on, and stays in force once set.
@@ -77,6 +79,11 @@ export interface MemoryRules {
   readonly protectsKeys?: true;
   /** Additions read hexadecimal values. It applies from cluster version 12 on, and stays in force once set. */
   readonly addsToHex?: true;
+  /**
+   * `lru` and `volatile-lru` evict by orders/s3-fifo.ts, as they always do in ecc mode. It applies from cluster version 13
+   * on, and stays in force once set.
+   */
+  readonly followsUse?: true;
 }
 
 /** The rules that stay in force once set. Each requires those before it, so logs and snapshots store their number. */
@@ -87,6 +94,7 @@ export const FORMAT_RULES = [
   'patchesAppends',
   'protectsKeys',
   'addsToHex',
+  'followsUse',
 ] as const;
 type FormatRule = (typeof FORMAT_RULES)[number];
 
@@ -110,6 +118,7 @@ export function sameRules(a: MemoryRules, b: MemoryRules): boolean {
     a.maxBytes === b.maxBytes &&
     a.policy === b.policy &&
     a.keepsLarge === b.keepsLarge &&
+    a.evictsCollections === b.evictsCollections &&
     FORMAT_RULES.every((rule) => a[rule] === b[rule])
   );
 }
@@ -121,6 +130,8 @@ export function sameRules(a: MemoryRules, b: MemoryRules): boolean {
 export interface SharedMemory {
   /** The node's eviction policy, which may change at any time. */
   readonly policy: EvictionPolicy;
+  /** See `MemoryRules.evictsCollections`. */
+  readonly evictsCollections?: boolean | undefined;
   /** Whether memory is so low on some node that cleaning should run ahead of need. */
   readonly isTight: boolean;
   /** Whether so much memory is free that cleaning may be deferred. */
@@ -152,6 +163,8 @@ export class MemoryLimiter {
   protectsKeys = false;
   /** See `MemoryRules.addsToHex`. */
   addsToHex = false;
+  /** See `MemoryRules.followsUse`. */
+  followsUse = false;
   /**
    * True in ecc mode, where one replica decides for all. In raft mode each replica decides, and must agree with earlier
    * releases. `share` sets it.
@@ -161,6 +174,7 @@ export class MemoryLimiter {
   reservedBytes = 0;
   private readonly store: PartitionStore;
   private limit = Infinity;
+  private evictsOwnCollections = false;
   private ownPolicy: EvictionPolicy = 'noeviction';
   /**
    * While usage exceeds a lowered memory limit, the lowest usage since the limit was lowered; otherwise 0. The new
@@ -181,6 +195,32 @@ export class MemoryLimiter {
 
   set policy(policy: EvictionPolicy) {
     this.ownPolicy = policy;
+  }
+
+  /** See `MemoryRules.evictsCollections`. */
+  get evictsCollections(): boolean {
+    return this.shared?.evictsCollections ?? this.evictsOwnCollections;
+  }
+
+  set evictsCollections(evicts: boolean) {
+    this.evictsOwnCollections = evicts;
+  }
+
+  /**
+   * The memory that the ghost queue may take. Under the store's own limit that is what the index leaves of its charge,
+   * because the queue differs between replicas. A node's limit counts the queue itself.
+   */
+  get maxGhostBytes(): number {
+    const { index } = this.store;
+    return this.isLimited ? Math.max(0, indexCharge(index.size) - index.heldBytes) : Infinity;
+  }
+
+  /**
+   * Returns how many bytes of unfinished values one eviction may move. A node's log reserves about one segment for that
+   * (memory-reserve.ts).
+   */
+  maxHeadlessMoves(segmentBytes: number): number {
+    return this.isLimited ? Infinity : segmentBytes;
   }
 
   /** The memory limit in bytes, or Infinity if there is none. */
@@ -221,7 +261,7 @@ export class MemoryLimiter {
   /** Delegates the memory accounting to `shared` from now on. */
   share(shared: SharedMemory): void {
     this.shared = shared;
-    this.usesNodeLimit = true;
+    this.usesNodeLimit = this.followsUse = true;
   }
 
   /** Whether cleaning may continue now. */

@@ -1,14 +1,13 @@
 /**
- * This module tracks the sealed segments in which `lru` has found only collections without a TTL. They are evicted when
- * no other segment is left (evictor.ts), because tags must not be evicted before the values that they name, and queues
- * not at all if that can be avoided.
+ * This module tracks the sealed segments in which eviction has found only exempt or locked keys. `lru` evicts from them
+ * when no other segment is left (victim-segments.ts).
  *
- * In ecc mode, other members regard a partition with an old segment as cold and ask it to evict first. Such records are
- * therefore moved to the newest segment there after all, in proportion to other evictions, so a cache that holds only
+ * In ecc mode, other members regard a partition with an old segment as cold and ask it to evict first. `lru` therefore moves
+ * such records to the newest segment after all, in proportion to other evictions, so a cache that holds only
  * collections moves none.
  */
 import type { Segment } from '../segments/segment.js';
-import { isColder, type SegmentTable } from '../segments/segment-table.js';
+import type { SegmentTable } from '../segments/segment-table.js';
 
 /** The bytes that may be moved per byte evicted. */
 const MOVED_PER_EVICTED = 2;
@@ -17,7 +16,13 @@ const MOVED_PER_EVICTED = 2;
  */
 export const LAST_RANK = 2 ** 48;
 
+/** The keys that eviction leaves in place: none, collections without a TTL, or all keys without a TTL. */
+export type Exemption = 'none' | 'collections' | 'persistent';
+
 export class PersistentSegments {
+  /** The exemption under which the segments were found. It is undefined under the orders of earlier Raft logs. */
+  exemption: Exemption | undefined;
+  movableBytes = 0;
   /**
    * The number of segments that had been opened when the evictor started its current one. Once another is opened, there
    * may be strings to evict again.
@@ -26,7 +31,6 @@ export class PersistentSegments {
   private readonly table: SegmentTable;
   /** The serials by segment number. Numbers are reused, but serials are not. */
   private readonly serials = new Map<number, number>();
-  private movableBytes = 0;
 
   constructor(table: SegmentTable) {
     this.table = table;
@@ -52,20 +56,8 @@ export class PersistentSegments {
     this.serials.set(number, serial);
   }
 
-  /** The rank of the segment that would be evicted next, or Infinity if there is none. */
-  get coldestAt(): number {
-    const { coldest } = this.table;
-    if (coldest === undefined || !this.has(coldest)) return coldest?.rank ?? Infinity;
-    let other: Segment | undefined;
-    for (const segment of this.table.all()) {
-      if (segment.state === 'sealed' && !this.has(segment) && (other === undefined || isColder(segment, other)))
-        other = segment;
-    }
-    return other?.rank ?? LAST_RANK + coldest.rank;
-  }
-
   /**
-   * Records that something else has been evicted, in ecc mode. After enough such bytes, the coldest segment becomes
+   * Records that something else has been evicted. After enough such bytes, the coldest segment becomes
    * eligible again, to be moved.
    */
   onOtherEvicted(bytes: number): void {

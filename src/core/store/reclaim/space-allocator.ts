@@ -131,42 +131,35 @@ export class SpaceAllocator {
       if (bytes === 0) return;
       freed += bytes;
     }
+    if (this.mayEvict) this.deps.evictor.finishSegment(freed);
   }
 
   /**
-   * Evicts about `budgetBytes` of values, as far as the policy allows, and returns the bytes that have become dead. It
-   * moves recently read records up to about the size of the segment that the store opens next, and beyond that evicts
-   * them too. All moves are in the log at the same time, which has little space (memory/memory-reserve.ts), and
-   * writes wait for them.
+   * Evicts about `budgetBytes` of values, as far as the policy allows. It stops early once it has moved records in use of
+   * about the size of the segment that the store opens next: all moves are in the log at the same time, which has little
+   * space (memory/memory-reserve.ts), and writes wait for them. Returns the bytes that have become dead, which is 0 only
+   * if there was no progress.
    * @param isLastResort Whether no other partition of this node has anything to evict.
    */
   evictBytes(budgetBytes: number, isLastResort: boolean): number {
-    const { cleaner, partition } = this.deps;
-    const { layout, writtenBytes } = partition.table;
-    const maxMoved = cleaner.movedBytes + layout.sizeAtBytes(writtenBytes);
+    const { cleaner, partition, evictor } = this.deps;
+    const { sparedBytes } = evictor;
+    const maxMoved = cleaner.movedBytes + partition.table.nextSegmentBytes;
     let freed = 0;
     while (freed < budgetBytes) {
       const bytes = this.evict(isLastResort, maxMoved - cleaner.movedBytes);
       if (bytes === 0) break;
       freed += bytes;
     }
-    return freed + this.deps.evictor.finishSegment(freed, maxMoved - cleaner.movedBytes);
+    freed += evictor.finishSegment(freed, maxMoved - cleaner.movedBytes);
+    return freed + evictor.sparedBytes - sparedBytes;
   }
 
-  private evict(isLastResort = false, maxTouched?: number): number {
+  private evict(isLastResort = false, stepBytes?: number): number {
     // No live value is evicted while the remains of a deleted one can be freed.
     const { lazyFree } = this.deps.values;
     if (lazyFree.isDue) return Math.max(1, lazyFree.step(EXPIRY_SCAN_BYTES));
-    if (!this.mayEvict) return 0;
-    switch (this.deps.limiter.policy) {
-      case 'noeviction':
-        return 0;
-      case 'lru':
-        return this.deps.evictor.evictColdest(isLastResort, maxTouched);
-      case 'ttl':
-      case 'volatile-lru':
-        return this.deps.evictor.evictSoonest(isLastResort);
-    }
+    return this.mayEvict ? this.deps.evictor.evictNext(isLastResort, stepBytes) : 0;
   }
 
   /** Ensures that a record of `sizeBytes` can be placed. */

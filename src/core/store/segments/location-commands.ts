@@ -34,8 +34,8 @@ export interface LocationCommands {
    * borrowed. The head of a large value makes the fragments of its version visible.
    */
   put(to: Location, tag: number, supersedes: RecordRefs): void;
-  /** Redirects a record from `from` to its byte-for-byte copy at `to` (I1). */
-  move(to: Location, from: Location, tag: number, sizeBytes: number): void;
+  /** Redirects a record from `from` to its byte-for-byte copy at `to` (I1). It keeps its age unless `isRenewed`. */
+  move(to: Location, from: Location, tag: number, sizeBytes: number, isRenewed?: boolean): void;
   /** Removes these records. The list is borrowed. */
   remove(records: RecordRefs, reason: RemoveReason): void;
   /** Seals an open segment, which then accepts no more records. In raft mode `stripe` is NO_STRIPE. */

@@ -30,7 +30,7 @@ import {
   RecordView,
   writeRecord,
 } from './record.js';
-import type { Head, Segment } from './segment.js';
+import { countBits, type Head, type Segment, type SegmentClock } from './segment.js';
 import { type SealedListing, type SegmentMetadata, type SegmentImage, SegmentTable } from './segment-table.js';
 import type { SlabPool } from './slab-pool.js';
 
@@ -84,6 +84,8 @@ export class PartitionStore implements LocationCommands {
    * the data can be rebuilt.
    */
   verifiesBytes = false;
+  /** Whether the other members can be told that a moved record is renewed, as from cluster version 13 on. */
+  logsRenewals = false;
   /** Called when a segment has failed verification and its bytes have been dropped. */
   onDamaged: (number: number) => void = () => undefined;
   /** Called when a fragment or bucket of the value with this version is found not to exist. */
@@ -92,9 +94,9 @@ export class PartitionStore implements LocationCommands {
   private lastKey: Uint8Array = EMPTY_BYTES;
   private lastTag = 0;
 
-  constructor(pool: SlabPool, layout: SegmentLayout, hash: KeyHash) {
+  constructor(pool: SlabPool, layout: SegmentLayout, hash: KeyHash, clock?: SegmentClock) {
     this.pool = pool;
-    this.table = new SegmentTable(pool, layout);
+    this.table = new SegmentTable(pool, layout, clock);
     this.hash = hash;
   }
 
@@ -413,10 +415,11 @@ export class PartitionStore implements LocationCommands {
     }
   }
 
-  move(to: Location, from: Location, tag: number, sizeBytes: number): void {
+  move(to: Location, from: Location, tag: number, sizeBytes: number, isRenewed = false): void {
     this.index.replace(tag, from, to);
     const target = this.table.get(segmentOf(to));
-    if (target.head === 'move') target.recordUse(this.table.get(segmentOf(from)).usedAt, sizeBytes);
+    const usedAt = isRenewed ? this.table.clock.openings : this.table.get(segmentOf(from)).usedAt;
+    if (target.head === 'move') target.recordUse(usedAt, sizeBytes);
     this.table.setDead(from, sizeBytes);
     this.table.setLive(to, sizeBytes);
     this.readAt(to, this.scratch);
@@ -583,10 +586,4 @@ export class PartitionStore implements LocationCommands {
     for (let number = 0; number < count; number++) tags.add(this.hash.fragmentTag(keyTag, version, number));
     this.headless.adopt(version, tags);
   }
-}
-
-function countBits(bytes: Uint8Array): number {
-  let count = 0;
-  for (let byte of bytes) for (; byte !== 0; byte &= byte - 1) count++;
-  return count;
 }

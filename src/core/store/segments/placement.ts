@@ -50,18 +50,9 @@ export class Placement {
 
   /** Returns whether `place` would succeed. */
   canPlace(head: Head, sizeBytes: number): boolean {
-    return this.sharesHead(head, sizeBytes) || this.hasSpace(head, sizeBytes, head === 'move');
-  }
-
-  /** Returns whether a record that is only being moved may be placed at `head`, which may be the write head. */
-  canMoveTo(head: Head, sizeBytes: number): boolean {
-    return this.hasSpace(head, sizeBytes, true);
-  }
-
-  private hasSpace(head: Head, sizeBytes: number, forMoves: boolean): boolean {
-    if (this.availableBytes(head) >= sizeBytes) return true;
+    if (this.availableBytes(head) >= sizeBytes || this.sharesHead(head, sizeBytes)) return true;
     const number = this.store.table.lowestFree(sizeBytes);
-    return number !== 0 && this.limiter.mayOpen(this.store.table.layout.sizeBytes(number), forMoves);
+    return number !== 0 && this.limiter.mayOpen(this.store.table.layout.sizeBytes(number), head === 'move');
   }
 
   /**

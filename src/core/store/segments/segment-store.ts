@@ -16,7 +16,7 @@ import { RecordContents } from '../compression/record-contents.js';
 import { NO_OTHER_DB_KEYS } from '../databases.js';
 import { earliestExpiry, type ExpiryPause } from '../log/expiry-pause.js';
 import { Cleaner } from '../reclaim/cleaner.js';
-import { type EvictionPolicy, tracksReads } from '../reclaim/eviction-policy.js';
+import type { EvictionPolicy } from '../reclaim/eviction-policy.js';
 import { Evictor } from '../reclaim/evictor.js';
 import { Expirer, PartialDeletes } from '../reclaim/expirer.js';
 import { MemoryLimiter } from '../reclaim/memory-limiter.js';
@@ -91,7 +91,9 @@ export class SegmentStore {
     this.maxValueBytes = options.maxValueBytes ?? LIMITS.maxValueBytes;
     this.partition =
       options.partition ??
-      new PartitionStore(options.pool ?? new SlabPool(), options.layout ?? STANDARD_LAYOUT, options.hash);
+      new PartitionStore(options.pool ?? new SlabPool(), options.layout ?? STANDARD_LAYOUT, options.hash, {
+        openings: 0,
+      });
     this.pool = this.partition.pool;
     assert(
       this.partition.table.layout.largestBytes >= 2 * this.maxKeyBytes,
@@ -102,8 +104,15 @@ export class SegmentStore {
     this.limiter = new MemoryLimiter(this.partition);
     this.limiter.restore(options.maxBytes ?? Infinity, options.policy ?? 'noeviction', 0);
     this.placement = new Placement(this.partition, commands, this.limiter);
-    this.cleaner = new Cleaner(this.partition, commands, this.limiter, this.placement, options.cleansWhenIdle);
     this.values = new Values(this.partition, commands, this.placement, this.limiter);
+    this.cleaner = new Cleaner(
+      this.partition,
+      commands,
+      this.limiter,
+      this.placement,
+      this.values.use,
+      options.cleansWhenIdle,
+    );
     const partialDeletes = new PartialDeletes(this.partition, this.values);
     this.expirer = new Expirer(this.partition, partialDeletes, this.values);
     const { partition, limiter, placement, cleaner, values } = this;
@@ -264,6 +273,7 @@ export class SegmentStore {
     let expiringBytes = expiresAtMs > 0 ? size : 0;
     refs.clear();
     if (location !== 0) {
+      this.values.use.touch(tag);
       refs.add(tag, location, partition.found.sizeBytes);
       if (partition.found.expiresAtMs > 0) expiringBytes -= partition.found.sizeBytes;
     }
@@ -439,22 +449,14 @@ export class SegmentStore {
     }
   }
 
-  /** Marks a key's value as read, for `lru`. This is a change like any other, so all replicas must receive it. */
+  /** Counts a use of the key. In raft mode this is a change like any other, so all replicas must receive it. */
   touch(key: Uint8Array): void {
     this.touchTag(this.partition.keyTag(key));
   }
 
-  /**
-   * Marks every record with this tag as read. A tag identifies a key in four bytes of a log, and a spurious mark is
-   * harmless.
-   */
+  /** Like `touch`. A tag identifies a key in four bytes of a log. */
   touchTag(tag: number): void {
-    if (!tracksReads(this.limiter.policy)) return;
-    const { index, table } = this.partition;
-    for (let location = index.first(tag); location !== 0; location = index.next(tag)) {
-      if (this.limiter.usesNodeLimit && this.limiter.policy === 'lru') table.countRead(location);
-      else table.touch(location);
-    }
+    this.values.use.touch(tag);
   }
 
   /** Whether values must and can be evicted to bring the store below a lowered memory limit. */
@@ -484,11 +486,11 @@ export class SegmentStore {
   }
 
   /**
-   * With `lru`, the rank of the segment that would be evicted next (`Segment.rank`), or Infinity if there is none. It
-   * is 0 with other policies.
+   * The rank of the segment that would be evicted next (`Segment.rank`), or Infinity if there is none. It
+   * is 0 with the policies that do not follow use.
    */
   get coldestAt(): number {
-    return this.limiter.policy === 'lru' ? this.evictor.persistent.coldestAt : 0;
+    return this.evictor.coldestAt;
   }
 
   /** Runs `Reclaim.segmentToFetch`, which changes nothing. */

@@ -3,10 +3,12 @@
  * instructed; PartitionStore manages their contents.
  */
 import { assert } from '../../../base/assert.js';
+import { GhostQueue } from '../reclaim/ghost-queue.js';
 import { hashBytes } from './byte-hash.js';
 import { type Location, offsetOf, PAGE_BYTES, type SegmentLayout, segmentOf, SPAN_BYTES } from './layout.js';
 import { lineSumsOf } from './line-sums.js';
-import { type Head, NO_STRIPE, Segment, SEGMENT_OBJECT_BYTES } from './segment.js';
+import { SealedQueues } from './sealed-queues.js';
+import { type Head, NO_STRIPE, Segment, SEGMENT_OBJECT_BYTES, type SegmentClock } from './segment.js';
 import type { SlabPool } from './slab-pool.js';
 
 /** A segment's initial allocation is about the memory already held divided by this number. */
@@ -40,6 +42,11 @@ export interface SealedListing {
 export class SegmentTable {
   readonly layout: SegmentLayout;
   readonly pool: SlabPool;
+  readonly clock: SegmentClock;
+  /** It is empty unless this node has evicted from the table, and is not part of the state. */
+  readonly ghosts = new GhostQueue();
+  /** Read-only for other classes. */
+  sealed = new SealedQueues();
   /** The segments by number. Entry 0 stays empty. */
   private readonly segments: (Segment | undefined)[] = [undefined];
   private liveTotal = 0;
@@ -54,12 +61,12 @@ export class SegmentTable {
   /** The number of segments of the largest size. */
   private largestCount = 0;
   private readonly openSegments = new Set<Segment>();
-  /** The last known coldest sealed segment of each head. */
-  private readonly coldestKnown: Record<Head, Segment | undefined> = { write: undefined, move: undefined };
-  /** The time on the pool's clock at which the first segment from another replica arrived. */
+  /** The time at which the first segment from another replica arrived. */
   private restoredAt: number | undefined;
 
-  constructor(pool: SlabPool, layout: SegmentLayout) {
+  /** @param clock By default all tables of a pool share one, so that their ranks can be compared. */
+  constructor(pool: SlabPool, layout: SegmentLayout, clock: SegmentClock = pool) {
+    this.clock = clock;
     this.pool = pool;
     this.layout = layout;
   }
@@ -77,9 +84,9 @@ export class SegmentTable {
     return this.chargedTotal;
   }
 
-  /** The memory of the segments' bitmaps and objects, in addition to their blocks. */
+  /** The memory of the segments' bitmaps and objects, and of the ghost queue. */
   get overheadBytes(): number {
-    return this.bitTotal + this.segmentCount * SEGMENT_OBJECT_BYTES;
+    return this.bitTotal + this.segmentCount * SEGMENT_OBJECT_BYTES + this.ghosts.heldBytes;
   }
 
   /** The memory that the open segments may still allocate until they are full. */
@@ -92,6 +99,11 @@ export class SegmentTable {
   /** The bytes of all records in the segments, live and dead. */
   get writtenBytes(): number {
     return this.writtenTotal;
+  }
+
+  /** About the size of the segment that the store opens next. */
+  get nextSegmentBytes(): number {
+    return this.layout.sizeAtBytes(this.writtenTotal);
   }
 
   /** The number of segments whose raw bytes are not local. */
@@ -125,26 +137,23 @@ export class SegmentTable {
     return this.segments[number];
   }
 
-  /** The sealed segment with the lowest rank. The segments are searched again only after one of `coldestKnown` has gone. */
+  /** The sealed segment with the lowest rank. */
   get coldest(): Segment | undefined {
-    const known = this.coldestKnown;
-    if (this.isGone(known.write) || this.isGone(known.move)) {
-      known.write = known.move = undefined;
-      for (const segment of this.segments) if (segment !== undefined) this.trackColdest(segment);
-    }
-    const { write, move } = known;
-    return write === undefined || (move !== undefined && isColder(move, write)) ? move : write;
+    return this.sealed.coldest();
   }
 
-  private isGone(segment: Segment | undefined): boolean {
-    return segment !== undefined && (segment.state !== 'sealed' || this.segments[segment.number] !== segment);
+  /** Gives a segment its position in the eviction order. */
+  setAge(segment: Segment, head: Head, usedAt: number): void {
+    this.sealed.remove(segment);
+    segment.head = head;
+    segment.usedAt = usedAt;
+    if (segment.state === 'sealed') this.sealed.add(segment);
   }
 
-  /** Must be called for every segment that becomes sealed. Segments of one head keep their order as time passes. */
-  private trackColdest(segment: Segment): void {
-    if (segment.state !== 'sealed') return;
-    const known = this.coldestKnown[segment.head];
-    if (known === undefined || isColder(segment, known)) this.coldestKnown[segment.head] = segment;
+  /** Must be used where a sealed segment may get a finite time again, which decides its queue. */
+  setSoonestExpiry(segment: Segment, expiresAtMs: number): void {
+    segment.soonestExpiryMs = expiresAtMs;
+    this.setAge(segment, segment.head, segment.usedAt);
   }
 
   /** Yields the segments in use, in order of number. */
@@ -172,7 +181,8 @@ export class SegmentTable {
     const sizeBytes = this.layout.sizeBytes(number);
     let firstBytes = PAGE_BYTES;
     while (firstBytes < sizeBytes && firstBytes * FIRST_STEP_SHARE < this.chargedTotal) firstBytes *= 2;
-    const segment = new Segment(this.pool, number, ++this.openCount, sizeBytes, firstBytes);
+    this.clock.openings++;
+    const segment = new Segment(this.pool, number, ++this.openCount, sizeBytes, firstBytes, this.clock);
     segment.head = head;
     this.put(segment);
     this.chargedTotal += segment.chargedBytes;
@@ -217,16 +227,15 @@ export class SegmentTable {
     this.liveTotal -= sizeBytes;
   }
 
-  /** Marks the record at `location` as read at least `reads` times since it was written. */
-  touch(location: Location, reads = 1): void {
+  /** Raises the use count of the record at `location` to `uses`. */
+  touch(location: Location, uses = 1): void {
     const segment = this.get(segmentOf(location));
-    this.recharge(segment, () => segment.raiseReads(offsetOf(location), reads));
+    if (segment.touched.length > 0) segment.raiseUses(offsetOf(location), uses);
+    else this.recharge(segment, () => segment.raiseUses(offsetOf(location), uses));
   }
 
-  /** Counts one more read. Reads on probation count as one, since a burst after a write says little about later use. */
-  countRead(location: Location): void {
-    const segment = this.get(segmentOf(location));
-    this.touch(location, segment.isProtected ? segment.readsOf(offsetOf(location)) + 1 : 1);
+  addTouched(segment: Segment, touched: Uint8Array): void {
+    this.recharge(segment, () => segment.addTouched(touched));
   }
 
   seal(number: number, stripe: number): void {
@@ -237,7 +246,6 @@ export class SegmentTable {
       segment.state = 'sealed';
     });
     this.openSegments.delete(segment);
-    this.trackColdest(segment);
     segment.stripe = stripe;
     segment.checksum = hashBytes(segment.bytes, segment.length, 0);
   }
@@ -302,7 +310,6 @@ export class SegmentTable {
     this.writtenTotal += segment.length;
     this.liveTotal += liveBytes;
     this.droppedTotal++;
-    this.trackColdest(segment);
     segment.liveBytes = liveBytes;
   }
 
@@ -317,10 +324,9 @@ export class SegmentTable {
   undoRelease(number: number): void {
     const segment = this.get(number);
     assert(segment.state === 'releasing', 'an undone release was begun');
+    segment.soonestExpiryMs = 0;
     this.recharge(segment, () => (segment.state = 'sealed'));
     this.writtenTotal += segment.length;
-    this.trackColdest(segment);
-    segment.soonestExpiryMs = 0;
   }
 
   /** Rolls back a seal, so that the segment is open again. */
@@ -352,6 +358,9 @@ export class SegmentTable {
     this.segments.length = 1;
     this.usedBelow = 1;
     this.openSegments.clear();
+    this.sealed = new SealedQueues();
+    this.restoredAt = undefined;
+    this.ghosts.fit(0, 0);
     this.bitTotal = this.segmentCount = this.largestCount = 0;
     this.liveTotal = this.chargedTotal = this.writtenTotal = this.openCount = this.droppedTotal = 0;
   }
@@ -416,18 +425,19 @@ export class SegmentTable {
       metadata.serial,
       this.layout.sizeBytes(metadata.number),
       PAGE_BYTES,
+      this.clock,
     );
-    // The age of a restored segment is unknown. Segments that are restored together are ordered by their serials.
-    segment.usedAt = this.restoredAt ??= this.pool.openings;
+    // Until their ages are known, segments that are restored together are ordered by their serials.
+    segment.usedAt = this.restoredAt ??= this.clock.openings;
     reserve(segment);
     segment.restoreBits(metadata.live, metadata.touched);
     segment.length = length;
     segment.liveBytes = metadata.liveBytes;
     segment.state = metadata.state;
-    this.put(segment);
     segment.stripe = metadata.stripe;
     segment.checksum = metadata.checksum;
     segment.soonestExpiryMs = metadata.soonestExpiryMs;
+    this.put(segment);
     this.liveTotal += metadata.liveBytes;
     this.writtenTotal += length;
     return segment;
@@ -443,10 +453,11 @@ export class SegmentTable {
     this.segmentCount++;
     if (segment.sizeBytes === this.layout.largestBytes) this.largestCount++;
     if (segment.state === 'open') this.openSegments.add(segment);
-    this.trackColdest(segment);
+    else this.sealed.add(segment);
   }
 
   private remove(segment: Segment): void {
+    this.sealed.remove(segment);
     this.bitTotal -= segment.bitBytes;
     this.segmentCount--;
     if (segment.sizeBytes === this.layout.largestBytes) this.largestCount--;
@@ -456,18 +467,17 @@ export class SegmentTable {
     this.usedBelow = Math.min(this.usedBelow, segment.number);
   }
 
-  /** Makes a change that alters a segment's charged size, and updates the totals. */
+  /** Makes a change that alters a segment's charged size or state, and updates the totals and queues. */
   private recharge(segment: Segment, change: () => void): void {
     this.chargedTotal -= segment.chargedBytes;
     this.bitTotal -= segment.bitBytes;
+    const wasSealed = segment.state === 'sealed';
     change();
+    if (wasSealed && segment.state !== 'sealed') this.sealed.remove(segment);
+    if (!wasSealed && segment.state === 'sealed') this.sealed.add(segment);
     this.bitTotal += segment.bitBytes;
     this.chargedTotal += segment.chargedBytes;
   }
-}
-
-export function isColder(a: Segment, b: Segment): boolean {
-  return a.rank < b.rank || (a.rank === b.rank && a.serial < b.serial);
 }
 
 /**

@@ -24,9 +24,9 @@ export type SegmentState = 'open' | 'sealed' | 'releasing';
 export const HEADS = ['write', 'move'] as const;
 export type Head = (typeof HEADS)[number];
 const SPAN_SHIFT = 4;
-/** Reads are counted up to this number. */
-const MAX_READS = 3;
-/** A protected segment is evicted at this many times the age of one on probation (reclaim/probation.ts). */
+/** Uses are counted up to this number. */
+const MAX_USES = 3;
+/** A protected segment is evicted at this many times the age of one on probation (reclaim/orders/s3-fifo.ts). */
 const PROTECTED_LIFETIMES = 6;
 const EMPTY_WORDS = new Int32Array(0);
 const BIT_BYTES_PER_PAGE = PAGE_BYTES / SPAN_BYTES / 8;
@@ -39,6 +39,11 @@ export function segmentCharge(bytes: number): number {
   return bytes + bytes / (SPAN_BYTES * 8) + SEGMENT_OBJECT_BYTES;
 }
 
+/** The clock by which segments age. It advances with each segment that is opened, so idle time ages nothing. */
+export interface SegmentClock {
+  openings: number;
+}
+
 export class Segment {
   readonly number: number;
   /**
@@ -49,7 +54,7 @@ export class Segment {
   /** The size to which the segment may grow. */
   readonly sizeBytes: number;
   state: SegmentState = 'open';
-  /** The head for which the segment was opened. It is `write` if the segment came from another replica or from disk. */
+  /** The head for which the segment was opened. It is `write` in a restored segment until `setAge` of its table. */
   head: Head = 'write';
   /**
    * The memory allocated so far, borrowed from the pool. It is zero from `length` on, and empty if the raw bytes were
@@ -70,14 +75,17 @@ export class Segment {
    */
   soonestExpiryMs = Infinity;
   /**
-   * The average time at which the records were last written or found to have been read, on the pool's clock, which is
-   * local to this node. Records that cleaning moves keep their age.
+   * The average time at which the records were last written or found to be in use, on the table's clock.
+   * Records that cleaning moves keep their age.
    */
   usedAt: number;
   /** Called while the bytes are still there, if a backup needs them (snapshot/cut-segments.ts). */
   beforeDrop: ((segment: Segment) => void) | undefined = undefined;
   /** Set by expiring-keys.ts, and dropped with the bytes. */
   expiryTally: ExpiryTally | undefined;
+  /** The number of live records, and that of those which are touched. */
+  private liveCount = 0;
+  private touchedCount = 0;
   private liveBits: Uint8Array = EMPTY_BYTES;
   /** Empty until the first touch. */
   private touchedBits: Uint8Array = EMPTY_BYTES;
@@ -85,17 +93,26 @@ export class Segment {
   lineSums: Uint16Array | undefined;
   private decoded: Map<number, DecodedRecord> | undefined;
   private readonly pool: SlabPool;
+  private readonly clock: SegmentClock;
   private readonly firstBytes: number;
   private block: Block | undefined;
 
   /** @param firstBytes The size of the first allocation, a power of two from 4 KiB to `sizeBytes`. */
-  constructor(pool: SlabPool, number: number, serial: number, sizeBytes: number, firstBytes: number) {
+  constructor(
+    pool: SlabPool,
+    number: number,
+    serial: number,
+    sizeBytes: number,
+    firstBytes: number,
+    clock: SegmentClock = pool,
+  ) {
     this.pool = pool;
+    this.clock = clock;
     this.number = number;
     this.serial = serial;
     this.sizeBytes = sizeBytes;
     this.firstBytes = firstBytes;
-    this.usedAt = ++pool.openings;
+    this.usedAt = clock.openings;
     markProgress();
   }
 
@@ -119,16 +136,21 @@ export class Segment {
     return this.state === 'sealed' && this.block !== undefined;
   }
 
-  /** Whether its records were moved here by cleaning, or by eviction because they had been read. */
+  /** Whether its records were moved here by cleaning, or by eviction because they were in use. */
   get isProtected(): boolean {
     return this.head === 'move';
   }
 
-  /** In ecc mode `lru` takes the lowest rank first. It is `usedAt`, except that a protected segment ages more slowly. */
+  /** Eviction takes the lowest rank first. It is `usedAt`, except that a protected segment ages more slowly. */
   get rank(): number {
     if (!this.isProtected) return this.usedAt;
-    const now = this.pool.openings;
+    const now = this.clock.openings;
     return now - (now - this.usedAt) / PROTECTED_LIFETIMES;
+  }
+
+  /** The share of the live records that are touched, which eviction would have to move. */
+  get touchedShare(): number {
+    return this.touchedCount / Math.max(1, this.liveCount);
   }
 
   get availableBytes(): number {
@@ -247,14 +269,17 @@ export class Segment {
 
   setLive(offset: number): void {
     this.expiryTally?.onLiveChanged(this.bytes, offset, 1);
+    this.liveCount++;
+    if (this.touchedBits.length > 0 && this.isTouched(offset)) this.touchedCount++;
     const span = offset >>> SPAN_SHIFT;
     this.liveBits[span >>> 3] = (this.liveBits[span >>> 3] ?? 0) | (1 << (span & 7));
   }
 
   clearLive(offset: number): void {
     this.expiryTally?.onLiveChanged(this.bytes, offset, -1);
+    if (this.touchedBits.length > 0) this.clearTouched(offset);
     clearBit(this.liveBits, offset);
-    if (this.touchedBits.length > 0) clearBit(this.touchedBits, offset);
+    this.liveCount--;
   }
 
   isTouched(offset: number): boolean {
@@ -262,39 +287,38 @@ export class Segment {
   }
 
   clearTouched(offset: number): void {
-    if (this.touchedBits.length > 0) clearBit(this.touchedBits, offset);
+    if (!this.isTouched(offset)) return;
+    clearBit(this.touchedBits, offset);
+    if (this.isLive(offset)) this.touchedCount--;
   }
 
   setTouched(offset: number): void {
     if (this.touchedBits.length === 0) this.touchedBits = new Uint8Array(this.liveBits.length);
-    const span = offset >>> SPAN_SHIFT;
-    this.touchedBits[span >>> 3] = (this.touchedBits[span >>> 3] ?? 0) | (1 << (span & 7));
+    if (this.isLive(offset) && !this.isTouched(offset)) this.touchedCount++;
+    setBit(this.touchedBits, offset);
   }
 
   /**
-   * Returns how often the record at `offset` was read, up to MAX_READS. The count is stored in unary in the touched
+   * Returns how often the record at `offset` was used, up to MAX_USES. The count is stored in unary in the touched
    * bits of the record's first spans, so it takes no extra memory. A record that covers fewer spans has a lower
    * maximum.
    */
-  readsOf(offset: number): number {
+  usesOf(offset: number): number {
     if (!this.isTouched(offset)) return 0;
-    let reads = 1;
-    while (this.canCount(offset, reads) && this.isTouched(offset + reads * SPAN_BYTES)) reads++;
-    return reads;
+    let uses = 1;
+    while (this.canCount(offset, uses) && this.isTouched(offset + uses * SPAN_BYTES)) uses++;
+    return uses;
   }
 
-  /** Raises the read count of the record at `offset` to `reads`, or to its maximum. */
-  raiseReads(offset: number, reads: number): void {
-    for (let read = 0; read < reads && (read === 0 || this.canCount(offset, read)); read++)
-      this.setTouched(offset + read * SPAN_BYTES);
+  /** Raises the use count of the record at `offset` to `uses`, or to its maximum. */
+  raiseUses(offset: number, uses: number): void {
+    for (let use = 0; use < uses && this.canCount(offset, use); use++) this.setTouched(offset + use * SPAN_BYTES);
   }
 
-  /**
-   * Returns whether no live or future record starts in the span with this index, counted from the record at `offset`.
-   */
-  private canCount(offset: number, index: number): boolean {
+  /** Returns whether the record at `offset` can count more than `index` uses, as no other record starts in that span. */
+  canCount(offset: number, index: number): boolean {
     const at = offset + index * SPAN_BYTES;
-    return index < MAX_READS && at + SPAN_BYTES <= this.length && !this.isLive(at);
+    return index === 0 || (index < MAX_USES && at + SPAN_BYTES <= this.length && !this.isLive(at));
   }
 
   private blockBytesFor(length: number): number {
@@ -323,9 +347,17 @@ export class Segment {
     assert(live.length <= this.liveBits.length && touched.length <= this.liveBits.length, 'bits fit their segment');
     this.liveBits.set(live);
     this.expiryTally = undefined;
+    this.liveCount = countBits(live);
+    this.addTouched(touched);
+  }
+
+  /** Adds the touched bits of another replica, which may have a longer segment. */
+  addTouched(touched: Uint8Array): void {
     if (touched.length === 0) return;
-    this.touchedBits = new Uint8Array(this.liveBits.length);
-    this.touchedBits.set(touched);
+    if (this.touchedBits.length === 0) this.touchedBits = new Uint8Array(this.liveBits.length);
+    const bits = this.touchedBits;
+    for (let i = Math.min(bits.length, touched.length) - 1; i >= 0; i--) bits[i] = (bits[i] ?? 0) | (touched[i] ?? 0);
+    this.touchedCount = countBits(bits, this.liveBits);
   }
 
   /** The borrowed bitmap of the spans that hold a live record, starting at the lowest bit. */
@@ -336,6 +368,14 @@ export class Segment {
   get touched(): Uint8Array {
     return this.touchedBits;
   }
+}
+
+/** Counts the bits that are set in both bitmaps. */
+export function countBits(bits: Uint8Array, mask = bits): number {
+  let count = 0;
+  for (let i = 0; i < bits.length; i++)
+    for (let byte = (bits[i] ?? 0) & (mask[i] ?? 0); byte !== 0; byte &= byte - 1) count++;
+  return count;
 }
 
 function resized(bits: Uint8Array, heldBytes: number): Uint8Array {

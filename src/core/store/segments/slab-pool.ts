@@ -104,9 +104,9 @@ export interface Filling {
 export class SlabPool {
   /**
    * The number of segments that stores have opened in this pool, which is the clock by which they measure coldness
-   * (`Segment.usedAt`).
+   * (`Segment.usedAt`). It starts high, so that the times of restored segments are positive.
    */
-  openings = 0;
+  openings = 2 ** 30;
   private readonly pages: SlabPages | undefined;
   private slabs: Slab[] = [];
   private splitRegions: SplitRegion[] = [];

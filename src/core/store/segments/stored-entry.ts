@@ -10,7 +10,7 @@ import { bytesOf, type PinnedValue, type ValuePart } from '../replies.js';
 import { tooLongToRead } from '../request-checks.js';
 import { visitRange } from './extents.js';
 import { hasExtents } from './fragments.js';
-import { offsetOf, segmentOf } from './layout.js';
+import { segmentOf } from './layout.js';
 import type { PartitionStore } from './partition-store.js';
 import { type RecordView, isHead, RECORD_COLLECTION, RECORD_COLLECTION_HEAD } from './record.js';
 import type { Values } from './values.js';
@@ -40,11 +40,6 @@ export class StoredEntry {
   /** The expiry time, or 0 if the value never expires. */
   get expiresAtMs(): number {
     return this.store.found.expiresAtMs;
-  }
-
-  /** Whether the value has been marked as read since it was written or last spared, for `lru`. */
-  get isTouched(): boolean {
-    return this.store.table.get(segmentOf(this.location)).isTouched(offsetOf(this.location));
   }
 
   /** Whether the value is a hash or another collection, in which case `value` returns its fields (collections/fields.ts). */

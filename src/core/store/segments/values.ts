@@ -9,6 +9,7 @@ import { decodeHashHead } from '../collections/hash-head.js';
 import { LazyFree } from '../collections/lazy-free.js';
 import type { RecordCompression } from '../compression/record-compression.js';
 import { adjustCounts, MARK_BYTE, type OtherDbCounts, NO_OTHER_DB_KEYS } from '../databases.js';
+import { KeyUse } from '../reclaim/key-use.js';
 import type { MemoryLimiter } from '../reclaim/memory-limiter.js';
 import { bytesOf } from '../replies.js';
 import type { KeyEventBuffer } from '../watch/key-event-buffer.js';
@@ -66,6 +67,7 @@ export class Values {
   /** Set while this node compresses the store's records, as its primary or leader. It is not part of the state. */
   compression: RecordCompression | undefined;
   readonly lazyFree: LazyFree;
+  readonly use: KeyUse;
   private readonly limiter: MemoryLimiter;
   private readonly head = new RecordView();
   private readonly store: PartitionStore;
@@ -90,6 +92,7 @@ export class Values {
 
   constructor(store: PartitionStore, commands: LocationCommands, placement: Placement, limiter: MemoryLimiter) {
     this.lazyFree = new LazyFree(store, commands, placement);
+    this.use = new KeyUse(store, limiter);
     this.limiter = limiter;
     this.store = store;
     this.commands = commands;
@@ -199,20 +202,22 @@ export class Values {
    * the change in the bytes that have a TTL.
    */
   put(key: Uint8Array, to: Location, tag: number, supersedes: RecordRefs, expiringBytes: number): void {
-    this.commands.put(to, tag, supersedes);
+    this.putEquivalent(to, tag, supersedes, expiringBytes);
     this.keyEvents?.onPut(key, supersedes.count === 0);
     // This follows the command, so that each command starts with the counters of its predecessors.
     if (supersedes.count === 0) {
       this.keyTotal++;
+      if (this.store.table.ghosts.heldBytes > 0) this.use.onCreated(tag);
       this.countObserver?.onKeyCounted(tag, key, 1);
       if (key[0] === MARK_BYTE) this.otherDbCounts = adjustCounts(this.otherDbCounts, key, 1);
     }
-    this.expiringBytesTotal += expiringBytes;
   }
 
   /** Like `put`, for another stored form of the key's current value. Watchers of the key are not notified. */
   putEquivalent(to: Location, tag: number, supersedes: RecordRefs, expiringBytes: number): void {
+    const credit = supersedes.count > 0 ? this.use.creditOf(supersedes.location(0)) : 0;
     this.commands.put(to, tag, supersedes);
+    if (credit > 0) this.use.grant(to, credit);
     this.expiringBytesTotal += expiringBytes;
   }
 
@@ -306,6 +311,10 @@ export class Values {
    */
   private removeKey(view: RecordView, bytes: number, reason: RemoveReason): void {
     this.emitRemoval(view, reason);
+    // Applications invalidate keys that are in use, and commands such as SUNIONSTORE replace a key by deleting it.
+    if (reason === 'evict' || (reason === 'delete' && this.use.creditOf(this.refs.location(0)) > 0))
+      this.use.remember(this.refs.tag(0), bytes, this.keyTotal);
+    else if (this.store.table.ghosts.heldBytes > 0) this.use.fitGhosts(this.keyTotal);
     this.commands.remove(this.refs, reason);
     // Flushed records are no longer counted.
     if (this.store.isFlushed(view)) return;

@@ -13,6 +13,8 @@ const KEEPS_LARGE = 3;
  * The separator before each list that a store with `supportsCollections` adds. It is lower than any number in the lists.
  */
 const NEXT_LIST = -(2 ** 32);
+/** The separator before the list that a store with `followsUse` adds. */
+const USE_LIST = -(2 ** 33);
 /** From format level 2 on, the state ends with this number minus the level. */
 const LEVEL_BASE = NEXT_LIST + 1;
 
@@ -35,12 +37,15 @@ export function decisionStateOf(store: SegmentStore): readonly number[] {
     ...(store.limiter.supportsCollections
       ? [NEXT_LIST, ...store.values.lazyFree.position, NEXT_LIST, ...store.evictor.persistent.position]
       : []),
+    ...(store.limiter.followsUse ? [USE_LIST, ...useStateOf(store)] : []),
     ...(store.limiter.hasSmallRecords ? [LEVEL_BASE - formatLevelOf(store.limiter)] : []),
   ];
 }
 
 /** Restores the result of `decisionStateOf` into a new store. */
-export function restoreDecisionState(store: SegmentStore, state: readonly number[]): void {
+export function restoreDecisionState(store: SegmentStore, all: readonly number[]): void {
+  const useAt = all.indexOf(USE_LIST);
+  const state = useAt < 0 ? all : [...all.slice(0, useAt), ...all.slice(-1)];
   const [clock = 0, maxBytes = Infinity, policy = 0, descent = 0, write = 0, move = 0] = state;
   const [expiringBytes = 0, largeValues = 0, keyCount = 0] = state.slice(6);
   store.advanceClock(clock);
@@ -58,4 +63,34 @@ export function restoreDecisionState(store: SegmentStore, state: readonly number
   store.cleaner.restore(state.slice(9, 13));
   store.expirer.restore(state.slice(13, 17));
   store.evictor.restore(state.slice(17, 21));
+  if (useAt >= 0) restoreUseState(store, all.slice(useAt + 1, -1));
+}
+
+/** The list ends with the time of each segment, which is negated for a protected one. */
+function useStateOf({ limiter, values, evictor, partition: { table } }: SegmentStore): readonly number[] {
+  return [
+    Number(limiter.evictsCollections),
+    values.use.lastTag,
+    table.clock.openings,
+    evictor.s3Fifo.debtBytes,
+    evictor.persistent.movableBytes,
+    ...[...table.all()].map(({ isProtected, usedAt }) => (isProtected ? -usedAt : usedAt)),
+  ];
+}
+
+function restoreUseState(
+  { limiter, values, evictor, partition: { table } }: SegmentStore,
+  state: readonly number[],
+): void {
+  const [evictsCollections, lastTag = 0, openings = 0, debtBytes = 0, movableBytes = 0, ...times] = state;
+  limiter.evictsCollections = evictsCollections === 1;
+  values.use.lastTag = lastTag;
+  table.clock.openings = openings;
+  evictor.s3Fifo.debtBytes = debtBytes;
+  evictor.persistent.movableBytes = movableBytes;
+  evictor.persistent.exemption = evictor.exemption;
+  for (const [i, segment] of [...table.all()].entries()) {
+    const time = times[i] ?? openings;
+    table.setAge(segment, time < 0 ? 'move' : 'write', Math.abs(time));
+  }
 }

@@ -61,7 +61,7 @@ export function readRequest(wire: WireRequest | undefined): KvRequest {
       return { type: 'delete', key, condition: readCondition(condition), ...(returnOld === true ? { returnOld } : {}) };
     }
     case 'inspect':
-      return { type: 'inspect', key: wire.value.key };
+      return { type: 'inspect', key: wire.value.key, ...(wire.value.isUse === true && { isUse: true }) };
     case 'expire':
       return readExpire(wire.value);
     case 'increment':
@@ -263,7 +263,7 @@ function writeFields(request: KvRequest): WireRequest {
       return { $case: 'delete', value: { key, condition: writeCondition(condition), returnOld } };
     }
     case 'inspect':
-      return { $case: 'inspect', value: { key: request.key } };
+      return { $case: 'inspect', value: { key: request.key, isUse: request.isUse } };
     case 'expire': {
       const { key, lifetime, returnValue } = request;
       const conditions = (request.conditions ?? []).map((condition) => WIRE_LIFETIME_CONDITIONS[condition]);

@@ -31,7 +31,7 @@ export function listAllHandler(of: 'hash' | 'set', part: FieldPart): Handler {
 
 /** Returns 0 for a missing key. */
 export function fieldCountOf(keyspace: Keyspace, key: Uint8Array, of: 'hash' | 'set'): number {
-  const { found, fieldCount, of: held = 'hash' } = keyspace.ask({ type: 'inspect', key });
+  const { found, fieldCount, of: held = 'hash' } = keyspace.ask({ type: 'inspect', key, isUse: true });
   if (found && (fieldCount === undefined || held !== of)) throw wrongType();
   return fieldCount ?? 0;
 }

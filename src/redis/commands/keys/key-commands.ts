@@ -42,6 +42,9 @@ const remove: Handler = ({ keyspace }, keys) =>
 const countExisting: Handler = ({ keyspace }, keys) =>
   keys.filter((key) => keyspace.ask({ type: 'inspect', key }).found).length;
 
+const touch: Handler = ({ keyspace }, keys) =>
+  keys.filter((key) => keyspace.ask({ type: 'inspect', key, isUse: true }).found).length;
+
 const typeOf: Handler = ({ keyspace }, args) => {
   const { found, fieldCount, of = 'hash', as = 'string' } = keyspace.ask({ type: 'inspect', key: arg(args, 0) });
   return { type: 'status', text: found ? DATA_TYPES[fieldCount === undefined ? as : of].typeName : 'none' };
@@ -216,9 +219,9 @@ const ROWS: readonly CommandRow[] = [
     keys: ALL_KEYS,
     since: '3.2.1',
     usage: 'key [key ...]',
-    summary: 'Alias of EXISTS',
+    summary: 'Like EXISTS, but counts as a use of the keys for eviction',
     isDirect: true,
-    handler: countExisting,
+    handler: touch,
   },
   TYPE_ROW,
   {

@@ -97,6 +97,8 @@ function* transferKey(
       context.keyspace.ask(request);
     if (moves) context.keyspace.ask({ type: 'delete', key: from, condition: ALWAYS });
   }
+  // A renamed key must not start as one that was never used.
+  if (moves) context.keyspace.ask({ type: 'inspect', key: to, isUse: true });
   // Redis deletes the target first, so it counts as new.
   if (targetExists) context.notify('n', 'new', to);
   if (moves) context.notify('g', `${events}_from`, from);

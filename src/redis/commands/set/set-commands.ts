@@ -108,6 +108,8 @@ function* pop(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
 const move: Handler = function* (context, args) {
   const { keyspace } = context;
   const [from, to, member] = [arg(args, 0), arg(args, 1), arg(args, 2)];
+  // The target counts as used even if there is no source, as in Redis.
+  keyspace.ask({ type: 'inspect', key: to });
   if (!keyspace.ask({ type: 'inspect', key: from }).found) return 0;
   // Both reads also check the types.
   const [[isInSource], [isInTarget]] = [areMembers(keyspace, from, [member]), areMembers(keyspace, to, [member])];

@@ -144,7 +144,7 @@ const setRange: Handler = (context, args) => {
 };
 
 const strlen: Handler = ({ keyspace }, args) => {
-  const { valueBytes, fieldCount, as } = keyspace.ask({ type: 'inspect', key: arg(args, 0) });
+  const { valueBytes, fieldCount, as } = keyspace.ask({ type: 'inspect', key: arg(args, 0), isUse: true });
   if ((fieldCount ?? as) !== undefined) throw wrongType();
   return valueBytes;
 };

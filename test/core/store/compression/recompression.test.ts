@@ -7,6 +7,7 @@ import { sampleValues } from '../../../../src/core/store/compression/sample-valu
 import { recordsNeeded } from '../../../../src/core/store/records-needed.js';
 import { bytesOf } from '../../../../src/core/store/replies.js';
 import { ALWAYS, NO_EXPIRY } from '../../../../src/core/store/requests.js';
+import { offsetOf, segmentOf } from '../../../../src/core/store/segments/layout.js';
 import { KeyEventBuffer } from '../../../../src/core/store/watch/key-event-buffer.js';
 import { KeyWatch } from '../../../../src/core/store/watch/key-watch.js';
 import { costOfWrite } from '../../../../src/core/store/write-cost.js';
@@ -233,14 +234,17 @@ describe('a planned rewrite', () => {
     expect([store.dictionariesInUse(), isSame(read(), before)]).toEqual([[1], true]);
   });
 
-  test('leaves a key that was read marked as used', () => {
+  test.each([true, false])('leaves a key that was read marked as used (S3-FIFO: %s)', (followsUse) => {
     const store = opened({ isImmediate: false });
+    store.segments.limiter.followsUse = followsUse;
     store.limit({ maxBytes: 4_000 * KIB, policy: 'lru' });
     store.setFields('h', manyFields(100, 150));
     store.segments.touch(bytes('h'));
     expect(store.settle()).toBeGreaterThan(0);
     store.segments.lookUp(bytes('h'), 0);
-    expect(store.segments.entry.isTouched).toBe(true);
+    const { entry, partition } = store.segments;
+    const segment = partition.table.get(segmentOf(entry.location));
+    expect(segment.isTouched(offsetOf(entry.location))).toBe(true);
   });
 
   test('is bounded in size whatever the length of its keys', () => {

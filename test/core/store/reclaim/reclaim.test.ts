@@ -72,6 +72,7 @@ describe('with lru, a step', () => {
 
   function filled(moves: (partition: PartitionStore) => Mirror): SegmentStore {
     const store = smallStore({ policy: 'lru', intercept: moves });
+    store.limiter.followsUse = true;
     for (let i = 0; i < VALUES; i++) store.set(key(i), patterned(300, i), i, 0);
     return store;
   }
@@ -86,13 +87,15 @@ describe('with lru, a step', () => {
     expect(has(store, VALUES - 1)).toBe(true);
   });
 
-  it("moves at most one segment's bytes, and still frees memory although everything was read", () => {
+  it("moves at most one segment's bytes, and later steps free memory although everything was read", () => {
     let moves: CountingMoves | undefined;
     const store = filled((partition) => (moves = new CountingMoves(partition)));
     for (let i = 0; i < VALUES; i++) store.touch(key(i));
     const liveBytes = store.partition.table.liveBytes;
     store.reclaimStep(0, STEP_BYTES);
     expect(moves?.movedBytes).toBeLessThan(SMALL_LAYOUT.largestBytes + liveBytes / VALUES);
+    // Moves may run three segments ahead, and then take three steps for each segment that is freed.
+    for (let step = 0; step < 12; step++) expect(store.reclaimStep(0, STEP_BYTES)).toBe(true);
     expect(liveBytes - store.partition.table.liveBytes).toBeGreaterThanOrEqual(STEP_BYTES);
   });
 });
@@ -114,7 +117,7 @@ it('the only value of a partition is spared once, and is not moved from segment 
   store.set(bytes('only'), patterned(valueBytes, 1), 1, 0);
   store.touch(bytes('only'));
   const { liveBytes } = store.partition.table;
-  expect(store.evictor.evictColdest(true)).toBeGreaterThan(0);
+  expect(store.evictor.evictNext(true)).toBeGreaterThan(0);
   expect(moves?.movedBytes).toBeLessThanOrEqual(liveBytes);
 });
 
@@ -142,7 +145,7 @@ it('a bit that flips in the length of a dead record aborts the eviction of its s
   partition.verifiesBytes = true;
   limiter.policy = 'lru';
   for (let i = 0; i < 60; i++) store.set(bytes(`key-${i}`), patterned(200, i), i, 0);
-  expect(evictor.evictColdest(false)).toBeGreaterThan(0);
+  expect(evictor.evictNext(false)).toBeGreaterThan(0);
   const [number = 0, , offset = 0] = evictor.position;
   const segment = partition.table.get(number);
   const view = new RecordView();
@@ -150,6 +153,6 @@ it('a bit that flips in the length of a dead record aborts the eviction of its s
   store.delete(view.key().slice(), 0);
   // The bit is in the length of its value.
   segment.bytes[offset + 3] = (segment.bytes[offset + 3] ?? 0) ^ 0x40;
-  for (let calls = 0; calls < 30 && segment.isRaw; calls++) evictor.evictColdest(false);
+  for (let calls = 0; calls < 30 && segment.isRaw; calls++) evictor.evictNext(false);
   expect(segment.isRaw).toBe(false);
 });

@@ -55,7 +55,7 @@ export class MemoryChecker {
       chargedBytes: 0,
       writtenBytes: 0,
       droppedCount: 0,
-      overheadBytes: 0,
+      overheadBytes: table.ghosts.heldBytes,
       openGrowthBytes: 0,
     };
     for (const segment of table.all()) {

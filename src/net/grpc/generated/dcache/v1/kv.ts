@@ -147,6 +147,8 @@ export interface DeleteResponse {
 
 export interface InspectRequest {
   key: Uint8Array;
+  /** Whether the request counts as a use of the key for eviction, as TOUCH does. */
+  isUse?: boolean | undefined;
 }
 
 export interface InspectResponse {
@@ -1258,13 +1260,16 @@ export const DeleteResponse: MessageFns<DeleteResponse> = {
 };
 
 function createBaseInspectRequest(): InspectRequest {
-  return { key: NO_BYTES };
+  return { key: NO_BYTES, isUse: undefined };
 }
 
 export const InspectRequest: MessageFns<InspectRequest> = {
   encode(message: InspectRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
       writer.uint32(10).bytes(message.key);
+    }
+    if (message.isUse !== undefined) {
+      writer.uint32(16).bool(message.isUse);
     }
     return writer;
   },
@@ -1288,6 +1293,14 @@ export const InspectRequest: MessageFns<InspectRequest> = {
             }
 
             message.key = reader.bytes();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.isUse = reader.bool();
             continue;
           }
         }

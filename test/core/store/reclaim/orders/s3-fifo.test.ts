@@ -2,11 +2,11 @@
  * Tests the eviction order of `lru` in ecc mode, on a store that frees memory in steps as its node would make it do.
  */
 import { describe, expect, it } from 'vitest';
-import { Prng } from '../../../../src/base/prng.js';
-import { unitInterval, ZipfianRanks } from '../../../../src/bench/workload/key-chooser.js';
-import { offsetOf, segmentOf } from '../../../../src/core/store/segments/layout.js';
-import type { SegmentStore } from '../../../../src/core/store/segments/segment-store.js';
-import { bytes, SMALL_LAYOUT, smallStore } from '../store-fixture.js';
+import { Prng } from '../../../../../src/base/prng.js';
+import { unitInterval, ZipfianRanks } from '../../../../../src/bench/workload/key-chooser.js';
+import { offsetOf, segmentOf } from '../../../../../src/core/store/segments/layout.js';
+import type { SegmentStore } from '../../../../../src/core/store/segments/segment-store.js';
+import { bytes, SMALL_LAYOUT, smallStore } from '../../store-fixture.js';
 
 const CAPACITY = 3_000;
 const VALUE = new Uint8Array(200);
@@ -149,8 +149,8 @@ it('a count of reads never marks a neighbouring record', () => {
   table.touch(tiny, 3);
   const large = write('b', 100);
   table.touch(tiny, 3);
-  const readsOf = (location: number): number => table.get(segmentOf(location)).readsOf(offsetOf(location));
-  expect([readsOf(tiny), readsOf(large)]).toEqual([1, 0]);
+  const usesOf = (location: number): number => table.get(segmentOf(location)).usesOf(offsetOf(location));
+  expect([usesOf(tiny), usesOf(large)]).toEqual([1, 0]);
   table.touch(large, 5);
-  expect([readsOf(tiny), readsOf(large)]).toEqual([1, 3]);
+  expect([usesOf(tiny), usesOf(large)]).toEqual([1, 3]);
 });

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
-import { decisionStateOf, restoreDecisionState } from '../../../../src/core/store/snapshot/decision-state.js';
-import { bytes, patterned, smallStore } from '../store-fixture.js';
+import { SegmentKvStore } from '../../../../../src/core/store/segment-kv-store.js';
+import { decisionStateOf, restoreDecisionState } from '../../../../../src/core/store/snapshot/decision-state.js';
+import { bytes, patterned, smallStore } from '../../store-fixture.js';
 
 test('volatile-lru keeps the keys that are read, and all keys without a TTL', () => {
   const store = smallStore({ policy: 'volatile-lru', maxBytes: 512 * 1024 });

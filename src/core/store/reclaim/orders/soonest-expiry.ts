@@ -2,60 +2,58 @@
  * This module chooses the record that the `ttl` policy evicts. It samples records at a random position in the index and
  * takes the one that expires first, as Redis does. If none of them has a TTL, it searches the segment with the earliest
  * expiry.
- *
- * `volatile-lru` samples alike, and takes the oldest record without a read mark. Each sample clears the mark of its first
- * candidate, so a mark lasts for about one turnover of the keys with a TTL, as with CLOCK.
  */
-import { IndexCursor } from '../index/hash-index.js';
-import { avalanche } from '../segments/byte-hash.js';
-import { type Location, locationAt, offsetOf, segmentOf } from '../segments/layout.js';
-import type { PartitionStore } from '../segments/partition-store.js';
-import { RecordView } from '../segments/record.js';
-import type { Segment } from '../segments/segment.js';
-import type { MemoryLimiter } from './memory-limiter.js';
+import { IndexCursor } from '../../index/hash-index.js';
+import { avalanche } from '../../segments/byte-hash.js';
+import { type Location, locationAt, offsetOf, segmentOf } from '../../segments/layout.js';
+import type { PartitionStore } from '../../segments/partition-store.js';
+import { RecordView } from '../../segments/record.js';
+import type { Segment } from '../../segments/segment.js';
 
 /** The number of records that one eviction samples. Redis takes 5 and a pool of 16. */
 const SAMPLES = 16;
-/** Ranks the records with a read mark after all others. */
-const READ_RANK = 2 ** 48;
 const LOWEST_TAG = -(2 ** 31);
 
-export class TtlVictims {
+/** Ranks sampled records by something other than their expiry. The lowest rank is evicted. */
+export interface SampleRanking {
+  rankOf(segment: Segment, offset: number): number;
+  onFirstCandidate(segment: Segment, offset: number): void;
+}
+
+export class SoonestExpiryOrder {
   /** The seed for the position of the next sample. It is part of the replicated state. */
   draws = 0;
   /** Non-local segments that stay due only for expiring fields or lazy frees. Rebuilding one again would free nothing. */
   readonly exhausted = new WeakSet<Segment>();
   private readonly store: PartitionStore;
-  private readonly limiter: MemoryLimiter;
   private readonly isEvictable: (view: RecordView) => boolean;
   private readonly view = new RecordView();
   private readonly cursor = new IndexCursor();
 
   /** @param isEvictable whether a value can be evicted through this record of it */
-  constructor(store: PartitionStore, limiter: MemoryLimiter, isEvictable: (view: RecordView) => boolean) {
+  constructor(store: PartitionStore, isEvictable: (view: RecordView) => boolean) {
     this.store = store;
-    this.limiter = limiter;
     this.isEvictable = isEvictable;
   }
 
   /** Returns a record on this node to evict, or 0 if none has a TTL. */
-  next(): Location {
-    return this.sample() || this.search();
+  next(ranking?: SampleRanking): Location {
+    return this.sample(ranking) || this.search();
   }
 
-  private sample(): Location {
+  private sample(ranking: SampleRanking | undefined): Location {
     const cursor = this.cursor;
     const { index } = this.store;
     let lowest = Infinity;
     let location = 0;
     let more = index.seek(cursor, avalanche(++this.draws)) || index.seek(cursor, LOWEST_TAG);
     for (let sample = 0; sample < SAMPLES && more; sample++) {
-      if (this.store.table.get(segmentOf(cursor.location)).isRaw) {
+      const segment = this.store.table.get(segmentOf(cursor.location));
+      if (segment.isRaw) {
         this.store.readAt(cursor.location, this.view);
-        const rank = this.limiter.policy === 'volatile-lru' ? this.recencyOf(cursor.location) : this.view.expiresAtMs;
+        const rank = ranking?.rankOf(segment, offsetOf(cursor.location)) ?? this.view.expiresAtMs;
         if (this.view.expiresAtMs > 0 && rank < lowest && this.isEvictable(this.view)) {
-          if (location === 0 && this.limiter.policy === 'volatile-lru')
-            this.store.table.get(segmentOf(cursor.location)).clearTouched(offsetOf(cursor.location));
+          if (location === 0) ranking?.onFirstCandidate(segment, offsetOf(cursor.location));
           lowest = rank;
           location = cursor.location;
         }
@@ -65,16 +63,9 @@ export class TtlVictims {
     return location;
   }
 
-  private recencyOf(location: Location): number {
-    const segment = this.store.table.get(segmentOf(location));
-    // Snapshots lack `usedAt`, so replicas in raft mode cannot decide by it.
-    const writtenAt = this.limiter.usesNodeLimit ? segment.usedAt : segment.serial;
-    return segment.isTouched(offsetOf(location)) ? READ_RANK + writtenAt : writtenAt;
-  }
-
   /** Returns the non-local segment with the earliest known expiry time. */
   remoteSegment(isCandidate: (segment: Segment) => boolean = () => true): Segment | undefined {
-    if (this.limiter.isLimited || this.store.table.droppedCount === 0) return undefined;
+    if (this.store.table.droppedCount === 0) return undefined;
     let soonest: Segment | undefined;
     for (const segment of this.store.table.all()) {
       if (segment.state !== 'sealed' || segment.isRaw || this.exhausted.has(segment)) continue;
@@ -103,7 +94,7 @@ export class TtlVictims {
    * Returns the segment's record that expires first, or 0 if none expires. Also makes the segment's soonest expiry
    * exact.
    */
-  private soonestIn(segment: Segment): Location {
+  soonestIn(segment: Segment): Location {
     let soonest = Infinity;
     let [location, staysDue] = [0, false];
     for (let offset = 0; offset < segment.length; offset += this.view.sizeBytes) {
@@ -117,7 +108,7 @@ export class TtlVictims {
       soonest = expiresAtMs;
       location = locationAt(segment.number, offset);
     }
-    if (!staysDue) segment.soonestExpiryMs = soonest;
+    if (!staysDue) this.store.table.setSoonestExpiry(segment, soonest);
     return location;
   }
 }
