@@ -11,6 +11,7 @@ import {
   slackBytes,
   unitBytes,
 } from '../../../core/replication/memory/memory-reserve.js';
+import { policyNamed } from '../../../core/store/reclaim/eviction-policy.js';
 import { limitWithSlack, liveLimitOf } from '../../../core/store/reclaim/memory-limiter.js';
 import { toleratedDeadShare } from '../../../core/store/reclaim/reclaim.js';
 import { STANDARD_LAYOUT } from '../../../core/store/segments/layout.js';
@@ -136,7 +137,8 @@ function demands(
     const shape = { k, m, layout: STANDARD_LAYOUT, shardCounts };
     const grantedBytes = k * parity * defaultGrantBytes(capBytes, shape);
     const freeBytes = Math.max(
-      (1 - slackShareOf(node)) * slackBytes(capBytes, shape, mayEvict(node)),
+      (1 - slackShareOf(node)) *
+        slackBytes(capBytes, shape, policyNamed(node.settings?.values['maxmemory-policy'] ?? '') === 'lru'),
       ENTRY_COST * (data.largestEntryBytes ?? 0),
     );
     const bytes = needs.get(nodeId) ?? 0;

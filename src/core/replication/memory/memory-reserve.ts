@@ -28,8 +28,8 @@ const LIMIT_STEP_BYTES = 256 * 1024;
  * for the overwrites, consumers, restores and reshapes of a full node.
  */
 const SLACK_SHARE = 0.1;
-/** A node that evicts frees memory on demand. Its slack is for logs and rebuilds, which hardly grow with the limit. */
-const EVICTING_SLACK = { bytes: 16 * 1024 * 1024, share: 1 / 128 } as const;
+/** A node under `lru` frees memory on demand. Its slack is for logs and rebuilds, which hardly grow with the limit. */
+const EVICTING_SLACK = { bytes: 32 * 1024 * 1024, share: 1 / 128 } as const;
 /** The fraction of that slack which a reshape may borrow. */
 export const RESHAPE_SLACK_SHARE = 0.75;
 /**
@@ -88,9 +88,9 @@ export function positionReserveBytes(partitions: number, unit: number): number {
 }
 
 /** Returns the bytes above the reserve that growing writes leave free. */
-export function slackBytes(limitBytes: number, shape: NodeShape, mayEvict = false): number {
+export function slackBytes(limitBytes: number, shape: NodeShape, evictsAnyKey = false): number {
   const usableBytes = limitBytes - reserveBytes(limitBytes, shape);
-  const maxBytes = mayEvict ? EVICTING_SLACK.bytes + usableBytes * EVICTING_SLACK.share : Infinity;
+  const maxBytes = evictsAnyKey ? EVICTING_SLACK.bytes + usableBytes * EVICTING_SLACK.share : Infinity;
   const share = Math.min(usableBytes * SLACK_SHARE, maxBytes);
   // One partition may be larger than the others, and need a larger segment to move to.
   return Math.floor(Math.max(share, segmentCharge(shape.layout.largestBytes) + ENTRY_RESERVE_BYTES));

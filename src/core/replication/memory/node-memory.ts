@@ -65,6 +65,7 @@ export type Pressure = (typeof PRESSURES)[number];
 
 /** The largest fraction of the memory limit that the log retained for one learner may take. */
 const LEARNER_LOG_SHARE = 1 / 16;
+const LEARNER_SLACK_SHARE = 5 / 8;
 /** A full node asks the groups with at least this fraction of the largest group's parity memory to free memory. */
 const RECLAIM_SHARE = 1 / 2;
 /** A node asks other nodes for help if it keeps unused values for less than this fraction of the time that they do. */
@@ -296,7 +297,7 @@ export class NodeMemory {
 
   /** The free bytes above which values may grow. 0 without a memory limit. */
   get slackBytes(): number {
-    return this.mayEvict ? this.share.evictingSlackBytes : this.share.slackBytes;
+    return this.rules.policy === 'lru' ? this.share.evictingSlackBytes : this.share.slackBytes;
   }
 
   /**
@@ -370,7 +371,10 @@ export class NodeMemory {
 
   /** The maximum log bytes that a primary retains for a lagging learner. */
   get learnerLogBytes(): number {
-    return Math.min(LIMITS.maxLearnerLogBytes, this.rules.maxBytes * LEARNER_LOG_SHARE);
+    const bytes = Math.min(LIMITS.maxLearnerLogBytes, this.rules.maxBytes * LEARNER_LOG_SHARE);
+    // A full node keeps the log in its slack (I59), which is smaller under `lru`.
+    const isSlackSmall = this.slackBytes < this.share.slackBytes && !this.hasHeadroom;
+    return isSlackSmall ? Math.min(bytes, this.slackBytes * LEARNER_SLACK_SHARE) : bytes;
   }
 
   /** The largest cost that can ever be admitted for a single write. */
