@@ -1,4 +1,4 @@
-import { copyInto } from './bytes.js';
+import { copyInto, MEMCPY_BYTES, setBytes } from './bytes.js';
 
 const NO_CAPACITY = new Uint8Array(0);
 const MAX_KEPT_BYTES = 64 * 1024;
@@ -110,7 +110,8 @@ export class ByteWriter {
   /** Writes a copy of the bytes without a length prefix. */
   raw(value: Uint8Array): this {
     if (this.length + value.length > this.bytes.length) this.grow(value.length);
-    this.bytes.set(value, this.length);
+    if (value.length < MEMCPY_BYTES) this.bytes.set(value, this.length);
+    else setBytes(this.bytes, value, this.length);
     this.length += value.length;
     return this;
   }

@@ -30,7 +30,7 @@ export function copyBytes(bytes: Uint8Array): Uint8Array<ArrayBuffer> {
 /** Works like `copyBytes`. The result of `Buffer.from` would keep a slab of Node's pool alive. */
 export function copyBuffer(bytes: Uint8Array): Buffer {
   const copy = Buffer.alloc(bytes.length);
-  copy.set(bytes);
+  setBytes(copy, bytes, 0);
   return copy;
 }
 
@@ -46,12 +46,28 @@ export function copyText(text: string): string {
   return toLatin1(fromLatin1(text));
 }
 
+/** It accepts any Uint8Array as its receiver. */
+const { fill } = Buffer.prototype as {
+  fill: (this: Uint8Array, source: Uint8Array, start: number, end: number) => void;
+};
+/** From this length on, `memcpy` is worth the call into Node. */
+export const MEMCPY_BYTES = 2048;
+
+/**
+ * Works like `target.set(source, at)` for ranges that do not overlap. V8 copies shared memory, which holds the store, by
+ * words or even by bytes, whereas `Buffer.fill` uses `memcpy`.
+ */
+export function setBytes(target: Uint8Array, source: Uint8Array, at: number): void {
+  if (source.length < MEMCPY_BYTES) target.set(source, at);
+  else fill.call(target, source, at, at + source.length);
+}
+
 /** Up to this length, copying byte by byte is faster than creating a view. */
 const BYTEWISE_BYTES = 256;
 
 /** Copies `count` bytes from `source`, which must not share memory with `target`. */
 export function copyInto(target: Uint8Array, at: number, source: Uint8Array, from: number, count: number): void {
-  if (count > BYTEWISE_BYTES) target.set(source.subarray(from, from + count), at);
+  if (count > BYTEWISE_BYTES) setBytes(target, source.subarray(from, from + count), at);
   else for (let i = 0; i < count; i++) target[at + i] = source[from + i] ?? 0;
 }
 
@@ -61,7 +77,7 @@ export function concatBytes(parts: readonly Uint8Array[]): Uint8Array {
   const joined = new Uint8Array(length);
   let offset = 0;
   for (const part of parts) {
-    joined.set(part, offset);
+    setBytes(joined, part, offset);
     offset += part.length;
   }
   return joined;

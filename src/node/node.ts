@@ -17,6 +17,7 @@ import type { PortProtocol } from '../net/security/node-security.js';
 import { measureEventLoopDelay } from '../platform/metrics/event-loop-delay.js';
 import { expose } from '../platform/metrics/exposition.js';
 import { cpuTimeMs } from '../platform/system/cpu-time.js';
+import { installKernels } from '../platform/system/kernels.js';
 import { sharedZstandard } from '../platform/system/zstandard.js';
 import { KeyLookup } from '../service/key-lookup.js';
 import type { NodeReport } from '../service/reports/cluster-report.js';
@@ -70,6 +71,7 @@ export class Node {
     listener: NodeListener,
     invocation: Invocation,
   ): Promise<Node> {
+    installKernels();
     const zstandard = await sharedZstandard();
     if (zstandard.nativeProblem !== undefined)
       logger.warn(

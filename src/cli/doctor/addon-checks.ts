@@ -23,8 +23,8 @@ export async function checkAddons(
     checkCodec(installation, load),
     checkAllocator(installation, load),
     await checkZstandard(installation, load),
-    checkHash('xxhash', 'DIGEST', installation, load),
-    checkHash('crc32', 'the checksums of the Raft log', installation, load),
+    checkHash('xxhash', 'DIGEST and the checksums of segments', installation, load),
+    checkHash('crc32', 'the checksums of the Raft log and of links', installation, load),
   ];
 }
 
@@ -39,7 +39,7 @@ function checkCodec(installation: Installation, load: Load): Finding {
   if (addonProblem === null) return ok('reed-solomon', 'the native addon loads and works');
   return warning(
     'reed-solomon',
-    `a slower TypeScript implementation replaces the addon, whose build needs Python, make and a C++ compiler: ${firstLine(addonProblem)}`,
+    `a slower implementation replaces the addon, whose build needs Python, make and a C++ compiler: ${firstLine(addonProblem)}`,
     remedyFor(installation, REED_SOLOMON, true),
   );
 }

@@ -5,9 +5,10 @@
  *
  * The header has its own checksum, so that a corrupted length is detected before the reader waits for that many bytes.
  * Payload lengths are multiples of 8, so all payloads in a run of frames are 8-byte aligned if the first is. The
- * checksum is zlib's CRC-32, and zlib computes it for all but small frames, because frames are most of the bytes that a
+ * checksum is zlib's CRC-32, and native code computes it for all but small frames, because frames are most of the bytes that a
  * node handles.
  */
+import { KERNELS } from '../../base/kernels.js';
 import { appended, NO_ITEMS } from '../../base/short-lists.js';
 import { crc32 } from 'node:zlib';
 import { assert } from '../../base/assert.js';
@@ -160,7 +161,7 @@ const CRC_OF_BYTE = Int32Array.from({ length: 256 }, (_, byte) => ~crc32(Uint8Ar
 
 /** Returns the CRC-32 as a signed integer. */
 function checksumOf(bytes: Uint8Array, from: number, end: number): number {
-  if (end - from > SHORT_BYTES) return crc32(bytes.subarray(from, end)) | 0;
+  if (end - from > SHORT_BYTES) return (KERNELS.crc32(end - from) ?? crc32)(bytes.subarray(from, end)) | 0;
   let crc = -1;
   for (let at = from; at < end; at++) crc = (crc >>> 8) ^ (CRC_OF_BYTE[(crc ^ (bytes[at] ?? 0)) & 0xff] ?? 0);
   return ~crc;

@@ -1,9 +1,10 @@
 /**
- * This module implements xxHash32 (Yann Collet) over 4-byte-aligned memory, at 1-2 GB/s in plain JavaScript. It
+ * This module implements xxHash32 (Yann Collet) over 4-byte-aligned memory, with an addon for large inputs. It
  * provides the checksums of segments and snapshot frames, and the state hash. It detects accidental corruption, not
  * attacks.
  */
 import { assert } from '../../../base/assert.js';
+import { KERNELS } from '../../../base/kernels.js';
 
 const PRIME_1 = 0x9e3779b1;
 const PRIME_2 = 0x85ebca77;
@@ -21,6 +22,8 @@ assert(new Uint8Array(new Int32Array([1]).buffer)[0] === 1, 'dcache runs on litt
  */
 export function hashBytes(bytes: Uint8Array, length: number, seed: number): number {
   assert((bytes.byteOffset & 3) === 0 && (length & 3) === 0, 'hashed bytes are whole words');
+  const kernel = KERNELS.xxh32(length);
+  if (kernel !== undefined) return kernel(new Uint8Array(bytes.buffer, bytes.byteOffset, length), seed >>> 0) | 0;
   return hashWords(new Int32Array(bytes.buffer, bytes.byteOffset, length >>> 2), seed);
 }
 

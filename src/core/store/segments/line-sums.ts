@@ -6,9 +6,12 @@
  * (recovery/range-code.ts). It detects every single-bit flip, and misses other damage in one case out of 65,536, which
  * the segment's checksum detects.
  */
+import { KERNELS, MIN_KERNEL_BYTES } from '../../../base/kernels.js';
 
 export const LINE_WORDS = 128;
 const LINE_SHIFT = 9;
+/** It has space for the sums of the largest segment. */
+const COMPUTED = new Uint16Array(512);
 
 export function lineCount(lengthBytes: number): number {
   return (lengthBytes + 4 * LINE_WORDS - 1) >>> LINE_SHIFT;
@@ -20,7 +23,7 @@ export function lineSumsOf(bytes: Uint8Array): Uint16Array {
   const words = new Int32Array(aligned.buffer, aligned.byteOffset, aligned.length >>> 2);
   const sums = new Uint16Array(lineCount(bytes.length));
   const wholeLines = bytes.length >>> LINE_SHIFT;
-  for (let line = 0; line < wholeLines; line++) sums[line] = sumOfLine(words, line * LINE_WORDS);
+  sumLines(words, 0, wholeLines, sums);
   if (wholeLines < sums.length) {
     const last = new Int32Array(LINE_WORDS);
     last.set(words.subarray(wholeLines * LINE_WORDS));
@@ -32,9 +35,25 @@ export function lineSumsOf(bytes: Uint8Array): Uint16Array {
 /** Returns whether the lines that cover `sizeBytes` from `offset` are unchanged. `words` consists of whole lines. */
 export function matchesLineSums(sums: Uint16Array, words: Int32Array, offset: number, sizeBytes: number): boolean {
   const end = Math.min(lineCount(offset + sizeBytes), sums.length);
+  const isLarge = sizeBytes >= MIN_KERNEL_BYTES;
+  if (isLarge) sumLines(words, offset >>> LINE_SHIFT, end, COMPUTED);
   for (let line = offset >>> LINE_SHIFT; line < end; line++)
-    if (sumOfLine(words, line * LINE_WORDS) !== sums[line]) return false;
+    if ((isLarge ? COMPUTED[line] : sumOfLine(words, line * LINE_WORDS)) !== sums[line]) return false;
   return true;
+}
+
+function sumLines(words: Int32Array, first: number, end: number, sums: Uint16Array): void {
+  const simd = end * LINE_WORDS <= words.length ? KERNELS.simd((end - first) << LINE_SHIFT) : undefined;
+  let line = first;
+  while (simd !== undefined && line < end) {
+    const count = Math.min(end - line, simd.maxBytes >>> LINE_SHIFT);
+    const lanes = simd.lanesOf(
+      new Uint8Array(words.buffer, words.byteOffset + (line << LINE_SHIFT), count << LINE_SHIFT),
+    );
+    for (let at = 0; at < 4 * count; at += 4)
+      sums[line++] = sumOfLanes(lanes[at] ?? 0, lanes[at + 1] ?? 0, lanes[at + 2] ?? 0, lanes[at + 3] ?? 0);
+  }
+  for (; line < end; line++) sums[line] = sumOfLine(words, line * LINE_WORDS);
 }
 
 /** Returns the 16-bit sum of the line that starts at word `start`. */
@@ -50,6 +69,10 @@ export function sumOfLine(words: Int32Array, start: number): number {
     c = advance(c) ^ (words[at + 2] ?? 0);
     d = advance(d) ^ (words[at + 3] ?? 0);
   }
+  return sumOfLanes(a, b, c, d);
+}
+
+function sumOfLanes(a: number, b: number, c: number, d: number): number {
   const sum = combine(combine(combine(combine(a) ^ b) ^ c) ^ d);
   return (sum ^ (sum >>> 16)) & 0xffff;
 }

@@ -8,7 +8,7 @@
  * `move`) are two steps, because in ecc mode a log lies between them. `rewind` rolls back an uncommitted suffix.
  */
 import { assert } from '../../../base/assert.js';
-import { EMPTY_BYTES } from '../../../base/bytes.js';
+import { EMPTY_BYTES, setBytes } from '../../../base/bytes.js';
 import { ValueCompressor } from '../../compression/value-compressor.js';
 import { RecordContents } from '../compression/record-contents.js';
 import { sweepDueMs } from '../collections/hash-head.js';
@@ -210,7 +210,7 @@ export class PartitionStore implements LocationCommands {
   appendCopy(segmentNumber: number, record: Uint8Array): Location {
     const segment = this.table.get(segmentNumber);
     const at = this.table.grow(segment, record.length);
-    segment.bytes.set(record, at);
+    setBytes(segment.bytes, record, at);
     return locationAt(segmentNumber, at);
   }
 
@@ -573,7 +573,7 @@ export class PartitionStore implements LocationCommands {
     if (record.expiresAtMs === 0 && !record.hasExpiringFields) return;
     const segment = this.table.get(segmentOf(location));
     const dueMs = Math.min(record.expiresAtMs || Infinity, sweepDueMs(record));
-    if (dueMs < segment.soonestExpiryMs) segment.soonestExpiryMs = dueMs;
+    if (dueMs < segment.soonestExpiryMs) this.table.setSoonestExpiry(segment, dueMs);
     if (dueMs < this.nothingDueBeforeMs) this.nothingDueBeforeMs = dueMs;
   }
 

@@ -10,7 +10,7 @@
  * the end. Records are never changed in place, because sealed segments are checksummed and erasure-coded.
  */
 import { assert } from '../../../base/assert.js';
-import { EMPTY_BYTES } from '../../../base/bytes.js';
+import { EMPTY_BYTES, setBytes } from '../../../base/bytes.js';
 import { slotOf } from '../../../base/slots.js';
 import { writeVarint } from '../../../base/varint.js';
 import { uncompressedLength } from '../../compression/value-compressor.js';
@@ -270,7 +270,7 @@ const COPY_BY_LOOP_WORDS = 320;
 export function copyBytes(source: Uint8Array, target: Uint8Array, at: number): void {
   const length = source.length;
   if (length > COPY_BY_LOOP_BYTES) {
-    target.set(source, at);
+    setBytes(target, source, at);
     return;
   }
   for (let i = 0; i < length; i++) target[at + i] = source[i] ?? 0;
@@ -279,7 +279,8 @@ export function copyBytes(source: Uint8Array, target: Uint8Array, at: number): v
 /** Copies `count` words of `source` from `start` on to `target` at `at`. */
 export function copyWords(source: Int32Array, start: number, count: number, target: Int32Array, at: number): void {
   if (count > COPY_BY_LOOP_WORDS) {
-    target.set(source.subarray(start, start + count), at);
+    const bytes = new Uint8Array(source.buffer, source.byteOffset + 4 * start, 4 * count);
+    setBytes(new Uint8Array(target.buffer, target.byteOffset, target.byteLength), bytes, 4 * at);
     return;
   }
   for (let i = 0; i < count; i++) target[at + i] = source[start + i] ?? 0;

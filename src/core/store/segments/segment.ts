@@ -4,7 +4,7 @@
  * which were touched since they were written.
  */
 import { assert } from '../../../base/assert.js';
-import { EMPTY_BYTES } from '../../../base/bytes.js';
+import { EMPTY_BYTES, setBytes } from '../../../base/bytes.js';
 import { markProgress } from '../../../base/progress.js';
 import { decodedName, DecodedRecord, type RecordPart } from './decoded-record.js';
 import type { ExpiryTally } from './expiry-tally.js';
@@ -151,6 +151,10 @@ export class Segment {
   /** The share of the live records that are touched, which eviction would have to move. */
   get touchedShare(): number {
     return this.touchedCount / Math.max(1, this.liveCount);
+  }
+
+  get deadShare(): number {
+    return 1 - this.liveBytes / this.length;
   }
 
   get availableBytes(): number {
@@ -329,7 +333,7 @@ export class Segment {
 
   private moveTo(block: Block, content = this.bytes.subarray(0, this.length)): void {
     clearBlock(block, content.length);
-    block.bytes.set(content);
+    setBytes(block.bytes, content, 0);
     this.take(block);
   }
 

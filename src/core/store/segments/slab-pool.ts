@@ -88,12 +88,12 @@ export interface Block {
   freed: boolean;
 }
 
-/**
- * Zeroes a block from `fromByte` on, and up to 7 bytes before it. Shared memory is filled element by element, so this
- * uses the largest element type.
- */
+/** V8 fills shared memory element by element, whereas Node repeats a pattern with `memcpy`. */
+const ZERO_PAGE = new Uint8Array(PAGE_BYTES);
+
+/** Zeroes a block from `fromByte` on. */
 export function clearBlock({ bytes }: Block, fromByte = 0): void {
-  new Float64Array(bytes.buffer, bytes.byteOffset, bytes.length / 8).fill(0, fromByte >>> 3);
+  Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).fill(ZERO_PAGE, fromByte);
 }
 
 /** The owner of a block that is filled from its beginning. The bytes from `length` on are zeros. */

@@ -8,6 +8,7 @@ import { erasureCode } from '../../../core/erasure/erasure-code.js';
 import { ErasureCodec } from '../../../core/erasure/erasure-codec.js';
 import { loopKernel, type XorKernel } from '../../../core/erasure/xor-kernel.js';
 import { runRebuild, type RebuildJob } from '../../../core/recovery/rebuild-plan.js';
+import { installKernels } from '../../system/kernels.js';
 import { chooseKernel } from './xor-kernels.js';
 
 /** The thread's `workerData`, which is fixed for as long as it runs. */
@@ -24,6 +25,7 @@ export type Outcome = { readonly runMs: number } & (
   | { readonly code: ErrorCode; readonly message: string }
 );
 
+installKernels();
 const { k, m, kernel } = workerData as WorkerSetup; // `CodecPool` sets this.
 const codec = new ErasureCodec(erasureCode(k, m), kernel === 'loop' ? loopKernel : chooseKernel().kernel);
 

@@ -3,6 +3,7 @@
  * their cost does not depend on the rest of the string (store/segments/patches.ts).
  */
 import { bytesEqual, copyBytes, EMPTY_BYTES } from '../../../base/bytes.js';
+import { KERNELS } from '../../../base/kernels.js';
 import { yieldUpFront, ITEMS_PER_SLICE, type Paced } from '../../../base/paced.js';
 import { NO_EXPIRY } from '../../../core/store/requests.js';
 import {
@@ -102,8 +103,16 @@ const ZEROS = new Uint8Array(12 * 1024);
 const ONES = new Uint8Array(ZEROS.length).fill(0xff);
 
 function countOnes(bytes: Uint8Array): number {
-  const words = wordsOf(bytes).subarray(0, 3 * Math.floor(bytes.length / 12));
+  const simd = KERNELS.simd(bytes.length);
   let count = 0;
+  if (simd !== undefined) {
+    for (let at = 0; at < bytes.length; at += ZEROS.length) {
+      const block = bytes.subarray(at, at + ZEROS.length);
+      if (!bytesEqual(block, ZEROS)) count += simd.countOnes(block);
+    }
+    return count;
+  }
+  const words = wordsOf(bytes).subarray(0, 3 * Math.floor(bytes.length / 12));
   for (let at = 0; at < words.byteLength; at += ZEROS.length) {
     if (!bytesEqual(bytes.subarray(at, at + ZEROS.length), ZEROS))
       count += countInTriples(words.subarray(at / 4, (at + ZEROS.length) / 4));
