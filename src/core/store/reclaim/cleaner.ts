@@ -134,7 +134,7 @@ export class Cleaner {
   }
 
   /**
-   * Whether `compact` is worth its moves although memory is not short. Takes time in proportion to the number of segments.
+   * Whether `compact` is worth its moves although memory is not short.
    * @param toleratedGaps free numbers that writes are expected to fill
    */
   needsCompaction(toleratedGaps: number): boolean {
@@ -142,12 +142,8 @@ export class Cleaner {
     if (table.droppedCount > 0 || !this.limiter.mayClean) return false;
     const highest = this.highestSealed;
     if (highest === undefined) return false;
-    let gaps = 0;
-    for (let number = table.layout.firstOfSize(highest.sizeBytes); number < highest.number; number++) {
-      if (table.maybe(number) === undefined) gaps++;
-    }
     const fullSegments = table.writtenBytes / highest.sizeBytes;
-    return gaps > fullSegments * GAP_SHARE + toleratedGaps;
+    return table.gapsBelow(highest) > fullSegments * GAP_SHARE + toleratedGaps;
   }
 
   /**
@@ -305,7 +301,7 @@ export class Cleaner {
     const number = this.worstRemote(tracksReads(this.limiter.policy) ? 1 - TARGET_LIVE_SHARE : MIN_DEAD_SHARE);
     if (number === 0) return 0;
     const local = this.worst(({ isCleanable }) => isCleanable, MIN_DEAD_SHARE);
-    return local === undefined || deadShare(this.store.table.get(number)) > deadShare(local) ? number : 0;
+    return local === undefined || this.store.table.get(number).deadShare > local.deadShare ? number : 0;
   }
 
   /** Returns the non-local segment with the most dead bytes, if their share is at least `minDeadShare`; otherwise 0. */
@@ -356,19 +352,11 @@ export class Cleaner {
   }
 
   private worst(isCandidate: (segment: Segment) => boolean, minDeadShare: number): Segment | undefined {
-    let worst: Segment | undefined;
-    let worstShare = minDeadShare;
     const { leftToEviction } = this;
-    for (let number = 1; number < this.store.table.limit; number++) {
-      const segment = this.store.table.maybe(number);
-      if (segment === undefined || segment === leftToEviction || !isCandidate(segment)) continue;
-      const share = deadShare(segment);
-      if (share > worstShare) {
-        worst = segment;
-        worstShare = share;
-      }
-    }
-    return worst;
+    return this.store.table.sparsest.best(
+      minDeadShare,
+      (segment) => segment !== leftToEviction && isCandidate(segment),
+    );
   }
 
   /**
@@ -415,8 +403,4 @@ export class Cleaner {
     this.movedBytesTotal += size;
     return true;
   }
-}
-
-function deadShare({ liveBytes, length }: Segment): number {
-  return 1 - liveBytes / length;
 }

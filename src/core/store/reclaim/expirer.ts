@@ -14,6 +14,7 @@ import { type Location, locationAt, offsetOf, segmentOf } from '../segments/layo
 import type { RemoveReason } from '../segments/location-commands.js';
 import type { PartitionStore } from '../segments/partition-store.js';
 import { RECORD_COLLECTION_HEAD, RECORD_LAZY_FREE, RecordView } from '../segments/record.js';
+import type { SegmentFilter } from '../segments/sealed-queues.js';
 import type { Segment } from '../segments/segment.js';
 import type { Values } from '../segments/values.js';
 
@@ -73,11 +74,18 @@ export class Expirer {
    */
   get dueMs(): number {
     if (this.lazyFree.isDue) return 0;
-    let soonest = Infinity;
-    for (const segment of this.store.table.all()) {
-      if (segment.isRaw) soonest = Math.min(soonest, this.dueIn(segment));
+    const segment = this.firstDue(({ isRaw }) => isRaw);
+    return segment === undefined ? Infinity : this.dueIn(segment);
+  }
+
+  /** Returns the accepted segment that is due first, unless none ever is. */
+  private firstDue(accepts: SegmentFilter): Segment | undefined {
+    const { table, flushedIn } = this.store;
+    for (const number of flushedIn) {
+      const segment = table.maybe(number);
+      if (segment !== undefined && accepts(segment)) return segment;
     }
-    return soonest;
+    return table.soonest.best(-Infinity, accepts);
   }
 
   /**
@@ -90,16 +98,8 @@ export class Expirer {
     if (table.droppedCount === 0) return 0;
     const pending = this.partialDeletes.segmentToFetch || this.lazyFree.segmentToFetch;
     if (pending !== 0) return pending;
-    let soonest = nowMs;
-    let wanted = 0;
-    for (const segment of table.all()) {
-      const dueMs = this.dueIn(segment);
-      if (segment.state !== 'sealed' || segment.isRaw || dueMs > soonest) continue;
-      if (!isWorthFetching(segment.number)) continue;
-      soonest = dueMs;
-      wanted = segment.number;
-    }
-    return wanted;
+    const first = this.firstDue(({ state, isRaw, number }) => state === 'sealed' && !isRaw && isWorthFetching(number));
+    return first !== undefined && this.dueIn(first) <= nowMs ? first.number : 0;
   }
 
   /**
@@ -175,12 +175,16 @@ export class Expirer {
    * wrapping around. The order must not depend on the table's capacity, which differs after a restore.
    */
   private findDue(nowMs: number): Segment | undefined {
-    const { limit } = this.store.table;
+    const { limit, soonest } = this.store.table;
     const first = Math.min(this.segmentNumber + 1, limit);
-    let soonest = Infinity;
     let hasFlushed = this.partialDeletes.isInProgress;
     for (let step = 0; step < limit; step++) {
       const number = (first + step) % limit;
+      const notDue = this.store.flushedIn.size === 0 ? soonest.countBelow(number, -nowMs) : 0;
+      if (notDue > 0) {
+        step += Math.min(notDue, limit - number) - 1;
+        continue;
+      }
       const segment = this.store.table.maybe(number);
       hasFlushed ||= segment !== undefined && this.store.flushedIn.has(number);
       if (segment?.isRaw !== true) continue;
@@ -192,9 +196,8 @@ export class Expirer {
         this.soonestMs = Infinity;
         return segment;
       }
-      soonest = Math.min(soonest, segment.soonestExpiryMs);
     }
-    this.store.nothingDueBeforeMs = soonest;
+    this.store.nothingDueBeforeMs = soonest.best(-Infinity, ({ isRaw }) => isRaw)?.soonestExpiryMs ?? Infinity;
     if (!hasFlushed && this.store.liveFrom > 0) this.store.flush(0);
     return undefined;
   }

@@ -8,6 +8,7 @@ import { hashBytes } from './byte-hash.js';
 import { type Location, offsetOf, PAGE_BYTES, type SegmentLayout, segmentOf, SPAN_BYTES } from './layout.js';
 import { lineSumsOf } from './line-sums.js';
 import { SealedQueues } from './sealed-queues.js';
+import { SegmentSearch } from './segment-search.js';
 import { type Head, NO_STRIPE, Segment, SEGMENT_OBJECT_BYTES, type SegmentClock } from './segment.js';
 import type { SlabPool } from './slab-pool.js';
 
@@ -49,8 +50,13 @@ export class SegmentTable {
   sealed = new SealedQueues();
   /** The segments by number. Entry 0 stays empty. */
   private readonly segments: (Segment | undefined)[] = [undefined];
+  /** The sealed segments by their dead share, and all segments by their negated soonest expiry. */
+  readonly sparsest = new SegmentSearch(this.segments, (each) =>
+    each.state === 'sealed' ? each.deadShare : -Infinity,
+  );
+  readonly soonest = new SegmentSearch(this.segments, (each) => -each.soonestExpiryMs);
   private liveTotal = 0;
-  /** No number from 1 up to this one, exclusive, is free. */
+  /** No number of the largest size is free below this one. */
   private usedBelow = 1;
   private chargedTotal = 0;
   private writtenTotal = 0;
@@ -150,10 +156,11 @@ export class SegmentTable {
     if (segment.state === 'sealed') this.sealed.add(segment);
   }
 
-  /** Must be used where a sealed segment may get a finite time again, which decides its queue. */
+  /** Must be used where the time may become earlier, because the queues and the search depend on it. */
   setSoonestExpiry(segment: Segment, expiresAtMs: number): void {
     segment.soonestExpiryMs = expiresAtMs;
-    this.setAge(segment, segment.head, segment.usedAt);
+    this.soonest.onChanged(segment);
+    if (segment.state === 'sealed') this.setAge(segment, segment.head, segment.usedAt);
   }
 
   /** Yields the segments in use, in order of number. */
@@ -168,12 +175,25 @@ export class SegmentTable {
 
   /** Returns the lowest free number for a segment of at least `sizeBytes`, or 0 if all are in use. */
   lowestFree(sizeBytes: number): number {
-    while (this.segments[this.usedBelow] !== undefined) this.usedBelow++;
-    const { layout } = this;
-    for (let number = Math.max(this.usedBelow, layout.firstOfSize(sizeBytes)); number <= layout.maxSegments; number++) {
-      if (this.segments[number] === undefined) return number;
+    const { layout, segments } = this;
+    const firstLargest = layout.firstOfSize(layout.largestBytes);
+    let number = layout.firstOfSize(sizeBytes);
+    while (number < firstLargest && segments[number] !== undefined) number++;
+    if (number >= firstLargest) {
+      const from = Math.max(number, this.usedBelow);
+      const gap = segments.indexOf(undefined, from);
+      number = this.usedBelow = gap < 0 ? Math.max(from, segments.length) : gap;
     }
-    return 0;
+    return number <= layout.maxSegments ? number : 0;
+  }
+
+  /** Returns how many numbers of the segment's size are free below its own, which should be one of the highest. */
+  gapsBelow({ number, sizeBytes }: Segment): number {
+    const first = this.layout.firstOfSize(sizeBytes);
+    const countUsed = (from: number, end?: number): number => this.segments.slice(from, end).filter(Boolean).length;
+    const used =
+      sizeBytes === this.layout.largestBytes ? this.largestCount - countUsed(number) : countUsed(first, number);
+    return number - first - used;
   }
 
   open(number: number, head: Head = 'write'): void {
@@ -225,6 +245,7 @@ export class SegmentTable {
     segment.clearLive(offsetOf(location));
     segment.liveBytes -= sizeBytes;
     this.liveTotal -= sizeBytes;
+    if (segment.state === 'sealed') this.sparsest.onChanged(segment);
   }
 
   /** Raises the use count of the record at `location` to `uses`. */
@@ -324,7 +345,7 @@ export class SegmentTable {
   undoRelease(number: number): void {
     const segment = this.get(number);
     assert(segment.state === 'releasing', 'an undone release was begun');
-    segment.soonestExpiryMs = 0;
+    this.setSoonestExpiry(segment, 0);
     this.recharge(segment, () => (segment.state = 'sealed'));
     this.writtenTotal += segment.length;
   }
@@ -453,7 +474,13 @@ export class SegmentTable {
     this.segmentCount++;
     if (segment.sizeBytes === this.layout.largestBytes) this.largestCount++;
     if (segment.state === 'open') this.openSegments.add(segment);
-    else this.sealed.add(segment);
+    else this.onSealed(segment);
+    this.soonest.onChanged(segment);
+  }
+
+  private onSealed(segment: Segment): void {
+    this.sealed.add(segment);
+    this.sparsest.onChanged(segment);
   }
 
   private remove(segment: Segment): void {
@@ -464,7 +491,7 @@ export class SegmentTable {
     this.openSegments.delete(segment);
     segment.dropBytes();
     this.segments[segment.number] = undefined;
-    this.usedBelow = Math.min(this.usedBelow, segment.number);
+    if (segment.sizeBytes === this.layout.largestBytes) this.usedBelow = Math.min(this.usedBelow, segment.number);
   }
 
   /** Makes a change that alters a segment's charged size or state, and updates the totals and queues. */
@@ -474,7 +501,7 @@ export class SegmentTable {
     const wasSealed = segment.state === 'sealed';
     change();
     if (wasSealed && segment.state !== 'sealed') this.sealed.remove(segment);
-    if (!wasSealed && segment.state === 'sealed') this.sealed.add(segment);
+    if (!wasSealed && segment.state === 'sealed') this.onSealed(segment);
     this.bitTotal += segment.bitBytes;
     this.chargedTotal += segment.chargedBytes;
   }

@@ -66,22 +66,16 @@ export class SoonestExpiryOrder {
   /** Returns the non-local segment with the earliest known expiry time. */
   remoteSegment(isCandidate: (segment: Segment) => boolean = () => true): Segment | undefined {
     if (this.store.table.droppedCount === 0) return undefined;
-    let soonest: Segment | undefined;
-    for (const segment of this.store.table.all()) {
-      if (segment.state !== 'sealed' || segment.isRaw || this.exhausted.has(segment)) continue;
-      if (segment.soonestExpiryMs < (soonest?.soonestExpiryMs ?? Infinity) && isCandidate(segment)) soonest = segment;
-    }
-    return soonest;
+    return this.store.table.soonest.best(
+      -Infinity,
+      (segment) => segment.state === 'sealed' && !segment.isRaw && !this.exhausted.has(segment) && isCandidate(segment),
+    );
   }
 
   private search(): Location {
     const passed = new Set<Segment>();
     for (;;) {
-      let due: Segment | undefined;
-      for (const segment of this.store.table.all()) {
-        if (segment.isRaw && !passed.has(segment) && segment.soonestExpiryMs < (due?.soonestExpiryMs ?? Infinity))
-          due = segment;
-      }
+      const due = this.store.table.soonest.best(-Infinity, (segment) => segment.isRaw && !passed.has(segment));
       if (due === undefined) return 0;
       if (due.state === 'sealed' && !this.store.isIntact(due)) continue;
       const location = this.soonestIn(due);
