@@ -22,7 +22,7 @@ const MEDIUM = [
   'core/store/collections/lazy-free',
   'core/store/compression/recompression',
   'core/store/migration/record-export',
-  'core/store/reclaim/probation',
+  'core/store/reclaim/orders/s3-fifo',
   'core/store/segment-kv-store',
   'core/store/segment-kv-store.property',
   'core/store/segments/patches',
