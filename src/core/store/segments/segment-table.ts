@@ -259,7 +259,8 @@ export class SegmentTable {
     this.recharge(segment, () => segment.addTouched(touched));
   }
 
-  seal(number: number, stripe: number): void {
+  /** @param checksum The primary's checksum, if the caller verifies the bytes against it later. */
+  seal(number: number, stripe: number, checksum?: number): void {
     const segment = this.get(number);
     assert(segment.state === 'open', 'a sealed segment was open');
     this.recharge(segment, () => {
@@ -268,7 +269,7 @@ export class SegmentTable {
     });
     this.openSegments.delete(segment);
     segment.stripe = stripe;
-    segment.checksum = hashBytes(segment.bytes, segment.length, 0);
+    segment.checksum = checksum ?? hashBytes(segment.bytes, segment.length, 0);
   }
 
   /** Computes the line sums of a sealed segment from bytes that have just been verified. */
