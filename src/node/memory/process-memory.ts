@@ -35,6 +35,8 @@ export class ProcessMemory {
   private heapLimits: HeapLimits | undefined;
   private releasedAtMs: number;
   private garbageBytes = 0;
+  /** The smallest size of the heap and its buffers that `onGarbage` has seen since it last started a collection. */
+  private minHeapBytes = 0;
   private periodsUntilTrim = TRIM_PERIODS;
 
   constructor(allocator: NodeAllocator | undefined, meters: ProcessMeters) {
@@ -68,8 +70,13 @@ export class ProcessMemory {
   /** Reports memory that large requests have dropped while others wait for it. V8 would let several times as much pile up. */
   onGarbage(bytes: number): void {
     this.garbageBytes += bytes;
+    const heapBytes = this.meters.heapBytes();
+    this.minHeapBytes = Math.min(this.minHeapBytes, heapBytes);
     if (this.garbageBytes < MAX_GARBAGE_BYTES) return;
+    // Requests whose buffers have returned to the pool leave no garbage.
+    if (bytes < MAX_GARBAGE_BYTES && heapBytes - this.minHeapBytes < MAX_GARBAGE_BYTES) return;
     this.garbageBytes = 0;
+    this.minHeapBytes = heapBytes;
     this.allocator?.collectGarbage();
   }
 

@@ -1,4 +1,5 @@
 /** Bounds how far V8's heaps grow under load. Node sizes them only from its own command line, which dcache does not control. */
+import { constants, type PerformanceEntry, PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 
 const MIB = 1024 ** 2;
@@ -9,9 +10,14 @@ const MIB = 1024 ** 2;
  */
 const MIN_GROWTH_PERCENT = 20;
 const MAX_GROWTH_PERCENT = 200;
-/** The growth doubles if full collections are closer together than this, and halves for each relaxed interval without one. */
-const FREQUENT_MS = 500;
-const RELAXED_MS = 2_000;
+/**
+ * The growth doubles if the pauses of full collections take more than the high share of the time, and halves whenever
+ * their share has fallen to the low one. The shares are small because V8 does not report the marking before a pause.
+ */
+const HIGH_PAUSE_SHARE = 1 / 100;
+const LOW_PAUSE_SHARE = HIGH_PAUSE_SHARE / 4;
+/** A longer pause counts as this long, because the process may have been suspended during it. */
+const MAX_PAUSE_MS = 100;
 /**
  * Growth is stopped once both semi-spaces together have this share of the data's size. By itself V8 grows them to 32 MiB or more, and
  * dead buffers stay resident with them. It may double them once more between two checks. With half of the minimum, pipelined requests
@@ -27,24 +33,25 @@ export interface V8Control {
   setFlag(flag: string): void;
   youngGenerationBytes(): number;
   /** Calls `listener` after every full collection. */
-  onFullCollection(listener: () => void): void;
+  onFullCollection(listener: (pauseMs: number) => void): void;
   nowMs(): number;
 }
 
-/**
- * V8 allocates symbols in the old generation, so only a full collection frees one. From Node 26 on, a scavenge would
- * finalize an object. A `PerformanceObserver` would allocate an entry for every scavenge.
- */
-const sentinels = new FinalizationRegistry<() => void>((listener) => {
-  sentinels.register(Symbol(), listener);
-  listener();
-});
+function isFullCollection(entry: PerformanceEntry): boolean {
+  const detail: unknown = Reflect.get(entry, 'detail');
+  return (
+    typeof detail === 'object' && detail !== null && Reflect.get(detail, 'kind') === constants.NODE_PERFORMANCE_GC_MAJOR
+  );
+}
 
 export const THIS_THREAD: V8Control = {
   setFlag: setFlagsFromString,
   youngGenerationBytes: () =>
     getHeapSpaceStatistics().find((space) => space.space_name === 'new_space')?.space_size ?? 0,
-  onFullCollection: (listener) => sentinels.register(Symbol(), listener),
+  onFullCollection: (listener) =>
+    new PerformanceObserver((entries) => {
+      for (const entry of entries.getEntries()) if (isFullCollection(entry)) listener(entry.duration);
+    }).observe({ type: 'gc' }),
   nowMs: () => performance.now(),
 };
 
@@ -54,12 +61,13 @@ export class HeapLimits {
   private mayGrow = true;
   private growthPercent = 0;
   private collectedAtMs = -Infinity;
+  private pauseMs = 0;
   private relaxesAtMs = 0;
 
   constructor(v8: V8Control = THIS_THREAD) {
     this.v8 = v8;
     this.setGrowth(MIN_GROWTH_PERCENT);
-    v8.onFullCollection(() => this.onFullCollection());
+    v8.onFullCollection((pauseMs) => this.onFullCollection(pauseMs));
   }
 
   /**
@@ -69,7 +77,7 @@ export class HeapLimits {
   check(dataBytes: number): void {
     const nowMs = this.v8.nowMs();
     if (nowMs >= this.relaxesAtMs) {
-      this.relaxesAtMs = nowMs + RELAXED_MS;
+      this.relaxesAtMs = nowMs + this.pauseMs / LOW_PAUSE_SHARE;
       this.setGrowth(this.growthPercent / 2);
     }
     const limitBytes = Math.min(MAX_YOUNG_BYTES, Math.max(MIN_YOUNG_BYTES, dataBytes * YOUNG_SHARE));
@@ -80,11 +88,12 @@ export class HeapLimits {
     this.v8.setFlag(`--semi-space-growth-factor=${mayGrow ? 2 : 1}`);
   }
 
-  private onFullCollection(): void {
+  private onFullCollection(pauseMs: number): void {
     const nowMs = this.v8.nowMs();
-    if (nowMs - this.collectedAtMs < FREQUENT_MS) this.setGrowth(2 * this.growthPercent);
+    this.pauseMs = Math.min(pauseMs, MAX_PAUSE_MS);
+    if (this.pauseMs > HIGH_PAUSE_SHARE * (nowMs - this.collectedAtMs)) this.setGrowth(2 * this.growthPercent);
     this.collectedAtMs = nowMs;
-    this.relaxesAtMs = nowMs + RELAXED_MS;
+    this.relaxesAtMs = nowMs + this.pauseMs / LOW_PAUSE_SHARE;
   }
 
   private setGrowth(wantedPercent: number): void {

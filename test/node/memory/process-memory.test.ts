@@ -61,3 +61,11 @@ test('a busy node collects garbage when large requests have freed enough memory 
   memory.onGarbage(10 * MIB);
   expect(state.calls).toEqual(['collect at 0']);
 });
+
+test('requests that leave the heap as large as it was cause no further collections', () => {
+  for (let i = 0; i < 20; i++) memory.onGarbage(4 * MIB);
+  expect(state.calls).toHaveLength(1);
+  state.heapBytes += 16 * MIB;
+  memory.onGarbage(4 * MIB);
+  expect(state.calls).toHaveLength(2);
+});

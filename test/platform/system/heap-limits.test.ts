@@ -9,7 +9,7 @@ class FakeV8 {
   private flags: string[] = [];
   private youngMib = 0;
   private nowMs = 0;
-  private listener = (): void => undefined;
+  private listener = (_: number): void => undefined;
   private readonly limits = new HeapLimits({
     setFlag: (flag) => this.flags.push(flag),
     youngGenerationBytes: () => this.youngMib * MIB,
@@ -25,9 +25,9 @@ class FakeV8 {
     return this.flags.splice(0).join();
   }
 
-  collect(afterMs: number): string {
+  collect(afterMs: number, pauseMs = 5): string {
     this.nowMs += afterMs;
-    this.listener();
+    this.listener(pauseMs);
     return this.flags.splice(0).join();
   }
 }
@@ -55,6 +55,12 @@ test('the old generation may grow further only while full collections are freque
   expect(v8.check({ afterMs: 1_999 })).toBe('');
   const relaxed = [1, 2_000, 2_000, 2_000, 2_000].map((afterMs) => v8.check({ afterMs }));
   expect(relaxed).toEqual([...[100, 50, 25, 20].map(growth), '']);
+});
+
+test('long collections count by their share of the time, although they are rare', () => {
+  const v8 = new FakeV8();
+  expect([0, 2_000, 4_000].map((ms) => v8.collect(ms, 30))).toEqual(['', growth(40), '']);
+  expect([11_999, 1].map((afterMs) => v8.check({ afterMs }))).toEqual(['', growth(20)]);
 });
 
 test('the real V8 reports one full collection after another, and no scavenge', () => {
