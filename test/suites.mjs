@@ -126,6 +126,7 @@ export const GATE = [
   ...MEDIUM,
   'process/ecc-pauses',
   'process/ecc-survival',
+  'process/recycled-buffers',
   'process/request-costs',
   'process/survival',
   'redis-clients/differential/differential',

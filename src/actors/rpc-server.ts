@@ -155,7 +155,7 @@ export class RpcServer {
     return reply;
   }
 
-  /** Works like `tryFastRead`, for a get. */
+  /** Works like `tryFastRead`, for a get without `pin`. */
   tryFastGet(authContext: AuthContext, request: GetRequest, forwarded: boolean): GetReply | undefined {
     const reply = this.tryFastRead(authContext, request, forwarded);
     return reply?.type === 'get' ? reply : undefined;
@@ -178,7 +178,7 @@ export class RpcServer {
     forwarded: boolean,
     caller: Caller<KvAnswer>,
   ): void {
-    const known = request.type === 'get' ? this.tryFastGet(authContext, request, forwarded) : undefined;
+    const known = request.type === 'get' ? this.tryFastRead(authContext, request, forwarded) : undefined;
     if (known !== undefined) return caller.onReply(known);
     if (!this.isCaughtUp) {
       // The sender retries, by which time it may know of another primary or leader.

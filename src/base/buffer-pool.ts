@@ -1,9 +1,9 @@
 /**
- * Recycles the short-lived buffers of replication: log entries, which carry a whole segment when one is released, and the frames in which
- * they are sent. Left to the garbage collector, tens of MiB of dead buffers stay resident, the C heap fragments, and V8 starts a full
- * collection whenever they have grown by a few MiB. One pool serves all groups and data links of a node.
+ * Recycles short-lived buffers: log entries, frames, and the values of requests and replies. Left to the garbage
+ * collector, tens of MiB of dead buffers stay resident, the C heap fragments, and V8 starts a full collection whenever
+ * they have grown by a few MiB. One pool serves all groups, links and clients of a node (docs/internals/buffers.md).
  */
-import { ByteSlab } from './bytes.js';
+import { ByteSlab, setBytes } from './bytes.js';
 
 export interface BufferPoolLimits {
   /** The minimum size that is recycled. Shorter arrays are allocated from a slab. */
@@ -13,15 +13,15 @@ export interface BufferPoolLimits {
 }
 
 const MIB = 1024 ** 2;
-export const DEFAULT_BUFFER_LIMITS: BufferPoolLimits = { minBytes: 2049, maxIdleBytes: 8 * MIB };
-const MAX_POOLED_BYTES = MIB;
+export const DEFAULT_BUFFER_LIMITS: BufferPoolLimits = { minBytes: 2049, maxIdleBytes: 16 * MIB };
+const MAX_POOLED_BYTES = 6 * MIB;
 /** Each size class is larger by this share, so that a segment, whose length is a power of two, fits with its headers and bitmaps. */
 const HEADROOM_SHARE = 1 / 32;
 
 export class BufferPool {
   private readonly limits: BufferPoolLimits;
   private readonly slab = new ByteSlab();
-  /** The idle buffers by size class. */
+  /** The idle buffers by size class. The class that has gone longest without running out comes first. */
   private readonly idle = new Map<number, ArrayBuffer[]>();
   private idleBytesTotal = 0;
   private readonly lent = new WeakSet<ArrayBufferLike>();
@@ -39,14 +39,16 @@ export class BufferPool {
 
   /** Whether an array of this length is worth giving back. */
   recycles(length: number): boolean {
-    return length >= this.limits.minBytes && length <= MAX_POOLED_BYTES && this.limits.maxIdleBytes > 0;
+    return length >= this.limits.minBytes && length <= MAX_POOLED_BYTES && length <= this.limits.maxIdleBytes;
   }
 
   /** Returns `length` uninitialized bytes. The caller owns them until it gives them back, which is optional. */
   take(length: number): Uint8Array<ArrayBuffer> {
-    if (!this.recycles(length)) return this.slab.take(length);
+    if (length < this.limits.minBytes || !this.recycles(length)) return this.slab.take(length);
     const size = sizeClassOf(length);
-    let buffer = this.idle.get(size)?.pop();
+    const idle = this.idle.get(size);
+    let buffer = idle?.pop();
+    if (idle?.length === 0) this.idle.delete(size);
     if (buffer === undefined) buffer = new ArrayBuffer(size);
     else this.idleBytesTotal -= size;
     this.lent.add(buffer);
@@ -55,7 +57,7 @@ export class BufferPool {
 
   copy(bytes: Uint8Array): Uint8Array<ArrayBuffer> {
     const copy = this.take(bytes.length);
-    copy.set(bytes);
+    setBytes(copy, bytes, 0);
     return copy;
   }
 
@@ -90,11 +92,20 @@ export class BufferPool {
 
   protected recycle(buffer: ArrayBuffer): void {
     const size = buffer.byteLength;
-    if (this.idleBytesTotal + size > this.limits.maxIdleBytes) return;
     const idle = this.idle.get(size);
     if (idle === undefined) this.idle.set(size, [buffer]);
     else idle.push(buffer);
     this.idleBytesTotal += size;
+    if (this.idleBytesTotal > this.limits.maxIdleBytes) this.evict();
+  }
+
+  /** Drops the buffers that are least in demand, so that those of an earlier workload do not fill the pool. */
+  private evict(): void {
+    for (const [size, idle] of this.idle) {
+      while (this.idleBytesTotal > this.limits.maxIdleBytes && idle.pop() !== undefined) this.idleBytesTotal -= size;
+      if (idle.length > 0) return;
+      this.idle.delete(size);
+    }
   }
 }
 

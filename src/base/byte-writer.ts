@@ -23,12 +23,14 @@ export class ByteWriter {
   /** The last result of `written`, while it is a view of `bytes`. Reused writers mostly repeat its length. */
   private view = NO_CAPACITY;
   private readonly pool: Lender | undefined;
+  private readonly maxKeptBytes: number;
 
   /**
    * @param initial The initial capacity in bytes, or the initial buffer, whose ownership passes to the writer.
-   * @param pool Lends the buffers that are too large to keep, until `reset`.
+   * @param pool Lends the buffers above `maxKeptBytes`, until `reset`.
    */
-  constructor(initial: number | Uint8Array<ArrayBuffer> = 256, pool?: Lender) {
+  constructor(initial: number | Uint8Array<ArrayBuffer> = 256, pool?: Lender, maxKeptBytes = MAX_KEPT_BYTES) {
+    this.maxKeptBytes = maxKeptBytes;
     this.pool = pool;
     this.bytes = typeof initial === 'number' ? new Uint8Array(Math.max(16, initial)) : initial;
   }
@@ -137,15 +139,15 @@ export class ByteWriter {
     return target;
   }
 
-  /** Resets the writer and keeps its buffer. */
-  clear(): void {
-    this.length = 0;
+  /** Discards all but the first `keptBytes`, and keeps the buffer. */
+  clear(keptBytes = 0): void {
+    this.length = keptBytes;
   }
 
   /** Works like `clear`, but drops a large buffer. */
   reset(): void {
     this.length = 0;
-    if (this.bytes.length <= MAX_KEPT_BYTES) return;
+    if (this.bytes.length <= this.maxKeptBytes) return;
     this.pool?.release(this.bytes);
     this.bytes = this.view = NO_CAPACITY;
   }
@@ -170,7 +172,7 @@ export class ByteWriter {
     // What follows a very large string is usually short, and should not cause another copy of it.
     const spare = count > LARGE_BYTES ? count >> 4 : 0;
     const capacity = Math.max(16, this.length + count + spare, this.bytes.length * 2);
-    const pool = capacity > MAX_KEPT_BYTES ? this.pool : undefined;
+    const pool = capacity > this.maxKeptBytes ? this.pool : undefined;
     const grown = pool?.take(capacity) ?? new Uint8Array(capacity);
     grown.set(this.bytes.subarray(0, this.length));
     pool?.release(this.bytes);

@@ -91,6 +91,8 @@ export const LIMITS = {
   maxCompiledScriptBytes: 32 * MIB,
   /** A value above this size is transferred in pieces: on a Session, between nodes, and in the logs of both modes. */
   largeValueBytes: 1 * MIB,
+  /** A string above this size passes through a node in pinned or pooled memory. A smaller one is cheaper to allocate. */
+  borrowedValueBytes: 4 * KIB,
   /** The maximum size of a compression dictionary. A larger one compressed no better in measurements. */
   maxDictionaryBytes: 64 * KIB - 1,
   /** The maximum compressed size, which fits in one store record. A value that would be larger stays uncompressed. */

@@ -126,6 +126,7 @@ export class NodeParts implements ControlEventsDeps {
       scheduler: eventLoopScheduler,
       metrics: this.metrics,
       logger: logger.child('memory'),
+      buffers: this.memory.buffers,
       onReleased: (bytes) => this.memory.onGarbage(bytes),
     });
     const deps: NodePlaneDeps = {

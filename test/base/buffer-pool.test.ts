@@ -27,10 +27,10 @@ test('an array has the length asked for, and at most a third of a recycled buffe
 
 test('small, huge and foreign buffers are not kept, nor more than the limit', () => {
   const pool = new BufferPool();
-  for (const bytes of [pool.take(100), pool.take(5 * KIB * KIB), new Uint8Array(264 * KIB)]) pool.release(bytes);
+  for (const bytes of [pool.take(100), pool.take(7 * KIB * KIB), new Uint8Array(264 * KIB)]) pool.release(bytes);
   expect(pool.idleBytes).toBe(0);
-  for (const bytes of Array.from({ length: 40 }, () => pool.take(256 * KIB))) pool.release(bytes);
-  expect(pool.idleBytes).toBe(31 * 264 * KIB);
+  for (const bytes of Array.from({ length: 80 }, () => pool.take(256 * KIB))) pool.release(bytes);
+  expect(pool.idleBytes).toBe(62 * 264 * KIB);
   pool.dropIdle();
   expect(pool.idleBytes).toBe(0);
 });
@@ -52,4 +52,13 @@ test('a pool without recycling never lends a buffer twice', () => {
   const first = pool.take(8 * KIB);
   pool.release(first);
   expect(pool.take(8 * KIB).buffer).not.toBe(first.buffer);
+});
+
+test('a full pool makes space for the sizes of a new workload', () => {
+  const pool = new BufferPool();
+  for (const bytes of Array.from({ length: 80 }, () => pool.take(256 * KIB))) pool.release(bytes);
+  const first = pool.take(KIB * KIB);
+  pool.release(first);
+  expect(pool.idleBytes).toBeLessThanOrEqual(DEFAULT_BUFFER_LIMITS.maxIdleBytes);
+  expect(pool.take(KIB * KIB).buffer).toBe(first.buffer);
 });

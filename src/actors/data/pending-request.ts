@@ -89,6 +89,8 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
   retries: { tryRetry(pending: PendingRequest, error: DcacheError): boolean } | undefined;
   /** How often it has been retried, which determines its next backoff. */
   retryCount = 0;
+  /** Whether an attempt was given up, whose executor or connection may still read the request. */
+  private hasAbandonedAttempt = false;
   /** The node that has it while it is `forwarded`. */
   forwardedTo: NodeId | '' = '';
   /** In ecc mode, whether the node that was asked has tried to run it without the hop to its first key. */
@@ -124,6 +126,11 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
   get mayHaveApplied(): boolean {
     const { stage } = this;
     return stage === 'applying' || stage === 'forwarded' || stage === 'in-doubt';
+  }
+
+  /** Whether nothing reads the request any more, given that it has been answered without an error (I120 b). */
+  get wasSoleAttempt(): boolean {
+    return this.owner !== undefined && !this.hasAbandonedAttempt && this.retryCount === 0;
   }
 
   /** Settles the request with its reply. A reply that is a refusal makes the request fail. */
@@ -180,12 +187,14 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
 
   /** Receives a failure from the same sources as `onReply`. */
   onFailure(failure: DcacheError): void {
+    this.hasAbandonedAttempt = true;
     if (this.owner === undefined) this.failed(failure);
     else if (!this.settled) this.owner.onForwardFailed(this, failure);
   }
 
   /** For a request that was settled without an outcome, returns a new one with its place in the order of arrival. */
   successor(): PendingRequest {
+    this.hasAbandonedAttempt = true;
     const successor = pendingOf<KvRequest>(this.request, {
       clientNumber: this.clientNumber,
       hasDeadline: this.hasDeadline,

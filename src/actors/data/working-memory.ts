@@ -8,6 +8,7 @@
  * What a stalled client holds is parked: it moves to a separate budget, so that its stage goes on serving others.
  */
 import { assert } from '../../base/assert.js';
+import { type BufferPool, withoutRecycling } from '../../base/buffer-pool.js';
 import { LIMITS } from '../../base/limits.js';
 import { type Logger, NULL_LOGGER } from '../../base/log.js';
 import { type Metrics, NULL_METRICS } from '../../base/metrics.js';
@@ -43,6 +44,7 @@ export interface WorkingMemoryDeps {
   readonly scheduler: Pick<Scheduler, 'soon' | 'after'>;
   readonly limitBytes?: number;
   readonly clientBufferBytes?: number;
+  readonly buffers?: BufferPool | undefined;
   readonly metrics?: Metrics;
   readonly logger?: Logger;
   /** Receives the bytes of each claim that ends while others wait. They are garbage until they are collected. */
@@ -138,6 +140,8 @@ export class WorkingMemory {
   readonly limitBytes: number;
   /** The memory that outlives requests, which has limits of its own. */
   readonly retained: RetainedMemory;
+  /** Lends the memory for values and frames. */
+  readonly buffers: BufferPool;
   private readonly deps: WorkingMemoryDeps;
   private readonly metrics: Metrics;
   /** The last stage comes first, because its requests hold the most and are closest to their end. */
@@ -153,6 +157,7 @@ export class WorkingMemory {
     const metrics = deps.metrics ?? NULL_METRICS;
     this.deps = deps;
     this.metrics = metrics;
+    this.buffers = deps.buffers ?? withoutRecycling();
     this.retained = new RetainedMemory(metrics);
     this.limitBytes = deps.limitBytes ?? LIMITS.workingMemoryBytes;
     for (const stage of CLIENT_STAGES)

@@ -216,9 +216,10 @@ export type ReadRequest =
       readonly as?: DocumentKind | undefined;
       /**
        * With `describe`, a large value that would take working memory is answered like an inspect. The caller then
-       * claims that memory, and asks again with `claimed`. It is never sent to another node.
+       * claims that memory, and asks again with `claimed`. With `stream`, the caller passes the value on in pieces, and
+       * needs no such memory. It is never sent to another node. See also `borrowsValue`.
        */
-      readonly ifLarge?: 'describe' | 'claimed';
+      readonly ifLarge?: 'describe' | 'claimed' | 'stream';
       readonly range?: ByteRange;
       /** A query on the hash that the key holds. It cannot be combined with the other options. */
       readonly hash?: FieldQuery;
@@ -304,6 +305,11 @@ export function withDescribe(request: GetRequest): GetRequest {
   const ifLarge = 'describe';
   if (hash !== undefined) return { type: 'get', key, hash, pin, ifLarge };
   return as === undefined ? { type: 'get', key, pin, ifLarge } : { type: 'get', key, as, pin, ifLarge };
+}
+
+/** Returns whether the caller sends a string straight on, and so accepts it `pinned` above `LIMITS.borrowedValueBytes`. */
+export function borrowsValue({ ifLarge, hash, as }: GetRequest): boolean {
+  return ifLarge !== undefined && hash === undefined && as === undefined;
 }
 
 export function isWrite(request: KvRequest): request is WriteRequest {

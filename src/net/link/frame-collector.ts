@@ -1,4 +1,5 @@
 /** This module builds consecutive frames for links whose payloads are zero-terminated lists. */
+import { type BufferPool, DEFAULT_BUFFER_LIMITS, withoutRecycling } from '../../base/buffer-pool.js';
 import { ByteWriter } from '../../base/byte-writer.js';
 import { ByteSlab } from '../../base/bytes.js';
 import { FRAME_HEADER_BYTES, type FrameType, PAYLOAD_UNIT_BYTES, sealFrame } from './frame.js';
@@ -7,12 +8,18 @@ import { FRAME_HEADER_BYTES, type FrameType, PAYLOAD_UNIT_BYTES, sealFrame } fro
 const MAX_COPIED_BYTES = 16 * 1024;
 
 export class FrameCollector {
-  readonly writer = new ByteWriter(MAX_COPIED_BYTES).skip(FRAME_HEADER_BYTES);
+  /** The writer of the current frame. `take` may replace it. */
+  writer: ByteWriter;
+  /** Lends the frames, which their owner may release. */
+  readonly buffers: BufferPool;
   private readonly type: FrameType;
   private readonly slab = new ByteSlab();
+  private readonly initialBuffer = new Uint8Array(MAX_COPIED_BYTES);
 
-  constructor(type: FrameType) {
+  constructor(type: FrameType, buffers = withoutRecycling()) {
     this.type = type;
+    this.buffers = buffers;
+    this.writer = this.newWriter().skip(FRAME_HEADER_BYTES);
   }
 
   /** The number of bytes added since the last frame. */
@@ -24,9 +31,16 @@ export class FrameCollector {
   take(): Uint8Array {
     const { writer } = this;
     const { length } = writer.uint8(0).align(PAYLOAD_UNIT_BYTES);
-    const frame = length > MAX_COPIED_BYTES ? writer.finishView() : writer.moveTo(this.slab.take(length), 0);
+    const hasGrown = length > MAX_COPIED_BYTES;
+    const lender = length < DEFAULT_BUFFER_LIMITS.minBytes ? this.slab : this.buffers;
+    const frame = hasGrown ? writer.finishView() : writer.moveTo(lender.take(length), 0);
     sealFrame(this.type, frame);
-    writer.skip(FRAME_HEADER_BYTES);
+    if (hasGrown) this.writer = this.newWriter();
+    this.writer.skip(FRAME_HEADER_BYTES);
     return frame;
+  }
+
+  private newWriter(): ByteWriter {
+    return new ByteWriter(this.initialBuffer, this.buffers, MAX_COPIED_BYTES);
   }
 }

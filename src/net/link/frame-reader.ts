@@ -1,4 +1,5 @@
 /** This module turns the bytes that a socket reads into frames. */
+import { BufferPool, DEFAULT_BUFFER_LIMITS } from '../../base/buffer-pool.js';
 import { appended, NO_ITEMS } from '../../base/short-lists.js';
 import { copyInto } from '../../base/bytes.js';
 import { checkPayload, type Frame, FRAME_HEADER_BYTES, type FrameHeader, readHeader } from './frame.js';
@@ -12,14 +13,8 @@ const INBOX_BYTES = 64 * 1024;
 const MIN_DIRECT_BYTES = 16 * 1024;
 /** The slab size. Payloads of up to a quarter of it share a slab. */
 const SLAB_BYTES = 64 * 1024;
-const MAX_REUSED_BYTES = 1024 * 1024;
-/**
- * Reusable buffers are at most this much longer than needed, because payloads with segments of the same length differ
- * slightly in size.
- */
-const REUSED_UNIT_BYTES = 8 * 1024;
-/** The share by which a buffer that is handed out may exceed its contents. */
-const MAX_WASTE = 1 / 4;
+/** The limits for a link that has no access to the pool of a node. */
+const OWN_POOL_LIMITS = { ...DEFAULT_BUFFER_LIMITS, maxIdleBytes: 1024 * 1024 };
 const NOTHING = new Uint8Array(0);
 
 /**
@@ -31,17 +26,16 @@ const NOTHING = new Uint8Array(0);
 export class FrameReader {
   /** The size above which payloads are refused. It may be changed between two pieces. */
   maxPayloadBytes: number;
+  /** Lends the memory of large payloads. It may be changed likewise. */
+  buffers = new BufferPool(OWN_POOL_LIMITS);
   private readonly headerBytes = new Uint8Array(FRAME_HEADER_BYTES);
   /** The bytes filled in `headerBytes` while `header` is undefined, and in `payload` afterwards. */
   private used = 0;
   /** The header of the incomplete frame. */
   private header: FrameHeader | undefined;
   private payload: Uint8Array | undefined;
-  /** The buffer that `payload` is a prefix of, if that buffer is reusable. */
-  private memory: Uint8Array | undefined;
-  /** The buffer of a frame that was delivered with the last chunk. */
-  private lent: Uint8Array | undefined;
-  private spare: Uint8Array | undefined;
+  /** The large payloads that were delivered with the last piece. */
+  private lent: readonly Uint8Array[] = NO_ITEMS;
   /** slab[0..slabUsed) holds payloads. Those below slabKept may be referenced indefinitely. */
   private slab = NOTHING;
   private slabUsed = 0;
@@ -81,7 +75,7 @@ export class FrameReader {
    */
   take(piece: Uint8Array, end = piece.length): readonly Frame[] {
     let frames: readonly Frame[] = NO_ITEMS;
-    this.lent = undefined;
+    this.lent = NO_ITEMS;
     this.slabKept = this.slabUsed - this.partialSlabBytes;
     let at = 0;
     for (;;) {
@@ -98,8 +92,7 @@ export class FrameReader {
       if (this.used < payload.length) return frames;
       checkPayload(header, payload);
       frames = appended(frames, { type: header.type, payload });
-      this.lent = this.memory ?? this.lent;
-      this.memory = undefined;
+      if (payload.length > SLAB_BYTES / 4) this.lent = appended(this.lent, payload);
       this.header = undefined;
       this.payload = undefined;
       this.used = 0;
@@ -108,10 +101,20 @@ export class FrameReader {
 
   /** Declares that the payloads of the frames from the last piece are no longer referenced. */
   reuse(): void {
-    this.spare = this.lent ?? this.spare;
-    this.lent = undefined;
+    if (this.lent.length > 0) for (const payload of this.lent) this.buffers.release(payload);
+    this.lent = NO_ITEMS;
     // The next frame may begin after them.
     if (this.partialSlabBytes === 0) this.slabUsed = this.slabKept;
+  }
+
+  /**
+   * Exempts a payload of the last piece from `reuse`, so that the caller may release it to the pool. Returns false if it
+   * shares its memory with others.
+   */
+  tryTakeOver(payload: Uint8Array): boolean {
+    if (!this.lent.includes(payload)) return false;
+    this.lent = this.lent.filter((other) => other !== payload);
+    return true;
   }
 
   /** The number of bytes at the end of the slab's used part that the incomplete frame occupies. */
@@ -122,13 +125,7 @@ export class FrameReader {
   /** @returns a buffer of exactly that size, aligned to 8 bytes. The receiver owns it until it is given back. */
   private memoryFor(bytes: number): Uint8Array {
     if (bytes <= SLAB_BYTES / 4) return this.partOfSlab(bytes);
-    if (bytes > MAX_REUSED_BYTES) return Buffer.allocUnsafeSlow(bytes);
-    const { spare } = this;
-    const fits = spare !== undefined && spare.length >= bytes && spare.length * (1 - MAX_WASTE) <= bytes;
-    const memory = fits ? spare : Buffer.allocUnsafeSlow(Math.ceil(bytes / REUSED_UNIT_BYTES) * REUSED_UNIT_BYTES);
-    if (fits) this.spare = undefined;
-    this.memory = memory;
-    return memory.subarray(0, bytes);
+    return this.buffers.recycles(bytes) ? this.buffers.take(bytes) : Buffer.allocUnsafeSlow(bytes);
   }
 
   private partOfSlab(bytes: number): Uint8Array {

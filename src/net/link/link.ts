@@ -14,6 +14,7 @@ import { tryWrite } from './socket-writes.js';
 import type { OnReadOpts, Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { parseAddress } from '../../base/address.js';
+import { type BufferPool, DEFAULT_BUFFER_LIMITS } from '../../base/buffer-pool.js';
 import { flushPolicy } from '../../base/scheduling/flush-policy.js';
 import { type Scheduler, untilNext } from '../../base/scheduling/scheduler.js';
 import type { Dialer } from '../security/dialer.js';
@@ -59,6 +60,8 @@ export interface LinkLimits {
 /** One end of one kind of link. */
 export interface LinkProtocol {
   readonly limits: LinkLimits;
+  /** Lends the memory of large incoming payloads. */
+  readonly buffers?: BufferPool | undefined;
   /** Called at the dialing end with the peer's accepted handshake. */
   onEstablished?(response: Uint8Array): void;
   /**
@@ -231,7 +234,23 @@ export class Link {
 
   /** Sends the contents of a batch as one frame, unless it is empty. */
   sendBatch(batch: FrameCollector, onSent?: () => void): void {
-    if (batch.bytes > 0) this.send(batch.take(), onSent);
+    if (batch.bytes === 0) return;
+    const frame = batch.take();
+    if (frame.length >= DEFAULT_BUFFER_LIMITS.minBytes) this.sendPooled(frame, batch.buffers, onSent);
+    else this.send(frame, onSent);
+  }
+
+  /** Works like `send`, and then returns the frame to its pool. */
+  sendPooled(frame: Uint8Array, buffers: BufferPool, onSent?: () => void): void {
+    this.send(frame, () => {
+      buffers.release(frame);
+      onSent?.();
+    });
+  }
+
+  /** See `FrameReader`. Call it within `onFrames`. */
+  tryTakeOver(payload: Uint8Array): boolean {
+    return this.reader.tryTakeOver(payload);
   }
 
   /**
@@ -292,6 +311,7 @@ export class Link {
     const { maxPayloadBytes, batchBytes, maxBacklogBytes, awaitsIteration = false } = protocol.limits;
     this.protocol = protocol;
     this.reader.maxPayloadBytes = maxPayloadBytes;
+    if (protocol.buffers !== undefined) this.reader.buffers = protocol.buffers;
     this.batchBytes = batchBytes;
     this.maxBacklogBytes = maxBacklogBytes;
     this.flushLater = deferredFlush(

@@ -3,7 +3,7 @@
  * native request object and several others around it. With TLS, on Windows, or if a later Node hides the descriptor,
  * everything goes through the stream.
  */
-import { writeSync } from 'node:fs';
+import { writeSync, writevSync } from 'node:fs';
 import type { Socket } from 'node:net';
 
 interface SocketInternals extends Socket {
@@ -14,13 +14,19 @@ interface SocketInternals extends Socket {
 /**
  * Returns how much of `bytes[from..to)` the kernel has taken, which `socket.bytesWritten` does not count. The caller passes
  * the rest to `socket.write`.
+ * @param bytes A list is written as a whole, with one vectored write.
  */
-export function tryWrite(socket: SocketInternals, bytes: Uint8Array, from: number, to: number): number {
+export function tryWrite(
+  socket: SocketInternals,
+  bytes: Uint8Array | readonly Uint8Array[],
+  from = 0,
+  to = bytes.length,
+): number {
   if (socket.encrypted === true || socket.connecting || !socket.writable || socket.writableLength > 0) return 0;
   const fd = socket._handle?.fd ?? -1;
   if (fd < 0) return 0;
   try {
-    return writeSync(fd, bytes, from, to - from);
+    return ArrayBuffer.isView(bytes) ? writeSync(fd, bytes, from, to - from) : writevSync(fd, bytes);
   } catch {
     // The stream waits if the kernel's buffer is full, and reports a broken connection.
     return 0;

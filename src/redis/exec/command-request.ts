@@ -3,6 +3,7 @@ import { assert } from '../../base/assert.js';
 import { DcacheError, asDcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { errorFields } from '../../base/log.js';
+import { releaseReply } from '../../core/store/replies.js';
 import type { GetRequest } from '../../core/store/requests.js';
 import { UNCLAIMED_BYTES } from '../client/connection-memory.js';
 import type { RedisClient } from '../client/redis-client.js';
@@ -62,10 +63,18 @@ export abstract class CommandRequest extends OrderedRequest {
       reply = commandFailure(client, command, error);
     }
     if (reply !== undefined) {
+      if (request.type === 'set' && request.value.length > LIMITS.borrowedValueBytes)
+        this.maybeRecycle(request.value, outcome);
       const served = outcome instanceof DcacheError ? undefined : client.untilServed(outcome);
       return served === undefined ? this.finish(reply) : void served.then(this.finish.bind(this, reply));
     }
     this.escalate(command, args ?? [], outcome);
+  }
+
+  /** I120 b. If the value is in a pooled buffer, the parser has put nothing else there. */
+  private maybeRecycle(value: Uint8Array, outcome: Outcome): void {
+    if (!(outcome instanceof DcacheError) && this.wasSoleAttempt)
+      this.client.node.service.memory.buffers.release(value);
   }
 
   /** The command keeps its position in the ordering. The store may be in the middle of an operation. */
@@ -108,8 +117,10 @@ export abstract class CommandRequest extends OrderedRequest {
     if (outcome instanceof DcacheError) return false;
     const { client } = this;
     let bytes = outcome.type === 'get' ? (outcome.value?.length ?? 0) : 0;
+    if (outcome.type === 'pinned' && outcome.value.bytes <= LIMITS.largeValueBytes) bytes = outcome.value.bytes;
     if (outcome.type === 'inspect') bytes = outcome.valueBytes;
     else if (bytes <= UNCLAIMED_BYTES || client.connection.buffered()[1] < LIMITS.maxRedisBacklogBytes) return false;
+    releaseReply(outcome);
     this.retryRead(request, bytes);
     return true;
   }

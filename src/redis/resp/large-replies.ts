@@ -2,9 +2,12 @@
  * Encodes lists of very many strings directly in wire format, one piece per event-loop iteration. A small object for
  * each of a million strings would take ten times as long and block other clients.
  */
+import type { BufferPool } from '../../base/buffer-pool.js';
+import { copyInto } from '../../base/bytes.js';
 import { finished, forEachPaced, ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import type { StringSink } from '../../base/packed-strings.js';
 import { FieldCursor } from '../../core/store/collections/fields.js';
+import { pooledValue } from '../../core/store/pinned-values.js';
 import type { PinnedValue } from '../../core/store/replies.js';
 import { MAX_FRAMING_BYTES, writeBulkAt, writeReply } from './encode-reply.js';
 import { isList, type Pieces, type Protocol, type Reply } from './replies.js';
@@ -91,9 +94,13 @@ export function stringReply(value: PinnedValue): Reply {
   return {
     type: 'large',
     whole: () => finished(joined(value)),
-    inPieces: () => joined(value),
+    inPieces: (buffers) => (buffers === undefined ? joined(value) : joinedInPool(value, buffers)),
     release: () => value.release(),
   };
+}
+
+function* joinedInPool(value: PinnedValue, buffers: BufferPool): Pieces {
+  return { type: 'pinned', value: pooledValue(buffers, yield* joined(value, buffers)) };
 }
 
 export function isCompressed({ parts }: PinnedValue): boolean {
@@ -101,8 +108,8 @@ export function isCompressed({ parts }: PinnedValue): boolean {
 }
 
 /** Copies a pinned value into its own memory a piece at a time, and releases the original. */
-export function* joined(value: PinnedValue): Paced<Uint8Array> {
-  const whole = new Uint8Array(value.bytes);
+export function* joined(value: PinnedValue, buffers?: BufferPool): Paced<Uint8Array> {
+  const whole = buffers?.take(value.bytes) ?? new Uint8Array(value.bytes);
   let at = 0;
   let copiedBytes = 0;
   try {
@@ -110,7 +117,7 @@ export function* joined(value: PinnedValue): Paced<Uint8Array> {
       for (let from = 0; from < part.length; from += COPIED_BYTES_PER_PIECE) {
         const length = Math.min(part.length - from, COPIED_BYTES_PER_PIECE);
         if (part instanceof Uint8Array) {
-          whole.set(length < part.length ? part.subarray(from, from + length) : part, at);
+          copyInto(whole, at, part, from, length);
           copiedBytes += length;
         } else {
           // A compressed part is far smaller than a piece.

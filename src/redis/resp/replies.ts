@@ -1,4 +1,5 @@
 /** Defines command replies, and what each of them holds until it is sent. */
+import type { BufferPool } from '../../base/buffer-pool.js';
 import { copyText } from '../../base/bytes.js';
 import type { Paced } from '../../base/paced.js';
 import type { StoredStrings } from '../../base/packed-strings.js';
@@ -57,7 +58,8 @@ export type Reply =
   | {
       readonly type: 'large';
       readonly whole: () => Reply;
-      readonly inPieces: () => Pieces;
+      /** With `buffers`, the result may be pooled, and must be written or released. */
+      readonly inPieces: (buffers?: BufferPool) => Pieces;
       /** Releases what the reply holds, if it is never built. */
       readonly release?: () => void;
       /** Set for an aggregate of strings, which `strings` decodes on demand. */

@@ -1,6 +1,9 @@
 /** Writes replies to sockets, without copying large values. */
 import { tryWrite } from '../../net/link/socket-writes.js';
 import type { Socket } from 'node:net';
+import { type BufferPool, withoutRecycling } from '../../base/buffer-pool.js';
+import { LIMITS } from '../../base/limits.js';
+import { copyParts } from '../../core/store/pinned-values.js';
 import { bytesOf, type PinnedValue } from '../../core/store/replies.js';
 import { type ReplySink, MAX_FRAMING_BYTES, writeBulkAt, writeLine } from './encode-reply.js';
 import type { Part } from './replies.js';
@@ -17,10 +20,17 @@ export class ReplyBuffer implements ReplySink {
   private block = Buffer.allocUnsafeSlow(BLOCK_BYTES);
   private from = 0;
   private at = 0;
+  /** The block up to here belongs to writes that may still send from it. */
+  private keptBytes = 0;
+  private readonly buffers: BufferPool;
   private parts: Part[] = [];
   private totalBytes = 0;
   /** How much of the last flush `tryWrite` has sent. Callers only read it. */
   directBytes = 0;
+
+  constructor(buffers = withoutRecycling()) {
+    this.buffers = buffers;
+  }
 
   text(text: string): void {
     const { length } = text;
@@ -70,17 +80,38 @@ export class ReplyBuffer implements ReplySink {
     } else {
       const parts = [...this.parts, this.cut()];
       this.parts = [];
-      socket.cork();
-      for (const part of parts) {
-        if (part instanceof Uint8Array) {
-          if (part.length > 0) socket.write(part);
-        } else writePinned(socket, part);
-      }
-      socket.uncork();
+      // A direct write goes on for as long as the client keeps up, so its size is bounded.
+      if (totalBytes <= LIMITS.largeValueBytes) this.directBytes = tryWrite(socket, viewsOf(parts));
+      this.queue(socket, parts, this.directBytes);
     }
-    if (socket.writableLength === 0) this.from = this.at = 0;
-    else this.renew();
+    if (socket.writableLength > 0) this.keptBytes = this.at;
+    this.from = this.at = this.keptBytes;
     return totalBytes;
+  }
+
+  /** Passes all but the first `sentBytes` to the stream. Each pinned value is released once it is no longer read. */
+  private queue(socket: Socket, parts: readonly Part[], sentBytes: number): void {
+    let skipped = sentBytes;
+    socket.cork();
+    for (const part of parts) {
+      const bytes = part instanceof Uint8Array ? part.length : part.bytes;
+      if (part instanceof Uint8Array) {
+        if (skipped < bytes) socket.write(part.subarray(skipped));
+      } else if (bytes > LIMITS.largeValueBytes) writePinned(socket, part);
+      else {
+        if (skipped < bytes) this.queueCopy(socket, part, skipped);
+        part.release();
+      }
+      skipped = Math.max(0, skipped - bytes);
+    }
+    socket.uncork();
+  }
+
+  /** A slow client must not pin segments that are many times as large as its replies (I120 d). */
+  private queueCopy(socket: Socket, { parts, bytes }: PinnedValue, from: number): void {
+    const copy = this.buffers.take(bytes);
+    copyParts(copy, 0, parts);
+    socket.write(copy.subarray(from), () => this.buffers.release(copy));
   }
 
   /** Returns the bytes written since the last cut. */
@@ -99,12 +130,20 @@ export class ReplyBuffer implements ReplySink {
   /** Starts a new block. The old one belongs to the writes that still send from it. */
   private renew(): void {
     this.block = Buffer.allocUnsafeSlow(BLOCK_BYTES);
-    this.from = this.at = 0;
+    this.from = this.at = this.keptBytes = 0;
   }
+}
+
+function viewsOf(parts: readonly Part[]): Uint8Array[] {
+  const views: Uint8Array[] = [];
+  for (const part of parts) {
+    if (!(part instanceof Uint8Array)) for (const each of part.parts) views.push(bytesOf(each));
+    else if (part.length > 0) views.push(part);
+  }
+  return views;
 }
 
 function writePinned(socket: Socket, value: PinnedValue): void {
   const { parts } = value;
   parts.forEach((part, i) => socket.write(bytesOf(part), i === parts.length - 1 ? () => value.release() : undefined));
-  if (parts.length === 0) value.release();
 }

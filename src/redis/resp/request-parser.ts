@@ -2,10 +2,12 @@
  * Parses Redis protocol requests (RESP, "Sending commands to a Redis server") from an arbitrarily split stream: arrays
  * of bulk strings, and inline commands as typed into telnet.
  *
- * Arguments that arrived in one piece are borrowed from the socket's read buffer. An incomplete request takes no more
- * memory than has arrived, whatever length was announced. A request too large for any command is read to its end and
- * discarded, so that its sender gets an error reply instead of a broken connection.
+ * Arguments that arrived in one piece are views of the input, unless that is borrowed. The value of a SET that has to be
+ * copied gets a pooled buffer of its own. An incomplete request takes memory in proportion to what has arrived, whatever
+ * length was announced. A request too large for any command is read to its end and discarded, so that its sender gets an
+ * error reply instead of a broken connection.
  */
+import { type BufferPool, withoutRecycling } from '../../base/buffer-pool.js';
 import { copyBuffer } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 
@@ -43,6 +45,8 @@ const NAME_BYTES = 128;
 const HTTP_WORDS = new Set(['post', 'host:']);
 /** Space for this many arguments is reserved as soon as they are announced. */
 const RESERVED_ARGS = 16;
+/** The position of the value in the commands that return it to the pool (exec/command-request.ts). */
+const VALUE_POSITIONS = new Map(Object.entries({ set: 2, setnx: 2, getset: 2, setex: 3, psetex: 3 }));
 const PEEK_BYTES = 40;
 const NO_ARGS: Buffer[] = [];
 const NO_BYTES: Buffer = Buffer.alloc(0);
@@ -70,14 +74,22 @@ export class RequestParser {
    * slow.
    */
   private assembled: Buffer | undefined;
+  /** Who reuses the memory of `chunk`, in which case no argument may be a view of it. */
+  private lender: 'caller' | 'pool' | undefined;
+  /** Whether the argument being parsed is a value for a pooled buffer. */
+  private isValue = false;
+  /** Whether the last long input held such a value, so that the next one is best pushed borrowed. Callers only read it. */
+  expectsValues = false;
 
   private readonly isLog: boolean;
+  private readonly buffers: BufferPool;
 
   /**
    * @param source A log is an AOF or a replication stream. It has annotations instead of inline commands, and its
    *   requests are never discarded for their size.
    */
-  constructor(source: 'client' | 'log' = 'client') {
+  constructor(source: 'client' | 'log' = 'client', buffers = withoutRecycling()) {
+    this.buffers = buffers;
     this.isLog = source === 'log';
   }
 
@@ -96,10 +108,22 @@ export class RequestParser {
     return /[a-z_]+/i.exec(this.chunk.toString('latin1', this.at, this.at + PEEK_BYTES))?.[0].toLowerCase() ?? '';
   }
 
-  /** Takes ownership of more input. Call it when `next` has returned undefined. */
-  push(bytes: Buffer): void {
-    this.chunk = this.at === this.chunk.length ? bytes : Buffer.concat([this.chunk.subarray(this.at), bytes]);
+  /** Takes ownership of more input, or borrows it until `endBorrowing`. Call it when `next` has returned undefined. */
+  push(bytes: Buffer, isBorrowed = false): void {
+    const { chunk, at } = this;
+    this.chunk = at === chunk.length ? bytes : Buffer.concat([chunk.subarray(at), bytes]);
     this.at = 0;
+    if (this.lender === 'pool') this.buffers.release(chunk);
+    this.lender = isBorrowed && this.chunk === bytes ? 'caller' : undefined;
+    if (isBorrowed) this.expectsValues = this.isValue;
+  }
+
+  /** Copies what has not been parsed of borrowed input. */
+  endBorrowing(): void {
+    if (this.lender !== 'caller') return;
+    this.chunk = this.unreadBytes === 0 ? NO_BYTES : this.pooledCopy(this.chunk.subarray(this.at));
+    this.at = 0;
+    this.lender = 'pool';
   }
 
   /** The bytes held for an incomplete request. */
@@ -162,6 +186,8 @@ export class RequestParser {
       if (length === undefined) return false;
       if (length < 0) throw new ProtocolError('invalid bulk length');
       this.length = length;
+      this.isValue = length > LIMITS.borrowedValueBytes && VALUE_POSITIONS.get(this.name) === this.bufferedArgs;
+      this.expectsValues ||= this.isValue;
       this.isOversized = this.bytes + length > LIMITS.maxRedisRequestBytes && !this.isLog;
       if (this.isOversized) {
         this.bufferedArgs = Math.min(1, this.bufferedArgs);
@@ -178,6 +204,7 @@ export class RequestParser {
     }
     this.bytes += length;
     this.length = -1;
+    this.isValue = false;
     if (this.pieceBytes > 0) {
       this.pieces = [];
       this.pieceBytes = 0;
@@ -188,9 +215,9 @@ export class RequestParser {
   }
 
   private readName(from: number, end: number): Buffer {
-    const { chunk, pieces } = this;
-    const { bytes, text } =
-      pieces.length === 0 ? this.names.read(chunk, from, end) : nameOf(this.join(chunk.subarray(from, end)));
+    const { chunk } = this;
+    const isCached = this.pieceBytes === 0 && end - from <= MAX_NAME_BYTES;
+    const { bytes, text } = isCached ? this.names.read(chunk, from, end) : nameOf(this.join(chunk.subarray(from, end)));
     this.name = text;
     return bytes;
   }
@@ -210,23 +237,39 @@ export class RequestParser {
   }
 
   private keep(piece: Buffer): void {
-    if (this.assembled !== undefined) {
-      piece.copy(this.assembled, this.pieceBytes);
-      return;
-    }
-    this.pieces.push(piece);
-    if (this.pieceBytes < PREALLOCATION_BYTES) return;
-    this.assembled = Buffer.alloc(this.length);
-    let at = 0;
-    for (const kept of this.pieces.splice(0)) at += kept.copy(this.assembled, at);
+    const { pieceBytes, isValue } = this;
+    const isDue = pieceBytes >= PREALLOCATION_BYTES || (isValue && 2 * (pieceBytes + piece.length) >= this.length);
+    if (isDue) piece.copy((this.assembled ??= this.assemble()), pieceBytes);
+    else this.pieces.push(this.lender === undefined ? piece : this.pooledCopy(piece));
   }
 
   private join(last: Buffer): Buffer {
-    if (this.assembled !== undefined) {
-      last.copy(this.assembled, this.pieceBytes);
-      return this.assembled;
+    if (this.pieceBytes === 0 && this.lender === undefined) return last;
+    const whole = this.assembled ?? this.assemble();
+    whole.set(last, this.pieceBytes);
+    return whole;
+  }
+
+  /** Moves the pieces to the start of the argument's buffer, whose rest is uninitialized. */
+  private assemble(): Buffer {
+    const whole = this.isValue ? this.pooled(this.length) : Buffer.allocUnsafe(this.length);
+    let at = 0;
+    for (const piece of this.pieces.splice(0)) {
+      at += piece.copy(whole, at);
+      this.buffers.release(piece);
     }
-    return this.pieces.length === 0 ? last : Buffer.concat([...this.pieces, last], this.length);
+    return whole;
+  }
+
+  private pooled(length: number): Buffer {
+    if (!this.buffers.recycles(length)) return Buffer.allocUnsafe(length);
+    return Buffer.from(this.buffers.take(length).buffer, 0, length);
+  }
+
+  private pooledCopy(bytes: Buffer): Buffer {
+    const copy = this.pooled(bytes.length);
+    copy.set(bytes);
+    return copy;
   }
 
   /** Parses the number in a line such as `*3` or `$100`. Returns undefined if the line is incomplete. */
@@ -293,9 +336,7 @@ class RecentNames {
   /** Returns the name in `chunk[from..end)`. */
   read(chunk: Buffer, from: number, end: number): CommandName {
     for (const name of this.names) if (isAt(chunk, from, end, name.bytes)) return name;
-    const sent = chunk.subarray(from, end);
-    if (sent.length > MAX_NAME_BYTES) return nameOf(sent);
-    const name = nameOf(copyBuffer(sent));
+    const name = nameOf(copyBuffer(chunk.subarray(from, end)));
     this.names[this.oldest] = name;
     this.oldest = (this.oldest + 1) % MAX_NAMES;
     return name;

@@ -68,7 +68,7 @@ export class RedisConnection implements SocketReader, ClientConnection {
   private readonly socket: Socket;
   private readonly shared: SharedConnectionState;
   private readonly input: ReadAhead;
-  private readonly parser = new RequestParser();
+  private readonly parser: RequestParser;
   /** The reply slots in request order. */
   private slots: readonly ReplySlot[] = NO_ITEMS;
   private inFlight = 0;
@@ -105,6 +105,7 @@ export class RedisConnection implements SocketReader, ClientConnection {
     this.address = parts.address;
     this.socket = socket;
     this.shared = shared;
+    this.parser = new RequestParser('client', client.node.service.memory.buffers);
     this.input = new ReadAhead({
       source: socket,
       isByteStream: true,
@@ -345,17 +346,22 @@ export class RedisConnection implements SocketReader, ClientConnection {
 
   /** Copies the bytes out of the inbox, because arguments are views of them for as long as their requests run. */
   onInbox(inbox: Buffer, count: number): void {
+    if (count > LIMITS.borrowedValueBytes && !this.input.isPaused && this.parser.expectsValues) {
+      // The parser copies each argument instead.
+      this.onBytes(inbox.subarray(0, count), true);
+      return this.parser.endBorrowing();
+    }
     const bytes = Buffer.allocUnsafe(count);
     copyInto(bytes, 0, inbox, 0, count);
     this.onBytes(bytes);
   }
 
-  onBytes(bytes: Buffer): void {
+  onBytes(bytes: Buffer, isBorrowed = false): void {
     if (this.isClosing) return;
     this.client.stats.inputBytes += bytes.length;
     if (this.slots.length === 0 && !this.hasInput && this.client.transaction === undefined) this.pipelineLength = 0;
     if (this.input.isPaused) return this.input.add(bytes);
-    this.parse(bytes);
+    this.parse(bytes, isBorrowed);
     this.advance();
   }
 
@@ -363,8 +369,8 @@ export class RedisConnection implements SocketReader, ClientConnection {
     return this.parser.heldBytes + this.input.bytes > 0;
   }
 
-  private parse(bytes: Buffer): void {
-    this.parser.push(bytes);
+  private parse(bytes: Buffer, isBorrowed = false): void {
+    this.parser.push(bytes, isBorrowed);
     if (this.batch.pendingCount > 0) this.batch = { pendingCount: 0 };
   }
 
@@ -437,7 +443,7 @@ export class RedisConnection implements SocketReader, ClientConnection {
    * Records the reply for a slot. It may be called synchronously, or by a store that is in the middle of an operation.
    */
   onReply(slot: ReplySlot, reply: Reply): void {
-    if (isLarge(reply)) return this.assemble(slot, reply.inPieces());
+    if (isLarge(reply)) return this.assemble(slot, reply.inPieces(this.client.node.service.memory.buffers));
     if (Array.isArray(reply) && isLongList(reply)) {
       return this.assemble(slot, encodeReplyPaced(reply, slot.isBarrier ? this.client.protocol : slot.protocol));
     }

@@ -57,7 +57,7 @@ export class RedisServer {
     this.logger = logger;
     this.shared = {
       commands: options.commands ?? COMMANDS,
-      output: new ReplyBuffer(),
+      output: new ReplyBuffer(node.service.memory.buffers),
       inProgress: 0,
       flushLater: (connection) => this.flushLater(connection),
       scheduleFlush: (connection) => this.scheduleFlush(connection),

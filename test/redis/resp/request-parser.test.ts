@@ -2,6 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { ProtocolError, RequestParser } from '../../../src/redis/resp/request-parser.js';
 import { LIMITS } from '../../../src/base/limits.js';
+import { POISON, PoisoningBufferPool } from '../../support/poisoning-buffer-pool.js';
 import { request } from '../../support/redis-socket.js';
 
 const KIB = 1024;
@@ -223,4 +224,41 @@ test('the command name of a request is in lower case, whatever its case and the 
     expect(parser.next()).toEqual({ name: name.toLowerCase(), args: [Buffer.from(name)], excessBytes: 0 });
   }
   expect(parser.next()).toMatchObject({ name: 'ping', args: [Buffer.from('Ping'), Buffer.from('now')] });
+});
+
+test('arguments outlive borrowed input and released values, however the input is split and whenever it is parsed', () => {
+  const reads = fc.record({
+    bytes: fc.integer({ min: 1, max: 20_000 }),
+    isBorrowed: fc.boolean(),
+    isLate: fc.boolean(),
+  });
+  fc.assert(
+    fc.property(fc.array(fc.nat(30_000), { maxLength: 6 }), fc.infiniteStream(reads), (sizes, steps) => {
+      const sent = sizes.map((size, i) => [i % 3 === 2 ? 'APPEND' : 'SET', `key${i}`, String(i).repeat(size)]);
+      const input = sent
+        .map((words) => `*3\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`)
+        .join('');
+      const buffers = new PoisoningBufferPool();
+      const parser = new RequestParser('client', buffers);
+      const parsed: Buffer[][] = [];
+      const drain = (): void => {
+        for (let next = parser.next(); next !== undefined; next = parser.next()) {
+          const value = next.args[2]!;
+          parsed.push(next.args.with(2, next.name === 'set' ? Buffer.from(value) : value));
+          if (next.name === 'set') buffers.release(value);
+        }
+      };
+      let at = 0;
+      for (const { bytes, isBorrowed, isLate } of steps) {
+        if (at >= input.length) break;
+        const chunk = Buffer.from(input.slice(at, (at += bytes)));
+        parser.push(chunk, isBorrowed);
+        if (!isLate) drain();
+        parser.endBorrowing();
+        if (isBorrowed) chunk.fill(POISON);
+        drain();
+      }
+      expect(parsed.map((args) => args.map(String))).toEqual(sent);
+    }),
+  );
 });

@@ -4,6 +4,7 @@
  * as a degraded read, an expired key, a reserved element or lack of memory.
  */
 import type { ByteSlab } from '../../../base/bytes.js';
+import { LIMITS } from '../../../base/limits.js';
 import { unlessUndecodable } from '../../../core/compression/undecodable-value.js';
 import type { PrimaryPartition } from '../../../core/replication/replica.js';
 import { NO_COST } from '../../../core/store/collections/collection-store.js';
@@ -12,8 +13,8 @@ import { StoredCollection } from '../../../core/store/collections/stored-collect
 import { prepareChange } from '../../../core/store/operations/change-hash.js';
 import { storedExpiry } from '../../../core/store/operations/write-options.js';
 import type { ReadKey } from '../../../core/store/overlay/overlay-key.js';
-import type { GetReply, KvReply, WriteReply, KeyReply, ReadReply } from '../../../core/store/replies.js';
-import type { GetRequest, KeyWrite } from '../../../core/store/requests.js';
+import type { KvReply, WriteReply, KeyReply, ReadReply } from '../../../core/store/replies.js';
+import { borrowsValue, type GetRequest, type KeyWrite } from '../../../core/store/requests.js';
 import {
   type FastRequest,
   isScripted,
@@ -131,7 +132,8 @@ export class FastPath implements StampedReader {
     return unlessUndecodable(() => this.isAvailable({ type: 'inspect', key })) !== true;
   }
 
-  private tryGet({ key, range, notesMiss, as }: GetRequest, slab: ByteSlab): GetReply | undefined {
+  private tryGet(request: GetRequest, slab: ByteSlab): ReadReply | undefined {
+    const { key, range, notesMiss, as } = request;
     if ((range ?? notesMiss) !== undefined) return undefined;
     const { store } = this.primary;
     const found = store.peek(key);
@@ -142,6 +144,9 @@ export class FastPath implements StampedReader {
     const { expiresAtMs } = entry;
     if (expiresAtMs > 0 && expiresAtMs <= store.clockAt(this.deps.clock.timeMs())) return undefined;
     store.touchTag(entry.tag);
+    const { isCompressed, keyEnd, valueEnd } = store.partition.found;
+    if ((isCompressed ? entry.valueBytes : valueEnd - keyEnd) > LIMITS.borrowedValueBytes && borrowsValue(request))
+      return { type: 'pinned', value: entry.pin(), version: entry.version };
     return { type: 'get', value: entry.copyOfValue(slab), version: entry.version };
   }
 

@@ -12,7 +12,15 @@ import { DcacheError, isErrorCode } from '../../../base/errors.js';
 import { type Collection, collectionNumber, tryCollectionOf } from '../collection.js';
 import { documentNumber, documentOf } from '../data-types.js';
 import { DATABASES } from '../databases.js';
-import { collectionEntry, asRejection, type KeyReply, type ScanEntry, type KvReply } from '../replies.js';
+import { copyParts } from '../pinned-values.js';
+import {
+  collectionEntry,
+  asRejection,
+  type KeyReply,
+  type ScanEntry,
+  type KvReply,
+  type PinnedValue,
+} from '../replies.js';
 import { flags, readTime, REQUEST, SCRIPTED, writeTime } from './request-codec.js';
 
 /**
@@ -53,6 +61,15 @@ function readCollection(number: number): Collection {
   const of = tryCollectionOf(number);
   if (of === undefined) throw new MalformedBytes(`a collection of unknown kind ${number}`);
   return of;
+}
+
+/**
+ * Encodes the reply to a get from a borrowed value.
+ * @throws UndecodableValue
+ */
+export function writePinnedAnswer(writer: ByteWriter, { parts, bytes }: PinnedValue, version: number): void {
+  const { length } = writer.uint8(ANSWER.get).varint(version).varint(bytes);
+  copyParts(writer.skip(bytes).written(), length, parts);
 }
 
 /** Encodes a reply, copying keys and values. */

@@ -12,7 +12,7 @@ import type { StoredCollection } from '../collections/stored-collection.js';
 import { documentNumber, documentOf } from '../data-types.js';
 import { type ReadReply, rejected, wrongType } from '../replies.js';
 import { checkKey, checkInteger, tooLongToRead } from '../request-checks.js';
-import type { ByteRange, FieldQuery } from '../requests.js';
+import { borrowsValue, type ByteRange, type FieldQuery } from '../requests.js';
 import type { KeyReadCommand } from './command.js';
 import { timeLeftMs, wallExpiry } from './write-options.js';
 
@@ -55,7 +55,8 @@ export const get = {
     const [from, end] = partOf(before, range);
     return end - from;
   },
-  decide(keys, { key, range, pin, hash, isNoTouch, ifLarge, as }, nowMs) {
+  decide(keys, request, nowMs) {
+    const { key, range, pin, hash, isNoTouch, ifLarge, as } = request;
     const present = keys.find(key);
     if (present === undefined) return { type: 'get', value: null, version: 0 };
     if (isNoTouch !== true) keys.onHit();
@@ -85,7 +86,10 @@ export const get = {
       const [from, end] = partOf(entry.valueBytes, range);
       return { type: 'get', value: entry.part(from, end), version };
     }
-    if (pin === true && entry.valueBytes > LIMITS.largeValueBytes) {
+    if (
+      pin === true &&
+      entry.valueBytes > (borrowsValue(request) ? LIMITS.borrowedValueBytes : LIMITS.largeValueBytes)
+    ) {
       return { type: 'pinned', value: entry.pin(), version };
     }
     return { type: 'get', value: entry.copyOfValue(), version };

@@ -2,7 +2,7 @@
  * The value that a lookup found, read in place. Each store has one instance, which every lookup reuses, so a hit
  * allocates nothing until the caller asks for bytes.
  */
-import type { ByteSlab } from '../../../base/bytes.js';
+import { type ByteSlab, setBytes } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
 import { type Collection, collectionOf } from '../collection.js';
 import { type DocumentKind, documentOf } from '../data-types.js';
@@ -123,7 +123,7 @@ export class StoredEntry {
     let at = isPatched ? from : 0;
     const take = (part: ValuePart): void => {
       if (at < end && at + part.length > from)
-        target.set(bytesOf(part).subarray(Math.max(0, from - at), end - at), Math.max(0, at - from));
+        setBytes(target, bytesOf(part).subarray(Math.max(0, from - at), end - at), Math.max(0, at - from));
       at += part.length;
     };
     if (isPatched) visitRange(this.store, this.record, from, end, take);
@@ -137,7 +137,7 @@ export class StoredEntry {
   copyValue(target: Uint8Array, at: number): void {
     const { record } = this;
     if (isHead(record.kind)) this.values.copyFragments(record, target, at);
-    else target.set(this.value(), at);
+    else setBytes(target, this.value(), at);
     this.reread();
   }
 

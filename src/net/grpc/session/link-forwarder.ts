@@ -53,6 +53,7 @@ export class LinkForwarder implements Forwarder {
   private readonly scheduler: Scheduler;
   private readonly timings: LinkTimings;
   private readonly dialer: Dialer;
+  private readonly memory: WorkingMemory | undefined;
   private readonly sessions: SessionForwarder;
   /** The links by client address. */
   private readonly links: LinkPool<RpcClient>;
@@ -75,6 +76,7 @@ export class LinkForwarder implements Forwarder {
     this.scheduler = scheduler;
     this.timings = timings;
     this.dialer = dialer;
+    this.memory = memory;
     this.links = new LinkPool(
       () => scheduler.nowMs(),
       (address) => this.dial(address),
@@ -133,6 +135,7 @@ export class LinkForwarder implements Forwarder {
     for (const link of this.links.all) if (link.lastUsedMs < this.scheduler.nowMs() - IDLE_TIMEOUT_MS) link.close();
     return new RpcClient({
       introduction,
+      memory: this.memory,
       scheduler: this.scheduler,
       timings: this.timings,
       dialer: this.dialer,

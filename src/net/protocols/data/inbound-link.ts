@@ -69,6 +69,10 @@ export class InboundLink implements LinkProtocol {
     else deps.record.warn(nodeId, { peer: nodeId, address }, 'a data address is not host:port');
   }
 
+  get buffers(): BufferPool {
+    return this.deps.buffers;
+  }
+
   get isResponsive(): boolean {
     return this.link?.isResponsive === true;
   }

@@ -94,7 +94,7 @@ export class OutboundLink implements LinkProtocol {
     }
     for (const frame of framesOf(messages, framing)) {
       record.sent.bytes.add(frame.length);
-      this.link.send(frame, buffers.release.bind(buffers, frame));
+      this.link.sendPooled(frame, buffers);
     }
   }
 }

@@ -4,20 +4,23 @@
  */
 import { PendingRequest } from '../../../actors/data/pending-request.js';
 import { type RpcServer, requestTimeout } from '../../../actors/rpc-server.js';
+import type { BufferPool } from '../../../base/buffer-pool.js';
+import { copyBytes } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { errorFields, type Logger } from '../../../base/log.js';
 import { eventLoopScheduler, type Scheduler } from '../../../base/scheduling/scheduler.js';
+import { UndecodableValue } from '../../../core/compression/undecodable-value.js';
 import type { Answer } from '../../../core/store/codecs/answer-codec.js';
-import { releaseReply } from '../../../core/store/replies.js';
+import type { PinnedValue } from '../../../core/store/replies.js';
 import { requestBytes } from '../../../core/store/request-sizes.js';
-import { withDescribe, withPin } from '../../../core/store/requests.js';
+import { type KvRequest, withDescribe, withPin } from '../../../core/store/requests.js';
 import type { AuthContext } from '../../../service/access.js';
 import type { KvAnswer } from '../../../service/ask.js';
 import { emptyFrame, type Frame, unexpectedFrame } from '../../link/frame.js';
 import type { Link, LinkProtocol, LinkEnd } from '../../link/link.js';
 import { expiredError, RequestIntake } from '../../link/request-intake.js';
-import { type FramedRequest, FrameWriter, isSmall, KV_LINK_LIMITS, requestsIn } from './kv-frames.js';
+import { FrameWriter, isSmall, KV_LINK_LIMITS, LONE_VALUE_BYTES, requestsIn } from './kv-frames.js';
 
 /** The requester on a link. */
 export interface Requester {
@@ -85,11 +88,12 @@ const BY_SESSION: Answer = { type: 'by-session' };
  */
 class ResponderLink implements LinkProtocol {
   readonly limits = KV_LINK_LIMITS;
+  readonly buffers: BufferPool;
   readonly onClosed: (end: LinkEnd) => void;
   private readonly link: Link;
   private readonly service: RpcServer;
   private readonly requester: Requester;
-  private readonly answers = new FrameWriter('answers');
+  private readonly answers: FrameWriter;
   /** The number of requests accepted and not yet answered. */
   private open = 0;
   private readonly intake = new RequestIntake({
@@ -108,6 +112,8 @@ class ResponderLink implements LinkProtocol {
     this.link = link;
     this.service = service;
     this.requester = requester;
+    this.buffers = service.memory.buffers;
+    this.answers = new FrameWriter('answers', this.buffers);
     this.onClosed = onClosed;
   }
 
@@ -127,63 +133,93 @@ class ResponderLink implements LinkProtocol {
     // Credentials are sent only in the handshake, so the link is closed when they lapse.
     const { authContext, forwards } = this.requester;
     if (authContext.mustReconnect || (forwards && !authContext.mayForward)) this.shutDown();
+    let isKept = false;
     for (const { type, payload } of frames) {
       if (type !== 'requests') throw unexpectedFrame(type);
       if (this.stopping) continue;
-      for (const framed of requestsIn(payload)) {
+      const requests = requestsIn(payload);
+      for (const framed of requests) {
+        const { id, timeoutMs } = framed;
+        let { request } = framed;
+        let pooled: Uint8Array | undefined;
+        if (request.type === 'set' && request.value.length > LIMITS.borrowedValueBytes && request.as === undefined) {
+          pooled =
+            requests.length === 1 && this.link.tryTakeOver(payload) ? request.value : this.buffers.copy(request.value);
+          // A key may outlive its request, as in the slow log.
+          request = { ...request, key: copyBytes(request.key), value: pooled };
+        } else isKept = true;
         // Another node has many clients, which take their turns at each partition.
-        if (forwards || this.intake.mayStart()) this.serve(framed);
-        else this.serveLater(framed);
+        if (forwards || this.intake.mayStart()) this.serve(id, timeoutMs, request, pooled);
+        else this.serveLater(id, timeoutMs, request, pooled);
       }
     }
-    // Keys and values are views of these buffers.
-    return this.stopping;
+    // The other keys and values are views of these buffers.
+    return !isKept;
   }
 
   flush(): void {
-    if (this.answers.bytes > 0) this.leaving++;
+    if (this.answers.bytes === 0) return;
+    this.leaving++;
     this.link.sendBatch(this.answers, this.onSent);
   }
 
-  private serveLater({ id, timeoutMs, request }: FramedRequest): void {
+  private serveLater(id: number, timeoutMs: number, request: KvRequest, pooled: Uint8Array | undefined): void {
     this.intake.add(requestBytes(request), (waitedMs) => {
       const leftMs = requestTimeout(timeoutMs) - waitedMs;
       if (leftMs < 1) this.add(id, { type: 'failed', error: expiredError(timeoutMs) });
-      else this.serve({ id, timeoutMs: leftMs, request });
+      else this.serve(id, leftMs, request, pooled);
     });
   }
 
-  private serve({ id, timeoutMs, request }: FramedRequest): void {
-    if (!isSmall(request)) return this.add(id, BY_SESSION);
+  /** @param pooled The request's value, if its buffer holds nothing else. */
+  private serve(id: number, timeoutMs: number, request: KvRequest, pooled: Uint8Array | undefined): void {
+    if ((request.type !== 'get' || request.hash !== undefined) && !isSmall(request)) return this.add(id, BY_SESSION);
     const { authContext, forwards } = this.requester;
-    const known = request.type === 'get' ? this.service.tryFastGet(authContext, request, forwards) : undefined;
-    if (known !== undefined) return this.add(id, this.answerOf(known));
-    this.open++;
     // A large value is described instead of copied.
     const framed = request.type === 'get' ? withDescribe(withPin(request)) : request;
-    this.service.ask(authContext, framed, timeoutMs, forwards, new LinkRequest(id, this.onOutcome));
+    const known = framed.type === 'get' ? this.service.tryFastRead(authContext, framed, forwards) : undefined;
+    if (known !== undefined) return this.answer(id, known);
+    this.open++;
+    this.service.ask(authContext, framed, timeoutMs, forwards, new LinkRequest(id, pooled, this.onOutcome));
   }
 
-  private readonly onOutcome = (id: number, outcome: KvAnswer | DcacheError | undefined): void => {
+  private readonly onOutcome = (pending: LinkRequest, outcome: KvAnswer | DcacheError): void => {
+    const { id, pooled, request } = pending;
     this.open--;
-    if (outcome === undefined) return this.add(id, BY_SESSION);
-    this.add(id, outcome instanceof DcacheError ? { type: 'failed', error: outcome } : this.answerOf(outcome));
+    if (outcome instanceof DcacheError) return this.add(id, { type: 'failed', error: outcome });
+    if (outcome.type === 'inspect' && request.type === 'get') return this.add(id, BY_SESSION);
+    this.answer(id, outcome);
+    if (pooled !== undefined && pending.wasSoleAttempt) this.buffers.release(pooled);
   };
 
-  private answerOf(reply: KvAnswer): Answer {
-    if (reply.type === 'pinned') {
-      releaseReply(reply);
-      return BY_SESSION;
-    }
-    if (reply.type !== 'get' || reply.value === null) return reply;
-    const { length } = reply.value;
-    const max = this.requester.forwards ? LIMITS.maxForwardBacklogBytes : LIMITS.maxClientBacklogBytes;
-    const isTooLarge = length > LIMITS.largeValueBytes || this.backlogBytes + length > max;
-    return isTooLarge ? BY_SESSION : reply;
+  private answer(id: number, reply: KvAnswer): void {
+    if (reply.type !== 'pinned')
+      return this.add(
+        id,
+        reply.type !== 'get' || reply.value === null || this.fits(reply.value.length) ? reply : BY_SESSION,
+      );
+    if (this.link.isOpen && this.fits(reply.value.bytes)) return this.addPinned(id, reply.value, reply.version);
+    reply.value.release();
+    this.add(id, BY_SESSION);
   }
 
-  private get backlogBytes(): number {
-    return this.answers.bytes + this.link.backlogBytes;
+  private fits(valueBytes: number): boolean {
+    const max = this.requester.forwards ? LIMITS.maxForwardBacklogBytes : LIMITS.maxClientBacklogBytes;
+    return valueBytes <= LIMITS.largeValueBytes && this.answers.bytes + this.link.backlogBytes + valueBytes <= max;
+  }
+
+  private addPinned(id: number, value: PinnedValue, version: number): void {
+    // A stopping link would close after the first flush.
+    const isLone = value.bytes >= LONE_VALUE_BYTES && !this.stopping;
+    if (isLone) this.flush();
+    try {
+      this.answers.addPinned(id, value, version);
+    } catch (error) {
+      if (!(error instanceof UndecodableValue)) throw error;
+      return this.add(id, { type: 'failed', error });
+    }
+    if (isLone) this.flush();
+    else this.link.onBatched(this.answers.bytes);
   }
 
   private add(id: number, answer: Answer): void {
@@ -200,21 +236,22 @@ class ResponderLink implements LinkProtocol {
 
 /** A request that arrived over a link, where it is identified by its id. */
 class LinkRequest extends PendingRequest {
-  private readonly id: number;
-  /** The outcome is undefined for a value that is too large for the link. */
-  private readonly onOutcome: (id: number, outcome: KvAnswer | DcacheError | undefined) => void;
+  readonly id: number;
+  readonly pooled: Uint8Array | undefined;
+  private readonly onOutcome: (pending: LinkRequest, outcome: KvAnswer | DcacheError) => void;
 
-  constructor(id: number, onOutcome: LinkRequest['onOutcome']) {
+  constructor(id: number, pooled: Uint8Array | undefined, onOutcome: LinkRequest['onOutcome']) {
     super();
     this.id = id;
+    this.pooled = pooled;
     this.onOutcome = onOutcome;
   }
 
   protected answered(answer: KvAnswer): void {
-    this.onOutcome(this.id, answer.type === 'inspect' && this.request.type === 'get' ? undefined : answer);
+    this.onOutcome(this, answer);
   }
 
   protected refused(error: DcacheError): void {
-    this.onOutcome(this.id, error);
+    this.onOutcome(this, error);
   }
 }

@@ -4,8 +4,9 @@
  */
 import type { ByteReader } from '../../../base/byte-reader.js';
 import { LIMITS } from '../../../base/limits.js';
-import { type Answer, readAnswer, writeAnswer } from '../../../core/store/codecs/answer-codec.js';
+import { type Answer, readAnswer, writeAnswer, writePinnedAnswer } from '../../../core/store/codecs/answer-codec.js';
 import { readRequest, writeRequest } from '../../../core/store/codecs/request-codec.js';
+import type { PinnedValue } from '../../../core/store/replies.js';
 import { requestBytes } from '../../../core/store/request-sizes.js';
 import type { KvRequest } from '../../../core/store/requests.js';
 import { isLongScript, isStaged } from '../../../core/store/scripts.js';
@@ -18,6 +19,11 @@ import type { LinkLimits } from '../../link/link.js';
  * client would not understand them. A peer that does not support it uses Sessions.
  */
 export const CLIENT_LINK_VERSION = 1;
+
+/** A value of this size travels in a frame of its own, whose memory the receiver keeps instead of copying the value. */
+export const LONE_VALUE_BYTES = 64 * 1024;
+/** The space for the fields around a key and a value, so that those which follow do not make the frame grow again. */
+const FIELD_BYTES = 128;
 
 export const KV_LINK_LIMITS: LinkLimits = {
   // A frame ends with the request or reply that fills its batch.
@@ -46,11 +52,31 @@ export class FrameWriter extends FrameCollector {
   }
 
   addRequest({ id, timeoutMs, request }: FramedRequest): void {
+    if (request.type === 'set' && request.value.length > LIMITS.borrowedValueBytes)
+      this.writer.reserve(request.key.length + request.value.length + FIELD_BYTES);
     writeRequest(this.writer.varint(id).varint(timeoutMs), request);
   }
 
   addAnswer(id: number, answer: Answer): void {
     writeAnswer(this.writer.varint(id), answer);
+  }
+
+  /**
+   * Adds the reply to a get, and releases its value.
+   * @throws UndecodableValue, in which case nothing is added.
+   */
+  addPinned(id: number, value: PinnedValue, version: number): void {
+    const { writer } = this;
+    const { length } = writer;
+    writer.reserve(value.bytes + FIELD_BYTES);
+    try {
+      writePinnedAnswer(writer.varint(id), value, version);
+    } catch (error) {
+      writer.clear(length);
+      throw error;
+    } finally {
+      value.release();
+    }
   }
 }
 

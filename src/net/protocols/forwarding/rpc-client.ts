@@ -2,18 +2,21 @@
  * This module is the requesting end of a link for small requests. The handshake determines who opened the link and whom
  * the requests are for.
  */
+import type { WorkingMemory } from '../../../actors/data/working-memory.js';
+import type { BufferPool } from '../../../base/buffer-pool.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { appended, NO_ITEMS } from '../../../base/short-lists.js';
 import { type Answer, hasBytes } from '../../../core/store/codecs/answer-codec.js';
+import { pooledValue } from '../../../core/store/pinned-values.js';
 import type { Caller } from '../../../core/store/replies.js';
 import { requestBytes } from '../../../core/store/request-sizes.js';
-import type { KvRequest } from '../../../core/store/requests.js';
+import { borrowsValue, type KvRequest } from '../../../core/store/requests.js';
 import { type Frame, LinkFault, unexpectedFrame } from '../../link/frame.js';
 import { Link, type LinkProtocol, type LinkEnd, type DialOptions, SOCKET_SHARE_BYTES } from '../../link/link.js';
 import { brokenError, timeoutError } from '../../link/request-outcomes.js';
 import { RpcChannel, type RpcCall, GRACE_MS, leftMs } from '../../link/rpc-channel.js';
-import { decodeAnswers, FrameWriter, KV_LINK_LIMITS } from './kv-frames.js';
+import { decodeAnswers, FrameWriter, KV_LINK_LIMITS, LONE_VALUE_BYTES } from './kv-frames.js';
 
 /** The interval at which deadlines are checked while requests are in flight. */
 const SWEEP_MS = 50;
@@ -21,6 +24,8 @@ const SWEEP_MS = 50;
 const REQUEST_OVERHEAD_BYTES = 32;
 
 export interface RpcClientDeps extends DialOptions {
+  /** The memory of a forwarding node. The client library has none, since its caller keeps the values. */
+  readonly memory?: WorkingMemory | undefined;
   /** Sends a request that the other end has redirected to the session. */
   readonly askBySession: (request: KvRequest, timeoutMs: number, caller: Caller) => void;
   /** Called once when the link closes. */
@@ -45,6 +50,7 @@ interface Call extends RpcCall {
  */
 export class RpcClient implements LinkProtocol {
   readonly limits = KV_LINK_LIMITS;
+  readonly buffers: BufferPool | undefined;
   private readonly deps: RpcClientDeps;
   private readonly link: Link;
   private readonly calls: RpcChannel<Call>;
@@ -53,12 +59,14 @@ export class RpcClient implements LinkProtocol {
   private queueBytes = 0;
   /** The number of written requests without a reply, including abandoned ones; at most maxForwardsInFlight. */
   private written = 0;
-  private readonly frames = new FrameWriter('requests');
+  private readonly frames: FrameWriter;
   private usedMs: number;
 
   constructor(deps: RpcClientDeps) {
     const { scheduler } = deps;
     this.deps = deps;
+    this.buffers = deps.memory?.buffers;
+    this.frames = new FrameWriter('requests', this.buffers);
     this.usedMs = scheduler.nowMs();
     this.calls = new RpcChannel({ scheduler, sweepMs: SWEEP_MS, reusesIds: true, onTimeout: this.onTimeout });
     this.link = Link.dial(deps, this);
@@ -118,10 +126,9 @@ export class RpcClient implements LinkProtocol {
     this.calls.onRead();
     for (const { type, payload } of frames) {
       if (type === 'answers') {
-        for (const { id, answer } of decodeAnswers(payload)) {
-          if (this.link.isOpen) this.onAnswer(id, answer);
-          isKept ||= hasBytes(answer);
-        }
+        const answers = decodeAnswers(payload);
+        for (const { id, answer } of answers)
+          if (this.link.isOpen && this.onAnswer(id, answer, answers.length === 1 ? payload : undefined)) isKept = true;
       } else if (type === 'closing') {
         // The node has answered every request that it executed.
         this.failAll(() => new DcacheError('SHUTTING_DOWN', `${this.name} is stopping; try another node`));
@@ -144,9 +151,11 @@ export class RpcClient implements LinkProtocol {
     // A frame that is sent at once must not schedule a flush for its own requests.
     this.queue = NO_ITEMS;
     while (taken < queue.length && this.mayWrite && link.isOpen && link.backlogBytes < SOCKET_SHARE_BYTES) {
-      for (; taken < queue.length && this.mayWrite && !frames.isFull; taken++) {
-        const next = queue[taken];
-        if (next !== undefined) this.write(next, nowMs);
+      for (let isLone = false; taken < queue.length && this.mayWrite && !frames.isFull && !isLone; taken++) {
+        const next = queue[taken]!;
+        isLone = next.bytes >= LONE_VALUE_BYTES;
+        if (isLone && frames.bytes > 0) break;
+        this.write(next, nowMs);
       }
       link.sendBatch(frames, this.maybeFlush);
     }
@@ -169,17 +178,30 @@ export class RpcClient implements LinkProtocol {
     this.frames.addRequest({ id: call.id, timeoutMs: leftMs(call, nowMs), request: call.request });
   }
 
-  private onAnswer(id: number, answer: Answer): void {
+  /**
+   * Returns whether the reader must not reuse the frame.
+   * @param ownPayload The frame's payload, if it holds no other reply.
+   */
+  private onAnswer(id: number, answer: Answer, ownPayload: Uint8Array | undefined): boolean {
     const call = this.calls.get(id);
     this.written--;
     if (call?.mayHaveApplied !== true) {
-      if (this.calls.onLateReply(id)) return;
+      if (this.calls.onLateReply(id)) return false;
       throw new LinkFault('malformed', `a reply to the unknown request ${id}`);
     }
     this.calls.finish(call);
+    if (answer.type === 'get' && answer.value !== null && answer.value.length > LIMITS.borrowedValueBytes) {
+      const { buffers } = this;
+      if (buffers !== undefined && call.request.type === 'get' && borrowsValue(call.request)) {
+        const bytes = ownPayload && this.link.tryTakeOver(ownPayload) ? answer.value : buffers.copy(answer.value);
+        call.caller.onReply({ type: 'pinned', value: pooledValue(buffers, bytes), version: answer.version });
+        return false;
+      }
+    }
     if (answer.type === 'failed') call.caller.onFailure(answer.error);
     else if (answer.type !== 'by-session') call.caller.onReply(answer);
     else this.deps.askBySession(call.request, leftMs(call, this.deps.scheduler.nowMs()), call.caller);
+    return hasBytes(answer);
   }
 
   private readonly onTimeout = (call: Call): void => {
