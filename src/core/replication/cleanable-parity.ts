@@ -8,8 +8,10 @@ import type { SegmentTable } from '../store/segments/segment-table.js';
 
 /** Cleaning frees whole stripes, and needs one to move records to. */
 const UNCERTAIN_STRIPES = 2;
+/** The number of segments of the largest size that are visited. The table's totals stand for the others. */
+const VISITED_LARGEST = 16;
 
-/** Takes time in proportion to the number of segments. The result errs on the low side. */
+/** Takes a bounded time for each table. The result errs on the low side. */
 export function cleanableParityBytes(
   parityBytes: number,
   tables: readonly SegmentTable[],
@@ -19,12 +21,25 @@ export function cleanableParityBytes(
   let longestBytes = 0;
   for (const table of tables) {
     let [sealedBytes, liveBytes, largestBytes] = [0, 0, 0];
-    for (const segment of table.all()) {
+    const { layout } = table;
+    const rest = { count: table.count, liveBytes: table.liveBytes, writtenBytes: table.writtenBytes };
+    const end = Math.min(table.limit, layout.firstOfSize(layout.largestBytes) + VISITED_LARGEST);
+    for (let number = 1; number < end; number++) {
+      const segment = table.maybe(number);
+      if (segment === undefined) continue;
+      rest.count--;
+      rest.liveBytes -= segment.liveBytes;
+      if (segment.state !== 'releasing') rest.writtenBytes -= segment.length;
       if (segment.state !== 'sealed' || segment.length === 0) continue;
       sealedBytes += segment.sizeBytes;
       // The gap at the end of a segment would recur.
       liveBytes += (segment.sizeBytes * segment.liveBytes) / segment.length;
       largestBytes = Math.max(largestBytes, segment.sizeBytes);
+    }
+    if (rest.writtenBytes > 0) {
+      largestBytes = layout.largestBytes;
+      sealedBytes += rest.count * largestBytes;
+      liveBytes += (rest.count * largestBytes * rest.liveBytes) / rest.writtenBytes;
     }
     const cleanedBytes = Math.min(sealedBytes, liveBytes / liveShare);
     longestBytes = Math.max(
