@@ -265,7 +265,7 @@ export const METRICS = {
   codecRun: {
     type: 'histogram',
     name: 'dcache_codec_run_seconds',
-    help: 'Run time of erasure coding jobs, by kind and by place: inline or in the worker pool.',
+    help: 'Run time of erasure coding jobs, by type (fold, unfold or rebuild) and by place (inline or pool).',
     labels: ['type', 'place'],
     buckets: [0.00001, 0.00002, 0.00005, 0.0001, 0.0002, 0.0005, 0.001, 0.002, 0.005, 0.01],
   },

@@ -234,6 +234,6 @@ export class EccPlane implements NodePlane {
     const threads = Math.max(1, Math.min(MAX_CODEC_THREADS, availableParallelism() - 1));
     const pool = new CodecPool({ codec, threads, metrics });
     this.codecPools.push(pool);
-    return { codec, pool };
+    return { codec, pool, foldPool: pool };
   }
 }

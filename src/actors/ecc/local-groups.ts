@@ -17,6 +17,7 @@ import {
   shardPositionOf,
 } from '../../core/cluster/map/cluster-map.js';
 import { TransferWatch, type TransferReport } from '../../core/recovery/transfer-watch.js';
+import type { FoldQueue } from '../../core/replication/fold-queue.js';
 import { type GroupImage, heldBytesOf } from '../../core/replication/group-image.js';
 import { type ImageHistory, staleReason } from '../../core/replication/image-history.js';
 import { newGroupReplica, type Replica } from '../../core/replication/replica.js';
@@ -44,7 +45,7 @@ const ROUNDS_PER_ADOPTION = 20;
 const NO_NODE = '' as NodeId;
 
 export interface LocalGroupsDeps extends NodeDeps, Pick<MigrationsDeps, 'isCapturing' | 'hasUnsavedGroups'> {
-  codingOf(code: Code): Coding;
+  codingOf(code: Code): Coding & { readonly foldQueue?: FoldQueue | undefined };
   /** Substitutes another core, for tests. */
   readonly newReplica?: typeof newGroupReplica;
   readonly restoredImages: RestoredImages;
@@ -229,8 +230,8 @@ export class LocalGroups {
         journal?.onMap(group);
         const inherited = images.get(group.id);
         const newReplica = this.deps.newReplica ?? newGroupReplica;
-        const { codec, pool } = this.deps.codingOf(codeOf(group));
-        const ofGroup = { ...spec, ...codeOf(group), codec };
+        const { codec, pool, foldQueue } = this.deps.codingOf(codeOf(group));
+        const ofGroup = { ...spec, ...codeOf(group), codec, foldQueue };
         const local = new LocalGroup(group, (port) => newReplica(group, { ...ofGroup, inherited, journal }, port), {
           ...this.groupDeps,
           spec: ofGroup,

@@ -6,6 +6,7 @@ import { DEFAULT_ECC_TIMINGS } from '../../core/cluster/leases/ecc-timings.js';
 import type { ClusterMap } from '../../core/cluster/map/cluster-map.js';
 import { shardCountsOf } from '../../core/cluster/placement/shard-counts.js';
 import { widestCodeOf } from '../../core/cluster/reshape/reshape.js';
+import { FoldQueue } from '../../core/replication/fold-queue.js';
 import type { ImageHistory } from '../../core/replication/image-history.js';
 import { NodeMemory } from '../../core/replication/memory/node-memory.js';
 import { TransferPace } from '../../core/replication/resync/transfer-pace.js';
@@ -20,7 +21,7 @@ import { Checkpoints, type DiskDeps } from './disk/checkpoints.js';
 import type { EccRouter } from './ecc-router.js';
 import type { Leave } from './leave.js';
 import { LocalGroups, type LocalGroupsDeps } from './local-groups.js';
-import type { ShardStoreDeps, Coding } from './ports.js';
+import type { ShardStoreDeps } from './ports.js';
 import type { ResyncWatch } from './resync-watch.js';
 
 /** What the groups, the checkpoints and the reports use of the shard store. */
@@ -52,16 +53,17 @@ export interface OpenGroups {
 
 /** Call it once the cluster id, which seeds the key hash, and the first map are known. */
 export function openGroups(deps: ShardStoreDeps, parts: StoreParts, clusterId: ClusterId): OpenGroups {
-  const { self, memoryRules } = deps;
+  const { self, memoryRules, metrics, logger } = deps;
   const { map, compression, peers, router, checkpoints, restoredImages, lease, unavailableGroups, captures } = parts;
   const { k, m } = widestCodeOf(map);
-  const codings = new Map<string, Coding>();
+  const codings = new Map<string, ReturnType<LocalGroupsDeps['codingOf']>>();
   checkpoints?.applySetting();
   const shape = { k, m, layout: deps.layout ?? STANDARD_LAYOUT, shardCounts: shardCountsOf(map, self.nodeId) };
   const memory = new NodeMemory(restoredImages.pool, memoryRules, shape, deps.buffers);
   const backlogBytes = (to: NodeId): number => peers.links?.backlogBytes(to) ?? 0;
   const pace = new TransferPace({ bytesPerSecond: deps.recoveryRate, backlogBytes });
   const near = nearRules(deps.driftPercent ?? DEFAULT_ECC_TIMINGS.driftPercent, memoryRules);
+  const scheduler = guardedScheduler(deps.scheduler, (task) => parts.guarded(task));
   const groups = new LocalGroups({
     ...deps,
     restoredImages,
@@ -70,7 +72,7 @@ export function openGroups(deps: ShardStoreDeps, parts: StoreParts, clusterId: C
     unavailableGroups,
     gate: captures.gate,
     isCapturing: () => captures.isInUse,
-    scheduler: guardedScheduler(deps.scheduler, (task) => parts.guarded(task)),
+    scheduler,
     historyOf: (group) => parts.historyOf(group),
     onStaleDisk: (group) => parts.onStaleDisk(group),
     onReportDue: () => parts.report(),
@@ -81,7 +83,11 @@ export function openGroups(deps: ShardStoreDeps, parts: StoreParts, clusterId: C
     isDiskStuck: () => checkpoints?.isStuck === true,
     codingOf: (code) => {
       const name = `${code.k} ${code.m}`;
-      const coding = codings.get(name) ?? deps.openCoding(code.k, code.m);
+      const known = codings.get(name);
+      if (known !== undefined) return known;
+      const { codec, pool, foldPool } = deps.openCoding(code.k, code.m);
+      const foldQueue = foldPool && new FoldQueue({ pool: foldPool, memory, scheduler, metrics, logger });
+      const coding = { codec, pool, foldQueue };
       codings.set(name, coding);
       return coding;
     },

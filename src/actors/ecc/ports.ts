@@ -11,6 +11,7 @@ import type { Code } from '../../core/cluster/code-layout.js';
 import type { DataReport } from '../../core/cluster/leases/heartbeat.js';
 import type { GroupMember } from '../../core/cluster/map/cluster-map.js';
 import type { ErasureCodec } from '../../core/erasure/erasure-codec.js';
+import type { FoldPool } from '../../core/replication/fold-queue.js';
 import type { DataMessage } from '../../core/replication/messages.js';
 import type { newGroupReplica } from '../../core/replication/replica.js';
 import type { MemoryRules } from '../../core/store/reclaim/memory-limiter.js';
@@ -81,6 +82,8 @@ export interface DataLinkHandler {
 export interface Coding {
   readonly codec: ErasureCodec;
   readonly pool: RebuildPool;
+  /** Without it, all folds run inline. */
+  readonly foldPool?: FoldPool | undefined;
 }
 
 /** The shard store's outputs to the control thread and the node. */

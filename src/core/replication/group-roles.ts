@@ -27,13 +27,15 @@ import type { KeyHash } from '../store/index/key-hash.js';
 import { STANDARD_LAYOUT, type SegmentLayout } from '../store/segments/layout.js';
 import type { PartitionStore } from '../store/segments/partition-store.js';
 import { cleanableParityBytes } from './cleanable-parity.js';
+import type { FoldQueue } from './fold-queue.js';
 import { type GroupHoldings, heldPositions, type LiveHoldings, type PartitionImage } from './group-image.js';
 import type { GroupJournal } from './group-journal.js';
 import { countMemory, type Holding, liveImages, resyncNeedOf, stateOf } from './holdings.js';
 import { emptyState, newLog, newStore, stateOfImage } from './initial-state.js';
 import type { NodeMemory } from './memory/node-memory.js';
 import type { DataShard, GroupPort } from './messages.js';
-import { ParityFolds, ParityShards } from './parity-shards.js';
+import { ParityFolds } from './parity-folds.js';
+import { ParityShards } from './parity-shards.js';
 import { applierTo, applyThrough, imageOfState, type PartitionState } from './partition-state.js';
 import { Primary, type PartitionConfiguration } from './primary.js';
 import { Receiver, type ReceiverConfiguration } from './receiver.js';
@@ -51,6 +53,8 @@ export interface GroupRolesDeps {
   readonly hash: KeyHash;
   /** The codec for (k, m). */
   readonly codec: ErasureCodec;
+  /** The node's queue for that code. Without it, all folds run inline. */
+  readonly foldQueue?: FoldQueue | undefined;
   /** Defaults to the standard layout. */
   readonly layout?: SegmentLayout;
   /** The key size limit for layouts with small segments, in tests. */
@@ -107,8 +111,11 @@ export class GroupRoles {
     this.deps = parts;
     this.group = group;
     this.shardPosition = shardPosition;
+    const deferral = parts.foldQueue && { queue: parts.foldQueue, onApplied: () => this.sums.invalidate() };
     this.parity =
-      shardPosition >= k && m > 0 ? new ParityShards(codec, shardPosition - k, layout, memory.pool) : undefined;
+      shardPosition >= k && m > 0
+        ? new ParityShards(codec, shardPosition - k, layout, memory.pool, deferral)
+        : undefined;
     this.reusableShards = this.parity && new ReusableShards(this.parity, k);
     this.holdings = Array.from({ length: k }, () => undefined);
     this.folds = Array.from({ length: k }, (_, position) =>

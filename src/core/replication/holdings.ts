@@ -58,7 +58,7 @@ export function resyncNeedOf(
     const missing = receiver.missingSegments();
     const segments = missing.length + (receiver.state?.store.table.count ?? 0);
     if (missing.length > 0 && segments > (longest?.segments ?? 0)) longest = { receiver, segments };
-    for (const number of missing) if (parity?.shard(number) === undefined) stripes.add(number);
+    for (const number of missing) if (parity?.hasShard(number) !== true) stripes.add(number);
   }
   if (longest === undefined) return undefined;
   const awaitedBytes = [...stripes].reduce((sum, number) => sum + segmentCharge(layout.sizeBytes(number)), 0);

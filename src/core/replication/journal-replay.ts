@@ -19,7 +19,8 @@ import { discard, heldPositions, type ImageHead, nameOf } from './group-image.js
 import { type ImageHistory, NO_HISTORY } from './image-history.js';
 import type { LogEntry } from './messages.js';
 import { Notes } from './notes.js';
-import { ParityFolds, ParityShards } from './parity-shards.js';
+import { ParityFolds } from './parity-folds.js';
+import { ParityShards } from './parity-shards.js';
 import { PartitionLog } from './partition-log.js';
 import { applierTo, applyThrough, type EntryApplier, imageOfState, type PartitionState } from './partition-state.js';
 import { SegmentCandidates } from './resync/reusable-segments.js';

@@ -4,8 +4,10 @@
  * added and removed at different times. A missing position counts as zeros, as do the bytes past the end of a segment
  * that is shorter than the stripe's shards.
  *
- * I8: a fold or unfold, including the update of the contribution table, is one synchronous in-place call. Only an empty
- * position is folded into, only a recorded (segment, checksum) is unfolded, and the bytes are verified both times.
+ * I8: a fold or unfold updates the contribution table in one synchronous call. Only an empty position is folded into,
+ * only a recorded (segment, checksum) is unfolded, and the bytes are verified both times.
+ *
+ * I111: the change to the shard's bytes may be deferred (fold-queue.ts). Every other access to them catches up first.
  *
  * A shard that is corrupt, or contains a segment that cannot be unfolded, is `reset`. It restarts from zeros, and each
  * segment that it recorded is *owed* until it is folded in again (`refold`), released, or given up (`forget`). A shard
@@ -17,10 +19,9 @@ import { NO_POSITIONS, type PositionSet, withPosition } from '../erasure/erasure
 import type { ErasureCodec } from '../erasure/erasure-codec.js';
 import { avalanche, hashBytes } from '../store/segments/byte-hash.js';
 import type { SegmentLayout } from '../store/segments/layout.js';
-import type { PartitionStore } from '../store/segments/partition-store.js';
-import type { SegmentImage } from '../store/segments/segment-table.js';
 import { type Block, clearBlock, type SlabPool } from '../store/segments/slab-pool.js';
-import { visitEntry } from './codecs/entry-codec.js';
+import { applyChange, type ChangeResult, type FoldType, paddedTo } from './fold-job.js';
+import type { DeferredChange, FoldQueue, ShardBacklog } from './fold-queue.js';
 import type { Contribution, SegmentListing } from './messages.js';
 
 /** A segment that belongs in the shard of its stripe but is not folded in. */
@@ -40,7 +41,7 @@ export interface DetachedShards {
   readonly owed: readonly MissingSegment[];
 }
 
-/** A parity shard as range reads use it. It is borrowed until the next fold or unfold. */
+/** A parity shard as range reads use it. It is borrowed until the next fold, unfold or task. */
 export interface ParityContent {
   readonly words: Int32Array;
   readonly sizeBytes: number;
@@ -51,24 +52,23 @@ export interface ParityContent {
   readonly checksum: number;
 }
 
+export interface FoldDeferral {
+  readonly queue: FoldQueue;
+  /** Called when deferred changes have been applied, which changes the memory of line sums and stripes. */
+  onApplied(): void;
+}
+
 interface ParityStripe {
-  readonly block: Block;
+  block: Block;
+  /** The changes that `checksums` has and `block` still lacks, if any. */
+  backlog: ShardBacklog | undefined;
   /** The checksum of each folded segment, by data position. Never empty. */
   readonly checksums: Map<number, number>;
 }
 
-/** The address alignment that the codec needs to be fast and that the checksum requires. */
-const ALIGNMENT_BYTES = 8;
-
 /** The estimated heap overhead of a stripe's objects. */
 const STRIPE_OBJECT_BYTES = 512;
 const CHANGED = 'the bytes of a segment are those that were sealed';
-
-/**
- * Scratch space for a segment padded to its shard size. All groups of a process share it, since a fold is one
- * synchronous step.
- */
-let sharedScratch = new Uint8Array(0);
 
 export class ParityShards {
   private readonly codec: ErasureCodec;
@@ -76,6 +76,7 @@ export class ParityShards {
   readonly parityIndex: number;
   private readonly layout: SegmentLayout;
   private readonly pool: SlabPool;
+  private readonly deferral: FoldDeferral | undefined;
   private readonly stripes = new Map<number, ParityStripe>();
   /** The checksums of the segments still to be folded in, by stripe number and data position. No inner map is empty. */
   private readonly missingByStripe = new Map<number, Map<number, number>>();
@@ -87,13 +88,21 @@ export class ParityShards {
    * @param parityIndex 0..m-1.
    * @param layout The segment layout of the group's partitions.
    * @param pool The pool from which shards are allocated.
+   * @param deferral Without it, every change runs inline.
    */
-  constructor(codec: ErasureCodec, parityIndex: number, layout: SegmentLayout, pool: SlabPool) {
+  constructor(
+    codec: ErasureCodec,
+    parityIndex: number,
+    layout: SegmentLayout,
+    pool: SlabPool,
+    deferral?: FoldDeferral,
+  ) {
     assert(parityIndex >= 0 && parityIndex < codec.code.m, 'a parity index is one of the code');
     this.codec = codec;
     this.parityIndex = parityIndex;
     this.layout = layout;
     this.pool = pool;
+    this.deferral = deferral;
   }
 
   /** The memory of all shards. */
@@ -125,12 +134,34 @@ export class ParityShards {
     assert(this.maybeFold(position, number, bytes, checksum), CHANGED);
   }
 
+  /** Like `fold`, for bytes that were verified in this event-loop iteration. Zeros may follow them. */
+  foldVerified(position: number, number: number, bytes: Uint8Array, checksum: number): void {
+    assert(this.isEmptyAt(position, number), 'a segment is folded into an empty position');
+    this.catchUp(number);
+    this.foldIn(position, number, paddedTo(this.layout.sizeBytes(number), bytes), checksum);
+  }
+
+  /** Counts a change to the shard of stripe `number`, and returns whether it may be deferred. */
+  admitsDeferral(number: number): boolean {
+    return this.deferral?.queue.admit(this.layout.sizeBytes(number)) === true;
+  }
+
+  /** Records a fold for which `admitsDeferral` holds. The segment becomes owed if it turns out to be corrupt. */
+  foldLater(number: number, deferred: DeferredChange): void {
+    const { change } = deferred;
+    assert(this.isEmptyAt(change.position, number), 'a segment is folded into an empty position');
+    const stripe = this.stripes.get(number) ?? this.addStripe(number);
+    stripe.checksums.set(change.position, change.checksum);
+    this.defer(number, stripe, deferred);
+  }
+
   /**
    * Like `fold`, for bytes received from another node. Returns false and changes nothing if they differ from what was
    * sealed or are already folded in.
    */
   maybeFold(position: number, number: number, bytes: Uint8Array, checksum: number): boolean {
     if (!this.isEmptyAt(position, number)) return false;
+    this.catchUp(number);
     const segment = this.verified(number, bytes, checksum);
     if (segment !== undefined) this.foldIn(position, number, segment, checksum);
     return segment !== undefined;
@@ -141,17 +172,19 @@ export class ParityShards {
    * to be owed. `bytes` are only read.
    */
   unfold(position: number, number: number, bytes: Uint8Array, checksum: number): void {
+    if (this.tryUnfoldLater(position, number, bytes, checksum)) return;
+    this.catchUp(number);
     if (this.isMissing(position, number, checksum)) {
       this.settle(position, number);
       return;
     }
     const stripe = this.stripes.get(number);
     assert(stripe?.checksums.get(position) === checksum, 'only a recorded segment is unfolded');
-    const segment = this.paddedTo(number, bytes);
+    const segment = paddedTo(this.layout.sizeBytes(number), bytes);
     assert(hashBytes(segment, bytes.length, 0) === checksum, CHANGED);
     stripe.checksums.delete(position);
     if (stripe.checksums.size === 0) this.dropStripe(number, stripe);
-    else this.xorInto(position, segment, stripe.block);
+    else this.xorInto(position, segment, stripe.block, 'unfold');
   }
 
   /** Marks as owed a segment that belongs in its stripe's shard but whose bytes are not local. */
@@ -165,6 +198,7 @@ export class ParityShards {
 
   /** Drops the shard of stripe `number`, if there is one, and marks the segments that it recorded as owed. */
   reset(number: number): void {
+    this.catchUp(number);
     const stripe = this.stripes.get(number);
     if (stripe === undefined) return;
     const missing = this.missingByStripe.get(number) ?? new Map<number, number>();
@@ -179,6 +213,7 @@ export class ParityShards {
    */
   refold(position: number, number: number, bytes: Uint8Array, checksum: number): boolean {
     if (!this.isMissing(position, number, checksum)) return false;
+    this.catchUp(number);
     const segment = this.verified(number, bytes, checksum);
     if (segment === undefined) return false;
     this.settle(position, number);
@@ -213,6 +248,15 @@ export class ParityShards {
     return this.stripes.get(number)?.checksums.get(position) === checksum;
   }
 
+  hasShard(number: number): boolean {
+    return this.stripes.has(number);
+  }
+
+  /** Returns whether the shard of stripe `number` has deferred changes. */
+  hasBacklog(number: number): boolean {
+    return this.stripes.get(number)?.backlog !== undefined;
+  }
+
   /** Returns the contributions to the shard of stripe `number` by ascending position, or none if there is no shard. */
   contributions(number: number): Contribution[] {
     const checksums = this.stripes.get(number)?.checksums ?? [];
@@ -222,13 +266,15 @@ export class ParityShards {
   }
 
   /**
-   * Returns the shard of stripe `number`, borrowed until the next fold or unfold, or undefined if nothing is folded in.
+   * Returns the shard of stripe `number`, borrowed until the next fold, unfold or task, or undefined if there is none.
    */
   shard(number: number): Uint8Array | undefined {
+    this.catchUp(number);
     return this.stripes.get(number)?.block.bytes;
   }
 
   contentOf(number: number): ParityContent | undefined {
+    this.catchUp(number);
     const stripe = this.stripes.get(number);
     if (stripe === undefined) return undefined;
     const { block, checksums } = stripe;
@@ -256,11 +302,13 @@ export class ParityShards {
    * resyncs.
    */
   clearMissing(): void {
+    this.catchUpAll();
     this.missingByStripe.clear();
   }
 
   /** Drops every shard that contains a segment rejected by `isKept`. */
   retainOnly(isKept: (position: number, listing: SegmentListing) => boolean): void {
+    this.catchUpAll();
     for (const [number, stripe] of [...this.stripes]) {
       const isWhole = [...stripe.checksums].every(([position, checksum]) => isKept(position, { number, checksum }));
       if (!isWhole) this.dropStripe(number, stripe);
@@ -269,6 +317,7 @@ export class ParityShards {
 
   /** Returns all shards and owed segments. The shards are borrowed. */
   all(): DetachedShards {
+    this.catchUpAll();
     const shards = [...this.stripes].map(([number, { block }]) => ({
       number,
       block,
@@ -312,7 +361,7 @@ export class ParityShards {
    */
   private verified(number: number, bytes: Uint8Array, checksum: number): Uint8Array | undefined {
     if (bytes.length > this.layout.sizeBytes(number) || bytes.length % 4 !== 0) return undefined;
-    const segment = this.paddedTo(number, bytes);
+    const segment = paddedTo(this.layout.sizeBytes(number), bytes);
     return hashBytes(segment, bytes.length, 0) === checksum ? segment : undefined;
   }
 
@@ -334,9 +383,83 @@ export class ParityShards {
   }
 
   /** Folds the segment in or out, which is the same operation. */
-  private xorInto(position: number, segment: Uint8Array, shard: Block): void {
+  private xorInto(position: number, segment: Uint8Array, shard: Block, type: FoldType = 'fold'): void {
     shard.loan?.detach();
-    this.codec.fold(position, segment, this.parityIndex, shard.bytes);
+    const fold = (): void => this.codec.fold(position, segment, this.parityIndex, shard.bytes);
+    if (this.deferral === undefined) fold();
+    else this.queue.runInline(type, fold);
+  }
+
+  private get queue(): FoldQueue {
+    assert(this.deferral !== undefined, 'changes are deferred only with a queue');
+    return this.deferral.queue;
+  }
+
+  private tryUnfoldLater(position: number, number: number, segment: Uint8Array, checksum: number): boolean {
+    const stripe = this.stripes.get(number);
+    // The last segment frees the shard, and a segment whose fold is deferred may yet turn out to be owed.
+    if (stripe?.checksums.get(position) !== checksum || stripe.checksums.size === 1) return false;
+    if (stripe.backlog?.deferred.some(({ change }) => change.position === position) === true) return false;
+    if (!this.admitsDeferral(number)) return false;
+    const { bytes, unpin } = this.queue.share(segment, stripe.block.bytes.length);
+    stripe.checksums.delete(position);
+    this.defer(number, stripe, {
+      change: { type: 'unfold', position, bytes, length: segment.length, checksum },
+      unpin,
+    });
+    return true;
+  }
+
+  private defer(number: number, stripe: ParityStripe, deferred: DeferredChange): void {
+    stripe.backlog ??= {
+      deferred: [],
+      parityIndex: this.parityIndex,
+      shard: () => stripe.block.bytes,
+      applyInline: () => this.catchUp(number),
+      swapIn: (block, results) => {
+        this.pool.free(stripe.block);
+        stripe.block = block;
+        this.onApplied(number, stripe, results);
+      },
+    };
+    this.queue.add(stripe.backlog, deferred);
+  }
+
+  /** Applies the deferred changes of a shard in place, which voids a worker's result for it. */
+  private catchUp(number: number): void {
+    const stripe = this.stripes.get(number);
+    if (stripe?.backlog === undefined) return;
+    const { block, backlog } = stripe;
+    block.loan?.detach();
+    const results = backlog.deferred.map(({ change }) =>
+      this.queue.runInline(change.type, () => applyChange(this.codec, this.parityIndex, change, block.bytes)),
+    );
+    this.onApplied(number, stripe, results);
+  }
+
+  private catchUpAll(): void {
+    for (const number of this.stripes.keys()) this.catchUp(number);
+  }
+
+  /** Completes the oldest deferred changes of a shard, which have these results. */
+  private onApplied(number: number, stripe: ParityStripe, results: readonly ChangeResult[]): void {
+    const { backlog, checksums } = stripe;
+    assert(backlog !== undefined, 'I111 c: results belong to changes that are still deferred');
+    let hasResidue = false;
+    for (const [i, { change, onLineSums }] of this.queue.remove(backlog, results.length).entries()) {
+      const { isIntact, lineSums } = results[i]!;
+      if (lineSums !== undefined) onLineSums?.(lineSums);
+      if (isIntact) continue;
+      if (change.type === 'unfold') hasResidue = true;
+      else {
+        checksums.delete(change.position);
+        this.markMissing(change.position, number, change.checksum);
+      }
+    }
+    if (backlog.deferred.length === 0) stripe.backlog = undefined;
+    if (checksums.size === 0) this.dropStripe(number, stripe);
+    else if (hasResidue) this.reset(number);
+    this.deferral?.onApplied();
   }
 
   private addStripe(number: number): ParityStripe {
@@ -346,146 +469,18 @@ export class ParityShards {
   }
 
   private putStripe(number: number, block: Block): ParityStripe {
-    const stripe = { block, checksums: new Map<number, number>() };
+    const stripe = { block, backlog: undefined, checksums: new Map<number, number>() };
     this.stripes.set(number, stripe);
     this.shardBytes += block.bytes.length;
     this.highest = Math.max(this.highest, number);
     return stripe;
   }
 
-  private dropStripe(number: number, { block }: ParityStripe): void {
+  private dropStripe(number: number, { block, backlog }: ParityStripe): void {
+    if (backlog !== undefined) this.queue.remove(backlog);
     this.shardBytes -= block.bytes.length;
     this.pool.free(block);
     this.stripes.delete(number);
-    if (number !== this.highest) return;
-    this.highest = 0;
-    for (const other of this.stripes.keys()) this.highest = Math.max(this.highest, other);
-  }
-
-  /** Returns the segment padded to its shard's size, valid until the next call. */
-  private paddedTo(number: number, bytes: Uint8Array): Uint8Array {
-    const sizeBytes = this.layout.sizeBytes(number);
-    assert(bytes.length <= sizeBytes, 'a segment fits its stripe');
-    if (bytes.length === sizeBytes && bytes.byteOffset % ALIGNMENT_BYTES === 0) return bytes;
-    if (sharedScratch.length < sizeBytes) sharedScratch = new Uint8Array(sizeBytes);
-    const segment = sharedScratch.subarray(0, sizeBytes);
-    segment.set(bytes);
-    segment.fill(0, bytes.length);
-    return segment;
-  }
-}
-
-/**
- * Folds one partition's sealed segments into a parity holder's shards, and unfolds its released ones
- * (docs/internals/replication.md, I8). Each operation is one synchronous step, so no intermediate state of a shard is
- * visible.
- */
-export class ParityFolds {
-  private readonly shards: ParityShards;
-  private readonly position: number;
-
-  constructor(shards: ParityShards, position: number) {
-    this.shards = shards;
-    this.position = position;
-  }
-
-  /**
-   * Folds a sealed segment whose bytes are local. If they have been corrupted since the seal, it is marked as owed
-   * instead.
-   */
-  fold(store: PartitionStore, number: number): void {
-    const segment = store.table.get(number);
-    if (store.isIntact(segment)) this.foldIntact(store, number);
-    else this.markMissing(number, segment.checksum);
-  }
-
-  /** Folds a sealed segment whose checksum has been verified in this event-loop iteration. */
-  foldIntact(store: PartitionStore, number: number): void {
-    const segment = store.table.get(number);
-    const { bytes, length, checksum } = segment;
-    // Range reads are verified against these once the bytes are dropped (I58).
-    if (segment.lineSums === undefined) store.table.computeLineSums(segment);
-    this.shards.fold(this.position, number, bytes.subarray(0, length), checksum);
-  }
-
-  /**
-   * Installs a sealed segment that arrived with its bytes. The bytes are folded in place, and only its records enter
-   * the store. Returns false if it is already folded or is not intact, after which the store must not be used.
-   */
-  install(store: PartitionStore, image: SegmentImage): boolean {
-    return this.shards.maybeFold(this.position, image.number, image.bytes, image.checksum) && store.restoreCoded(image);
-  }
-
-  unfold(number: number, bytes: Uint8Array, checksum: number): void {
-    this.shards.unfold(this.position, number, bytes, checksum);
-  }
-
-  /** Marks as owed a sealed segment whose bytes are not local. */
-  markMissing(number: number, checksum: number): void {
-    this.shards.markMissing(this.position, number, checksum);
-  }
-
-  /** Returns whether the stripe has a shard, with contributions from any position. */
-  hasShard(number: number): boolean {
-    return this.shards.shard(number) !== undefined;
-  }
-
-  /** Returns whether the stripe's shard contains only segments of positions for which `shouldDelete` holds. */
-  holdsOnly(number: number, shouldDelete: (position: number) => boolean): boolean {
-    return this.shards.contributions(number).every(({ position }) => shouldDelete(position));
-  }
-
-  /** The memory of all shards of the group. */
-  get heldBytes(): number {
-    return this.shards.heldBytes;
-  }
-
-  /** Whether shards are freed when this partition releases its highest segments. */
-  get isInHighest(): boolean {
-    return this.shards.isInHighest(this.position);
-  }
-
-  has(number: number, checksum: number): boolean {
-    return this.shards.has(this.position, number, checksum);
-  }
-
-  /**
-   * Updates the parity for a committed entry of an acting primary, whose store has already applied the entry and keeps
-   * the raw bytes.
-   */
-  onCommitted(store: PartitionStore, bytes: Uint8Array): void {
-    visitEntry(bytes, {
-      seal: (number) => this.fold(store, number),
-      release: (number, checksum, content) => this.unfold(number, content, checksum),
-      lose: (number, checksum) => this.forgetLost(number, checksum),
-    });
-  }
-
-  /** Gives up a lost segment, whose bytes no node has any more. See `ParityShards.forget`. */
-  forgetLost(number: number, checksum: number): void {
-    this.shards.forget(this.position, number, checksum);
-  }
-
-  /** Returns this position's folded segments, excluding owed ones. */
-  listings(): readonly SegmentListing[] {
-    return this.shards.listings(this.position);
-  }
-
-  /** Folds in the owed segments whose bytes are local. */
-  foldMissingRaw(store: PartitionStore): void {
-    for (const { position, number, checksum } of this.shards.owed()) {
-      const segment = store.table.maybe(number);
-      if (position !== this.position || segment?.checksum !== checksum || !segment.isRaw) continue;
-      this.shards.refold(position, number, segment.bytes.subarray(0, segment.length), checksum);
-    }
-  }
-
-  /**
-   * Folds in the owed segments that are local, and then drops the bytes of all sealed segments, which are folded or
-   * owed.
-   */
-  dropSealedBytes(store: PartitionStore): void {
-    this.foldMissingRaw(store);
-    for (const { number } of store.sealedListings()) if (store.table.get(number).isRaw) store.dropBytes(number);
+    while (this.highest > 0 && !this.stripes.has(this.highest)) this.highest--;
   }
 }

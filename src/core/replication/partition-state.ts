@@ -14,7 +14,7 @@ import type { Head } from '../store/segments/segment.js';
 import { type EntryHeader, type EntryVisitor, LOG_ENTRY_BYTES, visitEntry, VisitLists } from './codecs/entry-codec.js';
 import type { PartitionImage } from './group-image.js';
 import { type Notes, completionsChange, type NoteChange } from './notes.js';
-import type { ParityFolds } from './parity-shards.js';
+import type { ParityFolds } from './parity-folds.js';
 import type { PartitionLog } from './partition-log.js';
 
 export interface PartitionState {
@@ -59,18 +59,19 @@ export function imageOfState(position: number, state: PartitionState): Partition
 }
 
 /**
- * Returns an applier that applies entries as a receiver does: a parity holder folds each sealed segment immediately
- * (I8) and drops its bytes.
+ * Returns an applier that applies entries as a receiver does: a parity holder folds each sealed segment
+ * (I8, I111) and drops its bytes.
  * @param folds Set for a parity holder.
  * @param awaited The segments that a learner has not received yet. A released segment is removed from it.
  */
 export function applierTo(store: PartitionStore, folds: ParityFolds | undefined, awaited: Set<number>): EntryApplier {
   return new EntryApplier(store, {
     awaited,
-    onSealed: (number) => {
+    defersFold: (number) => folds?.admitsDeferral(number) === true,
+    onSealed: (number, isDeferred) => {
       if (folds === undefined) return;
-      // Its checksum was computed in this iteration, and matches the primary's.
-      folds.foldIntact(store, number);
+      if (isDeferred) folds.foldLater(store, number);
+      else folds.foldIntact(store, number);
       store.dropBytes(number);
     },
     onSealedDamaged: (number, checksum) => folds?.markMissing(number, checksum),
@@ -100,8 +101,10 @@ export function unappliedCost({ log, appliedIndex }: PartitionState): number {
 export interface ApplyHooks {
   /** The numbers of the sealed segments that have not arrived yet. Empty on a replica. */
   readonly awaited: ReadonlySet<number>;
-  /** Called when the segment has been sealed and its bytes are local. */
-  onSealed(number: number): void;
+  /** Returns whether the segment that is about to be sealed will be verified and folded later (I111). */
+  defersFold?(number: number): boolean;
+  /** Called when the segment has been sealed and its bytes are local. Unless it is deferred, they have been verified. */
+  onSealed(number: number, isDeferred: boolean): void;
   /** Called when the segment has been sealed, but the local bytes differed from the primary's and were dropped. */
   onSealedDamaged(number: number, checksum: number): void;
   /** Called when the segment has been released and its number is free. Its `bytes` are borrowed for the call. */
@@ -166,13 +169,14 @@ export class EntryApplier implements EntryVisitor {
   }
 
   seal(number: number, length: number, checksum: number, serial: number): void {
-    this.store.seal(number, number);
+    const isDeferred = this.hooks.defersFold?.(number) === true;
+    this.store.seal(number, number, isDeferred ? checksum : undefined);
     const segment = this.store.table.get(number);
     assert(
       segment.length === length && segment.serial === serial,
       'a member seals the segment that the primary has sealed',
     );
-    if (segment.checksum === checksum) return this.hooks.onSealed(number);
+    if (segment.checksum === checksum) return this.hooks.onSealed(number, isDeferred);
     // A bit has flipped in the open segment, here or at the primary. The primary's copy is authoritative, because it
     // serves the reads.
     this.store.adoptSeal(number, checksum);

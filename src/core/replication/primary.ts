@@ -46,7 +46,7 @@ import {
   completionsChange,
   type NoteChange,
 } from './notes.js';
-import type { ParityFolds } from './parity-shards.js';
+import type { ParityFolds } from './parity-folds.js';
 import {
   advance,
   applierTo,

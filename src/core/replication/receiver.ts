@@ -33,7 +33,7 @@ import type {
   TransferVerify,
 } from './messages.js';
 import { Notes } from './notes.js';
-import type { ParityFolds } from './parity-shards.js';
+import type { ParityFolds } from './parity-folds.js';
 import type { PartitionLog } from './partition-log.js';
 import { applierTo, applyThrough, type EntryApplier, type PartitionState, unappliedCost } from './partition-state.js';
 import type { ReusableSegments } from './resync/reusable-segments.js';

@@ -11,6 +11,7 @@ import type { WriteId } from '../store/completions/write-ids.js';
 import { seedOfCluster, SipKeyHash } from '../store/index/key-hash.js';
 import type { RecordObserver } from '../store/segments/location-commands.js';
 import type { SegmentStore } from '../store/segments/segment-store.js';
+import type { FoldQueue } from './fold-queue.js';
 import type { GroupHoldings } from './group-image.js';
 import type { GroupJournal } from './group-journal.js';
 import { GroupReplica } from './group-replica.js';
@@ -128,6 +129,8 @@ export interface ReplicaSpec {
   readonly clusterId: ClusterId;
   /** The codec for (k, m). */
   readonly codec: ErasureCodec;
+  /** The node's queue for that code. Without it, all folds run inline. */
+  readonly foldQueue?: FoldQueue | undefined;
   readonly memory: NodeMemory;
   /** The compressor, which knows the compression dictionaries. */
   readonly compressor: ValueCompressor;

@@ -6,6 +6,7 @@ import { COMPRESSION_SCENARIOS } from './compression-scenarios.js';
 import type { Scenario } from './director.js';
 import { EVICTION_SCENARIOS } from './eviction-scenarios.js';
 import { EXACTLY_ONCE_SCENARIOS } from './exactly-once-scenarios.js';
+import { FOLD_SCENARIOS } from './fold-scenarios.js';
 import { GRANT_SCENARIOS } from './grant-scenarios.js';
 import { GRAY_SCENARIOS } from './gray-scenarios.js';
 import { KEY_USE_SCENARIOS } from './key-use-scenarios.js';
@@ -47,6 +48,7 @@ export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
     ...SAVED_COPY_SCENARIOS,
     ...BACKUP_SCENARIOS,
     ...EVICTION_SCENARIOS,
+    ...FOLD_SCENARIOS,
     ...GRANT_SCENARIOS,
     ...KEY_USE_SCENARIOS,
     ...SETTING_SCENARIOS,

@@ -44,6 +44,7 @@ import { codecOf } from './codecs.js';
 import { SimDataLinks } from './data-links.js';
 import type { DataNet } from './data-net.js';
 import { EccProcess } from './ecc-process.js';
+import { SimFoldWorker } from './fold-worker.js';
 import { admissionMismatch } from './invariants/admission-checker.js';
 import type { LogChecker } from './invariants/log-checker.js';
 import type { ShardChecker } from './invariants/shard-checker.js';
@@ -106,6 +107,7 @@ export interface EccPlaneDeps {
 
 export class EccSimPlane implements SimPlane {
   readonly proc: EccProcess;
+  readonly foldWorker = new SimFoldWorker();
   readonly links: SimDataLinks;
   readonly setup: PlaneSetup;
   readonly disk: MemoryDisk;
@@ -176,6 +178,7 @@ export class EccSimPlane implements SimPlane {
       openCoding: (k, m) => ({
         codec: codecOf(k, m),
         pool: new SimRebuildPool(codecOf(k, m), thread, ecc.maxRebuildMs, prng.fork(), onRebuild),
+        foldPool: ecc.defersFolds === true ? this.foldWorker.poolOf(codecOf(k, m), thread, prng.fork()) : undefined,
       }),
       newReplica: (group, { clusterId, ...spec }, port) => {
         const hash = new SipKeyHash(seedOfCluster(clusterId));
@@ -188,6 +191,7 @@ export class EccSimPlane implements SimPlane {
           const state = replica.state(image.position);
           if (state !== undefined) logs.onInherited(state, image);
         }
+        if (spec.foldQueue !== undefined) this.proc.foldQueues.add(spec.foldQueue);
         this.proc.memory = spec.memory;
         return replica;
       },

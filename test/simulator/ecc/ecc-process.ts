@@ -14,6 +14,7 @@ import {
   type GroupMember,
   groupOf,
 } from '../../../src/core/cluster/map/cluster-map.js';
+import type { FoldQueue } from '../../../src/core/replication/fold-queue.js';
 import type { GroupReplica } from '../../../src/core/replication/group-replica.js';
 import type { NodeMemory } from '../../../src/core/replication/memory/node-memory.js';
 import type { PartitionState } from '../../../src/core/replication/partition-state.js';
@@ -37,6 +38,7 @@ export class EccProcess {
   readonly restoredImages: RestoredImages;
   /** The replicas by group, except those that a reshape has dropped. */
   readonly replicas = new Map<number, GroupReplica>();
+  readonly foldQueues = new Set<FoldQueue>();
   /** The node's memory. It is undefined until the node has a position in a group. */
   memory: NodeMemory | undefined;
   /** The map that the main thread has applied. */

@@ -11,6 +11,7 @@ import { KEY_USE_MUTATIONS } from './key-use-mutations.mjs';
 import { LINK_MUTATIONS } from './link-mutations.mjs';
 import { MEMORY_MUTATIONS } from './memory-mutations.mjs';
 import { NEAR_MUTATIONS } from './near-mutations.mjs';
+import { FOLD_MUTATIONS } from './fold-mutations.mjs';
 import { GRANT_MUTATIONS } from './grant-mutations.mjs';
 import { GRAY_MUTATIONS } from './gray-mutations.mjs';
 import { OVERLOAD_MUTATIONS } from './overload-mutations.mjs';
@@ -589,6 +590,7 @@ export const ECC_MUTATIONS = [
   ...BACKUP_MUTATIONS,
   ...RETAINED_MUTATIONS,
   ...SETTING_MUTATIONS,
+  ...FOLD_MUTATIONS,
   ...GRANT_MUTATIONS,
   ...VOTER_MUTATIONS,
   ...JOURNAL_MUTATIONS,

@@ -40,7 +40,7 @@ export const RANGE_MUTATIONS = [
     name: 'fold-without-line-sums',
     breaks: 'I58 a: a parity holder keeps the line sums of what it folds',
     scenario: 'records are decoded with one and two holders down',
-    file: 'src/core/replication/parity-shards.ts',
+    file: 'src/core/replication/parity-folds.ts',
     find: 'if (segment.lineSums === undefined) store.table.computeLineSums(segment);',
     put: '',
   },

@@ -72,6 +72,8 @@ export interface EccParameters {
   readonly dataLinks: DataLinkParameters;
   /** The maximum duration of a rebuild in the codec pool. */
   readonly maxRebuildMs: number;
+  /** Whether folds and unfolds go to a worker (I111). */
+  readonly defersFolds?: boolean;
   /** The bytes per second that a node sends to learners. */
   readonly recoveryRate: number;
   /**
@@ -180,6 +182,7 @@ export function drawEccParameters(draw: Draw): Parameters {
         socketBytes: draw.one('socket', 1_000, 100_000),
       },
       maxRebuildMs: draw.one('rebuild time', 0.1, 2, 30),
+      defersFolds: draw.percent('deferred folds', 25),
       recoveryRate: draw.one('recovery rate', Infinity, Infinity, 300_000),
       loss,
       lossFollowsPause,

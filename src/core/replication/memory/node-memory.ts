@@ -136,6 +136,8 @@ export class NodeMemory {
   private buffers = 0;
   /** The pool memory of the segments that are only cached. */
   private cached = 0;
+  /** The pool memory that deferred folds hold (I111 e). The fold queues maintain it. */
+  foldBytes = 0;
   /** The memory that was requested and could not be granted. Reclamation continues until that much is free. */
   private demandBytes = 0;
   private canReclaim = true;
@@ -350,7 +352,7 @@ export class NodeMemory {
     return this.users.reduce((bytes, user) => bytes + user.parityBytes, 0);
   }
 
-  /** The part of that memory which other nodes can free by cleaning. It visits every segment. */
+  /** The part of that memory which other nodes can free by cleaning. */
   get cleanableParityBytes(): number {
     return this.users.reduce((bytes, user) => bytes + (user.cleanableParityBytes ?? 0), 0);
   }
@@ -506,7 +508,10 @@ export class NodeMemory {
 
   private get transientBytes(): number {
     let bytes =
-      this.cached + this.buffers + Math.min(this.duplicateBytes?.() ?? 0, RESHAPE_SLACK_SHARE * this.slackBytes);
+      this.cached +
+      this.foldBytes +
+      this.buffers +
+      Math.min(this.duplicateBytes?.() ?? 0, RESHAPE_SLACK_SHARE * this.slackBytes);
     for (const { sums } of this.users) bytes += (sums.cached ?? sums.now).transientBytes ?? 0;
     return bytes;
   }

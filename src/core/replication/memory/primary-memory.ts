@@ -15,7 +15,7 @@ import type { EvictionPolicy } from '../../store/reclaim/eviction-policy.js';
 import type { SharedMemory } from '../../store/reclaim/memory-limiter.js';
 import type { PartitionStore } from '../../store/segments/partition-store.js';
 import { segmentCharge } from '../../store/segments/segment.js';
-import type { ParityFolds } from '../parity-shards.js';
+import type { ParityFolds } from '../parity-folds.js';
 import type { PartitionState } from '../partition-state.js';
 import type { PeerProgress } from '../peers.js';
 import type { EntryRecorder } from '../recorded-store.js';

@@ -236,9 +236,10 @@ export class PartitionStore implements LocationCommands {
     this.table.open(number, head);
   }
 
-  seal(number: number, stripe: number): void {
-    this.table.seal(number, stripe);
-    if (this.verifiesBytes) this.table.computeLineSums(this.table.get(number));
+  /** @param checksum The primary's checksum, if the caller verifies the bytes and computes the line sums later (I111). */
+  seal(number: number, stripe: number, checksum?: number): void {
+    this.table.seal(number, stripe, checksum);
+    if (this.verifiesBytes && checksum === undefined) this.table.computeLineSums(this.table.get(number));
   }
 
   /** Frees a segment's bytes and number immediately. It is used in raft mode, and where a release is applied. */

@@ -2,7 +2,7 @@
  * Runs segment rebuilds where they delay the main thread least. Urgent rebuilds run immediately on the caller's thread,
  * unless they take long. Background rebuilds (for learners, for holders that stay down, and for scrubs) go to worker
  * threads, batched into one Piscina task. Threads start with the first batch that is worth the overhead, and exit after
- * being idle for a while.
+ * being idle for a while. The same threads run the batches of folds and unfolds (core/replication/fold-queue.ts).
  */
 import { setImmediate as nextIteration, setTimeout as delay } from 'node:timers/promises';
 import type { Piscina } from 'piscina';
@@ -14,7 +14,9 @@ import type { Metrics } from '../../../base/metrics.js';
 import { workerFlags } from '../../../base/worker-flags.js';
 import type { ErasureCodec } from '../../../core/erasure/erasure-codec.js';
 import { runRebuild, type RebuildJob } from '../../../core/recovery/rebuild-plan.js';
-import type { Outcome, WorkerSetup } from './worker.js';
+import { FOLD_TYPES, type FoldJob } from '../../../core/replication/fold-job.js';
+import { FOLD_RULES, type FoldOutcome, type FoldPool } from '../../../core/replication/fold-queue.js';
+import type { FoldedShard, Outcome, WorkerSetup } from './worker.js';
 
 export interface CodecPoolOptions {
   readonly codec: ErasureCodec;
@@ -54,11 +56,18 @@ const HASHED_BYTES_PER_MICROSECOND = 1_500;
  */
 const NICE_INCREMENT = 5;
 
-type RebuildPiscina = Piscina<readonly RebuildJob[], readonly Outcome[]>;
+/** The jobs and outcomes of the functions that worker.ts exports. */
+interface WorkerTasks {
+  readonly default: { readonly job: RebuildJob; readonly outcome: Outcome };
+  readonly foldBatch: { readonly job: FoldJob; readonly outcome: FoldedShard };
+}
 
-export class CodecPool implements RebuildPool {
+type CodecPiscina = Piscina<unknown, unknown>;
+
+export class CodecPool implements RebuildPool, FoldPool {
+  readonly foldRules = FOLD_RULES;
   private readonly options: CodecPoolOptions;
-  private piscina: Promise<RebuildPiscina> | undefined;
+  private piscina: Promise<CodecPiscina> | undefined;
   /** Resolves when the threads that were last discarded have exited, and so no longer write to the buffers of their jobs. */
   private discarded: Promise<void> | undefined;
   private waiting: Task[] = [];
@@ -70,7 +79,8 @@ export class CodecPool implements RebuildPool {
     this.options = options;
     // The histograms are exported from the start, so that a dashboard can tell "no rebuilds" from "no data".
     options.metrics.histogram('codecWait', { type: 'rebuild' });
-    for (const place of ['inline', 'pool']) options.metrics.histogram('codecRun', { type: 'rebuild', place });
+    for (const type of ['rebuild', ...FOLD_TYPES])
+      for (const place of ['inline', 'pool']) options.metrics.histogram('codecRun', { type, place });
   }
 
   /**
@@ -87,6 +97,16 @@ export class CodecPool implements RebuildPool {
       // Other tasks of this iteration join the batch.
       else if (this.waiting.push(task) === 1) setImmediate(() => this.sendBatches());
     });
+  }
+
+  fold(jobs: readonly FoldJob[], onDone: (outcome: FoldOutcome) => void): void {
+    this.runTask('foldBatch', jobs).then((shards) => {
+      for (const [i, { runMs }] of shards.entries()) {
+        const { changes } = jobs[i]!;
+        for (const { type } of changes) this.observe('pool', runMs / changes.length, type);
+      }
+      onDone(shards.map(({ results }) => results));
+    }, onDone);
   }
 
   /** Returns the number of live worker threads. */
@@ -125,10 +145,10 @@ export class CodecPool implements RebuildPool {
   private async runInWorker(batch: readonly Task[]): Promise<void> {
     this.batchesInFlight++;
     try {
-      this.piscina ??= this.start();
-      const piscina = await this.piscina;
-      const timer = setTimeout(() => this.discard(piscina), this.options.batchTimeoutMs ?? BATCH_TIMEOUT_MS);
-      const outcomes = await piscina.run(batch.map(({ job }) => job)).finally(() => clearTimeout(timer));
+      const outcomes = await this.runTask(
+        'default',
+        batch.map(({ job }) => job),
+      );
       const runMs = outcomes.reduce((sum, outcome) => sum + outcome.runMs, 0);
       const endMs = performance.now();
       for (const [i, { submittedMs, resolve, reject }] of batch.entries()) {
@@ -141,15 +161,30 @@ export class CodecPool implements RebuildPool {
         // Installing a segment is the slowest part, so each gets an iteration of its own.
         await nextIteration();
       }
-    } catch (cause) {
-      await this.discarded;
-      const lost = new DcacheError('CODEC_WORKER_LOST', 'a codec thread crashed or hung while running a batch', {
-        cause,
-      });
-      for (const { reject } of batch) reject(this.isClosed ? closedError() : lost);
+    } catch (error) {
+      for (const { reject } of batch) reject(error);
     } finally {
       this.batchesInFlight--;
       this.sendBatches();
+    }
+  }
+
+  /** @throws CODEC_WORKER_LOST, once the thread no longer writes to the jobs' buffers; SHUTTING_DOWN. */
+  private async runTask<Name extends keyof WorkerTasks>(
+    name: Name,
+    jobs: readonly WorkerTasks[Name]['job'][],
+  ): Promise<readonly WorkerTasks[Name]['outcome'][]> {
+    if (this.isClosed) throw closedError();
+    try {
+      this.piscina ??= this.start();
+      const piscina = await this.piscina;
+      const timer = setTimeout(() => this.discard(piscina), this.options.batchTimeoutMs ?? BATCH_TIMEOUT_MS);
+      const outcomes = await piscina.run(jobs, { name }).finally(() => clearTimeout(timer));
+      return outcomes as WorkerTasks[Name]['outcome'][]; // Piscina has one result type for all functions.
+    } catch (cause) {
+      await this.discarded;
+      if (this.isClosed) throw closedError();
+      throw new DcacheError('CODEC_WORKER_LOST', 'a codec thread crashed or hung while running a batch', { cause });
     }
   }
 
@@ -161,15 +196,15 @@ export class CodecPool implements RebuildPool {
     }, 0);
   }
 
-  private observe(place: 'inline' | 'pool', runMs: number): void {
-    this.options.metrics.histogram('codecRun', { type: 'rebuild', place }).observe(runMs / 1000);
+  private observe(place: 'inline' | 'pool', runMs: number, type = 'rebuild'): void {
+    this.options.metrics.histogram('codecRun', { type, place }).observe(runMs / 1000);
   }
 
-  private async start(): Promise<RebuildPiscina> {
+  private async start(): Promise<CodecPiscina> {
     const { Piscina } = await import('piscina');
     const { codec, threads, idleTimeoutMs = IDLE_TIMEOUT_MS, workerFile } = this.options;
     const setup: WorkerSetup = { k: codec.code.k, m: codec.code.m, kernel: codec.kernel.name };
-    const piscina: RebuildPiscina = new Piscina({
+    const piscina: CodecPiscina = new Piscina({
       ...workerFlags(process.execArgv),
       filename: (workerFile ?? new URL('./worker.js', import.meta.url)).href,
       workerData: setup,
@@ -190,12 +225,12 @@ export class CodecPool implements RebuildPool {
     return piscina;
   }
 
-  private discardIfStuck(piscina: RebuildPiscina): void {
+  private discardIfStuck(piscina: CodecPiscina): void {
     if (piscina.threads.length === 0 && piscina.queueSize > 0) this.discard(piscina);
   }
 
   /** Terminates the threads, which fails their batches. The next batch starts new ones. */
-  private discard(piscina: RebuildPiscina): void {
+  private discard(piscina: CodecPiscina): void {
     this.piscina = undefined;
     this.discarded = piscina.destroy();
   }

@@ -1,6 +1,6 @@
 /**
- * A worker thread of the codec pool, which computes a batch of segments in place in shared memory. Piscina starts it;
- * it is never imported.
+ * A worker thread of the codec pool, which computes a batch of segments or parity shards in shared memory. Piscina
+ * starts it; it is never imported.
  */
 import { workerData } from 'node:worker_threads';
 import { asDcacheError, type ErrorCode } from '../../../base/errors.js';
@@ -8,6 +8,7 @@ import { erasureCode } from '../../../core/erasure/erasure-code.js';
 import { ErasureCodec } from '../../../core/erasure/erasure-codec.js';
 import { loopKernel, type XorKernel } from '../../../core/erasure/xor-kernel.js';
 import { runRebuild, type RebuildJob } from '../../../core/recovery/rebuild-plan.js';
+import { type ChangeResult, type FoldJob, runFolds } from '../../../core/replication/fold-job.js';
 import { installKernels } from '../../system/kernels.js';
 import { chooseKernel } from './xor-kernels.js';
 
@@ -26,6 +27,11 @@ export type Outcome = { readonly runMs: number } & (
 );
 
 installKernels();
+export interface FoldedShard {
+  readonly results: readonly ChangeResult[];
+  readonly runMs: number;
+}
+
 const { k, m, kernel } = workerData as WorkerSetup; // `CodecPool` sets this.
 const codec = new ErasureCodec(erasureCode(k, m), kernel === 'loop' ? loopKernel : chooseKernel().kernel);
 
@@ -39,5 +45,12 @@ export default function runBatch(jobs: readonly RebuildJob[]): Outcome[] {
       const { code, message } = asDcacheError(error);
       return { code, message, runMs: performance.now() - startMs };
     }
+  });
+}
+
+export function foldBatch(jobs: readonly FoldJob[]): FoldedShard[] {
+  return jobs.map((job) => {
+    const startMs = performance.now();
+    return { results: runFolds(codec, job), runMs: performance.now() - startMs };
   });
 }

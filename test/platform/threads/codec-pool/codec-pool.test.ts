@@ -4,6 +4,7 @@ import { erasureCode } from '../../../../src/core/erasure/erasure-code.js';
 import { ErasureCodec } from '../../../../src/core/erasure/erasure-codec.js';
 import { loopKernel, type XorKernel } from '../../../../src/core/erasure/xor-kernel.js';
 import type { RebuildJob } from '../../../../src/core/recovery/rebuild-plan.js';
+import { type FoldJob, runFolds } from '../../../../src/core/replication/fold-job.js';
 import { hashBytes } from '../../../../src/core/store/segments/byte-hash.js';
 import { CodecPool, type CodecPoolOptions } from '../../../../src/platform/threads/codec-pool/codec-pool.js';
 import { chooseKernel } from '../../../../src/platform/threads/codec-pool/xor-kernels.js';
@@ -147,5 +148,28 @@ describe('the threads', () => {
     await refused;
     await expect(opened.run(one.job, 'urgent')).rejects.toEqual(withCode('SHUTTING_DOWN'));
     expect(await opened.threadCount()).toBe(0);
+  });
+});
+
+describe('a batch of folds', () => {
+  function foldJob(): FoldJob {
+    const { parities, data, target } = lost(LARGE).job;
+    const bytes = data[1]!;
+    const change = { type: 'fold', position: 1, bytes, length: LARGE, checksum: hashBytes(bytes, LARGE, 0) } as const;
+    return { parityIndex: 1, shard: at(parities, 0).bytes, changes: [change, { ...change, checksum: 0 }], target };
+  }
+
+  it('has the same results in a worker as in this thread', async () => {
+    const { metrics, observed } = counted();
+    const [job, local] = [foldJob(), foldJob()];
+    const outcome = await new Promise((resolve) => openPool({ metrics }).fold([job], resolve));
+    expect(outcome).toEqual([runFolds(new ErasureCodec(erasureCode(K, M), loopKernel), local)]);
+    expect(Buffer.compare(job.target, local.target)).toBe(0);
+    expect(observed).toEqual(['codecRun pool', 'codecRun pool']);
+  });
+
+  it('fails when its worker dies', async () => {
+    const opened = openPool({ workerFile: new URL('./dying-worker.mjs', import.meta.url) });
+    expect(await new Promise((resolve) => opened.fold([foldJob()], resolve))).toEqual(withCode('CODEC_WORKER_LOST'));
   });
 });

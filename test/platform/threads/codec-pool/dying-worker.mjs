@@ -9,3 +9,7 @@ export default function runUntilDeath(jobs) {
     process.exit(7);
   return runBatch(jobs);
 }
+
+export function foldBatch() {
+  process.exit(7);
+}

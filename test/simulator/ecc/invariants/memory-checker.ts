@@ -29,6 +29,7 @@ export class MemoryChecker {
 
   check(proc: EccProcess): void {
     let blockBytes = 0;
+    for (const { targetBytes } of proc.foldQueues) blockBytes += targetBytes;
     for (const { parity } of proc.replicas.values()) blockBytes += parity?.heldBytes ?? 0;
     const held = [...proc.replicas].flatMap(([group, replica]) => [
       ...Array.from({ length: proc.kOf(group) }, (_, position) => ({

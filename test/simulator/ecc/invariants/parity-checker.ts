@@ -57,6 +57,11 @@ export class ParityChecker {
       lastChecks.progress = progress;
       if (isDue) lastChecks.atMs = this.cluster.nowMs;
       for (const number of stripesOf(parity, proc.kOf(group))) {
+        // Reading the shard would take its changes away from the worker.
+        if (parity.hasBacklog(number)) {
+          lastChecks.progress = '';
+          continue;
+        }
         const contributions = JSON.stringify(parity.contributions(number));
         if (!isDue && lastChecks.contributions.get(number) === contributions) continue;
         lastChecks.contributions.set(number, contributions);

@@ -1,0 +1,143 @@
+/**
+ * Folds one partition's sealed segments into a parity holder's shards, and unfolds its released ones
+ * (docs/internals/replication.md, I8 and I111).
+ */
+import type { PartitionStore } from '../store/segments/partition-store.js';
+import type { SegmentImage } from '../store/segments/segment-table.js';
+import type { Segment } from '../store/segments/segment.js';
+import { visitEntry } from './codecs/entry-codec.js';
+import type { SegmentListing } from './messages.js';
+import type { ParityShards } from './parity-shards.js';
+
+export class ParityFolds {
+  private readonly shards: ParityShards;
+  private readonly position: number;
+
+  constructor(shards: ParityShards, position: number) {
+    this.shards = shards;
+    this.position = position;
+  }
+
+  /**
+   * Folds a sealed segment whose bytes are local. If they have been corrupted since the seal, it is marked as owed
+   * instead.
+   */
+  fold(store: PartitionStore, number: number): void {
+    const segment = store.table.get(number);
+    if (store.isIntact(segment)) this.foldIntact(store, number);
+    else this.markMissing(number, segment.checksum);
+  }
+
+  /** Folds a sealed segment whose checksum has been verified in this event-loop iteration. */
+  foldIntact(store: PartitionStore, number: number): void {
+    const segment = store.table.get(number);
+    // Range reads are verified against these once the bytes are dropped (I58).
+    if (segment.lineSums === undefined) store.table.computeLineSums(segment);
+    this.shards.foldVerified(this.position, number, withZeroTail(segment), segment.checksum);
+  }
+
+  /** Counts the fold of a segment that is being sealed, and returns whether to use `foldLater` for it. */
+  admitsDeferral(number: number): boolean {
+    return this.shards.admitsDeferral(number);
+  }
+
+  /** Defers the fold of a sealed segment, with its verification and its line sums. Its bytes may then be dropped. */
+  foldLater({ table }: PartitionStore, number: number): void {
+    const segment = table.get(number);
+    const { length, checksum } = segment;
+    this.shards.foldLater(number, {
+      change: { type: 'fold', position: this.position, bytes: withZeroTail(segment), length, checksum },
+      unpin: segment.pin(),
+      onLineSums: (sums) => {
+        if (table.maybe(number) === segment) table.setLineSums(segment, sums);
+      },
+    });
+  }
+
+  /**
+   * Installs a sealed segment that arrived with its bytes. The bytes are folded in place, and only its records enter
+   * the store. Returns false if it is already folded or is not intact, after which the store must not be used.
+   */
+  install(store: PartitionStore, image: SegmentImage): boolean {
+    return this.shards.maybeFold(this.position, image.number, image.bytes, image.checksum) && store.restoreCoded(image);
+  }
+
+  unfold(number: number, bytes: Uint8Array, checksum: number): void {
+    this.shards.unfold(this.position, number, bytes, checksum);
+  }
+
+  /** Marks as owed a sealed segment whose bytes are not local. */
+  markMissing(number: number, checksum: number): void {
+    this.shards.markMissing(this.position, number, checksum);
+  }
+
+  /** Returns whether the stripe has a shard, with contributions from any position. */
+  hasShard(number: number): boolean {
+    return this.shards.hasShard(number);
+  }
+
+  /** Returns whether the stripe's shard contains only segments of positions for which `shouldDelete` holds. */
+  holdsOnly(number: number, shouldDelete: (position: number) => boolean): boolean {
+    return this.shards.contributions(number).every(({ position }) => shouldDelete(position));
+  }
+
+  /** The memory of all shards of the group. */
+  get heldBytes(): number {
+    return this.shards.heldBytes;
+  }
+
+  /** Whether shards are freed when this partition releases its highest segments. */
+  get isInHighest(): boolean {
+    return this.shards.isInHighest(this.position);
+  }
+
+  has(number: number, checksum: number): boolean {
+    return this.shards.has(this.position, number, checksum);
+  }
+
+  /**
+   * Updates the parity for a committed entry of an acting primary, whose store has already applied the entry and keeps
+   * the raw bytes.
+   */
+  onCommitted(store: PartitionStore, bytes: Uint8Array): void {
+    visitEntry(bytes, {
+      seal: (number) => this.fold(store, number),
+      release: (number, checksum, content) => this.unfold(number, content, checksum),
+      lose: (number, checksum) => this.forgetLost(number, checksum),
+    });
+  }
+
+  /** Gives up a lost segment, whose bytes no node has any more. See `ParityShards.forget`. */
+  forgetLost(number: number, checksum: number): void {
+    this.shards.forget(this.position, number, checksum);
+  }
+
+  /** Returns this position's folded segments, excluding owed ones. */
+  listings(): readonly SegmentListing[] {
+    return this.shards.listings(this.position);
+  }
+
+  /** Folds in the owed segments whose bytes are local. */
+  foldMissingRaw(store: PartitionStore): void {
+    for (const { position, number, checksum } of this.shards.owed()) {
+      const segment = store.table.maybe(number);
+      if (position !== this.position || segment?.checksum !== checksum || !segment.isRaw) continue;
+      this.shards.refold(position, number, segment.bytes.subarray(0, segment.length), checksum);
+    }
+  }
+
+  /**
+   * Folds in the owed segments that are local, and then drops the bytes of all sealed segments, which are folded or
+   * owed.
+   */
+  dropSealedBytes(store: PartitionStore): void {
+    this.foldMissingRaw(store);
+    for (const { number } of store.sealedListings()) if (store.table.get(number).isRaw) store.dropBytes(number);
+  }
+}
+
+/** Returns a segment's block. No checksum covers the zeros after its length, so they are written again. */
+function withZeroTail({ bytes, words, length }: Segment): Uint8Array {
+  words.fill(0, length / 4);
+  return bytes;
+}

@@ -1,0 +1,23 @@
+/** Lists the planted bugs in deferred folds (docs/internals/replication.md, I111). */
+
+const scenario = 'a primary fails while workers fold its segments';
+
+/** @type {readonly import('./mutations.mjs').Mutation[]} */
+export const FOLD_MUTATIONS = [
+  {
+    name: 'stale-shard-swapped-in',
+    breaks: "I111 c: a worker's result replaces only an unchanged shard",
+    scenario,
+    file: 'src/core/replication/fold-queue.ts',
+    find: ' && this.backlogs.has(backlog)',
+    put: '',
+  },
+  {
+    name: 'shard-read-without-backlog',
+    breaks: 'I111 b: deferred changes are applied before a shard is read',
+    scenario,
+    file: 'src/core/replication/parity-shards.ts',
+    find: 'if (stripe?.backlog === undefined) return;',
+    put: 'if (stripe?.backlog === undefined || this.queue.targetBytes > 0) return;',
+  },
+];
