@@ -149,6 +149,8 @@ export const FEATURE_VERSIONS = {
   grantReturns: 13,
   /** Raft replicas evict by S3-FIFO, nodes tell each other of the use of keys, and all know the eight policy names (I100). */
   keyUse: 13,
+  /** Large strings are compressed in blocks before they are logged (store/compression/blocks.ts). */
+  compressedBlocks: 13,
   /** `protect-collections` is `no` by default. This depends on the version at which the cluster was founded. */
   evictsCollectionsByDefault: 13,
 } as const;

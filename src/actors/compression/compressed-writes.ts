@@ -5,10 +5,16 @@
 import type { Counter, Metrics } from '../../base/metrics.js';
 import { isWorthCompressing } from '../../core/compression/compressibility.js';
 import type { ValueCompressor } from '../../core/compression/value-compressor.js';
+import { blockBytesOf, MAX_BLOCK_RATIO, packBlocks } from '../../core/store/compression/blocks.js';
+import type { BlockCompression, StoredForm } from '../../core/store/compression/record-compression.js';
 import { nameOf } from '../../core/store/databases.js';
 import type { KeyWrite } from '../../core/store/requests.js';
+import { longestPatchedKey } from '../../core/store/segments/patches.js';
 
 type SetRequest = Extract<KeyWrite, { readonly type: 'set' }>;
+
+/** A value of more than this many records rarely shrinks to one, so it is compressed in blocks at once. */
+const MAX_WHOLE_RECORDS = 3;
 
 /** This node's compression settings. */
 export interface CompressionRules {
@@ -31,10 +37,12 @@ export interface CompressedWritesDeps {
   readonly rules: CompressionRules;
   /** The largest value that fits in one record. */
   readonly maxBytes: number;
+  /** Returns whether the cluster has the feature `compressedBlocks`. By default it does not. */
+  readonly usesBlocks?: () => boolean;
   readonly metrics: Metrics;
 }
 
-export class CompressedWrites {
+export class CompressedWrites implements BlockCompression {
   private readonly deps: CompressedWritesDeps;
   private readonly before: Counter;
   private readonly after: Counter;
@@ -79,10 +87,10 @@ export class CompressedWrites {
   }
 
   /** Returns the compressed value, or undefined if the value is to be stored unchanged. */
-  compress(value: Uint8Array): Uint8Array | undefined {
+  compress(value: Uint8Array, maxBytes = this.deps.maxBytes): Uint8Array | undefined {
     if (!isWorthCompressing(value)) return undefined;
     const startMs = performance.now();
-    const compressed = this.deps.compressor.compress(value, this.deps.maxBytes);
+    const compressed = this.deps.compressor.compress(value, maxBytes);
     const ms = performance.now() - startMs;
     this.ms += ms;
     this.seconds.add(ms / 1000);
@@ -94,12 +102,51 @@ export class CompressedWrites {
     return compressed;
   }
 
+  get usesBlocks(): boolean {
+    return this.deps.usesBlocks?.() === true;
+  }
+
+  blocksOf(key: Uint8Array, content: Uint8Array): readonly StoredForm[] | undefined {
+    if (!this.mayHaveBlocks(key) || !this.isWantedFor(key)) return undefined;
+    const blockBytes = blockBytesOf(this.deps.maxBytes);
+    let forms: StoredForm[] | undefined;
+    let coveredBytes = 0;
+    for (let at = 0; at < content.length; at += blockBytes) {
+      const block = content.subarray(at, at + blockBytes);
+      if (!isWorthCompressing(block)) continue;
+      forms ??= [];
+      const bytes = this.compress(block, block.length * MAX_BLOCK_RATIO);
+      if (bytes === undefined) continue;
+      if (coveredBytes < at) forms.push({ bytes: content.subarray(coveredBytes, at), isCompressed: false });
+      forms.push({ bytes, isCompressed: true });
+      coveredBytes = at + block.length;
+    }
+    if (coveredBytes < content.length) forms?.push({ bytes: content.subarray(coveredBytes), isCompressed: false });
+    return forms;
+  }
+
+  /** Works like `blocksOf`, and returns the blocks as a request carries them. */
+  packed(key: Uint8Array, content: Uint8Array): Uint8Array | undefined {
+    const forms = this.blocksOf(key, content);
+    return forms && packBlocks(this.deps.compressor.number, forms);
+  }
+
+  private mayHaveBlocks(key: Uint8Array): boolean {
+    return this.usesBlocks && key.length <= longestPatchedKey({ fragmentAboveBytes: this.deps.maxBytes });
+  }
+
   private get isActive(): boolean {
     return this.deps.compressor.number !== 0 && this.deps.rules.isOn;
   }
 
+  private compressValue({ key, value }: SetRequest): Uint8Array | undefined {
+    const { maxBytes } = this.deps;
+    if (value.length <= maxBytes || !this.mayHaveBlocks(key)) return this.compress(value);
+    return (value.length <= MAX_WHOLE_RECORDS * maxBytes ? this.compress(value) : undefined) ?? this.packed(key, value);
+  }
+
   private compressed(set: SetRequest): SetRequest {
-    const value = this.isExcluded(set.key) ? undefined : this.compress(set.value);
+    const value = this.isExcluded(set.key) ? undefined : this.compressValue(set);
     return value === undefined ? set : { isCompressed: true, ...set, value };
   }
 }

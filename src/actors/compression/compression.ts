@@ -75,7 +75,13 @@ export class Compression {
     const registry = (this.registry = new DictionaryRegistry(compressor));
     const rules = options?.rules ?? NO_COMPRESSION;
     this.visitsPerStep = options?.visitsPerStep;
-    this.writes = new CompressedWrites({ compressor, rules, maxBytes: maxBytes ?? LIMITS.maxCompressedBytes, metrics });
+    this.writes = new CompressedWrites({
+      compressor,
+      rules,
+      maxBytes: maxBytes ?? LIMITS.maxCompressedBytes,
+      metrics,
+      usesBlocks: () => featuresOf(appliedVersion(view())).compressedBlocks,
+    });
     metrics.gauge('compressionDictionaries', {}, () => compressor.known.length);
     const codec = options?.zstandard.name ?? 'native';
     const { exceptPrefixes } = rules;
@@ -123,6 +129,7 @@ export class Compression {
     return new Recompression({
       compressor,
       isImmediate,
+      blocks: writes,
       isWantedFor: (key) => writes.isWantedFor(key),
       compress: (value) => writes.compress(value),
       // Without a dictionary to move them to, records stay compressed, unless they use a retired one.

@@ -18,6 +18,9 @@ import type { PieceSizes } from '../data/piece-sizes.js';
 
 export type PendingLarge = PendingRequest<WriteRequest>;
 
+/** Returns a piece of the key's value as packed blocks, or undefined if it is logged unchanged. */
+export type PackPiece = (key: Uint8Array, piece: Uint8Array) => Uint8Array | undefined;
+
 export interface Upload {
   readonly number: number;
   readonly pending: PendingLarge;
@@ -45,13 +48,15 @@ export type UploadStep =
 export class UploadQueue {
   private readonly sizes: PieceSizes;
   private readonly allowsWrites: () => boolean;
+  private readonly pack: PackPiece | undefined;
   private uploads: Upload[] = [];
   /** The numbers of abandoned uploads whose pieces are still in the store. */
   private dropped: number[] = [];
   private nextNumber = 1;
 
   /** @param allowsWrites Returns whether all nodes apply uploaded writes. */
-  constructor(sizes: PieceSizes, allowsWrites: () => boolean) {
+  constructor(sizes: PieceSizes, allowsWrites: () => boolean, pack?: PackPiece) {
+    this.pack = pack;
     this.allowsWrites = allowsWrites;
     this.sizes = sizes;
   }
@@ -112,13 +117,14 @@ export class UploadQueue {
     upload.proposedBytes += bytes.length;
     upload.inFlightBytes += bytes.length;
     const key = isValue ? request.key : EMPTY_BYTES;
+    const packed = request.type === 'set' ? this.pack?.(key, bytes) : undefined;
     const write = {
       type: 'piece',
       upload: number,
       key,
       totalBytes: content.length,
       at: proposedBytes,
-      bytes,
+      ...(packed === undefined ? { bytes } : ({ bytes: packed, isCompressed: true } as const)),
     } as const;
     return { type: 'piece', upload, at: proposedBytes, bytes: bytes.length, write };
   }

@@ -20,7 +20,7 @@ import { requestBytes } from '../../core/store/request-sizes.js';
 import type { KeyWrite, ReadRequest, WriteRequest } from '../../core/store/requests.js';
 import type { PendingRequest } from '../data/pending-request.js';
 import { PIECE_SIZES, type PieceSizes } from '../data/piece-sizes.js';
-import { UploadQueue, type UploadStep } from './upload-queue.js';
+import { type PackPiece, UploadQueue, type UploadStep } from './upload-queue.js';
 
 export type PendingWrite = PendingRequest<WriteRequest>;
 
@@ -77,10 +77,11 @@ export class WritePath {
     compress = (write: KeyWrite): KeyWrite => write,
     onDone?: WritePath['onDone'],
     allowsLargeElements = (): boolean => false,
+    packPiece?: PackPiece,
   ) {
     this.onDone = onDone;
     this.compress = compress;
-    this.uploads = new UploadQueue(sizes, allowsLargeElements);
+    this.uploads = new UploadQueue(sizes, allowsLargeElements, packPiece);
   }
 
   /** Whether any miss was noted in this term. Its computed value may still come, or be in flight. */
@@ -222,6 +223,8 @@ export class WritePath {
         ticket,
         data: encodeWriteBatch({ ...header(), writes: [this.settled(step.write)], completions }),
       });
+      // Compressing a piece takes milliseconds, so the next one waits for a later event-loop iteration.
+      if (step.write.type === 'piece' && step.write.isCompressed === true) break;
     }
     return proposals;
   }

@@ -95,6 +95,7 @@ export const CLUSTER_VERSIONS = [
     release: '0.8.0',
     enables:
       'S3-FIFO in raft mode, and the use of keys in handovers and reshapes; ' +
+      'large strings in compressed blocks; ' +
       'versions for the values within a transaction, so that clients can batch writes; returns of memory grants',
   },
 ] as const satisfies readonly ClusterVersion[];

@@ -137,8 +137,8 @@ export type WriteRequest =
       readonly key: Uint8Array;
       readonly value: Uint8Array;
       /**
-       * The value has been compressed by compression/value-compressor.ts. This occurs only at the deciding node and in
-       * logs, never from clients or between nodes.
+       * The value has been compressed as a whole or in blocks (compression/blocks.ts). This occurs only at the deciding
+       * node and in logs, never from clients or between nodes.
        */
       readonly isCompressed?: true;
       /** Stores a document instead of a string. */

@@ -15,6 +15,7 @@ import { toLatin1 } from '../../base/bytes.js';
 import { Fnv32 } from '../../base/fnv.js';
 import { dictionaryOf, type ValueCompressor } from '../compression/value-compressor.js';
 import { CompletionTable } from './completions/completion-table.js';
+import { originalValue } from './compression/blocks.js';
 import { usesOnly } from './compression/recompression.js';
 import type { Rewrite } from './compression/record-compression.js';
 import { applyRewrite } from './compression/rewrite.js';
@@ -188,8 +189,12 @@ export class SegmentKvStore implements KvStore {
       case 'resolve':
       case 'step':
         return this.protecting(undefined, () => this.batches.apply(this.decisions, write));
-      case 'piece':
-        return this.protecting(undefined, () => this.uploads.add(this.segments, write));
+      case 'piece': {
+        const piece = this.compression.pieceAsDecided(write);
+        return piece.type === 'rejected'
+          ? piece
+          : this.protecting(undefined, () => this.uploads.add(this.segments, piece));
+      }
       case 'finish': {
         const refusal = this.batches.refusalOf(write.write);
         if (refusal !== undefined) this.uploads.drop(this.segments, write.upload);
@@ -436,6 +441,7 @@ export function accountOf(store: SegmentStore): StoreAccount {
 }
 
 type SetRequest = Extract<KeyWrite, { readonly type: 'set' }>;
+type Piece = Extract<LoggedWrite, { readonly type: 'piece' }>;
 type CompressibleWrite = Extract<KeyWrite, { readonly type: 'set' | 'transaction' }>;
 
 /**
@@ -488,6 +494,15 @@ class LoggedCompression {
     return { ...write, requests: write.requests.map((part) => (part.type === 'set' ? this.asStored(part) : part)) };
   }
 
+  /** Works like `asDecided`, for a piece of an upload. */
+  pieceAsDecided(piece: Piece): Piece | Rejection {
+    const { isCompressed, ...plain } = piece;
+    const number = dictionaryOf(piece.bytes, 0);
+    if (isCompressed !== true || number === this.open) return piece;
+    if (this.compressor === undefined || !this.known.has(number)) return DICTIONARY_DROPPED;
+    return { ...plain, bytes: originalValue(this.compressor, piece.bytes) };
+  }
+
   /** Returns whether a value may be repacked in this form. */
   accepts({ isCompressed, value }: Extract<LoggedWrite, { readonly type: 'repack' }>): boolean {
     return !isCompressed || dictionaryOf(value, 0) === this.open;
@@ -502,7 +517,7 @@ class LoggedCompression {
     if (set.isCompressed !== true || compressor === undefined || dictionaryOf(set.value, 0) === this.open) return set;
     const { isCompressed: _packed, ...plain } = {
       ...set,
-      value: compressor.decompress(set.value, 0, set.value.length),
+      value: originalValue(compressor, set.value),
     };
     return plain;
   }

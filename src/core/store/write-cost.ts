@@ -5,6 +5,7 @@
  */
 import { LIMITS } from '../../base/limits.js';
 import { type HashCost, NO_COST } from './collections/collection-store.js';
+import { blockBytesOf, MAX_BLOCK_RATIO } from './compression/blocks.js';
 import { prepareChange } from './operations/change-hash.js';
 import { costOfRuns } from './operations/hash-runs.js';
 import { keyCommandOf } from './operations/key-commands.js';
@@ -152,7 +153,11 @@ function placed(store: SegmentStore, keyBytes: number, valueBytes: number, maxLo
   const total = Values.largeBytes(keyBytes, valueBytes, largestBytes - keyBytes);
   const head = recordBytes(RECORD_HEAD, keyBytes, HEAD_VALUE_BYTES, true);
   // A fragment that would be shorter than this leaves the end of a segment empty.
-  const segments = Math.ceil(total / (largestBytes - Math.max(MIN_FRAGMENT_BYTES, keyBytes)));
+  let gapBytes = Math.max(MIN_FRAGMENT_BYTES, keyBytes);
+  // So does a compressed block, which makes up for a part of that. Pieces are admitted again one by one.
+  if (total > largestBytes && maxLogged === Infinity && store.partition.contents.hasDictionaries)
+    gapBytes = Math.max(gapBytes, blockBytesOf(fragmentAboveBytes) * (2 * MAX_BLOCK_RATIO - 1));
+  const segments = Math.ceil(total / (largestBytes - gapBytes));
   const openings = segments * opening(store, Math.min(total, largestBytes)) + opening(store, head);
   return FIXED_BYTES + Math.min(total, maxLogged) + head + (segments + 1) * FRAGMENT_BYTES + openings;
 }

@@ -132,6 +132,8 @@ export const COMPRESSION_SCENARIOS: Record<string, Scenario> = {
       if (round > 0) sim.expect('I69: a rewrite changes no value', replies?.slice(0, 3), [before, before, before]);
       await sim.pass(round % 7 === 0 ? 1_000 + 10 * (round % 9) : 5 * (round % 9));
     }
+    // Each new dictionary causes rewrites, so the cluster might never be quiescent.
+    sim.world.isTrainingStopped = true;
   }),
 
   ...inBothModes('a flush retires the dictionaries', async (sim) => {

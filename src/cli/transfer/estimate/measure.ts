@@ -151,6 +151,7 @@ class SampleStore {
       compressor,
       rules,
       maxBytes: LIMITS.maxCompressedBytes,
+      usesBlocks: () => true,
       metrics: NULL_METRICS,
     });
     this.writes = writes;
@@ -159,6 +160,7 @@ class SampleStore {
     this.store.segmentStore.values.compression = this.recompression = new Recompression({
       compressor,
       isImmediate: true,
+      blocks: writes,
       isWantedFor: (key) => writes.isWantedFor(key),
       compress: (value) => writes.compress(value),
       obsoleteBelow: () => 0,

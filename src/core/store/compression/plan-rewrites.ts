@@ -91,28 +91,40 @@ export class RewritePlanner {
     if (record.kind === RECORD_FRAGMENT && !record.isCompressed) {
       const extents = mayHavePages(layout, first) ? Extents.of(partition, first) : undefined;
       if (extents === undefined) return undefined;
-      if (extents.undividedSpan(record.number) !== undefined) return this.pagesOf(record.value());
+      if (extents.undividedSpan(record.number) !== undefined) return this.divided(record.value());
     }
     const content = unlessUndecodable(() => partition.contents.copyOf(record));
     if (content === undefined) return undefined;
+    if (record.kind === RECORD_FRAGMENT && content.length > layout.fragmentAboveBytes) {
+      // A block stays compressed even if it now gains little, since growing would need headroom.
+      const block = isWanted ? this.compression.blocks?.compress(content, content.length) : undefined;
+      return [{ bytes: block ?? content, isCompressed: block !== undefined }];
+    }
     const form = this.formOf(content, isWanted);
     const fits = record.kind === RECORD_BUCKET || form.bytes.length <= layout.fragmentAboveBytes;
     if (form.isCompressed && fits) return [form];
     return record.isCompressed ? [{ bytes: content, isCompressed: false }] : undefined;
   }
 
-  /** Returns the pages of a fragment, or undefined if they would not be much smaller with their overhead. */
-  private pagesOf(content: Uint8Array): readonly StoredForm[] | undefined {
+  /** Returns the blocks or pages of a fragment, or undefined if they would not be much smaller with their overhead. */
+  private divided(content: Uint8Array): readonly StoredForm[] | undefined {
     const { keyStart, keyEnd, sizeBytes } = this.record;
+    const { blocks } = this.compression;
+    const forms = blocks?.usesBlocks === true ? blocks.blocksOf(this.first.key(), content) : this.pagesOf(content);
+    if (forms === undefined) return undefined;
+    let bytes = 0;
+    for (const form of forms)
+      bytes += recordBytes(RECORD_FRAGMENT, keyEnd - keyStart, form.bytes.length, false) + INDEX_ENTRY_BYTES;
+    if (bytes > sizeBytes * MAX_RATIO) return undefined;
+    return forms.map((form) => (form.isCompressed ? form : { bytes: form.bytes.slice(), isCompressed: false }));
+  }
+
+  private pagesOf(content: Uint8Array): readonly StoredForm[] {
     const pageBytes = pageBytesOf(this.store.partition.table.layout);
     const pages: StoredForm[] = [];
-    let bytes = 0;
-    for (let at = 0; at < content.length; at += pageBytes) {
-      const form = this.formOf(content.subarray(at, at + pageBytes), true);
-      pages.push(form.isCompressed ? form : { bytes: form.bytes.slice(), isCompressed: false });
-      bytes += recordBytes(RECORD_FRAGMENT, keyEnd - keyStart, form.bytes.length, false) + INDEX_ENTRY_BYTES;
-    }
-    return bytes <= sizeBytes * MAX_RATIO ? pages : undefined;
+    for (let at = 0; at < content.length; at += pageBytes)
+      pages.push(this.formOf(content.subarray(at, at + pageBytes), true));
+    return pages;
   }
 
   private formOf(content: Uint8Array, isWanted: boolean): StoredForm {

@@ -18,7 +18,7 @@ import { RecordView } from '../segments/record.js';
 import type { SegmentStore } from '../segments/segment-store.js';
 import { DeferredRecords } from './deferred-records.js';
 import { isCandidate, RewritePlanner } from './plan-rewrites.js';
-import type { RecordCompression, Rewrite } from './record-compression.js';
+import type { BlockCompression, RecordCompression, Rewrite } from './record-compression.js';
 
 /** The pace of a pass, which takes up to 3% of a core. */
 const VISITS_PER_MS = 8;
@@ -62,6 +62,7 @@ interface Pass {
 
 export class Recompression implements RecordCompression {
   readonly isImmediate: boolean;
+  readonly blocks: BlockCompression | undefined;
   private readonly deps: RecompressionDeps;
   private readonly deferred = new DeferredRecords();
   private readonly record = new RecordView();
@@ -75,6 +76,7 @@ export class Recompression implements RecordCompression {
   constructor(deps: RecompressionDeps) {
     this.deps = deps;
     this.isImmediate = deps.isImmediate;
+    this.blocks = deps.blocks;
   }
 
   /** No record in the store is or will be compressed with a lower-numbered dictionary. 0 means unknown. */

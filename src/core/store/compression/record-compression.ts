@@ -15,7 +15,7 @@ export interface StoredForm {
 export interface RewrittenRecord {
   /** The number of a fragment or bucket, or undefined for the only record of a key. */
   readonly number: number | undefined;
-  /** One form, or one for each page if a fragment is divided (segments/extents.ts). */
+  /** One form, or one for each page or block if a fragment is divided (segments/extents.ts). */
   readonly forms: readonly StoredForm[];
 }
 
@@ -25,7 +25,21 @@ export interface Rewrite {
   readonly records: readonly RewrittenRecord[];
 }
 
+/** The compression of large strings (blocks.ts). */
+export interface BlockCompression {
+  /** Whether all nodes can store blocks. Otherwise rewrites divide large strings into pages. */
+  readonly usesBlocks: boolean;
+  /**
+   * Returns the forms of a part of the key's value, or undefined if none was worth an attempt. Consecutive blocks that
+   * stay uncompressed are one view of `content`.
+   */
+  blocksOf(key: Uint8Array, content: Uint8Array): readonly StoredForm[] | undefined;
+  /** Works like `RecordCompression.compress`, with another limit than the size of a small record. */
+  compress(value: Uint8Array, maxBytes: number): Uint8Array | undefined;
+}
+
 export interface RecordCompression {
+  readonly blocks?: BlockCompression | undefined;
   /** Whether `compress` may be used while a request is executed. In raft mode every replica executes it, so it may not. */
   readonly isImmediate: boolean;
   /** Whether deferred records are due. */

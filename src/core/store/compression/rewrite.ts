@@ -11,7 +11,7 @@ import { unlessUndecodable } from '../../compression/undecodable-value.js';
 import { recordsUnder } from '../collections/bucket-records.js';
 import { StoredCollection } from '../collections/stored-collection.js';
 import { isRejection } from '../kv-decisions.js';
-import { Extents } from '../segments/extents.js';
+import { Extents, pageBytesOf } from '../segments/extents.js';
 import { decodeHeadValue } from '../segments/fragments.js';
 import { MAX_SEGMENTS, offsetOf, PAGE_BYTES, segmentOf } from '../segments/layout.js';
 import { HEAD_BYTES_PER_FRAGMENT, mayHavePages } from '../segments/patches.js';
@@ -27,6 +27,7 @@ import {
 import type { Head } from '../segments/segment.js';
 import type { SegmentStore } from '../segments/segment-store.js';
 import { MIN_FRAGMENT_BYTES, Values } from '../segments/values.js';
+import { contentBytesOf } from './blocks.js';
 import { mayBeCompressed, type Rewrite, type RewrittenRecord, type StoredForm } from './record-compression.js';
 import type { RecordContents } from './record-contents.js';
 import { documentOf } from '../data-types.js';
@@ -89,7 +90,7 @@ function prepare(
   if (isString && extents === undefined) return undefined;
 
   const records: RewrittenRecord[] = [];
-  let [bytes, largestBytes, count, growthBytes] = [0, 0, 0, 0];
+  let [bytes, largestBytes, count, growthBytes, blockCount] = [0, 0, 0, 0, 0];
   for (const record of planned) {
     const { number, forms } = record;
     if (number === undefined) {
@@ -99,9 +100,13 @@ function prepare(
       const at = numbered?.find(number) ?? 0;
       if (at === 0 || !partition.isVerified(at)) continue;
     }
-    if (forms.length > 1 !== (number !== undefined && extents?.undividedSpan(number) !== undefined)) continue;
+    const isUndivided = number !== undefined && extents?.undividedSpan(number) !== undefined;
+    const hasBlocks = isUndivided && areBlocks(store, forms);
+    // Raft replicas have `followsUse` from cluster version 13 on, and primaries always.
+    if (hasBlocks ? !store.limiter.followsUse : forms.length > 1 !== isUndivided) continue;
     if (compares && unlessUndecodable(() => isEquivalent(partition.contents, found, forms)) !== true) continue;
     records.push(record);
+    if (hasBlocks) blockCount += forms.length;
     growthBytes -= found.sizeBytes;
     for (const form of forms) {
       const { layout } = partition.table;
@@ -118,12 +123,18 @@ function prepare(
   }
   if (records.length === 0) return undefined;
   if (numbered !== undefined) {
-    const headBytes = first.sizeBytes + HEAD_BYTES_PER_FRAGMENT * (records.length + (extents?.length ?? 0));
+    const headBytes =
+      first.sizeBytes + HEAD_BYTES_PER_FRAGMENT * (records.length + blockCount + (extents?.length ?? 0));
     bytes += headBytes;
     largestBytes = Math.max(largestBytes, Math.min(headBytes, partition.table.layout.largestBytes));
     count++;
   }
   return { key, records, first, location, extents, bytes, largestBytes, growthBytes, recordCount: count };
+}
+
+/** Returns whether the new forms of a fragment that is longer than a page are blocks. Otherwise they are pages. */
+function areBlocks({ partition }: Pick<SegmentStore, 'partition'>, [first]: readonly StoredForm[]): boolean {
+  return first !== undefined && contentBytesOf(first) > pageBytesOf(partition.table.layout);
 }
 
 function isEquivalent(contents: RecordContents, record: RecordView, forms: readonly StoredForm[]): boolean {
@@ -221,7 +232,8 @@ function writePages(
   for (const { number: own = 0, forms } of records) {
     const firstAdded = extents.count;
     const span = extents.undividedSpan(own);
-    if (span !== undefined) extents.split(span);
+    if (span !== undefined && areBlocks({ partition }, forms)) extents.divide(span, forms.map(contentBytesOf));
+    else if (span !== undefined) extents.split(span);
     const old = partition.findFragment(key, tag, run, own);
     superseded.add(partition.hash.fragmentTag(tag, run, own), old, partition.found.sizeBytes);
     growthBytes -= partition.found.sizeBytes;

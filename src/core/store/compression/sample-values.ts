@@ -85,16 +85,16 @@ function sampleNear(store: SegmentStore, tag: number, deps: SamplingDeps): Sampl
   if (!partition.isReadable(cursor.location) || !readKeyOf(store, cursor.location, RECORD, FIRST)) return undefined;
   if (deps.isExcluded(FIRST.key())) return undefined;
   const key = copyBytes(FIRST.key());
-  if (RECORD.kind !== RECORD_FRAGMENT || RECORD.isCompressed) {
+  if (RECORD.kind !== RECORD_FRAGMENT) {
     const bytes = partition.contents.copyOf(RECORD);
     // A short header lets many random values pass the first probe, and a trial is expensive.
     const isRandom =
       !RECORD.isCompressed && bytes.length >= RECHECKED_BYTES && !looksCompressible(bytes, bytes.length >> 4);
     return isRandom ? undefined : { bytes, key };
   }
-  // A large string is compressed in pages.
+  // A large string is sampled in pages, so that it does not crowd out the small values, which need a dictionary most.
   const pageBytes = pageBytesOf(partition.table.layout);
-  const from = pageBytes * Math.floor((deps.random() * RECORD.valueBytes) / pageBytes);
-  const bytes = RECORD.value().slice(from, from + pageBytes);
+  const from = pageBytes * Math.floor((deps.random() * RECORD.contentBytes) / pageBytes);
+  const bytes = partition.contents.of(RECORD).slice(from, from + pageBytes);
   return looksCompressible(bytes) ? { bytes, key } : undefined;
 }

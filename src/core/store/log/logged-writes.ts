@@ -41,6 +41,8 @@ export type LoggedWrite =
       /** The offset of the piece in the value. */
       readonly at: number;
       readonly bytes: Uint8Array;
+      /** The bytes are packed blocks, from cluster version 13 on (compression/blocks.ts). */
+      readonly isCompressed?: true;
     }
   /** `write` has an empty value and takes its value from the upload. */
   | { readonly type: 'finish'; readonly upload: number; readonly totalBytes: number; readonly write: ValueWrite }

@@ -60,7 +60,10 @@ export class Uploads {
    * Adds a piece, or returns a rejection. Returns undefined if the piece was stored, or does not follow its
    * predecessor.
    */
-  add(store: SegmentStore, { upload, key, totalBytes, at, bytes }: Logged<'piece'>): Rejection | undefined {
+  add(
+    store: SegmentStore,
+    { upload, key, totalBytes, at, bytes, isCompressed }: Logged<'piece'>,
+  ): Rejection | undefined {
     const known = this.states.get(upload);
     if (known !== undefined && 'refusal' in known) return known.refusal;
     if (key.length === 0) {
@@ -77,7 +80,7 @@ export class Uploads {
         run = store.beginRun(key, totalBytes, store.clockMs);
         this.states.set(upload, { upload, run });
       }
-      store.addToRun(run, bytes);
+      store.addToRun(run, bytes, isCompressed);
       return undefined;
     } catch (error) {
       if (!(error instanceof DcacheError && isRejection(error.code))) throw error;

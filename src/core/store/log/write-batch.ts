@@ -52,6 +52,7 @@ const KIND = {
   step: 34,
   rewrite: 35,
   completions: 36,
+  packedPiece: 37,
 } as const;
 const POLICY = { noeviction: 0, lru: 1, ttl: 2, 'volatile-lru': 4 } as const;
 /** The policy number of `lru` that keeps large values in use, from cluster version 4 on. */
@@ -185,7 +186,8 @@ function needsFormat4(write: LoggedWrite): boolean {
 function encodeLogged(writer: ByteWriter, write: LoggedWrite): void {
   switch (write.type) {
     case 'piece':
-      writer.uint8(KIND.piece).varint(write.upload).varint(write.totalBytes).varint(write.at);
+      writer.uint8(write.isCompressed === true ? KIND.packedPiece : KIND.piece);
+      writer.varint(write.upload).varint(write.totalBytes).varint(write.at);
       writer.lengthAndBytes(write.key).lengthAndBytes(write.bytes);
       return;
     case 'finish':
@@ -215,13 +217,22 @@ function encodeLogged(writer: ByteWriter, write: LoggedWrite): void {
 
 function decodeLogged(reader: ByteReader): LoggedWrite {
   switch (reader.peek()) {
-    case KIND.piece: {
-      reader.uint8();
+    case KIND.piece:
+    case KIND.packedPiece: {
+      const isCompressed = reader.uint8() === KIND.packedPiece;
       const upload = reader.varint();
       const totalBytes = reader.varint();
       const at = reader.varint();
       const key = reader.lengthAndBytes();
-      return { type: 'piece', upload, key, totalBytes, at, bytes: reader.lengthAndBytes() };
+      return {
+        type: 'piece',
+        upload,
+        key,
+        totalBytes,
+        at,
+        bytes: reader.lengthAndBytes(),
+        ...(isCompressed && { isCompressed }),
+      };
     }
     case KIND.finish: {
       reader.uint8();

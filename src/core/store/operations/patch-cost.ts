@@ -4,10 +4,11 @@
  */
 import { toLatin1 } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
+import { isPacked, originalLength } from '../compression/blocks.js';
 import { rejected, type Rejection } from '../replies.js';
 import type { KeyRequest } from '../requests.js';
 import { Extents, pageBytesAt, pageBytesOf, pagesBetween } from '../segments/extents.js';
-import { HEAD_VALUE_BYTES } from '../segments/fragments.js';
+import { decodeHeadValue, HEAD_VALUE_BYTES } from '../segments/fragments.js';
 import { HEAD_BYTES_PER_FRAGMENT, patchOf } from '../segments/patches.js';
 import { RECORD_HEAD, recordBytes } from '../segments/record.js';
 import type { SegmentStore } from '../segments/segment-store.js';
@@ -69,8 +70,16 @@ function addCost(
   const exists = store.lookUp(key, store.clockMs) === 'hit';
   const isLarge = exists && partition.found.kind === RECORD_HEAD;
   if (exists && !isLarge && !entry.isHash) addPages(entry.valueBytes, true);
+  const run = isLarge ? decodeHeadValue(partition.found).version : 0;
+  // The pages of a block are written uncompressed.
+  const isBlock = (number: number): boolean =>
+    partition.findFragment(key, partition.keyTag(key), run, number) !== 0 && partition.found.isCompressed;
   const extents = (isLarge ? Extents.of(partition, partition.found) : undefined) ?? new Extents(layout);
-  for (const request of before) if (request.type === 'set') addPages(request.value.length, false);
+  for (const request of before) {
+    if (request.type !== 'set') continue;
+    const hasBlocks = request.isCompressed === true && isPacked(request.value);
+    addPages(hasBlocks ? originalLength(request.value) : request.value.length, false);
+  }
   const headBytes = (extents.length + 8) * HEAD_BYTES_PER_FRAGMENT;
   const divided = new Set<number>();
   let length = before.length === 0 ? extents.valueBytes : 0;
@@ -87,7 +96,7 @@ function addCost(
     add(0, pagesBetween(layout, length, end), true);
     length = Math.max(length, end);
     for (const { number, offset, bytes } of extents.spans(request.offset, end)) {
-      if (bytes > pageBytesAt(layout, offset) && !divided.has(number)) addPages(bytes, false);
+      if (bytes > pageBytesAt(layout, offset) && !divided.has(number)) addPages(bytes, isBlock(number));
       divided.add(number);
     }
   }

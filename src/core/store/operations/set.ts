@@ -1,4 +1,4 @@
-import { uncompressedLength } from '../../compression/value-compressor.js';
+import { originalLength } from '../compression/blocks.js';
 import { checkKey, checkValueBytes } from '../request-checks.js';
 import type { FragmentRun } from '../segments/values.js';
 import type { ValueWriteCommand } from './command.js';
@@ -31,7 +31,7 @@ export const set = {
     checkLifetime(lifetime);
   },
   requiresVersion2: ({ lifetime, isCompressed }) => lifetime.type === 'until' || isCompressed === true,
-  writtenBytes: ({ value, isCompressed }) => (isCompressed === true ? uncompressedLength(value, 0) : value.length),
+  writtenBytes: ({ value, isCompressed }) => (isCompressed === true ? originalLength(value) : value.length),
   replyBytes: ({ returnOld }, before) => (returnOld ? before : 0),
   /** @param run The value, if it has been written in fragments. */
   decide(keys, { key, value, isCompressed, condition, lifetime, returnOld, as, keepsType }, run?: FragmentRun) {

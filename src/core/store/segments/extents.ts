@@ -1,6 +1,7 @@
 /**
  * This module maps the offsets of a large string to its fragments. A string that was written whole has its fragments in
- * order of number. Once it has been patched (patches.ts), its head lists *extents* after the fields of fragments.ts:
+ * order of number. Once it has been patched (patches.ts) or compressed (compression/blocks.ts), its head lists
+ * *extents* after the fields of fragments.ts:
  *
  *   extent := first fragment (varint) | 2 * length + isPaged (varint)
  *
@@ -35,7 +36,7 @@ export interface Span {
 }
 
 /** Returns the page size, which is 4 KiB in the standard layout. It is part of the format. */
-export function pageBytesOf(layout: SegmentLayout): number {
+export function pageBytesOf(layout: Pick<SegmentLayout, 'fragmentAboveBytes'>): number {
   return layout.fragmentAboveBytes / 4;
 }
 
@@ -138,6 +139,18 @@ export class Extents {
     const index = list.findIndex(({ first }) => first === number);
     list.splice(index, 1, own, rest);
     this.count += Math.ceil(rest.bytes / pageBytes);
+  }
+
+  /** Divides a fragment into blocks of these lengths. The first one keeps its number. */
+  divide({ number }: Span, lengths: readonly number[]): void {
+    const blocks = lengths.map((bytes, i) => ({ first: i === 0 ? number : this.count++, bytes, isPaged: false }));
+    const index = this.list.findIndex(({ first }) => first === number);
+    this.list.splice(index, 1, ...blocks);
+  }
+
+  /** Adds a fragment that covers this many bytes. */
+  append(bytes: number): void {
+    this.push(this.count++, bytes, false);
   }
 
   /** Adds pages until the string has at least this length. */

@@ -35,7 +35,7 @@ export function decodeHeadValue(view: RecordView): HeadValue {
   };
 }
 
-/** Returns whether the record is the head of a string that has been patched (extents.ts). */
+/** Returns whether the record is the head of a string that has been patched or compressed (extents.ts). */
 export function hasExtents(view: RecordView): boolean {
   return view.kind === RECORD_HEAD && view.valueBytes > HEAD_VALUE_BYTES;
 }

@@ -25,7 +25,7 @@ export interface Patch {
 export const HEAD_BYTES_PER_FRAGMENT = 24;
 
 /** Every page repeats the key, so a string with a longer key is rewritten whole. */
-export function longestPatchedKey(layout: SegmentLayout): number {
+export function longestPatchedKey(layout: Pick<SegmentLayout, 'fragmentAboveBytes'>): number {
   return pageBytesOf(layout) / 4;
 }
 
@@ -68,7 +68,10 @@ interface PatchPlan {
   readonly oldCount: number;
   /** The new content of pages, by number. */
   readonly pages: ReadonlyMap<number, Uint8Array>;
-  /** The pages whose last byte the patch writes. Others are likely to change again, and are not compressed. */
+  /**
+   * The pages whose last byte the patch writes, and the untouched pages of a compressed block. Others are likely to
+   * change again, and are not compressed.
+   */
   readonly completed: ReadonlySet<number>;
   /** The size of the records that are superseded. */
   readonly replacedBytes: number;
@@ -133,6 +136,7 @@ function planPatch(store: SegmentStore, { key, offset: requestedOffset, value, i
       pages.set(span.number, page);
     }
   };
+  const completed = new Set<number>();
   const oldCount = extents.count;
   extents.growTo(Math.max(end, small.length));
   copyIn(0, small);
@@ -141,14 +145,18 @@ function planPatch(store: SegmentStore, { key, offset: requestedOffset, value, i
     const location = partition.findFragment(key, partition.keyTag(key), run, span.number);
     assert(location !== 0, 'every fragment of a value is in the index');
     replacedBytes += found.sizeBytes;
-    if (span.bytes > pageBytesAt(table.layout, span.offset)) extents.split(span);
+    if (span.bytes > pageBytesAt(table.layout, span.offset)) {
+      extents.split(span);
+      if (found.isCompressed)
+        for (const page of extents.spans(span.offset, span.offset + span.bytes)) completed.add(page.number);
+    }
     copyIn(span.offset, partition.contents.of(found));
   }
   copyIn(offset, value);
   for (let number = oldCount; number < extents.count; number++) if (!pages.has(number)) pages.set(number, EMPTY_BYTES);
-  const completed = new Set<number>();
   for (const span of extents.spans(offset, end))
     if (span.offset + pageBytesAt(table.layout, span.offset) <= end) completed.add(span.number);
+    else completed.delete(span.number);
   return { baseVersion, run, expiresAtMs, extents, oldCount, pages, completed, replacedBytes };
 }
 

@@ -12,6 +12,7 @@ import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { ValueCompressor } from '../../compression/value-compressor.js';
 import { CollectionStore } from '../collections/collection-store.js';
+import { isPacked, originalLength, storedBytesOf, unpackBlocks } from '../compression/blocks.js';
 import { RecordContents } from '../compression/record-contents.js';
 import { NO_OTHER_DB_KEYS } from '../databases.js';
 import { earliestExpiry, type ExpiryPause } from '../log/expiry-pause.js';
@@ -22,7 +23,6 @@ import { Expirer, PartialDeletes } from '../reclaim/expirer.js';
 import { MemoryLimiter } from '../reclaim/memory-limiter.js';
 import { Reclaim, type ReclaimOptions, type NeededSegment } from '../reclaim/reclaim.js';
 import { SpaceAllocator } from '../reclaim/space-allocator.js';
-import { HEAD_VALUE_BYTES } from './fragments.js';
 import { type Location, segmentOf, STANDARD_LAYOUT } from './layout.js';
 import type { LocationCommands } from './location-commands.js';
 import { PartitionStore } from './partition-store.js';
@@ -194,7 +194,7 @@ export class SegmentStore {
   /**
    * Sets the value of `key`. It copies both, and neither may be a view into this store. `version` and `expiresAtMs` are
    * in 0..2^48-1, and an expiry of 0 means never. Returns false and changes nothing if `condition` does not hold.
-   * @param isCompressed Whether the value has been compressed by compression/value-compressor.ts.
+   * @param isCompressed Whether the value has been compressed, as a whole or in blocks (compression/blocks.ts).
    * @throws DcacheError KEY_TOO_LARGE, VALUE_TOO_LARGE or STORE_FULL.
    */
   set(
@@ -207,7 +207,8 @@ export class SegmentStore {
     isCompressed = false,
     as?: DocumentKind,
   ): boolean {
-    this.checkSizes(key, value.length);
+    const blocks = isCompressed && isPacked(value) ? unpackBlocks(value) : undefined;
+    this.checkSizes(key, blocks === undefined ? value.length : originalLength(value));
     assert(version >= 0 && version <= MAX_48_BITS && expiresAtMs <= MAX_48_BITS, 'versions and times have 48 bits');
     const { partition } = this;
     this.advanceClock(nowMs);
@@ -216,29 +217,26 @@ export class SegmentStore {
       this.maintain(0);
       return false;
     }
-    const expires = expiresAtMs > 0;
-    const isLarge = value.length > partition.table.layout.fragmentAboveBytes;
-    assert(!isLarge || !isCompressed, 'a compressed value fits a record');
-    const kind = isLarge ? RECORD_HEAD : RECORD_VALUE;
-    const size = recordBytes(kind, key.length, isLarge ? HEAD_VALUE_BYTES : value.length, expires);
-    const totalBytes = isLarge ? this.largeBytes(key, value.length) : size;
-    this.allocator.admit(totalBytes, tag, key, this.clock);
+    const isLarge = blocks !== undefined || value.length > partition.table.layout.fragmentAboveBytes;
+    assert(!isLarge || !isCompressed || blocks !== undefined, 'a value that is compressed as a whole fits a record');
+    const size = isLarge
+      ? this.largeBytes(key, value.length, blocks?.length)
+      : recordBytes(RECORD_VALUE, key.length, value.length, expiresAtMs > 0);
+    this.allocator.admit(size, tag, key, this.clock);
     if (isLarge) {
       const run = this.values.beginRun(key, tag);
       try {
-        this.values.addToRun(run, value, this.makeSpaceFor);
-        this.allocator.makeSpace(size);
+        this.values.addToRun(run, blocks ?? value, this.makeSpaceFor);
+        this.putHead(run, version, expiresAtMs, as);
       } catch (error) {
         this.values.dropRun(run);
         throw error;
       }
-      this.putRecord(kind, key, this.values.headOf(run), version, expiresAtMs, tag, size, size + run.fragmentBytes, as);
-      this.values.deferFragments(run);
     } else {
       this.allocator.makeSpace(size);
-      this.putRecord(kind, key, value, version, expiresAtMs, tag, size, size, as, isCompressed);
+      this.putRecord(RECORD_VALUE, key, value, version, expiresAtMs, tag, size, size, as, isCompressed);
     }
-    this.maintain(totalBytes);
+    this.maintain(size);
     return true;
   }
 
@@ -309,12 +307,16 @@ export class SegmentStore {
   }
 
   /**
-   * Writes the next bytes of the value.
+   * Writes the next bytes of the value. A primary in ecc mode compresses them first.
+   * @param isCompressed Whether they are packed blocks (compression/blocks.ts).
    * @throws DcacheError STORE_FULL, after which the run must be dropped.
    */
-  addToRun(run: FragmentRun, bytes: Uint8Array): void {
-    this.values.addToRun(run, bytes, this.makeSpaceFor);
-    this.maintain(bytes.length);
+  addToRun(run: FragmentRun, bytes: Uint8Array, isCompressed = false): void {
+    const { compression } = this.values;
+    const immediate = compression?.isImmediate === true ? compression.blocks : undefined;
+    const blocks = isCompressed ? unpackBlocks(bytes) : immediate?.blocksOf(run.key, bytes);
+    this.values.addToRun(run, blocks ?? bytes, this.makeSpaceFor);
+    this.maintain(blocks === undefined ? bytes.length : storedBytesOf(blocks));
   }
 
   /**
@@ -323,22 +325,18 @@ export class SegmentStore {
    */
   setRun(run: FragmentRun, version: number, nowMs: number, expiresAtMs: number, as?: DocumentKind): void {
     this.advanceClock(nowMs);
+    this.maintain(this.putHead(run, version, expiresAtMs, as));
+  }
+
+  /** Makes a run the value of its key, and returns the size of its head. */
+  private putHead(run: FragmentRun, version: number, expiresAtMs: number, as: DocumentKind | undefined): number {
     const { key, tag, fragmentBytes } = run;
-    const size = recordBytes(RECORD_HEAD, key.length, HEAD_VALUE_BYTES, expiresAtMs > 0);
+    const head = this.values.headOf(run);
+    const size = recordBytes(RECORD_HEAD, key.length, head.length, expiresAtMs > 0);
     this.allocator.makeSpace(size);
-    this.putRecord(
-      RECORD_HEAD,
-      key,
-      this.values.headOf(run),
-      version,
-      expiresAtMs,
-      tag,
-      size,
-      size + fragmentBytes,
-      as,
-    );
+    this.putRecord(RECORD_HEAD, key, head, version, expiresAtMs, tag, size, size + fragmentBytes, as);
     this.values.deferFragments(run);
-    this.maintain(size);
+    return size;
   }
 
   /** Discards what has been written of a run. */
@@ -526,8 +524,9 @@ export class SegmentStore {
     this.values.restore(state.expiringBytes, state.largeValues, state.keys, state.otherDbKeys);
   }
 
-  private largeBytes(key: Uint8Array, valueBytes: number): number {
-    return Values.largeBytes(key.length, valueBytes, this.partition.table.layout.largestBytes - key.length);
+  private largeBytes(key: Uint8Array, valueBytes: number, blockCount = 1): number {
+    const fragmentBytes = Math.min(valueBytes / blockCount, this.partition.table.layout.largestBytes - key.length);
+    return Values.largeBytes(key.length, valueBytes, Math.max(1, fragmentBytes));
   }
 
   /** @throws DcacheError KEY_TOO_LARGE or VALUE_TOO_LARGE. */

@@ -7,13 +7,13 @@ import { assert } from '../../../base/assert.js';
 import { recordsUnder, type VisitContent } from '../collections/bucket-records.js';
 import { decodeHashHead } from '../collections/hash-head.js';
 import { LazyFree } from '../collections/lazy-free.js';
-import type { RecordCompression } from '../compression/record-compression.js';
+import { contentBytesOf, storedBytesOf } from '../compression/blocks.js';
+import type { RecordCompression, StoredForm } from '../compression/record-compression.js';
 import { adjustCounts, MARK_BYTE, type OtherDbCounts, NO_OTHER_DB_KEYS } from '../databases.js';
 import { KeyUse } from '../reclaim/key-use.js';
 import type { MemoryLimiter } from '../reclaim/memory-limiter.js';
-import { bytesOf } from '../replies.js';
 import type { KeyEventBuffer } from '../watch/key-event-buffer.js';
-import { visitRange } from './extents.js';
+import { Extents, visitRange } from './extents.js';
 import { decodeHeadValue, encodeHeadValue, hasExtents } from './fragments.js';
 import { type Location, segmentOf } from './layout.js';
 import type { LocationCommands, RemoveReason } from './location-commands.js';
@@ -37,6 +37,8 @@ import {
  * stays empty.
  */
 export const MIN_FRAGMENT_BYTES = 2048;
+/** The most that the length and padding of a value add to the size of an empty record. */
+const MAX_HEADER_GROWTH_BYTES = 8;
 const MAX_COMPLETE_RUNS = 4096;
 const NO_REFS = new RecordRefs();
 /** A collection with at most this many buckets is deleted in one step, because freeing it lazily would cost more. */
@@ -59,6 +61,15 @@ export interface FragmentRun {
   valueBytes: number;
   /** The bytes that the fragments take in the store. */
   fragmentBytes: number;
+  /** It follows from the records, so a snapshot leaves it out. */
+  fragments?: RunFragment[];
+}
+
+interface RunFragment {
+  readonly contentBytes: number;
+  readonly isCompressed: boolean;
+  /** Whether compression has been attempted. It is not part of the state. */
+  readonly isTried: boolean;
 }
 
 export class Values {
@@ -372,36 +383,68 @@ export class Values {
   }
 
   /**
-   * Writes the next bytes of a value as fragments. `makeSpace` frees space for a record of the given size, or throws,
-   * in which case what has been written stays until `dropRun`.
+   * Writes the next bytes or blocks of a value as fragments. `makeSpace` frees space for a record of the given size, or
+   * throws, in which case what has been written stays until `dropRun`.
    */
-  addToRun(run: FragmentRun, bytes: Uint8Array, makeSpace: (bytes: number) => void): void {
-    const { key, tag, version } = run;
-    for (let at = 0; at < bytes.length;) {
-      const length = this.spaceForFragment(key.length, bytes.length - at, makeSpace);
-      const size = recordBytes(RECORD_FRAGMENT, key.length, length, false);
-      const segment = this.placement.place('write', size);
-      const piece = bytes.subarray(at, at + length);
-      const to = this.store.append(segment, RECORD_FRAGMENT, key, piece, version, 0, run.count, size);
-      this.commands.put(to, this.store.hash.fragmentTag(tag, version, run.count), NO_REFS);
-      at += length;
-      run.count++;
-      run.valueBytes += length;
-      run.fragmentBytes += size;
+  addToRun(run: FragmentRun, content: Uint8Array | readonly StoredForm[], makeSpace: (bytes: number) => void): void {
+    const isTried = !(content instanceof Uint8Array);
+    const forms = isTried ? content : [{ bytes: content, isCompressed: false }];
+    const keyBytes = run.key.length;
+    // A new segment is chosen to fit all that remains, including the headers of the later forms.
+    const headerBytes = recordBytes(RECORD_FRAGMENT, keyBytes, 0, false) + MAX_HEADER_GROWTH_BYTES;
+    let remaining = storedBytesOf(forms) + forms.length * headerBytes;
+    for (const { bytes, isCompressed } of forms) {
+      remaining -= headerBytes;
+      for (let at = 0; at < bytes.length;) {
+        const minBytes = isCompressed
+          ? bytes.length
+          : Math.min(bytes.length - at, Math.max(MIN_FRAGMENT_BYTES, keyBytes));
+        const piece = bytes.subarray(at, at + this.spaceForFragment(keyBytes, minBytes, remaining, makeSpace));
+        assert(!isCompressed || piece.length === bytes.length, 'a compressed block fits a segment');
+        this.addFragment(run, { bytes: piece, isCompressed }, isTried);
+        at += piece.length;
+        remaining -= piece.length;
+      }
     }
   }
 
-  /** Offers the fragments of a run that has got its head for compression. */
-  deferFragments({ key, tag, version, count, valueBytes }: FragmentRun): void {
+  private addFragment(run: FragmentRun, form: StoredForm, isTried: boolean): void {
+    const { key, tag, version, count } = run;
+    const { bytes, isCompressed } = form;
+    const contentBytes = contentBytesOf(form);
+    const size = recordBytes(RECORD_FRAGMENT, key.length, bytes.length, false);
+    const segment = this.placement.place('write', size);
+    const to = this.store.append(segment, RECORD_FRAGMENT, key, bytes, version, 0, count, size, isCompressed);
+    this.commands.put(to, this.store.hash.fragmentTag(tag, version, count), NO_REFS);
+    this.fragmentsOf(run).push({ contentBytes, isCompressed, isTried });
+    run.count++;
+    run.valueBytes += contentBytes;
+    run.fragmentBytes += size;
+  }
+
+  private fragmentsOf(run: FragmentRun): RunFragment[] {
+    return (run.fragments ??= Array.from({ length: run.count }, (_, number) => {
+      this.fragmentAt(run.key, run.tag, run.version, number);
+      const { contentBytes, isCompressed } = this.store.found;
+      return { contentBytes, isCompressed, isTried: isCompressed };
+    }));
+  }
+
+  /** Offers the fragments of a run that has got its head for compression, unless that has been attempted. */
+  deferFragments(run: FragmentRun): void {
     const { compression, store } = this;
-    if (compression?.isWantedFor(key) !== true) return;
-    for (let number = 0; number < count; number++)
-      compression.defer(store.hash.fragmentTag(tag, version, number), valueBytes / count);
+    if (compression?.isWantedFor(run.key) !== true) return;
+    for (const [number, { contentBytes, isTried }] of this.fragmentsOf(run).entries())
+      if (!isTried) compression.defer(store.hash.fragmentTag(run.tag, run.version, number), contentBytes);
   }
 
   /** Returns the head value for the fragments of a run. */
-  headOf({ version, count, valueBytes }: FragmentRun): Uint8Array {
-    return encodeHeadValue({ version, count, valueBytes });
+  headOf(run: FragmentRun): Uint8Array {
+    const fragments = this.fragmentsOf(run);
+    if (!fragments.some(({ isCompressed }) => isCompressed)) return encodeHeadValue(run);
+    const extents = new Extents(this.store.table.layout);
+    for (const { contentBytes } of fragments) extents.append(contentBytes);
+    return extents.encode(run.version);
   }
 
   /** Removes the fragments of a run that never got its head. Their bytes need not be local. */
@@ -419,7 +462,7 @@ export class Values {
     let at = 0;
     for (let number = 0; number < count; number++) {
       this.fragmentAt(key, tag, version, number);
-      const piece = this.store.found.value();
+      const piece = this.store.contents.of(this.store.found);
       copyBytes(piece, joined, at);
       at += piece.length;
     }
@@ -443,7 +486,8 @@ export class Values {
   copyFragments(view: RecordView, target: Uint8Array, at: number): void {
     let cursor = at;
     this.eachFragment(view, (piece) => {
-      copyBytes(bytesOf(piece), target, cursor);
+      if (piece instanceof Uint8Array) copyBytes(piece, target, cursor);
+      else piece.decompress(target.subarray(cursor, cursor + piece.length));
       cursor += piece.length;
     });
   }
@@ -469,9 +513,13 @@ export class Values {
     return location;
   }
 
-  /** Returns how many of a value's remaining bytes the next fragment takes. */
-  private spaceForFragment(keyBytes: number, remaining: number, makeSpace: (bytes: number) => void): number {
-    const minBytes = Math.min(remaining, Math.max(MIN_FRAGMENT_BYTES, keyBytes));
+  /** Returns how many of a value's remaining bytes the next fragment may take. */
+  private spaceForFragment(
+    keyBytes: number,
+    minBytes: number,
+    remaining: number,
+    makeSpace: (bytes: number) => void,
+  ): number {
     let fits = largestValueBytes(RECORD_FRAGMENT, keyBytes, this.placement.availableBytes('write'), false);
     if (fits < minBytes) {
       const wanted = recordBytes(RECORD_FRAGMENT, keyBytes, remaining, false);

@@ -1,6 +1,7 @@
 /** Measures how much smaller the data of a write will be once its records are compressed (I80 c). */
 import { forEachPaced, type Paced } from '../../../base/paced.js';
 import { encodeFields } from '../collections/fields.js';
+import { blockBytesOf, MAX_BLOCK_RATIO } from '../compression/blocks.js';
 import { minCompressedBucketBytes, type RecordCompression } from '../compression/record-compression.js';
 import { requestBytes } from '../request-sizes.js';
 import type { KeyRequest } from '../requests.js';
@@ -32,7 +33,7 @@ export class CompressedSize {
     if (write.type === 'set') {
       if (write.value.length <= recordBytes) yield* this.measure(write.value, recordBytes, 0);
       else if (key.length <= longestPatchedKey(layout))
-        yield* this.measure(write.value, pageBytesOf(layout), key.length + RECORD_BYTES);
+        yield* this.measureString(write.value, key.length + RECORD_BYTES);
     } else if (write.type === 'change-hash' && 'fields' in write.change) {
       const { type, fields } = write.change;
       const minBytes = minCompressedBucketBytes(layout);
@@ -45,6 +46,18 @@ export class CompressedSize {
         yield* this.measure(encodeFields(fields), recordBytes, 0);
     }
     return this.savedBytes - savedBytes;
+  }
+
+  /** A large string may end up in pages, which save less, or in blocks, which are compressed only if they save enough. */
+  private *measureString(value: Uint8Array, overheadBytes: number): Paced<void> {
+    const blockBytes = blockBytesOf(this.layout.fragmentAboveBytes);
+    const minShare = this.compression.blocks?.usesBlocks === true ? 1 - MAX_BLOCK_RATIO : 0;
+    for (let at = 0; at < value.length; at += blockBytes) {
+      const { savedBytes } = this;
+      const block = value.subarray(at, at + blockBytes);
+      yield* this.measure(block, pageBytesOf(this.layout), overheadBytes);
+      if (this.savedBytes - savedBytes < block.length * minShare) this.savedBytes = savedBytes;
+    }
   }
 
   private *measure(value: Uint8Array, partBytes: number, overheadBytes: number): Paced<void> {

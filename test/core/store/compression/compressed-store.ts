@@ -1,16 +1,18 @@
 /** Provides a store whose records are compressed as in either mode, with a replica that applies the same writes. */
 import { expect } from 'vitest';
+import { CompressedWrites } from '../../../../src/actors/compression/compressed-writes.js';
+import { NULL_METRICS } from '../../../../src/base/metrics.js';
 import { dictionaryOf } from '../../../../src/core/compression/value-compressor.js';
 import type { Recompression, RecompressionDeps } from '../../../../src/core/store/compression/recompression.js';
 import type { DocumentKind } from '../../../../src/core/store/data-types.js';
 import { FIRST_TAG, IndexCursor } from '../../../../src/core/store/index/hash-index.js';
 import type { LoggedWrite } from '../../../../src/core/store/log/logged-writes.js';
 import { decodeWriteBatch, encodeWriteBatch } from '../../../../src/core/store/log/write-batch.js';
-import type { MemoryRules } from '../../../../src/core/store/reclaim/memory-limiter.js';
+import { FORMAT_RULES, formatRulesOf, type MemoryRules } from '../../../../src/core/store/reclaim/memory-limiter.js';
 import type { WriteReply } from '../../../../src/core/store/replies.js';
 import { ALWAYS, type GetRequest, type Lifetime, NO_EXPIRY } from '../../../../src/core/store/requests.js';
 import { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
-import type { SegmentLayout } from '../../../../src/core/store/segments/layout.js';
+import { type SegmentLayout, STANDARD_LAYOUT } from '../../../../src/core/store/segments/layout.js';
 import { RecordView } from '../../../../src/core/store/segments/record.js';
 import type { SegmentStore } from '../../../../src/core/store/segments/segment-store.js';
 import { newCompressor, openDictionary, recompressionFor } from '../../../support/compression.js';
@@ -34,16 +36,26 @@ export function textOf(length: number, seed = 0): Uint8Array {
 export class CompressedStore {
   readonly compressor = newCompressor();
   readonly recompression: Recompression;
+  readonly writes: CompressedWrites;
   readonly leader: SegmentKvStore;
   /** It is updated only in raft mode, where compression is not immediate. */
   readonly follower: SegmentKvStore;
   private nowMs = 0;
 
-  constructor(options: Partial<RecompressionDeps> & { readonly layout?: SegmentLayout } = {}) {
-    const { layout, ...changed } = options;
+  constructor(
+    options: Partial<RecompressionDeps> & { readonly layout?: SegmentLayout; readonly usesBlocks?: boolean } = {},
+  ) {
+    const { layout, usesBlocks = false, ...changed } = options;
     const { compressor } = this;
     const compress = (value: Uint8Array): Uint8Array | undefined => compressor.compress(value, this.maxBytes);
-    this.recompression = recompressionFor(compressor, { compress, ...changed });
+    this.writes = new CompressedWrites({
+      compressor,
+      rules: { isOn: true, exceptPrefixes: [] },
+      maxBytes: (layout ?? STANDARD_LAYOUT).fragmentAboveBytes,
+      metrics: NULL_METRICS,
+      usesBlocks: () => usesBlocks,
+    });
+    this.recompression = recompressionFor(compressor, { compress, blocks: this.writes, ...changed });
     const newStore = (): SegmentKvStore =>
       new SegmentKvStore({ compressor, ...(layout && { layout, maxKeyBytes: 100 }) });
     [this.leader, this.follower] = [newStore(), newStore()];
@@ -64,7 +76,8 @@ export class CompressedStore {
   }
 
   limit(rules: MemoryRules): void {
-    for (const store of [this.leader, this.follower]) store.setMemoryRules({ ...rules, ...FORMATS });
+    const formats = this.writes.usesBlocks ? formatRulesOf(FORMAT_RULES.length) : FORMATS;
+    for (const store of [this.leader, this.follower]) store.setMemoryRules({ ...rules, ...formats });
   }
 
   /** Opens the next dictionary. */
@@ -84,9 +97,9 @@ export class CompressedStore {
   }
 
   set(key: string, value: Uint8Array, lifetime: Lifetime = NO_EXPIRY, as?: DocumentKind): WriteReply | undefined {
-    const compressed = this.compressor.compress(value, this.maxBytes);
-    const form = compressed === undefined ? { value } : ({ value: compressed, isCompressed: true } as const);
-    return this.apply({ type: 'set', key: bytes(key), ...form, as, lifetime, condition: ALWAYS, returnOld: false });
+    return this.apply(
+      this.writes.of({ type: 'set', key: bytes(key), value, as, lifetime, condition: ALWAYS, returnOld: false }),
+    );
   }
 
   setFields(key: string, fields: Readonly<Record<string, Uint8Array>>): WriteReply | undefined {

@@ -49,8 +49,8 @@ test.each([
   ['raft', false],
 ])('compression as in %s mode changes no reply, and its accounts stay exact', (_, isImmediate) => {
   fc.assert(
-    fc.property(fc.array(someStep, { minLength: 20, maxLength: 60 }), (steps) => {
-      const store = new CompressedStore({ layout: SMALL_LAYOUT, isImmediate });
+    fc.property(fc.array(someStep, { minLength: 20, maxLength: 60 }), fc.boolean(), (steps, usesBlocks) => {
+      const store = new CompressedStore({ layout: SMALL_LAYOUT, isImmediate, usesBlocks });
       const plain = new CompressedStore({ layout: SMALL_LAYOUT });
       const expectSameValues = (): void => {
         for (const key of KEYS) {
