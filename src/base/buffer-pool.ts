@@ -14,6 +14,8 @@ export interface BufferPoolLimits {
 
 const MIB = 1024 ** 2;
 export const DEFAULT_BUFFER_LIMITS: BufferPoolLimits = { minBytes: 2049, maxIdleBytes: 16 * MIB };
+/** The limits for a link that has no access to the pool of a node, as in the client library. */
+export const LINK_BUFFER_LIMITS: BufferPoolLimits = { ...DEFAULT_BUFFER_LIMITS, maxIdleBytes: 1.5 * MIB };
 const MAX_POOLED_BYTES = 6 * MIB;
 /** Each size class is larger by this share, so that a segment, whose length is a power of two, fits with its headers and bitmaps. */
 const HEADROOM_SHARE = 1 / 32;

@@ -89,7 +89,7 @@ export const LIMITS = {
   maxScriptTextBytes: 32 * MIB,
   /** Limits the estimated memory of compiled scripts in the same way. */
   maxCompiledScriptBytes: 32 * MIB,
-  /** A value above this size is transferred in pieces: on a Session, between nodes, and in the logs of both modes. */
+  /** A value above this size is transferred in pieces: on a Session, on a link, and in the logs of both modes. */
   largeValueBytes: 1 * MIB,
   /** A string above this size passes through a node in pinned or pooled memory. A smaller one is cheaper to allocate. */
   borrowedValueBytes: 4 * KIB,

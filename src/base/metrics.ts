@@ -156,7 +156,7 @@ export const METRICS = {
     type: 'counter',
     name: 'dcache_forwarded_requests_total',
     help:
-      'Requests forwarded to another node, by transport: link, or session (large values, and nodes without a ' +
+      'Requests forwarded to another node, by transport: link, or session (large collections and programs, and nodes without a ' +
       'link); ecc mode.',
     labels: ['way'],
   },

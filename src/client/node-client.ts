@@ -1,5 +1,5 @@
 /**
- * Connects to one node with a Session for all requests, plus a link for the small requests of a busy application.
+ * Connects to one node with a Session for all requests, plus a link for most requests of a busy application.
  * Requests on the link cost half as much.
  */
 import { randomInt } from 'node:crypto';
@@ -7,7 +7,7 @@ import { Backoff } from '../base/backoff.js';
 import type { DcacheError } from '../base/errors.js';
 import { STREAM_NUMBERS, type WriteAttempt, type WriteId, WriteIds } from '../core/store/completions/write-ids.js';
 import type { Caller, KvReply } from '../core/store/replies.js';
-import { requestBytes } from '../core/store/request-sizes.js';
+import { largeValueOf, requestBytes } from '../core/store/request-sizes.js';
 import type { KvRequest } from '../core/store/requests.js';
 import type { ClusterPin } from '../net/grpc/cluster-pin.js';
 import type { Health } from '../net/grpc/session/idle-probe.js';
@@ -192,7 +192,7 @@ export class NodeClient {
       return this.sendViaSession(call);
     }
     const needsNegotiation = request.writeId !== undefined && !this.acceptsIdOf(request);
-    const canUseLink = !needsNegotiation && signal === undefined && isSmall(request);
+    const canUseLink = !needsNegotiation && signal === undefined && (isSmall(request) || link.canTransfer(request));
     const hasSpace = link.inProgress < MAX_PER_LINK && this.linkBytes < MAX_LINK_BYTES;
     if (canUseLink && hasSpace) this.sendViaLink(link, call);
     else this.sendViaSession(call);
@@ -211,7 +211,8 @@ export class NodeClient {
   }
 
   private sendViaLink(link: RpcClient, call: PendingCall): void {
-    const bytes = requestBytes(call.request);
+    // A large value has flow control of its own.
+    const bytes = requestBytes(call.request) - (largeValueOf(call.request)?.length ?? 0);
     this.linkBytes += bytes;
     link.ask(call.request, call.timeoutMs, {
       onReply: (reply) => {
@@ -255,6 +256,7 @@ export class NodeClient {
     this.linkUsedAt = Date.now();
     const link = dialClientLink(this.address, {
       clusterId: this.pin.id,
+      usesTransfers: this.session.acceptsTransfers,
       dialer: this.dialer,
       askBySession: (request, timeoutMs, caller: Caller) => {
         const onReply = (reply: KvReply): void => caller.onReply(reply);

@@ -29,7 +29,7 @@ export interface Forwarder {
   cannotConnect?(clientAddress: string): boolean;
   /** Returns whether the main thread of that node answers keepalives. */
   isResponsive?(clientAddress: string): boolean;
-  /** Returns whether the request may take a link. Those that may not can overtake those that do, and vice versa. */
+  /** Returns whether the request fits in one frame of a link. Those that do not can overtake the others, and vice versa. */
   fitsLink?(request: KvRequest): boolean;
 }
 

@@ -185,6 +185,9 @@ export type GetReply = Extract<ReadReply, { readonly type: 'get' }>;
 
 export type KvReply = ReadReply | WriteReply;
 
+/** A reply that holds its value itself. */
+export type InlineReply = Exclude<KvReply, { type: 'pinned' }>;
+
 /** The reply to one request of a transaction. */
 export type KeyReply = Exclude<KvReply, { readonly type: 'pinned' | 'scan' | 'count' | 'flush' | 'transaction' }>;
 

@@ -307,6 +307,13 @@ export function withDescribe(request: GetRequest): GetRequest {
   return as === undefined ? { type: 'get', key, pin, ifLarge } : { type: 'get', key, as, pin, ifLarge };
 }
 
+/** Returns the read of a string or document for a caller that passes a large value on in pieces. */
+export function withStream(request: GetRequest): GetRequest {
+  const { key, range, notesMiss, as } = request;
+  if ((range ?? notesMiss ?? as) !== undefined) return withPin(request);
+  return { type: 'get', key, pin: true, ifLarge: 'stream' };
+}
+
 /** Returns whether the caller sends a string straight on, and so accepts it `pinned` above `LIMITS.borrowedValueBytes`. */
 export function borrowsValue({ ifLarge, hash, as }: GetRequest): boolean {
   return ifLarge !== undefined && hash === undefined && as === undefined;

@@ -91,7 +91,7 @@ export class ClientServer {
   private readonly admin: ClusterAdmin;
   private readonly logger: Logger;
   private readonly sessions = new Set<SessionServer>();
-  /** See `SessionUploadsDeps`. */
+  /** See `UploadsDeps`. */
   private readonly queued = { bytes: 0 };
   private readonly linkPeer: DataPeer | undefined;
   private readonly guard: PortGuard;

@@ -1,5 +1,5 @@
 /** This module turns the bytes that a socket reads into frames. */
-import { BufferPool, DEFAULT_BUFFER_LIMITS } from '../../base/buffer-pool.js';
+import { BufferPool, LINK_BUFFER_LIMITS } from '../../base/buffer-pool.js';
 import { appended, NO_ITEMS } from '../../base/short-lists.js';
 import { copyInto } from '../../base/bytes.js';
 import { checkPayload, type Frame, FRAME_HEADER_BYTES, type FrameHeader, readHeader } from './frame.js';
@@ -13,8 +13,6 @@ const INBOX_BYTES = 64 * 1024;
 const MIN_DIRECT_BYTES = 16 * 1024;
 /** The slab size. Payloads of up to a quarter of it share a slab. */
 const SLAB_BYTES = 64 * 1024;
-/** The limits for a link that has no access to the pool of a node. */
-const OWN_POOL_LIMITS = { ...DEFAULT_BUFFER_LIMITS, maxIdleBytes: 1024 * 1024 };
 const NOTHING = new Uint8Array(0);
 
 /**
@@ -27,7 +25,7 @@ export class FrameReader {
   /** The size above which payloads are refused. It may be changed between two pieces. */
   maxPayloadBytes: number;
   /** Lends the memory of large payloads. It may be changed likewise. */
-  buffers = new BufferPool(OWN_POOL_LIMITS);
+  buffers = new BufferPool(LINK_BUFFER_LIMITS);
   private readonly headerBytes = new Uint8Array(FRAME_HEADER_BYTES);
   /** The bytes filled in `headerBytes` while `header` is undefined, and in `payload` afterwards. */
   private used = 0;

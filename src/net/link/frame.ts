@@ -29,7 +29,7 @@ export const MAGIC = 0xdc;
  * The frame types, whose indexes are their numbers on the wire. Those from `forwarding` on belong to forwarding links
  * (links/forwarding/), and are sent only to nodes that have announced support, because older nodes know none of them.
  * `client` opens a client link, `pubsub` a link on which a node relays published messages, `control` a link between
- * control threads, and `near` the link of a near cache.
+ * control threads, and `near` the link of a near cache. `transfer` carries large values.
  */
 const TYPES = [
   'refusal',
@@ -45,6 +45,7 @@ const TYPES = [
   'pubsub',
   'control',
   'near',
+  'transfer',
 ] as const;
 export type FrameType = (typeof TYPES)[number];
 

@@ -27,6 +27,7 @@ import {
   type FramedRequest,
   type FramedAnswer,
 } from '../../../src/net/protocols/forwarding/kv-frames.js';
+import { decodeTransfer, encodeControl, encodePiece } from '../../../src/net/protocols/forwarding/transfer-frames.js';
 import {
   decodeMessages as nearMessagesIn,
   type NearCodec,
@@ -227,6 +228,26 @@ export const FRAME_TARGETS: readonly Target[] = [
       }),
     read: (payload) => void decodeControlFrame(payload),
     isRefusal: (error) => error instanceof MalformedBytes,
+  },
+  {
+    name: 'transfers',
+    group: 'frames',
+    corpus: fc
+      .constantFrom(
+        encodeControl({ type: 'grant', id: 1 }),
+        encodeControl({ type: 'download', id: 2, valueBytes: 2_000_000, version: 7 }),
+        encodeControl({
+          type: 'upload',
+          id: 3,
+          valueBytes: 2_000_000,
+          timeoutMs: 5_000,
+          request: { type: 'append', key: Uint8Array.of(1), value: new Uint8Array() },
+        }),
+        encodePiece(new Uint8Array(64), { id: 4, isLast: true, data: new Uint8Array(20) }),
+      )
+      .map(payloadOf),
+    read: (payload) => void decodeTransfer(payload),
+    isRefusal: isFault,
   },
   {
     name: 'forwarded requests',

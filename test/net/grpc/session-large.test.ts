@@ -13,7 +13,7 @@ import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/core/store/reque
 import { isScripted, type ScriptedTransaction } from '../../../src/core/store/scripts.js';
 import { STAGED_TAG } from '../../../src/core/store/staged/staged-program.js';
 import { SessionClient } from '../../../src/net/grpc/session/session-client.js';
-import { SessionUploads, type CompleteUpload } from '../../../src/net/grpc/session/session-uploads.js';
+import { Uploads, type CompleteUpload } from '../../../src/net/protocols/pieces/uploads.js';
 import { encodedReplyOf, requestFor } from '../../../src/redis/requests/program-request.js';
 import { openCursor } from '../../../src/service/sealed-cursor.js';
 import { FakeNode, mapAnswers } from '../../support/fake-node.js';
@@ -212,8 +212,8 @@ describe('the working memory of a node', () => {
   const queued = { bytes: 0 };
   let scheduler: VirtualScheduler;
   let memory: WorkingMemory;
-  const newUploads = (): SessionUploads =>
-    new SessionUploads({
+  const newUploads = (): Uploads =>
+    new Uploads({
       memory,
       queued,
       address: 'client',

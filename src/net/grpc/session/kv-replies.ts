@@ -4,13 +4,10 @@ import { EMPTY_BYTES } from '../../../base/bytes.js';
 import { DcacheError, isErrorCode } from '../../../base/errors.js';
 import { type Collection, collectionNumber, tryCollectionOf } from '../../../core/store/collection.js';
 import { type DocumentKind, documentNumber, tryDocumentOf } from '../../../core/store/data-types.js';
-import { asRejection, type KeyReply, type KvReply } from '../../../core/store/replies.js';
+import { asRejection, type KeyReply, type InlineReply } from '../../../core/store/replies.js';
 import type { ErrorReply as WireError, KvReply as WireEnvelope } from '../generated/dcache/v1/kv.js';
 
 export type WireReply = NonNullable<WireEnvelope['reply']>;
-/** A reply that contains its value. */
-export type InlineReply = Exclude<KvReply, { type: 'pinned' }>;
-
 export function writeReply(reply: InlineReply): WireReply {
   switch (reply.type) {
     case 'get': {

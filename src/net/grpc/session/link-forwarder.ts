@@ -1,6 +1,6 @@
 /**
- * Forwards requests to the primary or leader: small ones over a forwarding link, and all others over a Session, which
- * costs several times the CPU time.
+ * Forwards requests to the primary or leader: small ones and large strings over a forwarding link, and all others over
+ * a Session, which costs several times the CPU time.
  *
  * A node announces on its Session that it accepts links, at its data port in ecc mode and at its client port in raft
  * mode. An older node does not, and so is never sent a handshake that it would not understand. The first requests to a
@@ -88,7 +88,7 @@ export class LinkForwarder implements Forwarder {
 
   forward(clientAddress: string, request: KvRequest, timeoutMs: number, caller: Caller): void {
     const link = this.links.to(clientAddress);
-    if (link?.isReady === true && this.fitsLink(request)) {
+    if (link?.isReady === true && (this.fitsLink(request) || link.canTransfer(request))) {
       this.byLink.add();
       return link.ask(request, timeoutMs, caller);
     }
@@ -103,7 +103,7 @@ export class LinkForwarder implements Forwarder {
   }
 
   fitsLink(request: KvRequest): boolean {
-    // The link would only redirect a read that is known to be large.
+    // A read that is known to be large needs a transfer.
     return isSmall(request) && (request.type !== 'get' || request.ifLarge !== 'claimed');
   }
 
@@ -135,6 +135,7 @@ export class LinkForwarder implements Forwarder {
     for (const link of this.links.all) if (link.lastUsedMs < this.scheduler.nowMs() - IDLE_TIMEOUT_MS) link.close();
     return new RpcClient({
       introduction,
+      usesTransfers: this.sessions.acceptsTransfers(clientAddress),
       memory: this.memory,
       scheduler: this.scheduler,
       timings: this.timings,

@@ -32,6 +32,9 @@ import { deferredFlush } from '../../link/deferred-flush.js';
 import { abortError, brokenError, timeoutError } from '../../link/request-outcomes.js';
 import { GRACE_MS, type RpcCall, RpcChannel, leftMs } from '../../link/rpc-channel.js';
 import { CLIENT_LINK_VERSION } from '../../protocols/forwarding/kv-frames.js';
+import { Downloads } from '../../protocols/pieces/downloads.js';
+import { stripValue, streamedValueOf } from '../../protocols/pieces/large-requests.js';
+import { OutgoingValues } from '../../protocols/pieces/value-pieces.js';
 import { type Dialer, PLAIN } from '../../security/dialer.js';
 import { awaitsHandshake, openChannel, UnresponsiveAddress, waitUntilReady } from '../channel.js';
 import { type ClusterPin, FirstClusterPin } from '../cluster-pin.js';
@@ -48,9 +51,6 @@ import { BatchPacer } from './batch-pacer.js';
 import { IdleProbe, sendProbe, type Health } from './idle-probe.js';
 import { readReply } from './kv-replies.js';
 import { writeRequest, encodedWriteId } from './kv-requests.js';
-import { stripValue, streamedValueOf } from './large-requests.js';
-import { SessionDownloads } from './session-downloads.js';
-import { OutgoingValues } from './value-pieces.js';
 
 const METHODS = serviceDefinition(KvDefinition);
 /** The time after which the requests that wait for a handshake try another node. */
@@ -92,6 +92,8 @@ export class SessionClient {
   onSlowHandshake: (() => void) | undefined;
   /** The shortest time in which the node has answered anything on this connection. Callers only read it. */
   roundTripMs = 0;
+  /** Whether the node has last announced that its links carry large values. Callers only read it. */
+  acceptsTransfers = false;
   private readonly calls = new RpcChannel<PendingCall>({
     scheduler: realScheduler,
     sweepMs: 20,
@@ -111,7 +113,7 @@ export class SessionClient {
   /** The time of the last message from the node. */
   private receivedAtMs = -Infinity;
   private readonly outgoing = new OutgoingValues();
-  private readonly downloads: SessionDownloads;
+  private readonly downloads: Downloads;
   /** The ids of values that the node may send, and of requests that it should discard. */
   private grants: number[] = [];
   private givenUp: number[] = [];
@@ -155,7 +157,7 @@ export class SessionClient {
     this.address = address;
     this.onTopology = onTopology;
     this.pin = pin;
-    this.downloads = new SessionDownloads(memory, (id) => {
+    this.downloads = new Downloads(memory, (id) => {
       this.grants.push(id);
       this.flushLater();
     });
@@ -508,9 +510,10 @@ export class SessionClient {
     this.client = undefined;
   }
 
-  private onFirstResponse({ pieceBytes, forwardingPort, linkVersion }: SessionResponse): void {
+  private onFirstResponse({ pieceBytes, forwardingPort, linkVersion, linkTransfers }: SessionResponse): void {
     this.pieceBytes = pieceBytes;
     this.linkVersion = linkVersion;
+    this.acceptsTransfers = linkTransfers === true;
     this.onConnectionChange?.(true);
     const { nodeId = '', address: dataAddress = '' } = forwardingPort ?? {};
     if (isNodeId(nodeId)) this.peer = { nodeId, dataAddress };

@@ -9,15 +9,13 @@ import { LIMITS } from '../../../base/limits.js';
 import type { KvReply } from '../../../core/store/replies.js';
 import { deferredFlush } from '../../link/deferred-flush.js';
 import { CLIENT_LINK_VERSION } from '../../protocols/forwarding/kv-frames.js';
+import { splitReply } from '../../protocols/pieces/large-replies.js';
+import { DOWNLOAD_GRACE_MS, OutgoingValues } from '../../protocols/pieces/value-pieces.js';
 import type { KvReply as WireKvReply, SessionResponse } from '../generated/dcache/v1/kv.js';
 import { writeReply, type WireReply, writeError } from './kv-replies.js';
-import { splitReply } from './large-replies.js';
-import { OutgoingValues } from './value-pieces.js';
 
 /** The size of a reply's numbers, flags and lengths. */
 const REPLY_OVERHEAD_BYTES = 32;
-/** A value is released if its client has not received it this long after the request's deadline. */
-const DOWNLOAD_GRACE_MS = 1_000;
 
 export const EMPTY_RESPONSE: SessionResponse = {
   replies: [],
@@ -151,7 +149,9 @@ export class SessionReplies {
     const { valuePieceBytes: pieceBytes, largeValueBytes } = LIMITS;
     const isAccepted = this.sink.write({
       ...EMPTY_RESPONSE,
-      ...(isFirst ? { pieceBytes, largeValueBytes, forwardingPort, linkVersion: CLIENT_LINK_VERSION } : {}),
+      ...(isFirst
+        ? { pieceBytes, largeValueBytes, forwardingPort, linkVersion: CLIENT_LINK_VERSION, linkTransfers: true }
+        : {}),
       replies: this.takeBatch(),
       topology,
       grants: this.grants.splice(0),

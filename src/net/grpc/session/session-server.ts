@@ -24,13 +24,13 @@ import type { KvAnswer } from '../../../service/ask.js';
 import { evenPrimaries } from '../../../service/topology.js';
 import { ReadAhead } from '../../link/read-ahead.js';
 import { expiredError, RequestIntake } from '../../link/request-intake.js';
+import { hasCountedValue, Uploads, type UploadsDeps } from '../../protocols/pieces/uploads.js';
 import { type KvRequest as WireKvRequest, SessionRequest, type SessionResponse } from '../generated/dcache/v1/kv.js';
 import { decodeRequest } from '../service-definition.js';
 import { toGrpcStatus } from '../status.js';
 import { writeError } from './kv-replies.js';
 import { readEnvelope } from './kv-requests.js';
 import { EMPTY_RESPONSE, SessionReplies } from './session-replies.js';
-import { hasCountedValue, SessionUploads, type SessionUploadsDeps } from './session-uploads.js';
 
 type Call = ServerDuplexStream<Buffer, SessionResponse>;
 
@@ -39,7 +39,7 @@ const UNREAD_REPLIES = 'the session was closed, because it sent too many request
 export interface SessionServerDeps {
   readonly call: Call;
   readonly service: RpcServer;
-  readonly queued: SessionUploadsDeps['queued'];
+  readonly queued: UploadsDeps['queued'];
   /** Where this node accepts forwarding links, if it does. */
   readonly linkPeer: DataPeer | undefined;
   readonly authContext: AuthContext;
@@ -60,7 +60,7 @@ interface Work {
 export class SessionServer {
   private readonly deps: SessionServerDeps;
   private readonly replies: SessionReplies;
-  private readonly uploads: SessionUploads;
+  private readonly uploads: Uploads;
   private readonly input: ReadAhead;
   private readonly intake = new RequestIntake({
     scheduler: eventLoopScheduler,
@@ -93,7 +93,7 @@ export class SessionServer {
       () => this.onFlushed(),
       linkPeer && { nodeId: linkPeer.nodeId, address: linkPeer.dataAddress },
     );
-    this.uploads = new SessionUploads({
+    this.uploads = new Uploads({
       memory: service.memory,
       queued,
       address: authContext.address,

@@ -8,7 +8,7 @@ import { RpcClient, type RpcClientDeps } from './rpc-client.js';
 
 const TIMINGS: LinkTimings = { keepaliveMs: 1_000, handshakeMs: 2_000 };
 
-export interface ClientLinkDeps extends Pick<RpcClientDeps, 'askBySession' | 'onOver'> {
+export interface ClientLinkDeps extends Pick<RpcClientDeps, 'askBySession' | 'onOver' | 'usesTransfers'> {
   /** The id of the cluster that the client expects. */
   readonly clusterId: string;
   readonly dialer: Dialer;

@@ -14,13 +14,16 @@ import { UndecodableValue } from '../../../core/compression/undecodable-value.js
 import type { Answer } from '../../../core/store/codecs/answer-codec.js';
 import type { PinnedValue } from '../../../core/store/replies.js';
 import { requestBytes } from '../../../core/store/request-sizes.js';
-import { type KvRequest, withDescribe, withPin } from '../../../core/store/requests.js';
+import { type KvRequest, withDescribe, withPin, withStream } from '../../../core/store/requests.js';
 import type { AuthContext } from '../../../service/access.js';
 import type { KvAnswer } from '../../../service/ask.js';
 import { emptyFrame, type Frame, unexpectedFrame } from '../../link/frame.js';
 import type { Link, LinkProtocol, LinkEnd } from '../../link/link.js';
 import { expiredError, RequestIntake } from '../../link/request-intake.js';
+import { splitReply } from '../pieces/large-replies.js';
+import type { CompleteUpload } from '../pieces/uploads.js';
 import { FrameWriter, isSmall, KV_LINK_LIMITS, LONE_VALUE_BYTES, requestsIn } from './kv-frames.js';
+import { ResponderTransfers } from './responder-transfers.js';
 
 /** The requester on a link. */
 export interface Requester {
@@ -94,6 +97,8 @@ class ResponderLink implements LinkProtocol {
   private readonly service: RpcServer;
   private readonly requester: Requester;
   private readonly answers: FrameWriter;
+  /** Set once the requester has shown that it knows transfers. */
+  private transfers: ResponderTransfers | undefined;
   /** The number of requests accepted and not yet answered. */
   private open = 0;
   private readonly intake = new RequestIntake({
@@ -114,13 +119,17 @@ class ResponderLink implements LinkProtocol {
     this.requester = requester;
     this.buffers = service.memory.buffers;
     this.answers = new FrameWriter('answers', this.buffers);
-    this.onClosed = onClosed;
+    this.onClosed = (end) => {
+      this.transfers?.onClosed();
+      onClosed(end);
+    };
   }
 
   /** Stops accepting requests, answers those already accepted, and closes the link. */
   shutDown(): void {
     this.stopping = true;
     this.intake.clear();
+    this.transfers?.stopUploads();
     this.maybeEnd();
   }
 
@@ -135,6 +144,11 @@ class ResponderLink implements LinkProtocol {
     if (authContext.mustReconnect || (forwards && !authContext.mayForward)) this.shutDown();
     let isKept = false;
     for (const { type, payload } of frames) {
+      if (type === 'transfer') {
+        if (!this.stopping) this.transfers ??= this.openTransfers();
+        this.transfers?.stream.onFrame(payload);
+        continue;
+      }
       if (type !== 'requests') throw unexpectedFrame(type);
       if (this.stopping) continue;
       const requests = requestsIn(payload);
@@ -163,6 +177,29 @@ class ResponderLink implements LinkProtocol {
     this.link.sendBatch(this.answers, this.onSent);
   }
 
+  private openTransfers(): ResponderTransfers {
+    return new ResponderTransfers({
+      ...this.requester,
+      link: this.link,
+      service: this.service,
+      onUploaded: (upload) => this.serveUpload(upload),
+      onFailed: (id, error) => this.add(id, { type: 'failed', error }),
+      onDrained: () => this.maybeEnd(),
+    });
+  }
+
+  private serveUpload({ id, request, forwarded, timeLeftMs, release }: CompleteUpload): void {
+    // It must not overtake the requests that were written before it.
+    this.intake.startAll();
+    this.open++;
+    const pooled = request.type === 'set' && request.as === undefined ? request.value : undefined;
+    const pending = new LinkRequest(id, timeLeftMs, pooled, (settled, outcome) => {
+      this.onOutcome(settled, outcome);
+      release();
+    });
+    this.service.ask(this.requester.authContext, request, timeLeftMs, forwarded, pending);
+  }
+
   private serveLater(id: number, timeoutMs: number, request: KvRequest, pooled: Uint8Array | undefined): void {
     this.intake.add(requestBytes(request), (waitedMs) => {
       const leftMs = requestTimeout(timeoutMs) - waitedMs;
@@ -175,12 +212,14 @@ class ResponderLink implements LinkProtocol {
   private serve(id: number, timeoutMs: number, request: KvRequest, pooled: Uint8Array | undefined): void {
     if ((request.type !== 'get' || request.hash !== undefined) && !isSmall(request)) return this.add(id, BY_SESSION);
     const { authContext, forwards } = this.requester;
-    // A large value is described instead of copied.
-    const framed = request.type === 'get' ? withDescribe(withPin(request)) : request;
+    let framed = request;
+    // A large value that cannot be transferred is described instead of copied.
+    if (request.type === 'get')
+      framed = this.transfers && request.hash === undefined ? withStream(request) : withDescribe(withPin(request));
     const known = framed.type === 'get' ? this.service.tryFastRead(authContext, framed, forwards) : undefined;
     if (known !== undefined) return this.answer(id, known);
     this.open++;
-    this.service.ask(authContext, framed, timeoutMs, forwards, new LinkRequest(id, pooled, this.onOutcome));
+    this.service.ask(authContext, framed, timeoutMs, forwards, new LinkRequest(id, timeoutMs, pooled, this.onOutcome));
   }
 
   private readonly onOutcome = (pending: LinkRequest, outcome: KvAnswer | DcacheError): void => {
@@ -188,9 +227,19 @@ class ResponderLink implements LinkProtocol {
     this.open--;
     if (outcome instanceof DcacheError) return this.add(id, { type: 'failed', error: outcome });
     if (outcome.type === 'inspect' && request.type === 'get') return this.add(id, BY_SESSION);
+    if (request.type === 'get' && request.hash === undefined && this.tryTransfer(pending, outcome)) return;
     this.answer(id, outcome);
     if (pooled !== undefined && pending.wasSoleAttempt) this.buffers.release(pooled);
   };
+
+  private tryTransfer({ id, requestedMs }: LinkRequest, answer: KvAnswer): boolean {
+    if (this.transfers === undefined || !this.link.isOpen) return false;
+    if (answer.type !== 'get' && (answer.type !== 'pinned' || answer.value.bytes <= LIMITS.largeValueBytes))
+      return false;
+    const { value } = splitReply(answer);
+    if (value !== undefined) this.transfers.announce(id, value, answer.version, requestedMs);
+    return value !== undefined;
+  }
 
   private answer(id: number, reply: KvAnswer): void {
     if (reply.type !== 'pinned')
@@ -229,7 +278,8 @@ class ResponderLink implements LinkProtocol {
   }
 
   private maybeEnd(): void {
-    if (!this.stopping || this.open + this.answers.bytes + this.leaving > 0) return;
+    if (!this.stopping || this.open + this.answers.bytes + this.leaving > 0 || this.transfers?.isSending === true)
+      return;
     this.link.closeWith(CLOSING);
   }
 }
@@ -237,12 +287,15 @@ class ResponderLink implements LinkProtocol {
 /** A request that arrived over a link, where it is identified by its id. */
 class LinkRequest extends PendingRequest {
   readonly id: number;
+  /** The timeout that the requester has sent. */
+  readonly requestedMs: number;
   readonly pooled: Uint8Array | undefined;
   private readonly onOutcome: (pending: LinkRequest, outcome: KvAnswer | DcacheError) => void;
 
-  constructor(id: number, pooled: Uint8Array | undefined, onOutcome: LinkRequest['onOutcome']) {
+  constructor(id: number, requestedMs: number, pooled: Uint8Array | undefined, onOutcome: LinkRequest['onOutcome']) {
     super();
     this.id = id;
+    this.requestedMs = requestedMs;
     this.pooled = pooled;
     this.onOutcome = onOutcome;
   }

@@ -99,9 +99,9 @@ function readFramedAnswer(reader: ByteReader, id: number): FramedAnswer {
 }
 
 /**
- * Returns whether a request may use a forwarding link: it must be small, and so must its reply as far as its type
- * indicates. Other requests use a Session, which has limits for large values and pages. That includes writes that may
- * return a large value, because they cannot be retried.
+ * Returns whether a request fits in one frame of a link: it must be small, and so must its reply as far as its type
+ * indicates. Large strings are sent in pieces (transfer-frames.ts), and other requests use a Session. That includes
+ * writes that may return a large value, because they cannot be retried.
  */
 export function isSmall(request: KvRequest): boolean {
   switch (request.type) {

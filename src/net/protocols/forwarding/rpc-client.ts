@@ -1,5 +1,5 @@
 /**
- * This module is the requesting end of a link for small requests. The handshake determines who opened the link and whom
+ * This module is the requesting end of a forwarding or client link. The handshake determines who opened the link and whom
  * the requests are for.
  */
 import type { WorkingMemory } from '../../../actors/data/working-memory.js';
@@ -10,13 +10,17 @@ import { appended, NO_ITEMS } from '../../../base/short-lists.js';
 import { type Answer, hasBytes } from '../../../core/store/codecs/answer-codec.js';
 import { pooledValue } from '../../../core/store/pinned-values.js';
 import type { Caller } from '../../../core/store/replies.js';
-import { requestBytes } from '../../../core/store/request-sizes.js';
+import { largeValueOf, requestBytes } from '../../../core/store/request-sizes.js';
 import { borrowsValue, type KvRequest } from '../../../core/store/requests.js';
 import { type Frame, LinkFault, unexpectedFrame } from '../../link/frame.js';
 import { Link, type LinkProtocol, type LinkEnd, type DialOptions, SOCKET_SHARE_BYTES } from '../../link/link.js';
 import { brokenError, timeoutError } from '../../link/request-outcomes.js';
 import { RpcChannel, type RpcCall, GRACE_MS, leftMs } from '../../link/rpc-channel.js';
-import { decodeAnswers, FrameWriter, KV_LINK_LIMITS, LONE_VALUE_BYTES } from './kv-frames.js';
+import { stripValue } from '../pieces/large-requests.js';
+import { decodeAnswers, FrameWriter, isSmall, KV_LINK_LIMITS, LONE_VALUE_BYTES } from './kv-frames.js';
+import { LinkDownloads } from './link-downloads.js';
+import { PieceStream } from './piece-stream.js';
+import type { TransferMessage } from './transfer-frames.js';
 
 /** The interval at which deadlines are checked while requests are in flight. */
 const SWEEP_MS = 50;
@@ -26,6 +30,8 @@ const REQUEST_OVERHEAD_BYTES = 32;
 export interface RpcClientDeps extends DialOptions {
   /** The memory of a forwarding node. The client library has none, since its caller keeps the values. */
   readonly memory?: WorkingMemory | undefined;
+  /** Whether the node has announced that its links carry large values. */
+  readonly usesTransfers?: boolean;
   /** Sends a request that the other end has redirected to the session. */
   readonly askBySession: (request: KvRequest, timeoutMs: number, caller: Caller) => void;
   /** Called once when the link closes. */
@@ -36,7 +42,11 @@ interface Call extends RpcCall {
   readonly request: KvRequest;
   readonly bytes: number;
   readonly timeoutMs: number;
-  /** Whether the request was written to the socket, so that the node may execute it. */
+  /** The value that is sent in pieces, which `bytes` excludes. */
+  readonly upload: Uint8Array | undefined;
+  /** Whether either end has announced a large value for it. */
+  isAnnounced: boolean;
+  /** Whether the whole request was written to the socket, so that the node may execute it. */
   mayHaveApplied: boolean;
   readonly caller: Caller;
 }
@@ -61,6 +71,10 @@ export class RpcClient implements LinkProtocol {
   private written = 0;
   private readonly frames: FrameWriter;
   private usedMs: number;
+  private readonly stream: PieceStream;
+  private readonly downloads: LinkDownloads;
+  /** The total size of the uploads of pending calls. */
+  private uploadBytes = 0;
 
   constructor(deps: RpcClientDeps) {
     const { scheduler } = deps;
@@ -70,6 +84,23 @@ export class RpcClient implements LinkProtocol {
     this.usedMs = scheduler.nowMs();
     this.calls = new RpcChannel({ scheduler, sweepMs: SWEEP_MS, reusesIds: true, onTimeout: this.onTimeout });
     this.link = Link.dial(deps, this);
+    this.stream = new PieceStream({
+      link: this.link,
+      scheduler,
+      buffers: this.buffers,
+      onMessage: (message) => this.onTransfer(message),
+      onLastPiece: (id) => (this.calls.get(id)!.mayHaveApplied = true),
+    });
+    this.downloads = new LinkDownloads({
+      memory: deps.memory,
+      scheduler,
+      onGrant: (id) => this.stream.send({ type: 'grant', id }),
+      onDescribed: (id, description) => {
+        const call = this.calls.get(id)!;
+        this.abandon(call);
+        call.caller.onReply(description);
+      },
+    });
   }
 
   private get name(): string {
@@ -95,12 +126,24 @@ export class RpcClient implements LinkProtocol {
     return this.calls.pending > 0 ? Infinity : this.usedMs;
   }
 
+  /** Returns whether the link would now carry the large value of this request or its reply. Later requests overtake it. */
+  canTransfer(request: KvRequest): boolean {
+    if (this.deps.usesTransfers !== true) return false;
+    if (request.type === 'get') return request.hash === undefined;
+    const value = largeValueOf(request);
+    return (
+      value !== undefined && this.uploadBytes + value.length <= LIMITS.maxAnnouncedBytes && isSmall(stripValue(request))
+    );
+  }
+
   /**
    * Sends a request. Call it only while the link is ready.
-   * @param request A valid, small request (kv-frames.ts), whose ownership passes to the link.
+   * @param request A valid request that is small (kv-frames.ts) or can be transferred. Its ownership passes to the link.
    */
   ask(request: KvRequest, timeoutMs: number, caller: Caller): void {
-    const bytes = requestBytes(request) + REQUEST_OVERHEAD_BYTES;
+    const wholeBytes = requestBytes(request) + REQUEST_OVERHEAD_BYTES;
+    const upload = wholeBytes > LIMITS.largeValueBytes ? largeValueOf(request) : undefined;
+    const bytes = wholeBytes - (upload?.length ?? 0);
     const waitingBytes = this.queueBytes + this.link.backlogBytes;
     if (this.calls.pending >= LIMITS.maxRequestsInFlight || waitingBytes + bytes > LIMITS.maxForwardBacklogBytes) {
       const message = `${this.calls.pending} requests to ${this.name} are in flight and ${waitingBytes} bytes are queued`;
@@ -109,7 +152,19 @@ export class RpcClient implements LinkProtocol {
     }
     this.usedMs = this.deps.scheduler.nowMs();
     const deadlineMs = this.usedMs + timeoutMs + GRACE_MS;
-    const call = { id: 0, sequence: 0, request, bytes, timeoutMs, deadlineMs, mayHaveApplied: false, caller };
+    const call = {
+      id: 0,
+      sequence: 0,
+      request,
+      bytes,
+      timeoutMs,
+      deadlineMs,
+      upload,
+      isAnnounced: false,
+      mayHaveApplied: false,
+      caller,
+    };
+    this.uploadBytes += wholeBytes - bytes;
     this.calls.add(call);
     this.queue = appended(this.queue, call);
     this.queueBytes += bytes;
@@ -119,6 +174,10 @@ export class RpcClient implements LinkProtocol {
   /** Fails the in-flight requests and closes the link immediately. */
   close(): void {
     this.failAll((call) => brokenError(call, `the link to ${this.name} was closed`));
+  }
+
+  onEstablished(): void {
+    if (this.deps.usesTransfers === true) this.stream.send({ type: 'enable', id: 0 });
   }
 
   onFrames(frames: readonly Frame[]): boolean {
@@ -132,6 +191,8 @@ export class RpcClient implements LinkProtocol {
       } else if (type === 'closing') {
         // The node has answered every request that it executed.
         this.failAll(() => new DcacheError('SHUTTING_DOWN', `${this.name} is stopping; try another node`));
+      } else if (type === 'transfer') {
+        if (this.link.isOpen) this.stream.onFrame(payload);
       } else throw unexpectedFrame(type);
     }
     this.maybeFlush();
@@ -153,7 +214,7 @@ export class RpcClient implements LinkProtocol {
     while (taken < queue.length && this.mayWrite && link.isOpen && link.backlogBytes < SOCKET_SHARE_BYTES) {
       for (let isLone = false; taken < queue.length && this.mayWrite && !frames.isFull && !isLone; taken++) {
         const next = queue[taken]!;
-        isLone = next.bytes >= LONE_VALUE_BYTES;
+        isLone = next.bytes >= LONE_VALUE_BYTES || next.upload !== undefined;
         if (isLone && frames.bytes > 0) break;
         this.write(next, nowMs);
       }
@@ -173,9 +234,56 @@ export class RpcClient implements LinkProtocol {
   private write(call: Call, nowMs: number): void {
     this.queueBytes -= call.bytes;
     if (!this.calls.isPending(call)) return;
-    call.mayHaveApplied = true;
     this.written++;
+    if (call.upload !== undefined) return this.announce(call, call.upload, leftMs(call, nowMs));
+    call.mayHaveApplied = true;
     this.frames.addRequest({ id: call.id, timeoutMs: leftMs(call, nowMs), request: call.request });
+  }
+
+  private announce(call: Call, value: Uint8Array, timeoutMs: number): void {
+    const { id, request } = call;
+    call.isAnnounced = true;
+    this.stream.outgoing.announce(id, { parts: [value], bytes: value.length, release: () => undefined });
+    this.stream.send({ type: 'upload', id, valueBytes: value.length, timeoutMs, request: stripValue(request) });
+  }
+
+  private onTransfer(message: TransferMessage): void {
+    const { type, id } = message;
+    const call = this.calls.get(id);
+    if (type === 'piece') return this.onPiece(call, message);
+    if (type === 'download' && call === undefined) return this.stream.send({ type: 'cancel', id });
+    if (type !== 'download' || call?.request.type !== 'get' || !call.mayHaveApplied || call.isAnnounced)
+      throw new LinkFault('malformed', `an unexpected ${type} for the request ${id}`);
+    call.isAnnounced = true;
+    this.downloads.announce(id, call.request, message.valueBytes, message.version);
+  }
+
+  private onPiece(call: Call | undefined, { id, data, isLast }: Extract<TransferMessage, { type: 'piece' }>): void {
+    const reply = this.downloads.onPiece(id, data);
+    if (reply === undefined && !isLast) return;
+    this.written--;
+    if (call === undefined || reply === undefined) {
+      if (this.calls.onLateReply(id)) return;
+      throw new LinkFault('malformed', `an unexpected last piece for the request ${id}`);
+    }
+    this.calls.finish(call);
+    call.caller.onReply(reply);
+    this.downloads.drop(id);
+  }
+
+  /** Call it once for each call that may have a large value, when it is no longer pending. */
+  private endTransfer({ id, upload }: Call): void {
+    this.uploadBytes -= upload?.length ?? 0;
+    this.stream.outgoing.drop(id);
+    this.downloads.drop(id);
+  }
+
+  /** Stops waiting for a call. If the node knows of it, its id stays reserved until the node has ended it. */
+  private abandon(call: Call): void {
+    if (call.mayHaveApplied || call.isAnnounced) this.calls.abandon(call);
+    else this.calls.finish(call);
+    this.endTransfer(call);
+    if (call.isAnnounced) this.stream.send({ type: 'cancel', id: call.id });
   }
 
   /**
@@ -185,11 +293,12 @@ export class RpcClient implements LinkProtocol {
   private onAnswer(id: number, answer: Answer, ownPayload: Uint8Array | undefined): boolean {
     const call = this.calls.get(id);
     this.written--;
-    if (call?.mayHaveApplied !== true) {
+    if (call === undefined || !(call.mayHaveApplied || call.isAnnounced)) {
       if (this.calls.onLateReply(id)) return false;
       throw new LinkFault('malformed', `a reply to the unknown request ${id}`);
     }
     this.calls.finish(call);
+    if (call.isAnnounced) this.endTransfer(call);
     if (answer.type === 'get' && answer.value !== null && answer.value.length > LIMITS.borrowedValueBytes) {
       const { buffers } = this;
       if (buffers !== undefined && call.request.type === 'get' && borrowsValue(call.request)) {
@@ -205,8 +314,7 @@ export class RpcClient implements LinkProtocol {
   }
 
   private readonly onTimeout = (call: Call): void => {
-    if (call.mayHaveApplied) this.calls.abandon(call);
-    else this.calls.finish(call);
+    this.abandon(call);
     call.caller.onFailure(timeoutError(call, this.name, call.timeoutMs));
     if (this.calls.abandoned < LIMITS.maxForwardsInFlight) return;
     // A working node replies in time, if only with an error.
@@ -215,6 +323,9 @@ export class RpcClient implements LinkProtocol {
 
   private failAll(errorFor: (call: Call) => DcacheError): void {
     this.link.close();
-    for (const call of this.calls.close()) call.caller.onFailure(errorFor(call));
+    for (const call of this.calls.close()) {
+      this.endTransfer(call);
+      call.caller.onFailure(errorFor(call));
+    }
   }
 }

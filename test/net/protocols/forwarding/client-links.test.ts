@@ -1,6 +1,7 @@
 /** Tests authentication and authorization on links to the client port. */
 import { connect } from 'node:net';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
+import { LIMITS } from '../../../../src/base/limits.js';
 import { NULL_LOGGER } from '../../../../src/base/log.js';
 import type { Role, User } from '../../../../src/core/cluster/users/users.js';
 import type { KvReply } from '../../../../src/core/store/replies.js';
@@ -53,6 +54,7 @@ async function dial(credentials: ClientCredentials = {}, clusterId = CLUSTER): P
   let end: LinkEnd | undefined;
   const link = dialClientLink(address, {
     clusterId,
+    usesTransfers: true,
     dialer: clientDialer(credentials),
     askBySession: () => expect.unreachable(),
     onOver: (how) => (end = how),
@@ -99,4 +101,11 @@ test.each([
   socket.write(bytes);
   socket.resume();
   await new Promise((resolve) => socket.once('close', resolve));
+});
+
+test('a large value needs the right to write', async () => {
+  access.setUsers([ROOT, anonymous('read')]);
+  const value = new Uint8Array(LIMITS.largeValueBytes + 1);
+  await expect(ask(await dial(), { type: 'append', key, value })).rejects.toThrow(/write/);
+  expect(cache.service.memory.usedBytes).toBe(0);
 });

@@ -1,9 +1,13 @@
 /** Tests both ends of a forwarding link on a real connection, in front of a fake cache. */
-import { afterEach, describe, expect, test } from 'vitest';
+import { randomBytes } from 'node:crypto';
+import { afterEach, describe, expect, test, vi } from 'vitest';
+import type { Stage, WorkingMemory } from '../../../../src/actors/data/working-memory.js';
 import { DcacheError } from '../../../../src/base/errors.js';
 import { LIMITS } from '../../../../src/base/limits.js';
-import type { KvReply } from '../../../../src/core/store/replies.js';
+import { UndecodableValue } from '../../../../src/core/compression/undecodable-value.js';
+import type { KvReply, ValuePart } from '../../../../src/core/store/replies.js';
 import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../../src/core/store/requests.js';
+import { SessionForwarder } from '../../../../src/net/grpc/session/session-forwarder.js';
 import { handshakeFrame } from '../../../../src/net/link/handshake.js';
 import { forward } from '../../../support/callers.js';
 import { beforeTimeout, LONG_TIMEOUT_MS, waitFor } from '../../../support/wait-for.js';
@@ -100,7 +104,8 @@ describe('a forwarding link', () => {
     expect(await ask(SET)).toEqual(DONE);
   });
 
-  test('is not used for large values, nor for old ones that may be large', async () => {
+  test('is not used for large values with an older node, nor for old ones that may be large', async () => {
+    vi.spyOn(SessionForwarder.prototype, 'acceptsTransfers').mockReturnValueOnce(false);
     const { sender, node, ask } = await linked();
     node.answer = ({ type }) => (type === 'get' ? { type, value: large, version: 1 } : DONE);
     const before = sender.by('link');
@@ -113,7 +118,8 @@ describe('a forwarding link', () => {
     expect([sender.by('link'), sender.by('session')]).toEqual([before + 1, bySession + 1]);
   });
 
-  test('releases a pinned large value, so that it is requested over the session', async () => {
+  test('releases a pinned large value, so that an older node requests it over the session', async () => {
+    vi.spyOn(SessionForwarder.prototype, 'acceptsTransfers').mockReturnValueOnce(false);
     const { node, ask } = await linked();
     let pinned = 0;
     node.answer = () => {
@@ -124,6 +130,133 @@ describe('a forwarding link', () => {
     const reply = await ask(GET);
     expect(reply.type === 'get' && reply.value?.length).toBe(large.length);
     await waitFor('nothing is pinned', () => pinned === 0);
+  });
+});
+
+describe('a large value', () => {
+  const value = randomBytes(3 * LIMITS.largeValueBytes + 5);
+  const UPLOAD = { ...SET, value };
+  const REDIS_GET = { ...GET, pin: true, ifLarge: 'describe' } as const;
+
+  /** Answers gets with the parts, and returns a function that waits until none is pinned. */
+  function serve(node: TargetNode, parts: readonly ValuePart[] = [value]): () => Promise<void> {
+    let pinned = 0;
+    const bytes = parts.reduce((sum, { length }) => sum + length, 0);
+    node.answer = ({ type }) => {
+      if (type !== 'get') return DONE;
+      pinned++;
+      return { type: 'pinned', value: { parts, bytes, release: () => void pinned-- }, version: 9 };
+    };
+    return () => waitFor('nothing is pinned', () => pinned === 0);
+  }
+
+  /** Fills a stage until the returned function is called. */
+  function exhaust(memory: WorkingMemory, stage: Stage): () => void {
+    const claims = [memory.open(stage, {}), memory.open(stage, {})];
+    for (const claim of claims) memory.charge(claim, memory.limitBytes);
+    return () => claims.forEach((claim) => memory.release(claim));
+  }
+
+  test('is written over the link, after earlier requests, while later ones pass it', async () => {
+    const { sender, node, ask } = await linked();
+    const bySession = sender.by('session');
+    const replies = [ask(setTo(1)), ask(UPLOAD), ask(setTo(2))];
+    await arrive(node, 3);
+    const [first, second, third] = node.received.map(({ request }) => request);
+    expect([first, second]).toEqual([setTo(1), setTo(2)]);
+    expect(third?.type === 'set' && value.equals(third.value)).toBe(true);
+    for (const { resolve } of node.received) resolve(DONE);
+    await Promise.all(replies);
+    expect([sender.by('session'), node.memory.usedBytes]).toEqual([bySession, 0]);
+  });
+
+  test('is read over the link, whatever its parts, while later requests pass it', async () => {
+    const { sender, node, ask } = await linked();
+    const cuts = [0, 1, 400_000, 800_000, 2_000_000];
+    const untilReleased = serve(
+      node,
+      cuts.map((from, i) => value.subarray(from, cuts[i + 1])),
+    );
+    const bySession = sender.by('session');
+    const reading = ask(GET);
+    expect(await Promise.race([reading, ask(SET)])).toEqual(DONE);
+    const reply = await reading;
+    expect(reply.type === 'get' && reply.value && [value.equals(reply.value), reply.version]).toEqual([true, 9]);
+    expect((await ask(REDIS_GET)).type).toBe('pinned');
+    expect([sender.by('session'), sender.memory.usedBytes]).toEqual([bySession, 0]);
+    await untilReleased();
+  });
+
+  test('is only described to a Redis read that gets no memory, until it has claimed some', async () => {
+    const { sender, node, ask } = await linked();
+    const untilReleased = serve(node);
+    exhaust(sender.memory, 'reply');
+    expect(await ask(REDIS_GET)).toMatchObject({ type: 'inspect', valueBytes: value.length });
+    await untilReleased();
+    expect((await ask({ ...REDIS_GET, ifLarge: 'claimed' })).type).toBe('pinned');
+    expect(sender.memory.waitingCount).toBe(0);
+  });
+
+  test('is released when its read times out, and the link stays usable', async () => {
+    const { sender, node, ask } = await linked();
+    const untilReleased = serve(node);
+    const free = exhaust(sender.memory, 'download');
+    const bySession = sender.by('session');
+    const reading = failureOf(ask(GET));
+    await waitFor('the download waits', () => sender.memory.waitingCount === 1);
+    sender.skippedMs += 60_000;
+    expect(await reading).toMatchObject({ code: 'DEADLINE_EXCEEDED' });
+    await untilReleased();
+    free();
+    expect((await ask(GET)).type).toBe('get');
+    expect(sender.by('session')).toBe(bySession);
+  });
+
+  test.each([
+    ['a timeout', 'UNREACHABLE'],
+    ['a closed link', 'UNREACHABLE'],
+    ['a stop', 'SHUTTING_DOWN'],
+  ])('is definitely not written after %s before its last piece', async (event, code) => {
+    const { sender, node, ask } = await linked();
+    exhaust(node.memory, 'forwarded-input');
+    const writing = failureOf(ask(UPLOAD));
+    await waitFor('the upload waits', () => node.memory.waitingCount === 1);
+    if (event === 'a timeout') sender.skippedMs += 60_000;
+    else if (event === 'a closed link') sender.forwarder.close();
+    else await node.forwardingServer.close(LONG_TIMEOUT_MS);
+    expect(await writing).toMatchObject({ code });
+    await waitFor('the upload is dropped', () => node.memory.waitingCount === 0);
+    expect(node.received).toHaveLength(0);
+  });
+
+  test('has an unknown outcome if the link breaks after its last piece', async () => {
+    const { node, ask } = await linked();
+    const writing = failureOf(ask(UPLOAD));
+    await arrive(node, 1);
+    await node.breakLinks();
+    expect(await writing).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
+  });
+
+  test('is sent in full by a node that stops', async () => {
+    const { sender, node, ask } = await linked();
+    serve(node);
+    const free = exhaust(sender.memory, 'download');
+    const reading = ask(GET);
+    await waitFor('the download waits', () => sender.memory.waitingCount === 1);
+    const closing = node.forwardingServer.close(LONG_TIMEOUT_MS);
+    free();
+    expect((await reading).type).toBe('get');
+    await closing;
+  });
+
+  test.each([10_000, value.length])('fails alone if it cannot be decompressed after %i bytes', async (bytes) => {
+    const { node, ask } = await linked();
+    const decompress = (): never => {
+      throw new UndecodableValue('the block is damaged');
+    };
+    const untilReleased = serve(node, [value.subarray(0, bytes), { length: 100, decompress }]);
+    expect(await Promise.all([failureOf(ask(GET)), ask(SET)])).toMatchObject([{ code: 'CHECKSUM_MISMATCH' }, DONE]);
+    await untilReleased();
   });
 });
 

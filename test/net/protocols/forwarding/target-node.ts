@@ -2,6 +2,7 @@
  * A forwarding target for tests: a node's client port and data port, in front of a fake cache that holds requests until
  * the test replies.
  */
+import { WorkingMemory } from '../../../../src/actors/data/working-memory.js';
 import type { DataLinkHandler } from '../../../../src/actors/ecc/ports.js';
 import { NULL_LOGGER } from '../../../../src/base/log.js';
 import { eventLoopScheduler } from '../../../../src/base/scheduling/scheduler.js';
@@ -14,6 +15,7 @@ import { ForwardingServer } from '../../../../src/net/protocols/forwarding/forwa
 import { MetricsRecorder } from '../../../../src/platform/metrics/recorder.js';
 import { NODE_AUTH_CONTEXT } from '../../../../src/service/access.js';
 import { FakeCache, NO_ADMIN } from '../../../support/fake-cache.js';
+import { PoisoningBufferPool } from '../../../support/poisoning-buffer-pool.js';
 import { recordingLogger } from '../../../support/recording-logger.js';
 import { FAST, linkSelf, nodeId } from '../data/link-peer.js';
 
@@ -47,6 +49,7 @@ export class TargetNode {
   private readonly cache = new FakeCache((request, timeoutMs, forwarded) =>
     this.execute(request, timeoutMs, forwarded),
   );
+  readonly memory = this.cache.service.memory;
   private links: SocketDataLinks | undefined;
   private clientServer: ClientServer | undefined;
   private port = 0;
@@ -113,14 +116,15 @@ export class TargetNode {
 export class ForwardingNode {
   readonly metrics = new MetricsRecorder();
   readonly logger = recordingLogger();
+  readonly memory = new WorkingMemory({ scheduler: eventLoopScheduler, buffers: new PoisoningBufferPool() });
   readonly forwarder: LinkForwarder;
   /** The virtual time that has passed. */
   skippedMs = 0;
 
   constructor(self = linkSelf('n1'), keepaliveMs = FAST.keepaliveMs) {
-    const { logger, metrics } = this;
+    const { logger, metrics, memory } = this;
     const scheduler = { ...eventLoopScheduler, nowMs: () => eventLoopScheduler.nowMs() + this.skippedMs };
-    this.forwarder = new LinkForwarder({ self, logger, metrics, scheduler, timings: { ...FAST, keepaliveMs } });
+    this.forwarder = new LinkForwarder({ self, logger, metrics, memory, scheduler, timings: { ...FAST, keepaliveMs } });
     opened.push(this.forwarder);
   }
 

@@ -637,6 +637,8 @@ export interface SessionResponse {
    * flight. 0 means unsupported. Other clients can ignore it.
    */
   linkVersion: number;
+  /** In the first message of a stream, announces that the links of this node also carry large values, in pieces. */
+  linkTransfers?: boolean | undefined;
 }
 
 function createBaseCondition(): Condition {
@@ -4192,6 +4194,7 @@ function createBaseSessionResponse(): SessionResponse {
     largeValueBytes: 0,
     forwardingPort: undefined,
     linkVersion: 0,
+    linkTransfers: undefined,
   };
 }
 
@@ -4227,6 +4230,9 @@ export const SessionResponse: MessageFns<SessionResponse> = {
     }
     if (message.linkVersion !== 0) {
       writer.uint32(72).uint32(message.linkVersion);
+    }
+    if (message.linkTransfers !== undefined) {
+      writer.uint32(80).bool(message.linkTransfers);
     }
     return writer;
   },
@@ -4324,6 +4330,14 @@ export const SessionResponse: MessageFns<SessionResponse> = {
             }
 
             message.linkVersion = reader.uint32();
+            continue;
+          }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.linkTransfers = reader.bool();
             continue;
           }
         }

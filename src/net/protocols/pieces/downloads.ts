@@ -1,25 +1,28 @@
 /**
- * Receives the large values of replies at this end of a Session. Each is announced with its reply, granted when the
+ * Receives the large values of replies at this end of a Session or link. Each is announced with its reply, granted when the
  * memory budget allows, and reassembled from pieces. The client library has no budget, since its caller requested the values
  * and gets all of them. A forwarding node has one, and charges each value to it until the value has been passed on.
  */
 import type { WorkingMemory } from '../../../actors/data/working-memory.js';
+import type { BufferPool } from '../../../base/buffer-pool.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
-import type { KvReply } from '../../../core/store/replies.js';
-import type { KvRequest } from '../../../core/store/requests.js';
+import { pooledValue } from '../../../core/store/pinned-values.js';
+import type { InlineReply, KvReply } from '../../../core/store/replies.js';
+import { borrowsValue, type KvRequest } from '../../../core/store/requests.js';
 import { isStaged } from '../../../core/store/scripts.js';
-import type { InlineReply } from './kv-replies.js';
 import { joinReply } from './large-replies.js';
 import { IncomingValues } from './value-pieces.js';
 
 interface Download {
   readonly reply: InlineReply;
   readonly request: KvRequest;
+  /** Set if the caller returns the value to this pool. */
+  readonly buffers: BufferPool | undefined;
   release: () => void;
 }
 
-export class SessionDownloads {
+export class Downloads {
   private readonly memory: WorkingMemory | undefined;
   private readonly onGrant: (id: number) => void;
   private readonly incoming = new IncomingValues();
@@ -46,10 +49,11 @@ export class SessionDownloads {
         `the node replied with a value of ${valueBytes} bytes, which exceeds the limit`,
       );
     }
-    const download: Download = { reply, request, release: () => undefined };
+    const buffers = request.type === 'get' && borrowsValue(request) ? this.memory?.buffers : undefined;
+    const download: Download = { reply, request, buffers, release: () => undefined };
     this.downloads.set(id, download);
     const grant = (): void => {
-      this.incoming.expect(id, valueBytes);
+      this.incoming.expect(id, valueBytes, buffers);
       this.onGrant(id);
     };
     const { memory } = this;
@@ -68,12 +72,17 @@ export class SessionDownloads {
     const download = this.downloads.get(id);
     if (value === undefined || download === undefined) return undefined;
     this.downloads.delete(id);
-    const { reply, request, release } = download;
+    const { reply, request, buffers, release } = download;
     if (reply.type === 'get' && request.type === 'get' && request.pin === true) {
       // The caller releases the memory once it has sent the value.
+      const pooled = buffers && pooledValue(buffers, value);
+      const releaseAll = (): void => {
+        pooled?.release();
+        release();
+      };
       return {
         type: 'pinned',
-        value: { parts: [value], bytes: value.length, release: release },
+        value: { parts: [value], bytes: value.length, release: releaseAll },
         version: reply.version,
       };
     }

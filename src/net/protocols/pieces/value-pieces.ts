@@ -1,17 +1,21 @@
 /**
- * Transfers large values on a Session, at either end: it splits outgoing values into pieces and reassembles incoming
+ * Transfers large values on a Session or a link, at either end: it splits outgoing values into pieces and reassembles incoming
  * ones.
  *
  * A value is announced with its request or reply, and sent once the other end has granted it. The values in flight are
  * sent piece by piece, round-robin. The other end grants only what it has memory for. A large value therefore blocks
  * neither small requests nor other large values.
  */
+import type { BufferPool } from '../../../base/buffer-pool.js';
 import { concatBytes } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { UndecodableValue } from '../../../core/compression/undecodable-value.js';
+import { copyParts } from '../../../core/store/pinned-values.js';
 import { bytesOf, type PinnedValue } from '../../../core/store/replies.js';
 
+/** A value is released if its client has not received it this long after the request's deadline. */
+export const DOWNLOAD_GRACE_MS = 1_000;
 const MIN_PIECE_BYTES = LIMITS.valuePieceBytes / 2;
 
 interface Outgoing {
@@ -25,7 +29,7 @@ interface Outgoing {
 
 export interface OutgoingPiece {
   readonly id: number;
-  /** A view into the value, or a copy of several small parts. */
+  /** The start of the target, if there is one. Otherwise a view into the value, or a copy of several small parts. */
   readonly data: Uint8Array;
   readonly isLast: boolean;
 }
@@ -43,6 +47,33 @@ function takeBytes(outgoing: Outgoing, maxBytes: number): Uint8Array {
   return data;
 }
 
+/** Returns the next piece, without a copy if it lies within one part. */
+function takeView(outgoing: Outgoing): Uint8Array {
+  const head = takeBytes(outgoing, LIMITS.valuePieceBytes);
+  const slices = [head];
+  // A collection has a part for each bucket, and a message for each would take far longer than copying them.
+  for (let bytes = head.length; bytes < MIN_PIECE_BYTES && outgoing.part < outgoing.value.parts.length;) {
+    const slice = takeBytes(outgoing, LIMITS.valuePieceBytes - bytes);
+    slices.push(slice);
+    bytes += slice.length;
+  }
+  return slices.length === 1 ? head : concatBytes(slices);
+}
+
+/** Copies or decompresses the next piece into `target`. It splits only parts that are longer than that. */
+function takeInto(outgoing: Outgoing, target: Uint8Array): Uint8Array {
+  const { parts } = outgoing.value;
+  let bytes = 0;
+  for (let part = parts[outgoing.part]; part !== undefined && bytes < target.length; part = parts[outgoing.part]) {
+    if (part.length > target.length) part = takeBytes(outgoing, target.length - bytes);
+    else if (bytes + part.length > target.length) break;
+    else outgoing.part++;
+    copyParts(target, bytes, [part]);
+    bytes += part.length;
+  }
+  return target.subarray(0, bytes);
+}
+
 export class OutgoingValues {
   private readonly announced = new Map<number, PinnedValue>();
   /** The granted values in the order in which they are served. */
@@ -52,6 +83,10 @@ export class OutgoingValues {
 
   get count(): number {
     return this.announced.size + this.granted.size + this.sent.size;
+  }
+
+  get hasGranted(): boolean {
+    return this.granted.size > 0;
   }
 
   /** Takes ownership of `value`, which must have at least one byte and is released by `drop`. */
@@ -85,11 +120,12 @@ export class OutgoingValues {
   /**
    * Returns the next piece to send, or undefined if there is none. The piece is borrowed until its value is dropped.
    * @param onUndecodable Called for a stored value that cannot be sent, which has been dropped.
+   * @param target Receives a copy of the piece. All targets must have the same length.
    */
-  next(onUndecodable?: (id: number, error: UndecodableValue) => void): OutgoingPiece | undefined {
+  next(onUndecodable?: (id: number, error: UndecodableValue) => void, target?: Uint8Array): OutgoingPiece | undefined {
     for (const [id, outgoing] of this.granted) {
       try {
-        return this.takePiece(id, outgoing);
+        return this.takePiece(id, outgoing, target);
       } catch (error) {
         if (!(error instanceof UndecodableValue) || onUndecodable === undefined) throw error;
         this.drop(id);
@@ -99,17 +135,9 @@ export class OutgoingValues {
     return undefined;
   }
 
-  private takePiece(id: number, outgoing: Outgoing): OutgoingPiece {
+  private takePiece(id: number, outgoing: Outgoing, target: Uint8Array | undefined): OutgoingPiece {
     const { parts } = outgoing.value;
-    const head = takeBytes(outgoing, LIMITS.valuePieceBytes);
-    const slices = [head];
-    // A collection has a part for each bucket, and a message for each would take far longer than copying them.
-    for (let bytes = head.length; bytes < MIN_PIECE_BYTES && outgoing.part < parts.length;) {
-      const slice = takeBytes(outgoing, LIMITS.valuePieceBytes - bytes);
-      slices.push(slice);
-      bytes += slice.length;
-    }
-    const data = slices.length === 1 ? head : concatBytes(slices);
+    const data = target === undefined ? takeView(outgoing) : takeInto(outgoing, target);
     this.granted.delete(id);
     const isLast = outgoing.part >= parts.length;
     if (isLast) this.sent.set(id, outgoing.value);
@@ -126,9 +154,9 @@ interface Incoming {
 export class IncomingValues {
   private readonly values = new Map<number, Incoming>();
 
-  /** Allocates memory for a value of `bytes` bytes. */
-  expect(id: number, bytes: number): void {
-    this.values.set(id, { value: new Uint8Array(bytes), received: 0 });
+  /** Allocates or borrows the memory for a value of `bytes` bytes. */
+  expect(id: number, bytes: number, buffers?: BufferPool): void {
+    this.values.set(id, { value: buffers?.take(bytes) ?? new Uint8Array(bytes), received: 0 });
   }
 
   drop(id: number): void {

@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest';
 import { LIMITS } from '../../../../src/base/limits.js';
-import { IncomingValues, OutgoingValues } from '../../../../src/net/grpc/session/value-pieces.js';
+import { IncomingValues, OutgoingValues } from '../../../../src/net/protocols/pieces/value-pieces.js';
 
 test('a value arrives intact although some parts are empty, as collection buckets may be', () => {
   const [outgoing, incoming, release] = [new OutgoingValues(), new IncomingValues(), vi.fn()];

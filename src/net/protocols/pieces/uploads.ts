@@ -6,6 +6,7 @@
  */
 import { keyLocked } from '../../../actors/data/pending-request.js';
 import type { Claim, Stage, WorkingMemory } from '../../../actors/data/working-memory.js';
+import type { BufferPool } from '../../../base/buffer-pool.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { KvRequest } from '../../../core/store/requests.js';
@@ -23,8 +24,10 @@ export interface CompleteUpload {
   readonly release: () => void;
 }
 
-export interface SessionUploadsDeps {
+export interface UploadsDeps {
   readonly memory: WorkingMemory;
+  /** Lends the memory of values that arrive in pieces, if the owner releases them. */
+  readonly buffers?: BufferPool;
   /** The size of the values that have arrived in one message and wait for memory, on all sessions of the node. */
   readonly queued: { bytes: number };
   /** The client's address, for the log. */
@@ -70,18 +73,22 @@ interface Upload {
   isGranted: boolean;
 }
 
-export class SessionUploads {
-  private readonly deps: SessionUploadsDeps;
+export class Uploads {
+  private readonly deps: UploadsDeps;
   private readonly uploads = new Map<number, Upload>();
   private readonly incoming = new IncomingValues();
   private receivedBytes = 0;
 
-  constructor(deps: SessionUploadsDeps) {
+  constructor(deps: UploadsDeps) {
     this.deps = deps;
   }
 
   get count(): number {
     return this.uploads.size;
+  }
+
+  has(id: number): boolean {
+    return this.uploads.has(id);
   }
 
   /**
@@ -99,7 +106,7 @@ export class SessionUploads {
     if (this.uploads.size >= LIMITS.maxAnnouncedValues) {
       throw new DcacheError(
         'OVERLOADED',
-        `${this.uploads.size} values of this session wait to be sent, the limit is ${LIMITS.maxAnnouncedValues}; wait for some of them`,
+        `${this.uploads.size} values of this connection wait to be sent, the limit is ${LIMITS.maxAnnouncedValues}; wait for some of them`,
       );
     }
     const stage = request.type === 'transaction' ? 'program' : forwarded ? 'forwarded-input' : 'input';
@@ -109,7 +116,7 @@ export class SessionUploads {
       const onStalled = (): void => this.refuse(id, 'the value arrived too slowly while others waited for its memory');
       memory.awaitClient(upload.claim, { address, onStalled, transferredBytes: () => this.receivedBytes });
       upload.isGranted = true;
-      this.incoming.expect(id, valueBytes);
+      this.incoming.expect(id, valueBytes, this.deps.buffers);
       this.deps.onGrant(id);
     });
   }
