@@ -24,6 +24,8 @@ export class ByteWriter {
   private view = NO_CAPACITY;
   private readonly pool: Lender | undefined;
   private readonly maxKeptBytes: number;
+  /** The buffer that a pooled one has replaced, and that `reset` returns to. */
+  private kept = NO_CAPACITY;
 
   /**
    * @param initial The initial capacity in bytes, or the initial buffer, whose ownership passes to the writer.
@@ -149,7 +151,8 @@ export class ByteWriter {
     this.length = 0;
     if (this.bytes.length <= this.maxKeptBytes) return;
     this.pool?.release(this.bytes);
-    this.bytes = this.view = NO_CAPACITY;
+    this.bytes = this.kept;
+    this.kept = this.view = NO_CAPACITY;
   }
 
   /**
@@ -169,13 +172,14 @@ export class ByteWriter {
   }
 
   private grow(count: number): void {
-    // What follows a very large string is usually short, and should not cause another copy of it.
-    const spare = count > LARGE_BYTES ? count >> 4 : 0;
+    // What follows a large string is usually short, and should not cause another copy of it.
+    const spare = count > LARGE_BYTES ? count >> 4 : this.pool === undefined ? 0 : count >> 6;
     const capacity = Math.max(16, this.length + count + spare, this.bytes.length * 2);
     const pool = capacity > this.maxKeptBytes ? this.pool : undefined;
     const grown = pool?.take(capacity) ?? new Uint8Array(capacity);
     grown.set(this.bytes.subarray(0, this.length));
-    pool?.release(this.bytes);
+    if (this.bytes.length > this.maxKeptBytes) pool?.release(this.bytes);
+    else if (pool !== undefined) this.kept = this.bytes;
     this.bytes = grown;
     this.view = NO_CAPACITY;
   }
