@@ -7,25 +7,14 @@
  * the minimum over several requests, which leaves out the remaining background work.
  */
 import { createHook } from 'node:async_hooks';
-import { once } from 'node:events';
 import { Session } from 'node:inspector/promises';
-import { connect } from 'node:net';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
+import { ask, encode, startCluster } from './costs-cluster.mjs';
 
 const WARM_UP = 60;
 const SAMPLES = 12;
 const SCRIPT = "return redis.call('INCR', KEYS[1])";
-/** A loaded machine must not cause a failover. */
-const PATIENT = {
-  tickMs: 250,
-  hangMs: 120_000,
-  heartbeatMs: 500,
-  leaseMs: 20_000,
-  heartbeatTimeoutMs: 30_000,
-  linkTimeoutMs: 60_000,
-};
 
 const [folder, distFolder = join(import.meta.dirname, '../../dist')] = process.argv.slice(2);
 const dist = pathToFileURL(distFolder).href;
@@ -48,31 +37,6 @@ await session.post('Profiler.startPreciseCoverage', { callCount: true, detailed:
 // The work queue takes one callback per budget, which would count for any request that the profiler slows down enough.
 const { clientWork } = await import(`${dist}/base/scheduling/scheduler.js`);
 clientWork.hasTime = clientWork.hasTime.bind(clientWork, 0);
-
-/** Returns the Redis and Redis Cluster ports of the first node. */
-async function startNodes() {
-  const { startNode } = await import(`${dist}/node/start-node.js`);
-  const { freePorts } = await import(`${dist}/bench/cluster/free-ports.js`);
-  const listeners = ['redisListen', 'redisClusterListen', 'listen', 'controlListen', 'dataListen'];
-  const ports = await freePorts(3 * listeners.length);
-  const nodes = ['n1', 'n2', 'n3'].map((id, i) => ({
-    id,
-    dataDir: join(folder, id),
-    ...Object.fromEntries(listeners.map((name, j) => [name, `127.0.0.1:${ports[i * listeners.length + j]}`])),
-  }));
-  const peers = nodes.map(({ id, controlListen }) => `${id}=${controlListen}`);
-  const common = { peers, httpListen: 'off', sentinelListen: 'off', compression: 'off', logLevel: 'error', ...PATIENT };
-  const listener = { onView() {}, onObstacle() {}, onFailure: console.error };
-  await Promise.all(nodes.map((node) => startNode({ ...node, ...common }, listener, 'dcache')));
-  return ports;
-}
-
-const encode = (words) => `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`;
-
-async function ask(socket, ...words) {
-  socket.write(encode(words));
-  return String(await once(socket, 'data'));
-}
 
 /** Sends a request, and counts the asynchronous resources that are created until its reply. */
 function countResources(socket, words) {
@@ -125,14 +89,7 @@ async function measure(socket, words) {
   };
 }
 
-const [socket, clusterSocket] = (await startNodes())
-  .slice(0, 2)
-  .map((port) => connect({ port, host: '127.0.0.1', noDelay: true }));
-// This command needs the newest cluster version.
-while ((await ask(socket, 'HTTL', 'key', 'FIELDS', '1', 'field')).startsWith('-')) await sleep(50);
-const tags = {};
-for (let i = 0; tags.local === undefined || tags.forwarded === undefined; i++)
-  tags[(await ask(clusterSocket, 'GET', `{${i}}`)).startsWith('-MOVED') ? 'forwarded' : 'local'] ??= `{${i}}`;
+const { socket, tags } = await startCluster(folder, dist);
 
 const keys = 'one two three four five six seven eight nine ten'.split(' ');
 const requests = [

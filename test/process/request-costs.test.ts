@@ -21,18 +21,38 @@ const BOUNDS = {
   'ten-key MSET': { calls: 36_000, bytes: 950_000, messages: 26, requestFrames: 6 },
 };
 
-test('requests stay within their bounds', { timeout: 300_000 }, async () => {
+/**
+ * Bytes per byte of the value; `sent` counts those between nodes. A read of sealed segments verifies them, which takes one
+ * copy and one checksum. An overwrite includes replication, parity and cleaning, and has a margin of about 15%.
+ */
+const BYTE_BOUNDS = {
+  'local GET of 16 KiB': { allocated: 0.05, copied: 1.1, checksummed: 1.1, sent: 0.05 },
+  'local GET of 128 KiB': { allocated: 0.05, copied: 1.1, checksummed: 1.1, sent: 0.05 },
+  'local GET of 2048 KiB': { allocated: 0.05, copied: 1.1, checksummed: 1.1, sent: 0.05 },
+  'forwarded GET of 16 KiB': { allocated: 0.05, copied: 3.1, checksummed: 3.1, sent: 1.05 },
+  'forwarded GET of 128 KiB': { allocated: 0.05, copied: 2.7, checksummed: 3.1, sent: 1.05 },
+  'forwarded GET of 2048 KiB': { allocated: 0.05, copied: 3.3, checksummed: 3.1, sent: 1.05 },
+  'forwarded SET of 16 KiB': { allocated: 0.5, copied: 23.5, checksummed: 16, sent: 3.5 },
+  'forwarded SET of 128 KiB': { allocated: 0.5, copied: 26, checksummed: 19, sent: 3.9 },
+  'forwarded SET of 2048 KiB': { allocated: 0.75, copied: 27, checksummed: 21, sent: 3.5 },
+};
+
+type Costs = Record<string, Record<string, number>>;
+
+async function costsFrom(program: string, execArgv: string[]): Promise<Costs> {
   const cwd = mkdtempSync(join(tmpdir(), 'dcache-costs-'));
-  const execArgv = ['--max-opt=0', '--sampling-heap-profiler-suppress-randomness'];
-  const child = new Child('nodes', [join(import.meta.dirname, 'request-costs.mjs'), cwd], { cwd, execArgv });
+  const child = new Child('nodes', [join(import.meta.dirname, program), cwd], { cwd, execArgv });
   onTestFinished(async () => {
     if (child.running) child.signal('SIGKILL');
     await child.exited;
     rmSync(cwd, { recursive: true, force: true });
   });
   expect((await child.exited).exitCode, child.tail).toBe(0);
+  return JSON.parse(child.stdout) as Costs;
+}
 
-  const costs = JSON.parse(child.stdout) as Record<string, Record<string, number>>;
+test('requests stay within their bounds', { timeout: 300_000 }, async () => {
+  const costs = await costsFrom('request-costs.mjs', ['--max-opt=0', '--sampling-heap-profiler-suppress-randomness']);
   for (const [request, bounds] of Object.entries(BOUNDS)) {
     for (const [name, bound] of Object.entries(bounds)) {
       const count = costs[request]?.[name];
@@ -40,6 +60,18 @@ test('requests stay within their bounds', { timeout: 300_000 }, async () => {
       expect
         .soft(count, `${name} of a ${request}: lower the bound, or repair the counter`)
         .toBeGreaterThanOrEqual(bound / 2);
+    }
+  }
+});
+
+test('large values stay within their bounds per byte', { timeout: 300_000 }, async () => {
+  const costs = await costsFrom('byte-costs.mjs', []);
+  for (const [request, bounds] of Object.entries(BYTE_BOUNDS)) {
+    for (const [name, bound] of Object.entries(bounds)) {
+      const count = costs[request]?.[name];
+      expect.soft(count, `bytes ${name} by a ${request}`).toBeLessThanOrEqual(bound);
+      if (request.startsWith('forwarded') && name !== 'allocated')
+        expect.soft(count, `bytes ${name} by a ${request}: repair the counter`).toBeGreaterThanOrEqual(1);
     }
   }
 });

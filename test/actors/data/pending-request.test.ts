@@ -1,10 +1,11 @@
 import { beforeEach, expect, test } from 'vitest';
-import { PendingRequests, type PendingRequest } from '../../../src/actors/data/pending-request.js';
+import { PendingRequests, type PendingRequest, keyLocked } from '../../../src/actors/data/pending-request.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import type { KvReply } from '../../../src/core/store/replies.js';
 import type { KvRequest } from '../../../src/core/store/requests.js';
 import { awaitReply } from '../../../src/service/ask.js';
+import { pendingRequest } from '../../support/callers.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 
 const GET: KvRequest = { type: 'get', key: Uint8Array.of(1) };
@@ -115,4 +116,16 @@ test('draining ends when the last request is settled, or immediately if there is
   await scheduler.settle();
   expect(drained.outcome).toBeUndefined();
   await Promise.all(replies);
+});
+
+test('a request counts as a sole attempt only if it was accepted, and neither returned nor replaced', () => {
+  const [answered, returned, replaced] = [1, 2, 3].map(() => pendingRequest({ type: 'count' }));
+  returned?.onFailure(keyLocked());
+  const unaccepted = replaced?.successor();
+  expect([answered, returned, replaced, unaccepted].map((pending) => pending?.wasSoleAttempt)).toEqual([
+    true,
+    false,
+    false,
+    false,
+  ]);
 });

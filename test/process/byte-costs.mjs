@@ -1,0 +1,102 @@
+/**
+ * Runs three ecc nodes on one main thread, and prints as JSON what that thread does per byte of a large value.
+ *
+ *     node byte-costs.mjs DATA-FOLDER
+ */
+import { randomBytes } from 'node:crypto';
+import { connect } from 'node:net';
+import { encode, startCluster } from './costs-cluster.mjs';
+
+const KIB = 1024;
+const SIZES_KIB = [16, 128, 2048];
+/** A round spans several segments, so that it includes their seals. */
+const ROUND_KIB = 1024;
+const WARM_UP_ROUNDS = 2;
+const ROUNDS = 5;
+
+const totals = { allocated: 0, copied: 0, checksummed: 0, sent: 0 };
+
+/** Adds the result of `bytesOf` for each call to a total. */
+function count(total, owner, name, bytesOf) {
+  const original = owner[name];
+  owner[name] = function (...args) {
+    const result = original.apply(this, args);
+    totals[total] += bytesOf(args[0], result);
+    return result;
+  };
+}
+
+// The nodes are loaded later, because they keep references to these functions.
+count('copied', Uint8Array.prototype, 'set', (source) => source.length);
+count('copied', Uint8Array.prototype, 'slice', (_, copy) => copy.length);
+count('copied', Buffer.prototype, 'fill', (source) => source.length ?? 0);
+count('copied', Buffer.prototype, 'copy', (_, bytes) => bytes);
+count('copied', Buffer, 'concat', (_, whole) => whole.length);
+
+/** Returns a function that sends a request and awaits a reply of a known length, without allocating a buffer. */
+function openClient(port) {
+  let onRead;
+  const onread = { buffer: Buffer.alloc(64 * KIB), callback: (bytes, buffer) => onRead(bytes, buffer) };
+  const socket = connect({ port, host: '127.0.0.1', noDelay: true, onread });
+  return (request, replyBytes) =>
+    new Promise((resolve, reject) => {
+      let received = 0;
+      onRead = (bytes, buffer) => {
+        if (received === 0 && buffer[0] === '-'.charCodeAt(0)) reject(new Error(buffer.toString('latin1', 0, bytes)));
+        if ((received += bytes) >= replyBytes) resolve();
+      };
+      socket.write(request);
+    });
+}
+
+/**
+ * Returns each total per byte.
+ * @param rank Selects among the sorted rounds. Allocations always use the median.
+ */
+async function measure(kib, rank, send) {
+  const requests = Math.ceil(ROUND_KIB / kib);
+  const rounds = [];
+  for (let round = -WARM_UP_ROUNDS; round < ROUNDS; round++) {
+    for (const name of Object.keys(totals)) totals[name] = 0;
+    for (let i = 0; i < requests; i++) {
+      const before = process.memoryUsage().arrayBuffers;
+      await send();
+      // A collection hides the allocations of at most this request.
+      totals.allocated += Math.max(0, process.memoryUsage().arrayBuffers - before);
+    }
+    if (round >= 0) rounds.push({ ...totals });
+  }
+  const totalOf = (name) =>
+    rounds.map((round) => round[name]).sort((a, b) => a - b)[name === 'allocated' ? ROUNDS >> 1 : rank];
+  const perByte = (name) => Number((totalOf(name) / (requests * kib * KIB)).toFixed(2));
+  return Object.fromEntries(Object.keys(totals).map((name) => [name, perByte(name)]));
+}
+
+const dist = new URL('../../dist', import.meta.url).href;
+const { socket, tags } = await startCluster(process.argv[2], dist);
+(await import(`${dist}/platform/system/kernels.js`)).installKernels(0);
+const { KERNELS } = await import(`${dist}/base/kernels.js`);
+const { Link } = await import(`${dist}/net/link/link.js`);
+// Every long checksum first asks for a kernel for its size.
+for (const name of Object.keys(KERNELS)) count('checksummed', KERNELS, name, (bytes) => bytes);
+count('sent', Link.prototype, 'send', (frame) => frame.length);
+const ask = openClient(socket.remotePort);
+const costs = {};
+for (const kib of SIZES_KIB) {
+  const value = randomBytes(kib * KIB).toString('latin1');
+  const replyBytes = `$${value.length}\r\n\r\n`.length + value.length;
+  for (const [where, tag] of [
+    ['local', tags.local],
+    ['forwarded', tags.forwarded],
+  ]) {
+    const [set, get] = [
+      ['SET', tag, value],
+      ['GET', tag],
+    ].map((words) => Buffer.from(encode(words), 'latin1'));
+    // Cleaning belongs to the cost of writes, and may go on during the first reads.
+    if (where === 'local') await ask(set, '+OK\r\n'.length);
+    else costs[`${where} SET of ${kib} KiB`] = await measure(kib, ROUNDS >> 1, () => ask(set, '+OK\r\n'.length));
+    costs[`${where} GET of ${kib} KiB`] = await measure(kib, 0, () => ask(get, replyBytes));
+  }
+}
+process.stdout.write(JSON.stringify(costs), () => process.exit(0));

@@ -1,0 +1,54 @@
+/** Runs three ecc nodes on this thread, for the programs of request-costs.test.ts. */
+import { once } from 'node:events';
+import { connect } from 'node:net';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+
+/** A loaded machine must not cause a failover. */
+const PATIENT = {
+  tickMs: 250,
+  hangMs: 120_000,
+  heartbeatMs: 500,
+  leaseMs: 20_000,
+  heartbeatTimeoutMs: 30_000,
+  linkTimeoutMs: 60_000,
+};
+
+/** Returns the Redis and Redis Cluster ports of the first node. */
+async function startNodes(folder, dist) {
+  const { startNode } = await import(`${dist}/node/start-node.js`);
+  const { freePorts } = await import(`${dist}/bench/cluster/free-ports.js`);
+  const listeners = ['redisListen', 'redisClusterListen', 'listen', 'controlListen', 'dataListen'];
+  const ports = await freePorts(3 * listeners.length);
+  const nodes = ['n1', 'n2', 'n3'].map((id, i) => ({
+    id,
+    dataDir: join(folder, id),
+    ...Object.fromEntries(listeners.map((name, j) => [name, `127.0.0.1:${ports[i * listeners.length + j]}`])),
+  }));
+  const peers = nodes.map(({ id, controlListen }) => `${id}=${controlListen}`);
+  const common = { peers, httpListen: 'off', sentinelListen: 'off', compression: 'off', logLevel: 'error', ...PATIENT };
+  const listener = { onView() {}, onObstacle() {}, onFailure: console.error };
+  await Promise.all(nodes.map((node) => startNode({ ...node, ...common }, listener, 'dcache')));
+  return ports;
+}
+
+export const encode = (words) =>
+  `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`;
+
+export async function ask(socket, ...words) {
+  socket.write(encode(words));
+  return String(await once(socket, 'data'));
+}
+
+/** Returns a connection to the first node, and the hash tags of a `local` and a `forwarded` key. */
+export async function startCluster(folder, dist) {
+  const [socket, clusterSocket] = (await startNodes(folder, dist))
+    .slice(0, 2)
+    .map((port) => connect({ port, host: '127.0.0.1', noDelay: true }));
+  // This command needs the newest cluster version.
+  while ((await ask(socket, 'HTTL', 'key', 'FIELDS', '1', 'field')).startsWith('-')) await sleep(50);
+  const tags = {};
+  for (let i = 0; tags.local === undefined || tags.forwarded === undefined; i++)
+    tags[(await ask(clusterSocket, 'GET', `{${i}}`)).startsWith('-MOVED') ? 'forwarded' : 'local'] ??= `{${i}}`;
+  return { socket, tags };
+}
