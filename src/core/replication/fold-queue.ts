@@ -27,7 +27,7 @@ export const FOLD_RULES: FoldRules = {
   minShardBytes: MIB / 16,
   sustainedBytes: 8 * MIB,
   batchBytes: 2 * MIB,
-  delayMs: 100,
+  delayMs: 250,
   maxBacklogBytes: 6 * MIB,
 };
 

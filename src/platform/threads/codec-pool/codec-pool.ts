@@ -55,6 +55,8 @@ const HASHED_BYTES_PER_MICROSECOND = 1_500;
  * the optional @napi-rs/nice it stays at 0.
  */
 const NICE_INCREMENT = 5;
+/** A codec thread allocates little besides views of shared memory. */
+const YOUNG_GENERATION_MIB = 2;
 
 /** The jobs and outcomes of the functions that worker.ts exports. */
 interface WorkerTasks {
@@ -208,6 +210,7 @@ export class CodecPool implements RebuildPool, FoldPool {
       ...workerFlags(process.execArgv),
       filename: (workerFile ?? new URL('./worker.js', import.meta.url)).href,
       workerData: setup,
+      resourceLimits: { maxYoungGenerationSizeMb: YOUNG_GENERATION_MIB },
       minThreads: 0,
       maxThreads: threads,
       idleTimeout: idleTimeoutMs,

@@ -26,7 +26,8 @@ export type Outcome = { readonly runMs: number } & (
   | { readonly code: ErrorCode; readonly message: string }
 );
 
-installKernels();
+// The thread runs only while there is much to do.
+installKernels(0);
 export interface FoldedShard {
   readonly results: readonly ChangeResult[];
   readonly runMs: number;
