@@ -13,7 +13,7 @@ import type { NodeMemory } from './memory/node-memory.js';
 export interface FoldRules {
   /** A smaller shard is changed faster than it is described to a worker. */
   readonly minShardBytes: number;
-  /** Writes are sustained if this much was folded and unfolded in the last second. Less is not worth a thread's memory. */
+  /** Writes are sustained if this much is folded and unfolded per second. Less is not worth a thread's memory. */
   readonly sustainedBytes: number;
   /** A batch is sent once it has this many bytes of segments, or after `delayMs`. */
   readonly batchBytes: number;
@@ -31,7 +31,8 @@ export const FOLD_RULES: FoldRules = {
   maxBacklogBytes: 6 * MIB,
 };
 
-const WINDOW_MS = 1_000;
+/** The rate is averaged over this time, so that a short burst starts no thread. */
+const WINDOW_MS = 4_000;
 /** Nothing is deferred for this long after a failure, so that a worker which cannot start is not restarted constantly. */
 const PAUSE_MS = 10_000;
 
@@ -85,7 +86,7 @@ export class FoldQueue {
   private timer: { readonly delayMs: number; readonly cancel: () => void } | undefined;
   private windowStartMs = -Infinity;
   private windowBytes = 0;
-  private lastWindowBytes = 0;
+  private bytesPerSecond = 0;
   private pausedUntilMs = -Infinity;
 
   constructor(deps: FoldQueueDeps) {
@@ -105,12 +106,12 @@ export class FoldQueue {
     if (sizeBytes < rules.minShardBytes) return false;
     const nowMs = scheduler.nowMs();
     if (nowMs - this.windowStartMs >= WINDOW_MS) {
-      this.lastWindowBytes = (this.windowBytes * WINDOW_MS) / (nowMs - this.windowStartMs);
+      this.bytesPerSecond = (this.windowBytes * 1_000) / (nowMs - this.windowStartMs);
       this.windowStartMs = nowMs;
       this.windowBytes = 0;
     }
     this.windowBytes += sizeBytes;
-    if (this.lastWindowBytes < rules.sustainedBytes || nowMs < this.pausedUntilMs) return false;
+    if (this.bytesPerSecond < rules.sustainedBytes || nowMs < this.pausedUntilMs) return false;
     if (memory.foldBytes - this.targetBytes + sizeBytes > rules.maxBacklogBytes) return false;
     // Each deferred segment may need a new shard.
     return memory.hasCacheSpace('new', this.deferredBytes + 2 * sizeBytes);

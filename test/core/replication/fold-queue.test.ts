@@ -118,15 +118,15 @@ describe('deferred folds', () => {
   });
 
   it('need sustained writes and free memory', () => {
-    const holder = new Holder({ sustainedBytes: 2 * SIZE });
+    const holder = new Holder({ sustainedBytes: SIZE / 2 });
     const admitsAt = (nowMs: number): boolean => {
       holder.nowMs = nowMs;
       return holder.queue.admit(SIZE);
     };
-    expect([0, 500, 1_000].map(admitsAt)).toEqual([false, false, true]);
+    expect([0, 500, 4_000].map(admitsAt)).toEqual([false, false, true]);
     holder.hasSpace = false;
-    expect(admitsAt(1_500)).toBe(false);
+    expect(admitsAt(4_500)).toBe(false);
     holder.hasSpace = true;
-    expect([1_600, 5_000].map(admitsAt)).toEqual([true, false]);
+    expect([4_600, 20_000].map(admitsAt)).toEqual([true, false]);
   });
 });
