@@ -33,7 +33,7 @@ const REPAID_DEBT_SEGMENTS = 1 / 2;
 const MAX_USED_SHARE = 2 / 3;
 const MIN_AGE_SHARE = 1 / 4;
 /** Probation keeps at least this share of the evictable data, so that new keys have time to be used. */
-const MIN_PROBATION_SHARE = 1 / 10;
+const MIN_PROBATION_SHARE = 1 / 4;
 
 /** What the policy may evict. */
 export interface EvictionScope {
