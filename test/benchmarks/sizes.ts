@@ -118,7 +118,7 @@ class Driver {
     await this.connections[key % CLIENTS]!.set(`key:${key}`, (this.stored[key] = this.nextValue()));
   }
 
-  private async get(key: number): Promise<void> {
+  async get(key: number): Promise<void> {
     const value = await this.connections[key % CLIENTS]!.get(`key:${key}`);
     if (!this.stored[key]!.equals(value ?? Buffer.of())) throw new Error(`key:${key} has a wrong value`);
   }

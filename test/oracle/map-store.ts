@@ -92,6 +92,8 @@ export class MapStore implements KvStore {
     // Nothing is ever evicted.
   }
 
+  readonly readMarkCount = 0;
+
   takeReadMarks(): readonly number[] {
     return [];
   }

@@ -12,7 +12,7 @@ const CAPACITY = 1_500;
 const LIVE_BYTES = CAPACITY * 228;
 const TTL: Lifetime = { type: 'ttl', ttlMs: 1e9 };
 
-const set = (key: Uint8Array, lifetime = TTL, value = VALUE): Extract<KeyWrite, { type: 'set' }> => ({
+const set = (key: Uint8Array, lifetime: Lifetime = TTL, value = VALUE): Extract<KeyWrite, { type: 'set' }> => ({
   type: 'set',
   key,
   value,
