@@ -113,7 +113,8 @@ function neededForPart(store: SegmentStore, request: KeyRequest, timeMs: () => n
     return neededForQuery(partition, request.key, isOnlyDescribed(store, request) ? NO_FIELDS : request.hash);
   const isDescribed = request.type === 'get' && isOnlyDescribed(store, request) && store.entry.mayHaveCompressedPages;
   if (isDescribed && !mayExpire(partition.found, timeMs)) return NONE;
-  return neededFor(partition, request.key, request.type !== 'inspect');
+  const replaces = request.type === 'set' && !request.returnOld;
+  return neededFor(partition, request.key, request.type !== 'inspect', !replaces);
 }
 
 function isOnlyDescribed(store: SegmentStore, { key, ifLarge }: GetRequest): boolean {
@@ -190,8 +191,16 @@ function listOf(needed: ReadonlySet<Location>): readonly Location[] {
   return needed.size === 0 ? NO_LOCATIONS : [...needed];
 }
 
-/** Returns the records needed to find the record of `key` and, with `withFragments`, all of its value. */
-export function neededFor(partition: PartitionStore, key: Uint8Array, withFragments: boolean): ReadonlySet<Location> {
+/**
+ * Returns the records needed to find the record of `key` and, with `withFragments`, all of its value.
+ * @param readsContent If it is false, only the headers of the fragments are verified.
+ */
+export function neededFor(
+  partition: PartitionStore,
+  key: Uint8Array,
+  withFragments: boolean,
+  readsContent = true,
+): ReadonlySet<Location> {
   if (!partition.verifiesBytes && partition.table.droppedCount === 0) return NONE;
   const tag = partition.keyTag(key);
   const location = partition.find(tag, key, 0, key.length);
@@ -206,7 +215,7 @@ export function neededFor(partition: PartitionStore, key: Uint8Array, withFragme
   const { version, count, valueBytes } = decodeHeadValue(partition.found);
   // The content of a long string is read only in ranges, for which `neededForRange` drops damaged segments.
   const verifiedBytes =
-    valueBytes > LIMITS.maxValueBytes ? recordBytes(RECORD_FRAGMENT, key.length, 0, false) : undefined;
+    !readsContent || valueBytes > LIMITS.maxValueBytes ? recordBytes(RECORD_FRAGMENT, key.length, 0, false) : undefined;
   for (let number = 0; number < count; number++) {
     const fragment = partition.findFragment(key, tag, version, number);
     if (fragment !== 0 && (partition.isVerified(fragment, verifiedBytes) || partition.isReadable(fragment))) continue;

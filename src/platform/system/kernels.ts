@@ -9,7 +9,7 @@ import { compileSimdKernels } from './simd-kernels.js';
  * A kernel is loaded once it would have handled this much within a second. Below that rate it would save less than 1% of
  * a core, which is not worth its 1 to 4 MiB.
  */
-const LOAD_AFTER_BYTES = 24 * 1024 * 1024;
+const LOAD_AFTER_BYTES = 12 * 1024 * 1024;
 const WINDOW_MS = 1_000;
 
 /** Call it once in each thread that handles values. */
