@@ -127,8 +127,9 @@ export function* decodeDumpPaced(
 function* decodeJson(body: DumpReader): Paced<Uint8Array> {
   const text = new ByteWriter();
   for (const part of RDB_CODECS.json.open(body).parts) {
-    if (text.length > 0) yield;
+    if (text.length > 0 || part.length === 0) yield;
     yield* writeRawPaced(text, part);
+    if (text.length > LIMITS.maxValueBytes) break;
   }
   const stored = yield* importJson(text.written());
   if (typeof stored === 'string') throw new DumpError(`ERR Bad data format: ${stored}`);
