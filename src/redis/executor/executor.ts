@@ -56,6 +56,7 @@ export interface Meter extends Pick<KeyListener, 'admitsWholeRead' | 'onLargeEle
   readonly onBytes: (bytes: number, fields: number) => void;
   /** Called at each pause of a command that runs without time slicing. */
   readonly onPause?: (() => void) | undefined;
+  onHeld?(bytes: number): void;
   onCommandEnd?(): void;
 }
 
@@ -149,6 +150,10 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
 
   charge(bytes: number): void {
     this.deps.meter.onBytes(bytes, 0);
+  }
+
+  hold(bytes: number): void {
+    this.deps.meter.onHeld?.(bytes);
   }
 
   get isPauseDue(): boolean {

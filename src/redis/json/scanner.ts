@@ -69,6 +69,8 @@ export function numberOf(value: Value): JsonNumber {
 export class Scanner {
   /** The work since the last pause, in scanned bytes. */
   spent = 0;
+  /** Is told of each value for which the command keeps an object, so that it can claim the memory. */
+  onValueHeld?(): void;
 
   /** Returns whether the caller must pause. */
   spend(bytes = VALUE_COST): boolean {

@@ -44,6 +44,7 @@ class Selection {
   /** The numbers of values in `absolute`, and in the paths in progress. */
   private cached = 0;
   private held = 0;
+  private peak = 0;
 
   constructor(scanner: Scanner, root: Value, maxHeld: number) {
     this.maxHeld = maxHeld;
@@ -80,7 +81,10 @@ class Selection {
     const add = (child: Value | undefined): void => {
       if (child === undefined) return;
       checkValueCount(found.push(child));
-      if (++this.held + this.cached > this.maxHeld)
+      if (++this.held + this.cached <= this.peak) return;
+      scanner.onValueHeld?.();
+      this.peak = this.held + this.cached;
+      if (this.peak > this.maxHeld)
         throw new JsonError(`the path needs the memory of more than ${this.maxHeld} values; use a simpler path`);
     };
     if (scanner.spend()) yield;

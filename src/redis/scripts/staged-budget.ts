@@ -42,6 +42,8 @@ export class StagedBudget implements Meter {
   readonly refusesLarge = false;
   /** The work of commands since the last pause, in interpreter steps. */
   steps = 0;
+  /** What the current command holds besides the overlay. */
+  private commandBytes = 0;
   private readonly limits: StagedLimits;
   private readonly overlay: TransactionOverlay;
   private readonly deadlineMs: number;
@@ -62,7 +64,7 @@ export class StagedBudget implements Meter {
   get heldBytes(): number {
     const { usage, keyCount } = this.overlay;
     const objectBytes = KEY_BYTES * keyCount + FIELD_BYTES * usage.writtenFields;
-    return usage.readBytes + usage.writtenBytes + objectBytes;
+    return usage.readBytes + usage.writtenBytes + objectBytes + this.commandBytes;
   }
 
   onBytes(bytes: number, fields: number): void {
@@ -70,7 +72,12 @@ export class StagedBudget implements Meter {
     this.checkUsage();
   }
 
+  onHeld(bytes: number): void {
+    this.commandBytes += bytes;
+  }
+
   onCommandEnd(): void {
+    this.commandBytes = 0;
     this.onBytes(0, 0);
   }
 

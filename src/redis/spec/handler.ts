@@ -32,6 +32,8 @@ export interface CommandContext extends StreamWriter {
    * the transaction or script. It is absent where the handler's pauses bound the work.
    */
   charge?(bytes: number): void;
+  /** Reports memory that the command has taken beyond the values that it reads and writes. */
+  hold?(bytes: number): void;
   /** Emits a keyspace event, which is published once the command's writes are committed. */
   readonly notify: (of: EventClass, name: string, key: Uint8Array) => void;
 }

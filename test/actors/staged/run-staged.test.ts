@@ -62,6 +62,7 @@ test('a script that is killed while its last guesses are checked writes nothing'
 
 test.each([
   ['fetches', `return #r('GET', 'blob')`],
+  ['matches', `r('JSON.SET', 'd', '$', '[' .. string.rep('1,', 30000) .. '1]') return #r('JSON.GET', 'd', '$[*]')`],
   ['writes', `for i = 1, 5000 do r('SET', 'new' .. i, i) end return 1`],
 ])('a script that %s more than it may claim stops, and runs once the larger holder has ended', async (_, text) => {
   const scheduler = new VirtualScheduler();

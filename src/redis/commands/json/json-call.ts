@@ -27,6 +27,8 @@ interface Results<Result> {
 
 /** Scanning a byte takes about as long as the store takes for this many. */
 const SCAN_COST = 4;
+/** The memory of a match, and of the result or piece of output that a command makes of it. */
+const MATCH_BYTES = 200;
 
 export function handlerOf(event: string, handler: JsonHandler): Handler {
   return function* (context, args) {
@@ -86,6 +88,10 @@ export class JsonCall extends Scanner {
     this.context = context;
     this.event = event;
     this.key = arg(args, 0);
+  }
+
+  override onValueHeld(): void {
+    this.context.hold?.(MATCH_BYTES);
   }
 
   read(key = this.key): Value | undefined {

@@ -138,6 +138,7 @@ export const objkeys: JsonHandler = (call, args) => {
     const names: Reply[] = [];
     for (let child = yield* call.next(object); child !== undefined; child = yield* call.next(object, child)) {
       checkValueCount(++count);
+      call.onValueHeld();
       checkResultBytes((bytes += child.start - child.memberStart));
       names.push(yield* call.unquote(nameOf(child)));
     }
@@ -171,6 +172,7 @@ export const resp: JsonHandler = (call, args) => {
   function* resultOf(value: Value): Paced<Reply> {
     const kind = kindOf(value);
     checkValueCount(++count);
+    call.onValueHeld();
     checkResultBytes((bytes += (kind === 'string' ? value.end : value.start) - value.memberStart));
     if (call.spend(4 * VALUE_COST)) yield;
     if (kind === 'null') return null;

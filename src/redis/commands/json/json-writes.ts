@@ -117,6 +117,7 @@ export const del: JsonHandler = function* (call, args) {
 };
 
 export const clear: JsonHandler = function* (call, args) {
+  checkArity(args.length <= 2, 'json.clear');
   const root = call.read() ?? missingKey();
   const found = yield* select(call, root, (yield* call.path(args[1])).steps);
   const targets = yield* outermost(

@@ -50,6 +50,7 @@ test.each([
   ['arrinsert k $..* 2 0', '-ERR index out of bounds'],
   ['mset k $ 1 string $ 1', '-WRONGTYPE Operation against a key holding the wrong kind of value'],
   [`set k a ${nested(129)}`, '-ERR recursion limit exceeded: more than 128 levels at line 1 column 129'],
+  ['clear k a b', "-ERR wrong number of arguments for 'json.clear' command"],
   ['get none a b', '$-1'],
   ['get none a b[', '-ERR invalid path at position 2: expected an index'],
 ])('%s changes nothing', (command, reply) => {
