@@ -306,6 +306,10 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
     return this.router.requestsInFlight;
   }
 
+  watchWrites(): () => boolean {
+    return this.router.watchWrites();
+  }
+
   get appliedIndex(): number {
     return this.mapLog.appliedIndex;
   }

@@ -147,6 +147,8 @@ export const FEATURE_VERSIONS = {
   stepVersions: 13,
   /** Members report the surplus of their memory grants, and primaries return it (I110). */
   grantReturns: 13,
+  /** Every leader ends a setting whose lease is not renewed (config/setting-leases.ts). */
+  settingLeases: 13,
   /** Raft replicas evict by S3-FIFO, nodes tell each other of the use of keys, and all know the eight policy names (I100). */
   keyUse: 13,
   /** Large strings are compressed in blocks before they are logged (store/compression/blocks.ts). */

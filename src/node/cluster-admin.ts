@@ -63,7 +63,7 @@ interface NodeAdminDeps extends ReportDeps {
 export class NodeAdmin implements ClusterAdmin {
   readonly registry = new NodeRegistry({
     propose: (change) => this.changeRegistry(change),
-    untilReplicated: (revision) => this.awaitPeerRevision(revision),
+    untilReplicated: (revision, timeoutMs) => this.awaitPeerRevision(revision, timeoutMs),
   });
   readonly compression: ClusterCompression;
   private readonly deps: NodeAdminDeps;
@@ -243,6 +243,7 @@ export class NodeAdmin implements ClusterAdmin {
       async (control) => control.changeUser(await withHash(setting, await control.users())),
       (address) => setUser(address, setting, CHANGE_TIMEOUT_MS, this.deps.dialer),
     );
+    await this.cutOffUser();
   }
 
   async removeUser(name: string): Promise<void> {
@@ -250,6 +251,16 @@ export class NodeAdmin implements ClusterAdmin {
       (control) => control.removeUser(name),
       (address) => removeUser(address, name, CHANGE_TIMEOUT_MS, this.deps.dialer),
     );
+    await this.cutOffUser();
+  }
+
+  /** Waits until no node runs a write with a user's former permissions. */
+  private async cutOffUser(): Promise<void> {
+    if (!this.deps.service.features.valkey9Commands) return;
+    await this.registry.cutOff().catch((cause: unknown) => {
+      const message = "the user list was changed, but it is unknown whether the user's running writes have ended";
+      throw new DcacheError('OUTCOME_UNKNOWN', message, { cause });
+    });
   }
 
   async listUsers(): Promise<readonly UserReport[]> {
@@ -295,15 +306,15 @@ export class NodeAdmin implements ClusterAdmin {
   }
 
   async awaitRegistry(revision: number): Promise<void> {
-    await this.registry.untilRevision(revision);
+    await this.registry.untilEffective(revision);
   }
 
   /** A node that is down or slow gets the change from the log later, so its failure is not that of the change. */
-  private async awaitPeerRevision(revision: number): Promise<void> {
+  private async awaitPeerRevision(revision: number, timeoutMs: number = LIMITS.defaultRequestTimeoutMs): Promise<void> {
     const { dialer, isDown } = this.deps;
     await Promise.allSettled(
       this.peerAddresses().map((address) =>
-        abandonWhen(() => isDown(address), awaitRegistry(address, revision, LIMITS.defaultRequestTimeoutMs, dialer)),
+        abandonWhen(() => isDown(address), awaitRegistry(address, revision, timeoutMs, dialer)),
       ),
     );
   }

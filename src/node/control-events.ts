@@ -1,4 +1,5 @@
 /** Distributes the events of the control thread to the components of the main thread, and logs changes of the cluster. */
+import { isDeepStrictEqual } from 'node:util';
 import { getHeapStatistics } from 'node:v8';
 import type { ControlEvent } from '../actors/control/events.js';
 import type { DataPlane } from '../actors/data/data-plane.js';
@@ -18,6 +19,7 @@ import type { TopologyUpdates } from '../service/topology.js';
 import type { NodeAdmin } from './cluster-admin.js';
 import type { NodeConfig } from './config/config.js';
 import type { NodeSettings } from './config/node-settings.js';
+import type { SettingLeases } from './config/setting-leases.js';
 import { TimingAdvisor } from './config/timing-advice.js';
 import { unusableMemoryWarning } from './memory/usable-memory.js';
 import type { ActivityWatch } from './monitoring/activity-watch.js';
@@ -34,6 +36,7 @@ export interface ControlEventsDeps {
   readonly dataPlane: DataPlane;
   readonly rpcServer: RpcServer;
   readonly settings: NodeSettings;
+  readonly leases: SettingLeases;
   readonly topology: TopologyUpdates;
   readonly admin: NodeAdmin;
   readonly activity: ActivityWatch;
@@ -115,6 +118,7 @@ export class ControlEvents {
     this.loggedView = summary;
     this.deps.starts.onView(view);
     this.deps.admin.registry.onApplied(view.registry);
+    this.deps.leases.update(role === 'leader');
     this.deps.rpcServer.publishedVersion = view.clusterVersion;
     this.deps.pubSub.notifications.onSetting(view.keyEvents ?? '');
     this.deps.activity.events.onView(view, Date.now());
@@ -139,10 +143,12 @@ export class ControlEvents {
       this.deps.logger.warn({ groups: empty }, 'all nodes have restarted without their data: the cluster starts empty');
     }
     this.logShape(this.publishedMap, ecc.map);
+    // Every change of the registry, such as the renewal of a lease, also delivers a copy of the map.
+    const isSame = isDeepStrictEqual(this.publishedMap, ecc.map);
     this.publishedMap = ecc.map;
     this.deps.activity.events.onMap(ecc.map, Date.now());
     const epochs = ecc.map.groups.map(({ epoch }) => epoch).join(' ');
-    this.deps.logger.info({ mapIndex: ecc.mapIndex, epochs }, 'cluster map changed');
+    if (!isSame) this.deps.logger.info({ mapIndex: ecc.mapIndex, epochs }, 'cluster map changed');
     this.maybeWarnOfUnusableMemory();
     this.deps.listener.onView(currentView, ecc);
   }

@@ -12,6 +12,7 @@ import { RpcServer } from '../actors/rpc-server.js';
 import type { ThreadActor } from '../actors/runtime/thread-actor.js';
 import { appliedVersion, featuresOf } from '../base/features.js';
 import type { Logger } from '../base/log.js';
+import { whileTrue } from '../base/scheduling/polling.js';
 import { eventLoopScheduler } from '../base/scheduling/scheduler.js';
 import { failureTimeoutTicks } from '../core/cluster/discovery/discovery.js';
 import type { NodeIdentity } from '../core/cluster/membership/node-identity.js';
@@ -21,6 +22,7 @@ import { PubSub } from '../net/protocols/pubsub/pubsub.js';
 import { ConnectionLimit } from '../net/security/connection-limits.js';
 import { PasswordLogins } from '../net/security/logins.js';
 import { type PortProtocol, createSecurity, type Security } from '../net/security/node-security.js';
+import { type PortGuard, withKeepalive } from '../net/security/port-guard.js';
 import { MetricsRecorder } from '../platform/metrics/recorder.js';
 import { Sentinel } from '../redis/sentinel/sentinel.js';
 import { NodeScripts } from '../redis/server/node-scripts.js';
@@ -32,6 +34,7 @@ import { NodeBackups } from './backup/node-backups.js';
 import { NodeAdmin } from './cluster-admin.js';
 import type { NodeConfig } from './config/config.js';
 import { NodeSettings } from './config/node-settings.js';
+import { SettingLeases } from './config/setting-leases.js';
 import { ControlEvents, type ControlEventsDeps } from './control-events.js';
 import { EccPlane } from './ecc-plane.js';
 import { openProcessMemory, type ProcessMemory } from './memory/process-memory.js';
@@ -82,6 +85,7 @@ export class NodeParts implements ControlEventsDeps {
   readonly activity: ActivityWatch;
   readonly overviews: Overviews;
   readonly settings: NodeSettings;
+  readonly leases: SettingLeases;
   readonly admin: NodeAdmin;
   readonly starts: StartCommands;
   readonly pubSub: PubSub;
@@ -236,12 +240,14 @@ export class NodeParts implements ControlEventsDeps {
     this.scripts.engine.subscribers = this.pubSub;
     const onRefused = (): void => this.metrics.counter('refusedConnections', { reason: 'limit' }).add();
     const clients = new ConnectionLimit(config.connections.clients, config.connections.peers, onRefused);
+    const guardClients = (port: Parameters<typeof this.security.guardClients>[0]): PortGuard =>
+      withKeepalive(clients.guard(this.security.guardClients(port)), () => settings.keepaliveSeconds);
     this.clientServer = new ClientServer(
       rpcServer,
       this.admin,
       logger.child('client-port'),
       linkPeer,
-      clients.guard(this.security.guardClients({ protocols: ['h2'], refusal: '' })),
+      guardClients({ protocols: ['h2'], refusal: '' }),
       this.pubSub,
     );
     const sentinel = new Sentinel({
@@ -268,7 +274,7 @@ export class NodeParts implements ControlEventsDeps {
       runId: randomBytes(20).toString('hex'),
       sentinel,
       logger,
-      newGuard: () => clients.guard(this.security.guardClients(REDIS)),
+      newGuard: () => guardClients(REDIS),
     });
     this.failover = new ClientFailover({
       config,
@@ -284,6 +290,11 @@ export class NodeParts implements ControlEventsDeps {
       report: (report) => this.control?.tell('reportNode', report),
       disconnectSubscribers: () => this.pubSub.disconnectSubscribers(),
     });
+    this.leases = new SettingLeases(this.admin.registry, logger);
+    this.admin.registry.untilWritesEnd = async () => {
+      await this.redisPorts.untilWritesEnd();
+      await whileTrue(dataPlane.watchWrites());
+    };
     this.controlEvents = new ControlEvents(this);
     observeRetained(this, watch, this.admin.registry);
   }

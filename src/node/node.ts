@@ -242,6 +242,7 @@ export class Node {
     parts.plane.stop();
     parts.activity.stop();
     parts.starts.stop();
+    parts.leases.update(false);
     const redis = parts.redisPorts.close(500);
     parts.pubSub.close();
     await Promise.all([this.httpServer?.close(), parts.clientServer.close(500), redis]);

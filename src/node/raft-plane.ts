@@ -197,6 +197,10 @@ export class RaftPlane implements NodePlane, DataPlane {
     return this.router.requestsInFlight;
   }
 
+  watchWrites(): () => boolean {
+    return this.router.watchWrites();
+  }
+
   get appliedIndex(): number {
     return this.router.appliedIndex;
   }

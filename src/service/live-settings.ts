@@ -6,6 +6,7 @@ export const LIVE_SETTINGS = [
   'maxmemory-policy',
   'slowlog-log-slower-than',
   'timeout',
+  'tcp-keepalive',
   'min-replicas-to-write',
   'compression',
   'pause-expiry',
@@ -19,6 +20,14 @@ export type LiveSetting = (typeof LIVE_SETTINGS)[number];
 export function isLiveSetting(name: string): name is LiveSetting {
   return LIVE_SETTINGS.some((known) => known === name);
 }
+
+/**
+ * The settings that a tool switches on for its own run, each with the duration of its lease. The value `lease` works
+ * like `yes`, but ends unless the value `renew` follows in time. A replay must start again if its pause ends, so that
+ * lease is long.
+ */
+export const LEASE_MS = { 'use-memory-slack': 5_000, 'pause-expiry': 60_000 } as const;
+export type LeasedSetting = keyof typeof LEASE_MS;
 
 /** New values by name. An empty value resets the setting to each node's own. */
 export type SettingChanges = Readonly<Record<string, string>>;

@@ -14,15 +14,22 @@ import {
 
 const MAX_ATTEMPTS = 20;
 const MAX_RESENDS = 3;
+/** The entry whose value changes with each cut-off. */
+const CUT_OFF = 'cut-off';
+/** A cut-off waits for the longest script. */
+const CUT_OFF_TIMEOUT_MS = LIMITS.maxScriptMs + LIMITS.defaultRequestTimeoutMs;
 
 export interface NodeRegistryDeps {
   /** Resolves with false if another change came first. */
   readonly propose: (change: RegistryChange) => Promise<boolean>;
   /** Resolves when the other nodes have this revision, or have not answered in time. */
-  readonly untilReplicated: (revision: number) => Promise<void>;
+  readonly untilReplicated: (revision: number, timeoutMs?: number) => Promise<void>;
 }
 
 export class NodeRegistry {
+  /** Resolves when the writes that this node is now running have ended. The node sets it. */
+  untilWritesEnd = (): Promise<void> => Promise.resolve();
+  private lastCutOff: Promise<void> = Promise.resolve();
   private readonly deps: NodeRegistryDeps;
   private readonly listeners = new Set<() => void>();
   private registry = EMPTY_REGISTRY;
@@ -41,7 +48,10 @@ export class NodeRegistry {
   onApplied(registry: Registry = EMPTY_REGISTRY): void {
     if (registry.revision === this.registry.revision) return;
     this.registry = registry;
+    const cutOff = this.values.get(CUT_OFF);
     this.values = new Map(registry.entries);
+    // The change first takes effect, together with the other events of this task.
+    if (this.values.get(CUT_OFF) !== cutOff) this.lastCutOff = Promise.resolve().then(() => this.untilWritesEnd());
     for (const listener of this.listeners) listener();
   }
 
@@ -68,6 +78,21 @@ export class NodeRegistry {
   /** @param plan Returns the entries to change, given the current ones. It may throw, and is called again after a conflict. */
   update(plan: () => readonly RegistryEntry[]): Promise<void> {
     return this.commit(plan).then(this.deps.untilReplicated);
+  }
+
+  /**
+   * Works like `update`, for a change that keeps clients from starting writes, or that follows such a change in the log.
+   * It resolves only when each node has also finished the writes that it had started before.
+   */
+  async cutOff(plan: () => readonly RegistryEntry[] = () => []): Promise<void> {
+    const revision = await this.commit(() => [...plan(), [CUT_OFF, randomUUID()]]);
+    await Promise.all([this.untilEffective(revision), this.deps.untilReplicated(revision, CUT_OFF_TIMEOUT_MS)]);
+  }
+
+  /** Works like `untilRevision`, and also waits for the writes that preceded the last cut-off. */
+  async untilEffective(revision: number): Promise<void> {
+    await this.untilRevision(revision);
+    await this.lastCutOff;
   }
 
   /** Works like `update`, but does not wait for other nodes to apply the change. Resolves with the new revision. */

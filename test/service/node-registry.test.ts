@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import { DcacheError } from '../../src/base/errors.js';
 import { applyRegistryChange, EMPTY_REGISTRY } from '../../src/core/cluster/membership/registry.js';
 import { NodeRegistry } from '../../src/service/node-registry.js';
+import { fakeRegistries } from '../support/fake-registries.js';
 
 /** Increments a counter. The first leader applies the `applied` changes and then fails; `refusal` fails the resend. */
 async function increment(applied: readonly ('own' | 'other')[], refusal?: DcacheError): Promise<string | undefined> {
@@ -43,4 +44,13 @@ test('the outcome stays unknown if the node skips the deciding revision', async 
 test('the outcome stays unknown if the resend is refused', async () => {
   const refusal = new DcacheError('NO_LEADER', 'no leader is known');
   await expect(increment(['own'], refusal)).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' });
+});
+
+test('a cut-off takes effect at a node only when its earlier writes have ended', async () => {
+  const [first, second] = fakeRegistries();
+  const events: string[] = [];
+  second.untilWritesEnd = () => new Promise(setImmediate).then(() => void events.push('writes ended'));
+  await first.cutOff();
+  await second.untilEffective(1);
+  expect(events).toEqual(['writes ended']);
 });

@@ -70,6 +70,8 @@ export interface DataPlane {
    */
   readonly notReady: string | undefined;
   readonly requestsInFlight: number;
+  /** Returns a function that tells whether any write that has been accepted so far is still in flight. */
+  watchWrites(): () => boolean;
   /** The last Raft index that the main thread has applied. */
   readonly appliedIndex: number;
   readonly storeStats: DataStats;

@@ -121,6 +121,16 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
     return this.pending.count;
   }
 
+  /** See `DataPlane`. A renewed request is another object, but keeps its time. */
+  watchWrites(): () => boolean {
+    const nowMs = this.deps.scheduler.nowMs();
+    return () => {
+      for (const { acceptedAtMs, request } of this.pending.all)
+        if (acceptedAtMs <= nowMs && mayHaveEffect(request)) return true;
+      return false;
+    };
+  }
+
   get currentView(): ClusterView | undefined {
     return this.view;
   }

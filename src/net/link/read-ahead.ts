@@ -4,6 +4,8 @@
  *
  * While the client reads nothing, its input is therefore buffered here without being executed, under a claim on the
  * node's working memory (I68 g). A client that does read is slowed down by its socket, and nothing is buffered.
+ *
+ * Input is also buffered while the connection's end must be noticed, since that comes behind all of it.
  */
 import type { AwaitedClient, Claim, WorkingMemory } from '../../actors/data/working-memory.js';
 import { LIMITS } from '../../base/limits.js';
@@ -19,6 +21,9 @@ export interface ReadAheadDeps {
   readonly logger: Logger;
   /** Returns whether replies wait for the client to read. */
   isOutputBlocked(): boolean;
+  mustSeeEnd?(): boolean;
+  /** Called if the end must be noticed, but nothing more may be buffered. */
+  onEndHidden?(): void;
 }
 
 /** A client that reads nothing for this long may be blocked in a write. */
@@ -59,7 +64,7 @@ export class ReadAhead {
     this.update();
   }
 
-  /** Call it when the result of `isOutputBlocked` may have changed. */
+  /** Call it when the result of `isOutputBlocked` or `mustSeeEnd` may have changed. */
   onOutput(): void {
     if (this.isPaused) this.update();
   }
@@ -111,8 +116,11 @@ export class ReadAhead {
       this.isClientSilent = false;
     } else if (!this.isClientSilent) this.afterSilence(SILENCE_MS, () => (this.isClientSilent = true));
     else if (isFull) this.afterSilence(LIMITS.stalledClientMs, () => this.onOverflow(limitBytes));
-    if (this.claim !== undefined) memory.awaitClient(this.claim, waitsForClient ? client : undefined);
-    const mayRead = !this.isPaused || (this.isClientSilent && !isFull && this.claim?.wanted === undefined);
+    const mustSeeEnd = this.isPaused && this.deps.mustSeeEnd?.() === true;
+    if (this.claim !== undefined) memory.awaitClient(this.claim, waitsForClient || mustSeeEnd ? client : undefined);
+    const hasRoom = !isFull && this.claim?.wanted === undefined;
+    if (mustSeeEnd && !hasRoom) this.deps.onEndHidden?.();
+    const mayRead = !this.isPaused || ((this.isClientSilent || mustSeeEnd) && hasRoom);
     if (!mayRead) source.pause();
     else if (source.isPaused()) source.resume();
   }

@@ -33,6 +33,16 @@ export const OPEN_PORT: PortGuard = {
   watch: (onConnection) => (socket) => onConnection(socket, UNRESTRICTED_IDENTITY),
 };
 
+/** Makes the kernel probe a connection that has been idle for `seconds`, unless that is 0 when it is accepted. */
+export function withKeepalive(guard: PortGuard, seconds: () => number): PortGuard {
+  return {
+    watch(onConnection) {
+      const accept = guard.watch(onConnection);
+      return (socket) => accept(socket.setKeepAlive(seconds() > 0, 1000 * seconds()));
+    },
+  };
+}
+
 export interface GuardOptions {
   /** Returns what the port currently presents and verifies against. `renew` calls it again. */
   readonly context: () => SecureContextOptions;

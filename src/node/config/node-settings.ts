@@ -22,6 +22,7 @@ import type { MemoryRules } from '../../core/store/reclaim/memory-limiter.js';
 import { MAX_STORE_BYTES } from '../../core/store/segments/layout.js';
 import {
   isLiveSetting,
+  LEASE_MS,
   LIVE_SETTINGS,
   type LiveSetting,
   type LiveSettings,
@@ -32,11 +33,15 @@ import { derivedLimitBytes, BASE_OVERHEAD_BYTES } from '../memory/memory-limit.j
 import { MAX_MAX_MEMORY_BYTES, MIN_MAX_MEMORY_BYTES, type NodeConfig, RAFT_LIMIT_REASON } from './config.js';
 import { minMemoryBytes } from './ecc-config.js';
 import { parseBytes } from './option-checks.js';
+import { leaseEntry } from './setting-leases.js';
 
 const PREFIX = 'config:';
 /** This entry outlives a reset of `maxmemory`, as data that exceeds the nodes' own limits may. */
 const LIMIT_WAS_SET = 'config:maxmemory-was-set';
 const NEEDS_UPGRADE = `needs release ${releaseOf(FEATURE_VERSIONS.keyUse)} on all nodes`;
+const DEFAULT_KEEPALIVE_SECONDS = 300;
+/** Linux rejects more. */
+const MAX_KEEPALIVE_SECONDS = 32_767;
 const KIB = 1024;
 const MIB = 1024 ** 2;
 
@@ -113,6 +118,10 @@ export class NodeSettings implements LiveSettings {
     return micros < 0 ? Infinity : micros / 1000;
   }
 
+  get keepaliveSeconds(): number {
+    return Number(this.overrides['tcp-keepalive'] ?? DEFAULT_KEEPALIVE_SECONDS);
+  }
+
   get ownLimitBytes(): number {
     return this.memory.maxBytes === Infinity ? 0 : this.memory.maxBytes;
   }
@@ -124,6 +133,7 @@ export class NodeSettings implements LiveSettings {
       'maxmemory-policy': this.overrides['maxmemory-policy'] ?? redisNameOf(this.own.policyName ?? policy),
       'slowlog-log-slower-than': this.overrides['slowlog-log-slower-than'] ?? String(SLOW_MS * 1000),
       timeout: this.overrides.timeout ?? '0',
+      'tcp-keepalive': String(this.keepaliveSeconds),
       'min-replicas-to-write': String(this.minReplicas),
       compression: this.compressionRules.isOn ? 'on' : 'off',
       'pause-expiry': this.overrides['pause-expiry'] ?? 'no',
@@ -187,13 +197,16 @@ export class NodeSettings implements LiveSettings {
   }
 
   async change(changes: SettingChanges): Promise<void> {
-    const entries = Object.entries(changes).map(([name, text]): RegistryEntry => {
+    const entries = Object.entries(changes).flatMap(([name, text]): RegistryEntry[] => {
       if (!isLiveSetting(name)) {
         throw new DcacheError('INVALID_ARGUMENT', `${name} is not one of the settings ${LIVE_SETTINGS.join(', ')}`);
       }
-      const parsed = text === '' ? '' : this.parse(name, text.toLowerCase());
+      const lease = name in LEASE_MS ? [leaseEntry(name, text)] : [];
+      if (lease.length > 0 && text === 'renew') return lease;
+      const value = lease.length > 0 && text === 'lease' ? 'yes' : text.toLowerCase();
+      const parsed = text === '' ? '' : this.parse(name, value);
       if (typeof parsed !== 'string') throw new DcacheError('INVALID_ARGUMENT', `${name}: ${parsed.problem}`);
-      return [PREFIX + name, parsed];
+      return [[PREFIX + name, parsed], ...lease];
     });
     if ((changes.maxmemory ?? '') !== '') entries.push([LIMIT_WAS_SET, 'yes']);
     await this.propose(entries);
@@ -254,6 +267,10 @@ export class NodeSettings implements LiveSettings {
       case 'slowlog-log-slower-than':
         return parseInteger(text, -1, 'microseconds');
       case 'timeout':
+        return parseInteger(text, 0, 'seconds');
+      case 'tcp-keepalive':
+        if (Number(text) > MAX_KEEPALIVE_SECONDS)
+          return { problem: `argument must be at most ${MAX_KEEPALIVE_SECONDS} seconds` };
         return parseInteger(text, 0, 'seconds');
       case 'min-replicas-to-write':
         return this.parseMinReplicas(text);

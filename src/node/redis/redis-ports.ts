@@ -95,6 +95,10 @@ export class RedisPorts {
     return ports.reduce((sum, [, { server }]) => sum + server.disconnectClients(minAgeMs), 0);
   }
 
+  async untilWritesEnd(): Promise<void> {
+    await Promise.all([...this.ports.values()].map(({ server }) => server.untilWritesEnd()));
+  }
+
   async close(graceMs: number): Promise<void> {
     this.deps.backups.stop();
     await Promise.all([...this.ports.values()].map(({ server }) => server.close(graceMs)));

@@ -17,7 +17,7 @@ interface Call {
   readonly args: readonly Buffer[];
 }
 
-function mayWrite({ command: { name, flags }, args }: Call): boolean {
+export function mayWrite({ command: { name, flags }, args }: Call): boolean {
   return (
     flags.includes('write') || MAY_WRITE.has(name) || (name === 'function' && WRITES_LIBRARIES.test(String(args[0])))
   );
@@ -36,9 +36,9 @@ export class ClientPause {
     this.refresh();
   }
 
-  /** A pause in effect is never shortened or weakened. */
+  /** A pause in effect is never shortened or weakened. It resolves once the writes in flight have ended. */
   begin(mode: 'write' | 'all', durationMs: number): Promise<void> {
-    return this.registry.update(() => {
+    return this.registry.cutOff(() => {
       const [writesMs = 0, allMs = 0] = this.deadlines;
       const endMs = Date.now() + durationMs;
       return [[ENTRY, `${Math.max(writesMs, endMs)} ${mode === 'all' ? Math.max(allMs, endMs) : allMs}`]];

@@ -131,10 +131,23 @@ export interface ClientConnection extends AwaitedClient {
   onWait(waits: boolean): void;
   /** Waits for a change of CLIENT PAUSE. Resolves with false if the connection has been closed instead. */
   awaitPauseChange(): Promise<boolean>;
+  /** Whether the client may have gone since it sent the command that is starting. */
+  readonly isBehind: boolean;
+  /** Waits for the earlier requests, and reads what has arrived. Resolves with false if that includes the input's end. */
+  confirmOpen(): Promise<boolean>;
+  unanswered(): readonly StartedCommand[];
   /** Lets a barrier command write to the socket itself, unless other output may come. */
   takeSocket(): Socket | undefined;
   /** Returns the bytes of unparsed input and of unsent output. */
   buffered(): readonly [input: number, output: number];
+}
+
+interface StartedCommand {
+  readonly command: CommandSpec | undefined;
+  readonly words: readonly Buffer[];
+  readonly isBarrier: boolean;
+  /** It is set when the command is answered. */
+  readonly reply: Reply | undefined;
 }
 
 type Identity = 'id' | 'address' | 'localAddress' | 'authContext';
@@ -179,6 +192,8 @@ export class RedisClient {
   suppressedReplies = 0;
   /** Set while a command is blocked on a key. */
   wait: Wait<Reply> | undefined;
+  /** Set while its command waits for the writes of other clients (running-writes.ts). */
+  isCuttingOff = false;
   /** Set while a command waits for the end of CLIENT PAUSE. */
   resumePaused: (() => void) | undefined;
   /** Whether EXEC is running, during which no command blocks. */

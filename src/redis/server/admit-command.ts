@@ -6,7 +6,7 @@ import { feedMonitors } from '../client/monitors.js';
 import { DISCONNECTED, type RedisClient } from '../client/redis-client.js';
 import { declaresNoWrites } from '../commands/scripting/script-commands.js';
 import { enqueue } from '../commands/transactions/transaction-commands.js';
-import { type Command, mustBeBarrier } from '../definition/command.js';
+import { type Command, mustBeBarrier, word } from '../definition/command.js';
 import { commandFailure } from '../exec/command-request.js';
 import { runQueued, startCommand } from '../exec/run-command.js';
 import type { Reply } from '../resp/replies.js';
@@ -17,6 +17,8 @@ import { authorize } from './find-command.js';
 import type { ReplySlot } from './reply-slot.js';
 
 const NOT_QUEUED = new Set(['multi', 'exec', 'discard', 'watch', 'quit', 'reset']);
+/** The options of XREADGROUP are among this many words. */
+const MAX_OPTION_WORDS = 12;
 
 /** Undefined means that the slot gets the reply. */
 type Started = Reply | undefined | Promise<Reply | undefined>;
@@ -24,7 +26,10 @@ type Started = Reply | undefined | Promise<Reply | undefined>;
 /** @param words The command's name and arguments. */
 export function admitCommand(slot: ReplySlot, command: Command, words: readonly Buffer[]): Started {
   const { client } = slot;
-  const mustWait = mustAwaitCatchUp(client, command) || isPaused(client, command, words);
+  const mustWait =
+    mustAwaitCatchUp(client, command) ||
+    isPaused(client, command, words) ||
+    (command.isBarrier === true && isBlockingPop(client, command, words) && client.connection.isBehind);
   const { database } = client.transaction ?? client;
   slot.isBarrier = mustWait || mustBeBarrier(command, words) || lacksFeature(client, command);
   slot.words = words;
@@ -32,6 +37,11 @@ export function admitCommand(slot: ReplySlot, command: Command, words: readonly 
   if (client.stats.monitors.size > 0) feedMonitors(client.stats.monitors, client, command.name, words);
   if (mustWait || words.length > ITEMS_PER_SLICE) return startLater(slot, command);
   return queueOrStart(slot, command, database === 0 ? words.slice(1) : inDatabase(database, command, words.slice(1)));
+}
+
+function isBlockingPop({ transaction }: RedisClient, { name, flags }: Command, words: readonly Buffer[]): boolean {
+  if (transaction !== undefined || !flags.includes('blocking') || !flags.includes('write')) return false;
+  return name !== 'xreadgroup' || words.slice(0, MAX_OPTION_WORDS).some((_, at) => word(words, at) === 'block');
 }
 
 function isPaused(client: RedisClient, command: Command, words: readonly Buffer[]): boolean {
@@ -52,6 +62,8 @@ async function startLater(slot: ReplySlot, command: Command): Promise<Reply | un
     slot.startedAtMs = performance.now();
     authorize(client, command);
   }
+  // What a pop takes for a client that has gone is lost.
+  if (isBlockingPop(client, command, words) && !(await client.connection.confirmOpen())) return DISCONNECTED;
   return queueOrStart(slot, command, await inSlices(inDatabasePaced(database, command, words.slice(1))));
 }
 

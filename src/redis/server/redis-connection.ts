@@ -9,6 +9,7 @@
 import { clientWork } from '../../base/scheduling/scheduler.js';
 import { appended, NO_ITEMS } from '../../base/short-lists.js';
 import type { Socket } from 'node:net';
+import { setImmediate as nextIteration } from 'node:timers/promises';
 import { copyInto } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import { errorFields } from '../../base/log.js';
@@ -61,6 +62,11 @@ const LINGER_MS = 1_000;
 /** The memory of a blocked command, and of each argument as a key with its own wait queue. */
 const BLOCKED_BYTES = 4 * 1024;
 const BLOCKED_ARGUMENT_BYTES = 3 * 1024;
+const TOO_MUCH_BEHIND = errorReply(
+  'OOM too much input waits behind this blocked command; give it a connection of its own',
+);
+/** A socket's buffers are empty after this many reads, so a client that still delivers input is connected. */
+const MAX_CONFIRMING_READS = 64;
 
 export class RedisConnection implements SocketReader, ClientConnection {
   readonly address: string;
@@ -99,6 +105,7 @@ export class RedisConnection implements SocketReader, ClientConnection {
   private isOrphaned = false;
   private waitsForMemory = false;
   private waitsForTurn = false;
+  private isConfirming = false;
 
   constructor(parts: ClientParts, socket: Socket, shared: SharedConnectionState) {
     const client = (this.client = new RedisClient(parts, this));
@@ -114,6 +121,8 @@ export class RedisConnection implements SocketReader, ClientConnection {
       authContext: client.authContext,
       logger: client.logger,
       isOutputBlocked: () => socket.writableNeedDrain,
+      mustSeeEnd: () => this.isConfirming || client.wait !== undefined,
+      onEndHidden: () => client.wait?.stop(TOO_MUCH_BEHIND),
     });
     socket.setNoDelay(true);
     readSocket(socket, this);
@@ -174,6 +183,29 @@ export class RedisConnection implements SocketReader, ClientConnection {
     return [this.parser.heldBytes + this.input.bytes, this.socket.writableLength + this.readyBytes];
   }
 
+  unanswered(): readonly ReplySlot[] {
+    return this.slots.filter(({ reply }) => reply === undefined);
+  }
+
+  get isBehind(): boolean {
+    return this.inFlight > 1 || this.input.isPaused || this.inputEnded;
+  }
+
+  async confirmOpen(): Promise<boolean> {
+    await this.client.requests.runAsBarrier(() => Promise.resolve());
+    this.isConfirming = true;
+    this.input.onOutput();
+    // The event loop polls the socket between two immediates, but not always before the first.
+    await nextIteration();
+    for (let reads = 0, bytes = -1; bytes !== this.socket.bytesRead && reads < MAX_CONFIRMING_READS; reads++) {
+      bytes = this.socket.bytesRead;
+      await nextIteration();
+    }
+    this.isConfirming = false;
+    this.input.onOutput();
+    return !this.inputEnded && !this.isClosing && !this.socket.destroyed;
+  }
+
   takeSocket(): Socket | undefined {
     this.flush();
     const { slots, client, socket } = this;
@@ -210,6 +242,7 @@ export class RedisConnection implements SocketReader, ClientConnection {
     this.releaseQueuedPushes();
     if (this.isClosing || this.inputEnded) this.cancelWait();
     else this.input.resume();
+    this.input.onOutput();
     const bytes = (blocked?.words ?? []).reduce(
       (sum, { length }) => sum + BLOCKED_ARGUMENT_BYTES + 5 * length,
       BLOCKED_BYTES,

@@ -14,6 +14,7 @@ import { AuthContext, type Identity } from '../../service/access.js';
 import type { Connected } from '../../service/reports/activity/connected-clients.js';
 import { CommandStats } from '../client/command-stats.js';
 import type { RedisClient, RedisNode } from '../client/redis-client.js';
+import { untilWritesEnd } from '../client/running-writes.js';
 import { COMMANDS } from '../commands/command-table.js';
 import type { Command } from '../definition/command.js';
 import { ReplyBuffer } from '../resp/reply-buffer.js';
@@ -64,7 +65,7 @@ export class RedisServer {
       onClosed: (connection) => this.onClosed(connection),
     };
     const accept = guard.watch((socket, identity) => this.onConnection(socket, identity));
-    this.server = createServer({ allowHalfOpen: true, keepAlive: true }, accept);
+    this.server = createServer({ allowHalfOpen: true }, accept);
     this.sockets.watch(this.server);
   }
 
@@ -110,6 +111,10 @@ export class RedisServer {
       else connection.shutDown();
     }
     return old.length;
+  }
+
+  untilWritesEnd(): Promise<void> {
+    return untilWritesEnd([...this.clients]);
   }
 
   private async untilDrained(graceMs: number): Promise<void> {

@@ -5,14 +5,13 @@
 import { DcacheError } from '../../../base/errors.js';
 import { featuresOf } from '../../../base/features.js';
 import type { OmissionReport } from '../../../base/omission-report.js';
-import { changeSettings } from '../../../net/grpc/cluster-client.js';
 import { finishBeforeSignalExit } from '../../../platform/system/stop-signals.js';
 import { RESUME_EXPIRY } from '../../../service/reports/status/settings.js';
 import type { Connection } from '../../base-command.js';
-import { callCluster } from '../../call-cluster.js';
 import { fetchReport } from '../../report-source.js';
 import { Retries } from '../../retries.js';
 import { isTransient } from '../records/record-writer.js';
+import { SettingLease } from '../setting-lease.js';
 import type { MapExpiry } from './compat/rewrite-expiry.js';
 import { ShiftedExpiry } from './compat/shifted-expiry.js';
 import type { Target } from './target.js';
@@ -34,7 +33,10 @@ export interface ReplayExpiry {
 
 export class ExpiryResumed extends DcacheError {
   constructor() {
-    super('OUTCOME_UNKNOWN', `another command or an operator ended the pause of expiry (${SETTING}) during the replay`);
+    super(
+      'OUTCOME_UNKNOWN',
+      `another command, an operator or a missed renewal ended the pause of expiry (${SETTING}) during the replay`,
+    );
   }
 }
 
@@ -46,11 +48,11 @@ export interface ReplayExpiryDeps {
 }
 
 export async function suspendExpiry({ connection, target, leftOut, onNote }: ReplayExpiryDeps): Promise<ReplayExpiry> {
-  const { clusterVersion } = await retrying(() => fetchReport(connection));
+  const cluster = await retrying(() => fetchReport(connection));
   let obstacle = 'cluster version 10';
-  if (featuresOf(clusterVersion).expiryPause) {
+  if (featuresOf(cluster.clusterVersion).expiryPause) {
     try {
-      const pause = await PausedExpiry.begin(connection);
+      const pause = await PausedExpiry.begin(connection, new SettingLease(SETTING, connection, cluster));
       onNote('No key in the cluster expires until this command ends.');
       return pause;
     } catch (error) {
@@ -66,22 +68,24 @@ export async function suspendExpiry({ connection, target, leftOut, onNote }: Rep
   return new ShiftedExpiry(target, leftOut);
 }
 
-/** The cluster's pause, which outlives this process. One that a killed command has left is adopted. */
+/** The cluster's pause. One that a killed command has left is adopted. */
 class PausedExpiry implements ReplayExpiry {
   private readonly connection: Connection;
+  private readonly lease: SettingLease;
   /** The value of the setting, which identifies the pause. It is undefined before and after it. */
   private since: string | undefined;
   private readonly stopWatching = finishBeforeSignalExit(() => this.close());
 
-  private constructor(connection: Connection) {
+  private constructor(connection: Connection, lease: SettingLease) {
+    this.lease = lease;
     this.connection = connection;
   }
 
-  static async begin(connection: Connection): Promise<PausedExpiry> {
-    const pause = new PausedExpiry(connection);
+  static async begin(connection: Connection, lease: SettingLease): Promise<PausedExpiry> {
+    const pause = new PausedExpiry(connection, lease);
     try {
       await retrying(async () => {
-        await pause.set('yes');
+        await lease.acquire('renew');
         const [since, ...others] = await pause.values();
         if (since !== 'no') pause.since = since;
         if (pause.since === undefined || others.some((other) => other !== since))
@@ -101,24 +105,19 @@ class PausedExpiry implements ReplayExpiry {
 
   async resume(): Promise<void> {
     await this.check();
-    await retrying(() => this.set('no'));
+    await retrying(() => this.lease.release());
     this.since = undefined;
   }
 
   async close(): Promise<void> {
     try {
-      if (this.since !== undefined && (await this.values())[0] === this.since) await this.set('no');
+      if (this.since !== undefined && (await this.values())[0] === this.since) await this.lease.release();
     } catch {
       process.stderr.write(`expiry may still be paused; to resume it: ${RESUME_EXPIRY}\n`);
     } finally {
+      await this.lease.stopRenewing();
       this.stopWatching();
     }
-  }
-
-  private set(value: 'yes' | 'no'): Promise<unknown> {
-    return callCluster(this.connection, (address, timeoutMs, dialer) =>
-      changeSettings(address, { [SETTING]: value }, timeoutMs, dialer),
-    );
   }
 
   /** Returns the values at the nodes that serve, with the most recent one first. */

@@ -1,14 +1,13 @@
 /** Gives a restore the memory that its data had in a full cluster (I78 d and e). */
 import { DcacheError } from '../../../base/errors.js';
-import { changeSettings } from '../../../net/grpc/cluster-client.js';
 import { pause } from '../../../platform/system/pause.js';
 import { finishBeforeSignalExit } from '../../../platform/system/stop-signals.js';
 import type { ClusterReport } from '../../../service/reports/cluster-report.js';
 import type { Connection } from '../../base-command.js';
-import { callCluster } from '../../call-cluster.js';
 import { reportSource } from '../../report-source.js';
 import { Retries } from '../../retries.js';
 import { isTransient } from '../records/record-writer.js';
+import { SettingLease } from '../setting-lease.js';
 
 const SETTING = 'use-memory-slack';
 /** This covers a failover. */
@@ -41,7 +40,7 @@ export async function awaitReleases(connection: Connection): Promise<void> {
 export async function mayUseSlack(connection: Connection, cluster: ClusterReport): Promise<boolean> {
   if (cluster.nodes.some(({ up, settings }) => up && settings?.values[SETTING] === undefined)) return false;
   try {
-    await new Retries(MAX_WAIT_MS, isTransient).run(() => set(connection, cluster, 'no'));
+    await new Retries(MAX_WAIT_MS, isTransient).run(() => new SettingLease(SETTING, connection, cluster).release());
     return true;
   } catch (error) {
     if (error instanceof DcacheError && !isTransient(error)) return false;
@@ -56,23 +55,16 @@ export async function withSlack<Result>(
   work: () => Promise<Result>,
 ): Promise<Result> {
   const retries = new Retries(MAX_WAIT_MS, isTransient);
-  const reset = (): Promise<void> => set(connection, cluster, 'no');
+  const lease = new SettingLease(SETTING, connection, cluster);
+  const reset = (): Promise<void> => lease.release();
   const warn = (): void =>
     void process.stderr.write(`${SETTING} may still be on; to end it: dcache cluster config ${SETTING} no\n`);
   const stopWatching = finishBeforeSignalExit(() => reset().catch(warn));
   try {
-    await retries.run(() => set(connection, cluster, 'yes'));
+    await retries.run(() => lease.acquire('lease'));
     return await work();
   } finally {
     await retries.run(reset).catch(warn);
     stopWatching();
   }
-}
-
-async function set(connection: Connection, { nodes }: ClusterReport, value: 'yes' | 'no'): Promise<void> {
-  // The given nodes may fail during the restore.
-  const others = nodes.filter(({ up }) => up).map(({ clientAddress }) => clientAddress);
-  await callCluster({ ...connection, endpoints: [connection.endpoints, ...others].join(',') }, (address, ...rest) =>
-    changeSettings(address, { [SETTING]: value }, ...rest),
-  );
 }

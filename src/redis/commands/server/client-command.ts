@@ -1,6 +1,7 @@
 /** Implements CLIENT, which inspects, names and closes the connections to this port of the node. */
 import { retainedLimitError } from '../../client/connection-memory.js';
 import type { RedisClient } from '../../client/redis-client.js';
+import { cuttingOff, untilWritesEnd } from '../../client/running-writes.js';
 import {
   arg,
   type Command,
@@ -45,8 +46,8 @@ function setInfo(client: RedisClient, args: readonly Buffer[]): Reply {
   return OK;
 }
 
-/** Closes the matching connections. Each still gets the replies to its earlier requests. */
-function kill(client: RedisClient, args: readonly Buffer[]): Reply {
+/** Closes the matching connections. Each still gets the replies to its started requests, and this one comes last. */
+async function kill(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
   client.authContext.requireRole('admin');
   const isByAddress = args.length === 1;
   const found = isByAddress
@@ -54,6 +55,7 @@ function kill(client: RedisClient, args: readonly Buffer[]): Reply {
     : matchingClients(client, args, 'kill');
   if (isByAddress && found.length === 0) throw new CommandError('ERR No such client');
   for (const other of found) other.connection.shutDown();
+  await cuttingOff(client, () => untilWritesEnd(found));
   return isByAddress ? OK : found.length;
 }
 
@@ -61,7 +63,7 @@ function kill(client: RedisClient, args: readonly Buffer[]): Reply {
  * Unblocks another client.
  * @param args The arguments after UNBLOCK.
  */
-function unblock({ others }: RedisClient, args: readonly Buffer[]): Reply {
+async function unblock({ others }: RedisClient, args: readonly Buffer[]): Promise<Reply> {
   const number = integer(arg(args, 0));
   const mode = args.length < 2 ? 'timeout' : word(args, 1);
   if (args.length > 2 || (mode !== 'timeout' && mode !== 'error')) {
@@ -69,18 +71,20 @@ function unblock({ others }: RedisClient, args: readonly Buffer[]): Reply {
   }
   const wait = [...others].find(({ id }) => id === number)?.wait;
   const isError = mode === 'error';
-  wait?.stop(isError ? errorReply('UNBLOCKED client unblocked via CLIENT UNBLOCK') : { type: 'null-array' });
-  return wait === undefined ? 0 : 1;
+  const reply: Reply = isError ? errorReply('UNBLOCKED client unblocked via CLIENT UNBLOCK') : { type: 'null-array' };
+  wait?.stop(reply);
+  // A pop in flight may still serve the client.
+  return Number((await wait?.outcome) === reply);
 }
 
-async function pause({ authContext, node }: RedisClient, args: readonly Buffer[]): Promise<Reply> {
-  authContext.requireRole('admin');
+async function pause(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
+  client.authContext.requireRole('admin');
   const mode = args.length > 1 ? word(args, 1) : 'all';
   if (args.length > 2 || (mode !== 'all' && mode !== 'write'))
     throw new CommandError('ERR CLIENT PAUSE mode must be WRITE or ALL');
   const ms = integerAtLeast(-Infinity, arg(args, 0), 'timeout is not an integer or out of range');
   if (ms < 0) throw new CommandError('ERR timeout is negative');
-  await node.pause.begin(mode, ms);
+  await cuttingOff(client, () => client.node.pause.begin(mode, ms));
   return OK;
 }
 

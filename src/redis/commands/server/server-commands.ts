@@ -173,7 +173,7 @@ export function serverCommands(table: ReadonlyMap<string, Command>): readonly Co
       summary:
         'Reads settings. SET changes `maxmemory`, `maxmemory-policy`, `slowlog-log-slower-than`, `timeout`, ' +
         '`min-replicas-to-write`, `pause-expiry`, `remove-slow-nodes`, `cluster-port-events`, `use-memory-slack`, ' +
-        '`protect-collections`, ' +
+        '`protect-collections`, `tcp-keepalive`, ' +
         '`compression` and `notify-keyspace-events` for the whole cluster, permanently. Encoding settings, like ' +
         '`hash-max-listpack-entries`, are accepted and have no effect. RESETSTAT resets the statistics of INFO',
       isBarrier: true,
@@ -198,7 +198,7 @@ type Section = Readonly<Record<string, string | number>>;
 type Sections = Readonly<Record<string, (client: RedisClient) => Section | Promise<Section>>>;
 
 /** The INFO sections that are omitted unless they, or all sections, are requested. */
-const NON_DEFAULT_SECTIONS = ['commandstats', 'latencystats', 'modules', 'errorstats'];
+const NON_DEFAULT_SECTIONS = ['commandstats', 'latencystats', 'errorstats'];
 const ALL_SECTIONS = ['all', 'everything'];
 
 const COUNT_TIMEOUT_MS = 500;
