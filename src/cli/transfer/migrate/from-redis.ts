@@ -13,7 +13,8 @@ import { ImportPacer } from '../records/import-pacer.js';
 import { setRecords } from '../records/set-records.js';
 import type { RedisSource } from '../redis-source/redis-source.js';
 import { checkFit, limitedNodes } from '../restore/check-fit.js';
-import { loadLibraries, prepareTarget, type TargetMode } from '../restore/load-rdb.js';
+import { countKeys, loadLibraries, prepareTarget, type TargetMode } from '../restore/load-rdb.js';
+import { refuseOmissions } from '../restore/omission-forecast.js';
 import { checkFollowable } from './follow-probe.js';
 import { ResyncNeeded } from './replica-link.js';
 import { PsyncDenied } from './replica-socket.js';
@@ -50,7 +51,7 @@ export async function copyFromRedis(source: RedisSource, options: ImportOptions)
   const { connection, mode, follows, tempDir } = options;
   // A snapshot costs the source a fork, so the cluster is checked first.
   await prepareTarget(connection, mode === 'empty' ? 'empty' : 'merge');
-  if (mode === 'replace') await checkSourceFits(source, options);
+  if (mode === 'replace') await checkSource(source, options);
   const view = new StatusView(source.count());
   const cutOver = new AbortController();
   let hasWritten = false;
@@ -71,7 +72,7 @@ export async function copyFromRedis(source: RedisSource, options: ImportOptions)
         await prepareTarget(connection, hasWritten && mode === 'empty' ? 'replace' : mode);
         hasWritten = true;
       },
-      onStatus: (status) => view.show(status),
+      onStatus: (status) => view.show(status, attempt.leftOut),
       onNote: (note) => view.note(note),
     });
   let attempt = begin();
@@ -119,18 +120,23 @@ export async function copyFromRedis(source: RedisSource, options: ImportOptions)
   }
 }
 
-async function checkSourceFits(source: RedisSource, { connection, allowed }: ImportOptions): Promise<void> {
+/** Refuses to replace the cluster's keys with a copy that would be incomplete or too large. */
+async function checkSource(source: RedisSource, { connection, allowed }: ImportOptions): Promise<void> {
   const cluster = await fetchCaughtUpReport(connection);
-  if (limitedNodes(cluster, allowed).length === 0) return;
+  const deletesKeys = (await countKeys(connection)) > 0;
+  if (!deletesKeys && limitedNodes(cluster, allowed).length === 0) return;
   const progress = await startProgress(source.count(), true);
-  const sample = await sampleServer(source, { scansAll: false, progress })
+  const sample = await sampleServer(source, { scansAll: deletesKeys, progress })
     .finally(() => progress.stop())
     .catch((error: unknown) => {
       if (!(error instanceof DcacheError) || error.retryable) throw error;
       // A user that may only replicate can still migrate.
       process.stderr.write(`whether the data fits is unknown, because it cannot be sampled: ${error.message}\n`);
     });
-  if (sample !== undefined) await checkFit(sample.keys, cluster, allowed, await ImportPacer.open(connection));
+  if (sample === undefined) return;
+  for (const problem of sample.unreadableEncodings) sample.leftOut.add('type', Buffer.from('some keys'), problem);
+  if (deletesKeys) refuseOmissions(sample.leftOut, allowed);
+  await checkFit(sample.keys, cluster, allowed, await ImportPacer.open(connection));
 }
 
 async function scan(source: RedisSource, { connection, follows, tempDir }: ImportOptions): Promise<Imported> {

@@ -13,6 +13,7 @@ import type { Connection } from '../../base-command.js';
 import type { RedisCall } from '../redis-source/connection.js';
 import { type MapExpiry, rewriteExpiry } from './compat/rewrite-expiry.js';
 import { isNoOp, toClientCommand, wordAt } from './log-forms.js';
+import type { WriterRules } from './server-rules.js';
 import { isTransient, Target } from './target.js';
 
 /** A key, in the source's numbering of databases. */
@@ -61,7 +62,7 @@ export class Replayer {
   }
 
   /** Returns a replayer for a file, whose keys cannot be fetched again after a failure. */
-  static forFile(target: Target, leftOut: OmissionReport, shift?: MapExpiry): Replayer {
+  static forFile(target: Target, leftOut: OmissionReport, shift?: MapExpiry, rules?: WriterRules): Replayer {
     const onReply: ReplayerDeps['onReply'] = (write, reply) => {
       if (isTransient(reply)) {
         const problem = `the cluster failed during the replay (${reply.message})`;
@@ -71,6 +72,7 @@ export class Replayer {
         );
       }
       if (reply instanceof Error) reportFailed(leftOut, write, reply);
+      else rules?.onReply(write.args, reply);
     };
     return new Replayer({ target, shift, leftOut, onlyDatabase: undefined, onReply });
   }

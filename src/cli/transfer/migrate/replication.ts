@@ -161,10 +161,10 @@ export class Replication {
   }
 
   private async follow(cutOver: AbortSignal): Promise<void> {
-    const isCaughtUp = (): boolean => performance.now() - this.appliedUpToMs < CAUGHT_UP_MS;
+    const isCaughtUp = (): boolean => performance.now() - this.syncedUpToMs < CAUGHT_UP_MS;
     do await this.poll(() => 'catching up');
     while (!isCaughtUp());
-    const phase = (): 'in sync' | 'catching up' => (isCaughtUp() && this.staleKeys === 0 ? 'in sync' : 'catching up');
+    const phase = (): 'in sync' | 'catching up' => (isCaughtUp() ? 'in sync' : 'catching up');
     while (!cutOver.aborted) await this.poll(phase);
     await this.drain(performance.now(), phase);
     const clientWrites = this.sum(({ counts }) => counts.clientWrites);
@@ -179,7 +179,7 @@ export class Replication {
 
   /** Waits until dcache has all that the source has at a time. */
   private async drain(atMs: number, phase: () => 'in sync' | 'catching up'): Promise<void> {
-    while (this.appliedUpToMs < atMs || this.staleKeys > 0) {
+    while (this.syncedUpToMs < atMs) {
       if (performance.now() > atMs + CUTOVER_TIMEOUT_MS)
         throw new DcacheError(
           'OUTCOME_UNKNOWN',
@@ -195,7 +195,7 @@ export class Replication {
       this.followers.map((follower) => follower.poll().catch((error: unknown) => this.shutdown.abort(error))),
     );
     this.shutdown.signal.throwIfAborted();
-    const [phase, lagMs] = [phaseOf(), Math.round(performance.now() - this.appliedUpToMs)];
+    const [phase, lagMs] = [phaseOf(), Math.round(performance.now() - this.syncedUpToMs)];
     this.wasInSync ||= phase === 'in sync';
     this.deps.onStatus({ phase, lagMs, lagBytes: this.sum(({ lagBytes }) => lagBytes), staleKeys: this.staleKeys });
   }
@@ -234,8 +234,8 @@ export class Replication {
     this.tasks.push(task.catch((error: unknown) => this.shutdown.abort(error)));
   }
 
-  private get appliedUpToMs(): number {
-    return Math.min(...this.followers.map(({ appliedUpToMs }) => appliedUpToMs));
+  private get syncedUpToMs(): number {
+    return Math.min(...this.followers.map(({ syncedUpToMs }) => syncedUpToMs));
   }
 
   private get staleKeys(): number {

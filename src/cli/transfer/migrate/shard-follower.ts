@@ -30,8 +30,6 @@ export interface FollowerDeps extends Omit<ReplayerDeps, 'onReply'> {
 export class ShardFollower {
   /** The numbers of applied writes, of those that cannot be an expiry, and of repaired keys. */
   readonly counts = { writes: 0, clientWrites: 0, repaired: 0 };
-  /** All that the source had at this time, on the performance.now() clock, has been applied. */
-  appliedUpToMs = performance.now() - CAUGHT_UP_MS;
   private readonly deps: FollowerDeps;
   private readonly replayer: Replayer;
   private readonly stale = new StaleKeys();
@@ -51,7 +49,13 @@ export class ShardFollower {
 
   constructor(deps: FollowerDeps) {
     this.deps = deps;
+    this.stale.appliedUpToMs = performance.now() - CAUGHT_UP_MS;
     this.replayer = new Replayer({ ...deps, onReply: (write, reply) => this.onReply(write, reply) });
+  }
+
+  /** dcache has all that the source had at this time, on the performance.now() clock. */
+  get syncedUpToMs(): number {
+    return this.stale.syncedUpToMs;
   }
 
   get staleKeys(): number {
@@ -129,7 +133,7 @@ export class ShardFollower {
     const reached = this.samples
       .splice(0, this.samples.findLastIndex(({ offset }) => offset <= link.appliedOffset) + 1)
       .at(-1);
-    if (reached !== undefined) this.appliedUpToMs = reached.atMs;
+    if (reached !== undefined) this.stale.appliedUpToMs = reached.atMs;
   }
 
   private async install(copies: readonly KeyCopy[]): Promise<void> {

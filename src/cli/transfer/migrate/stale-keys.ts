@@ -1,12 +1,14 @@
 /**
- * Tracks the keys whose copy in dcache may differ from the source, because a write failed or its outcome is unknown.
- * Such a write is never sent again, since it may not be idempotent. Its keys are copied instead (shard-follower.ts).
+ * Tracks the keys whose copy in dcache may differ from the source, because a write failed, its outcome is unknown, or
+ * its effect depends on the server. Such a write is never sent again, since it may not be idempotent.
+ * Its keys are copied instead (shard-follower.ts).
  *
  * Invariant: every other key equals the source's at the applied offset. A command that uses a stale key therefore makes
  * all its keys stale.
  */
 import { ResyncNeeded } from './replica-link.js';
 import { databasesOf, keysOf, type SourceKey, type Write } from './replayer.js';
+import { dependsOnServer } from './server-rules.js';
 
 /** Beyond this, a new snapshot is cheaper. */
 const MAX_KEYS = 500_000;
@@ -14,19 +16,31 @@ const MAX_KEYS = 500_000;
 const idOf = ({ database, key }: SourceKey): string => `${database}:${key.toString('latin1')}`;
 
 export class StaleKeys {
-  private readonly keys = new Map<string, SourceKey>();
+  private readonly keys = new Map<string, SourceKey & { readonly sinceMs: number }>();
+  /** All commands that the source had at this time, on the performance.now() clock, have been applied. */
+  appliedUpToMs = 0;
+
+  /** Like `appliedUpToMs`, but the keys that those commands made stale have also been copied. */
+  get syncedUpToMs(): number {
+    const [oldest] = this.keys.values();
+    return oldest?.sinceMs ?? this.appliedUpToMs;
+  }
 
   get size(): number {
     return this.keys.size;
   }
 
   add(keys: readonly SourceKey[]): void {
-    // The copy keeps the stream's buffer from being retained.
-    for (const each of keys) this.keys.set(idOf(each), { database: each.database, key: Buffer.from(each.key) });
-    if (this.size > MAX_KEYS) throw new ResyncNeeded('too many writes have failed');
+    for (const each of keys) {
+      if (this.keys.has(idOf(each))) continue;
+      // The copy keeps the stream's buffer from being retained.
+      this.keys.set(idOf(each), { database: each.database, key: Buffer.from(each.key), sinceMs: this.appliedUpToMs });
+    }
+    if (this.size > MAX_KEYS) throw new ResyncNeeded('too many keys must be copied again');
   }
 
   onApplied(write: Write): void {
+    if (dependsOnServer(write.args)) return this.add(keysOf(write) ?? []);
     if (this.size === 0) return;
     if (write.name === 'swapdb') {
       const swapped = databasesOf(write);

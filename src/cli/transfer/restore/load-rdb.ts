@@ -144,13 +144,18 @@ export function storableOf(
   if (database >= (features.databases ? DATABASES : 1))
     return void leftOut.add('database', name, `the cluster has no database ${database}`);
   if (value === 'array') return void leftOut.add('type', name, 'dcache has no arrays');
+  if (value === 'ReJSON-RL') return void leftOut.add('type', name, 'dcache reads documents only in encodings 2 to 4');
   if (typeof value === 'string') return void leftOut.addTolerated('type', name, `it has the module type ${value}`);
   if (name.length === 0) return void leftOut.addRefused(name, 'the key is empty');
   return { key: asBuffer(keyIn(database, name)), value };
 }
 
 /** Returns undefined for a key that is not loaded, and reports it unless `onlyDatabase` excludes it. */
-function* recordOf(entry: RdbKey, features: Features, options: LoadOptions): Paced<KvRecord | undefined> {
+export function* recordOf(
+  entry: RdbKey,
+  features: Features,
+  options: Pick<LoadOptions, 'leftOut' | 'mapExpiry' | 'onlyDatabase'>,
+): Paced<KvRecord | undefined> {
   const { leftOut, mapExpiry } = options;
   const { name, expiresAtMs } = entry;
   const storable = storableOf(entry, features, options);

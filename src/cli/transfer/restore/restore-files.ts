@@ -6,6 +6,7 @@
  * load repeatable, which is how it survives a failover, since a single command cannot be sent twice.
  */
 import { DcacheError } from '../../../base/errors.js';
+import { featuresOf } from '../../../base/features.js';
 import { LIMITS } from '../../../base/limits.js';
 import { OmissionReport, type Omission } from '../../../base/omission-report.js';
 import { forEachKey } from '../../../client/multi-key.js';
@@ -21,6 +22,7 @@ import type { SampledKey } from '../estimate/sample.js';
 import { isFraming, wordAt } from '../migrate/log-forms.js';
 import { type ReplayExpiry, suspendExpiry } from '../migrate/replay-expiry.js';
 import { keysOf, Replayer } from '../migrate/replayer.js';
+import { WriterRules } from '../migrate/server-rules.js';
 import { Target } from '../migrate/target.js';
 import { ImportPacer } from '../records/import-pacer.js';
 import { isTransient, RecordWriter } from '../records/record-writer.js';
@@ -28,6 +30,7 @@ import { checkFit, limitedNodes, commandBytesOf } from './check-fit.js';
 import { FileLibraries } from './file-libraries.js';
 import { countKeys, loadRdb, prepareTarget, type TargetMode } from './load-rdb.js';
 import { awaitReleases, mayUseSlack, withSlack } from './make-room.js';
+import { OmissionForecast, refuseOmissions } from './omission-forecast.js';
 import { type Input, isAof, sizeOf, visitFiles, type Visitor, withCopy } from './redis-files.js';
 
 const MAX_REPLAYS = 3;
@@ -58,13 +61,21 @@ export interface Restored {
 export async function restoreFiles(input: Input, options: RestoreOptions): Promise<Restored> {
   const cluster = await fetchCaughtUpReport(options.connection);
   const mustFit = options.mode === 'replace' && limitedNodes(cluster, options.allowed).length > 0;
+  const deletesKeys = options.mode === 'replace' && (await countKeys(options.connection)) > 0;
+  const restore = (files: Input['files']): Promise<Restored> =>
+    restoreInto(cluster, { ...input, files }, options, deletesKeys);
   const [file] = input.files;
-  if (!mustFit || file === undefined || file.size !== undefined) return restoreInto(cluster, input, options);
-  // A pipe must be measured too before anything is deleted.
-  return withCopy(file, options.scratch, (copy) => restoreInto(cluster, { ...input, files: [copy] }, options));
+  if (!(mustFit || deletesKeys) || file === undefined || file.size !== undefined) return restore(input.files);
+  // A pipe must be validated and measured too before anything is deleted.
+  return withCopy(file, options.scratch, (copy) => restore([copy]));
 }
 
-async function restoreInto(cluster: ClusterReport, input: Input, options: RestoreOptions): Promise<Restored> {
+async function restoreInto(
+  cluster: ClusterReport,
+  input: Input,
+  options: RestoreOptions,
+  deletesKeys: boolean,
+): Promise<Restored> {
   const { connection, mode, leftOut, allowed } = options;
   const hasCommands = input.files.some(isAof);
   const isSeekable = sizeOf(input.files) !== undefined;
@@ -72,7 +83,9 @@ async function restoreInto(cluster: ClusterReport, input: Input, options: Restor
     throw new DcacheError('INVALID_ARGUMENT', `${input.name} is an AOF, to which --ttl cannot be applied`);
   if (mode === 'empty') await prepareTarget(connection, mode);
   const fileKeys = limitedNodes(cluster, []).length > 0 ? new FileKeys() : undefined;
-  const { databaseCommand, commandBytes = 0 } = isSeekable ? await validate(input, options, fileKeys) : {};
+  const forecast = deletesKeys ? new OmissionForecast(featuresOf(cluster.clusterVersion)) : undefined;
+  const { databaseCommand, commandBytes = 0 } = isSeekable ? await validate(input, options, fileKeys, forecast) : {};
+  if (forecast !== undefined) refuseOmissions(forecast.leftOut, allowed);
   const sample = fileKeys?.sample.weighted() ?? [];
   const isMerged = hasCommands && mode === 'merge' && (await countKeys(connection)) > 0;
   if (isMerged && (!isSeekable || databaseCommand !== undefined)) {
@@ -117,10 +130,15 @@ async function restoreInto(cluster: ClusterReport, input: Input, options: Restor
 }
 
 const readRdb =
-  (scratch: ScratchSpace, onEntry: (entry: RdbEntry, position: number) => void): Visitor['onRdb'] =>
+  (
+    scratch: ScratchSpace,
+    onEntry: (entry: RdbEntry, position: number) => void,
+    rules?: WriterRules,
+  ): Visitor['onRdb'] =>
   async (chunks, position) => {
     const reader = new RdbReader(true, scratch, true);
     for await (const entry of reader.read(chunks)) onEntry(entry, position + reader.offset);
+    rules?.identify(reader.aux);
     return reader.rest;
   };
 
@@ -129,19 +147,26 @@ async function validate(
   { files }: Input,
   { allowed, showsProgress, scratch }: RestoreOptions,
   keys: FileKeys | undefined,
+  forecast: OmissionForecast | undefined,
 ): Promise<{ readonly databaseCommand: string | undefined; readonly commandBytes: number }> {
   let commandBytes = 0;
   const progress = await startProgress(sizeOf(files), showsProgress);
   let found: string | undefined;
   try {
     await visitFiles(files, {
-      onRdb: readRdb(scratch, (entry, position) => {
-        if (entry.type === 'key' && typeof entry.value !== 'string') entry.value.validate();
-        if (entry.type === 'key') keys?.add(entry, Date.now());
-        progress.update(position, 'validating');
-      }),
+      onRdb: readRdb(
+        scratch,
+        (entry, position) => {
+          if (forecast !== undefined) forecast.onEntry(entry);
+          else if (entry.type === 'key' && typeof entry.value !== 'string') entry.value.validate();
+          if (entry.type === 'key') keys?.add(entry, Date.now());
+          progress.update(position, 'validating');
+        },
+        forecast?.rules,
+      ),
       onCommands: (commands, position) => {
         for (const { args } of commands) commandBytes += commandBytesOf(args);
+        for (const command of commands) forecast?.onCommand(command);
         found ??= commands.map(({ args }) => wordAt(args, 0)).find((name) => DATABASE_COMMANDS.has(name));
         progress.update(position, 'validating');
       },
@@ -206,7 +231,7 @@ async function replay(input: Input, options: PacedOptions): Promise<Restored> {
   let expiry: ReplayExpiry | undefined;
   try {
     expiry = await suspendExpiry({ connection, target, leftOut, onNote: (note) => process.stderr.write(`${note}\n`) });
-    const restored = await load(input, options, Replayer.forFile(target, leftOut, expiry.shift), expiry);
+    const restored = await load(input, options, target, expiry);
     await expiry.resume();
     return restored;
   } finally {
@@ -218,17 +243,19 @@ async function replay(input: Input, options: PacedOptions): Promise<Restored> {
 async function load(
   { files }: Input,
   { connection, mode, leftOut, ttlMs, showsProgress, scratch, pacer }: PacedOptions,
-  replayer?: Replayer,
+  target?: Target,
   expiry?: ReplayExpiry,
 ): Promise<Restored> {
   const restored: Restored = { loaded: 0, expired: 0, commands: 0 };
+  const rules = new WriterRules(leftOut);
+  const replayer = target && Replayer.forFile(target, leftOut, expiry?.shift, rules);
   const ofFile = new FileLibraries();
   const progress = await startProgress(sizeOf(files), showsProgress);
   try {
     await visitFiles(files, {
       onRdb: async (chunks, position) => {
         const onProgress = (bytes: number, keys: number): void => progress.update(position + bytes, `${keys} keys`);
-        const { loaded, expired, libraries, rest } = await loadRdb(chunks, {
+        const { loaded, expired, libraries, aux, rest } = await loadRdb(chunks, {
           connection,
           leftOut,
           scratch,
@@ -244,10 +271,13 @@ async function load(
         restored.loaded += loaded;
         restored.expired += expired;
         for (const code of libraries) ofFile.onLoaded(code);
+        rules.identify(aux);
         return rest;
       },
       onCommands: async (commands, position) => {
-        await replayer?.apply(commands.flatMap((command) => ofFile.confine(command)));
+        await replayer?.apply(
+          commands.flatMap((command) => ofFile.confine(command)).flatMap((command) => rules.translate(command)),
+        );
         await pacer.afterCommands(commands.flatMap(({ args }) => args).reduce((sum, { length }) => sum + length, 0));
         restored.commands += commands.filter(({ args }) => !isFraming(args)).length;
         progress.update(position, `${restored.commands} commands`);

@@ -410,3 +410,55 @@ test('commands are replayed on a new connection after the node has closed an idl
   await cluster.until('the connection is closed', () => replayed['connection']?.isClosed);
   expect(await replayed.send([['incr', 'n']])).toEqual([1]);
 });
+
+const withLength = (text: string): string => String.fromCharCode(text.length) + text;
+const documentIn = (encoding: number): string =>
+  toLatin1(Buffer.from(`0703646f638145e25238df912c0${encoding}0506a16161f93c0000`, 'hex'));
+
+test('a document of Redis 8.8 is loaded, and one in an unknown encoding fails even kv load', async () => {
+  expect(await expectExit(6, ['kv', 'load', fileOf(rdbOf([documentIn(5)]))])).toContain('encodings 2 to 4');
+  await expectExit(0, ['restore', fileOf(rdbOf([documentIn(4)]))]);
+  expect(await target.call('json.get', 'doc')).toBe('{"a":1.0}');
+});
+
+test.each([
+  ['type', rdbOf([documentIn(5)])],
+  ['command', aofOf('bf.add filter 1')],
+  ['database', aofOf('select 16', 'set k 1')],
+])('--replace deletes nothing unless an omission of the kind %s is allowed', async (kind, file) => {
+  await target.set('old', 'kept');
+  expect(await expectExit(6, ['restore', '-', '--replace'], file)).toContain('Nothing was deleted');
+  expect(await target.get('old')).toBe('kept');
+  await expectExit(0, ['restore', fileOf(file), '--replace', '--allow', kind]);
+  expect(await target.get('old')).toBeNull();
+});
+
+test.each([
+  ['redis-ver 7.4.0', ['sorted'], LATER_MS],
+  ['redis-ver 8.2.2', ['emptied', 'sorted'], LATER_MS],
+  ['valkey-ver 9.1.0', ['filtered', 'real', 'sorted'], -1],
+  ['other 1', ['emptied', 'filtered', 'real', 'replaced', 'sorted'], LATER_MS],
+])('an AOF with %s leaves %j in doubt', async (field, doubtful, expiresAtMs) => {
+  const base = rdbOf([`\xfa${field.split(' ').map(withLength).join('')}`, '\xfa\x08aof-base\xc0\x01']);
+  const commands = aofOf(
+    ...['plain', 'emptied', 'filtered', 'real', 'replaced'].map((key) => `json.set ${key} $ {"a":[1,1.0]}`),
+    'json.numincrby plain $.a[0] 1',
+    'json.del plain $.a[1]',
+    'json.del emptied $.a',
+    'json.del filtered $.a[?(@.b!=1)]',
+    'json.numincrby real $.a[1] 1',
+    `pexpireat replaced ${LATER_MS}`,
+    'json.set replaced $ 1',
+    'sort list by w* alpha store sorted',
+  );
+  const output = await expectExit(6, ['restore', fileOf(Buffer.concat([base, commands]))]);
+  expect(output.match(/\w+(?=: it may differ)/g)?.sort(), output).toEqual(doubtful);
+  expect(await run(target, ['json.get plain', 'pexpiretime replaced'])).toEqual(['{"a":[2]}', expiresAtMs]);
+});
+
+test('a setting of a killed restore ends by itself', async () => {
+  await expectExit(0, ['cluster', 'config', 'use-memory-slack', 'lease']);
+  const value = async (): Promise<unknown> => ((await target.config('GET', 'use-memory-slack')) as string[])[1];
+  expect(await value()).toBe('yes');
+  await expect.poll(value, POLL_OFTEN).toBe('no');
+});
