@@ -68,7 +68,7 @@ describe('bundle/', () => {
     const start = readFileSync(join(ROOT, 'bundle/cli/commands/node/start.js'), 'utf8');
     expect(start).toMatch(/\bconst\sPROBE_MS=\s?\d+;/);
     expect(start).toMatch(/\bconst\sReceiver=\s?class\b/);
-    expect(start).toMatch(/\bvar\ssharedScratch=/);
+    expect(start).toMatch(/\bvar\slastAddress=/);
   });
 
   test('is ASCII, which V8 keeps with one byte per character', () => {

@@ -21,6 +21,8 @@ const TICK_MS = 0.1;
 /** Disk faults take long to simulate, so they occur only once in this many entries. */
 const DISK_STRIDE = 9;
 const MIN_MEMORY_BYTES = minMemoryLimitBytes({ ...ECC.code, layout: ECC.layout });
+/** A batch has about 25 entries, and a failover at each takes 2.5 seconds. */
+const MANY_FAILOVERS: Parameters = { ...faultFreeEcc(), safetyMs: 80_000 };
 const SNAPSHOTTING_RAFT: Parameters = { ...FAULT_FREE_RAFT, snapshots: { minLogBytes: 500, keptEntries: 0 } };
 
 const times = <Item>(count: number, make: (i: number) => Item): Item[] =>
@@ -164,9 +166,18 @@ function askWithoutDeadline(node: SimNode, request: KvRequest, timeoutMs: number
 }
 
 export const STAGED_SCENARIOS: Record<string, Scenario> = {
-  'the primary crashes at every entry of a batch': (sim) => injectAtEveryEntry(sim, [A], A, () => sim.failOver(A)),
-  'home crashes at every entry of a batch': (sim) => injectAtEveryEntry(sim, [A, B], A, () => sim.failOver(A)),
-  'a participant crashes at every entry of a batch': (sim) => injectAtEveryEntry(sim, [A, B], B, () => sim.failOver(B)),
+  'the primary crashes at every entry of a batch': [
+    MANY_FAILOVERS,
+    (sim) => injectAtEveryEntry(sim, [A], A, () => sim.failOver(A)),
+  ],
+  'home crashes at every entry of a batch': [
+    MANY_FAILOVERS,
+    (sim) => injectAtEveryEntry(sim, [A, B], A, () => sim.failOver(A)),
+  ],
+  'a participant crashes at every entry of a batch': [
+    MANY_FAILOVERS,
+    (sim) => injectAtEveryEntry(sim, [A, B], B, () => sim.failOver(B)),
+  ],
   'the power fails at every entry of a batch': [
     withJournals('always'),
     (sim) => injectAtEveryEntry(sim, [A, B], B, () => restartAll(sim)),

@@ -229,7 +229,9 @@ test('earlier writes are answered before a blocked command closes the connection
     return Promise.reject(new DcacheError('OUTCOME_UNKNOWN', 'the link broke'));
   };
   worker.send('SET a 1\r\nBLPOP jobs 0\r\nPING\r\n');
-  await waitFor('the pop has failed', () => hasPopFailed);
+  await waitFor('the write is in flight', () => resume !== undefined);
+  await other.ask('PING');
+  expect(hasPopFailed).toBe(false);
   resume?.();
   expect(await worker.reply()).toBe('+OK\r\n');
   await expect(worker.reply()).rejects.toThrow('the connection ended');
@@ -243,9 +245,10 @@ test('a pop that is in flight when the wait times out delivers its element', asy
   await untilWaiting(1);
   (await port.connect()).send('RPUSH jobs 1\r\n');
   await waitFor('the pop is in flight', () => resume !== undefined);
-  await other.ask('CLIENT', 'UNBLOCK', id, 'TIMEOUT');
+  other.send(`PING\r\nCLIENT UNBLOCK ${id} TIMEOUT\r\n`);
+  await other.reply();
   resume?.();
-  expect(await taken).toBe(popped('jobs', '1'));
+  expect([await taken, await other.reply()]).toEqual([popped('jobs', '1'), ':0\r\n']);
 });
 
 test('a blocked client still receives published messages', async () => {
