@@ -13,7 +13,8 @@ const VALUE_BYTES = 16_000;
 const PERSISTENT_KEYS = Array.from({ length: 40 }, (_, i) => `lasting${i}`);
 
 describe.each(SHAPES)('in %s', (_, shape) => {
-  const lowBytes = (shape.mode === 'ecc' ? 24 : 4) * MIB;
+  /** The reserves of the twelve ecc groups take about 20 MiB of it. */
+  const lowBytes = (shape.mode === 'ecc' ? 32 : 4) * MIB;
   /** More values than fit under the low limit. */
   const many = shape.mode === 'ecc' ? 3_600 : 600;
   let cluster: ProcessCluster;

@@ -1,11 +1,13 @@
 /** Tests clients that block waiting for elements. */
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { DcacheError } from '../../../../src/base/errors.js';
+import { eventLoopScheduler } from '../../../../src/base/scheduling/scheduler.js';
 import type { KvReply } from '../../../../src/core/store/replies.js';
 import type { KvRequest } from '../../../../src/core/store/requests.js';
 import { isScripted } from '../../../../src/core/store/scripts.js';
 import { decodeProgram } from '../../../../src/redis/program/program.js';
 import { Access } from '../../../../src/service/access.js';
+import { DirectRouter } from '../../../support/direct-router.js';
 import { FakeRedisPort } from '../../../support/fake-redis-port.js';
 import type { RedisSocket } from '../../../support/redis-socket.js';
 import { waitFor } from '../../../support/wait-for.js';
@@ -261,6 +263,15 @@ test('a blocked client still receives published messages', async () => {
 });
 
 test('a check of a list whose reply is lost is repeated', async () => {
+  const { plane } = port.cache.service;
+  const ask = plane.ask.bind(plane);
+  const router = new DirectRouter(eventLoopScheduler, (pending) =>
+    ask(pending.request, pending.timeoutMs, false, {
+      onReply: (reply) => pending.done(reply),
+      onFailure: (error) => pending.failed(error),
+    }),
+  );
+  vi.spyOn(plane, 'ask').mockImplementation(router.ask.bind(router));
   intercept = () => {
     intercept = () => undefined;
     return Promise.reject(new DcacheError('OUTCOME_UNKNOWN', 'the link broke'));
