@@ -75,6 +75,8 @@ function isWithin(sim: Director, maxBytes: number): boolean {
 function lowerWithEviction(maxBytes: number, dataBytes: number, minLeft = 5): (sim: Director) => Promise<void> {
   return async (sim) => {
     const lasting = await write(sim, 'lasting', 50_000);
+    // A key in use would stay under any policy. This one is not read, and shares a segment with keys that have a TTL.
+    await sim.exec(`set ${A}before 1 ex 9000`, `set ${A}unread 1`, `set ${A}after 1 ex 9000`);
     const cached = await write(sim, 'cached', dataBytes, true);
     await whileReading(sim, lasting, async () => {
       await configure(sim, 0, maxBytes, 'volatile-lru');
@@ -88,6 +90,7 @@ function lowerWithEviction(maxBytes: number, dataBytes: number, minLeft = 5): (s
       await configure(sim, 2, maxBytes, 'volatile-lru');
     });
     await sim.failOver(A);
+    sim.expect('I48: an unused key without a TTL stays', await sim.exec(`get ${A}unread`), ['1']);
     sim.expect('I48: keys without a TTL stay', await countPresent(sim, lasting), lasting.length);
     await sim.ask(sim.primary(A), { type: 'flush' });
   };
