@@ -335,8 +335,9 @@ export class LocalGroup implements GroupPort {
   *missingStripes(): IterableIterator<number> {
     if (this.replica.parity !== undefined || this.deps.spec.m === 0) return;
     for (let position = 0; position < this.deps.spec.k; position++) {
-      const segments = this.replica.state(position)?.store.table.all() ?? [];
-      for (const { number, state, isRaw } of segments) if (state === 'sealed' && !isRaw) yield number;
+      const table = this.replica.state(position)?.store.table;
+      if (table === undefined || table.droppedCount === 0) continue;
+      for (const { number, state, isRaw } of table.all()) if (state === 'sealed' && !isRaw) yield number;
     }
   }
 

@@ -7,7 +7,6 @@ import type { NodeMemory } from '../../core/replication/memory/node-memory.js';
 import type { DataStats, EccBytes, EccMemory } from '../data/data-plane.js';
 import type { LocalGroup } from './local-group.js';
 
-/** @param k The number of data positions in a group. */
 export function statsOf(
   groups: Iterable<Pick<LocalGroup, 'replica' | 'isImporting'>>,
   memory: NodeMemory | undefined,
@@ -25,13 +24,11 @@ export function statsOf(
       isTakingOver ||= primary?.serving === false;
       bytesFor.index += state.store.index.heldBytes;
       bytesFor.tail += state.log.heldBytes;
-      for (const segment of state.store.table.all()) {
-        if (!segment.isRaw) continue;
-        if (primary === undefined) bytesFor.tail += segment.heldBytes;
-        else {
-          bytesFor.live += segment.liveBytes;
-          bytesFor.dead += segment.length - segment.liveBytes;
-        }
+      const { raw } = state.store.table;
+      if (primary === undefined) bytesFor.tail += raw.heldBytes;
+      else {
+        bytesFor.live += raw.liveBytes;
+        bytesFor.dead += raw.length - raw.liveBytes;
       }
     }
   }

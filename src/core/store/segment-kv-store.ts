@@ -36,7 +36,6 @@ import type { ReadReply, Rejection, WriteReply } from './replies.js';
 import type { KeyWrite, ReadRequest, WriteRequest } from './requests.js';
 import type { SegmentLayout } from './segments/layout.js';
 import { SegmentStore } from './segments/segment-store.js';
-import { SEGMENT_OBJECT_BYTES } from './segments/segment.js';
 import { SlabPool } from './segments/slab-pool.js';
 import { type KvState, SegmentKvRestore, SegmentKvSnapshot } from './snapshot/segment-kv-snapshot.js';
 import { cutSnapshot } from './snapshot/snapshot.js';
@@ -410,15 +409,8 @@ interface StoreAccount {
  */
 export function accountOf(store: SegmentStore): StoreAccount {
   const partition = store.partition;
-  let memoryBytes = 0;
-  let lengths = 0;
-  let tableBytes = partition.table.ghosts.heldBytes;
-  for (const segment of partition.table.all()) {
-    memoryBytes += segment.heldBytes;
-    // A segment whose raw bytes were dropped has a length but no memory.
-    lengths += Math.min(segment.length, segment.heldBytes);
-    tableBytes += segment.bitBytes + SEGMENT_OBJECT_BYTES;
-  }
+  const { heldBytes: memoryBytes, length: lengths } = partition.table.raw;
+  const tableBytes = partition.table.overheadBytes;
   const { pool } = store;
   const liveBytes = partition.table.liveBytes;
   const indexBytes = partition.index.heldBytes;

@@ -55,6 +55,8 @@ export class SegmentTable {
     each.state === 'sealed' ? each.deadShare : -Infinity,
   );
   readonly soonest = new SegmentSearch(this.segments, (each) => -each.soonestExpiryMs);
+  /** The sums of these fields over the segments whose bytes are local. Read-only for other classes. */
+  readonly raw = { heldBytes: 0, length: 0, liveBytes: 0 };
   private liveTotal = 0;
   /** No number of the largest size is free below this one. */
   private usedBelow = 1;
@@ -212,10 +214,10 @@ export class SegmentTable {
   grow(segment: Segment, sizeBytes: number): number {
     assert(segment.state === 'open', 'records are appended to open segments');
     const at = segment.length;
-    this.bitTotal -= segment.bitBytes;
+    this.tally(segment, -1);
     segment.reserve(at + sizeBytes);
-    this.bitTotal += segment.bitBytes;
     segment.length = at + sizeBytes;
+    this.tally(segment, 1);
     this.writtenTotal += sizeBytes;
     return at;
   }
@@ -226,6 +228,7 @@ export class SegmentTable {
     assert(segment.state === 'open' && length <= segment.length, 'only the end of an open segment is undone');
     segment.bytes.fill(0, length, segment.length);
     this.writtenTotal -= segment.length - length;
+    this.raw.length -= segment.length - length;
     segment.length = length;
     segment.expiryTally = undefined;
   }
@@ -236,6 +239,7 @@ export class SegmentTable {
     segment.setLive(offsetOf(location));
     segment.liveBytes += sizeBytes;
     this.liveTotal += sizeBytes;
+    if (segment.isRaw) this.raw.liveBytes += sizeBytes;
   }
 
   /** Marks the live record of `sizeBytes` at `location` as dead. */
@@ -245,6 +249,7 @@ export class SegmentTable {
     segment.clearLive(offsetOf(location));
     segment.liveBytes -= sizeBytes;
     this.liveTotal -= sizeBytes;
+    if (segment.isRaw) this.raw.liveBytes -= sizeBytes;
     if (segment.state === 'sealed') this.sparsest.onChanged(segment);
   }
 
@@ -384,6 +389,7 @@ export class SegmentTable {
     this.restoredAt = undefined;
     this.ghosts.fit(0, 0);
     this.bitTotal = this.segmentCount = this.largestCount = 0;
+    this.raw.heldBytes = this.raw.length = this.raw.liveBytes = 0;
     this.liveTotal = this.chargedTotal = this.writtenTotal = this.openCount = this.droppedTotal = 0;
   }
 
@@ -471,7 +477,7 @@ export class SegmentTable {
     assert(this.segments[number] === undefined, 'an opened segment was free');
     while (this.segments.length <= number) this.segments.push(undefined);
     this.segments[number] = segment;
-    this.bitTotal += segment.bitBytes;
+    this.tally(segment, 1);
     this.segmentCount++;
     if (segment.sizeBytes === this.layout.largestBytes) this.largestCount++;
     if (segment.state === 'open') this.openSegments.add(segment);
@@ -486,7 +492,7 @@ export class SegmentTable {
 
   private remove(segment: Segment): void {
     this.sealed.remove(segment);
-    this.bitTotal -= segment.bitBytes;
+    this.tally(segment, -1);
     this.segmentCount--;
     if (segment.sizeBytes === this.layout.largestBytes) this.largestCount--;
     this.openSegments.delete(segment);
@@ -495,15 +501,26 @@ export class SegmentTable {
     if (segment.sizeBytes === this.layout.largestBytes) this.usedBelow = Math.min(this.usedBelow, segment.number);
   }
 
+  /** Adds a segment's memory to the totals, or takes it out of them. */
+  private tally(segment: Segment, sign: 1 | -1): void {
+    const { raw } = this;
+    // A plain product could be -0, which would turn the totals into floating-point numbers.
+    this.bitTotal += Math.imul(sign, segment.bitBytes);
+    if (!segment.isRaw) return;
+    raw.heldBytes += Math.imul(sign, segment.heldBytes);
+    raw.length += Math.imul(sign, segment.length);
+    raw.liveBytes += Math.imul(sign, segment.liveBytes);
+  }
+
   /** Makes a change that alters a segment's charged size or state, and updates the totals and queues. */
   private recharge(segment: Segment, change: () => void): void {
     this.chargedTotal -= segment.chargedBytes;
-    this.bitTotal -= segment.bitBytes;
+    this.tally(segment, -1);
     const wasSealed = segment.state === 'sealed';
     change();
     if (wasSealed && segment.state !== 'sealed') this.sealed.remove(segment);
     if (!wasSealed && segment.state === 'sealed') this.onSealed(segment);
-    this.bitTotal += segment.bitBytes;
+    this.tally(segment, 1);
     this.chargedTotal += segment.chargedBytes;
   }
 }

@@ -80,6 +80,11 @@ export class MemoryChecker {
     for (const field of fields) {
       this.expect(proc, `${field} of partition ${name}`, table[field], sums[field]);
     }
+    const local = [...table.all()].filter(({ isRaw }) => isRaw);
+    for (const field of ['heldBytes', 'length', 'liveBytes'] as const) {
+      const sum = local.reduce((total, segment) => total + segment[field], 0);
+      this.expect(proc, `${field} of the local segments of partition ${name}`, table.raw[field], sum);
+    }
   }
 
   /** Checks that every index entry is a record, and that those of a resident segment add up to its live bytes. */
