@@ -10,6 +10,7 @@ import {
   partitionsHeld,
   slackBytes,
   unitBytes,
+  slackWithoutEviction,
 } from '../../../core/replication/memory/memory-reserve.js';
 import { policyNamed } from '../../../core/store/reclaim/eviction-policy.js';
 import { limitWithSlack, liveLimitOf } from '../../../core/store/reclaim/memory-limiter.js';
@@ -136,11 +137,10 @@ function demands(
     const shardCounts = { data: groups.filter((holders) => holders.includes(nodeId)).length - parity, parity };
     const shape = { k, m, layout: STANDARD_LAYOUT, shardCounts };
     const grantedBytes = k * parity * defaultGrantBytes(capBytes, shape);
-    const freeBytes = Math.max(
-      (1 - slackShareOf(node)) *
-        slackBytes(capBytes, shape, policyNamed(node.settings?.values['maxmemory-policy'] ?? '') === 'lru'),
-      ENTRY_COST * (data.largestEntryBytes ?? 0),
-    );
+    const policy = policyNamed(node.settings?.values['maxmemory-policy'] ?? '');
+    const slack =
+      policy === 'noeviction' ? slackWithoutEviction(capBytes, shape) : slackBytes(capBytes, shape, policy === 'lru');
+    const freeBytes = Math.max((1 - slackShareOf(node)) * slack, ENTRY_COST * (data.largestEntryBytes ?? 0));
     const bytes = needs.get(nodeId) ?? 0;
     // Cleaning opens a second segment in each partition, and leaves some dead bytes.
     const cleaningBytes = partitionsHeld(shape) * unitBytes(capBytes, shape) + bytes * toleratedDeadShare('noeviction');

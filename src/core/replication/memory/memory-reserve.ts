@@ -28,6 +28,9 @@ const LIMIT_STEP_BYTES = 256 * 1024;
  * for the overwrites, consumers, restores and reshapes of a full node.
  */
 const SLACK_SHARE = 0.1;
+const MAX_SLACK_SHARE = 0.25;
+/** A splice rewrites a fragment, which takes its log entry, two segments and their parity. */
+const REMOVAL_UNITS = 5;
 /** A node under `lru` frees memory on demand. Its slack is for logs and rebuilds, which hardly grow with the limit. */
 const EVICTING_SLACK = { bytes: 32 * 1024 * 1024, share: 1 / 128 } as const;
 /** The fraction of that slack which a reshape may borrow. */
@@ -94,6 +97,16 @@ export function slackBytes(limitBytes: number, shape: NodeShape, evictsAnyKey = 
   const share = Math.min(usableBytes * SLACK_SHARE, maxBytes);
   // One partition may be larger than the others, and need a larger segment to move to.
   return Math.floor(Math.max(share, segmentCharge(shape.layout.largestBytes) + ENTRY_RESERVE_BYTES));
+}
+
+/**
+ * Returns the slack of a node that evicts nothing. A small one needs more than its share: once it is full, each partition
+ * may still open a segment for cleaning, and a removal must fit beside those.
+ */
+export function slackWithoutEviction(limitBytes: number, shape: NodeShape): number {
+  const neededBytes = (partitionsHeld(shape) + REMOVAL_UNITS) * segmentCharge(unitBytes(limitBytes, shape));
+  const dataBytes = limitBytes - reserveBytes(limitBytes, shape) - standingBytes(limitBytes, shape);
+  return Math.max(slackBytes(limitBytes, shape), Math.floor(Math.min(neededBytes, dataBytes * MAX_SLACK_SHARE)));
 }
 
 /** Returns the memory granted at a time to a remote primary (grants.ts), by default that of a nearly full node. */

@@ -37,6 +37,7 @@ import {
   reserveBytes,
   RESHAPE_SLACK_SHARE,
   slackBytes,
+  slackWithoutEviction,
   standingBytes,
   sufficientLimitBytes,
   unitBytes,
@@ -86,6 +87,7 @@ interface MemoryBudget {
   readonly unitBytes: number;
   readonly slackBytes: number;
   readonly evictingSlackBytes: number;
+  readonly noEvictionSlackBytes: number;
   readonly defaultGrantBytes: number;
   readonly ampleGrantBytes: number;
   readonly mostPlaces: number;
@@ -101,6 +103,7 @@ function budgetOf(maxBytes: number, shape: NodeShape, targetBytes = maxBytes): M
     unitBytes: unitBytes(maxBytes, shape),
     slackBytes: isLimited ? slackBytes(maxBytes, shape) : 0,
     evictingSlackBytes: isLimited ? slackBytes(maxBytes, shape, true) : 0,
+    noEvictionSlackBytes: isLimited ? slackWithoutEviction(maxBytes, shape) : 0,
     defaultGrantBytes: defaultGrantBytes(targetBytes, shape),
     ampleGrantBytes: defaultGrantBytes(targetBytes, shape, 'ample'),
     mostPlaces: mostPlaces(targetBytes, shape),
@@ -299,6 +302,7 @@ export class NodeMemory {
 
   /** The free bytes above which values may grow. 0 without a memory limit. */
   get slackBytes(): number {
+    if (this.rules.policy === 'noeviction') return this.share.noEvictionSlackBytes;
     return this.rules.policy === 'lru' ? this.share.evictingSlackBytes : this.share.slackBytes;
   }
 

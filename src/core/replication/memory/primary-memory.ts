@@ -28,6 +28,8 @@ const RETRY_MS = 5;
 const RULES_LAG_MS = 200;
 /** How long the surplus of a grant must go unused before it is returned. */
 const UNUSED_GRANT_MS = 1_000;
+/** Without eviction a surplus ties up the slack, and must be back before an overwrite elsewhere is refused. */
+const UNUSED_SLACK_MS = 100;
 /** Cleaning starts no step while this fraction of a unit has not been applied on all members. */
 const PACE_SHARE = 0.5;
 /** An allowance of this many units counts as plentiful. */
@@ -193,9 +195,10 @@ export class PrimaryMemory implements SharedMemory {
   /** Gives unused grants back to the members (I110). Call it often. Returns whether there is something to send. */
   maybeReturnGrants(nowMs: number): boolean {
     const { sinceMs, cost, askedBytes } = this.grantUse;
-    if (nowMs - sinceMs < UNUSED_GRANT_MS) return false;
     const { memory, state, peers, recorder } = this.deps;
-    const { log } = state;
+    const { log, store } = state;
+    const isUrgent = memory.rules.policy === 'noeviction' && store.headless.count === 0;
+    if (nowMs - sinceMs < (isUrgent ? UNUSED_SLACK_MS : UNUSED_GRANT_MS)) return false;
     this.grantUse = { sinceMs: nowMs, cost: log.costAt(log.lastIndex), askedBytes: 0 };
     // A busy partition uses the surplus up, and may be in the middle of the large value that it was granted for.
     if (this.grantUse.cost - cost >= memory.unitBytes) return false;
