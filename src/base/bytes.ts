@@ -34,6 +34,11 @@ export function copyBuffer(bytes: Uint8Array): Buffer {
   return copy;
 }
 
+/** Returns the same memory as a Buffer. */
+export function asBuffer(bytes: Uint8Array): Buffer {
+  return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+}
+
 /** Returns copies that share memory only with each other. */
 export function copyBuffers(parts: readonly Uint8Array[]): Buffer[] {
   const { buffer } = concatBytes(parts);

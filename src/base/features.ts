@@ -153,6 +153,8 @@ export const FEATURE_VERSIONS = {
   keyUse: 13,
   /** Large strings are compressed in blocks before they are logged (store/compression/blocks.ts). */
   compressedBlocks: 13,
+  /** The effects of a program may splice a large document (store/segments/splices.ts). */
+  splices: 13,
   /** `protect-collections` is `no` by default. This depends on the version at which the cluster was founded. */
   evictsCollectionsByDefault: 13,
 } as const;

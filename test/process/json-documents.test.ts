@@ -285,6 +285,19 @@ describe.each(SHAPES)('in %s', { timeout: SCENARIO_TIMEOUT_MS }, (_, shape) => {
     await expectSamples();
   });
 
+  test('compressed documents take concurrent splices, which a backup keeps', async () => {
+    for (const key of ['large', 'huge']) {
+      const length = Number(await redis.call('JSON.ARRLEN', key));
+      const insert = (client: Redis): Promise<unknown> => client.call('JSON.ARRINSERT', key, '$', 100, 1, 2);
+      await Promise.all([...clients, ...clients].map(insert));
+      expect(await redis.call('JSON.ARRLEN', key)).toBe(length + 4 * clients.length);
+      await redis.call('JSON.DEL', key, `$[100:${100 + 4 * clients.length}]`);
+    }
+    await dcache('backup', 'spliced.rdb');
+    await dcache('restore', 'spliced.rdb', '--replace');
+    await expectAll();
+  });
+
   let written = 0;
   /** Writes a document that hardly compresses. Above 16 KiB it is fragmented. */
   function fill(bytes: number): Promise<unknown> {
@@ -307,13 +320,11 @@ describe.each(SHAPES)('in %s', { timeout: SCENARIO_TIMEOUT_MS }, (_, shape) => {
       await expect(redis.call(`JSON.${name}`, ...args, added), line).rejects.toThrow(/^OOM/);
     }
     await expectSamples();
-    for (const key of ['filler 1', 'doc 1', ...(shape.mode === 'raft' ? ['filler 2', 'huge'] : [])]) {
+    for (const key of ['filler 1', 'doc 1', 'filler 2', 'huge']) {
       const length = Number(await redis.call('JSON.ARRLEN', key));
       expect(await redis.call('JSON.DEL', key, '$[0]'), key).toBe(1);
       expect(await redis.call('JSON.ARRTRIM', key, '.', 1, -1), key).toBe(length - 2);
     }
-    // The new text must fit beside the old one, before it is compressed.
-    if (shape.mode === 'ecc') await expect(redis.call('JSON.DEL', 'huge', '$[0]')).rejects.toThrow(/^OOM/);
     expect([await redis.call('JSON.DEL', 'filler 2'), await redis.del('filler 3')]).toEqual([1, 1]);
   });
 

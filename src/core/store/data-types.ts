@@ -91,7 +91,7 @@ type StoredAs<Storage> = { [Type in DataType]: Rows[Type]['storage'] extends Sto
 export type Collection = StoredAs<'fields'>;
 export type StringLike = StoredAs<'bytes'>;
 /**
- * A document is stored like a string, but is only ever written whole. Requests and replies name its kind in `as`. The
+ * A document is stored like a string, but clients only ever write it whole. Requests and replies name its kind in `as`. The
  * store trusts that its bytes are valid.
  */
 export type DocumentKind = Exclude<StringLike, 'string'>;

@@ -97,8 +97,8 @@ function mayExpire({ expiresAtMs }: RecordView, timeMs: () => number): boolean {
 function rangeOf(request: KeyRequest): ByteRange | undefined {
   if (request.type === 'get') return request.range;
   if (request.type === 'append') return { first: -1, last: -1 };
-  if (request.type === 'overwrite') return { first: request.offset, last: request.offset + request.value.length };
-  return undefined;
+  if (request.type !== 'overwrite' || request.removedBytes !== undefined) return undefined;
+  return { first: request.offset, last: request.offset + request.value.length };
 }
 
 function neededForPart(store: SegmentStore, request: KeyRequest, timeMs: () => number): ReadonlySet<Location> {

@@ -164,7 +164,17 @@ export type WriteRequest =
   | { readonly type: 'add'; readonly key: Uint8Array; readonly delta: string }
   | { readonly type: 'append'; readonly key: Uint8Array; readonly value: Uint8Array }
   /** Writes `value` at `offset`. Any gap before it is filled with zero bytes. */
-  | { readonly type: 'overwrite'; readonly key: Uint8Array; readonly offset: number; readonly value: Uint8Array }
+  | {
+      readonly type: 'overwrite';
+      readonly key: Uint8Array;
+      readonly offset: number;
+      readonly value: Uint8Array;
+      /**
+       * Makes it a *splice*: `value` takes the place of this many bytes of a document, and a missing key stays missing.
+       * Only the effects of a program contain splices (I121).
+       */
+      readonly removedBytes?: number;
+    }
   | { readonly type: 'change-hash'; readonly key: Uint8Array; readonly change: HashChange }
   /**
    * Executes `requests` atomically and in order if all keys in `unchanged` are still as they were seen. The keys must

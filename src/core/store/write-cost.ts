@@ -127,7 +127,7 @@ function costOfTransaction(store: SegmentStore, requests: readonly KeyRequest[],
   grows ||= hashes.grows;
   if (patches.records > 0) {
     bytes += costOfBuckets(store, keyBytes, { ...NO_COST, bytes: patches.bytes, records: patches.records }).bytes;
-    grows = true;
+    grows ||= patches.growth > 0;
   }
   if (bytes === 0) return FREE;
   const openings = Math.ceil(recordsBytes / largestBytes) * opening(store, Math.min(recordsBytes, largestBytes));

@@ -4,6 +4,7 @@
  * fields are views of the message, which grpc-js hands over and never touches again.
  */
 import type { MethodDefinition, ServiceDefinition } from '@grpc/grpc-js';
+import { asBuffer } from '../../base/bytes.js';
 import { DcacheError, reasonOf } from '../../base/errors.js';
 
 interface Codec<T> {
@@ -72,8 +73,4 @@ export function decodeRequest<T>(codec: { decode(bytes: Uint8Array): T }, bytes:
     const reason = reasonOf(error);
     throw new DcacheError('INVALID_ARGUMENT', `the request cannot be decoded: ${reason}`, { cause: error });
   }
-}
-
-function asBuffer(bytes: Uint8Array): Buffer {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }

@@ -84,6 +84,7 @@ export class ProgramRun {
     overlay.allowsCompactTrees = this.features.compactTrees;
     overlay.allowsLargeElements = this.features.largeElements;
     overlay.allowsLongStrings = this.features.longStrings;
+    overlay.allowsSplices = this.features.splices;
     overlay.onPushed = this.features.reservations ? (key) => this.onPushed(key) : undefined;
     overlay.beginRequest();
   }

@@ -25,6 +25,7 @@ import { RESHAPE_SCENARIOS } from './reshape-scenarios.js';
 import { RETAINED_SCENARIOS } from './retained-scenarios.js';
 import { SAVED_COPY_SCENARIOS } from './saved-copy-scenarios.js';
 import { SETTING_SCENARIOS } from './setting-scenarios.js';
+import { SPLICE_SCENARIOS } from './splice-scenarios.js';
 import { STAGED_SCENARIOS } from './staged-scenarios.js';
 import { VOTER_SCENARIOS } from './voter-scenarios.js';
 
@@ -36,6 +37,7 @@ export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
     ...EXACTLY_ONCE_SCENARIOS,
     ...CLIENT_ORDER_SCENARIOS,
     ...STAGED_SCENARIOS,
+    ...SPLICE_SCENARIOS,
     ...RESERVATION_SCENARIOS,
     ...LEASE_SCENARIOS,
     ...LINK_SCENARIOS,

@@ -3,6 +3,22 @@
 /** @type {readonly import('./mutations.mjs').Mutation[]} */
 export const STAGED_MUTATIONS = [
   {
+    name: 'splices-in-text-order',
+    breaks: 'I121: every offset refers to the stored text',
+    scenario: 'a document is spliced on every route, and its primary fails in ecc mode',
+    file: 'src/core/store/overlay/document-diff.ts',
+    find: 'splices.push(',
+    put: 'splices.unshift(',
+  },
+  {
+    name: 'splice-of-replaced-document',
+    breaks: 'I121: a splice is applied only to the text from which it was made',
+    scenario: 'a document is read, replaced by a collection and written again in raft mode',
+    file: 'src/core/store/overlay/overlay-key.ts',
+    find: 'if (as !== this.as) this.storedText = undefined;',
+    put: '',
+  },
+  {
     name: 'batch-without-locks',
     breaks: 'I50: a batch locks its keys',
     scenario: 'clients read while a batch is applied in ecc mode',

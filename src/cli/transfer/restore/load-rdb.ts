@@ -1,4 +1,5 @@
 /** Loads an RDB file into a cluster, for `restore`, `kv load` and the snapshot of a migration. */
+import { asBuffer } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { type Features, featuresOf } from '../../../base/features.js';
 import { counted, type OmissionReport } from '../../../base/omission-report.js';
@@ -169,6 +170,3 @@ export function* recordOf(
   const expiry = expiresAtMs === undefined ? undefined : { endsAtMs: mapExpiry?.(expiresAtMs, false) ?? expiresAtMs };
   return { key, ttlMs: undefined, ...content, ...expiry };
 }
-
-const asBuffer = (bytes: Uint8Array): Buffer =>
-  Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);

@@ -1,11 +1,11 @@
 /** This module implements partial updates of a value: `append` writes after its end, and `overwrite` from an offset. */
 import { concatBytes, EMPTY_BYTES } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
-import { rejected, type Rejection } from '../replies.js';
+import { rejected, type Rejection, type WriteReply } from '../replies.js';
 import { checkKey, checkValueBytes, checkInteger } from '../request-checks.js';
-import type { ValueWriteCommand } from './command.js';
+import type { RequestOf, ValueKeys, ValueWriteCommand } from './command.js';
 
-const KIND = { append: 5, overwrite: 13 } as const;
+const KIND = { append: 5, overwrite: 13, splice: 41 } as const;
 
 export const append = {
   kinds: [KIND.append],
@@ -35,7 +35,7 @@ export const append = {
 } satisfies ValueWriteCommand<'append'>;
 
 export const overwrite = {
-  kinds: [KIND.overwrite],
+  kinds: [KIND.overwrite, KIND.splice],
   writes: 'value',
   check({ key, offset, value }) {
     checkKey(key);
@@ -47,10 +47,12 @@ export const overwrite = {
     );
   },
   requiresVersion2: () => true,
-  writtenBytes: ({ offset, value }, before) => Math.min(Math.max(before, offset + value.length), LIMITS.maxValueBytes),
+  writtenBytes: ({ offset, value, removedBytes = value.length }, before) =>
+    Math.min(Math.max(before - removedBytes, offset) + value.length, LIMITS.maxValueBytes),
   replyBytes: () => 0,
   decide(keys, request) {
-    const { key, offset, value: patch } = request;
+    const { key, offset, value: patch, removedBytes } = request;
+    if (removedBytes !== undefined) return splice(keys, request, offset + removedBytes);
     const before = keys.findString(key);
     const valueBytes = before === undefined ? 0 : keys.segments.entry.valueBytes;
     if (patch.length === 0) return { type: 'overwrite', valueBytes, version: before?.version ?? 0 };
@@ -62,15 +64,34 @@ export const overwrite = {
     const version = keys.put(key, value, before?.expiresAtMs ?? Infinity);
     return { type: 'overwrite', valueBytes: value.length, version };
   },
-  encode(writer, { key, offset, value }) {
-    writer.uint8(KIND.overwrite).lengthAndBytes(key).varint(offset).lengthAndBytes(value);
+  encode(writer, { key, offset, value, removedBytes }) {
+    writer.uint8(removedBytes === undefined ? KIND.overwrite : KIND.splice);
+    writer.lengthAndBytes(key).varint(offset).lengthAndBytes(value);
+    if (removedBytes !== undefined) writer.varint(removedBytes);
   },
-  decode(reader) {
+  decode(reader, kind) {
     const key = reader.lengthAndBytes();
     const offset = reader.varint();
-    return { type: 'overwrite', key, offset, value: reader.lengthAndBytes() };
+    const plain = { type: 'overwrite', key, offset, value: reader.lengthAndBytes() } as const;
+    return kind === KIND.splice ? { ...plain, removedBytes: reader.varint() } : plain;
   },
 } satisfies ValueWriteCommand<'overwrite'>;
+
+/** Replaces the bytes of a document from the request's offset up to `end`. */
+function splice(keys: ValueKeys, request: RequestOf<'overwrite'>, end: number): WriteReply {
+  const { key, offset } = request;
+  const before = keys.findString(key, 'json');
+  if (before === undefined) return { type: 'overwrite', valueBytes: 0, version: 0 };
+  const patched = keys.tryPatch(request);
+  if (patched !== undefined) return patched;
+  const text = keys.segments.entry.value();
+  const value = concatBytes([text.subarray(0, offset), request.value, text.subarray(end)]);
+  return {
+    type: 'overwrite',
+    valueBytes: value.length,
+    version: keys.put(key, value, before.expiresAtMs, false, 'json'),
+  };
+}
 
 /** Returns a new array with `patch` written over `before` at `offset`. */
 export function overwritten(before: Uint8Array, offset: number, patch: Uint8Array): Uint8Array {

@@ -2,16 +2,18 @@
  * This module bounds what the patches of a transaction write (segments/patches.ts). They count with the pages that they
  * touch, whereas any other write of a string counts with the whole value.
  */
+import { assert } from '../../../base/assert.js';
 import { toLatin1 } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
 import { isPacked, originalLength } from '../compression/blocks.js';
 import { rejected, type Rejection } from '../replies.js';
 import type { KeyRequest } from '../requests.js';
-import { Extents, pageBytesAt, pageBytesOf, pagesBetween } from '../segments/extents.js';
+import { Extents, MAX_EXTENT_BYTES, pageBytesAt, pageBytesOf, pagesBetween } from '../segments/extents.js';
 import { decodeHeadValue, HEAD_VALUE_BYTES } from '../segments/fragments.js';
 import { HEAD_BYTES_PER_FRAGMENT, patchOf } from '../segments/patches.js';
 import { RECORD_HEAD, recordBytes } from '../segments/record.js';
 import type { SegmentStore } from '../segments/segment-store.js';
+import { lengthAfter, type Splice, splicedBytesOf, touchedSpans } from '../segments/splices.js';
 
 export interface PatchCost {
   /** The requests that this cost does not cover. */
@@ -36,7 +38,10 @@ export function costOfPatches(store: SegmentStore, requests: readonly KeyRequest
     const patches = keyRequests.slice(start);
     // The offset of an append is known only if nothing else changes the string.
     const only = keyRequests.length === 1 && keyRequests[0] !== undefined ? patchOf(store, keyRequests[0]) : undefined;
-    if (only !== undefined) addCost(store, [], [{ ...only, type: 'overwrite' }], cost);
+    if (patches.some(isSplice)) {
+      if (start > 0) continue;
+      addSplicesCost(store, patches, cost);
+    } else if (only !== undefined) addCost(store, [], [{ ...only, type: 'overwrite' }], cost);
     else if (patches.every(isPartial)) addCost(store, keyRequests.slice(0, start), patches, cost);
     else continue;
     for (const request of patches) covered.add(request);
@@ -47,6 +52,45 @@ export function costOfPatches(store: SegmentStore, requests: readonly KeyRequest
 function isPartial(request: KeyRequest): boolean {
   if (request.type === 'overwrite') return request.value.length <= LIMITS.largeValueBytes;
   return request.type === 'inspect' || (request.type === 'expire' && request.returnValue !== true);
+}
+
+export function isSplice(request: KeyRequest): request is KeyRequest & Splice {
+  return request.type === 'overwrite' && request.removedBytes !== undefined;
+}
+
+/**
+ * Prices the splices of a document, and a change of its TTL. A removal is no growth, so that a full store admits it. The
+ * slack covers the headers of the fragments that it divides, and its blocks until they are compressed again.
+ */
+function addSplicesCost(store: SegmentStore, requests: readonly KeyRequest[], cost: PatchCost): void {
+  const { partition, entry } = store;
+  const { layout } = partition.table;
+  const splices = requests.filter(isSplice);
+  const { key } = splices[0]!;
+  store.lookUp(key, store.clockMs);
+  const mayBeCompressed = entry.mayHaveCompressedPages;
+  const { compression } = store.values;
+  const decompresses = mayBeCompressed && !(compression?.isImmediate === true && compression.isWantedFor(key));
+  const extents = Extents.of(partition, partition.found);
+  assert(extents !== undefined, 'the fragments of a value that is patched are local');
+  let [bytes, records, extentCount, growth] = [0, requests.length, extents.length, 0];
+  for (const [i, splice] of splices.entries()) {
+    const spans = touchedSpans(extents, splice);
+    // A neighbour may be merged, and an earlier splice may have moved the boundaries at both ends.
+    const remaining = lengthAfter(spans, splice);
+    const neighbours = i > 0 ? 3 : Number(remaining < pageBytesOf(layout));
+    const written = remaining + neighbours * splicedBytesOf(layout, true);
+    const parts = Math.ceil(written / splicedBytesOf(layout, false));
+    bytes += written;
+    records += spans.length + 1 + parts + (extentCount - extents.length);
+    extentCount += parts + 1;
+    growth += splice.value.length - (mayBeCompressed ? 0 : splice.removedBytes);
+    if (decompresses && splice.value.length >= splice.removedBytes) growth += 2 * splicedBytesOf(layout, true);
+  }
+  const overhead = recordBytes(RECORD_HEAD, key.length, HEAD_VALUE_BYTES, true);
+  cost.bytes += bytes + records * overhead + requests.length * extentCount * MAX_EXTENT_BYTES;
+  cost.records += records;
+  cost.growth += Math.max(0, growth);
 }
 
 function addCost(

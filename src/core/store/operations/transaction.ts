@@ -17,7 +17,7 @@ import { isHead, RECORD_VALUE, recordBytes } from '../segments/record.js';
 import type { RequestOf, StoreKeys, WriteCommand } from './command.js';
 import { costOfRuns, executeAll } from './hash-runs.js';
 import { KEY_COMMAND_OF_KIND, keyCommandOf } from './key-commands.js';
-import { costOfPatches, patchRefusal } from './patch-cost.js';
+import { costOfPatches, isSplice, patchRefusal } from './patch-cost.js';
 import { type CurrentValue, wallExpiry } from './write-options.js';
 
 const KIND = 14;
@@ -79,6 +79,12 @@ export const transaction = {
       const otherBytes = recordsBytes(others, bytesOf);
       allocator.reserve(bytes + patches.bytes + otherBytes, otherBytes);
     } else if (limiter.isLimited) keys.segments.admitGrowth(growthBytes(requests, bytesOf));
+    // Some of a document's splices would give invalid text, so the segment numbers must suffice for all. Other stores
+    // have admitted the cost already.
+    if (keys.logsRequests && !limiter.isLimited && requests.some(isSplice)) {
+      const { largestBytes } = keys.segments.partition.table.layout;
+      allocator.makeSpaceForAll(patches.bytes + largestBytes, largestBytes / 2);
+    }
     if (!unchanged.every((seen) => isUnchanged(seen, keys.find(seen.key), keys.clockOffsetMs)))
       return { type: 'transaction', replies: null };
     // Replicas of release 0.2.0 may refuse a part for lack of memory, and all replicas must decide alike.

@@ -28,6 +28,7 @@ import {
 } from '../requests.js';
 import { STANDARD_LAYOUT } from '../segments/layout.js';
 import { longestPatchedKey } from '../segments/patches.js';
+import { splicesBetween } from './document-diff.js';
 import { OverlayFields } from './overlay-fields.js';
 import { CHUNK_BYTES, PatchedString } from './patched-string.js';
 
@@ -135,6 +136,8 @@ export class OverlayKey implements ValueKeys {
   private earlier: KeyRequest[] | undefined;
   /** Set while parts of the string are overwritten. `first` are the writes that produce what they apply to. */
   private patched: { readonly string: PatchedString; readonly first: readonly KeyRequest[] } | undefined;
+  /** The stored text of a document that has been read, while the key has held nothing but documents since (I121). */
+  private storedText: Uint8Array | undefined;
   /** This key's share of the overlay's usage. */
   private readBytes = 0;
   private writtenBytes = 0;
@@ -145,6 +148,7 @@ export class OverlayKey implements ValueKeys {
     readonly remote: RemoteKeys | undefined;
     readonly allowsLargeElements: boolean;
     readonly allowsLongStrings: boolean;
+    readonly allowsSplices: boolean;
     readonly usage: Usage;
   };
 
@@ -228,6 +232,7 @@ export class OverlayKey implements ValueKeys {
       this.checkSize();
       if (this.patched !== undefined) return this.patched.string.read(0, this.content);
       this.content = this.ask({ type: 'get', key: this.seen.key }) ?? EMPTY_BYTES;
+      if (this.as !== undefined && this.overlay.allowsSplices) this.storedText = this.content;
     }
     assert(this.content instanceof Uint8Array, 'a string has been found');
     return this.content;
@@ -345,6 +350,7 @@ export class OverlayKey implements ValueKeys {
   ): number {
     checkKey(key);
     if (this.content === undefined) this.overlay.listener?.onCreated(this.seen.key);
+    if (as !== this.as) this.storedText = undefined;
     this.content = content;
     this.as = as;
     this.patched = undefined;
@@ -384,7 +390,8 @@ export class OverlayKey implements ValueKeys {
   beginWrite(script: number, short?: KeyRequest): void {
     if (!this.isWritten) this.overlay.usage.writtenKeys++;
     if (this.overlay.remote !== undefined) return void (this.isWritten = true);
-    const isNext = script !== this.writtenBy && this.isReplaced && this.content instanceof Uint8Array;
+    const isNext =
+      script !== this.writtenBy && this.isReplaced && this.content instanceof Uint8Array && this.as === undefined;
     if (isNext) (this.earlier ??= []).push(...this.ownWrites(false));
     this.onlyWrite = isNext || !this.isWritten ? short : undefined;
     this.isWritten = true;
@@ -472,6 +479,9 @@ export class OverlayKey implements ValueKeys {
     }
     if (fields === undefined) {
       if (!this.isReplaced) return expiry(seen.expiresAtMs ?? Infinity);
+      const splices = this.storedText && splicesBetween(key, this.storedText, this.value());
+      // A new TTL comes first, so that the old one is suspended until delayed writes are applied.
+      if (splices !== undefined) return [...expiry(seen.expiresAtMs ?? Infinity), ...splices];
       return [this.onlyWrite ?? replacement(key, this.value(), lifetime, this.as)];
     }
     if (fields.stored !== undefined) return expiry(fields.stored.expiresAtMs);

@@ -40,6 +40,7 @@ export class TransactionOverlay implements CollectionHost {
   allowsCompactTrees = false;
   allowsLargeElements = false;
   allowsLongStrings = false;
+  allowsSplices = false;
   /** Whether the keys that the running request opens do not count as used. */
   isNoTouch = false;
   /** Like `isNoTouch`, for the running command. */

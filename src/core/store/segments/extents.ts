@@ -7,7 +7,7 @@
  *
  * An extent is either one fragment as first written, or consecutively numbered *pages*, which are small fragments. A
  * page may be stored without its trailing zeros. The fragments are still numbered 0..count-1, so cleaning, eviction and
- * replication need not know about extents.
+ * replication need not know about extents. A fragment that no extent lists is empty (splices.ts).
  *
  * From cluster version 10 on a string may be *long*: it continues beyond 64 MiB with larger pages, so that the list of
  * all its records still fits in the log entry that removes them.
@@ -27,6 +27,8 @@ interface Extent {
   readonly bytes: number;
   readonly isPaged: boolean;
 }
+
+export const MAX_EXTENT_BYTES = 8;
 
 /** The range of a string that one fragment covers. */
 export interface Span {
@@ -92,7 +94,7 @@ export class Extents {
 
   /** Returns the value of the head, for fragments of the given version. */
   encode(version: number): Uint8Array {
-    const writer = new ByteWriter(8 * this.list.length);
+    const writer = new ByteWriter(MAX_EXTENT_BYTES * this.list.length);
     for (const { first, bytes, isPaged } of this.list) writer.varint(first).varint(2 * bytes + Number(isPaged));
     return concatBytes([
       encodeHeadValue({ version, count: this.count, valueBytes: this.valueBytes }),
@@ -146,6 +148,30 @@ export class Extents {
     const blocks = lengths.map((bytes, i) => ({ first: i === 0 ? number : this.count++, bytes, isPaged: false }));
     const index = this.list.findIndex(({ first }) => first === number);
     this.list.splice(index, 1, ...blocks);
+  }
+
+  /**
+   * Puts fragments of these lengths in the place of a range, which begins and ends between fragments. Returns their
+   * numbers, which are those of the range and other unlisted ones as far as possible.
+   */
+  replace(from: number, end: number, lengths: readonly number[]): number[] {
+    const pageBytes = pageBytesOf(this.layout);
+    const isListed = new Uint8Array(this.count);
+    const unused = this.spans(from, end).map(({ number }) => number);
+    const [before, after]: [Extent[], Extent[]] = [[], []];
+    let start = 0;
+    for (const { first, bytes, isPaged } of this.list.splice(0)) {
+      const skipped = Math.max(0, end - start);
+      if (start < from) before.push({ first, bytes: Math.min(bytes, from - start), isPaged });
+      if (skipped < bytes) after.push({ first: first + skipped / pageBytes, bytes: bytes - skipped, isPaged });
+      isListed.fill(1, first, first + (isPaged ? Math.ceil(bytes / pageBytes) : 1));
+      start += bytes;
+    }
+    for (let number = 0; number < this.count; number++) if (isListed[number] === 0) unused.push(number);
+    const added = lengths.map((bytes, i) => ({ first: unused[i] ?? this.count++, bytes, isPaged: false }));
+    this.valueBytes = 0;
+    for (const { first, bytes, isPaged } of [...before, ...added, ...after]) this.push(first, bytes, isPaged);
+    return added.map(({ first }) => first);
   }
 
   /** Adds a fragment that covers this many bytes. */

@@ -1,7 +1,7 @@
 /**
  * This module overwrites a part of a large string without rewriting the rest, from cluster version 9 on. A *patch*
  * replaces the pages that it touches and the head, in one atomic step. A fragment is divided into pages when it is first
- * touched (extents.ts), so no write ever converts a whole value.
+ * touched (extents.ts), so no write ever converts a whole value. The patches of documents are planned in splices.ts.
  */
 import { assert } from '../../../base/assert.js';
 import { EMPTY_BYTES } from '../../../base/bytes.js';
@@ -12,6 +12,7 @@ import { decodeHeadValue, hasExtents } from './fragments.js';
 import type { SegmentLayout } from './layout.js';
 import { RECORD_FRAGMENT, RECORD_HEAD, recordBytes, RecordRefs, type RecordView } from './record.js';
 import type { SegmentStore } from './segment-store.js';
+import { type FragmentChanges, planSplice } from './splices.js';
 
 export interface Patch {
   readonly key: Uint8Array;
@@ -19,6 +20,8 @@ export interface Patch {
   readonly value: Uint8Array;
   /** Whether `offset` is the length of the string, and so becomes 0 if that is evicted. */
   readonly isAppend?: true;
+  /** Set for a splice. */
+  readonly removedBytes?: number;
 }
 
 /** The most that a fragment adds to a head: two extents when it is divided, and one for the growth after that. */
@@ -36,9 +39,13 @@ export function mayHavePages(layout: SegmentLayout, head: RecordView): boolean {
 }
 
 /** Returns whether an overwrite is executed as a patch. It looks up the key. */
-function isPatch(store: SegmentStore, { key, offset, value }: Patch): boolean {
+function isPatch(store: SegmentStore, { key, offset, value, removedBytes }: Patch): boolean {
   const { found, table } = store.partition;
   if (!store.limiter.hasLargeElements || key.length > longestPatchedKey(table.layout)) return false;
+  if (removedBytes !== undefined)
+    return (
+      store.lookUp(key, store.clockMs) === 'hit' && found.kind === RECORD_HEAD && mayHavePages(table.layout, found)
+    );
   if (value.length === 0 || value.length > Math.min(LIMITS.largeValueBytes, 4 * table.layout.largestBytes))
     return false;
   if (store.lookUp(key, store.clockMs) !== 'hit') return offset > table.layout.fragmentAboveBytes;
@@ -57,7 +64,7 @@ export function patchOf(store: SegmentStore, request: KvRequest): Patch | undefi
   return isPatch(store, patch) ? patch : undefined;
 }
 
-interface PatchPlan {
+interface PatchPlan extends FragmentChanges {
   /** The version of the value that is patched, or undefined if there is none. */
   readonly baseVersion: number | undefined;
   /** The version of its fragments, or undefined if it has none. */
@@ -66,20 +73,14 @@ interface PatchPlan {
   readonly extents: Extents;
   /** The number of fragments before the patch. */
   readonly oldCount: number;
-  /** The new content of pages, by number. */
-  readonly pages: ReadonlyMap<number, Uint8Array>;
-  /**
-   * The pages whose last byte the patch writes, and the untouched pages of a compressed block. Others are likely to
-   * change again, and are not compressed.
-   */
-  readonly completed: ReadonlySet<number>;
-  /** The size of the records that are superseded. */
-  readonly replacedBytes: number;
+  /** The size of the key's first record, and the number of its kind of document. */
+  readonly oldHeadBytes: number;
+  readonly typeNumber: number;
 }
 
 /**
  * Applies an overwrite for which `isPatch` holds. The key keeps its TTL. If it is evicted to free space, the patch
- * applies to an empty string.
+ * applies to an empty string, and a splice does nothing.
  * @throws DcacheError VALUE_TOO_LARGE or STORE_FULL, and then changes nothing.
  * @returns The new length of the string.
  */
@@ -90,18 +91,20 @@ export function applyPatch(store: SegmentStore, patch: Patch, version: number): 
   const existingBytes = end > LIMITS.maxValueBytes && versionOf(store, key) !== undefined ? store.entry.valueBytes : 0;
   store.checkSizes(key, end - existingBytes);
   for (;;) {
+    if (patch.removedBytes !== undefined && versionOf(store, key) === undefined) return 0;
     const plan = planPatch(store, patch);
     let bytes = recordBytes(RECORD_HEAD, key.length, plan.extents.encode(0).length, plan.expiresAtMs > 0);
     let largestBytes = bytes;
-    for (const { length } of plan.pages.values()) {
+    for (const { length } of plan.fragments.values()) {
       const size = recordBytes(RECORD_FRAGMENT, key.length, length, false);
       bytes += size;
       largestBytes = Math.max(largestBytes, size);
     }
-    if (bytes > plan.replacedBytes) store.admitGrowth(bytes - plan.replacedBytes);
+    const growthBytes = bytes - plan.replacedBytes - plan.oldHeadBytes;
+    if (growthBytes > 0) store.admitGrowth(growthBytes);
     store.allocator.makeSpaceForAll(bytes, largestBytes);
     if (versionOf(store, key) !== plan.baseVersion) continue;
-    store.commands.atomically(bytes, () => write(store, key, plan, version, bytes));
+    store.commands.atomically(bytes, () => write(store, key, plan, version, bytes, growthBytes));
     store.maintain(bytes);
     return plan.extents.valueBytes;
   }
@@ -111,19 +114,38 @@ function versionOf(store: SegmentStore, key: Uint8Array): number | undefined {
   return store.lookUp(key, store.clockMs) === 'hit' ? store.entry.version : undefined;
 }
 
-function planPatch(store: SegmentStore, { key, offset: requestedOffset, value, isAppend }: Patch): PatchPlan {
+function planPatch(store: SegmentStore, patch: Patch): PatchPlan {
   const { partition, entry } = store;
   const { found, table } = partition;
+  const { key, removedBytes } = patch;
   const baseVersion = versionOf(store, key);
-  const offset = isAppend === true && baseVersion === undefined ? 0 : requestedOffset;
-  const end = offset + value.length;
-  const expiresAtMs = baseVersion === undefined ? 0 : entry.expiresAtMs;
-  let replacedBytes = baseVersion === undefined ? 0 : found.sizeBytes;
-  const run = baseVersion !== undefined && found.kind === RECORD_HEAD ? decodeHeadValue(found).version : undefined;
-  const small = baseVersion !== undefined && run === undefined ? entry.value() : EMPTY_BYTES;
+  const exists = baseVersion !== undefined;
+  const [expiresAtMs, oldHeadBytes, typeNumber] = exists
+    ? [entry.expiresAtMs, found.sizeBytes, found.number]
+    : [0, 0, 0];
+  const run = exists && found.kind === RECORD_HEAD ? decodeHeadValue(found).version : undefined;
+  const small = exists && run === undefined ? entry.value() : EMPTY_BYTES;
   const extents = run === undefined ? new Extents(table.layout) : Extents.of(partition, found);
   assert(extents !== undefined, 'the fragments of a value that is patched are local');
+  const oldCount = extents.count;
+  const changes =
+    removedBytes === undefined || run === undefined
+      ? planPages(store, run, extents, small, patch.isAppend === true && !exists ? { ...patch, offset: 0 } : patch)
+      : planSplice(store, run, extents, { ...patch, removedBytes });
+  return { baseVersion, run, expiresAtMs, extents, oldCount, oldHeadBytes, typeNumber, ...changes };
+}
 
+/** Plans the patch of a string, which has the fragments of version `run` or else is `small`, and applies it to `extents`. */
+function planPages(
+  { partition }: SegmentStore,
+  run: number | undefined,
+  extents: Extents,
+  small: Uint8Array,
+  { key, offset, value }: Patch,
+): FragmentChanges {
+  const { found, table } = partition;
+  const end = offset + value.length;
+  let replacedBytes = 0;
   const pages = new Map<number, Uint8Array>();
   const copyIn = (at: number, bytes: Uint8Array): void => {
     for (const span of extents.spans(at, at + bytes.length)) {
@@ -136,6 +158,8 @@ function planPatch(store: SegmentStore, { key, offset: requestedOffset, value, i
       pages.set(span.number, page);
     }
   };
+  // These are the pages whose last byte the patch writes, and the untouched pages of a compressed block. Others are
+  // likely to change again, and are not compressed.
   const completed = new Set<number>();
   const oldCount = extents.count;
   extents.growTo(Math.max(end, small.length));
@@ -157,30 +181,49 @@ function planPatch(store: SegmentStore, { key, offset: requestedOffset, value, i
   for (const span of extents.spans(offset, end))
     if (span.offset + pageBytesAt(table.layout, span.offset) <= end) completed.add(span.number);
     else completed.delete(span.number);
-  return { baseVersion, run, expiresAtMs, extents, oldCount, pages, completed, replacedBytes };
+  return { fragments: pages, deferred: completed, replacedBytes };
 }
 
-function write(store: SegmentStore, key: Uint8Array, plan: PatchPlan, version: number, bytes: number): void {
+function write(
+  store: SegmentStore,
+  key: Uint8Array,
+  plan: PatchPlan,
+  version: number,
+  bytes: number,
+  growthBytes: number,
+): void {
   const { partition, placement, values } = store;
   const { expiresAtMs, run = values.nextRun() } = plan;
   const tag = partition.keyTag(key);
   const superseded = new RecordRefs();
-  for (const [number, page] of plan.pages) {
+  for (const [number, page] of plan.fragments) {
     const pageTag = partition.hash.fragmentTag(tag, run, number);
     const old = number < plan.oldCount ? partition.findFragment(key, tag, run, number) : 0;
     if (old !== 0) superseded.add(pageTag, old, partition.found.sizeBytes);
     const size = recordBytes(RECORD_FRAGMENT, key.length, page.length, false);
-    const to = partition.append(placement.place('write', size), RECORD_FRAGMENT, key, page, run, 0, number, size);
+    const segment = placement.place('write', size);
+    const to = partition.append(
+      segment,
+      RECORD_FRAGMENT,
+      key,
+      page,
+      run,
+      0,
+      number,
+      size,
+      plan.compressed?.has(number),
+    );
     store.commands.put(to, pageTag, superseded);
     superseded.clear();
-    if (plan.completed.has(number) && values.compression?.isWantedFor(key) === true)
+    if (plan.deferred.has(number) && values.compression?.isWantedFor(key) === true)
       values.compression.defer(pageTag, page.length);
   }
   const head = plan.extents.encode(run);
   const expires = expiresAtMs > 0;
   const size = recordBytes(RECORD_HEAD, key.length, head.length, expires);
-  const to = partition.append(placement.place('write', size), RECORD_HEAD, key, head, version, expiresAtMs, 0, size);
+  const segment = placement.place('write', size);
+  const to = partition.append(segment, RECORD_HEAD, key, head, version, expiresAtMs, plan.typeNumber, size);
   if (plan.run === undefined) return values.replace(key, to, tag, expires ? bytes : 0, store.clockMs);
   superseded.add(tag, partition.find(tag, key, 0, key.length), partition.found.sizeBytes);
-  values.put(key, to, tag, superseded, expires ? bytes - plan.replacedBytes : 0);
+  values.put(key, to, tag, superseded, expires ? growthBytes : 0);
 }

@@ -10,6 +10,7 @@ import { forEachPaced, ITEMS_PER_SLICE, mapPaced, type Paced } from '../../../ba
 import { fieldBytes } from '../collections/fields.js';
 import { type Effects, NO_EFFECTS, writeEffects } from '../log/effects.js';
 import { WRITE_OVERHEAD_BYTES } from '../log/write-batch.js';
+import { isSplice } from '../operations/patch-cost.js';
 import { requestBytes } from '../request-sizes.js';
 import { ALWAYS, NO_EXPIRY, type KeyRequest, type SeenKey } from '../requests.js';
 import { STANDARD_LAYOUT } from '../segments/layout.js';
@@ -82,7 +83,7 @@ export function* planBatch(effects: BatchEffects, sizes: StepSizes): Paced<Batch
   let [totalBytes, items, largestBytes, splitBytes] = [1, 0, 0, 0];
   function* add(all: Iterable<KeyRequest>): Paced<void> {
     for (const write of all) {
-      // A large document cannot be written in patches, so it needs its uncompressed size at once.
+      // A new document is not written in patches, so it needs its uncompressed size at once.
       const isWhole = write.type === 'set' && write.as !== undefined && write.value.length > sizes.largeValueBytes;
       const savedBytes = compressedSize === undefined || isWhole ? 0 : yield* compressedSize.add(write);
       const isPatched = write.type === 'set' && write.lifetime.type !== 'keep' && savedBytes > sizes.largeValueBytes;
@@ -182,6 +183,7 @@ function* piecesOf(
   const isLargeSet = (write: KeyRequest): boolean => write.type === 'set' && write.value.length > largeValueBytes;
   const costOf = (write: KeyRequest): number => {
     if (isLargeSet(write)) return Infinity;
+    if (isSplice(write)) return requestBytes(write) + STANDARD_LAYOUT.largestBytes;
     const oldBytes = write.type === 'expire' ? stored(toLatin1(write.key))?.valueBytes : undefined;
     const rewritten = write.type === 'overwrite' ? REWRITTEN_BYTES : Math.min(oldBytes ?? 0, REWRITTEN_BYTES);
     return Math.max(requestBytes(write) + rewritten, (itemsOf(write) * stepBytes) / stepItems);

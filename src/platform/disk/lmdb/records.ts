@@ -15,6 +15,7 @@
  * this layout needs its own cluster version (cluster/cluster-version.ts), because that is how earlier releases know to
  * refuse a directory.
  */
+import { asBuffer } from '../../../base/bytes.js';
 import { isClusterId, isNodeId, isRaftId } from '../../../base/ids.js';
 import type { LogIdentity } from '../../../core/raft/log-store.js';
 import type { ConfState, Entry, EntryType, HardState, Snapshot } from '../../../core/raft/types.js';
@@ -221,10 +222,6 @@ function readU64(source: Buffer, at: number): number {
   const integer = source.readUInt32BE(at) * U32 + source.readUInt32BE(at + 4);
   if (!Number.isSafeInteger(integer)) throw new DamagedRecord('has an integer beyond 2^53');
   return integer;
-}
-
-function asBuffer(bytes: Uint8Array): Buffer {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
 function parseJson(bytes: Buffer): unknown {

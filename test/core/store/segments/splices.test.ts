@@ -1,0 +1,129 @@
+/** Tests splices of large documents against a plain array, and the differences from which they are made (I121). */
+import { expect, test } from 'vitest';
+import { bytesEqual, concatBytes, EMPTY_BYTES } from '../../../../src/base/bytes.js';
+import { Prng } from '../../../../src/base/prng.js';
+import { KvDecisions } from '../../../../src/core/store/kv-decisions.js';
+import type { RequestOf } from '../../../../src/core/store/operations/command.js';
+import { costOfPatches } from '../../../../src/core/store/operations/patch-cost.js';
+import { splicesBetween } from '../../../../src/core/store/overlay/document-diff.js';
+import { Extents } from '../../../../src/core/store/segments/extents.js';
+import { STANDARD_LAYOUT } from '../../../../src/core/store/segments/layout.js';
+import type { SegmentStore } from '../../../../src/core/store/segments/segment-store.js';
+import { costOfWrite } from '../../../../src/core/store/write-cost.js';
+import { noise } from '../../../support/noise.js';
+import { bytes, Mirror, smallStore } from '../store-fixture.js';
+
+type Splice = RequestOf<'overwrite'>;
+
+const KIB = 1024;
+const key = bytes('k');
+const splice = (offset: number, removedBytes: number, value = EMPTY_BYTES): Splice => ({
+  type: 'overwrite',
+  key,
+  offset,
+  value,
+  removedBytes,
+});
+const spliced = (text: Uint8Array, { offset, removedBytes = 0, value }: Splice): Uint8Array =>
+  concatBytes([text.subarray(0, offset), value, text.subarray(offset + removedBytes)]);
+
+function storeWith(text: Uint8Array): [SegmentStore, KvDecisions] {
+  const store = smallStore({ layout: STANDARD_LAYOUT, intercept: (partition) => new Mirror(partition) });
+  store.limiter.supportsCollections = store.limiter.hasLargeElements = true;
+  let version = 0;
+  const keys = new KvDecisions({ segments: () => store, nextVersion: () => ++version });
+  keys.put(key, text, 9e9, false, 'json');
+  return [store, keys];
+}
+
+function holds(keys: KvDecisions, text: Uint8Array): boolean {
+  const reply = keys.read({ type: 'get', key, as: 'json' }, 0);
+  return reply.type === 'get' && reply.value !== null && bytesEqual(reply.value, text);
+}
+
+test.each([1, 2, 3])('random edits match an array, stay within their cost and leave nothing (seed %i)', (seed) => {
+  const random = new Prng(seed);
+  // One text repeats itself, which misleads the search for differences.
+  let text: Uint8Array = Buffer.alloc(400 * KIB, noise(seed, seed === 3 ? 100 : 400 * KIB));
+  const [store, keys] = storeWith(text);
+  const length = (): number => random.below(random.chance(1, 6) ? 40 * KIB : 3);
+  let spliceCount = 0;
+  for (let step = 0; step < 150; step++) {
+    const before = text;
+    for (let left = random.below(4); left > 0; left--) {
+      const offset = Math.min(text.length, Math.max(0, random.below(text.length + 40 * KIB) - 20 * KIB));
+      text = spliced(text, splice(offset, length(), noise(step, length())));
+    }
+    const splices = splicesBetween(key, before, text);
+    if (splices === undefined) keys.put(key, text, 9e9, false, 'json');
+    else {
+      const limit = store.recentBytes + costOfPatches(store, splices).bytes;
+      for (const each of splices) keys.write(each);
+      expect(store.recentBytes).toBeLessThanOrEqual(limit);
+      spliceCount += splices.length;
+    }
+    expect(holds(keys, text)).toBe(true);
+  }
+  expect(spliceCount).toBeGreaterThan(100);
+  expect([store.values.expiringBytes, store.partition.headless.count]).toEqual([store.partition.table.liveBytes, 0]);
+  store.delete(key, 0);
+  expect(store.partition.table.liveBytes).toBe(0);
+});
+
+test('distant changes are separate splices, and changes everywhere are none', () => {
+  const before = noise(1, 1024 * KIB);
+  const edits = [splice(1000 * KIB, 1, bytes('10')), splice(300 * KIB, 90 * KIB), splice(8, 2, bytes('11'))];
+  expect(splicesBetween(key, before, edits.reduce(spliced, before))).toEqual(edits);
+  expect(
+    splicesBetween(
+      key,
+      before,
+      before.map((byte, at) => byte + Number(at % 128 === 0)),
+    ),
+  ).toBeUndefined();
+});
+
+test('a growing number rewrites one fragment at first, and then 16 KiB', () => {
+  const [store, keys] = storeWith(noise(1, 4096 * KIB));
+  for (const maximum of [260 * KIB, 17 * KIB]) {
+    store.recentBytes = 0;
+    keys.write(splice(2000 * KIB, 1, bytes('10')));
+    expect(store.recentBytes).toBeLessThan(maximum);
+  }
+});
+
+test('a removal is no growth, and frees its memory', () => {
+  const [store, keys] = storeWith(noise(1, 4096 * KIB));
+  expect(costOfWrite(store, splice(9, 0, bytes('1')), 0).grows).toBe(true);
+  expect(costOfWrite(store, splice(9, 4000 * KIB), 0).grows).toBe(false);
+  keys.write(splice(9, 4000 * KIB));
+  expect(store.partition.table.liveBytes).toBeLessThan(98 * KIB);
+});
+
+test('a document that grows and shrinks keeps few fragments', () => {
+  const [store, keys] = storeWith(noise(1, 100 * KIB));
+  const added = noise(2, 40 * KIB);
+  for (let end = 100 * KIB; end < 100 * KIB + 200; end++) {
+    keys.write(splice(end, 0, added));
+    keys.write(splice(end, added.length - 1));
+  }
+  store.lookUp(key, 0);
+  expect(Extents.of(store.partition, store.partition.found)?.count).toBeLessThan(16);
+});
+
+test('the pages of an earlier release keep their numbers around a splice', () => {
+  const extents = new Extents(STANDARD_LAYOUT);
+  extents.growTo(17 * KIB);
+  expect(extents.replace(4 * KIB, 12 * KIB, [5])).toEqual([1]);
+  const spans = extents.spans(0, Infinity).map((span) => `${span.number}:${span.bytes}`);
+  expect(spans).toEqual(['0:4096', '1:5', '3:4096', '4:1024']);
+});
+
+test('a splice rewrites a document of one record, and does not recreate an evicted one', () => {
+  const [store, keys] = storeWith(bytes('[9,2]'));
+  keys.write(splice(1, 1, bytes('10')));
+  expect(holds(keys, bytes('[10,2]'))).toBe(true);
+  store.delete(key, 0);
+  keys.write(splice(0, 1, bytes('1')));
+  expect(keys.find(key)).toBeUndefined();
+});
