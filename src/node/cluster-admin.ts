@@ -13,7 +13,7 @@ import { reportLoss, type GroupLossReport } from '../core/cluster/loss/loss-repo
 import type { MapReport } from '../core/cluster/map/map-report.js';
 import type { AcceptedLoss } from '../core/cluster/map/observations.js';
 import { isPersist, type Member, PERSIST_CHOICE } from '../core/cluster/membership/members.js';
-import type { RegistryChange, RegistryEntry } from '../core/cluster/membership/registry.js';
+import type { RegistryChange } from '../core/cluster/membership/registry.js';
 import { describeOldVersion, type ReshapePlan, type ReshapeRequest } from '../core/cluster/reshape/shape-plan.js';
 import { requireUsers, type UserChange, type Users } from '../core/cluster/users/users.js';
 import type { ScriptKind } from '../core/store/scripts.js';
@@ -39,17 +39,19 @@ import { checkPassword, hashPassword } from '../net/security/passwords.js';
 import type { CaptureReply, CaptureRequest } from '../service/capture-messages.js';
 import { reportUser, type ClusterAdmin, type UserReport, type UserSetting } from '../service/cluster-admin.js';
 import type { SettingChanges } from '../service/live-settings.js';
-import { NodeRegistry } from '../service/node-registry.js';
+import { NodeRegistry, CUT_OFF_TIMEOUT_MS } from '../service/node-registry.js';
 import type { NodeActivity } from '../service/reports/activity/node-activity.js';
 import type { ClusterReport, NodeReport } from '../service/reports/cluster-report.js';
 import type { ScrubRun } from '../service/scrub-run.js';
 import { mapOf } from '../service/topology.js';
 import { abandonWhen } from './abandon.js';
 import { ClusterCompression } from './cluster-compression.js';
+import type { SettingsPlan } from './config/node-settings.js';
 import { checkLimitSuffices } from './memory/min-limit.js';
 import { Reports, type ReportDeps } from './monitoring/reports.js';
 
 const CHANGE_TIMEOUT_MS = 12_000;
+const USER_CHANGE_TIMEOUT_MS = CHANGE_TIMEOUT_MS + CUT_OFF_TIMEOUT_MS;
 /** The timeout for another node to accept a restart or stop request. */
 const RESTART_TIMEOUT_MS = 2_000;
 /** How long a membership change waits for a leader to be elected. */
@@ -182,15 +184,16 @@ export class NodeAdmin implements ClusterAdmin {
     return this.deps.settings.change(changes);
   }
 
-  /** Commits settings that have been validated. */
-  async proposeSettings(entries: readonly RegistryEntry[]): Promise<void> {
+  /** @param plan Returns validated settings, given the registry's current entries. */
+  async proposeSettings(plan: SettingsPlan): Promise<void> {
+    const entries = plan(this.registry.entries);
     this.requireFeature('liveSettings', 'live settings');
     if (entries.some(([name, value]) => name === 'config:min-replicas-to-write' && Number(value) > 0))
       this.requireFeature('minReplicas', 'limits on writes without redundancy');
     if (entries.some(([name, value]) => name === 'config:pause-expiry' && value !== ''))
       this.requireFeature('expiryPause', 'pauses of expiry');
     checkLimitSuffices(entries, this.deps.plane.map, this.deps.plane.currentView?.members);
-    await this.registry.update(() => entries);
+    await this.registry.update(() => plan(this.registry.entries));
   }
 
   previewLosses(): Promise<readonly GroupLossReport[]> {
@@ -241,7 +244,7 @@ export class NodeAdmin implements ClusterAdmin {
     if (setting.channels !== undefined) this.requireFeature('channelPermissions', 'channel permissions');
     await this.atLeaderWithUsers(
       async (control) => control.changeUser(await withHash(setting, await control.users())),
-      (address) => setUser(address, setting, CHANGE_TIMEOUT_MS, this.deps.dialer),
+      (address) => setUser(address, setting, USER_CHANGE_TIMEOUT_MS, this.deps.dialer),
     );
     await this.cutOffUser();
   }
@@ -249,7 +252,7 @@ export class NodeAdmin implements ClusterAdmin {
   async removeUser(name: string): Promise<void> {
     await this.atLeaderWithUsers(
       (control) => control.removeUser(name),
-      (address) => removeUser(address, name, CHANGE_TIMEOUT_MS, this.deps.dialer),
+      (address) => removeUser(address, name, USER_CHANGE_TIMEOUT_MS, this.deps.dialer),
     );
     await this.cutOffUser();
   }

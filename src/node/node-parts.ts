@@ -122,7 +122,7 @@ export class NodeParts implements ControlEventsDeps {
     this.scripts.engine.isExpiryPaused = () => this.settings.pausedSinceMs !== undefined;
     const settings = new NodeSettings(
       config,
-      (entries) => this.admin.proposeSettings(entries),
+      (plan) => this.admin.proposeSettings(plan),
       () => this.plane.store.map,
     );
     this.settings = settings;

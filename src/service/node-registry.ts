@@ -17,7 +17,7 @@ const MAX_RESENDS = 3;
 /** The entry whose value changes with each cut-off. */
 const CUT_OFF = 'cut-off';
 /** A cut-off waits for the longest script. */
-const CUT_OFF_TIMEOUT_MS = LIMITS.maxScriptMs + LIMITS.defaultRequestTimeoutMs;
+export const CUT_OFF_TIMEOUT_MS = LIMITS.maxScriptMs + LIMITS.defaultRequestTimeoutMs;
 
 export interface NodeRegistryDeps {
   /** Resolves with false if another change came first. */

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import { RedisSocket } from '../support/redis-socket.js';
+import { RedisSocket, request } from '../support/redis-socket.js';
 import { runInProcess } from '../support/run-in-process.js';
 import { scenario, type Scenario } from './harness.js';
 
@@ -101,3 +101,27 @@ scenario(
     expect(await scenario.cli(['user', 'remove', 'shop'])).toMatchObject({ exitCode: 1 });
   },
 );
+
+scenario('no write of a user follows its removal', async (scenario) => {
+  const [secret, file] = [join(scenario.folder, 'secret'), join(scenario.folder, 'password.txt')];
+  writeFileSync(secret, randomBytes(32).toString('hex'));
+  writeFileSync(file, PASSWORD);
+  await scenario.startAll({ 'cluster-secret-file': secret });
+  const user = (...args: string[]) => runInProcess(['user', ...args, '--endpoints', scenario.planOf('n2').client]);
+  await user('set', 'default', '--role', 'admin', '--no-password');
+  await user('set', 'shop', '--role', 'write', '--new-password-file', file);
+  const [writer, admin] = [
+    await RedisSocket.open(scenario.planOf('n1').redis),
+    await RedisSocket.open(scenario.planOf('n1').redis),
+  ];
+  expect(await writer.ask('AUTH', 'shop', PASSWORD)).toBe('+OK\r\n');
+  const id = (await writer.ask('CLIENT', 'ID')).slice(1, -2);
+  const write = request('EVAL', "for i = 1, 50000 do end return redis.call('incr', KEYS[1])", '1', 'k');
+  writer.send(Buffer.concat(Array<Buffer>(1_000).fill(write)));
+  await writer.reply();
+  expect(await user('remove', 'shop')).toMatchObject({ exitCode: 0 });
+  expect(await admin.ask('DEL', 'k')).toBe(':1\r\n');
+  await admin.ask('CLIENT', 'KILL', 'ID', id);
+  expect(await admin.ask('EXISTS', 'k')).toBe(':0\r\n');
+  for (const socket of [writer, admin]) socket.close();
+});

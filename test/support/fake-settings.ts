@@ -5,8 +5,8 @@ import { NodeSettings } from '../../src/node/config/node-settings.js';
 
 export function fakeSettings(config = resolveConfig({ mode: 'raft' }, 1)): NodeSettings {
   let registry = EMPTY_REGISTRY;
-  const settings: NodeSettings = new NodeSettings(config, (entries) => {
-    registry = applyRegistryChange(registry, { ...registry, entries });
+  const settings: NodeSettings = new NodeSettings(config, (plan) => {
+    registry = applyRegistryChange(registry, { ...registry, entries: plan(new Map(registry.entries)) });
     return Promise.resolve(settings.onRegistry(registry.entries));
   });
   return settings;

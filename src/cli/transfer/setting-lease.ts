@@ -1,4 +1,5 @@
 /** Keeps a cluster setting on for as long as this process lives (node/config/setting-leases.ts). */
+import { randomUUID } from 'node:crypto';
 import { featuresOf } from '../../base/features.js';
 import { changeSettings } from '../../net/grpc/cluster-client.js';
 import { LEASE_MS, type LeasedSetting } from '../../service/live-settings.js';
@@ -15,6 +16,7 @@ export class SettingLease {
   private readonly endpoints: string[];
   /** In an older cluster, the setting stays on if this process is killed. */
   private readonly isSupported: boolean;
+  private readonly holder = randomUUID();
   private timer: NodeJS.Timeout | undefined;
   private renewal: Promise<void> | undefined;
 
@@ -30,9 +32,9 @@ export class SettingLease {
 
   /** @param renewal With `lease`, the setting is switched on again if it has ended meanwhile. */
   async acquire(renewal: 'lease' | 'renew'): Promise<void> {
-    await this.set(this.isSupported ? 'lease' : 'yes');
+    await this.send('lease');
     const renew = (): void => {
-      this.renewal ??= this.set(renewal)
+      this.renewal ??= this.send(renewal)
         // The next renewal tries another node first. The work itself reports a cluster that stays unavailable.
         .catch(() => void this.endpoints.push(...this.endpoints.splice(0, 1)))
         .finally(() => (this.renewal = undefined));
@@ -47,10 +49,12 @@ export class SettingLease {
 
   async release(): Promise<void> {
     await this.stopRenewing();
-    await this.set('no');
+    await this.send('release');
   }
 
-  private async set(value: string): Promise<void> {
+  private async send(action: 'lease' | 'renew' | 'release'): Promise<void> {
+    const plain = action === 'release' ? 'no' : 'yes';
+    const value = this.isSupported ? `${action}:${this.holder}` : plain;
     await callCluster({ ...this.connection, endpoints: this.endpoints.join(',') }, (address, ...rest) =>
       changeSettings(address, { [this.name]: value }, ...rest),
     );

@@ -22,7 +22,6 @@ import type { MemoryRules } from '../../core/store/reclaim/memory-limiter.js';
 import { MAX_STORE_BYTES } from '../../core/store/segments/layout.js';
 import {
   isLiveSetting,
-  LEASE_MS,
   LIVE_SETTINGS,
   type LiveSetting,
   type LiveSettings,
@@ -33,7 +32,7 @@ import { derivedLimitBytes, BASE_OVERHEAD_BYTES } from '../memory/memory-limit.j
 import { MAX_MAX_MEMORY_BYTES, MIN_MAX_MEMORY_BYTES, type NodeConfig, RAFT_LIMIT_REASON } from './config.js';
 import { minMemoryBytes } from './ecc-config.js';
 import { parseBytes } from './option-checks.js';
-import { leaseEntry } from './setting-leases.js';
+import { planLeases } from './setting-leases.js';
 
 const PREFIX = 'config:';
 /** This entry outlives a reset of `maxmemory`, as data that exceeds the nodes' own limits may. */
@@ -47,7 +46,9 @@ const MIB = 1024 ** 2;
 
 type OwnSettings = Pick<NodeConfig, 'memoryRules' | 'policyName' | 'compression' | 'cgroup' | 'ecc' | 'machine'>;
 type SettingsView = Pick<ClusterView, 'registry' | 'clusterVersion' | 'foundingVersion' | 'persist' | 'members'>;
-type Propose = (entries: readonly RegistryEntry[]) => Promise<void>;
+/** Returns the entries to change, given the current ones. It is called again after a conflict. */
+export type SettingsPlan = (current: ReadonlyMap<string, string>) => readonly RegistryEntry[];
+type Propose = (plan: SettingsPlan) => Promise<void>;
 /** A value in its stored form, or why there is none. */
 type Parsed = string | { readonly problem: string };
 
@@ -197,19 +198,22 @@ export class NodeSettings implements LiveSettings {
   }
 
   async change(changes: SettingChanges): Promise<void> {
+    await this.propose((current) => this.planChanges(changes, current));
+  }
+
+  private planChanges(changes: SettingChanges, current: ReadonlyMap<string, string>): readonly RegistryEntry[] {
     const entries = Object.entries(changes).flatMap(([name, text]): RegistryEntry[] => {
       if (!isLiveSetting(name)) {
         throw new DcacheError('INVALID_ARGUMENT', `${name} is not one of the settings ${LIVE_SETTINGS.join(', ')}`);
       }
-      const lease = name in LEASE_MS ? [leaseEntry(name, text)] : [];
-      if (lease.length > 0 && text === 'renew') return lease;
-      const value = lease.length > 0 && text === 'lease' ? 'yes' : text.toLowerCase();
-      const parsed = text === '' ? '' : this.parse(name, value);
+      const { value, leases } = planLeases(name, text.toLowerCase(), current);
+      if (value === undefined) return leases;
+      const parsed = value === '' ? '' : this.parse(name, value);
       if (typeof parsed !== 'string') throw new DcacheError('INVALID_ARGUMENT', `${name}: ${parsed.problem}`);
-      return [[PREFIX + name, parsed], ...lease];
+      return [[PREFIX + name, parsed], ...leases];
     });
     if ((changes.maxmemory ?? '') !== '') entries.push([LIMIT_WAS_SET, 'yes']);
-    await this.propose(entries);
+    return entries;
   }
 
   private get isCompressing(): boolean {

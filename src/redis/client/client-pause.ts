@@ -2,6 +2,7 @@
  * Holds back Redis commands during CLIENT PAUSE. The plain port presents one server, so a pause applies to all nodes. It
  * is an entry of the registry, which holds when the pause of writes ends and when that of all commands does.
  */
+import type { RegistryEntry } from '../../core/cluster/membership/registry.js';
 import type { NodeRegistry } from '../../service/node-registry.js';
 import type { CommandSpec } from '../spec/command-spec.js';
 
@@ -10,6 +11,8 @@ const ENTRY = 'client-pause';
 const NEVER_PAUSED = new Set(['client', 'auth', 'hello', 'quit']);
 const MAY_WRITE = new Set(['eval', 'evalsha', 'fcall', 'publish', 'spublish', 'pfcount']);
 const WRITES_LIBRARIES = /^(?:load|delete|flush|restore)$/i;
+/** The share of a pause that is left when it is confirmed. */
+const MIN_SHARE_LEFT = 0.9;
 const MAX_TIMER_MS = 2 ** 31 - 1;
 
 interface Call {
@@ -36,13 +39,25 @@ export class ClientPause {
     this.refresh();
   }
 
-  /** A pause in effect is never shortened or weakened. It resolves once the writes in flight have ended. */
-  begin(mode: 'write' | 'all', durationMs: number): Promise<void> {
-    return this.registry.cutOff(() => {
+  /**
+   * A pause in effect is never shortened or weakened. It resolves once the writes in flight have ended. If they have
+   * used up much of its duration, it begins again, with a margin for the writes that may have started since.
+   */
+  async begin(mode: 'write' | 'all', durationMs: number): Promise<void> {
+    const { registry } = this;
+    const lasting = (ms: number): readonly RegistryEntry[] => {
       const [writesMs = 0, allMs = 0] = this.deadlines;
-      const endMs = Date.now() + durationMs;
+      const endMs = Date.now() + ms;
       return [[ENTRY, `${Math.max(writesMs, endMs)} ${mode === 'all' ? Math.max(allMs, endMs) : allMs}`]];
-    });
+    };
+    for (let marginMs = 0; ;) {
+      const startedAtMs = Date.now();
+      await registry.cutOff(() => lasting(durationMs + marginMs));
+      const endMs = this.deadlines[mode === 'all' ? 1 : 0];
+      // There is no deadline after CLIENT UNPAUSE.
+      if (endMs === undefined || durationMs === 0 || endMs - Date.now() >= MIN_SHARE_LEFT * durationMs) return;
+      marginMs = Math.max(2 * marginMs, Date.now() - startedAtMs);
+    }
   }
 
   unpause(): Promise<void> {

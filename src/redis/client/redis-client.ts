@@ -133,8 +133,8 @@ export interface ClientConnection extends AwaitedClient {
   awaitPauseChange(): Promise<boolean>;
   /** Whether the client may have gone since it sent the command that is starting. */
   readonly isBehind: boolean;
-  /** Waits for the earlier requests, and reads what has arrived. Resolves with false if that includes the input's end. */
-  confirmOpen(): Promise<boolean>;
+  /** Waits for the earlier requests, and reads what has arrived. Resolves with a refusal if the input may have ended. */
+  confirmOpen(): Promise<Reply | undefined>;
   unanswered(): readonly StartedCommand[];
   /** Lets a barrier command write to the socket itself, unless other output may come. */
   takeSocket(): Socket | undefined;
@@ -151,7 +151,7 @@ interface StartedCommand {
 }
 
 type Identity = 'id' | 'address' | 'localAddress' | 'authContext';
-export type ClientParts = Pick<RedisClient, Identity | 'node' | 'others' | 'stats' | 'logger'>;
+export type ClientParts = Pick<RedisClient, Identity | 'node' | 'others' | 'departed' | 'stats' | 'logger'>;
 
 export class RedisClient {
   readonly id: number;
@@ -164,6 +164,8 @@ export class RedisClient {
   readonly localAddress: string;
   /** The clients of all connections to this port, including this one. */
   readonly others: ReadonlySet<RedisClient>;
+  /** The port's clients whose connections have broken while their writes still run. */
+  readonly departed: ReadonlySet<RedisClient>;
   /** The command statistics of this port. */
   readonly stats: CommandStats;
   readonly connectedAtMs = performance.now();
@@ -211,6 +213,7 @@ export class RedisClient {
     this.address = parts.address;
     this.localAddress = parts.localAddress;
     this.others = parts.others;
+    this.departed = parts.departed;
     this.stats = parts.stats;
     this.authContext = parts.authContext;
     this.requests = new OrderedRequests(parts.node.service, parts.authContext, (answer) => this.untilServed(answer));

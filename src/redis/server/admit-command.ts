@@ -63,7 +63,8 @@ async function startLater(slot: ReplySlot, command: Command): Promise<Reply | un
     authorize(client, command);
   }
   // What a pop takes for a client that has gone is lost.
-  if (isBlockingPop(client, command, words) && !(await client.connection.confirmOpen())) return DISCONNECTED;
+  const refusal = isBlockingPop(client, command, words) ? await client.connection.confirmOpen() : undefined;
+  if (refusal !== undefined) return refusal;
   return queueOrStart(slot, command, await inSlices(inDatabasePaced(database, command, words.slice(1))));
 }
 

@@ -106,6 +106,7 @@ export class RedisConnection implements SocketReader, ClientConnection {
   private waitsForMemory = false;
   private waitsForTurn = false;
   private isConfirming = false;
+  private wasEndHidden = false;
 
   constructor(parts: ClientParts, socket: Socket, shared: SharedConnectionState) {
     const client = (this.client = new RedisClient(parts, this));
@@ -122,7 +123,10 @@ export class RedisConnection implements SocketReader, ClientConnection {
       logger: client.logger,
       isOutputBlocked: () => socket.writableNeedDrain,
       mustSeeEnd: () => this.isConfirming || client.wait !== undefined,
-      onEndHidden: () => client.wait?.stop(TOO_MUCH_BEHIND),
+      onEndHidden: () => {
+        this.wasEndHidden = true;
+        client.wait?.stop(TOO_MUCH_BEHIND);
+      },
     });
     socket.setNoDelay(true);
     readSocket(socket, this);
@@ -191,9 +195,10 @@ export class RedisConnection implements SocketReader, ClientConnection {
     return this.inFlight > 1 || this.input.isPaused || this.inputEnded;
   }
 
-  async confirmOpen(): Promise<boolean> {
+  async confirmOpen(): Promise<Reply | undefined> {
     await this.client.requests.runAsBarrier(() => Promise.resolve());
     this.isConfirming = true;
+    this.wasEndHidden = false;
     this.input.onOutput();
     // The event loop polls the socket between two immediates, but not always before the first.
     await nextIteration();
@@ -203,7 +208,12 @@ export class RedisConnection implements SocketReader, ClientConnection {
     }
     this.isConfirming = false;
     this.input.onOutput();
-    return !this.inputEnded && !this.isClosing && !this.socket.destroyed;
+    return this.popRefusal;
+  }
+
+  private get popRefusal(): Reply | undefined {
+    if (this.inputEnded || this.isClosing || this.socket.destroyed) return DISCONNECTED;
+    return this.wasEndHidden ? TOO_MUCH_BEHIND : undefined;
   }
 
   takeSocket(): Socket | undefined {

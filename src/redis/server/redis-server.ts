@@ -43,6 +43,7 @@ export class RedisServer {
   private readonly logger: Logger;
   private readonly connections = new Set<RedisConnection>();
   private readonly clients = new Set<RedisClient>();
+  private readonly departed = new Set<RedisClient>();
   private readonly shared: SharedConnectionState;
   private readonly flushes = new WorkSequence(clientWork, 'replies');
   private dueForFlush: RedisConnection[] = [];
@@ -114,7 +115,7 @@ export class RedisServer {
   }
 
   untilWritesEnd(): Promise<void> {
-    return untilWritesEnd([...this.clients]);
+    return untilWritesEnd([...this.clients, ...this.departed]);
   }
 
   private async untilDrained(graceMs: number): Promise<void> {
@@ -139,7 +140,7 @@ export class RedisServer {
     const address = `${socket.remoteAddress}:${socket.remotePort}`;
     const localAddress = `${socket.localAddress}:${socket.localPort}`;
     const id = ++this.stats.connections;
-    const { node, stats, logger, clients: others } = this;
+    const { node, stats, logger, clients: others, departed } = this;
     const authContext = new AuthContext(node.service.access, {
       identity,
       from: socket.remoteAddress ?? '',
@@ -147,7 +148,7 @@ export class RedisServer {
       needsUser: node.requiresAuth,
       logsCommands: true,
     });
-    const parts = { id, node, address, localAddress, others, stats, authContext, logger };
+    const parts = { id, node, address, localAddress, others, departed, stats, authContext, logger };
     const connection = new RedisConnection(parts, socket, this.shared);
     this.clients.add(connection.client);
     this.connections.add(connection);
@@ -157,6 +158,8 @@ export class RedisServer {
     this.connections.delete(connection);
     this.clients.delete(connection.client);
     this.stats.monitors.delete(connection.client);
+    this.departed.add(connection.client);
+    void untilWritesEnd([connection.client]).then(() => this.departed.delete(connection.client));
     if (this.connections.size === 0) this.onEmpty?.();
   }
 

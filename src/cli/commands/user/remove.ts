@@ -1,5 +1,6 @@
 import { Args } from '@oclif/core';
 import { listUsers, removeUser } from '../../../net/grpc/cluster-client.js';
+import { CUT_OFF_TIMEOUT_MS } from '../../../service/node-registry.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { callCluster } from '../../call-cluster.js';
 import { anonymousAccessNote } from '../../users/user-tables.js';
@@ -17,7 +18,9 @@ export default class UserRemove extends BaseCommand {
     const { args, flags } = await this.parse(UserRemove);
     const { name } = args;
     const before = await callCluster(flags, listUsers);
-    await callCluster(flags, (address, timeoutMs, dialer) => removeUser(address, name, timeoutMs, dialer));
+    await callCluster(flags, (address, timeoutMs, dialer) =>
+      removeUser(address, name, timeoutMs + CUT_OFF_TIMEOUT_MS, dialer),
+    );
     this.printNotice(`${name} is no longer a user`);
     const note = anonymousAccessNote(
       before,

@@ -4,6 +4,7 @@ import { DcacheError } from '../../../base/errors.js';
 import { ROLES } from '../../../core/cluster/users/users.js';
 import { listUsers, setUser } from '../../../net/grpc/cluster-client.js';
 import type { UserReport, UserSetting } from '../../../service/cluster-admin.js';
+import { CUT_OFF_TIMEOUT_MS } from '../../../service/node-registry.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { callCluster } from '../../call-cluster.js';
 import { readPasswordFile, promptPassword } from '../../users/new-password.js';
@@ -91,7 +92,7 @@ export default class UserSet extends BaseCommand {
     const password = await this.password(type, name, flags['new-password-file']);
 
     await callCluster(flags, (address, timeoutMs, dialer) =>
-      setUser(address, { ...setting, ...password }, timeoutMs, dialer),
+      setUser(address, { ...setting, ...password }, timeoutMs + CUT_OFF_TIMEOUT_MS, dialer),
     );
     if (flags.channel !== undefined) requireChannels(name, await callCluster(flags, listUsers));
     const user = after.find((one) => one.name === name);

@@ -68,7 +68,7 @@ export async function suspendExpiry({ connection, target, leftOut, onNote }: Rep
   return new ShiftedExpiry(target, leftOut);
 }
 
-/** The cluster's pause. One that a killed command has left is adopted. */
+/** The cluster's pause. One that is already in effect is shared. */
 class PausedExpiry implements ReplayExpiry {
   private readonly connection: Connection;
   private readonly lease: SettingLease;

@@ -36,7 +36,7 @@ export async function awaitReleases(connection: Connection): Promise<void> {
   }
 }
 
-/** Returns whether all nodes know the setting, and the user may change it. It clears what a killed restore has left. */
+/** Returns whether all nodes know the setting, and the user may change it. */
 export async function mayUseSlack(connection: Connection, cluster: ClusterReport): Promise<boolean> {
   if (cluster.nodes.some(({ up, settings }) => up && settings?.values[SETTING] === undefined)) return false;
   try {

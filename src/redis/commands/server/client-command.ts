@@ -53,9 +53,9 @@ async function kill(client: RedisClient, args: readonly Buffer[]): Promise<Reply
   const found = isByAddress
     ? [...client.others].filter(({ address }) => address === arg(args, 0).toString())
     : matchingClients(client, args, 'kill');
-  if (isByAddress && found.length === 0) throw new CommandError('ERR No such client');
   for (const other of found) other.connection.shutDown();
-  await cuttingOff(client, () => untilWritesEnd(found));
+  await cuttingOff(client, () => untilWritesEnd([...found, ...client.departed]));
+  if (isByAddress && found.length === 0) throw new CommandError('ERR No such client');
   return isByAddress ? OK : found.length;
 }
 

@@ -457,7 +457,7 @@ test.each([
 });
 
 test('a setting of a killed restore ends by itself', async () => {
-  await expectExit(0, ['cluster', 'config', 'use-memory-slack', 'lease']);
+  await expectExit(0, ['cluster', 'config', 'use-memory-slack', 'lease:killed']);
   const value = async (): Promise<unknown> => ((await target.config('GET', 'use-memory-slack')) as string[])[1];
   expect(await value()).toBe('yes');
   await expect.poll(value, POLL_OFTEN).toBe('no');
