@@ -1,6 +1,7 @@
 /**
  * `npm run bench -- sizes` compares the cost of large values on five default ecc nodes and on Valkey 9 with two replicas,
- * by the CPU time of all servers. Sixteen clients read or overwrite their own keys, and check every reply. It needs Linux.
+ * by the CPU time of all servers and the bytes on the loopback interface, which include those of the clients. Sixteen
+ * clients read or overwrite their own keys, and check every reply. It needs Linux.
  *
  *   --values=16,128,2048,128:text   mean sizes in KiB; values are random bytes, or this project's source text
  *   --through=plain,cluster,client  ioredis at one plain port, ioredis at the cluster ports, or the Node.js client
@@ -20,7 +21,7 @@ import { versionOf } from '../../src/bench/rivals/rival.js';
 import { eccShape, RS_3_2 } from './ecc/shapes.js';
 import { startRedis } from './redis/systems.js';
 import { BenchCluster } from './shared/bench-cluster.js';
-import { statusBytes } from './shared/bystander.js';
+import { loopbackBytes, statusBytes } from './shared/bystander.js';
 import { MACHINE_LINE, parseFlags, positive, refuse } from './shared/command-line.js';
 
 const CLIENTS = 16;
@@ -73,6 +74,19 @@ function sourceText(): Buffer {
   return Buffer.alloc(16 * MIB, Buffer.concat(files.map((file) => readFileSync(`src/${file}`))));
 }
 
+/** What one request costs. */
+interface Cost {
+  readonly cpuUs: number;
+  readonly networkKib: number;
+}
+
+function medianCost(costs: readonly Cost[]): Cost {
+  return {
+    cpuUs: median(costs.map(({ cpuUs }) => cpuUs)),
+    networkKib: median(costs.map(({ networkKib }) => networkKib)),
+  };
+}
+
 class Driver {
   private readonly pids: readonly number[];
   private readonly nextValue: () => Buffer;
@@ -103,15 +117,18 @@ class Driver {
     await Promise.all(this.connections.map((_, client) => fillOwn(client)));
   }
 
-  /** Returns the microseconds of CPU time per request. */
-  async run(request: 'get' | 'set', duration: number): Promise<number> {
+  async run(request: 'get' | 'set', duration: number): Promise<Cost> {
     const [before, endMs] = [cpuSecondsOf(this.pids), performance.now() + 1_000 * duration];
+    const bytesBefore = loopbackBytes();
     let requests = 0;
     await runLanes({ lanes: CLIENTS, until: (sent) => sent > 0 && performance.now() >= endMs }, (client) => {
       requests++;
       return this[request](client + CLIENTS * randomInt(this.stored.length / CLIENTS));
     });
-    return (1e6 * (cpuSecondsOf(this.pids) - before)) / requests;
+    return {
+      cpuUs: (1e6 * (cpuSecondsOf(this.pids) - before)) / requests,
+      networkKib: (loopbackBytes() - bytesBefore) / 1024 / requests,
+    };
   }
 
   private async set(key: number): Promise<void> {
@@ -127,13 +144,14 @@ class Driver {
 async function compare(title: string, ours: Driver, theirs: Driver): Promise<void> {
   for (const request of ['set', 'get'] as const) {
     await ours.run(request, warmUp);
-    const samples: (readonly [number, number])[] = [];
+    const samples: (readonly [Cost, Cost])[] = [];
     // Valkey answers more requests in a quarter of the time.
     while (samples.length < rounds)
       samples.push([await ours.run(request, seconds), await theirs.run(request, seconds / 4)]);
-    const [own, rival] = [median(samples.map(([first]) => first)), median(samples.map(([, second]) => second))];
-    const figures = [own, rival, own / rival, ours.peakMib, theirs.peakMib].map(Math.round);
-    console.log(`| ${[title, request.toUpperCase(), ...figures].join(' | ')} |`);
+    const [own, rival] = [medianCost(samples.map(([first]) => first)), medianCost(samples.map(([, second]) => second))];
+    const figures = [own.cpuUs, rival.cpuUs, own.cpuUs / rival.cpuUs, ours.peakMib, theirs.peakMib].map(Math.round);
+    const network = [own, rival].map(({ networkKib }) => networkKib.toFixed(1));
+    console.log(`| ${[title, request.toUpperCase(), ...figures, ...network].join(' | ')} |`);
   }
 }
 
@@ -160,8 +178,10 @@ async function measure(cluster: BenchCluster, { kib, isText }: (typeof shapes)[n
   }
 }
 
-console.log('| Value | Through | Request | dcache, µs | Valkey, µs | Ratio | Peak MiB | Valkey |');
-console.log(`${'| --- '.repeat(8)}|`);
+console.log(
+  '| Value | Through | Request | dcache, µs | Valkey, µs | Ratio | Peak MiB | Valkey | Network KiB | Valkey |',
+);
+console.log(`${'| --- '.repeat(10)}|`);
 for (const shape of shapes) {
   const cluster = await BenchCluster.start({ ...eccShape(RS_3_2), program: flags.program });
   await measure(cluster, shape).finally(() => cluster.stop());

@@ -21,3 +21,8 @@ export async function probeDuring<T>(client: Redis, pauseMs: number, work: Promi
 export function statusBytes(pid: number, field: 'VmRSS' | 'VmHWM'): number {
   return 1024 * Number(new RegExp(`${field}:\\s*(\\d+)`).exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]);
 }
+
+/** Returns the bytes that all processes have sent over the loopback interface, with their packet headers. */
+export function loopbackBytes(): number {
+  return Number(/\blo:\s*(\d+)/.exec(readFileSync('/proc/net/dev', 'utf8'))?.[1]);
+}
