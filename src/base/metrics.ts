@@ -521,6 +521,12 @@ export const METRICS = {
     help: '1 for each node that is slow or on probation, and 0 with the cause none for a healthy one. The decision is excluded, or why the node stays.',
     labels: ['peer', 'cause', 'decision'],
   },
+  peerRestarts: {
+    type: 'gauge',
+    name: 'dcache_peer_recent_restarts',
+    help: 'How often each node has restarted without a gap of ten minutes, as the leader has seen it.',
+    labels: ['peer'],
+  },
   saturatedTime: {
     type: 'counter',
     name: 'dcache_saturated_seconds_total',

@@ -39,3 +39,20 @@ tests:
               summary: n3 is much slower than its peers, or keeps failing (disk)
               runbook: docs/operations/alerts.md#dcacheslownode
       - { alertname: DcacheSlowNode, eval_time: 11m }
+  - name: a third restart alerts once for all observers
+    interval: 1m
+    input_series:
+      - series: dcache_peer_recent_restarts{job="dcache", instance="a", peer="n3"}
+        values: 0 1 2 3 0 0
+      - series: dcache_peer_recent_restarts{job="dcache", instance="b", peer="n3"}
+        values: 0 1 2 3 0 0
+    alert_rule_test:
+      - { alertname: DcacheCrashLoop, eval_time: 2m }
+      - alertname: DcacheCrashLoop
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: dcache, peer: n3 }
+            exp_annotations:
+              summary: n3 has restarted 3 times, less than ten minutes apart
+              runbook: docs/operations/alerts.md#dcachecrashloop
+      - { alertname: DcacheCrashLoop, eval_time: 5m }

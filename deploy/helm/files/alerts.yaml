@@ -53,6 +53,12 @@ groups:
         annotations:
           summary: '{{ $labels.peer }} is much slower than its peers, or keeps failing ({{ $labels.cause }})'
           runbook: docs/operations/alerts.md#dcacheslownode
+      - alert: DcacheCrashLoop
+        expr: max by (job, peer) (max_over_time(dcache_peer_recent_restarts[1m])) >= 3
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.peer }} has restarted {{ $value }} times, less than ten minutes apart'
+          runbook: docs/operations/alerts.md#dcachecrashloop
       - alert: DcacheSaturated
         expr: rate(dcache_saturated_seconds_total[3m]) > 0.5
         for: 5m

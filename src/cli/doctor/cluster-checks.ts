@@ -5,7 +5,13 @@ import { PERSISTS } from '../../core/cluster/membership/members.js';
 import type { ClusterReport, NodeReport } from '../../service/reports/cluster-report.js';
 import { machinesUp } from '../../service/reports/status/machines.js';
 import { DISK_SPACE_HINT, diskProblems, summary } from '../../service/reports/status/sentences.js';
-import { describeSuspect, suspectAdvice, suspectsOf } from '../../service/reports/status/suspects.js';
+import {
+  describeSuspect,
+  suspectAdvice,
+  suspectsOf,
+  CRASH_LOOP_HINT,
+  describeCrashLoops,
+} from '../../service/reports/status/suspects.js';
 import { startCommand } from '../hints/start-command.js';
 import { checkCertificate, type PresentedCertificate } from './certificate-checks.js';
 import { ok, problem, warning, type Finding, NO_CLUSTER } from './finding.js';
@@ -109,9 +115,12 @@ function checkService(report: ClusterReport): Finding {
 }
 
 function checkSuspects(report: ClusterReport): Finding[] {
-  return suspectsOf(report).map((suspect) =>
-    warning('slow node', describeSuspect(suspect), suspectAdvice(suspect).join('; ')),
-  );
+  return [
+    ...suspectsOf(report).map((suspect) =>
+      warning('slow node', describeSuspect(suspect), suspectAdvice(suspect).join('; ')),
+    ),
+    ...describeCrashLoops(report).map((line) => warning('restarts', line, CRASH_LOOP_HINT)),
+  ];
 }
 
 /** Warns about data that a shutdown of all nodes would lose, although the operator did not choose that. */

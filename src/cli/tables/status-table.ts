@@ -18,7 +18,14 @@ import {
   describeUnassigned,
 } from '../../service/reports/status/sentences.js';
 import { describeExpiryPause, RESUME_EXPIRY, settingLines } from '../../service/reports/status/settings.js';
-import { describeSuspect, latencyLines, suspectAdvice, suspectsOf } from '../../service/reports/status/suspects.js';
+import {
+  describeSuspect,
+  latencyLines,
+  suspectAdvice,
+  suspectsOf,
+  CRASH_LOOP_HINT,
+  describeCrashLoops,
+} from '../../service/reports/status/suspects.js';
 import { guaranteeLines } from '../../service/reports/status/write-guarantee.js';
 import { eccTable } from './ecc-table.js';
 import { fittingTable, type Cell } from './tables.js';
@@ -55,6 +62,7 @@ export function statusTable(report: ClusterReport, maxColumns = Infinity, showsL
   const suspects = suspectsOf(report);
   const lines = [
     ...suspects.map((suspect) => [describeSuspect(suspect), ...suspectAdvice(suspect)].join('\n  ')),
+    ...describeCrashLoops(report).map((line) => `${line}\n  ${CRASH_LOOP_HINT}`),
     ...notServingReasons(report),
     ...saturationLines(nodes),
     ...recoveryLines(nodes),

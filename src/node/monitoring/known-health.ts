@@ -22,6 +22,7 @@ export class KnownHealth {
   private readonly onExcludedChanged: () => void;
   private latencies = NO_HEALTH.latencies;
   private suspects = NO_HEALTH.records;
+  private processes = NO_HEALTH.processes;
   private expiresAtMs = Infinity;
 
   constructor(self: KnownHealth['self'], metrics: MetricsRecorder, onExcludedChanged: () => void) {
@@ -40,16 +41,18 @@ export class KnownHealth {
     return own && describeSuspect({ nodeId: own.nodeId, ...suspectReport(own) });
   }
 
-  reportOf(nodeId: string): Pick<NodeReport, 'latency' | 'suspect'> {
+  reportOf(nodeId: string): Pick<NodeReport, 'latency' | 'suspect' | 'recentRestarts'> {
     const latency = this.latencies.find((each) => each.nodeId === nodeId);
     const record = this.suspects.find((each) => each.nodeId === nodeId);
-    return { latency, suspect: record && suspectReport(record) };
+    const restarted = this.processes.find((each) => each.nodeId === nodeId && each.restarts > 0);
+    return { latency, suspect: record && suspectReport(record), recentRestarts: restarted?.restarts };
   }
 
-  onHealth({ latencies, records }: ClusterHealth, nowMs: number): void {
+  onHealth({ latencies, records, processes }: ClusterHealth, nowMs: number): void {
     const { self } = this;
     this.expiresAtMs = nowMs + EXPIRY_MS;
     this.latencies = latencies;
+    this.processes = processes;
     this.suspects = records
       .filter(isSuspect)
       .filter(({ nodeId, incarnation }) => nodeId !== self.nodeId || incarnation === self.incarnation);
@@ -73,6 +76,8 @@ export class KnownHealth {
         if (ms !== undefined) metrics.gauge('peerLatency', { peer: latency.nodeId, of: label }, () => ms / 1000);
       }
     }
+    metrics.removeGauges('peerRestarts');
+    for (const { nodeId: peer, restarts } of this.processes) metrics.gauge('peerRestarts', { peer }, () => restarts);
     metrics.removeGauges('peerSuspect');
     for (const { nodeId: peer, cause, decision } of this.suspects)
       metrics.gauge('peerSuspect', { peer, cause, decision }, () => 1);

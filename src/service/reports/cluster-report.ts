@@ -71,6 +71,8 @@ export interface NodeReport {
   /** The leader's measurements and verdict, even for a node that is down. Only a cluster report has them. */
   readonly latency?: LatencyReport | undefined;
   readonly suspect?: SuspectReport | undefined;
+  /** How often it has restarted without a gap of ten minutes, if it has. */
+  readonly recentRestarts?: number | undefined;
   /** The recent round-trip time from the queried node to this one, or 0 for the queried node itself. */
   readonly answerMs: number;
   /** The shortest round-trip time within the last minute, or 0 unless it has been measured for that long. */

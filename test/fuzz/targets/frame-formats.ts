@@ -218,7 +218,7 @@ export const FRAME_TARGETS: readonly Target[] = [
         // Their groups are beyond 32 bits.
         const lists = { letGo: [], declarations: [], brokenJoins: [], lastIndexes: [], damaged: [] };
         frames.addControl({ type: 'heartbeat', heartbeat: { ...heartbeat, ...lists } });
-        const ledger = new HealthLedger({ latencies: [{ nodeId: N1, lagMs: 1 }], records: [] });
+        const ledger = new HealthLedger({ latencies: [{ nodeId: N1, lagMs: 1 }], records: [], processes: [] });
         ledger.onRemoved(N1, 1, 'link');
         frames.addControl({ type: 'evaluation', evaluation: { ...ledger.health, term: 1, round: 2, isActive: true } });
         frames.addControl({ type: 'health-report', report: reportsOf().get(N1)! });

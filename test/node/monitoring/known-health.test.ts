@@ -11,6 +11,7 @@ const SELF = incarnationOf(1);
 function verdict(changed: Partial<HealthRecord> = {}): ClusterHealth {
   const figures = { latencyMs: 200, usualMs: 2, incidents: 1, ageRounds: 0, probationRounds: 10, goodRounds: 0 };
   return {
+    processes: [],
     latencies: [{ nodeId: SELF.nodeId, flushMs: 200 }],
     records: [{ ...SELF, ...figures, cause: 'disk', decision: 'excluded', ...changed }],
   };

@@ -87,8 +87,8 @@ export const GRAY_MUTATIONS = [
     breaks: 'I93: the good rounds have no gap',
     scenario: 'a node flaps',
     file: 'src/core/cluster/health/health-ledger.ts',
-    find: 'record.goodRounds + 1 : 0',
-    put: 'record.goodRounds + 1 : record.goodRounds',
+    find: 'record.goodRounds + gain : 0',
+    put: 'record.goodRounds + gain : record.goodRounds',
   },
   {
     name: 'probes-are-small',

@@ -193,6 +193,7 @@ export class HealthDriver {
   private adopt(evaluation: Evaluation): void {
     this.evaluation = evaluation;
     this.evaluationAge = 0;
-    this.deps.emit({ latencies: evaluation.latencies, records: evaluation.records });
+    const { latencies, records, processes } = evaluation;
+    this.deps.emit({ latencies, records, processes });
   }
 }

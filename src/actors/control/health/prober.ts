@@ -42,7 +42,7 @@ export class Prober {
   }
 
   onProbe(peer: NodeId, probe: Probe): void {
-    if (probe.isEcho) this.linkTo(peer)?.onEcho(probe.sentMs, this.deps.scheduler.nowMs());
+    if (probe.isEcho) this.linkTo(peer)?.onEcho(probe.sentMs, this.deps.scheduler.nowMs(), probe.paddingBytes > 0);
     else this.deps.send(peer, { ...probe, isEcho: true });
   }
 

@@ -13,12 +13,12 @@ import {
   type NodeLatency,
 } from './node-health.js';
 import { compareNodes, type Comparison } from './outliers.js';
+import { RestartCounts } from './restart-counts.js';
 
 const WINDOW_ROUNDS = 6;
 const SLOW_ROUNDS = 4;
 /** Rounds are not synchronized, so a report also stands in for a successor that is slightly late. */
 const REPORT_ROUNDS = 2;
-/** The first padded probes take up to four rounds to be requested, sent and reported. */
 const FIRST_PROBATION_ROUNDS = { network: 10, cpu: 10, disk: 10, flapping: 0, link: 5 };
 const MIN_RELAPSE_ROUNDS = 10;
 /** A node that has healed is back within two minutes. */
@@ -53,19 +53,21 @@ export class HealthLedger {
   round = 0;
   private readonly nodes = new Map<NodeId, MonitoredNode>();
   private readonly records = new Map<NodeId, HealthRecord>();
+  private readonly restarts: RestartCounts;
   private latencies: readonly NodeLatency[];
   private activeRound = 0;
 
   /** @param inherited The last evaluation of the previous leader (I93 d). */
   constructor(inherited: ClusterHealth) {
     this.latencies = inherited.latencies;
+    this.restarts = new RestartCounts(inherited.processes);
     for (const record of inherited.records) this.records.set(record.nodeId, record);
     for (const { nodeId } of [...inherited.latencies, ...inherited.records])
       this.nodes.set(nodeId, { reportedRound: 0, window: [] });
   }
 
   get health(): ClusterHealth {
-    return { latencies: this.latencies, records: [...this.records.values()] };
+    return { latencies: this.latencies, records: [...this.records.values()], processes: this.restarts.processes };
   }
 
   get suspects(): readonly HealthRecord[] {
@@ -92,6 +94,7 @@ export class HealthLedger {
     if (this.records.get(nodeId)?.incarnation !== incarnation) this.records.delete(nodeId);
     const window = known?.incarnation === incarnation ? known.window : [];
     this.nodes.set(nodeId, { incarnation, report, reportedRound: this.round, window });
+    this.restarts.onReport(nodeId, incarnation);
     if (report.hasRequests) this.activeRound = this.round;
   }
 
@@ -106,6 +109,7 @@ export class HealthLedger {
 
   endRound({ members, machineOf, resyncing }: RoundContext): void {
     this.round++;
+    this.restarts.endRound(members);
     const reports = new Map<NodeId, HealthReport>();
     for (const [nodeId, { report, reportedRound }] of this.nodes) {
       if (!members.includes(nodeId) || this.round - reportedRound > SILENT_ROUNDS) {
@@ -136,12 +140,14 @@ export class HealthLedger {
   }
 
   private evaluate(nodeId: NodeId, { incarnation = 0, window }: MonitoredNode, comparison?: Comparison): void {
-    const { outlier, hasLinks = false } = comparison ?? {};
+    const { outlier, hasLinks = false, hasPaddedLinks = false } = comparison ?? {};
     if (window.push(outlier !== undefined) > WINDOW_ROUNDS) window.shift();
     const slow = window.filter(Boolean).length >= SLOW_ROUNDS ? outlier : undefined;
     const record = this.records.get(nodeId);
     if (record !== undefined && isSuspect(record)) {
-      const goodRounds = hasLinks && outlier === undefined ? record.goodRounds + 1 : 0;
+      // I93: small probes pass a narrow link, and the first padded ones are reported up to four rounds after an exclusion.
+      const gain = hasPaddedLinks || !isExcluded(record) ? 1 : 0;
+      const goodRounds = hasLinks && outlier === undefined ? record.goodRounds + gain : 0;
       const probationRounds = Math.max(record.probationRounds, slow ? FIRST_PROBATION_ROUNDS[slow.cause] : 0);
       this.update(record, { ...slow, goodRounds, probationRounds });
     } else if (slow !== undefined) this.beginIncident({ nodeId, incarnation, ...slow });

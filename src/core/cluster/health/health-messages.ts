@@ -18,6 +18,8 @@ export interface RoundTrips {
   readonly nodeId: NodeId;
   readonly minMs: number;
   readonly maxMs: number;
+  /** Whether no padded probe was echoed. Earlier releases pad their probes too, but do not report this. */
+  readonly isUnpadded?: boolean;
 }
 
 export interface HealthReport extends Vitals {

@@ -15,7 +15,7 @@ type EncodedReport = readonly [
   cpuMs: number,
   flushMs: number | null,
   hasRequests: boolean,
-  ...links: (readonly [nodeId: NodeId, minMs: number, maxMs: number])[],
+  ...links: (readonly [nodeId: NodeId, minMs: number, maxMs: number, isUnpadded?: 0 | 1])[],
 ];
 
 /** `machines` omits the nodes that are a machine of their own. */
@@ -32,13 +32,16 @@ const rounded = (ms: number): number => Math.round(10 * ms) / 10;
 
 export function encodeReport({ lagMs, controlLagMs, cpuMs, flushMs, hasRequests, links }: HealthReport): EncodedReport {
   const flush = flushMs === undefined ? null : rounded(flushMs);
-  const roundTrips = links.map(({ nodeId, minMs, maxMs }) => [nodeId, rounded(minMs), rounded(maxMs)] as const);
+  const roundTrips = links.map(
+    ({ nodeId, minMs, maxMs, isUnpadded }) =>
+      [nodeId, rounded(minMs), rounded(maxMs), isUnpadded === true ? 1 : 0] as const,
+  );
   return [rounded(lagMs), rounded(controlLagMs), rounded(cpuMs), flush, hasRequests, ...roundTrips];
 }
 
 export function decodeReport(encoded: EncodedReport): HealthReport {
   const [lagMs, controlLagMs, cpuMs, flushMs, hasRequests, ...roundTrips] = encoded;
-  const links = roundTrips.map(([nodeId, minMs, maxMs]) => ({ nodeId, minMs, maxMs }));
+  const links = roundTrips.map(([nodeId, minMs, maxMs, flag]) => ({ nodeId, minMs, maxMs, isUnpadded: flag === 1 }));
   return { lagMs, controlLagMs, cpuMs, flushMs: flushMs ?? undefined, hasRequests, links };
 }
 

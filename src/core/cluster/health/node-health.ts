@@ -62,13 +62,23 @@ export interface HealthRecord {
   readonly decision: Decision;
 }
 
+/** The last process of a node that has reported (restart-counts.ts). */
+export interface NodeProcess {
+  readonly nodeId: NodeId;
+  readonly incarnation: number;
+  /** The length of the series of restarts that has led to it. */
+  readonly restarts: number;
+  readonly ageRounds: number;
+}
+
 /** What the leader sends to all nodes. */
 export interface ClusterHealth {
   readonly latencies: readonly NodeLatency[];
   readonly records: readonly HealthRecord[];
+  readonly processes: readonly NodeProcess[];
 }
 
-export const NO_HEALTH: ClusterHealth = { latencies: [], records: [] };
+export const NO_HEALTH: ClusterHealth = { latencies: [], records: [], processes: [] };
 
 export function isSuspect({ goodRounds, probationRounds }: HealthRecord): boolean {
   return goodRounds < probationRounds;

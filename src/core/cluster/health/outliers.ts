@@ -34,6 +34,8 @@ export interface Comparison {
   readonly outlier: Outlier | undefined;
   /** Whether enough of the node's links were measured to call it healthy. */
   readonly hasLinks: boolean;
+  /** Whether as many have carried a padded probe. */
+  readonly hasPaddedLinks: boolean;
 }
 
 interface Link {
@@ -42,6 +44,7 @@ interface Link {
   readonly minMs: number;
   readonly maxMs: number;
   readonly controlLagMs: number;
+  readonly isUnpadded: boolean;
 }
 
 type Reports = ReadonlyMap<NodeId, HealthReport>;
@@ -77,10 +80,12 @@ export function compareNodes(reports: Reports, machineOf: MachineOf): ReadonlyMa
       (stall !== undefined && !isBusy(report, peerCpuMs()) ? stall : undefined) ??
       outlierOf('disk', (flushMs ?? 0) - lagMs, FLOORS_MS.flush, peerFlushMs) ??
       (network !== undefined && (isSteady || !mayFillLinks(report, peerCpuMs())) ? network : undefined);
+    const neededLinks = Math.min(MIN_LINKS, otherMachines);
     return {
       latency: { nodeId, roundTripMs: median(byPeer.map(({ minMs }) => minMs)), jitterMs, lagMs, flushMs },
       outlier: otherMachines < MIN_LINKS ? undefined : outlier,
-      hasLinks: byPeer.length >= Math.min(MIN_LINKS, otherMachines),
+      hasLinks: byPeer.length >= neededLinks,
+      hasPaddedLinks: byPeer.filter(({ isUnpadded }) => !isUnpadded).length >= neededLinks,
     };
   };
   return new Map([...reports].map(([nodeId, report]) => [nodeId, compare(nodeId, report)]));
@@ -88,11 +93,11 @@ export function compareNodes(reports: Reports, machineOf: MachineOf): ReadonlyMa
 
 function linksOf(reports: Reports, machineOf: MachineOf): readonly Link[] {
   return [...reports].flatMap(([from, report]) =>
-    report.links.flatMap(({ nodeId: to, minMs, maxMs }) => {
+    report.links.flatMap(({ nodeId: to, minMs, maxMs, isUnpadded = false }) => {
       const peer = reports.get(to);
       if (peer === undefined) return [];
       const controlLagMs = Math.max(report.controlLagMs, peer.controlLagMs);
-      return { ends: [from, to], machines: [machineOf(from), machineOf(to)], minMs, maxMs, controlLagMs };
+      return { ends: [from, to], machines: [machineOf(from), machineOf(to)], minMs, maxMs, controlLagMs, isUnpadded };
     }),
   );
 }

@@ -26,6 +26,7 @@ export class ProbedLink {
   sent = 0;
   private minMs = Infinity;
   private maxMs = 0;
+  private isUnpadded = true;
   private lastSentMs = 0;
   /** The time of the first probe since the last echo. */
   private waitingSinceMs: number | undefined;
@@ -47,10 +48,11 @@ export class ProbedLink {
     this.waitingSinceMs ??= nowMs;
   }
 
-  onEcho(sentMs: number, nowMs: number): void {
+  onEcho(sentMs: number, nowMs: number, isPadded = false): void {
     // An echo may be meant for an earlier process, which had another clock.
     if (sentMs > nowMs) return;
     this.hasAnswered = true;
+    if (isPadded) this.isUnpadded = false;
     this.waitingSinceMs = undefined;
     this.minMs = Math.min(this.minMs, nowMs - sentMs);
     this.maxMs = Math.max(this.maxMs, nowMs - sentMs);
@@ -61,10 +63,10 @@ export class ProbedLink {
    * @param isOnProbation Whether an end is excluded, in which case even the first probe must be answered.
    */
   take(nowMs: number, isOnProbation = false): RoundTrips | undefined {
-    const { nodeId, minMs, waitingSinceMs } = this;
+    const { nodeId, minMs, isUnpadded, waitingSinceMs } = this;
     const maxMs = Math.max(this.maxMs, nowMs - (waitingSinceMs ?? nowMs));
-    [this.sent, this.minMs, this.maxMs] = [0, Infinity, 0];
+    [this.sent, this.minMs, this.maxMs, this.isUnpadded] = [0, Infinity, 0, true];
     if (!this.hasAnswered && !isOnProbation) return undefined;
-    return maxMs === 0 ? undefined : { nodeId, minMs: Math.min(minMs, maxMs), maxMs };
+    return maxMs === 0 ? undefined : { nodeId, minMs: Math.min(minMs, maxMs), maxMs, isUnpadded };
   }
 }

@@ -42,11 +42,18 @@ export function writeControlMessage(message: ControlMessage): wire.ControlMessag
       return {
         kind: { $case: 'probe', value: { ...message.probe, padding: new Uint8Array(message.probe.paddingBytes) } },
       };
-    case 'health-report':
-      return { kind: { $case: 'healthReport', value: { ...message.report, links: [...message.report.links] } } };
+    case 'health-report': {
+      const links = message.report.links.map((link) => ({ isUnpadded: false, ...link }));
+      return { kind: { $case: 'healthReport', value: { ...message.report, links } } };
+    }
     case 'evaluation': {
-      const { latencies, records } = message.evaluation;
-      const value = { ...message.evaluation, latencies: [...latencies], records: [...records] };
+      const { latencies, records, processes } = message.evaluation;
+      const value = {
+        ...message.evaluation,
+        latencies: [...latencies],
+        records: [...records],
+        processes: [...processes],
+      };
       return { kind: { $case: 'evaluation', value } };
     }
   }
@@ -89,7 +96,12 @@ function readEvaluation(evaluation: wire.Evaluation): Evaluation {
     const decision = DECISIONS.find((known) => known === record.decision);
     return cause === undefined || decision === undefined ? [] : { ...record, cause, decision };
   });
-  return { ...evaluation, latencies: readNodes(evaluation.latencies), records };
+  return {
+    ...evaluation,
+    latencies: readNodes(evaluation.latencies),
+    records,
+    processes: readNodes(evaluation.processes),
+  };
 }
 
 function readNodes<Item extends { nodeId: string }>(items: readonly Item[]): (Item & { nodeId: NodeId })[] {

@@ -14,6 +14,7 @@ import {
   saturationLines,
 } from './sentences.js';
 import { startCommand } from './start-command.js';
+import { CRASH_LOOP_HINT, describeCrashLoops } from './suspects.js';
 
 export interface Finding {
   readonly severity: 'problem' | 'hint';
@@ -54,6 +55,11 @@ export function findingsOf(
             toDo,
           } as const,
         ]),
+    ...describeCrashLoops(report).map((line): Finding => ({
+      severity: 'hint',
+      text: `${line}.`,
+      toDo: [CRASH_LOOP_HINT],
+    })),
     ...saturationLines(report.nodes).map((line): Finding => ({
       severity: 'hint',
       text: `${line}.`,

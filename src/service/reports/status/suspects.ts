@@ -68,6 +68,20 @@ export function readmitHint(nodeId: string): string {
   return `take it back now, although it may delay clients: dcache cluster recover --readmit ${nodeId}`;
 }
 
+/** Fewer restarts are usual during maintenance. The alert DcacheCrashLoop has the same threshold. */
+const CRASH_LOOP_RESTARTS = 3;
+
+export const CRASH_LOOP_HINT =
+  "read the end of its log, and check its machine for the kernel's OOM killer and failing liveness probes";
+
+export function describeCrashLoops({ nodes }: ClusterReport): readonly string[] {
+  return nodes.flatMap(({ nodeId, recentRestarts = 0 }) =>
+    recentRestarts < CRASH_LOOP_RESTARTS
+      ? []
+      : `${nodeId} may be in a crash loop: it has restarted ${recentRestarts} times, less than ten minutes apart`,
+  );
+}
+
 /** Returns one line per measurement, such as "loop lag: n1 2.0 ms, n2 310 ms". */
 export function latencyLines({ nodes }: ClusterReport): readonly string[] {
   return LATENCIES.flatMap(({ field, name }) => {

@@ -34,6 +34,29 @@ test('the probation doubles up to its limit, and starts anew after ten quiet min
   expect(probation()).toBe(0);
 });
 
+test('an excluded node returns only after rounds with padded probes', () => {
+  const ledger = newLedger();
+  ledger.onRemoved(N1, 1, 'link');
+  ledger.decide(() => 'excluded');
+  expect(pass(ledger, 20, { isUnpadded: true }).suspects).toMatchObject([{ goodRounds: 0 }]);
+  expect([pass(ledger, 4).suspects.length, pass(ledger, 1).suspects.length]).toEqual([1, 0]);
+});
+
+test('restarts are counted across elections, until ten minutes pass without one', () => {
+  let ledger = newLedger();
+  const restartsAfter = (rounds: number): number[] => {
+    for (let left = rounds; left > 0; left--)
+      ledger.endRound({ members: NODES, machineOf: String, resyncing: new Set() });
+    return ledger.health.processes.map(({ restarts }) => restarts);
+  };
+  for (const restarts of [1, 2, 3]) {
+    ledger = new HealthLedger(ledger.health);
+    ledger.onReport(N1, 1 + restarts, reportsOf().get(N1)!);
+    expect(restartsAfter(599)).toEqual([restarts, 0, 0, 0, 0]);
+  }
+  expect(restartsAfter(1)).toEqual([0, 0, 0, 0, 0]);
+});
+
 test('a node that has never reported gets no probation', () => {
   const ledger = new HealthLedger(NO_HEALTH);
   ledger.onRemoved(N1, 1, 'link');

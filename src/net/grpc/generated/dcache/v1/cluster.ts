@@ -159,7 +159,11 @@ export interface NodeStatusResponse {
    * leader and the queried node run release 0.7.0 or later.
    */
   latency?: LatencyReport | undefined;
-  suspect?: SuspectReport | undefined;
+  suspect?:
+    | SuspectReport
+    | undefined;
+  /** How often the node has restarted without a gap of ten minutes. It is set like `suspect`, from release 0.8.0 on. */
+  recentRestarts?: number | undefined;
 }
 
 export interface NodeStatusResponse_BytesForEntry {
@@ -1326,6 +1330,7 @@ function createBaseNodeStatusResponse(): NodeStatusResponse {
     saturation: undefined,
     latency: undefined,
     suspect: undefined,
+    recentRestarts: undefined,
   };
 }
 
@@ -1462,6 +1467,9 @@ export const NodeStatusResponse: MessageFns<NodeStatusResponse> = {
     }
     if (message.suspect !== undefined) {
       SuspectReport.encode(message.suspect, writer.uint32(522).fork()).join();
+    }
+    if (message.recentRestarts !== undefined) {
+      writer.uint32(528).uint32(message.recentRestarts);
     }
     return writer;
   },
@@ -1832,6 +1840,14 @@ export const NodeStatusResponse: MessageFns<NodeStatusResponse> = {
             }
 
             message.suspect = SuspectReport.decode(reader, reader.uint32());
+            continue;
+          }
+          case 66: {
+            if (tag !== 528) {
+              break;
+            }
+
+            message.recentRestarts = reader.uint32();
             continue;
           }
         }

@@ -128,6 +128,7 @@ export interface HealthReport_RoundTrips {
   nodeId: string;
   minMs: number;
   maxMs: number;
+  isUnpadded: boolean;
 }
 
 export interface Evaluation {
@@ -136,6 +137,7 @@ export interface Evaluation {
   isActive: boolean;
   latencies: Evaluation_Latency[];
   records: Evaluation_Record[];
+  processes: Evaluation_Process[];
 }
 
 export interface Evaluation_Latency {
@@ -157,6 +159,13 @@ export interface Evaluation_Record {
   probationRounds: number;
   goodRounds: number;
   decision: string;
+}
+
+export interface Evaluation_Process {
+  nodeId: string;
+  incarnation: number;
+  restarts: number;
+  ageRounds: number;
 }
 
 export interface Directory {
@@ -1281,7 +1290,7 @@ export const HealthReport: MessageFns<HealthReport> = {
 };
 
 function createBaseHealthReport_RoundTrips(): HealthReport_RoundTrips {
-  return { nodeId: "", minMs: 0, maxMs: 0 };
+  return { nodeId: "", minMs: 0, maxMs: 0, isUnpadded: false };
 }
 
 export const HealthReport_RoundTrips: MessageFns<HealthReport_RoundTrips> = {
@@ -1294,6 +1303,9 @@ export const HealthReport_RoundTrips: MessageFns<HealthReport_RoundTrips> = {
     }
     if (message.maxMs !== 0) {
       writer.uint32(29).float(message.maxMs);
+    }
+    if (message.isUnpadded !== false) {
+      writer.uint32(32).bool(message.isUnpadded);
     }
     return writer;
   },
@@ -1335,6 +1347,14 @@ export const HealthReport_RoundTrips: MessageFns<HealthReport_RoundTrips> = {
             message.maxMs = reader.float();
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.isUnpadded = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1349,7 +1369,7 @@ export const HealthReport_RoundTrips: MessageFns<HealthReport_RoundTrips> = {
 };
 
 function createBaseEvaluation(): Evaluation {
-  return { term: 0, round: 0, isActive: false, latencies: [], records: [] };
+  return { term: 0, round: 0, isActive: false, latencies: [], records: [], processes: [] };
 }
 
 export const Evaluation: MessageFns<Evaluation> = {
@@ -1368,6 +1388,9 @@ export const Evaluation: MessageFns<Evaluation> = {
     }
     for (const v of message.records) {
       Evaluation_Record.encode(v!, writer.uint32(42).fork()).join();
+    }
+    for (const v of message.processes) {
+      Evaluation_Process.encode(v!, writer.uint32(50).fork()).join();
     }
     return writer;
   },
@@ -1423,6 +1446,14 @@ export const Evaluation: MessageFns<Evaluation> = {
             }
 
             message.records.push(Evaluation_Record.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.processes.push(Evaluation_Process.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -1669,6 +1700,85 @@ export const Evaluation_Record: MessageFns<Evaluation_Record> = {
             }
 
             message.decision = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseEvaluation_Process(): Evaluation_Process {
+  return { nodeId: "", incarnation: 0, restarts: 0, ageRounds: 0 };
+}
+
+export const Evaluation_Process: MessageFns<Evaluation_Process> = {
+  encode(message: Evaluation_Process, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.nodeId !== "") {
+      writer.uint32(10).string(message.nodeId);
+    }
+    if (message.incarnation !== 0) {
+      writer.uint32(16).uint64(message.incarnation);
+    }
+    if (message.restarts !== 0) {
+      writer.uint32(24).uint32(message.restarts);
+    }
+    if (message.ageRounds !== 0) {
+      writer.uint32(32).uint32(message.ageRounds);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Evaluation_Process {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseEvaluation_Process();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.nodeId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.incarnation = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.restarts = reader.uint32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.ageRounds = reader.uint32();
             continue;
           }
         }
