@@ -164,8 +164,8 @@ export class RedisClient {
   readonly localAddress: string;
   /** The clients of all connections to this port, including this one. */
   readonly others: ReadonlySet<RedisClient>;
-  /** The port's clients whose connections have broken while their writes still run. */
-  readonly departed: ReadonlySet<RedisClient>;
+  /** The port's clients whose connections have broken while their commands still run. */
+  readonly departed: Set<RedisClient>;
   /** The command statistics of this port. */
   readonly stats: CommandStats;
   readonly connectedAtMs = performance.now();

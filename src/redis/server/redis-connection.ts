@@ -508,6 +508,7 @@ export class RedisConnection implements SocketReader, ClientConnection {
     this.inFlight--;
     slot.batch.pendingCount--;
     this.shared.inProgress--;
+    if (this.isClosing && this.inFlight === 0) this.client.departed.delete(this.client);
     if (this.isDispatching) return;
     this.flushSoon(slot.batch);
     const mayResume = this.inFlight <= LIMITS.maxRequestsPerRedisConnection / 2 && this.input.isPaused;
@@ -609,6 +610,7 @@ export class RedisConnection implements SocketReader, ClientConnection {
     if (this.client.isSubscribed) this.client.listening.removeAll();
     this.client.stopTracking();
     this.flush();
+    if (this.inFlight > 0) this.client.departed.add(this.client);
     this.shared.onClosed(this);
   }
 }

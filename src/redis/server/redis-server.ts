@@ -158,8 +158,6 @@ export class RedisServer {
     this.connections.delete(connection);
     this.clients.delete(connection.client);
     this.stats.monitors.delete(connection.client);
-    this.departed.add(connection.client);
-    void untilWritesEnd([connection.client]).then(() => this.departed.delete(connection.client));
     if (this.connections.size === 0) this.onEmpty?.();
   }
 
