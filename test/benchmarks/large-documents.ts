@@ -13,7 +13,7 @@ import { loopbackBytes } from './shared/bystander.js';
 import { MACHINE_LINE, parseFlags, positive } from './shared/command-line.js';
 
 const ITEM_BYTES = 125;
-const COMMANDS = ['GET $.hits', 'NUMINCRBY $.hits 1', 'ARRINSERT $.items 100 {}', 'NUMINCRBY $.items[*].id 1'];
+const COMMANDS = ['GET $.hits', 'NUMINCRBY $.hits 1', 'ARRINSERT $.items 100 {}', 'NUMINCRBY $.items[*].n 1'];
 
 const flags = parseFlags({ mb: '1,10', seconds: '2' });
 const sizes = flags.mb.split(',').map((text) => positive('mb', text));
@@ -36,7 +36,8 @@ try {
   for (const mb of sizes) {
     const items = Array.from({ length: (mb * 1e6) / ITEM_BYTES }, (_, id) => ({
       id,
-      note: 'x'.repeat(ITEM_BYTES - 23),
+      n: 0,
+      note: 'x'.repeat(ITEM_BYTES - 29),
     }));
     await redis.call('JSON.SET', 'orders', '$', JSON.stringify({ hits: 0, items }));
     for (const line of COMMANDS) {
