@@ -294,7 +294,9 @@ describe.each(SHAPES)('in %s', { timeout: SCENARIO_TIMEOUT_MS }, (_, shape) => {
       await redis.call('JSON.DEL', key, `$[100:${100 + 4 * clients.length}]`);
     }
     await dcache('backup', 'spliced.rdb');
-    await dcache('restore', 'spliced.rdb', '--replace');
+    // After a flush, the documents would be uncompressed for the next test.
+    await redis.del('large', 'huge');
+    await dcache('kv', 'load', 'spliced.rdb');
     await expectAll();
   });
 
@@ -308,7 +310,8 @@ describe.each(SHAPES)('in %s', { timeout: SCENARIO_TIMEOUT_MS }, (_, shape) => {
   test('at the memory limit, documents cannot grow, but can be read, shrunk and deleted', async () => {
     await redis.config('SET', 'maxmemory', shape.mode === 'ecc' ? '24mb' : '12mb');
     await fill(3_000);
-    for (const bytes of [90_000, 3_000]) {
+    // One refusal shows only that the nodes of one key are full.
+    for (const bytes of [90_000, 3_000].flatMap((size) => Array<number>(10).fill(size))) {
       await expect(async () => {
         for (;;) await fill(bytes);
       }).rejects.toThrow(/^OOM/);

@@ -29,8 +29,8 @@ const LIMIT_STEP_BYTES = 256 * 1024;
  */
 const SLACK_SHARE = 0.1;
 const MAX_SLACK_SHARE = 0.25;
-/** A splice rewrites a fragment, which takes its log entry, two segments and their parity. */
-const REMOVAL_UNITS = 5;
+/** A splice rewrites a fragment, which takes its log entry, two segments and a parity shard. */
+const REMOVAL_UNITS = 4;
 /** A node under `lru` frees memory on demand. Its slack is for logs and rebuilds, which hardly grow with the limit. */
 const EVICTING_SLACK = { bytes: 32 * 1024 * 1024, share: 1 / 128 } as const;
 /** The fraction of that slack which a reshape may borrow. */
