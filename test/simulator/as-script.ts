@@ -16,8 +16,9 @@ import type { SimThread } from './thread.js';
 
 /** All simulated nodes share it, since they run one at a time and it keeps no state between scripts. */
 const SHARED = new NodeScripts(NULL_LOGGER).engine;
-// It writes the forms of the first cluster version, which all simulated clusters can store.
-Object.defineProperty(SHARED, 'features', { value: { ...SHARED.features, reservations: true } });
+// It writes the forms of the first cluster version, which all simulated clusters can store. Only directed
+// scenarios, which run the latest version, have documents to splice.
+Object.defineProperty(SHARED, 'features', { value: { ...SHARED.features, reservations: true, splices: true } });
 
 /** Programs need the watchers of their own node, and take time on its thread. */
 export function scriptsOf(watch: KeyWatch, thread: SimThread): ScriptEngine {
