@@ -214,10 +214,14 @@ export class SegmentTable {
   grow(segment: Segment, sizeBytes: number): number {
     assert(segment.state === 'open', 'records are appended to open segments');
     const at = segment.length;
-    this.tally(segment, -1);
-    segment.reserve(at + sizeBytes);
+    assert(at + sizeBytes <= segment.sizeBytes, 'a segment does not grow past its size');
+    if (at + sizeBytes > segment.heldBytes) {
+      this.tally(segment, -1);
+      segment.reserve(at + sizeBytes);
+      this.tally(segment, 1);
+    }
     segment.length = at + sizeBytes;
-    this.tally(segment, 1);
+    this.raw.length += sizeBytes;
     this.writtenTotal += sizeBytes;
     return at;
   }
