@@ -10,7 +10,7 @@
  * only once.
  */
 import { crc32c } from '../crc32c.js';
-import { writeU64, hasValidChecksum } from './records.js';
+import { tryReadU64, writeU64, hasValidChecksum } from './records.js';
 
 export interface JournalRecord {
   readonly key: Buffer;
@@ -36,7 +36,6 @@ const RECORDS = 24;
 const BYTES = 28;
 const HEAD_BYTES = 32;
 const DIRECTORY_ENTRY_BYTES = 8;
-const U32 = 2 ** 32;
 
 /** Returns the length of a frame with these records, including padding. */
 export function frameBytes(records: readonly JournalRecord[]): number {
@@ -127,16 +126,14 @@ function decodeHead(journal: Buffer, at: number): Head | undefined {
   if (headEnd > bytes || at + bytes > journal.length) return undefined;
   const checksum = crc32c(journal.subarray(at + CHECKSUM_BYTES, at + headEnd));
   if (checksum !== journal.readUInt32BE(at)) return undefined;
+  const [id, firstReplaced] = [tryReadU64(journal, at + ID), tryReadU64(journal, at + FIRST_REPLACED)];
+  if (id === undefined || firstReplaced === undefined) return undefined;
   return {
-    id: readU64(journal, at + ID),
+    id,
     sequence: journal.readUInt32BE(at + SEQUENCE),
-    firstReplaced: readU64(journal, at + FIRST_REPLACED),
+    firstReplaced,
     recordCount,
     bytes,
     headEnd,
   };
-}
-
-function readU64(source: Buffer, at: number): number {
-  return source.readUInt32BE(at) * U32 + source.readUInt32BE(at + 4);
 }

@@ -218,9 +218,15 @@ export function writeU64(target: Buffer, at: number, integer: number): void {
   target.writeUInt32BE(integer % U32, at + 4);
 }
 
-function readU64(source: Buffer, at: number): number {
+/** Returns undefined for an integer beyond 2^53, which would be rounded. */
+export function tryReadU64(source: Buffer, at: number): number | undefined {
   const integer = source.readUInt32BE(at) * U32 + source.readUInt32BE(at + 4);
-  if (!Number.isSafeInteger(integer)) throw new DamagedRecord('has an integer beyond 2^53');
+  return Number.isSafeInteger(integer) ? integer : undefined;
+}
+
+function readU64(source: Buffer, at: number): number {
+  const integer = tryReadU64(source, at);
+  if (integer === undefined) throw new DamagedRecord('has an integer beyond 2^53');
   return integer;
 }
 
