@@ -10,7 +10,6 @@ import {
   partitionsHeld,
   slackBytes,
   unitBytes,
-  slackWithoutEviction,
 } from '../../../core/replication/memory/memory-reserve.js';
 import { policyNamed } from '../../../core/store/reclaim/eviction-policy.js';
 import { limitWithSlack, liveLimitOf } from '../../../core/store/reclaim/memory-limiter.js';
@@ -138,8 +137,7 @@ function demands(
     const shape = { k, m, layout: STANDARD_LAYOUT, shardCounts };
     const grantedBytes = k * parity * defaultGrantBytes(capBytes, shape);
     const policy = policyNamed(node.settings?.values['maxmemory-policy'] ?? '');
-    const slack =
-      policy === 'noeviction' ? slackWithoutEviction(capBytes, shape) : slackBytes(capBytes, shape, policy === 'lru');
+    const slack = slackBytes(capBytes, shape, policy);
     const freeBytes = Math.max((1 - slackShareOf(node)) * slack, ENTRY_COST * (data.largestEntryBytes ?? 0));
     const bytes = needs.get(nodeId) ?? 0;
     // Cleaning opens a second segment in each partition, and leaves some dead bytes.

@@ -11,6 +11,7 @@
  * - once per node, the shards of one rebuild, and the blocks that a fold or a growing segment needs briefly;
  * - spare regions of the pool, since small blocks do not always fill them.
  */
+import type { EvictionPolicy } from '../../store/reclaim/eviction-policy.js';
 import type { ShardCounts } from '../../cluster/placement/shard-counts.js';
 import type { SegmentLayout } from '../../store/segments/layout.js';
 import { segmentCharge } from '../../store/segments/segment.js';
@@ -90,23 +91,20 @@ export function positionReserveBytes(partitions: number, unit: number): number {
   return (partitions * (UNITS_PER_PARTITION + 1) + UNITS_PER_PARITY) * unit;
 }
 
-/** Returns the bytes above the reserve that growing writes leave free. */
-export function slackBytes(limitBytes: number, shape: NodeShape, evictsAnyKey = false): number {
+/** Returns the bytes above the reserve that growing writes leave free. Without a policy, it is the usual tenth. */
+export function slackBytes(limitBytes: number, shape: NodeShape, policy?: EvictionPolicy): number {
   const usableBytes = limitBytes - reserveBytes(limitBytes, shape);
-  const maxBytes = evictsAnyKey ? EVICTING_SLACK.bytes + usableBytes * EVICTING_SLACK.share : Infinity;
+  const maxBytes = policy === 'lru' ? EVICTING_SLACK.bytes + usableBytes * EVICTING_SLACK.share : Infinity;
   const share = Math.min(usableBytes * SLACK_SHARE, maxBytes);
+  const minBytes = policy === 'noeviction' ? slackForRemovals(limitBytes, shape, usableBytes) : 0;
   // One partition may be larger than the others, and need a larger segment to move to.
-  return Math.floor(Math.max(share, segmentCharge(shape.layout.largestBytes) + ENTRY_RESERVE_BYTES));
+  return Math.floor(Math.max(share, minBytes, segmentCharge(shape.layout.largestBytes) + ENTRY_RESERVE_BYTES));
 }
 
-/**
- * Returns the slack of a node that evicts nothing. A small one needs more than its share: once it is full, each partition
- * may still open a segment for cleaning, and a removal must fit beside those.
- */
-export function slackWithoutEviction(limitBytes: number, shape: NodeShape): number {
+/** Once a node is full, each partition may still open a segment for cleaning, and a removal must fit beside those. */
+function slackForRemovals(limitBytes: number, shape: NodeShape, usableBytes: number): number {
   const neededBytes = (partitionsHeld(shape) + REMOVAL_UNITS) * segmentCharge(unitBytes(limitBytes, shape));
-  const dataBytes = limitBytes - reserveBytes(limitBytes, shape) - standingBytes(limitBytes, shape);
-  return Math.max(slackBytes(limitBytes, shape), Math.floor(Math.min(neededBytes, dataBytes * MAX_SLACK_SHARE)));
+  return Math.min(neededBytes, (usableBytes - standingBytes(limitBytes, shape)) * MAX_SLACK_SHARE);
 }
 
 /** Returns the memory granted at a time to a remote primary (grants.ts), by default that of a nearly full node. */
