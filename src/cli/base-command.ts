@@ -72,13 +72,17 @@ export const connectionFlags = {
     helpValue: 'PORT',
   }),
   ...credentialFlags,
-  timeout: Flags.string({
+  timeout: timeoutFlag('5s'),
+};
+
+export function timeoutFlag(byDefault: string): Interfaces.OptionFlag<string> {
+  return Flags.string({
     description: 'request timeout, like 500ms or 5s',
     env: 'DCACHE_TIMEOUT',
-    default: '5s',
+    default: byDefault,
     helpValue: 'TIME',
-  }),
-};
+  });
+}
 
 /** The parsed values of the connection flags. */
 export interface Connection extends CredentialFlags {

@@ -1,8 +1,8 @@
 import { Args } from '@oclif/core';
 import { listUsers, removeUser } from '../../../net/grpc/cluster-client.js';
-import { CUT_OFF_TIMEOUT_MS } from '../../../service/node-registry.js';
-import { BaseCommand, connectionFlags } from '../../base-command.js';
+import { BaseCommand } from '../../base-command.js';
 import { callCluster } from '../../call-cluster.js';
+import { userChangeFlags } from '../../users/change-flags.js';
 import { anonymousAccessNote } from '../../users/user-tables.js';
 
 export default class UserRemove extends BaseCommand {
@@ -12,15 +12,13 @@ export default class UserRemove extends BaseCommand {
     'authentication: every client then has full access.';
   static override examples = ['<%= config.bin %> user remove shop'];
   static override args = { name: Args.string({ description: 'name of the user', required: true }) };
-  static override flags = connectionFlags;
+  static override flags = userChangeFlags;
 
   async run(): Promise<object> {
     const { args, flags } = await this.parse(UserRemove);
     const { name } = args;
     const before = await callCluster(flags, listUsers);
-    await callCluster(flags, (address, timeoutMs, dialer) =>
-      removeUser(address, name, timeoutMs + CUT_OFF_TIMEOUT_MS, dialer),
-    );
+    await callCluster(flags, (address, timeoutMs, dialer) => removeUser(address, name, timeoutMs, dialer));
     this.printNotice(`${name} is no longer a user`);
     const note = anonymousAccessNote(
       before,

@@ -4,9 +4,9 @@ import { DcacheError } from '../../../base/errors.js';
 import { ROLES } from '../../../core/cluster/users/users.js';
 import { listUsers, setUser } from '../../../net/grpc/cluster-client.js';
 import type { UserReport, UserSetting } from '../../../service/cluster-admin.js';
-import { CUT_OFF_TIMEOUT_MS } from '../../../service/node-registry.js';
-import { BaseCommand, connectionFlags } from '../../base-command.js';
+import { BaseCommand } from '../../base-command.js';
 import { callCluster } from '../../call-cluster.js';
+import { userChangeFlags } from '../../users/change-flags.js';
 import { readPasswordFile, promptPassword } from '../../users/new-password.js';
 import { previewUserChange } from '../../users/preview-change.js';
 import { anonymousAccessNote, formatChannels, formatPrefixes, describePermissions } from '../../users/user-tables.js';
@@ -26,7 +26,7 @@ export default class UserSet extends BaseCommand {
   ];
   static override args = { name: Args.string({ description: 'name of the user', required: true }) };
   static override flags = {
-    ...connectionFlags,
+    ...userChangeFlags,
     role: Flags.option({
       options: ROLES,
       description: 'role of the user; each role includes the ones before it',
@@ -92,7 +92,7 @@ export default class UserSet extends BaseCommand {
     const password = await this.password(type, name, flags['new-password-file']);
 
     await callCluster(flags, (address, timeoutMs, dialer) =>
-      setUser(address, { ...setting, ...password }, timeoutMs + CUT_OFF_TIMEOUT_MS, dialer),
+      setUser(address, { ...setting, ...password }, timeoutMs, dialer),
     );
     if (flags.channel !== undefined) requireChannels(name, await callCluster(flags, listUsers));
     const user = after.find((one) => one.name === name);
