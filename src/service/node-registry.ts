@@ -83,10 +83,21 @@ export class NodeRegistry {
   /**
    * Works like `update`, for a change that keeps clients from starting writes, or that follows such a change in the log.
    * It resolves only when each node has also finished the writes that it had started before.
+   * @throws DcacheError OUTCOME_UNKNOWN if a node that is up has not confirmed that in time.
    */
   async cutOff(plan: () => readonly RegistryEntry[] = () => []): Promise<void> {
     const revision = await this.commit(() => [...plan(), [CUT_OFF, randomUUID()]]);
-    await Promise.all([this.untilEffective(revision), this.deps.untilReplicated(revision, CUT_OFF_TIMEOUT_MS)]);
+    let timer: NodeJS.Timeout | undefined;
+    const timeout = new Promise<never>((_, reject) => {
+      const message = 'the change was applied, but a node may still be running earlier writes; repeat the command';
+      timer = setTimeout(() => reject(new DcacheError('OUTCOME_UNKNOWN', message)), CUT_OFF_TIMEOUT_MS).unref();
+    });
+    // The calls to peers get more time, because `untilReplicated` also resolves when they time out.
+    const ended = Promise.all([
+      this.untilEffective(revision),
+      this.deps.untilReplicated(revision, 2 * CUT_OFF_TIMEOUT_MS),
+    ]);
+    await Promise.race([ended, timeout]).finally(() => clearTimeout(timer));
   }
 
   /** Works like `untilRevision`, and also waits for the writes that preceded the last cut-off. */
