@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { ProcessCluster } from '../support/process-cluster.js';
 import { RedisSocket, request } from '../support/redis-socket.js';
+import { NEEDS_LINUX } from '../support/requirements.js';
 import { MAX_WAIT_MS } from '../support/until.js';
 
 const SLOW_WRITE = "for i = 1, 50000 do end return redis.call('incr', KEYS[1])";
@@ -71,7 +72,7 @@ describe.each(['ecc', 'raft'] as const)('in %s mode', (mode) => {
     expect(await admin.ask('EXEC')).toBe('*1\r\n+OK\r\n');
   });
 
-  test.runIf(process.platform === 'linux')('tcp-keepalive sets the timer of new connections', async () => {
+  test('tcp-keepalive sets the timer of new connections', NEEDS_LINUX, async () => {
     const timerSeconds = async (): Promise<number> => {
       const [{ socket }] = await connect();
       const [server, client] = [socket.remotePort, socket.localPort].map((port = 0) =>
