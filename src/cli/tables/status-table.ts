@@ -71,7 +71,7 @@ export function statusTable(report: ClusterReport, maxColumns = Infinity, showsL
     ...guaranteeLines(report),
   ];
   const paused = describeExpiryPause(report);
-  if (paused !== undefined) lines.push(`${paused}; if that was killed, repeat it, or run: ${RESUME_EXPIRY}`);
+  if (paused !== undefined) lines.push(`${paused}; if none is running, resume it: ${RESUME_EXPIRY}`);
   const undone = describeRollback(report);
   if (undone !== undefined) lines.push(`${undone}; ${ACKNOWLEDGE_LOSS_HINT}`);
   const reshape = describeReshape(report);
