@@ -11,8 +11,10 @@ const KIB = 1024;
 const SIZES_KIB = [16, 128, 2048];
 /** A round spans several segments, so that it includes their seals. */
 const ROUND_KIB = 1024;
-const WARM_UP_ROUNDS = 2;
-const ROUNDS = 5;
+/** The buffer pools grow until cleaning has begun, which takes several overwrites of any size. */
+const WARM_UP = { rounds: 2, requests: 12 };
+const MEASURED = { rounds: 5, requests: 15 };
+const MEDIAN = 0.5;
 
 const totals = { allocated: 0, copied: 0, checksummed: 0, sent: 0 };
 
@@ -51,12 +53,13 @@ function openClient(port) {
 
 /**
  * Returns each total per byte.
- * @param rank Selects among the sorted rounds. Allocations always use the median.
+ * @param quantile Selects among the sorted rounds. Allocations always use the median.
  */
-async function measure(kib, rank, send) {
+async function measure(kib, quantile, send) {
   const requests = Math.ceil(ROUND_KIB / kib);
+  const roundsFor = (min) => Math.max(min.rounds, Math.ceil(min.requests / requests));
   const rounds = [];
-  for (let round = -WARM_UP_ROUNDS; round < ROUNDS; round++) {
+  for (let round = -roundsFor(WARM_UP); round < roundsFor(MEASURED); round++) {
     for (const name of Object.keys(totals)) totals[name] = 0;
     for (let i = 0; i < requests; i++) {
       const before = process.memoryUsage().arrayBuffers;
@@ -67,7 +70,9 @@ async function measure(kib, rank, send) {
     if (round >= 0) rounds.push({ ...totals });
   }
   const totalOf = (name) =>
-    rounds.map((round) => round[name]).sort((a, b) => a - b)[name === 'allocated' ? ROUNDS >> 1 : rank];
+    rounds.map((round) => round[name]).sort((a, b) => a - b)[
+      Math.floor(rounds.length * (name === 'allocated' ? MEDIAN : quantile))
+    ];
   const perByte = (name) => Number((totalOf(name) / (requests * kib * KIB)).toFixed(2));
   return Object.fromEntries(Object.keys(totals).map((name) => [name, perByte(name)]));
 }
@@ -95,7 +100,7 @@ for (const kib of SIZES_KIB) {
     ].map((words) => Buffer.from(encode(words), 'latin1'));
     // Cleaning belongs to the cost of writes, and may go on during the first reads.
     if (where === 'local') await ask(set, '+OK\r\n'.length);
-    else costs[`${where} SET of ${kib} KiB`] = await measure(kib, ROUNDS >> 1, () => ask(set, '+OK\r\n'.length));
+    else costs[`${where} SET of ${kib} KiB`] = await measure(kib, MEDIAN, () => ask(set, '+OK\r\n'.length));
     costs[`${where} GET of ${kib} KiB`] = await measure(kib, 0, () => ask(get, replyBytes));
   }
 }
