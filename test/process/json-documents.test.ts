@@ -308,7 +308,9 @@ describe.each(SHAPES)('in %s', { timeout: SCENARIO_TIMEOUT_MS }, (_, shape) => {
   }
 
   test('at the memory limit, documents cannot grow, but can be read, shrunk and deleted', async () => {
-    await redis.config('SET', 'maxmemory', shape.mode === 'ecc' ? '24mb' : '12mb');
+    const notes = Array.from({ length: 20_000 }, (_each, id) => ({ note: noise(id, 90).toString('base64') }));
+    await redis.call('JSON.SET', 'notes', '$', JSON.stringify(notes.map((item, id) => ({ id, ...item }))));
+    await redis.config('SET', 'maxmemory', shape.mode === 'ecc' ? '28mb' : '12mb');
     await fill(3_000);
     // One refusal shows only that the nodes of one key are full.
     for (const bytes of [90_000, 3_000].flatMap((size) => Array<number>(10).fill(size))) {
@@ -323,6 +325,10 @@ describe.each(SHAPES)('in %s', { timeout: SCENARIO_TIMEOUT_MS }, (_, shape) => {
       await expect(redis.call(`JSON.${name}`, ...args, added), line).rejects.toThrow(/^OOM/);
     }
     await expectSamples();
+    expect(await redis.call('JSON.DEL', 'notes', '$[*].id')).toBe(notes.length);
+    await expectDocument(redis, 'notes', JSON.stringify(notes));
+    await redis.call('JSON.DEL', 'huge', '$[*].items');
+    await expectDocument(redis, 'huge', new Map(SAMPLES).get('huge')!.replaceAll(/,"items":\d/g, ''));
     for (const key of ['filler 1', 'doc 1', 'filler 2', 'huge']) {
       const length = Number(await redis.call('JSON.ARRLEN', key));
       expect(await redis.call('JSON.DEL', key, '$[0]'), key).toBe(1);

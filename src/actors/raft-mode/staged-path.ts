@@ -242,7 +242,7 @@ export class StagedPath {
     let { keptBytes } = allocator;
     yield* forEachPaced(protectedKeys, (key) => (keptBytes += allocator.evictableBytesOf(key)));
     const compressedSize = values.compression && new CompressedSize(values.compression, partition.table.layout);
-    const plan = yield* planBatch({ ...effects, protectedKeys, compressedSize }, sizes);
+    const plan = yield* planBatch({ ...effects, protectedKeys, compressedSize, store: store.segmentStore }, sizes);
     const limitBytes = limiter.liveLimitBytes + (effects.mayUseReserve ? limiter.consumerReserveBytes : 0);
     if (mayEvict && plan.growthBytes > 0 && keptBytes + plan.growthBytes > limitBytes)
       throw cannotFit(plan.growthBytes, keptBytes);

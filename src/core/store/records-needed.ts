@@ -13,8 +13,9 @@ import { bucketsFor, namesIn } from './collections/hash-answers.js';
 import { StoredCollection } from './collections/stored-collection.js';
 import { namesOf } from './operations/change-hash.js';
 import { partOf } from './operations/get.js';
+import { isSplice } from './operations/patch-cost.js';
 import type { ByteRange, HashChange, FieldQuery, GetRequest, KeyRequest, KvRequest } from './requests.js';
-import { Extents } from './segments/extents.js';
+import { Extents, pageBytesOf } from './segments/extents.js';
 import { decodeHeadValue } from './segments/fragments.js';
 import type { Location } from './segments/layout.js';
 import type { PartitionStore } from './segments/partition-store.js';
@@ -68,7 +69,7 @@ function addAll(needed: Set<Location> | undefined, more: ReadonlySet<Location>):
 function neededForRange(store: SegmentStore, request: KeyRequest, timeMs: () => number): Set<Location> | undefined {
   const { partition, entry, values } = store;
   const { key } = request;
-  const range = rangeOf(request);
+  const range = rangeOf(request, pageBytesOf(partition.table.layout));
   if (range === undefined || !partition.verifiesBytes || neededFor(partition, key, false).size > 0) return undefined;
   if (request.type !== 'get' && patchOf(store, request) === undefined) return undefined;
   if (store.lookUp(key, store.clockMs) !== 'hit' || partition.found.kind !== RECORD_HEAD) return undefined;
@@ -80,7 +81,9 @@ function neededForRange(store: SegmentStore, request: KeyRequest, timeMs: () => 
   const [from, end] = partOf(valueBytes, range);
   const needed = new Set<Location>();
   // A write beyond the end may extend the last page.
-  for (const { number } of extents.spans(Math.min(from, valueBytes - 1), end)) {
+  const touched = extents.spans(Math.min(from, valueBytes - 1), end).map(({ number }) => number);
+  // A splice may reuse any fragment that is empty.
+  for (const number of isSplice(request) ? [...touched, ...extents.unlisted()] : touched) {
     const location = partition.findFragment(key, entry.tag, version, number);
     if (location !== 0 && partition.isVerified(location)) continue;
     addUnreadable(partition, partition.hash.fragmentTag(entry.tag, version, number), needed);
@@ -94,11 +97,14 @@ function mayExpire({ expiresAtMs }: RecordView, timeMs: () => number): boolean {
 }
 
 /** Returns the only bytes of a string that a request reads, or undefined if it may read all. */
-function rangeOf(request: KeyRequest): ByteRange | undefined {
+function rangeOf(request: KeyRequest, pageBytes: number): ByteRange | undefined {
   if (request.type === 'get') return request.range;
   if (request.type === 'append') return { first: -1, last: -1 };
-  if (request.type !== 'overwrite' || request.removedBytes !== undefined) return undefined;
-  return { first: request.offset, last: request.offset + request.value.length };
+  if (request.type !== 'overwrite') return undefined;
+  const { offset, value, removedBytes } = request;
+  if (removedBytes === undefined) return { first: offset, last: offset + value.length };
+  // A splice that leaves less than a page of its fragments merges them with a neighbour.
+  return { first: Math.max(0, offset - pageBytes), last: offset + removedBytes + pageBytes };
 }
 
 function neededForPart(store: SegmentStore, request: KeyRequest, timeMs: () => number): ReadonlySet<Location> {

@@ -174,6 +174,8 @@ export type WriteRequest =
        * Only the effects of a program contain splices (I121).
        */
       readonly removedBytes?: number;
+      /** Set if the `value` of a splice lists the parts of its range to keep (segments/splice-content.ts). */
+      readonly isFilter?: true;
     }
   | { readonly type: 'change-hash'; readonly key: Uint8Array; readonly change: HashChange }
   /**

@@ -222,6 +222,7 @@ export class StagedAttempt extends Attempt<StagedAttemptDeps> implements KeySour
       const effects: BatchEffects = {
         ...part,
         compressedSize,
+        store,
         mayUseReserve: mayUseReserve === true,
         growthBytes: growthOf.get(part) ?? 0,
         stored: (name) => storedForOwner(stored(name), part.skewMs),

@@ -3,9 +3,10 @@ import { concatBytes, EMPTY_BYTES } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
 import { rejected, type Rejection, type WriteReply } from '../replies.js';
 import { checkKey, checkValueBytes, checkInteger } from '../request-checks.js';
+import { insertedBy, insertedBytesOf } from '../segments/splice-content.js';
 import type { RequestOf, ValueKeys, ValueWriteCommand } from './command.js';
 
-const KIND = { append: 5, overwrite: 13, splice: 41 } as const;
+const KIND = { append: 5, overwrite: 13, splice: 41, filter: 42 } as const;
 
 export const append = {
   kinds: [KIND.append],
@@ -35,7 +36,7 @@ export const append = {
 } satisfies ValueWriteCommand<'append'>;
 
 export const overwrite = {
-  kinds: [KIND.overwrite, KIND.splice],
+  kinds: [KIND.overwrite, KIND.splice, KIND.filter],
   writes: 'value',
   check({ key, offset, value }) {
     checkKey(key);
@@ -47,8 +48,10 @@ export const overwrite = {
     );
   },
   requiresVersion2: () => true,
-  writtenBytes: ({ offset, value, removedBytes = value.length }, before) =>
-    Math.min(Math.max(before - removedBytes, offset) + value.length, LIMITS.maxValueBytes),
+  writtenBytes(request, before) {
+    const { offset, value, removedBytes = value.length } = request;
+    return Math.min(Math.max(before - removedBytes, offset) + insertedBytesOf(request), LIMITS.maxValueBytes);
+  },
   replyBytes: () => 0,
   decide(keys, request) {
     const { key, offset, value: patch, removedBytes } = request;
@@ -64,8 +67,8 @@ export const overwrite = {
     const version = keys.put(key, value, before?.expiresAtMs ?? Infinity);
     return { type: 'overwrite', valueBytes: value.length, version };
   },
-  encode(writer, { key, offset, value, removedBytes }) {
-    writer.uint8(removedBytes === undefined ? KIND.overwrite : KIND.splice);
+  encode(writer, { key, offset, value, removedBytes, isFilter }) {
+    writer.uint8(removedBytes === undefined ? KIND.overwrite : isFilter === true ? KIND.filter : KIND.splice);
     writer.lengthAndBytes(key).varint(offset).lengthAndBytes(value);
     if (removedBytes !== undefined) writer.varint(removedBytes);
   },
@@ -73,7 +76,8 @@ export const overwrite = {
     const key = reader.lengthAndBytes();
     const offset = reader.varint();
     const plain = { type: 'overwrite', key, offset, value: reader.lengthAndBytes() } as const;
-    return kind === KIND.splice ? { ...plain, removedBytes: reader.varint() } : plain;
+    if (kind === KIND.overwrite) return plain;
+    return { ...plain, removedBytes: reader.varint(), ...(kind === KIND.filter && { isFilter: true }) };
   },
 } satisfies ValueWriteCommand<'overwrite'>;
 
@@ -85,7 +89,8 @@ function splice(keys: ValueKeys, request: RequestOf<'overwrite'>, end: number): 
   const patched = keys.tryPatch(request);
   if (patched !== undefined) return patched;
   const text = keys.segments.entry.value();
-  const value = concatBytes([text.subarray(0, offset), request.value, text.subarray(end)]);
+  const inserted = insertedBy(request, () => text.subarray(offset, end));
+  const value = concatBytes([text.subarray(0, offset), inserted, text.subarray(end)]);
   return {
     type: 'overwrite',
     valueBytes: value.length,

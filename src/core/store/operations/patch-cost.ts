@@ -13,7 +13,8 @@ import { decodeHeadValue, HEAD_VALUE_BYTES } from '../segments/fragments.js';
 import { HEAD_BYTES_PER_FRAGMENT, patchOf } from '../segments/patches.js';
 import { RECORD_HEAD, recordBytes } from '../segments/record.js';
 import type { SegmentStore } from '../segments/segment-store.js';
-import { lengthAfter, type Splice, splicedBytesOf, touchedSpans } from '../segments/splices.js';
+import { insertedBytesOf, type Splice } from '../segments/splice-content.js';
+import { lengthAfter, splicedBytesOf, touchedSpans } from '../segments/splices.js';
 
 export interface PatchCost {
   /** The requests that this cost does not cover. */
@@ -59,6 +60,28 @@ export function isSplice(request: KeyRequest): request is KeyRequest & Splice {
 }
 
 /**
+ * Returns the most by which a splice grows the data because compression has been turned off for its key since the
+ * document was written. Fragments that are not in this store count as compressed.
+ */
+export function expansionOf(store: SegmentStore, splice: Splice): number {
+  const { partition, values, entry } = store;
+  const { found, table } = partition;
+  const { key } = splice;
+  if (!partition.contents.hasDictionaries || values.compression?.isWantedFor(key) !== false) return 0;
+  const maxBytes = insertedBytesOf(splice) + 2 * splicedBytesOf(table.layout, true);
+  if (store.lookUp(key, store.clockMs) !== 'hit') return maxBytes;
+  if (!entry.mayHaveCompressedPages) return 0;
+  const { version } = decodeHeadValue(found);
+  const extents = Extents.of(partition, found);
+  if (extents === undefined) return maxBytes;
+  const spans = touchedSpans(extents, splice);
+  let storedBytes = 0;
+  for (const { number } of spans)
+    if (partition.findFragment(key, partition.keyTag(key), version, number) !== 0) storedBytes += found.sizeBytes;
+  return Math.max(0, lengthAfter(spans, splice) - storedBytes);
+}
+
+/**
  * Prices the splices of a document, and a change of its TTL. A removal is no growth, so that a full store admits it. The
  * slack covers the headers of the fragments that it divides, and its blocks until they are compressed again.
  */
@@ -69,8 +92,7 @@ function addSplicesCost(store: SegmentStore, requests: readonly KeyRequest[], co
   const { key } = splices[0]!;
   store.lookUp(key, store.clockMs);
   const mayBeCompressed = entry.mayHaveCompressedPages;
-  const { compression } = store.values;
-  const decompresses = mayBeCompressed && !(compression?.isImmediate === true && compression.isWantedFor(key));
+  const isImmediate = store.values.compression?.isImmediate === true;
   const extents = Extents.of(partition, partition.found);
   assert(extents !== undefined, 'the fragments of a value that is patched are local');
   let [bytes, records, extentCount, growth] = [0, requests.length, extents.length, 0];
@@ -84,8 +106,11 @@ function addSplicesCost(store: SegmentStore, requests: readonly KeyRequest[], co
     bytes += written;
     records += spans.length + 1 + parts + (extentCount - extents.length);
     extentCount += parts + 1;
-    growth += splice.value.length - (mayBeCompressed ? 0 : splice.removedBytes);
-    if (decompresses && splice.value.length >= splice.removedBytes) growth += 2 * splicedBytesOf(layout, true);
+    const newBytes = splice.isFilter === true ? 0 : splice.value.length;
+    growth += newBytes - (mayBeCompressed || splice.isFilter === true ? 0 : splice.removedBytes);
+    // Raft replicas must decide alike, whatever their settings.
+    if (isImmediate) growth += expansionOf(store, splice);
+    else if (mayBeCompressed && newBytes >= splice.removedBytes) growth += 2 * splicedBytesOf(layout, true);
   }
   const overhead = recordBytes(RECORD_HEAD, key.length, HEAD_VALUE_BYTES, true);
   cost.bytes += bytes + records * overhead + requests.length * extentCount * MAX_EXTENT_BYTES;

@@ -350,7 +350,7 @@ export class OverlayKey implements ValueKeys {
   ): number {
     checkKey(key);
     if (this.content === undefined) this.overlay.listener?.onCreated(this.seen.key);
-    if (as !== this.as) this.storedText = undefined;
+    if (as === undefined || as !== this.as) this.storedText = undefined;
     this.content = content;
     this.as = as;
     this.patched = undefined;
@@ -422,13 +422,21 @@ export class OverlayKey implements ValueKeys {
     this.writtenFields = count;
   }
 
+  /** Returns the search for the splices of a stored document that has changed, or undefined for any other key. */
+  compareDocument(): Paced<readonly KeyRequest[] | undefined> | undefined {
+    const { storedText, content } = this;
+    if (storedText === undefined || !this.isReplaced || !(content instanceof Uint8Array)) return undefined;
+    return splicesBetween(this.seen.key, storedText, content);
+  }
+
   /**
    * Returns the writes that bring the key to its current state, after stored collections have been edited and renamed.
    * @param isClean Whether the store has nothing under the key at that point.
    * @param changes The changes of its collection.
+   * @param splices The result of `compareDocument`.
    */
-  lastWrites(isClean: boolean, changes: readonly HashChange[]): readonly KeyRequest[] {
-    let own = this.ownWrites(isClean, changes);
+  lastWrites(isClean: boolean, changes: readonly HashChange[], splices?: readonly KeyRequest[]): readonly KeyRequest[] {
+    let own = this.ownWrites(isClean, changes, splices);
     // Setting the TTL that the key has changes nothing, but counts as a use.
     if (this.needsUse && own.at(-1)?.type !== 'expire')
       own = [...own, { type: 'expire', key: this.seen.key, lifetime: this.lifetime }];
@@ -453,7 +461,11 @@ export class OverlayKey implements ValueKeys {
     return this.expiresAtMs === Infinity ? NO_EXPIRY : { type: 'until', atMs: this.expiresAtMs };
   }
 
-  private ownWrites(isClean: boolean, changes: readonly HashChange[] = []): readonly KeyRequest[] {
+  private ownWrites(
+    isClean: boolean,
+    changes: readonly HashChange[] = [],
+    splices?: readonly KeyRequest[],
+  ): readonly KeyRequest[] {
     const { content, fields, expiresAtMs, seen } = this;
     const { key } = seen;
     const deletion = { type: 'delete', key, condition: ALWAYS } as const;
@@ -479,7 +491,6 @@ export class OverlayKey implements ValueKeys {
     }
     if (fields === undefined) {
       if (!this.isReplaced) return expiry(seen.expiresAtMs ?? Infinity);
-      const splices = this.storedText && splicesBetween(key, this.storedText, this.value());
       // A new TTL comes first, so that the old one is suspended until delayed writes are applied.
       if (splices !== undefined) return [...expiry(seen.expiresAtMs ?? Infinity), ...splices];
       return [this.onlyWrite ?? replacement(key, this.value(), lifetime, this.as)];

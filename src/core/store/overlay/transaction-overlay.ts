@@ -218,7 +218,9 @@ export class TransactionOverlay implements CollectionHost {
       const changes = fields === undefined ? [] : yield* fields.changes(this.remote !== undefined);
       if (fields?.stored !== undefined)
         for (const change of changes) edits = appended(edits, { type: 'change-hash', key: fields.stored.key, change });
-      for (const write of key.lastWrites(seen.version === 0 && this.renames.length === 0, changes)) {
+      const comparison = key.compareDocument();
+      const splices = comparison && (yield* comparison);
+      for (const write of key.lastWrites(seen.version === 0 && this.renames.length === 0, changes, splices)) {
         if (key.content === undefined) deletes = appended(deletes, write);
         else last = appended(last, write);
       }

@@ -156,22 +156,27 @@ export class Extents {
    */
   replace(from: number, end: number, lengths: readonly number[]): number[] {
     const pageBytes = pageBytesOf(this.layout);
-    const isListed = new Uint8Array(this.count);
-    const unused = this.spans(from, end).map(({ number }) => number);
+    const unused = [...this.spans(from, end).map(({ number }) => number), ...this.unlisted()];
     const [before, after]: [Extent[], Extent[]] = [[], []];
     let start = 0;
     for (const { first, bytes, isPaged } of this.list.splice(0)) {
       const skipped = Math.max(0, end - start);
       if (start < from) before.push({ first, bytes: Math.min(bytes, from - start), isPaged });
       if (skipped < bytes) after.push({ first: first + skipped / pageBytes, bytes: bytes - skipped, isPaged });
-      isListed.fill(1, first, first + (isPaged ? Math.ceil(bytes / pageBytes) : 1));
       start += bytes;
     }
-    for (let number = 0; number < this.count; number++) if (isListed[number] === 0) unused.push(number);
     const added = lengths.map((bytes, i) => ({ first: unused[i] ?? this.count++, bytes, isPaged: false }));
     this.valueBytes = 0;
     for (const { first, bytes, isPaged } of [...before, ...added, ...after]) this.push(first, bytes, isPaged);
     return added.map(({ first }) => first);
+  }
+
+  /** Returns the numbers of the fragments that splices have emptied. */
+  unlisted(): number[] {
+    const isListed = new Uint8Array(this.count);
+    for (const { first, bytes, isPaged } of this.list)
+      isListed.fill(1, first, first + (isPaged ? Math.ceil(bytes / pageBytesOf(this.layout)) : 1));
+    return [...isListed.keys()].filter((number) => isListed[number] === 0);
   }
 
   /** Adds a fragment that covers this many bytes. */

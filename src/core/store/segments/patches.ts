@@ -12,6 +12,7 @@ import { decodeHeadValue, hasExtents } from './fragments.js';
 import type { SegmentLayout } from './layout.js';
 import { RECORD_FRAGMENT, RECORD_HEAD, recordBytes, RecordRefs, type RecordView } from './record.js';
 import type { SegmentStore } from './segment-store.js';
+import { insertedBytesOf } from './splice-content.js';
 import { type FragmentChanges, planSplice } from './splices.js';
 
 export interface Patch {
@@ -22,6 +23,7 @@ export interface Patch {
   readonly isAppend?: true;
   /** Set for a splice. */
   readonly removedBytes?: number;
+  readonly isFilter?: true;
 }
 
 /** The most that a fragment adds to a head: two extents when it is divided, and one for the growth after that. */
@@ -86,7 +88,7 @@ interface PatchPlan extends FragmentChanges {
  */
 export function applyPatch(store: SegmentStore, patch: Patch, version: number): number {
   const { key } = patch;
-  const end = patch.offset + patch.value.length;
+  const end = patch.offset + insertedBytesOf(patch);
   // Each new page is a record, so one patch extends a long string by no more than it may extend any other.
   const existingBytes = end > LIMITS.maxValueBytes && versionOf(store, key) !== undefined ? store.entry.valueBytes : 0;
   store.checkSizes(key, end - existingBytes);

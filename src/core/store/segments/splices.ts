@@ -8,17 +8,12 @@
  */
 import { assert } from '../../../base/assert.js';
 import { concatBytes, EMPTY_BYTES } from '../../../base/bytes.js';
+import type { RecordCompression, StoredForm } from '../compression/record-compression.js';
 import { type Extents, pageBytesOf, type Span } from './extents.js';
 import type { SegmentLayout } from './layout.js';
 import type { RecordView } from './record.js';
 import type { SegmentStore } from './segment-store.js';
-
-export interface Splice {
-  readonly key: Uint8Array;
-  readonly offset: number;
-  readonly value: Uint8Array;
-  readonly removedBytes: number;
-}
+import { insertedBy, insertedBytesOf, type Splice } from './splice-content.js';
 
 /** What a patch does to the fragments of a value. */
 export interface FragmentChanges {
@@ -43,15 +38,15 @@ export function touchedSpans(extents: Extents, { offset, removedBytes }: Splice)
 }
 
 /** Returns the length of these fragments after the splice. */
-export function lengthAfter(spans: readonly Span[], { value, removedBytes }: Splice): number {
-  return spans.reduce((sum, { bytes }) => sum + bytes, value.length - removedBytes);
+export function lengthAfter(spans: readonly Span[], splice: Splice): number {
+  return spans.reduce((sum, { bytes }) => sum + bytes, insertedBytesOf(splice) - splice.removedBytes);
 }
 
 /** Plans a splice of the fragments of version `run`, and applies it to `extents`. */
 export function planSplice(store: SegmentStore, run: number, extents: Extents, splice: Splice): FragmentChanges {
   const { partition, values } = store;
   const { layout } = partition.table;
-  const { key, offset, value, removedBytes } = splice;
+  const { key, offset, removedBytes } = splice;
   const tag = partition.keyTag(key);
   const recordOf = (number: number): RecordView => {
     const location = partition.findFragment(key, tag, run, number);
@@ -67,7 +62,8 @@ export function planSplice(store: SegmentStore, run: number, extents: Extents, s
 
   const spans = rewrittenSpans(layout, extents, splice);
   const [from, end] = rangeOf(spans);
-  const text = concatBytes([...copies(from, offset), value, ...copies(offset + removedBytes, end)]);
+  const inserted = insertedBy(splice, () => concatBytes(copies(offset, offset + removedBytes)));
+  const text = concatBytes([...copies(from, offset), inserted, ...copies(offset + removedBytes, end)]);
   const wasCompressed = spans.some(({ number }) => recordOf(number).isCompressed);
   const parts = evenParts(text, splicedBytesOf(layout, wasCompressed));
   const oldCount = extents.count;
@@ -77,13 +73,11 @@ export function planSplice(store: SegmentStore, run: number, extents: Extents, s
     parts.map(({ length }) => length),
   );
 
-  const blocks = values.compression?.isImmediate === true ? values.compression.blocks : undefined;
   const fragments = new Map(spans.map(({ number }) => [number, EMPTY_BYTES]));
   const [compressed, deferred] = [new Set<number>(), new Set<number>()];
   for (const [i, number] of numbers.entries()) {
     const part = parts[i]!;
-    const forms = blocks?.blocksOf(key, part);
-    const form = forms?.length === 1 ? forms[0] : undefined;
+    const form = formOf(values.compression, key, part, wasCompressed);
     fragments.set(number, form?.bytes ?? part);
     if (form === undefined) deferred.add(number);
     else if (form.isCompressed) compressed.add(number);
@@ -91,6 +85,20 @@ export function planSplice(store: SegmentStore, run: number, extents: Extents, s
   let replacedBytes = 0;
   for (const number of fragments.keys()) if (number < oldCount) replacedBytes += recordOf(number).sizeBytes;
   return { fragments, compressed, deferred, replacedBytes };
+}
+
+/** Compressed text stays compressed even if that saves little, because a removal has reserved no memory to grow. */
+function formOf(
+  compression: RecordCompression | undefined,
+  key: Uint8Array,
+  part: Uint8Array,
+  wasCompressed: boolean,
+): StoredForm | undefined {
+  if (compression?.isImmediate !== true || !compression.isWantedFor(key)) return undefined;
+  const bytes = wasCompressed ? compression.blocks?.compress(part, part.length) : undefined;
+  if (bytes !== undefined) return { bytes, isCompressed: true };
+  const forms = compression.blocks?.blocksOf(key, part);
+  return forms?.length === 1 ? forms[0] : undefined;
 }
 
 /** Returns the touched fragments, and a small neighbour if less than a page would remain of them. */

@@ -10,10 +10,11 @@ import { forEachPaced, ITEMS_PER_SLICE, mapPaced, type Paced } from '../../../ba
 import { fieldBytes } from '../collections/fields.js';
 import { type Effects, NO_EFFECTS, writeEffects } from '../log/effects.js';
 import { WRITE_OVERHEAD_BYTES } from '../log/write-batch.js';
-import { isSplice } from '../operations/patch-cost.js';
+import { expansionOf, isSplice } from '../operations/patch-cost.js';
 import { requestBytes } from '../request-sizes.js';
 import { ALWAYS, NO_EXPIRY, type KeyRequest, type SeenKey } from '../requests.js';
 import { STANDARD_LAYOUT } from '../segments/layout.js';
+import type { SegmentStore } from '../segments/segment-store.js';
 import type { CompressedSize } from './compressed-size.js';
 import { encodePiece, type ExpiringKey, type Piece, type PlannedPiece } from './pieces.js';
 import { renameSourceOf, restoreTtl, SuspendedTtls, suspendTtl } from './suspended-ttls.js';
@@ -41,6 +42,8 @@ export interface BatchEffects extends Effects {
   readonly stored: (name: string) => StoredKey | undefined;
   /** If given, only the compressed size of the growth is reserved. */
   readonly compressedSize?: CompressedSize | undefined;
+  /** The store that tells what splices decompress, if memory is limited. */
+  readonly store?: SegmentStore | undefined;
   /** Keys to lock from the first piece to the last, so that the batch does not evict them. */
   readonly protectedKeys?: readonly Uint8Array[];
 }
@@ -71,18 +74,24 @@ const REWRITTEN_BYTES = STANDARD_LAYOUT.fragmentAboveBytes;
 const SPARSE_SHARE = 1 / 32;
 /** About this many steps are applied before the first of them is compressed. */
 const UNCOMPRESSED_STEPS = 4;
+/** Pricing a splice reads all extents of its document. */
+const SPLICE_ITEMS = ITEMS_PER_SLICE / 8;
 
 type UnpricedPiece = Omit<Piece, 'reservedBytes'> & { readonly isFree?: true };
 
 export function* planBatch(effects: BatchEffects, sizes: StepSizes): Paced<BatchPlan> {
-  const { stored, mayUseReserve, compressedSize } = effects;
+  const { stored, mayUseReserve, compressedSize, store } = effects;
   const ttls = new SuspendedTtls(stored);
   yield* forEachPaced(effects.writes, (write) => ttls.onWrite(write));
   const suspended: ExpiringKey[] = [];
   const writes: KeyRequest[] = [];
-  let [totalBytes, items, largestBytes, splitBytes] = [1, 0, 0, 0];
+  let [totalBytes, items, largestBytes, splitBytes, expandedBytes] = [1, 0, 0, 0, 0];
   function* add(all: Iterable<KeyRequest>): Paced<void> {
     for (const write of all) {
+      if (store !== undefined && isSplice(write)) {
+        expandedBytes += expansionOf(store, write);
+        items += SPLICE_ITEMS;
+      }
       // A new document is not written in patches, so it needs its uncompressed size at once.
       const isWhole = write.type === 'set' && write.as !== undefined && write.value.length > sizes.largeValueBytes;
       const savedBytes = compressedSize === undefined || isWhole ? 0 : yield* compressedSize.add(write);
@@ -110,7 +119,8 @@ export function* planBatch(effects: BatchEffects, sizes: StepSizes): Paced<Batch
   const rawBytes = Math.min(growth, 4 * totalBytes + growth * SPARSE_SHARE);
   const savedBytes = (compressedSize?.savedBytes ?? 0) * Math.min(1, rawBytes / totalBytes);
   const lagBytes = largestBytes + UNCOMPRESSED_STEPS * sizes.stepBytes;
-  const batch = { totalBytes, growthBytes: Math.ceil(rawBytes - Math.max(0, savedBytes - lagBytes)), mayUseReserve };
+  const growthBytes = expandedBytes + Math.ceil(rawBytes - Math.max(0, savedBytes - lagBytes));
+  const batch = { totalBytes, growthBytes, mayUseReserve };
   return { ...batch, splitBytes, pieces: numbered(piecesOf({ ...effects, writes }, suspended, sizes), batch) };
 }
 

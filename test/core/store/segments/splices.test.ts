@@ -1,13 +1,16 @@
 /** Tests splices of large documents against a plain array, and the differences from which they are made (I121). */
 import { expect, test } from 'vitest';
 import { bytesEqual, concatBytes, EMPTY_BYTES } from '../../../../src/base/bytes.js';
+import { finished } from '../../../../src/base/paced.js';
 import { Prng } from '../../../../src/base/prng.js';
 import { KvDecisions } from '../../../../src/core/store/kv-decisions.js';
 import type { RequestOf } from '../../../../src/core/store/operations/command.js';
 import { costOfPatches } from '../../../../src/core/store/operations/patch-cost.js';
 import { splicesBetween } from '../../../../src/core/store/overlay/document-diff.js';
+import { recordsNeeded } from '../../../../src/core/store/records-needed.js';
 import { Extents } from '../../../../src/core/store/segments/extents.js';
-import { STANDARD_LAYOUT } from '../../../../src/core/store/segments/layout.js';
+import { decodeHeadValue } from '../../../../src/core/store/segments/fragments.js';
+import { STANDARD_LAYOUT, segmentOf } from '../../../../src/core/store/segments/layout.js';
 import type { SegmentStore } from '../../../../src/core/store/segments/segment-store.js';
 import { costOfWrite } from '../../../../src/core/store/write-cost.js';
 import { noise } from '../../../support/noise.js';
@@ -26,6 +29,8 @@ const splice = (offset: number, removedBytes: number, value = EMPTY_BYTES): Spli
 });
 const spliced = (text: Uint8Array, { offset, removedBytes = 0, value }: Splice): Uint8Array =>
   concatBytes([text.subarray(0, offset), value, text.subarray(offset + removedBytes)]);
+const diff = (before: Uint8Array, after: Uint8Array): Splice[] | undefined =>
+  finished(splicesBetween(key, before, after));
 
 function storeWith(text: Uint8Array): [SegmentStore, KvDecisions] {
   const store = smallStore({ layout: STANDARD_LAYOUT, intercept: (partition) => new Mirror(partition) });
@@ -54,7 +59,7 @@ test.each([1, 2, 3])('random edits match an array, stay within their cost and le
       const offset = Math.min(text.length, Math.max(0, random.below(text.length + 40 * KIB) - 20 * KIB));
       text = spliced(text, splice(offset, length(), noise(step, length())));
     }
-    const splices = splicesBetween(key, before, text);
+    const splices = diff(before, text);
     if (splices === undefined) keys.put(key, text, 9e9, false, 'json');
     else {
       const limit = store.recentBytes + costOfPatches(store, splices).bytes;
@@ -73,10 +78,9 @@ test.each([1, 2, 3])('random edits match an array, stay within their cost and le
 test('distant changes are separate splices, and changes everywhere are none', () => {
   const before = noise(1, 1024 * KIB);
   const edits = [splice(1000 * KIB, 1, bytes('10')), splice(300 * KIB, 90 * KIB), splice(8, 2, bytes('11'))];
-  expect(splicesBetween(key, before, edits.reduce(spliced, before))).toEqual(edits);
+  expect(diff(before, edits.reduce(spliced, before))).toEqual(edits);
   expect(
-    splicesBetween(
-      key,
+    diff(
       before,
       before.map((byte, at) => byte + Number(at % 128 === 0)),
     ),
@@ -109,6 +113,30 @@ test('a document that grows and shrinks keeps few fragments', () => {
   }
   store.lookUp(key, 0);
   expect(Extents.of(store.partition, store.partition.found)?.count).toBeLessThan(16);
+});
+
+test('a splice needs the fragments around it and the empty ones, but not the rest', () => {
+  const [store, keys] = storeWith(noise(1, 4096 * KIB));
+  const { partition } = store;
+  keys.write(splice(9, 1024 * KIB));
+  keys.put(bytes('other'), noise(2, 512 * KIB), Infinity);
+  store.lookUp(key, 0);
+  const { version } = decodeHeadValue(partition.found);
+  const extents = Extents.of(partition, partition.found)!;
+  const drop = (number: number | undefined): number => {
+    const location = partition.findFragment(key, partition.keyTag(key), version, number!);
+    partition.table.dropBytes(segmentOf(location));
+    return location;
+  };
+  // This moves the head out of the segment of the empty fragments.
+  keys.write({ type: 'expire', key, lifetime: { type: 'until', atMs: 8e9 } });
+  partition.verifiesBytes = true;
+  const [previous, span] = extents.spans(2048 * KIB, Infinity);
+  const neighbour = drop(previous?.number);
+  expect(recordsNeeded(store, splice(span!.offset + 1, span!.bytes - 2))).toEqual([neighbour]);
+  expect(recordsNeeded(store, splice(1024 * KIB, 1))).toEqual([]);
+  const empty = drop(extents.unlisted()[0]);
+  expect(recordsNeeded(store, splice(1024 * KIB, 1))).toContain(empty);
 });
 
 test('the pages of an earlier release keep their numbers around a splice', () => {
