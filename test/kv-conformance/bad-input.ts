@@ -53,7 +53,7 @@ export function badInput({ library: client, bytes, endpoints }: KvContext): void
       code: 'VALUE_TOO_LARGE',
     }));
 
-  test.each([0, -1, 1.5, NaN, Infinity, LIMITS.maxTtlMs + 1, Number.MAX_SAFE_INTEGER, untyped<number>('1000')])(
+  test.each([0, -1, 1.5, NaN, -Infinity, LIMITS.maxTtlMs + 1, Number.MAX_SAFE_INTEGER, untyped<number>('1000')])(
     'a time to live of %s',
     async (ttlMs) => {
       await refuses((key) => client().set(key, 'v', { ttlMs }), { code: 'INVALID_ARGUMENT' });
@@ -61,6 +61,10 @@ export function badInput({ library: client, bytes, endpoints }: KvContext): void
       await refuses((key) => client().mset([[key, 'v']], { ttlMs }), { code: 'INVALID_ARGUMENT' });
     },
   );
+
+  // In the options of a set, it means no TTL.
+  test('a time to live of Infinity in expire', () =>
+    refuses((key) => client().expire(key, Infinity), { code: 'INVALID_ARGUMENT' }));
 
   test.each([2n ** 63n, -(2n ** 63n) - 1n, 1.5, NaN, 2 ** 53, untyped<number>('1')])('an increment by %s', (by) =>
     refuses((key) => client().increment(key, by), { code: 'INVALID_ARGUMENT' }),
