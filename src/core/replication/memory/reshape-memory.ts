@@ -184,6 +184,8 @@ class NodeReplay {
   private beforeBytes = 0;
   private peakBytes = 0;
   private neededLimitBytes = 0;
+  /** Heartbeats do not name the policy, so the one with the most slack is assumed unless the node has too little free. */
+  private policy: 'noeviction' | undefined;
 
   constructor(nodeId: NodeId, { nodes }: Observations, layout: SegmentLayout) {
     const { limitBytes = 0, freeBytes = 0 } = nodes.get(nodeId)?.heartbeat ?? {};
@@ -208,9 +210,11 @@ class NodeReplay {
     this.beforeBytes = this.peakBytes = this.bytes;
     if (this.limitBytes === 0) return;
     const shape = this.shapeFor(code);
+    const meanSlackBytes = (slackBytes(this.limitBytes, shape) + slackBytes(this.limitBytes, shape, 'noeviction')) / 2;
+    this.policy = this.freeBytes > meanSlackBytes ? 'noeviction' : undefined;
     // A full node is often a little short while it reclaims memory, which is not due to the reshape. One that
     // evicts has a smaller slack, and evicts for the difference.
-    const freeBytes = Math.max(this.freeBytes, slackBytes(this.limitBytes, shape));
+    const freeBytes = Math.max(this.freeBytes, slackBytes(this.limitBytes, shape, this.policy));
     this.otherBytes = this.limitBytes - freeBytes - this.demandBytes(shape);
   }
 
@@ -219,7 +223,7 @@ class NodeReplay {
     this.peakBytes = Math.max(this.peakBytes, this.bytes);
     if (limitBytes === 0) return;
     const shape = this.shapeFor(code);
-    const slack = slackBytes(limitBytes, shape);
+    const slack = slackBytes(limitBytes, shape, this.policy);
     const unit = unitBytes(limitBytes, shape);
     const marginBytes = duplicates.units < 1 ? 0 : MARGIN_SHARE * duplicates.bytes + MARGIN_UNITS * unit;
     const duplicateBytes =

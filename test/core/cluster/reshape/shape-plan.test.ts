@@ -4,7 +4,12 @@ import type { DataReport } from '../../../../src/core/cluster/leases/heartbeat.j
 import type { ClusterMap } from '../../../../src/core/cluster/map/cluster-map.js';
 import type { Observations } from '../../../../src/core/cluster/map/observations.js';
 import { type PlannedReshape, planReshape } from '../../../../src/core/cluster/reshape/shape-plan.js';
-import { defaultGrantBytes, reserveBytes, slackBytes } from '../../../../src/core/replication/memory/memory-reserve.js';
+import {
+  defaultGrantBytes,
+  reserveBytes,
+  slackBytes,
+  unitBytes,
+} from '../../../../src/core/replication/memory/memory-reserve.js';
 import { reshapeMemory } from '../../../../src/core/replication/memory/reshape-memory.js';
 import { STANDARD_LAYOUT } from '../../../../src/core/store/segments/layout.js';
 import { applyAll, newMap, node, nodes } from '../some-maps.js';
@@ -111,6 +116,25 @@ describe('a plan', () => {
       return (all[4]?.neededLimitBytes ?? Infinity) <= limitBytes;
     };
     expect([fits(usableBytes - grantBytes), fits(usableBytes)]).toEqual([true, false]);
+  });
+
+  test('leaves a small node the slack of noeviction', () => {
+    const limitBytes = 32 * MIB;
+    const shape = { k: 3, m: 2, layout: STANDARD_LAYOUT };
+    const openBytes = 6 * defaultGrantBytes(limitBytes, shape) + 3 * unitBytes(limitBytes, shape);
+    // The empty node reports its whole limit as free, so only the growth of its reserve counts.
+    const empty = { ...shape, shardCounts: { data: 0, parity: 0 } };
+    const addedReserveBytes = reserveBytes(limitBytes, shape) - reserveBytes(limitBytes, empty);
+    const usableBytes = limitBytes - slackBytes(limitBytes, shape, 'noeviction') - addedReserveBytes - openBytes;
+    // The node gets the size of two old positions.
+    const fits = (bytes: number): boolean => {
+      const { nodes: all } = plan(
+        { k: 3, m: 2 },
+        { map: newMap(2, 1), limitMib: 32, positionMib: bytes / 2 / MIB },
+      ).plan;
+      return (all[4]?.neededLimitBytes ?? Infinity) <= limitBytes;
+    };
+    expect([fits(usableBytes - MIB), fits(usableBytes + MIB / 4)]).toEqual([true, false]);
   });
 
   test('accepts fewer zone failures if the operator lowers m', () => {
