@@ -76,8 +76,8 @@ async function buildHunt(mutation, outfile) {
     throw new ToolError(`${mutation.name} does not apply: the simulator does not use a file of it.`);
 }
 
-async function hunt(modes, mutation, folder, seeds) {
-  const program = join(folder, `${mutation?.name ?? `control-${seeds[0]}`}.mjs`);
+async function hunt(modes, mutation, folder, seeds, lane = 0) {
+  const program = join(folder, `${mutation?.name ?? `control-${lane}`}.mjs`);
   await buildHunt(mutation, program);
   const { exitCode, output } = await runCaptured([process.execPath, ...V8_FLAGS, program, seeds.join(), ...modes]);
   if (exitCode !== 0) throw new ToolError(`${mutation?.name ?? CONTROL}: the simulator itself failed.\n${output}`);
@@ -115,15 +115,12 @@ async function huntAll(mode, chosen, { maxSeeds, folder, record }) {
     }),
   );
   // A failure counts only if the same seed passes without the bug.
+  const modes = [...new Set(chosen.map(({ scenario }) => scenario ?? mode))];
   await inLanes(
-    Array.from({ length: Math.min(LANES, caughtBy.size) }, (_, lane) => async () => {
-      const seeds = [...caughtBy].filter((_seed, i) => i % LANES === lane);
-      const outcome = await hunt(
-        [...new Set(chosen.map(({ scenario }) => scenario ?? mode))],
-        undefined,
-        folder,
-        seeds,
-      );
+    Array.from({ length: Math.min(LANES, modes.length * caughtBy.size) }, (_, lane) => async () => {
+      // Directed runs have one seed, and the others have one mode.
+      const shareOf = (all) => (all.length === 1 ? all : all.filter((_each, i) => i % LANES === lane));
+      const outcome = await hunt(shareOf(modes), undefined, folder, shareOf([...caughtBy]), lane);
       report(CONTROL, outcome);
       if (outcome.caught) throw new ToolError(`Seed ${outcome.seed} fails without a planted bug: ${outcome.how}`);
     }),
