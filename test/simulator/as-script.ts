@@ -14,11 +14,17 @@ import { NodeScripts } from '../../src/redis/server/node-scripts.js';
 import type { RequestVariant } from './rephrase.js';
 import type { SimThread } from './thread.js';
 
+/**
+ * Engines write the forms of the first cluster version, which all simulated clusters can store. Only directed
+ * scenarios, which run the latest version, have documents to splice.
+ */
+function newEngine(watch: KeyWatch | undefined, reservations = false): NodeScripts['engine'] {
+  const { engine } = new NodeScripts(NULL_LOGGER, watch);
+  return Object.defineProperty(engine, 'features', { value: { ...engine.features, reservations, splices: true } });
+}
+
 /** All simulated nodes share it, since they run one at a time and it keeps no state between scripts. */
-const SHARED = new NodeScripts(NULL_LOGGER).engine;
-// It writes the forms of the first cluster version, which all simulated clusters can store. Only directed
-// scenarios, which run the latest version, have documents to splice.
-Object.defineProperty(SHARED, 'features', { value: { ...SHARED.features, reservations: true, splices: true } });
+const SHARED = newEngine(undefined, true);
 
 /** Programs need the watchers of their own node, and take time on its thread. */
 export function scriptsOf(watch: KeyWatch, thread: SimThread): ScriptEngine {
@@ -36,9 +42,9 @@ export function scriptsOf(watch: KeyWatch, thread: SimThread): ScriptEngine {
     get seen() {
       return SHARED.seen;
     },
-    openStaged: (...all) => new NodeScripts(NULL_LOGGER, watch).engine.openStaged(...all),
+    openStaged: (...all) => newEngine(watch).openStaged(...all),
     commandOf: (script) => SHARED.commandOf(script),
-    beginLong: (...all) => new NodeScripts(NULL_LOGGER, watch).engine.beginLong(...all),
+    beginLong: (...all) => newEngine(watch).beginLong(...all),
   };
 }
 

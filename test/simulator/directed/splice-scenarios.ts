@@ -25,6 +25,14 @@ export const SPLICE_SCENARIOS: Record<string, Scenario> = inBothModes({
       await sim.untilHealthy();
     }
   },
+  'a document loses text in many places, and its primary fails': async (sim) => {
+    const items = Array.from({ length: 40 }, (_, id) => ({ id, note: FILLING.slice(1_000 * id, 1_000 * id + 4_000) }));
+    await sim.exec(`json.set ${A} $ ${JSON.stringify(items)}`);
+    await sim.stage(`json.del ${A} $[*].id`);
+    await sim.failOver(A);
+    const [text] = (await sim.exec(`json.get ${A}`)) ?? [];
+    sim.expect('I121: filters give the text that the program wrote', text === JSON.stringify(items, ['note']));
+  },
   'a document is read, replaced by a collection and written again': async (sim) => {
     await sim.exec(`json.set ${A} $ [1,"${FILLING}",1]`, `sadd ${A}set a`);
     await sim.exec(`json.type ${A} $[0]`, `rename ${A}set ${A}`, `del ${A}`, `json.set ${A} $ [2,"${FILLING}",2]`);

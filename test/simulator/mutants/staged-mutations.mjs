@@ -11,11 +11,19 @@ export const STAGED_MUTATIONS = [
     put: 'splices.unshift(',
   },
   {
+    name: 'filters-in-text-order',
+    breaks: 'I121: every offset refers to the stored text',
+    scenario: 'a document loses text in many places, and its primary fails in ecc mode',
+    file: 'src/core/store/overlay/document-removals.ts',
+    find: 'this.removals.push(',
+    put: 'this.removals.unshift(',
+  },
+  {
     name: 'splice-of-replaced-document',
     breaks: 'I121: a splice is applied only to the text from which it was made',
     scenario: 'a document is read, replaced by a collection and written again in raft mode',
     file: 'src/core/store/overlay/overlay-key.ts',
-    find: 'if (as !== this.as) this.storedText = undefined;',
+    find: 'if (as === undefined || as !== this.as) this.storedText = undefined;',
     put: '',
   },
   {

@@ -8,6 +8,7 @@ import { LargeMap } from '../../../base/large-map.js';
 import { lengthOf } from '../collections/hash-answers.js';
 import type { KvDecisions } from '../kv-decisions.js';
 import type { BatchWrite, ValueWrite } from '../log/logged-writes.js';
+import { costOfPatches, isSplice } from '../operations/patch-cost.js';
 import { rejected, type Rejection, type WriteReply } from '../replies.js';
 import type { KvRequest, WriteRequest } from '../requests.js';
 import { decodePiece, type PlannedPiece } from './pieces.js';
@@ -116,8 +117,10 @@ export class LoggedBatches {
     batch.onApplied(step);
     if (batch.pieces.size === 0 && this.all.delete(id)) this.endCount++;
     store.limiter.reservedBytes = this.reservedBytes;
+    // Splices rewrite fragments, whose old records must be cleaned as the batch advances.
+    const rewrittenBytes = costOfPatches(store, writes.filter(isSplice)).bytes;
     // The step is executed even if cleaning cannot free this much (I53).
-    decisions.attempt(() => store.allocator.reserve(step.reservedBytes, 0));
+    decisions.attempt(() => store.allocator.reserve(step.reservedBytes + rewrittenBytes, 0));
     const rejection = store.allocator.withReservation(() =>
       executeStaged(store, joinEdits(writes), (write) =>
         write.type === 'set' && value.length > 0 ? setFromParts(decisions, write, value) : decisions.write(write),

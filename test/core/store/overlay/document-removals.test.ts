@@ -8,11 +8,12 @@ import { NO_EFFECTS } from '../../../../src/core/store/log/effects.js';
 import type { RequestOf } from '../../../../src/core/store/operations/command.js';
 import { splicesBetween } from '../../../../src/core/store/overlay/document-diff.js';
 import { removalsBetween } from '../../../../src/core/store/overlay/document-removals.js';
-import { NO_EXPIRY } from '../../../../src/core/store/requests.js';
+import { NO_EXPIRY, replacement } from '../../../../src/core/store/requests.js';
 import { insertedBy } from '../../../../src/core/store/segments/splice-content.js';
 import { type BatchPlan, planBatch } from '../../../../src/core/store/staged/plan-batch.js';
 import { costOfWrite } from '../../../../src/core/store/write-cost.js';
 import { noise } from '../../../support/noise.js';
+import { StagedStore } from '../../../support/staged-store.js';
 import { CompressedStore } from '../compression/compressed-store.js';
 import { bytes } from '../store-fixture.js';
 
@@ -96,4 +97,19 @@ describe.each([
     expect(store.liveBytes).toBeGreaterThan(liveBytes);
     expect(store.liveBytes).toBeLessThanOrEqual(liveBytes + growthBytes);
   });
+});
+
+test('a full store of raft mode stays within its limit while it applies the filters of a batch', async () => {
+  const maxBytes = 6 * 1024 * 1024;
+  const cache = new StagedStore({ maxBytes, policy: 'noeviction' });
+  const items = Array.from({ length: 2_000 }, (_, id) => ({ id, code: noise(id, 1_000).toString('base64') }));
+  cache.store.apply(replacement(key, textOf(items), NO_EXPIRY, 'json'));
+  for (let i = 0; cache.store.apply(replacement(bytes(`${i}`), noise(i, 9_000), NO_EXPIRY, undefined))?.type === 'set';)
+    i++;
+  const { reply, pieces } = await cache.plan("return r('JSON.DEL', 'd', '$[*].id')", PIECE_SIZES);
+  expect(reply).toBe(`:${items.length}\r\n`);
+  for (const write of cache.entriesOf(pieces)) {
+    expect(cache.log(write)?.type).not.toBe('rejected');
+    expect(cache.store.segmentStore.limiter.chargedBytes).toBeLessThanOrEqual(maxBytes);
+  }
 });

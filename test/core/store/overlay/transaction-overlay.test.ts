@@ -9,7 +9,7 @@ import { fieldsIn } from '../../../../src/core/store/collections/fields.js';
 import { decodeValues } from '../../../../src/core/store/collections/hash-answers.js';
 import { TransactionOverlay } from '../../../../src/core/store/overlay/transaction-overlay.js';
 import type { KeyReply } from '../../../../src/core/store/replies.js';
-import { isWrite, type KeyRequest } from '../../../../src/core/store/requests.js';
+import { ALWAYS, isWrite, type KeyRequest, NO_EXPIRY, replacement } from '../../../../src/core/store/requests.js';
 import { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
 import { runs } from '../../../support/effort.js';
 import { someKeyRequest, someDocumentRequest } from '../../../support/request-arbitraries.js';
@@ -137,4 +137,16 @@ test('a field that changes repeatedly is written once', () => {
   draft.begin((request) => store.read(request, NOW_MS), NOW_MS);
   for (let i = 1; i <= 100; i++) draft.execute(setting(`${i}`));
   expect(draft.changes()).toEqual([setting('100')]);
+});
+
+test('a string that takes the place of a deleted document is no splice of it', () => {
+  const text = bytes(JSON.stringify('x'.repeat(100_000)));
+  const store = newStore([replacement(KEY, text, NO_EXPIRY, 'json')]);
+  const overlay = new TransactionOverlay();
+  overlay.allowsSplices = true;
+  overlay.begin((request) => store.read(request, NOW_MS), NOW_MS);
+  overlay.execute({ type: 'get', key: KEY, as: 'json' });
+  overlay.execute({ type: 'delete', key: KEY, condition: ALWAYS });
+  overlay.execute(replacement(KEY, text, NO_EXPIRY, undefined));
+  expect(overlay.changes().map(({ type }) => type)).toEqual(['set']);
 });

@@ -8,6 +8,7 @@ import type { RequestOf } from '../../../../src/core/store/operations/command.js
 import { costOfPatches } from '../../../../src/core/store/operations/patch-cost.js';
 import { splicesBetween } from '../../../../src/core/store/overlay/document-diff.js';
 import { recordsNeeded } from '../../../../src/core/store/records-needed.js';
+import { NO_EXPIRY } from '../../../../src/core/store/requests.js';
 import { Extents } from '../../../../src/core/store/segments/extents.js';
 import { decodeHeadValue } from '../../../../src/core/store/segments/fragments.js';
 import { STANDARD_LAYOUT, segmentOf } from '../../../../src/core/store/segments/layout.js';
@@ -118,7 +119,8 @@ test('a document that grows and shrinks keeps few fragments', () => {
 test('a splice needs the fragments around it and the empty ones, but not the rest', () => {
   const [store, keys] = storeWith(noise(1, 4096 * KIB));
   const { partition } = store;
-  keys.write(splice(9, 1024 * KIB));
+  // The first removal divides a fragment, and the second empties most of its parts.
+  for (const removedBytes of [1, 200 * KIB]) keys.write(splice(9, removedBytes));
   keys.put(bytes('other'), noise(2, 512 * KIB), Infinity);
   store.lookUp(key, 0);
   const { version } = decodeHeadValue(partition.found);
@@ -128,8 +130,8 @@ test('a splice needs the fragments around it and the empty ones, but not the res
     partition.table.dropBytes(segmentOf(location));
     return location;
   };
-  // This moves the head out of the segment of the empty fragments.
-  keys.write({ type: 'expire', key, lifetime: { type: 'until', atMs: 8e9 } });
+  // A document that may expire needs all its fragments.
+  keys.write({ type: 'expire', key, lifetime: NO_EXPIRY });
   partition.verifiesBytes = true;
   const [previous, span] = extents.spans(2048 * KIB, Infinity);
   const neighbour = drop(previous?.number);
