@@ -189,6 +189,21 @@ export const REPLICATION_SCENARIOS: Record<string, Scenario> = {
   ],
   'power fails while a primary flushes': [withJournals('always'), (sim) => cutPowerDuringFlush(sim, sim.primary(A))],
 
+  'nodes restart until their journals have forgotten earlier incarnations': [
+    // A node starts with the map of its snapshot, which is several restarts old.
+    { ...withJournals('everysec'), snapshots: { minLogBytes: 1_500, keptEntries: 0 } },
+    async (sim) => {
+      await sim.exec(`set ${A}kept 1`);
+      for (let restarts = 0; restarts < 8; restarts++) {
+        await sim.stopAll();
+        sim.startAll();
+        await sim.untilHealthy();
+        await sim.pass(300);
+      }
+      sim.expect('I31: the journals are resumed', await sim.exec(`get ${A}kept`), ['1']);
+    },
+  ],
+
   'power fails when only the primary has flushed': [
     withJournals('everysec'),
     async (sim) => {

@@ -54,6 +54,7 @@ export const JOURNAL_MUTATIONS = [
   },
   {
     name: 'journal-given-up-by-an-old-map',
+    scenario: 'nodes restart until their journals have forgotten earlier incarnations',
     breaks: 'I31: maps that name forgotten incarnations decide nothing',
     file: 'src/core/replication/journal-replay.ts',
     find: 'Math.max(finished.mapIndex, mapIndex)',
