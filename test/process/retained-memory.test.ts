@@ -118,12 +118,13 @@ const FILLERS: Record<
   tracked_keys: { steps: 80, step: (clients) => track(clients, SHARED_KEYS) },
   tracked_primary_keys: { steps: 100, step: (clients) => track(clients, [names(500, 500)]) },
   completion_records: {
-    steps: 14,
+    steps: 56,
     step: async (clients) => {
       const client = clients.library();
-      const keys = Array.from({ length: 20 }, (_, i) => `session${i}`);
+      const keys = Array.from({ length: 60 }, (_, i) => `session${i}`);
       await clients.send(...keys.map((key) => ['SET', key, nameOf(30_000)]));
-      await Promise.all(keys.flatMap((key) => times(12, () => client.getAndExpire(key, 3_600_000))));
+      // Further calls on a key would form a batch, whose large reply the client releases at once.
+      await Promise.all(keys.map((key) => client.getAndExpire(key, 3_600_000)));
     },
   },
   near_cache_holds: {
