@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs';
 import { defineConfig } from 'vitest/config';
 import { allFiles, isExclusive, isLong, isReleaseTest } from '../bin/tooling/test-plan.mjs';
 import { V8_FLAGS } from '../bin/tooling/v8-flags.mjs';
@@ -7,11 +8,13 @@ import { LongestFirst } from './support/longest-first.js';
 
 // test/release/vitest.config.ts has the release tests.
 const files = allFiles().filter((file) => !isReleaseTest(file) && !(IS_SHORT_RUN && isLong(file)));
-/**
- * These force over a hundred full garbage collections, each of which would mark all that earlier files left in a shared
- * worker's heap. They get a new worker instead.
- */
-const isolated: string[] = files.filter((file) => file === 'test/redis/rdb/encoded-value.test.ts');
+/** Fake timers are global, so they would also capture the timers that the remains of earlier files set. */
+const fakesTimers = (file: string): boolean =>
+  readFileSync(new URL(`../${file}`, import.meta.url), 'utf8').includes('useFakeTimers');
+/** This file forces over a hundred full garbage collections, each of which would mark all that earlier files left. */
+const COLLECTS_GARBAGE = 'test/redis/rdb/encoded-value.test.ts';
+/** These files get a new worker instead of a shared one. */
+const isolated: string[] = files.filter((file) => file === COLLECTS_GARBAGE || fakesTimers(file));
 /**
  * Three busy clusters starve each other on two cores until leases expire. The short run has few clusters, so a third
  * worker can use the time that the others spend waiting.
