@@ -1,5 +1,5 @@
 /**
- * `npm run mutants -- [--mode NAME] [--only NAME,NAME] [--rare] [--max-seeds N]` injects the bugs
+ * `npm run mutants -- [--mode NAME] [--only NAME,NAME] [--max-seeds N]` injects the bugs
  * of test/simulator/mutants/ one at a time, and runs the simulator until it detects each. It fails if a bug goes
  * undetected, if a mutation no longer applies, or if the unmodified program fails a seed that caught a bug.
  *
@@ -22,7 +22,6 @@ const LANES = availableParallelism();
 const SEEDS_FILE = join(ROOT, 'test/simulator/mutants/catching-seeds.json');
 const catchingSeeds = JSON.parse(readFileSync(SEEDS_FILE, 'utf8'));
 const DEFAULT_MAX_SEEDS = 500;
-const DEFAULT_MAX_SEEDS_RARE = 10_000;
 /** The mutations by mode. */
 const MODES = {
   directed: [...MUTATIONS, ...ECC_MUTATIONS].filter(({ scenario }) => scenario !== undefined),
@@ -104,7 +103,7 @@ async function huntAll(mode, chosen, { maxSeeds, folder, record }) {
     chosen.map((mutation) => async () => {
       const { name, scenario } = mutation;
       const seeds = new Set([catchingSeeds[name] ?? 1]);
-      for (let seed = 1; seeds.size < maxSeeds(mutation); seed++) seeds.add(seed);
+      for (let seed = 1; seeds.size < maxSeeds; seed++) seeds.add(seed);
       const outcome = await hunt([scenario ?? mode], mutation, folder, scenario === undefined ? [...seeds] : [1]);
       report(name, outcome);
       if (!outcome.caught) return void survivors.push(name);
@@ -134,9 +133,8 @@ Plants each bug of test/simulator/mutants/ in turn and runs the simulator until 
 
   --mode NAME       only those of ${Object.keys(MODES).join(', ')}
   --only NAME,NAME  only these
-  --rare            those too that take thousands of seeds
   --record          save the seeds that caught them, to be tried first next time
-  --max-seeds N     give up after so many (${DEFAULT_MAX_SEEDS}, or ${DEFAULT_MAX_SEEDS_RARE} of a rare one)`;
+  --max-seeds N     give up after so many (${DEFAULT_MAX_SEEDS})`;
 
 function parseFlags(args) {
   try {
@@ -146,7 +144,6 @@ function parseFlags(args) {
         mode: { type: 'string' },
         only: { type: 'string' },
         record: { type: 'boolean' },
-        rare: { type: 'boolean' },
         'max-seeds': { type: 'string' },
         help: { type: 'boolean' },
       },
@@ -170,15 +167,13 @@ await runMain(async (args) => {
   if (modes.some((name) => MODES[name] === undefined)) {
     throw new ToolError(`--mode is ${Object.keys(MODES).join(', ')}, not "${values.mode}".`, 2);
   }
-  const maxSeeds = ({ rare }) => Number(values['max-seeds'] ?? (rare ? DEFAULT_MAX_SEEDS_RARE : DEFAULT_MAX_SEEDS));
+  const maxSeeds = Number(values['max-seeds'] ?? DEFAULT_MAX_SEEDS);
   const names = values.only?.split(',');
-  const chosenOf = (name) =>
-    MODES[name].filter((mutation) => names?.includes(mutation.name) ?? (values.rare || !mutation.rare));
+  const chosenOf = (name) => MODES[name].filter((mutation) => names?.includes(mutation.name) ?? true);
   const count = modes.reduce((sum, name) => sum + chosenOf(name).length, 0);
-  if (count === 0) {
-    const all = modes.flatMap((name) => MODES[name].map((mutation) => mutation.name));
-    throw new ToolError(`--only takes names of mutations: ${all.join(', ')}.`, 2);
-  }
+  const all = modes.flatMap((name) => MODES[name].map((mutation) => mutation.name));
+  const unknown = names?.find((name) => !all.includes(name));
+  if (unknown !== undefined) throw new ToolError(`--only takes ${all.join(', ')}, not "${unknown}".`, 2);
   await ensureDependencies();
   const folder = mkdtempSync(join(ROOT, 'node_modules', '.dcache-mutants-'));
   const survivors = [];

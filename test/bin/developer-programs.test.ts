@@ -17,3 +17,10 @@ test.each(['fuzz', 'simulate', 'nemesis', 'mutants'])('npm run %s starts, and de
   expect(stdout).toContain(`npm run ${name} -- [flags]`);
   expect(status).toBe(0);
 });
+
+test('npm run mutants refuses an unknown name beside a known one', () => {
+  const args = ['bin/mutants.mjs', '--only', 'read-without-quorum,no-such-bug'];
+  const { status, stderr } = spawnSync(process.execPath, args, { cwd: ROOT, encoding: 'utf8' });
+  expect(stderr).toContain('not "no-such-bug"');
+  expect(status).toBe(2);
+});

@@ -8,6 +8,7 @@ import type { PartitionStore } from '../../../src/core/store/segments/partition-
 import { noise } from '../../support/noise.js';
 import { atLeader } from '../administrator.js';
 import { countByDictionary } from '../compressed-records.js';
+import type { SimNode } from '../node.js';
 import { RaftSimPlane } from '../raft-mode.js';
 import type { Parameters } from '../scenario/parameters.js';
 import { ECC, FAULT_FREE_RAFT, faultFreeEcc } from './calm-parameters.js';
@@ -17,6 +18,11 @@ import { configure, MIN_BYTES } from './setting-scenarios.js';
 const textOf = (seed: number, copies = 4): string =>
   `"id":${seed},"name":"somebody","roles":["reader"];`.repeat(copies);
 const [SMALL, LARGE, PAGED, RENAMED] = [`${A}small`, `${A}large`, `${A}paged`, `${A}renamed`];
+/** Their values take more than a second to rewrite, and more than a megabyte without compression. */
+const BULK_KEYS = Array.from({ length: 45 }, (_, i) => `${A}${i}`);
+
+/** A node whose heartbeats are held stays in its groups. */
+const PATIENT_TIMINGS = { ...ECC.timings, heartbeatTimeoutMs: 5_000 };
 
 /** The delay lets writes overtake the rewrites that were planned before them. */
 const slow = (parameters: Parameters): Parameters => ({
@@ -49,6 +55,10 @@ async function load(sim: Director): Promise<void> {
   await sim.until('the records are compressed', () => Math.max(0, ...countByDictionary(storeOf(sim)).values()) > 15);
 }
 
+async function loadBulk(sim: Director): Promise<void> {
+  for (const key of BULK_KEYS) await sim.ask(sim.primary(A), setOf(key, textOf(1, 900)));
+}
+
 /** Counts a flush, after which no dictionary is trained. */
 async function retire(sim: Director, revision: number): Promise<void> {
   sim.world.isTrainingStopped = true;
@@ -59,9 +69,9 @@ async function retire(sim: Director, revision: number): Promise<void> {
   });
 }
 
-function hasNoDictionary(sim: Director): boolean {
+function dictionaryCount(sim: Director): number {
   const counts = sim.world.mode.counts();
-  return counts['dictionaries made'] === counts['dictionaries that nothing needed any more'];
+  return counts['dictionaries made']! - counts['dictionaries that nothing needed any more']!;
 }
 
 /** Takes all headroom from a parity holder of A, and none from its primary. Returns the keys written. */
@@ -91,9 +101,8 @@ function retireBeyondLimit(policy: string, crowd?: typeof crowdParityHolder): St
     sim.world.isTrainingStopped = true;
     const isRaft = sim.world.parameters.mode === 'raft';
     await configure(sim, 0, 2 ** 20 + (isRaft ? 0 : MIN_BYTES), policy);
-    const keys = Array.from({ length: 45 }, (_, i) => `${A}${i}`);
-    for (const key of keys) await sim.ask(sim.primary(A), setOf(key, textOf(1, 900)));
-    keys.push(LARGE, PAGED, ...((await crowd?.(sim)) ?? []));
+    await loadBulk(sim);
+    const keys = [...BULK_KEYS, LARGE, PAGED, ...((await crowd?.(sim)) ?? [])];
     const { table } = storeOf(sim);
     const maxBytes = crowd === undefined ? Infinity : table.liveBytes;
     await retire(sim, 1);
@@ -101,11 +110,28 @@ function retireBeyondLimit(policy: string, crowd?: typeof crowdParityHolder): St
     sim.expect('I79: nothing grows while a member lacks headroom', Math.max(0, table.liveBytes - maxBytes), 0);
     const reply = await sim.ask(sim.primary(A), setOf(`${A}new`, textOf(2, 900)));
     sim.expect('I79: rewrites leave memory for writes', reply instanceof DcacheError ? reply.code : reply.type, 'set');
-    sim.expect('I79: the retirement is pending', !hasNoDictionary(sim));
+    sim.expect('I79: the retirement is pending', dictionaryCount(sim) > 0);
     sim.expect('I79: rewrites evict nothing', await sim.exec(`del ${keys.join(' ')}`), [keys.length]);
     await sim.pass(5_000);
-    await sim.until('I70: it completes once there is memory', () => hasNoDictionary(sim));
+    await sim.until('I70: it completes once there is memory', () => dictionaryCount(sim) === 0);
   };
+}
+
+/** Loads all values with one dictionary. Returns their primary, which is not the Raft leader. */
+async function loadAtFollower(sim: Director): Promise<SimNode> {
+  await load(sim);
+  sim.world.isTrainingStopped = true;
+  await sim.moveLeadershipFrom(sim.primary(A));
+  await sim.until('the earlier dictionaries are dropped', () => dictionaryCount(sim) === 1);
+  await loadBulk(sim);
+  return sim.primary(A);
+}
+
+/** A simulated node may scan only two records per step, and would then take minutes to rewrite the values. */
+async function expectDropWithoutValues(sim: Director): Promise<void> {
+  const command = `del ${[...BULK_KEYS, LARGE, PAGED].join(' ')}`;
+  await sim.until('the values are deleted', async () => (await sim.exec(command)) !== undefined);
+  await sim.until('I70: an unused dictionary is dropped', () => dictionaryCount(sim) === 0);
 }
 
 export const COMPRESSION_SCENARIOS: Record<string, Scenario> = {
@@ -140,9 +166,71 @@ export const COMPRESSION_SCENARIOS: Record<string, Scenario> = {
     await load(sim);
     // The keys stand for those that were written between the flush and the retirement.
     await retire(sim, 0);
-    await sim.until('I70: retired dictionaries are dropped although no other is open', () => hasNoDictionary(sim));
+    await sim.until(
+      'I70: retired dictionaries are dropped although no other is open',
+      () => dictionaryCount(sim) === 0,
+    );
     const reply = await sim.ask(sim.primary(A), { type: 'get', key: Buffer.from(PAGED) });
     const value = reply instanceof DcacheError || reply.type !== 'get' ? undefined : reply.value;
     sim.expect('their values remain', value && toLatin1(value), textOf(0, 900));
   }),
+
+  'the rewrites of retired values are not replicated': [
+    slow(faultFreeEcc()),
+    async (sim) => {
+      await load(sim);
+      sim.stallReplication(A);
+      await retire(sim, 0);
+      await sim.pass(3_000);
+      sim.expect('the primary has rewritten its values', countByDictionary(storeOf(sim)).size, 0);
+      sim.expect('I21: uncommitted rewrites free no dictionary', dictionaryCount(sim) > 0);
+      sim.ecc.net.heal();
+      await sim.until('I70: committed rewrites free the dictionaries', () => dictionaryCount(sim) === 0);
+    },
+  ],
+
+  'a primary restarts before it has rewritten its retired values': [
+    slow(faultFreeEcc({ timings: PATIENT_TIMINGS })),
+    async (sim) => {
+      const node = await loadAtFollower(sim);
+      const { leader, world } = sim;
+      await retire(sim, 0);
+      node.crash();
+      node.start();
+      // The leader learns of the restart from a node that has applied the map, and is primary of nothing.
+      const deliver = sim.holdHeartbeats(node, ({ answeredIn }) => answeredIn > 0);
+      await sim.pass(1_500);
+      // The groups look complete until the removal of the earlier incarnation commits.
+      for (const { host } of world.nodes) world.network.stall(leader.host, host);
+      deliver();
+      await sim.pass(2 * ECC.timings.heartbeatMs);
+      world.network.heal();
+      await sim.pass(200);
+      sim.expect('I21: the report of a new incarnation frees no dictionary', dictionaryCount(sim), 1);
+      await expectDropWithoutValues(sim);
+    },
+  ],
+
+  'a node becomes primary of retired values after its last report': [
+    slow(faultFreeEcc({ timings: PATIENT_TIMINGS })),
+    async (sim) => {
+      const node = await loadAtFollower(sim);
+      await sim.failOver(A);
+      node.start();
+      // The leader keeps the report of a learner, which is primary of nothing.
+      const deliver = sim.holdHeartbeats(node, () =>
+        sim.ecc.map.groups.every((group) =>
+          [...group.inSync, ...group.joining].some(({ nodeId }) => nodeId === node.host),
+        ),
+      );
+      await sim.until('the node is in sync', () =>
+        sim.ecc.map.groups.every(({ inSync, holders }) => inSync.length === holders.length),
+      );
+      await retire(sim, 0);
+      await sim.pass(1_000);
+      sim.expect('I21: a report under an old map frees no dictionary', dictionaryCount(sim), 1);
+      deliver();
+      await expectDropWithoutValues(sim);
+    },
+  ],
 };

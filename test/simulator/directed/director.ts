@@ -8,6 +8,7 @@ import { assert } from '../../../src/base/assert.js';
 import { fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { partitionOfSlot, slotOf } from '../../../src/base/slots.js';
+import type { Heartbeat } from '../../../src/core/cluster/leases/heartbeat.js';
 import { primariesOf, slotTableOf } from '../../../src/core/cluster/map/slot-table.js';
 import type { KvReply } from '../../../src/core/store/replies.js';
 import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/core/store/requests.js';
@@ -281,6 +282,29 @@ export class Director {
       return this.pass();
     };
     return { requests, release };
+  }
+
+  /** Holds the matching heartbeats of a follower before the leader reads them. Returns the function that delivers them. */
+  holdHeartbeats({ host }: SimNode, matches = (_heartbeat: Heartbeat): boolean => true): () => void {
+    const { control, controlThread } = processOf(this.leader);
+    const deliver = control.onControl.bind(control);
+    const held: (() => void)[] = [];
+    control.onControl = (from, message) => {
+      const isHeld = from.nodeId === host && message.type === 'heartbeat' && matches(message.heartbeat);
+      if (isHeld) held.push(() => deliver(from, message));
+      else deliver(from, message);
+    };
+    return () => {
+      this.expect('the scenario holds a heartbeat', held.length > 0);
+      control.onControl = deliver;
+      for (const task of held) controlThread.post(task);
+    };
+  }
+
+  /** Transfers the Raft leadership to another node, if this one has it. */
+  async moveLeadershipFrom(node: SimNode): Promise<void> {
+    if (node === this.leader) processOf(node).control.handOverLeadership();
+    await this.until('another node leads', () => ![node, undefined].includes(this.world.leader()));
   }
 
   /** Leaves read-only programs to their coordinators. */

@@ -40,4 +40,14 @@ export const LEASE_SCENARIOS: Record<string, Scenario> = {
       plane.onEvents = deliver;
     },
   ],
+
+  'a leader does not learn that it has transferred the leadership': async (sim) => {
+    const { leader: former, world } = sim;
+    // It keeps renewing its own lease until its last contact with a quorum is an election timeout old.
+    for (const { host } of world.nodes) if (host !== former.host) world.network.cutControl(host, former.host);
+    await sim.moveLeadershipFrom(former);
+    await sim.until('the new leader removes it', () =>
+      sim.ecc.map.groups.every(({ inSync }) => inSync.every(({ nodeId }) => nodeId !== former.host)),
+    );
+  },
 };

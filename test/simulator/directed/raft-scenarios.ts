@@ -98,6 +98,24 @@ export const RAFT_SCENARIOS: Record<string, Scenario> = {
     },
   ],
 
+  'a deposed leader receives old heartbeat responses during a read': [
+    FAULT_FREE_RAFT,
+    async (sim) => {
+      const { leader: former, world } = sim;
+      const { tickMs, heartbeatTicks } = FAULT_FREE_RAFT.timings;
+      for (const { host } of world.nodes) world.network.stall(host, former.host);
+      await sim.pass(tickMs * (heartbeatTicks + 1));
+      sim.isolate(former);
+      await sim.depose(A);
+      await sim.write(A);
+      void sim.transact([A], [], former);
+      processOf(former).resume();
+      await sim.pass();
+      for (const { host } of world.nodes) world.network.release(host, former.host);
+      await sim.pass();
+    },
+  ],
+
   'a snapshot overtakes the removal of older ones': [
     { ...FAULT_FREE_RAFT, snapshots: { minLogBytes: 300, keptEntries: 0 } },
     async (sim) => {

@@ -1,6 +1,7 @@
 /** Forces interleavings of ecc mode that random runs seldom reach (docs/internals/replication.md). */
 import { assert } from '../../../src/base/assert.js';
 import { fromLatin1 } from '../../../src/base/bytes.js';
+import { DcacheError } from '../../../src/base/errors.js';
 import { sameMember } from '../../../src/core/cluster/map/cluster-map.js';
 import { Invalidation } from '../../../src/core/store/watch/invalidations.js';
 import { trueWallMs } from '../clock.js';
@@ -283,4 +284,36 @@ export const REPLICATION_SCENARIOS: Record<string, Scenario> = {
       sim.ecc.powerCuts.cutPowerOf(sim.world.nodes);
     },
   ],
+
+  'a key is read between its expiry and its removal': async (sim) => {
+    const primary = sim.primary(A);
+    const read = async (): Promise<string> => {
+      const reply = await sim.ask(sim.primary(A), { type: 'get', key: fromLatin1(A) });
+      return reply instanceof DcacheError ? 'failed' : 'value' in reply && reply.value ? 'hit' : 'miss';
+    };
+    await sim.exec(`set ${A} 1`, `expire ${A} 5`);
+    sim.stallReplication(A);
+    primary.clock.jump(5_001);
+    const first = await Promise.race([read(), sim.pass().then(() => 'waiting')]);
+    // The successor has not received the removal, and by its clock the key has not expired.
+    await sim.failOver(A);
+    sim.expect('I2: no miss is answered for a key that can return', [first, await read()], ['waiting', 'hit']);
+  },
+
+  'the first heartbeat of an incarnation arrives after those of the next': async (sim) => {
+    const node = sim.follower;
+    node.crash();
+    node.start();
+    const earlier = sim.plane(node).proc.self;
+    const deliver = sim.holdHeartbeats(node, (heartbeat) => sameMember(heartbeat, earlier));
+    await sim.pass(1_000);
+    node.crash();
+    node.start();
+    await sim.untilHealthy();
+    const epochs = (): number[] => sim.ecc.map.groups.map(({ epoch }) => epoch);
+    const before = epochs();
+    deliver();
+    await sim.pass(2 * ECC.timings.heartbeatTimeoutMs);
+    sim.expect('a dead incarnation does not replace a running one', epochs(), before);
+  },
 };

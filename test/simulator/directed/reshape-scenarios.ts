@@ -154,8 +154,7 @@ const WITHOUT_CLIENTS: Record<string, Steps> = {
   'a fenced source does not learn of the switch': async (sim) => {
     await sim.write(MIDDLE);
     const source = sim.primary(MIDDLE);
-    if (source === sim.leader) processOf(source).control.handOverLeadership();
-    await sim.until('another node leads', () => ![source, undefined].includes(sim.world.leader()));
+    await sim.moveLeadershipFrom(source);
     void begin(sim, NARROW, 1);
     const { controlThread } = processOf(source);
     await sim.when(

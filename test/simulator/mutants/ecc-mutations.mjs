@@ -212,11 +212,8 @@ export const ECC_MUTATIONS = [
     put: '!isInGracePeriod(observed)',
   },
   {
-    // A new leader asks a primary to step down and waits for a lease, or for longer without a heartbeat, before it
-    // removes it. Rule (d) therefore matters only for leases that the previous leader granted just as it handed over.
     name: 'new-leader-takes-primaries-out-at-once',
-    world: 'leases',
-    rare: true,
+    scenario: 'a leader does not learn that it has transferred the leadership',
     breaks: 'I4(d): a new leader waits for the leases of the one before',
     file: 'src/core/cluster/leases/ecc-timings.ts',
     find: 'return withDrift(timings, timings.minElectionTimeoutMs + timings.leaseMs);',
@@ -352,9 +349,8 @@ export const ECC_MUTATIONS = [
     put: 'if (segment.length > 0) return true;',
   },
   {
-    // Removal follows within one maintenance step, and the clock has to jump back in between.
     name: 'expired-and-not-removed',
-    rare: true,
+    scenario: 'a key is read between its expiry and its removal',
     breaks: 'I2: a miss is answered once the removal is committed',
     file: 'src/actors/ecc/partition/slow-path.ts',
     find: 'const index = isGone ? this.service.change(() => decisions.removeIfExpired(request, nowMs)).index : 0;',
@@ -389,10 +385,9 @@ export const ECC_MUTATIONS = [
     put: "if (reason !== 'expire') this.writer.remove(records, reason, fragmentsOf);",
   },
   {
-    // This needs a heartbeat that is delayed across an incarnation and a leader; seed 437 of the whole cluster had one.
     name: 'late-heartbeat-of-an-earlier-life-believed',
+    scenario: 'the first heartbeat of an incarnation arrives after those of the next',
     breaks: 'an incarnation replaces another only when it is known to be running',
-    rare: true,
     file: 'src/core/cluster/map/node-observer.ts',
     find: 'const isProven = heartbeat.answeredIn === this.term;',
     put: 'const isProven = true;',
@@ -489,31 +484,24 @@ export const ECC_MUTATIONS = [
     put: 'heartbeat.packedFrom >= 0 * closed',
   },
   {
-    // A returning node counts as unfinished until it has recompressed every group that it has rejoined. An old report
-    // is wrong only if the last group comes late, and only while the new report is in flight.
-    // test/core/cluster/dictionaries/dictionaries.test.ts covers it.
     name: 'dictionary-dropped-by-an-old-report',
-    rare: true,
+    scenario: 'a node becomes primary of retired values after its last report',
     breaks: 'I21: what a node said before it knew what it leads now does not count',
     file: 'src/core/cluster/dictionaries/dictionaries.ts',
     find: 'heartbeat.mapIndex >= Math.max(sinceIndex, observed.mapIndex) &&',
     put: 'sinceIndex >= 0 &&',
   },
   {
-    // The node has to be back, and to have read the Raft log, before the lease of its previous incarnation expires.
-    // test/core/cluster/dictionaries/dictionaries.test.ts covers it.
     name: 'dictionary-dropped-when-a-node-begins-anew',
-    rare: true,
+    scenario: 'a primary restarts before it has rewritten its retired values',
     breaks: 'I21: the report of a later incarnation does not count for the one in the map',
     file: 'src/core/cluster/dictionaries/dictionaries.ts',
     find: 'isMemberAlive(observed, member) &&',
     put: '',
   },
   {
-    // A link has to stall from the replacement of the last old value until the dictionary is dropped, and then the
-    // primary has to fail. test/actors/ecc/partition/partition-maintenance.test.ts covers it.
     name: 'dictionary-dropped-before-the-last-use-is-gone-everywhere',
-    rare: true,
+    scenario: 'the rewrites of retired values are not replicated',
     breaks: 'I21: a primary is through when what has replaced the old values is committed',
     file: 'src/actors/ecc/partition/primary-recompression.ts',
     find: 'this.deps.primary.durableIndex >= this.scannedIndex ?',

@@ -5,9 +5,8 @@
 
 /**
  * @typedef {{file: string, find: string, put: string}} Edit
- * @typedef {{name: string, breaks: string, rare?: boolean, scenario?: string, world?: 'group' | 'leases' | 'memory' | 'near' | 'scripts' | 'transactions'} & (Edit | {edits: readonly Edit[]})} Mutation
+ * @typedef {{name: string, breaks: string, scenario?: string, world?: 'group' | 'leases' | 'memory' | 'near' | 'scripts' | 'transactions'} & (Edit | {edits: readonly Edit[]})} Mutation
  * `scenario`: the directed scenario (../directed/) that catches it, instead of random runs.
- * `rare`: it takes thousands of seeds, so it is hunted only by name, or with --rare.
  */
 
 /** Makes writes take a while, as on a separate thread. `early` runs before they are durable. */
@@ -115,7 +114,7 @@ export const MUTATIONS = [
   },
   {
     name: 'read-confirmed-by-older-heartbeat',
-    rare: true,
+    scenario: 'a deposed leader receives old heartbeat responses during a read',
     breaks: 'an answer confirms only the reads that its heartbeat was sent after',
     file: 'src/core/raft/leader.ts',
     find: `if (readCounter === 0) return undefined;
