@@ -85,7 +85,7 @@ export class RaftSimPlane implements SimPlane {
     const isQuiet = (): boolean =>
       world.isTrainingStopped || world.time.nowMs > world.parameters.safetyMs + DICTIONARIES_AFTER_HEALING_MS;
     const compression: Compression = new Compression({
-      options: world.parameters.compresses ? simCompression(thread, prng.fork(), isQuiet) : undefined,
+      options: world.parameters.compresses ? simCompression(thread, prng.fork(), isQuiet, world.parameters) : undefined,
       scheduler: thread,
       logger: world.logger.child(`${host} compression`),
       metrics: NULL_METRICS,

@@ -5,6 +5,7 @@ import type { CompressionOptions } from '../../src/actors/compression/compressio
 import type { Prng } from '../../src/base/prng.js';
 import { tryDictionary } from '../../src/core/compression/dictionary-trial.js';
 import { loadZstandard } from '../../src/platform/system/zstandard.js';
+import type { Parameters } from './scenario/parameters.js';
 import type { SimThread } from './thread.js';
 
 const TIMINGS = {
@@ -20,14 +21,19 @@ const MAX_TRIAL_MS = 40;
 const LIBRARIES = await Promise.all([-20, 3].map((level) => loadZstandard({ level })));
 
 /** @param isStopped Whether trials have stopped finding gains, so that no further dictionaries are added. */
-export function simCompression(thread: SimThread, prng: Prng, isStopped: () => boolean): CompressionOptions {
+export function simCompression(
+  thread: SimThread,
+  prng: Prng,
+  isStopped: () => boolean,
+  { recompressionVisits }: Parameters,
+): CompressionOptions {
   const zstandard = prng.pick(LIBRARIES);
   return {
     rules: { isOn: true, exceptPrefixes: [] },
     zstandard,
     timings: TIMINGS,
     // This lets the leader change in between, although the stores are small.
-    visitsPerStep: prng.pick([2, 256]),
+    visitsPerStep: recompressionVisits ?? prng.pick([2, 256]),
     random: () => prng.below(1_000_000) / 1_000_000,
     tryDictionary: (job) =>
       new Promise((resolve) => {

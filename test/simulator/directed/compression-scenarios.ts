@@ -18,6 +18,7 @@ import { configure, MIN_BYTES } from './setting-scenarios.js';
 const textOf = (seed: number, copies = 4): string =>
   `"id":${seed},"name":"somebody","roles":["reader"];`.repeat(copies);
 const [SMALL, LARGE, PAGED, RENAMED] = [`${A}small`, `${A}large`, `${A}paged`, `${A}renamed`];
+const TAGS = Array.from({ length: 200 }, (_, i) => `{${i}}`);
 /** Their values take more than a second to rewrite, and more than a megabyte without compression. */
 const BULK_KEYS = Array.from({ length: 45 }, (_, i) => `${A}${i}`);
 
@@ -28,6 +29,7 @@ const PATIENT_TIMINGS = { ...ECC.timings, heartbeatTimeoutMs: 5_000 };
 const slow = (parameters: Parameters): Parameters => ({
   ...parameters,
   compresses: true,
+  recompressionVisits: 256,
   network: { ...parameters.network, minDelayMs: 10, maxDelayMs: 10 },
 });
 
@@ -50,6 +52,11 @@ function storeOf(sim: Director): PartitionStore {
 }
 
 async function load(sim: Director): Promise<void> {
+  if (sim.primary(A) !== sim.leader) {
+    // A simulated leader trains only on its own values.
+    const tag = TAGS.find((key) => sim.primary(key) === sim.leader)!;
+    for (let i = 0; i < 8; i++) await sim.ask(sim.leader, setOf(`${tag}sample${i}`, textOf(i)));
+  }
   await sim.exec(...Array.from({ length: 40 }, (_, i) => `hset ${LARGE} f${i} ${textOf(i)}`));
   await sim.ask(sim.primary(A), setOf(PAGED, textOf(0, 900)));
   await sim.until('the records are compressed', () => Math.max(0, ...countByDictionary(storeOf(sim)).values()) > 15);
@@ -74,6 +81,10 @@ function dictionaryCount(sim: Director): number {
   return counts['dictionaries made']! - counts['dictionaries that nothing needed any more']!;
 }
 
+function untilDropped(sim: Director): Promise<void> {
+  return sim.until('I70: retired dictionaries are dropped although no other is open', () => dictionaryCount(sim) === 0);
+}
+
 /** Takes all headroom from a parity holder of A, and none from its primary. Returns the keys written. */
 async function crowdParityHolder(sim: Director): Promise<readonly string[]> {
   const parityHoldersOf = (key: string): readonly string[] => {
@@ -82,7 +93,7 @@ async function crowdParityHolder(sim: Director): Promise<readonly string[]> {
       ECC.code.k,
     );
   };
-  const tag = Array.from({ length: 200 }, (_, i) => `{${i}}`).find(
+  const tag = TAGS.find(
     (key) => parityHoldersOf(A).includes(sim.primary(key).host) && !parityHoldersOf(key).includes(sim.primary(A).host),
   )!;
   const keys: string[] = [];
@@ -127,13 +138,6 @@ async function loadAtFollower(sim: Director): Promise<SimNode> {
   return sim.primary(A);
 }
 
-/** A simulated node may scan only two records per step, and would then take minutes to rewrite the values. */
-async function expectDropWithoutValues(sim: Director): Promise<void> {
-  const command = `del ${[...BULK_KEYS, LARGE, PAGED].join(' ')}`;
-  await sim.until('the values are deleted', async () => (await sim.exec(command)) !== undefined);
-  await sim.until('I70: an unused dictionary is dropped', () => dictionaryCount(sim) === 0);
-}
-
 export const COMPRESSION_SCENARIOS: Record<string, Scenario> = {
   ...inBothModes('retired values exceed the limit with lru', retireBeyondLimit('allkeys-lru')),
   ...inBothModes('retired values exceed the limit with noeviction', retireBeyondLimit('noeviction')),
@@ -166,10 +170,7 @@ export const COMPRESSION_SCENARIOS: Record<string, Scenario> = {
     await load(sim);
     // The keys stand for those that were written between the flush and the retirement.
     await retire(sim, 0);
-    await sim.until(
-      'I70: retired dictionaries are dropped although no other is open',
-      () => dictionaryCount(sim) === 0,
-    );
+    await untilDropped(sim);
     const reply = await sim.ask(sim.primary(A), { type: 'get', key: Buffer.from(PAGED) });
     const value = reply instanceof DcacheError || reply.type !== 'get' ? undefined : reply.value;
     sim.expect('their values remain', value && toLatin1(value), textOf(0, 900));
@@ -185,7 +186,7 @@ export const COMPRESSION_SCENARIOS: Record<string, Scenario> = {
       sim.expect('the primary has rewritten its values', countByDictionary(storeOf(sim)).size, 0);
       sim.expect('I21: uncommitted rewrites free no dictionary', dictionaryCount(sim) > 0);
       sim.ecc.net.heal();
-      await sim.until('I70: committed rewrites free the dictionaries', () => dictionaryCount(sim) === 0);
+      await untilDropped(sim);
     },
   ],
 
@@ -207,7 +208,7 @@ export const COMPRESSION_SCENARIOS: Record<string, Scenario> = {
       world.network.heal();
       await sim.pass(200);
       sim.expect('I21: the report of a new incarnation frees no dictionary', dictionaryCount(sim), 1);
-      await expectDropWithoutValues(sim);
+      await untilDropped(sim);
     },
   ],
 
@@ -230,7 +231,7 @@ export const COMPRESSION_SCENARIOS: Record<string, Scenario> = {
       await sim.pass(1_000);
       sim.expect('I21: a report under an old map frees no dictionary', dictionaryCount(sim), 1);
       deliver();
-      await expectDropWithoutValues(sim);
+      await untilDropped(sim);
     },
   ],
 };

@@ -159,7 +159,7 @@ export class EccSimPlane implements SimPlane {
       readGrant: leaseReader(memory),
       cpuTimeMs: () => thread.nowMs() * ecc.positionLoads.cpus,
       compression: world.parameters.compresses
-        ? simCompression(thread, prng.fork(), () => world.isTrainingStopped)
+        ? simCompression(thread, prng.fork(), () => world.isTrainingStopped, world.parameters)
         : undefined,
       scripts: scriptsOf(deps.watch, thread),
       watch: deps.watch,

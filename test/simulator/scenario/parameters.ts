@@ -33,6 +33,8 @@ export interface Parameters {
   readonly store: StoreKind;
   /** Nodes compress values. */
   readonly compresses: boolean;
+  /** The records that a step of recompression examines. By default each process draws a number. */
+  readonly recompressionVisits?: number;
   /** The memory settings of each process. In raft mode the leader's are in force, and none allows eviction. */
   readonly memoryRules: readonly MemoryRules[];
   readonly timings: ControlTimings;
