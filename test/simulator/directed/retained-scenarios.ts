@@ -1,4 +1,5 @@
 /** Removes nodes for a pause, and crashes others before those have resynced (docs/internals/recovery.md, I60 to I64). */
+import type { ControlEvent } from '../../../src/actors/control/events.js';
 import { reportLoss } from '../../../src/core/cluster/loss/loss-report.js';
 import { atLeader } from '../administrator.js';
 import { faultFreeEcc } from './calm-parameters.js';
@@ -139,6 +140,31 @@ export const RETAINED_SCENARIOS: Record<string, Scenario> = {
       restartEmpty(sim, Q);
       resume();
       await decide(sim, 'accept');
+      await sim.untilHealthy();
+      sim.expect('I62: no stale value returns', await get(sim, A), null);
+    },
+  ],
+
+  'the holder of a stale copy learns late that its partition restarts empty': [
+    BEYOND_M,
+    async (sim) => {
+      await fillAll(sim);
+      const resume = await pauseUntilRemoved(sim, 0);
+      await set(sim, A, 'new');
+      for (const position of [P, Q]) restartEmpty(sim, position);
+      resume();
+      const plane = sim.plane(holder(sim, 0));
+      const deliver = plane.onEvents.bind(plane);
+      const held: ControlEvent[] = [];
+      plane.onEvents = (events) => (groupOf(sim).lossGeneration === 0 ? deliver(events) : void held.push(...events));
+      await decide(sim, 'accept');
+      const read = get(sim, A);
+      await sim.pass(200);
+      const appliedIndex = plane.proc.state(0, 0)?.appliedIndex ?? Infinity;
+      sim.expect('the holder still has its stale copy', appliedIndex < sim.ecc['logs'].lastCommittedOf('0.0'));
+      plane.onEvents = deliver;
+      plane.proc.thread.post(() => deliver(held));
+      sim.expect('I62: the copy is not served meanwhile', [null, 'DATA_LOSS'].includes(await read));
       await sim.untilHealthy();
       sim.expect('I62: no stale value returns', await get(sim, A), null);
     },

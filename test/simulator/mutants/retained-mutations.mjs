@@ -83,6 +83,14 @@ export const RETAINED_MUTATIONS = [
     put: 'rollBackSources(group, map.k, observed).map(({ ready }) => ready?.learner.joinIndex ?? 0)',
   },
   {
+    name: 'emptied-partition-keeps-stale-copy',
+    breaks: 'I62: a partition that restarts empty discards the copy that was on offer',
+    scenario: 'the holder of a stale copy learns late that its partition restarts empty',
+    file: 'src/core/replication/group-roles.ts',
+    find: 'const hasRestartedEmpty = this.restartsEmpty(group);',
+    put: 'const hasRestartedEmpty = this.orphans.length === 0 && this.restartsEmpty(group);',
+  },
+  {
     name: 'orphan-attempt-stays',
     breaks: 'I62 a: an ordinary attempt follows when a member returns',
     scenario: 'the primary of an orphan returns',

@@ -5,6 +5,7 @@
  */
 import { crc32 } from 'node:zlib';
 import {
+  type ClusterMap,
   type GroupMember,
   groupOf,
   inSyncMember,
@@ -35,6 +36,7 @@ interface PartitionHistory {
   lastEntry: LogEntry | undefined;
   committedIndex: number;
   mapIndex: number;
+  appliedMap: ClusterMap | undefined;
 }
 
 export class LogChecker {
@@ -125,7 +127,7 @@ export class LogChecker {
     const { log } = state;
     const before = track.appliedIndex;
     if (log.durableIndex > (this.durable.get(name) ?? 0)) this.durable.set(name, log.durableIndex);
-    if (track.arrived.size === 0 && this.isUnchanged(partition, track)) return;
+    if (track.arrived.size === 0 && track.appliedMap === proc.map && this.isUnchanged(partition, track)) return;
     for (let index = before + 1; index <= state.appliedIndex; index++) {
       const entry = log.entryAt(index);
       const known = entry === undefined ? (track.seen.get(index) ?? track.arrived.get(index)) : seenAs(entry);
@@ -149,6 +151,7 @@ export class LogChecker {
     track.lastEntry = log.entryAt(log.lastIndex);
     track.committedIndex = this.lastCommitted.get(name) ?? 0;
     track.mapIndex = this.cluster.mapIndex;
+    track.appliedMap = proc.map;
   }
 
   private isUnchanged({ state, name }: PartitionView, track: PartitionHistory): boolean {
@@ -163,11 +166,17 @@ export class LogChecker {
   }
 
   /** A member that is in sync has everything that is committed: applied, or in its log as it was committed. */
-  private checkHolds(proc: EccProcess, { group: id, name, state }: PartitionView, { seen }: PartitionHistory): void {
+  private checkHolds(
+    proc: EccProcess,
+    { group: id, position, name, state }: PartitionView,
+    { seen }: PartitionHistory,
+  ): void {
     const group = groupOf(this.cluster.map, id);
     const entries = this.committed.get(name);
     if (group === undefined || entries === undefined) return;
     if (inSyncMember(group, proc.self.nodeId)?.incarnation !== proc.self.incarnation) return;
+    // A declared loss has made the node a member of a new, empty log. Its state is of the old one until it learns that.
+    if (proc.group(id)?.logStarts[position] !== group.logStarts[position]) return;
     const last = this.lastCommitted.get(name) ?? 0;
     for (let index = state.appliedIndex + 1; index <= last; index++) {
       const committed = entries.get(index);
@@ -238,6 +247,7 @@ export class LogChecker {
         lastEntry: undefined,
         committedIndex: 0,
         mapIndex: 0,
+        appliedMap: undefined,
       };
       this.tracks.set(state, track);
     }
