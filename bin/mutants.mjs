@@ -31,8 +31,6 @@ const MODES = {
   ecc: ECC_MUTATIONS.filter(({ world, scenario }) => (world ?? scenario) === undefined),
   // One group under random interleavings reaches corners of the protocol that whole clusters seldom do.
   group: ECC_MUTATIONS.filter(({ world }) => world === 'group'),
-  // Leases and maps alone, under leaders that are deposed without knowing it.
-  leases: ECC_MUTATIONS.filter(({ world }) => world === 'leases'),
   memory: ECC_MUTATIONS.filter(({ world }) => world === 'memory'),
   near: ECC_MUTATIONS.filter(({ world }) => world === 'near'),
   transactions: ECC_MUTATIONS.filter(({ world }) => world === 'transactions'),
@@ -174,6 +172,7 @@ await runMain(async (args) => {
   const all = modes.flatMap((name) => MODES[name].map((mutation) => mutation.name));
   const unknown = names?.find((name) => !all.includes(name));
   if (unknown !== undefined) throw new ToolError(`--only takes ${all.join(', ')}, not "${unknown}".`, 2);
+  if (count === 0) throw new ToolError(`The mode ${values.mode} has no mutations.`);
   await ensureDependencies();
   const folder = mkdtempSync(join(ROOT, 'node_modules', '.dcache-mutants-'));
   const survivors = [];

@@ -24,7 +24,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        mode: [directed, raft, scripts, ecc, group, leases, memory, near, transactions]
+        mode: [directed, raft, scripts, ecc, group, memory, near, transactions]
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5

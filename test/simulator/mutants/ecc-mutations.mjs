@@ -1,8 +1,7 @@
 /**
  * Lists the bugs to inject into ecc mode, in the format of mutations.mjs. Each violates an invariant of
  * docs/internals/replication.md. Those with `world: 'group'` are hunted in one group under random interleavings
- * (test/core/replication/group-world.ts), and those with `world: 'leases'` in the simulation of only leases and maps
- * (test/core/cluster/lease-simulation.ts).
+ * (test/core/replication/group-world.ts).
  */
 import { BACKUP_MUTATIONS } from './backup-mutations.mjs';
 import { EXACTLY_ONCE_MUTATIONS } from './exactly-once-mutations.mjs';

@@ -2,13 +2,12 @@
  * Runs seeds until one fails. This is the program into which bin/mutants.mjs builds an injected bug.
  *
  * The arguments are the seeds, separated by commas, and the modes. A mode is one of the cluster simulator's,
- * `group` (one group under random interleavings), `leases` (only leases and maps), `near` (ecc mode with near
- * readers), `scripts` (raft mode with scripts that write nothing), `transactions`, `memory` (only working memory) or the name of a
- * directed scenario. The last line of the output is the outcome as JSON.
+ * `group` (one group under random interleavings), `near` (ecc mode with near readers), `scripts` (raft mode with
+ * scripts that write nothing), `transactions`, `memory` (only working memory) or the name of a directed scenario. The
+ * last line of the output is the outcome as JSON.
  */
 import { isMode, type Mode } from '../../../src/base/ids.js';
 import { WorkingMemorySimulation } from '../../actors/data/working-memory-simulation.js';
-import { LeaseSimulation } from '../../core/cluster/lease-simulation.js';
 import { runDelayedAck } from '../../core/replication/delayed-ack.js';
 import { simulateGroup } from '../../core/replication/group-play.js';
 import { runScenario } from '../directed/director.js';
@@ -35,9 +34,6 @@ const CODES = [
   [4, 2],
 ] as const;
 
-/** Virtual time of one seed of the simulation of leases. */
-const LEASES_MS = 20_000;
-
 /** Returns how the run of a seed failed, or undefined if it passed. */
 async function failureOf(mode: string, seed: number): Promise<string | undefined> {
   const [k, m] = CODES[seed % CODES.length] ?? CODES[0];
@@ -47,7 +43,6 @@ async function failureOf(mode: string, seed: number): Promise<string | undefined
       simulateGroup(seed, k, m);
     });
   }
-  if (mode === 'leases') return thrown(() => new LeaseSimulation(seed, { k, m }).run(LEASES_MS));
   if (mode === 'memory') return new WorkingMemorySimulation(seed).run().then(() => undefined, firstLineOf);
   const { verdict } = await runCluster(mode, seed);
   if (verdict.type === 'passed') return undefined;
