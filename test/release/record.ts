@@ -40,6 +40,15 @@ const rowsOf = (prefix: string): readonly Row[] => [
   ['0.4.0', `PFADD ${prefix}-distinct a b c`, `PFCOUNT ${prefix}-distinct`],
   ['0.7.0', `JSON.SET ${prefix}-json $ ${json(2)}`, `JSON.GET ${prefix}-json`],
   ['0.7.0', `JSON.SET ${prefix}-large-json $ ${json(5_000)}`, `JSON.GET ${prefix}-large-json`],
+  // Once there is a dictionary, this string is compressed in blocks, which the next two rows patch.
+  ['0.8.0', `SET ${prefix}-blocks ${json(8_000)}`, `STRLEN ${prefix}-blocks`],
+  ['0.8.0', `SETRANGE ${prefix}-blocks 100000 patched`, `GETRANGE ${prefix}-blocks 99990 100020`],
+  ['0.8.0', `APPEND ${prefix}-blocks appended`, `GETRANGE ${prefix}-blocks -20 -1`],
+  // The updates of this document are logged as splices, and the removal in many places as a filter.
+  ['0.8.0', `JSON.SET ${prefix}-spliced $ ${json(8_000)}`, `JSON.GET ${prefix}-spliced`],
+  ['0.8.0', `JSON.ARRINSERT ${prefix}-spliced $.rows 4000 "inserted"`, `JSON.GET ${prefix}-spliced $.rows[4000]`],
+  ['0.8.0', `JSON.DEL ${prefix}-spliced $.rows[1000:3000]`, `JSON.ARRLEN ${prefix}-spliced $.rows`],
+  ['0.8.0', `JSON.DEL ${prefix}-spliced $.rows[*].id`, `JSON.GET ${prefix}-spliced $.rows[-1]`],
 ];
 
 /** Writes the rows that the release supports, and returns the commands that read them. */
