@@ -8,10 +8,11 @@
  *
  * An invalidated value is never written back. If the key is written while its value is being computed, the value may be
  * based on stale data, so it is returned to callers from before the write but not stored. The cluster tracks the writes
- * of all clients (store/kv-decisions.ts). This client's own writes also separate earlier callers from later ones.
+ * of all clients (store/noted-misses.ts). This client's own writes also separate earlier callers from later ones.
  */
 import { toLatin1 } from '../base/bytes.js';
 import { asDcacheError, DcacheError, type ErrorCode } from '../base/errors.js';
+import { invalidatesKey } from '../core/store/noted-misses.js';
 import { isWrite, type KvRequest, type Lifetime } from '../core/store/requests.js';
 import { abortError } from '../net/link/request-outcomes.js';
 import { onAbort } from '../platform/system/abort-listeners.js';
@@ -90,8 +91,8 @@ export class GetOrSet<V> {
     if (this.computations.size === 0 || !isWrite(request)) return;
     if (request.type === 'set' && request.condition.type === 'absent') return;
     if (request.type === 'transaction') request.requests.forEach((part) => this.onRequest(part));
-    else if ('key' in request) this.invalidate(toLatin1(request.key));
-    else for (const name of [...this.computations.keys()]) this.invalidate(name);
+    else if (request.type === 'flush') for (const name of [...this.computations.keys()]) this.invalidate(name);
+    else if (invalidatesKey(request)) this.invalidate(toLatin1(request.key));
   }
 
   /** A flush of a prefix sends no request for a key that is missing, as those being computed are. */

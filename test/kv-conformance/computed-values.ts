@@ -1,10 +1,22 @@
 /** Tests keys that are written while another client computes a value for them (getOrSet). */
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { LIMITS } from '../../src/base/limits.js';
+import { DcacheClient } from '../../src/client/client.js';
 import { freshKey, type KvContext } from './context.js';
 import type { KvClient } from './kv-client.js';
 
-export function computedValues({ client, library, singleNodeClients }: KvContext): void {
+/** Begins a computation, and returns the function that ends it with a value. */
+function begin(client: DcacheClient, key: string): Promise<(value: string) => Promise<string>> {
+  return new Promise((onBegun, reject) => {
+    const result: Promise<string> = client.getOrSet(
+      key,
+      () => new Promise<string>((resolve) => onBegun((value) => (resolve(value), result))),
+    );
+    result.catch(reject);
+  });
+}
+
+export function computedValues({ client, endpoints, library, singleNodeClients }: KvContext): void {
   /** Returns clients of different nodes. */
   const stranger = (number: number): KvClient => {
     const all = singleNodeClients();
@@ -52,6 +64,22 @@ export function computedValues({ client, library, singleNodeClients }: KvContext
   test('and after a flush', async () => {
     const key = freshKey();
     expect(await computed(key, 'old', () => stranger(1).flush())).toEqual(['old', undefined]);
+  });
+
+  test('a rejected result does not keep a later computation from being stored', async () => {
+    const key = freshKey();
+    const stale = await begin(library(), key);
+    await stranger(1).delete(key);
+    const other = new DcacheClient({ endpoints: endpoints() });
+    onTestFinished(() => other.close());
+    const fresh = await begin(other, key);
+    expect([await stale('old'), await fresh('new'), await client().get(key)]).toEqual(['old', 'new', 'new']);
+  });
+
+  test('renewing the TTL of the missing key has no effect', async () => {
+    const key = freshKey();
+    const renew = (): Promise<unknown> => Promise.all([stranger(1).expire(key, 60_000), library().persist(key)]);
+    expect(await computed(key, 'made', renew)).toEqual(['made', 'made']);
   });
 
   test('both clients get the value that the other client has set', async () => {

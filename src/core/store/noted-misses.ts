@@ -1,7 +1,7 @@
 /** This module keeps a stale result from filling a cache miss. */
 import { fnv1a } from '../../base/fnv.js';
 import type { ReadReply } from './replies.js';
-import type { KeyRequest, ReadRequest, WriteRequest } from './requests.js';
+import { isWrite, type KeyRequest, type ReadRequest, type WriteRequest } from './requests.js';
 
 /** The maximum number of recorded misses, about 4 MB. The oldest are forgotten first. */
 const MAX_MISSES = 65_536;
@@ -12,9 +12,9 @@ const NO_VERSION = { type: 'version', version: Number.MAX_SAFE_INTEGER } as cons
 /**
  * Records the keys that a client has missed and is computing a value for, so that its stale result cannot overwrite
  * what others write meanwhile (memcached calls this a lease). The node that decides a key's writes, which is the
- * partition's primary or the leader in raft mode, records a miss on request and forgets it on the next write to the
- * key, whatever that write does. A value that is conditional on its miss is stored only while the miss is still known;
- * in doubt it is not stored.
+ * partition's primary or the leader in raft mode, records a miss on request and forgets it on the key's next
+ * invalidation. A value that is conditional on its miss is stored only while the miss is still known; in doubt it is not
+ * stored.
  *
  * None of this needs to be replicated. A later primary knows no misses and never mistakes an earlier primary's for its
  * own, because each carries the epoch or term in which it was recorded.
@@ -38,12 +38,11 @@ export class NotedMisses {
 
   private note(key: Uint8Array): string {
     const hash = fnv1a(key);
-    let number = this.numbers.get(hash);
-    if (number === undefined) {
-      number = ++this.lastNumber;
-      this.numbers.set(hash, number);
-      if (this.numbers.size > MAX_MISSES) this.evictOldest();
-    }
+    const number = this.numbers.get(hash) ?? ++this.lastNumber;
+    // A miss that is noted again becomes the newest, or an abandoned computation would shorten the life of this one.
+    this.numbers.delete(hash);
+    this.numbers.set(hash, number);
+    if (this.numbers.size > MAX_MISSES) this.evictOldest();
     return this.nameOf(number);
   }
 
@@ -55,7 +54,8 @@ export class NotedMisses {
     if (write.type === 'set' && write.condition.type === 'absent' && write.condition.miss !== undefined) {
       const number = this.numbers.get(fnv1a(write.key));
       const isKnown = number !== undefined && this.nameOf(number) === write.condition.miss;
-      this.invalidate(write.key);
+      // A rejected result must leave the newer miss alone, or overlapping computations would reject each other for ever.
+      if (isKnown) this.invalidate(write.key);
       return { ...write, condition: isKnown ? { type: 'absent' } : NO_VERSION };
     }
     // A time-sliced script omits its deletes of missing keys.
@@ -64,7 +64,7 @@ export class NotedMisses {
     if (write.type === 'transaction') return { ...write, requests: write.requests.map((part) => this.settle(part)) };
     if (this.numbers.size === 0) return write;
     if (write.type === 'flush') this.numbers.clear();
-    else if (write.type !== 'get' && write.type !== 'inspect') this.invalidate(write.key);
+    else if (invalidatesKey(write)) this.invalidate(write.key);
     return write;
   }
 
@@ -83,6 +83,14 @@ export class NotedMisses {
   private nameOf(number: number): string {
     return `${this.generation}.${number}`;
   }
+}
+
+/**
+ * Returns whether a request makes a value that is being computed stale. A delete or a conditional write does so even if
+ * it finds no key, because it was meant for that value. A change of the TTL does not, unless it may be a delete.
+ */
+export function invalidatesKey(request: KeyRequest): boolean {
+  return request.type === 'expire' ? request.lifetime.type === 'until' : isWrite(request);
 }
 
 function needsMiss(request: KeyRequest): boolean {

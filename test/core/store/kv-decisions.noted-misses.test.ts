@@ -1,6 +1,7 @@
+import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { NotedMisses } from '../../../src/core/store/noted-misses.js';
-import { ALWAYS, NO_EXPIRY, type WriteRequest } from '../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KeyRequest, type WriteRequest } from '../../../src/core/store/requests.js';
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
 const key = bytes('key');
@@ -10,14 +11,14 @@ function noteIn(misses: NotedMisses, of: Uint8Array = key): string {
   return (reply.type === 'get' && reply.miss) || 'none';
 }
 
-function setAfter(miss: string): WriteRequest {
+function setAfter(miss: string, of: Uint8Array = key): WriteRequest {
   const condition = { type: 'absent', miss } as const;
-  return { type: 'set', key, value: key, lifetime: NO_EXPIRY, condition, returnOld: false };
+  return { type: 'set', key: of, value: key, lifetime: NO_EXPIRY, condition, returnOld: false };
 }
 
 /** Whether a set that depends on `miss` may store its value in a key that is missing. */
-function isKnown(misses: NotedMisses, miss: string): boolean {
-  const settled = misses.settle(setAfter(miss));
+function isKnown(misses: NotedMisses, miss: string, of: Uint8Array = key): boolean {
+  const settled = misses.settle(setAfter(miss, of));
   return settled.type === 'set' && settled.condition.type === 'absent' && !('miss' in settled.condition);
 }
 
@@ -87,4 +88,45 @@ test('a set in a transaction can depend on a miss, too', () => {
   const part = setAfter('0.7') as Extract<WriteRequest, { type: 'set' }>;
   const settled = misses.settle({ type: 'transaction', key, unchanged: [], requests: [part] });
   expect(settled).toMatchObject({ requests: [{ condition: { type: 'version' } }] });
+});
+
+test('a miss that is noted again outlives the older ones', () => {
+  const misses = new NotedMisses(1);
+  noteIn(misses);
+  for (let i = 0; i < 65_000; i++) noteIn(misses, bytes(`before ${i}`));
+  const miss = noteIn(misses);
+  for (let i = 0; i < 1_000; i++) noteIn(misses, bytes(`after ${i}`));
+  expect(isKnown(misses, miss)).toBe(true);
+});
+
+test('in any interleaving, a result is stored exactly if its key was not invalidated since its miss', () => {
+  const keys = ['a', 'a:1', 'b'].map(bytes);
+  const actions = ['begin', 'begin', 'begin', 'finish', 'finish', 'finish', 'delete', 'renew', 'failover'] as const;
+  const someStep = fc.tuple(fc.constantFrom(...actions), fc.constantFrom(...keys), fc.nat(), fc.boolean());
+  const property = fc.property(fc.array(someStep, { maxLength: 60, size: 'max' }), (steps) => {
+    let misses = new NotedMisses(1);
+    const running: { readonly of: Uint8Array; readonly miss: string; isStale: boolean }[] = [];
+    const outdate = (isCovered: (of: Uint8Array) => boolean): void => {
+      for (const each of running) each.isStale ||= isCovered(each.of);
+    };
+    for (const [action, key, choice, isInTransaction] of steps) {
+      const settle = (request: KeyRequest): unknown =>
+        misses.settle(isInTransaction ? { type: 'transaction', key, unchanged: [], requests: [request] } : request);
+      if (action === 'begin') running.push({ of: key, miss: noteIn(misses, key), isStale: false });
+      else if (action === 'renew') settle({ type: 'expire', key, lifetime: { type: 'ttl', ttlMs: 1_000 } });
+      else if (action === 'delete') {
+        settle({ type: 'delete', key, condition: ALWAYS });
+        outdate((of) => of === key);
+      } else if (action === 'failover') {
+        misses = new NotedMisses(misses.generation + 1);
+        outdate(() => true);
+      } else {
+        for (const done of running.splice(choice % running.length, 1)) {
+          expect(isKnown(misses, done.miss, done.of)).toBe(!done.isStale);
+          if (!done.isStale) outdate((of) => of === done.of);
+        }
+      }
+    }
+  });
+  fc.assert(property, { numRuns: 500 });
 });

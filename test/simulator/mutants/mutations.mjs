@@ -161,7 +161,7 @@ export const MUTATIONS = [
     name: 'miss-kept-over-a-write',
     breaks: 'I14: any write to a key ends its recorded miss',
     file: 'src/core/store/noted-misses.ts',
-    find: "else if (write.type !== 'get' && write.type !== 'inspect') this.invalidate(write.key);",
+    find: 'else if (invalidatesKey(write)) this.invalidate(write.key);',
     put: '',
   },
   {
