@@ -124,6 +124,7 @@ export const SHORT = ['process/ecc-serving', 'process/failover', 'process/load/'
 /** The gate runs these long files, and leaves the others to the soak run. */
 export const GATE = [
   ...MEDIUM,
+  'process/computed-values',
   'process/cut-off-clients',
   'process/ecc-pauses',
   'process/ecc-survival',

@@ -17,7 +17,7 @@ import { type OtherDbCounts, NO_OTHER_DB_KEYS } from '../core/store/databases.js
 import { checkRequest } from '../core/store/operations/commands.js';
 import type { Caller, GetReply, ScanEntry } from '../core/store/replies.js';
 import { checkValueBytes } from '../core/store/request-checks.js';
-import { type GetRequest, type KvRequest, ALWAYS, isDocumentRequest } from '../core/store/requests.js';
+import { type GetRequest, type KvRequest, type ScanEffect, ALWAYS, isDocumentRequest } from '../core/store/requests.js';
 import type { ScanReply } from '../core/store/scan/scan-page.js';
 import { type FastRequest, isScripted } from '../core/store/scripts.js';
 import { Access, notCaughtUp, type AuthContext } from '../service/access.js';
@@ -292,6 +292,7 @@ export class RpcServer {
    * Returns a page of the keys with `prefix` (numbered-scan.ts). It retries like `executeWithRetry`.
    * @param from 0 for the first page.
    * @param within Restricts the scan to the partitions with these slots.
+   * @param effect Whether the scan `invalidates` its prefix.
    */
   async scanFrom(
     authContext: AuthContext,
@@ -299,11 +300,12 @@ export class RpcServer {
     prefix: Uint8Array,
     limit: number,
     within?: readonly SlotRange[],
+    effect?: ScanEffect,
   ): Promise<NumberedPage> {
     if (within?.length === 0) return { entries: [], next: 0 };
     const topology = this.topology.current;
     const slots = topology.mode === 'ecc' ? slotsOf(topology) : undefined;
-    const request = { type: 'scan', prefix, limit, withValues: false, withHashes: true } as const;
+    const request = { type: 'scan', prefix, limit, withValues: false, withHashes: true, ...effect } as const;
     const scan = async (pending: ScanRequest): Promise<ScanReply> => {
       const answer = await this.executeWithRetry(authContext, pending);
       if (answer.type !== 'scan') throw new DcacheError('INTERNAL', `a scan was answered by ${answer.type}`);

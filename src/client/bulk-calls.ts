@@ -5,7 +5,7 @@
 import { EMPTY_BYTES, fromLatin1, toLatin1 } from '../base/bytes.js';
 import { asDcacheError, DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
-import { ALWAYS } from '../core/store/requests.js';
+import { ALWAYS, type ScanEffect } from '../core/store/requests.js';
 import { CallDeadline, forEachKey, MAX_CONCURRENCY } from './multi-key.js';
 import type { CallOptions, Key } from './options.js';
 import type { BulkCall } from './order/call-order.js';
@@ -64,15 +64,24 @@ function indexByName<Item>(
   return byName;
 }
 
-async function* pagesOfKeys(
+/** Yields the stored keys with a prefix, page by page. */
+export async function* pagesOfKeys(
   requester: Requester,
   prefix: Uint8Array,
-  time: CallDeadline<CallOptions>,
+  time: Pick<CallDeadline<CallOptions>, 'run'>,
+  effect?: ScanEffect,
   bulk?: BulkCall,
 ): AsyncGenerator<Uint8Array[]> {
   let cursor = EMPTY_BYTES;
   do {
-    const request = { type: 'scan', prefix, cursor, limit: LIMITS.defaultScanPage, withValues: false } as const;
+    const request = {
+      type: 'scan',
+      prefix,
+      cursor,
+      limit: LIMITS.defaultScanPage,
+      withValues: false,
+      ...effect,
+    } as const;
     const page = await time.run((rest) => requester.execute(request, rest, bulk));
     yield page.entries.map(({ key }) => key);
     cursor = page.cursor;
@@ -110,7 +119,7 @@ export function flushPrefix(requester: Requester, prefix: Uint8Array, options: C
   };
   const scan = async (bulk: BulkCall): Promise<void> => {
     await time.run((rest) => requester.fenceAll(rest));
-    for await (const keys of pagesOfKeys(requester, prefix, time, bulk)) {
+    for await (const keys of pagesOfKeys(requester, prefix, time, { invalidates: true }, bulk)) {
       for (const key of keys) if (!expedited.has(toLatin1(key))) remove(key, bulk);
       await Promise.all(deletes.splice(0));
       if (failure !== undefined) return;

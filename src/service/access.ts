@@ -321,7 +321,8 @@ export const NODE_AUTH_CONTEXT = new AuthContext(new Access(), {
  * authorized.
  */
 function refusalOf(user: User, request: KvRequest): DcacheError | undefined {
-  const role: Role = mayChange(request) ? 'write' : 'read';
+  const invalidates = request.type === 'scan' && request.invalidates === true;
+  const role: Role = mayChange(request) || invalidates ? 'write' : 'read';
   if (!hasRole(user, role)) return notAllowed(user, role);
   const deniedKey = keysOf(request).find((key) => !mayUse(user, key));
   if (deniedKey !== undefined) {

@@ -2,19 +2,9 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { LIMITS } from '../../src/base/limits.js';
 import { DcacheClient } from '../../src/client/client.js';
-import { freshKey, type KvContext } from './context.js';
+import { beginComputation } from '../support/computations.js';
+import { asLibrary, freshKey, type KvContext } from './context.js';
 import type { KvClient } from './kv-client.js';
-
-/** Begins a computation, and returns the function that ends it with a value. */
-function begin(client: DcacheClient, key: string): Promise<(value: string) => Promise<string>> {
-  return new Promise((onBegun, reject) => {
-    const result: Promise<string> = client.getOrSet(
-      key,
-      () => new Promise<string>((resolve) => onBegun((value) => (resolve(value), result))),
-    );
-    result.catch(reject);
-  });
-}
 
 export function computedValues({ client, endpoints, library, singleNodeClients }: KvContext): void {
   /** Returns clients of different nodes. */
@@ -40,6 +30,7 @@ export function computedValues({ client, endpoints, library, singleNodeClients }
   const invalidations: [string, (other: KvClient, key: string) => Promise<unknown>][] = [
     ['deleted', (other, key) => other.delete(key)],
     ['set and deleted', (other, key) => other.set(key, 'new').then(() => other.delete(key))],
+    ['flushed by its prefix', (other, key) => asLibrary(other).flush({ prefix: key.slice(0, -1) })],
     ['set, and its time is over', (other, key) => other.set(key, 'new').then(() => other.expireAt(key, 1))],
   ];
   test.each(invalidations)(
@@ -68,11 +59,11 @@ export function computedValues({ client, endpoints, library, singleNodeClients }
 
   test('a rejected result does not keep a later computation from being stored', async () => {
     const key = freshKey();
-    const stale = await begin(library(), key);
+    const stale = await beginComputation(library(), key);
     await stranger(1).delete(key);
     const other = new DcacheClient({ endpoints: endpoints() });
     onTestFinished(() => other.close());
-    const fresh = await begin(other, key);
+    const fresh = await beginComputation(other, key);
     expect([await stale('old'), await fresh('new'), await client().get(key)]).toEqual(['old', 'new', 'new']);
   });
 
@@ -85,6 +76,14 @@ export function computedValues({ client, endpoints, library, singleNodeClients }
   test('both clients get the value that the other client has set', async () => {
     const key = freshKey();
     expect(await computed(key, 'old', () => stranger(1).set(key, 'new'))).toEqual(['new', 'new']);
+  });
+
+  test('a flush of another prefix has no effect', async () => {
+    const key = freshKey();
+    expect(await computed(key, 'made', () => asLibrary(stranger(1)).flush({ prefix: `${key}/` }))).toEqual([
+      'made',
+      'made',
+    ]);
   });
 
   test('changes to other keys have no effect', async () => {

@@ -14,6 +14,7 @@ import type { DropReason } from '../../core/raft/messages.js';
 import { type Completion, completionBytes, isRecordRequest } from '../../core/store/completions/completions.js';
 import type { LoggedWrite } from '../../core/store/log/logged-writes.js';
 import { encodeWriteBatch, WRITE_OVERHEAD_BYTES, type WriteBatch } from '../../core/store/log/write-batch.js';
+import { ALL_DATABASES } from '../../core/store/databases.js';
 import { NotedMisses } from '../../core/store/noted-misses.js';
 import type { ReadReply, WriteReply } from '../../core/store/replies.js';
 import { requestBytes } from '../../core/store/request-sizes.js';
@@ -94,6 +95,16 @@ export class WritePath {
     const answer = this.noted.answer(request, reply);
     if (answer.type === 'get' && answer.miss !== undefined) this.lastMissEra = this.noted.generation;
     return answer;
+  }
+
+  /**
+   * Invalidates the misses with a prefix (I14 c). Results that were accepted before may still be on their way through
+   * the log, so it queues an empty entry behind them.
+   * @param onEnd Is told whether that entry was applied.
+   */
+  invalidatePrefix(prefix: Uint8Array, onEnd: (isApplied: boolean) => void): void {
+    this.noted.invalidatePrefix(prefix);
+    this.addEntry([], (outcome) => onEnd(outcome === undefined));
   }
 
   /** Discards the misses noted in an earlier term, because another leader may have written those keys since. */
@@ -235,9 +246,9 @@ export class WritePath {
 
   private settled(write: LoggedWrite): LoggedWrite {
     // It may be that of a long script, which leaves out what it has deleted without finding it.
-    if (write.type === 'execute') this.noted.settle({ type: 'flush' });
+    if (write.type === 'execute') this.noted.invalidateDatabase(ALL_DATABASES);
     // From here on, reads of the batch's keys wait for it, so no further miss of them is noted.
-    if (write.type === 'resolve' && write.commits) this.noted.settle({ type: 'flush' });
+    if (write.type === 'resolve' && write.commits) this.noted.invalidateDatabase(ALL_DATABASES);
     return write.type === 'finish' ? { ...write, write: this.noted.settle(write.write) } : write;
   }
 

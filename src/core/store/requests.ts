@@ -14,7 +14,7 @@ export type Condition =
   | { readonly type: 'always' }
   /**
    * `miss` is the token returned by a get with `notesMiss`. It requires that the key has not been written since
-   * (kv-decisions.ts). It never appears in logs.
+   * (noted-misses.ts). It never appears in logs.
    */
   | { readonly type: 'absent'; readonly miss?: string }
   | { readonly type: 'present' }
@@ -271,6 +271,11 @@ export type ReadRequest =
       readonly withDocuments?: true;
       /** Leaves collections out of a scan with values, despite `withHashes`. Older nodes ignore it. */
       readonly skipsCollections?: true;
+      /**
+       * Invalidates the values that are being computed for keys with the prefix, because the caller is about to delete
+       * or move such keys (I14 c). Older nodes ignore it.
+       */
+      readonly invalidates?: true;
       /** Restricts the scan to this partition. The cursor is then that of its store (all-partitions.ts). */
       readonly partition?: number;
       /** In ecc mode, skips the partitions that have none of these slots. It is never sent to another node. */
@@ -288,6 +293,9 @@ export type KvRequest = (ReadRequest | WriteRequest) & {
   /** Set by the issuer of a write that it sends to a node. Executors use `PendingRequest.writeId`. */
   readonly writeId?: WriteId;
 };
+
+/** What a scan does besides reading. */
+export type ScanEffect = Pick<Extract<ReadRequest, { readonly type: 'scan' }>, 'invalidates'>;
 
 /** A write that names its keys. */
 export type KeyWrite = Exclude<WriteRequest, { readonly type: 'flush' }>;

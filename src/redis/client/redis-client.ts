@@ -9,6 +9,7 @@ import { ITEMS_PER_SLICE } from '../../base/paced.js';
 import { yieldIfDue } from '../../base/scheduling/slices.js';
 import { DEFAULT_USER } from '../../core/cluster/users/users.js';
 import { keyIn, nameOf } from '../../core/store/databases.js';
+import type { ScanEffect } from '../../core/store/requests.js';
 import type { ScriptEngine, ScriptKind } from '../../core/store/scripts.js';
 import type { Subject } from '../../net/protocols/pubsub/channels.js';
 import type { PubSub } from '../../net/protocols/pubsub/pubsub.js';
@@ -232,10 +233,16 @@ export class RedisClient {
    * results, those for which this node is primary. The caller must read the database when the command begins, because
    * the connection may select another one before the command runs.
    */
-  async scanFrom(database: number, from: number, prefix: Uint8Array, limit: number): Promise<NumberedPage> {
+  async scanFrom(
+    database: number,
+    from: number,
+    prefix: Uint8Array,
+    limit: number,
+    effect?: ScanEffect,
+  ): Promise<NumberedPage> {
     const { node, authContext, earlierKeyspace } = this;
     const within = node.owners && scannedSlots(node.owners);
-    let page = await node.service.scanFrom(authContext, from, keyIn(database, prefix), limit, within);
+    let page = await node.service.scanFrom(authContext, from, keyIn(database, prefix), limit, within, effect);
     if (earlierKeyspace !== undefined) {
       const deleted = from === 0 ? earlierKeyspace.deletedLater(keyIn(database, prefix), within) : [];
       page = { ...page, entries: deleted.concat(earlierKeyspace.page(page.entries)) };
@@ -257,10 +264,10 @@ export class RedisClient {
    * Yields the key names that `scanFrom` finds. It yields to the event loop between pages, because local keys are
    * returned immediately.
    */
-  async *keys(database: number, prefix: Uint8Array = EMPTY_BYTES): AsyncGenerator<Uint8Array> {
+  async *keys(database: number, prefix: Uint8Array = EMPTY_BYTES, effect?: ScanEffect): AsyncGenerator<Uint8Array> {
     let from = 0;
     do {
-      const { entries, next } = await this.scanFrom(database, from, prefix, ITEMS_PER_SLICE);
+      const { entries, next } = await this.scanFrom(database, from, prefix, ITEMS_PER_SLICE, effect);
       for (const { key } of entries) yield key;
       from = next;
       await yieldIfDue();

@@ -1,5 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { toLatin1 } from '../../../src/base/bytes.js';
+import { ALL_DATABASES, databaseOf, keyIn } from '../../../src/core/store/databases.js';
 import { NotedMisses } from '../../../src/core/store/noted-misses.js';
 import { ALWAYS, NO_EXPIRY, type KeyRequest, type WriteRequest } from '../../../src/core/store/requests.js';
 
@@ -73,6 +75,23 @@ describe('a recorded miss is invalidated', () => {
     expect(isKnown(next, miss)).toBe(false);
   });
 
+  test('with a prefix, however many other prefixes follow', () => {
+    const misses = new NotedMisses(1);
+    const miss = noteIn(misses);
+    misses.invalidatePrefix(bytes('k'));
+    for (let i = 0; i < 2_000; i++) misses.invalidatePrefix(bytes(`tenant ${i}:`));
+    expect(isKnown(misses, miss)).toBe(false);
+    expect(isKnown(misses, noteIn(misses))).toBe(true);
+  });
+
+  test('with a long prefix', () => {
+    const misses = new NotedMisses(1);
+    const long = bytes('k'.repeat(1_000));
+    const miss = noteIn(misses, long);
+    misses.invalidatePrefix(long.subarray(0, 900));
+    expect(isKnown(misses, miss, long)).toBe(false);
+  });
+
   test('when too many are recorded', () => {
     const misses = new NotedMisses(1);
     const miss = noteIn(misses);
@@ -100,8 +119,20 @@ test('a miss that is noted again outlives the older ones', () => {
 });
 
 test('in any interleaving, a result is stored exactly if its key was not invalidated since its miss', () => {
-  const keys = ['a', 'a:1', 'b'].map(bytes);
-  const actions = ['begin', 'begin', 'begin', 'finish', 'finish', 'finish', 'delete', 'renew', 'failover'] as const;
+  const keys = [...['a', 'a:1', 'b'].map(bytes), keyIn(3, bytes('a')), keyIn(9, bytes('a:1'))];
+  const actions = [
+    'begin',
+    'begin',
+    'begin',
+    'finish',
+    'finish',
+    'finish',
+    'delete',
+    'renew',
+    'failover',
+    'prefix',
+    'flush',
+  ] as const;
   const someStep = fc.tuple(fc.constantFrom(...actions), fc.constantFrom(...keys), fc.nat(), fc.boolean());
   const property = fc.property(fc.array(someStep, { maxLength: 60, size: 'max' }), (steps) => {
     let misses = new NotedMisses(1);
@@ -117,6 +148,13 @@ test('in any interleaving, a result is stored exactly if its key was not invalid
       else if (action === 'delete') {
         settle({ type: 'delete', key, condition: ALWAYS });
         outdate((of) => of === key);
+      } else if (action === 'prefix') {
+        misses.invalidatePrefix(key);
+        outdate((of) => toLatin1(of).startsWith(toLatin1(key)));
+      } else if (action === 'flush') {
+        const database = choice % 4 === 0 ? ALL_DATABASES : databaseOf(key);
+        misses.settle({ type: 'flush', database });
+        outdate((of) => database === ALL_DATABASES || databaseOf(of) === database);
       } else if (action === 'failover') {
         misses = new NotedMisses(misses.generation + 1);
         outdate(() => true);

@@ -94,6 +94,7 @@ export class Decisions {
   }
 
   read(request: ReadRequest, nowMs: number): ReadReply {
+    if (request.type === 'scan' && request.invalidates === true) this.misses.invalidatePrefix(request.prefix);
     return this.misses.answer(request, this.decisions.read(request, nowMs));
   }
 
@@ -109,10 +110,5 @@ export class Decisions {
   removeIfExpired(request: KeyRequest, nowMs: number): void {
     this.primary.store.tick(nowMs, 0);
     this.decisions.dropExpiredKeysOf(request);
-  }
-
-  /** Forgets the noted misses, because all keys are about to be removed. */
-  clearMisses(): void {
-    this.misses.settle({ type: 'flush' });
   }
 }

@@ -51,7 +51,7 @@ export class PartitionFlush {
     const fromTag = pending.request.type === 'flush' ? pending.request.fromTag : undefined;
     if (fromTag !== undefined || !this.deps.deletesKeysAtomically() || isPartialFlush(primary, pending))
       return this.flushFrom(pending, fromTag ?? FIRST_TAG, 0, 0);
-    decisions.clearMisses();
+    decisions.misses.invalidateDatabase(databaseIn(pending));
     const { removed, index } = primary.removeAllKeys(pending.writeId);
     this.service.keyEvents.onAllChanged();
     this.deps.onChanged();
@@ -74,7 +74,7 @@ export class PartitionFlush {
     if (isFenced(this.deps, pending))
       return pending.failed(new DcacheError('OUTCOME_UNKNOWN', 'the flush was interrupted; flush again'));
     const { store } = primary;
-    decisions.clearMisses();
+    decisions.misses.invalidateDatabase(databaseIn(pending));
     const { result, index: last } = this.service.change(() => {
       const step = removeKeys(store, fromTag, FLUSH_KEYS, databaseIn(pending));
       const rest = step.nextTag !== undefined && { nextTag: step.nextTag };

@@ -6,6 +6,7 @@ import { bytesEqual } from '../../../base/bytes.js';
 import { NO_ITEMS } from '../../../base/short-lists.js';
 import { slotOf } from '../../../base/slots.js';
 import { isApplied } from '../../../core/store/completions/completions.js';
+import { ALL_DATABASES } from '../../../core/store/databases.js';
 import type { ReadKey } from '../../../core/store/overlay/transaction-overlay.js';
 import type { KvReply } from '../../../core/store/replies.js';
 import { requestBytes } from '../../../core/store/request-sizes.js';
@@ -174,7 +175,7 @@ export class PartitionScripts {
     const refusal = isLong ? tooManyChanges(requests.length) : undefined;
     if (refusal !== undefined) return pending.failed(refusal);
     // A time-sliced script omits its deletes of missing keys.
-    if (isLong) decisions.clearMisses();
+    if (isLong) decisions.misses.invalidateDatabase(ALL_DATABASES);
     for (const part of requests) if (decisions.recordsNeeded(part).length > 0) return this.fetchPart(pending, part);
     const effects = { type: 'transaction', key: request.key, unchanged, requests, events } as const;
     const write = mayUseReserve ? { mayUseReserve, ...effects } : effects;

@@ -2,14 +2,12 @@ import { Flags } from '@oclif/core';
 import { parseKeyArgument } from '../../../base/bytes.js';
 import { asDcacheError, DcacheError } from '../../../base/errors.js';
 import type { DcacheClient } from '../../../client/client.js';
+import { pagesToDelete } from '../../../client/databases.js';
 import { BaseCommand } from '../../base-command.js';
 import { NegativeAnswer } from '../../failure.js';
 import { databaseFlags, patternHint, prefixArg, withDatabase } from '../../flags/kv-flags.js';
 import { startProgress } from '../../output/progress.js';
 import { confirmWithOperator } from '../../recover/accept-loss.js';
-
-/** The number of keys deleted per batch. */
-const BATCH_KEYS = 1_000;
 
 export default class KvClear extends BaseCommand {
   static override summary = 'Delete all keys, or those with a prefix';
@@ -37,7 +35,7 @@ export default class KvClear extends BaseCommand {
       throw new DcacheError('INVALID_ARGUMENT', 'there is no terminal to confirm on: pass --yes to delete the keys');
     }
     return withDatabase(flags, async (client) => {
-      const count = prefix === undefined ? await client.count() : await countKeys(client, prefix);
+      const count = await countKeys(client, prefix);
       if (count === 0) throw new NegativeAnswer(patternHint(args.prefix) ?? 'no keys match');
       const keys = `${count} ${count === 1 ? 'key' : 'keys'}${args.prefix === undefined ? '' : ` that begin with ${args.prefix}`}`;
       if (ask !== undefined && !(await ask(`Delete ${keys}?`))) throw new NegativeAnswer('nothing was deleted');
@@ -56,9 +54,10 @@ export default class KvClear extends BaseCommand {
   }
 }
 
-async function countKeys(client: DcacheClient<Buffer>, prefix: string | Buffer): Promise<number> {
-  let count = 0;
-  for await (const _ of client.keys({ prefix, keyType: 'bytes' })) count++;
+/** Before it returns 0, which ends the command, it has invalidated the values that are being computed. */
+async function countKeys(client: DcacheClient<Buffer>, prefix: string | Buffer | undefined): Promise<number> {
+  let count = await client.count({ prefix });
+  if (count === 0) for await (const keys of pagesToDelete(client, prefix)) count += keys.length;
   return count;
 }
 
@@ -78,16 +77,9 @@ async function deleteKeys(
   onProgress: (done: number) => void,
 ): Promise<number> {
   let deleted = 0;
-  let keys: Buffer[] = [];
-  const deleteBatch = async (): Promise<void> => {
+  for await (const keys of pagesToDelete(client, prefix)) {
     deleted += (await client.mdel(keys)).filter((was) => was).length;
-    keys = [];
     onProgress(deleted);
-  };
-  for await (const key of client.keys({ prefix, keyType: 'bytes' })) {
-    keys.push(key);
-    if (keys.length === BATCH_KEYS) await deleteBatch();
   }
-  await deleteBatch();
   return deleted;
 }

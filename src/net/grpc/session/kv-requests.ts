@@ -92,7 +92,8 @@ export function readRequest(wire: WireRequest | undefined): KvRequest {
               ...(wire.value.skipsCollections === true && { skipsCollections: true as const }),
             }
           : {};
-      return { type: 'scan', prefix, cursor, withValues, ...hashes, limit, ...onlyPartition(partition) };
+      const effect = wire.value.invalidates === true && { invalidates: true as const };
+      return { type: 'scan', prefix, cursor, withValues, ...hashes, ...effect, limit, ...onlyPartition(partition) };
     }
     case 'count':
       return {
@@ -303,6 +304,7 @@ function writeFields(request: KvRequest): WireRequest {
           withFieldExpiry,
           withDocuments,
           skipsCollections: request.skipsCollections,
+          invalidates: request.invalidates,
           partition,
         },
       };

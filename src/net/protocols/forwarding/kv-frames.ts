@@ -115,7 +115,8 @@ export function isSmall(request: KvRequest): boolean {
     case 'expire':
       return request.returnValue !== true;
     case 'scan':
-      return !request.withValues;
+      // Frames have no field for `invalidates`.
+      return !request.withValues && request.invalidates !== true;
     case 'transaction':
       // A program that runs in time slices may hand out a large backlog.
       return !isLongScript(request) && !isStaged(request) && requestBytes(request) <= LIMITS.maxTransactionBytes;

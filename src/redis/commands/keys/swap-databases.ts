@@ -2,7 +2,7 @@
  * Implements SWAPDB. A key's database is part of its stored name, and may decide its partition, so every key is moved.
  * Two small databases are swapped in one transaction. Larger ones take several, each of which swaps some names atomically.
  */
-import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
+import { EMPTY_BYTES, fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LargeMap } from '../../../base/large-map.js';
 import { keyIn } from '../../../core/store/databases.js';
@@ -63,7 +63,7 @@ async function listKeyNames(client: RedisClient, databases: readonly number[]): 
   const names: string[] = [];
   let bytes = 0;
   for (const database of databases) {
-    for await (const key of client.keys(database)) {
+    for await (const key of client.keys(database, EMPTY_BYTES, { invalidates: true })) {
       const name = toLatin1(key);
       if (seen.has(name)) continue;
       seen.set(name, true);

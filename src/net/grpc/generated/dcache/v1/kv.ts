@@ -335,7 +335,14 @@ export interface ScanRequest {
     | boolean
     | undefined;
   /** With with_values and with_hashes, leaves out collections. Nodes up to release 0.7.0 still return them. */
-  skipsCollections?: boolean | undefined;
+  skipsCollections?:
+    | boolean
+    | undefined;
+  /**
+   * Voids the miss tokens of all keys with the prefix. Set it on every page of a scan whose keys will be deleted, so that
+   * no value that is being computed is stored afterwards. It needs the write role. Nodes up to release 0.8.0 ignore it.
+   */
+  invalidates?: boolean | undefined;
 }
 
 export interface ScanEntry {
@@ -2498,6 +2505,7 @@ function createBaseScanRequest(): ScanRequest {
     withFieldExpiry: undefined,
     withDocuments: undefined,
     skipsCollections: undefined,
+    invalidates: undefined,
   };
 }
 
@@ -2529,6 +2537,9 @@ export const ScanRequest: MessageFns<ScanRequest> = {
     }
     if (message.skipsCollections !== undefined) {
       writer.uint32(72).bool(message.skipsCollections);
+    }
+    if (message.invalidates !== undefined) {
+      writer.uint32(80).bool(message.invalidates);
     }
     return writer;
   },
@@ -2616,6 +2627,14 @@ export const ScanRequest: MessageFns<ScanRequest> = {
             }
 
             message.skipsCollections = reader.bool();
+            continue;
+          }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.invalidates = reader.bool();
             continue;
           }
         }
