@@ -179,7 +179,6 @@ describe('a transaction', () => {
     let ticks = 0;
     cache.clusterVersion = port.cache.clusterVersion = version;
     for (const engine of [cache.engine, port.scripts.engine]) {
-      engine.clusterVersion = () => version;
       engine.stagedLimits = { ...STAGED_LIMITS, maxMs: 9, nowMs: () => ticks++ };
     }
     const calls = [

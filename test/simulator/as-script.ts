@@ -4,49 +4,11 @@
  */
 import { assert } from '../../src/base/assert.js';
 import { DcacheError } from '../../src/base/errors.js';
-import { NULL_LOGGER } from '../../src/base/log.js';
 import type { KvReply } from '../../src/core/store/replies.js';
 import type { KvRequest } from '../../src/core/store/requests.js';
-import { asLongProgram, type ScriptEngine } from '../../src/core/store/scripts.js';
-import type { KeyWatch } from '../../src/core/store/watch/key-watch.js';
+import { asLongProgram } from '../../src/core/store/scripts.js';
 import { encodeProgram } from '../../src/redis/program/program.js';
-import { NodeScripts } from '../../src/redis/server/node-scripts.js';
 import type { RequestVariant } from './rephrase.js';
-import type { SimThread } from './thread.js';
-
-/**
- * Engines write the forms of the first cluster version, which all simulated clusters can store. Only directed
- * scenarios, which run the latest version, have documents to splice.
- */
-function newEngine(watch: KeyWatch | undefined, reservations = false): NodeScripts['engine'] {
-  const { engine } = new NodeScripts(NULL_LOGGER, watch);
-  return Object.defineProperty(engine, 'features', { value: { ...engine.features, reservations, splices: true } });
-}
-
-/** All simulated nodes share it, since they run one at a time and it keeps no state between scripts. */
-const SHARED = newEngine(undefined, true);
-
-/** Programs need the watchers of their own node, and take time on its thread. */
-export function scriptsOf(watch: KeyWatch, thread: SimThread): ScriptEngine {
-  const shared = (): ScriptEngine => Object.assign(SHARED, { watch });
-  return {
-    begin: (...all) => SHARED.begin(...all),
-    run: (...all) => {
-      if (thread.programMs > 0) thread.compute(thread.programMs);
-      return shared().run(...all);
-    },
-    runSingle: (...all) => shared().runSingle(...all),
-    kill: () => false,
-    compileErrorOf: (text) => SHARED.compileErrorOf(text),
-    changes: () => SHARED.changes(),
-    get seen() {
-      return SHARED.seen;
-    },
-    openStaged: (...all) => newEngine(watch).openStaged(...all),
-    commandOf: (script) => SHARED.commandOf(script),
-    beginLong: (...all) => newEngine(watch).beginLong(...all),
-  };
-}
 
 /** Stands for an unobserved version, since scripts report none. */
 const UNSEEN = undefined as unknown as number;

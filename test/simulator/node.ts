@@ -5,7 +5,7 @@
 import { assert } from '../../src/base/assert.js';
 import type { NodeId } from '../../src/base/ids.js';
 import type { Prng } from '../../src/base/prng.js';
-import { NEWEST_CLUSTER_VERSION } from '../../src/core/cluster/cluster-version.js';
+import { FIRST_CLUSTER_VERSION, NEWEST_CLUSTER_VERSION } from '../../src/core/cluster/cluster-version.js';
 import { foundersDigest, PEER_PROTOCOL, type Founder } from '../../src/core/cluster/membership/node-identity.js';
 import { WallClock } from './clock.js';
 import type { SimDisk } from './disk.js';
@@ -88,7 +88,8 @@ export class SimNode {
         founders: foundersDigest(founders),
         protocol: PEER_PROTOCOL,
         newestVersion: NEWEST_CLUSTER_VERSION,
-        clusterVersion: 1,
+        // As in own-identity.ts, a node assumes the first version until it has read its log.
+        clusterVersion: FIRST_CLUSTER_VERSION,
         redisClusterAddress: '',
         isPersistOff: false,
         controlAddress: this.controlAddress,

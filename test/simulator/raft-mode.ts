@@ -21,7 +21,6 @@ import { KeyEventBuffer } from '../../src/core/store/watch/key-event-buffer.js';
 import { pinTo } from '../../src/net/grpc/cluster-pin.js';
 import { MapStore } from '../oracle/map-store.js';
 import { findLeaks } from '../support/leftovers.js';
-import { scriptsOf } from './as-script.js';
 import { countByDictionary } from './compressed-records.js';
 import { DictionaryCounts } from './dictionary-counts.js';
 import { RAFT_FAULTS } from './fault-counts.js';
@@ -108,7 +107,7 @@ export class RaftSimPlane implements SimPlane {
       pieceSizes: SIM_PIECES,
       logger: world.logger.child(`${host} router`),
       compression,
-      scripts: scriptsOf(parts.watch, thread),
+      scripts: parts.scripts,
       keyEvents,
       submit,
     });

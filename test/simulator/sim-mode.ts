@@ -2,6 +2,7 @@
  * Abstracts what differs between dcache's modes in a simulation: the data side of a process, the faults and the
  * invariants. Each run has one implementation, from raft-mode.ts or ecc/ecc-mode.ts.
  */
+import type { DictionaryTrainer } from '../../src/actors/compression/dictionary-trainer.js';
 import type { ControlActor } from '../../src/actors/control/control-actor.js';
 import type { ControlOptions, ControlDeps, ControlRequests } from '../../src/actors/control/control-options.js';
 import type { ControlEvent } from '../../src/actors/control/events.js';
@@ -12,6 +13,7 @@ import type { Heartbeat } from '../../src/core/cluster/leases/heartbeat.js';
 import type { NodeIdentity } from '../../src/core/cluster/membership/node-identity.js';
 import type { PeerMessage } from '../../src/core/raft/messages.js';
 import type { MemoryRules } from '../../src/core/store/reclaim/memory-limiter.js';
+import type { ScriptEngine } from '../../src/core/store/scripts.js';
 import type { KeyWatch } from '../../src/core/store/watch/key-watch.js';
 import type { KvInput, KvResult } from '../checker/kv-model.js';
 import type { HistoryEvent } from '../checker/recorder.js';
@@ -25,7 +27,7 @@ import type { SimThread } from './thread.js';
 export type SimPlane = Pick<
   DataPlane,
   'ask' | 'tryFastRead' | 'holdable' | 'whenSettled' | 'onEvents' | 'leave' | 'onStopping' | 'drain' | 'stop' | 'map'
-> & { readonly checkpoints?: Checkpoints };
+> & { readonly checkpoints?: Checkpoints; readonly trainer?: DictionaryTrainer | undefined };
 
 export interface PlaneDeps {
   readonly host: string;
@@ -37,6 +39,7 @@ export interface PlaneDeps {
   readonly memoryRules: MemoryRules;
   readonly minReplicas: () => number;
   readonly watch: KeyWatch;
+  readonly scripts: ScriptEngine;
   /** Returns the node's cluster as its main thread knows it, or an empty string until then. */
   readonly clusterId: () => string;
   /** Sends commands to the control side, which calls `onHandled` when it has handled them. */

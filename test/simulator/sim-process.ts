@@ -10,7 +10,7 @@ import type { ControlEvent } from '../../src/actors/control/events.js';
 import { RpcServer, type KvPlane } from '../../src/actors/rpc-server.js';
 import { asDcacheError } from '../../src/base/errors.js';
 import type { Mode } from '../../src/base/ids.js';
-import type { Logger } from '../../src/base/log.js';
+import { type Logger, NULL_LOGGER } from '../../src/base/log.js';
 import { NULL_METRICS } from '../../src/base/metrics.js';
 import type { Prng } from '../../src/base/prng.js';
 import type { NodeReport } from '../../src/core/cluster/discovery/directory.js';
@@ -19,9 +19,11 @@ import type { ClusterView } from '../../src/core/cluster/view.js';
 import type { MemoryRules } from '../../src/core/store/reclaim/memory-limiter.js';
 import type { KvReply } from '../../src/core/store/replies.js';
 import type { KvRequest } from '../../src/core/store/requests.js';
+import type { ScriptEngine } from '../../src/core/store/scripts.js';
 import { KeyWatch } from '../../src/core/store/watch/key-watch.js';
 import { NodeSettings } from '../../src/node/config/node-settings.js';
 import { VitalsMeter } from '../../src/node/monitoring/vitals-meter.js';
+import { NodeScripts } from '../../src/redis/server/node-scripts.js';
 import { TopologyUpdates, topologyOf } from '../../src/service/topology.js';
 import { execute } from '../support/callers.js';
 import type { WallClock } from './clock.js';
@@ -144,6 +146,7 @@ export class SimProcess implements PeerListener {
       memoryRules: this.settings.memoryRules,
       minReplicas: () => this.settings.minReplicas,
       watch: this.watch,
+      scripts: this.newScriptEngine(),
       clusterId: () => this.view?.clusterId ?? '',
       submit: (requests, onHandled) => this.submit(requests, onHandled),
       sendToControl: (task) => this.toControl.send(() => task(this.control)),
@@ -192,6 +195,19 @@ export class SimProcess implements PeerListener {
       vitals?.onTimer(this.dataThread.nowMs() - dueMs);
       this.heartbeat(vitals);
     });
+  }
+
+  /** Programs take time on the main thread. */
+  private newScriptEngine(): ScriptEngine {
+    const { dataThread } = this;
+    const { engine } = new NodeScripts(NULL_LOGGER, () => this.service.appliedVersion, this.watch);
+    engine.clusterId = () => this.view?.clusterId ?? '';
+    const run = engine.run.bind(engine);
+    engine.run = (...all) => {
+      if (dataThread.programMs > 0) dataThread.compute(dataThread.programMs);
+      return run(...all);
+    };
+    return engine;
   }
 
   private newVitalsMeter(): VitalsMeter {

@@ -61,7 +61,7 @@ export class FakeRedisPort {
   readonly server: RedisServer;
   /** Connects a store whose changes are reported to clients. */
   readonly watch = new KeyWatch();
-  readonly scripts = new NodeScripts(NULL_LOGGER, this.watch);
+  readonly scripts: NodeScripts = new NodeScripts(NULL_LOGGER, () => this.cache.clusterVersion, this.watch);
   /** Its settings may be changed. */
   readonly node: Omit<RedisNode, 'disconnectsOnFailure' | 'isLoading'> & {
     disconnectsOnFailure: boolean;

@@ -37,10 +37,9 @@ export class StagedStore {
   /** Is called whenever a program waits for data. */
   onFetch = (): unknown => undefined;
   claim: StagedRunDeps['claim'] = { onUsage: () => undefined };
-  readonly engine = new NodeScripts(NULL_LOGGER, new KeyWatch()).engine;
+  readonly engine = new NodeScripts(NULL_LOGGER, () => NEWEST_CLUSTER_VERSION, new KeyWatch()).engine;
 
   constructor(rules: MemoryRules = NO_LIMIT) {
-    this.engine.clusterVersion = () => NEWEST_CLUSTER_VERSION;
     this.store.onFounded('staged');
     this.store.setMemoryRules({
       ...rules,

@@ -7,7 +7,6 @@ import { type Features, featuresOf } from '../../base/features.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Paced } from '../../base/paced.js';
 import type { Usage } from '../../base/retained-memory.js';
-import { FIRST_CLUSTER_VERSION } from '../../core/cluster/cluster-version.js';
 import type { RemoteKeys } from '../../core/store/overlay/overlay-key.js';
 import { type ReadKey, TransactionOverlay } from '../../core/store/overlay/transaction-overlay.js';
 import type { KeyRequest, Script, SeenKey } from '../../core/store/requests.js';
@@ -44,13 +43,13 @@ const MAX_CACHED_KEY_BYTES = 1_024;
 export class ScriptRunner implements ScriptEngine, EngineDeps {
   watch: KeyWatch | undefined;
   subscribers: KnownSubscribers | undefined;
-  /** Returns the cluster version as this node knows it, which decides the stored forms that are written. */
-  clusterVersion: () => number = () => FIRST_CLUSTER_VERSION;
   clusterId: () => string = () => '';
   isExpiryPaused: () => boolean = () => false;
   stagedLimits: StagedLimits = STAGED_LIMITS;
   readonly table: ReadonlyMap<string, Command>;
   readonly log: ScriptLog;
+  /** Returns the cluster version as this node knows it, which decides the stored forms that are written. */
+  private readonly clusterVersion: () => number;
   private readonly bounds: ScriptLimits;
   /** One-step runs share these. */
   private readonly lua = new LuaRuntime(false);
@@ -63,10 +62,12 @@ export class ScriptRunner implements ScriptEngine, EngineDeps {
   constructor(
     table: ReadonlyMap<string, Command>,
     log: ScriptLog,
+    clusterVersion: () => number,
     bounds: ScriptLimits = { steps: LIMITS.maxScriptSteps, bytes: LIMITS.maxScriptMemoryBytes },
   ) {
     this.table = table;
     this.log = log;
+    this.clusterVersion = clusterVersion;
     this.bounds = bounds;
   }
 

@@ -66,8 +66,7 @@ async function start(maxBytes: number, policy: EvictionPolicy): Promise<void> {
     () => ({ maxBytes, policy }),
     (number) => {
       const watch = new KeyWatch();
-      const { engine } = new NodeScripts(NULL_LOGGER, watch);
-      engine.clusterVersion = () => NEWEST_CLUSTER_VERSION;
+      const { engine } = new NodeScripts(NULL_LOGGER, () => NEWEST_CLUSTER_VERSION, watch);
       return {
         watch,
         logger,

@@ -8,6 +8,7 @@ import { Router } from '../../../src/actors/raft-mode/raft-router.js';
 import { StateMachine } from '../../../src/actors/raft-mode/state-machine.js';
 import type { NodeId } from '../../../src/base/ids.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
+import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import type { ClusterView } from '../../../src/core/cluster/view.js';
 import type { Entry } from '../../../src/core/raft/types.js';
 import { NO_LIMIT } from '../../../src/core/store/reclaim/memory-limiter.js';
@@ -79,7 +80,7 @@ beforeEach(async () => {
     workingMemory: new WorkingMemory({ scheduler }),
     wallMs: () => 1_000_000,
     memoryRules: NO_LIMIT,
-    scripts: new NodeScripts(NULL_LOGGER, watch).engine,
+    scripts: new NodeScripts(NULL_LOGGER, () => NEWEST_CLUSTER_VERSION, watch).engine,
     logger: NULL_LOGGER,
     submit(requests, onHandled) {
       submitted.push(requests);

@@ -7,6 +7,7 @@ import { StateMachine } from '../../../src/actors/raft-mode/state-machine.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import type { NodeId } from '../../../src/base/ids.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
+import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import type { ClusterView } from '../../../src/core/cluster/view.js';
 import { decodeWriteBatch } from '../../../src/core/store/log/write-batch.js';
 import { NO_LIMIT } from '../../../src/core/store/reclaim/memory-limiter.js';
@@ -71,7 +72,7 @@ beforeEach(() => {
     workingMemory: new WorkingMemory({ scheduler }),
     wallMs: () => 1_000_000 + clockAheadMs + scheduler.nowMs(),
     memoryRules: NO_LIMIT,
-    scripts: new NodeScripts(NULL_LOGGER, watch).engine,
+    scripts: new NodeScripts(NULL_LOGGER, () => NEWEST_CLUSTER_VERSION, watch).engine,
     logger: NULL_LOGGER,
     submit: (requests) => {
       submitted.push(requests);

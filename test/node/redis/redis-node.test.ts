@@ -1,6 +1,7 @@
 /** Tests which clients the Redis port of a node serves. */
 import { expect, test } from 'vitest';
 import { NULL_LOGGER } from '../../../src/base/log.js';
+import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import { PLAIN } from '../../../src/net/security/dialer.js';
 import { NodeBackups } from '../../../src/node/backup/node-backups.js';
 import { resolveConfig } from '../../../src/node/config/config.js';
@@ -29,7 +30,7 @@ test.each<[string, NodeOptions, boolean]>([
   const config = resolveConfig({ mode: 'raft', ...options }, 1);
   const plane = { storeStats: { bytes: 0 }, currentView: undefined } as unknown as NodePlane;
   const { service } = new FakeCache(() => Promise.reject(new Error('unexpected request')));
-  const scripts = new NodeScripts(NULL_LOGGER);
+  const scripts = new NodeScripts(NULL_LOGGER, () => NEWEST_CLUSTER_VERSION);
   const [registry] = fakeRegistries();
   const parts = {
     config,

@@ -111,8 +111,7 @@ export class CountedCluster {
       () => rules,
       () => {
         const watch = new KeyWatch();
-        const { engine } = new NodeScripts(NULL_LOGGER, watch);
-        engine.clusterVersion = () => NEWEST_CLUSTER_VERSION;
+        const { engine } = new NodeScripts(NULL_LOGGER, () => NEWEST_CLUSTER_VERSION, watch);
         engine.clusterId = () => nodes.node(1).side.currentView?.clusterId ?? '';
         return { watch, scripts: engine, wallMs: () => startMs };
       },

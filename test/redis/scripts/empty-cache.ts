@@ -93,11 +93,11 @@ export class EmptyCache {
       hasLargeElements: true,
       patchesAppends: true,
     });
+    const clusterVersion = (): number => this.clusterVersion;
     this.engine =
       bounds === undefined
-        ? new NodeScripts(NULL_LOGGER, watch).engine
-        : new ScriptRunner(COMMANDS, NULL_LOGGER, bounds);
-    this.engine.clusterVersion = () => this.clusterVersion;
+        ? new NodeScripts(NULL_LOGGER, clusterVersion, watch).engine
+        : new ScriptRunner(COMMANDS, NULL_LOGGER, clusterVersion, bounds);
   }
 
   /** Runs a script, applies its effects, and returns its reply. */

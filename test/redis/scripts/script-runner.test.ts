@@ -1,5 +1,6 @@
 /** Tests scripts from the client's side: their replies and their lasting effects. */
 import { describe, expect, test } from 'vitest';
+import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import { ALWAYS, NO_EXPIRY, type SeenKey } from '../../../src/core/store/requests.js';
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
 import type { ScriptLimits } from '../../../src/redis/lua/machine.js';
@@ -222,7 +223,11 @@ test('an internal error in a command aborts the script and is logged', () => {
   const handler = (): never => {
     throw new TypeError('a defect');
   };
-  const engine = new ScriptRunner(new Map([...COMMANDS, ['get', { ...get, handler }]]), logger);
+  const engine = new ScriptRunner(
+    new Map([...COMMANDS, ['get', { ...get, handler }]]),
+    logger,
+    () => NEWEST_CLUSTER_VERSION,
+  );
   const { script, requests } = scripted("return redis.pcall('GET', KEYS[1])", ONE);
   engine.begin(() => ({ type: 'get', value: null, version: 0 }), 0);
   const { encodedReply, isStopped } = engine.run(script ?? { program: new Uint8Array(), readsOnly: true }, requests);

@@ -52,11 +52,6 @@ function storeOf(sim: Director): PartitionStore {
 }
 
 async function load(sim: Director): Promise<void> {
-  if (sim.primary(A) !== sim.leader) {
-    // A simulated leader trains only on its own values.
-    const tag = TAGS.find((key) => sim.primary(key) === sim.leader)!;
-    for (let i = 0; i < 8; i++) await sim.ask(sim.leader, setOf(`${tag}sample${i}`, textOf(i)));
-  }
   await sim.exec(...Array.from({ length: 40 }, (_, i) => `hset ${LARGE} f${i} ${textOf(i)}`));
   await sim.ask(sim.primary(A), setOf(PAGED, textOf(0, 900)));
   await sim.until('the records are compressed', () => Math.max(0, ...countByDictionary(storeOf(sim)).values()) > 15);

@@ -2,6 +2,7 @@
  * The data side of one incarnation in ecc mode. It runs the real node's objects on simulated links, clocks and codec
  * pool.
  */
+import type { DictionaryTrainer } from '../../../src/actors/compression/dictionary-trainer.js';
 import { leasePublisher, leaseReader, newLeaseMemory } from '../../../src/actors/control/ecc/lease-memory.js';
 import type { ControlEvent } from '../../../src/actors/control/events.js';
 import { WorkingMemory } from '../../../src/actors/data/working-memory.js';
@@ -12,6 +13,7 @@ import { ShardStore } from '../../../src/actors/shard-store.js';
 import { assert } from '../../../src/base/assert.js';
 import { bytesEqual } from '../../../src/base/bytes.js';
 import { asDcacheError } from '../../../src/base/errors.js';
+import { appliedVersion } from '../../../src/base/features.js';
 import { isIncarnation } from '../../../src/base/ids.js';
 import { NULL_METRICS } from '../../../src/base/metrics.js';
 import type { Prng } from '../../../src/base/prng.js';
@@ -29,7 +31,6 @@ import type { CaptureReply, CaptureRequest } from '../../../src/service/capture-
 import type { Holdable } from '../../../src/service/near/near-holds.js';
 import type { MemoryDisk } from '../../support/memory-disk.js';
 import { PoisoningBufferPool } from '../../support/poisoning-buffer-pool.js';
-import { scriptsOf } from '../as-script.js';
 import { issuerIn } from '../issuer.js';
 import { SIM_PIECES } from '../piece-sizes.js';
 import { runOn } from '../queues/queue-node.js';
@@ -50,6 +51,7 @@ import type { LogChecker } from './invariants/log-checker.js';
 import type { ShardChecker } from './invariants/shard-checker.js';
 import { checkTrimming, diskRulesOf } from './power-cuts.js';
 import { zoneOfHost } from './sim-zones.js';
+import { SimTrainingPeers } from './training-peers.js';
 import type { ValueDirs } from './value-dirs.js';
 
 /** A simulated thread pool with delays. */
@@ -161,7 +163,7 @@ export class EccSimPlane implements SimPlane {
       compression: world.parameters.compresses
         ? simCompression(thread, prng.fork(), () => world.isTrainingStopped, world.parameters)
         : undefined,
-      scripts: scriptsOf(deps.watch, thread),
+      scripts: deps.scripts,
       watch: deps.watch,
       files: new SimSnapshotFiles(disk.folder, thread, world.parameters.disk.maxFileStepMs, prng.fork()),
       recoveryRate: ecc.recoveryRate,
@@ -189,7 +191,7 @@ export class EccSimPlane implements SimPlane {
         this.proc.replicas.set(group.id, replica);
         for (const image of spec.inherited?.partitions ?? []) {
           const state = replica.state(image.position);
-          if (state !== undefined) logs.onInherited(state, image);
+          if (state !== undefined) logs.onInherited(state);
         }
         if (spec.foldQueue !== undefined) this.proc.foldQueues.add(spec.foldQueue);
         this.proc.memory = spec.memory;
@@ -210,19 +212,19 @@ export class EccSimPlane implements SimPlane {
       cluster: world.name,
       address: nodeIdentity.dataAddress,
       self: { ...self, ...ecc.code, clusterId: deps.clusterId },
-      clusterVersion: () => this.side.currentView?.clusterVersion ?? 0,
+      clusterVersion: () => appliedVersion(this.side.currentView),
       handler: this.side,
       buffers,
       prng: prng.fork(),
-      onDelivery: (from, messages) => {
-        logs.onDelivery(this.proc, messages);
-        shards.onDelivery(from, messages);
-      },
+      onDelivery: (from, messages) => shards.onDelivery(from, messages),
     });
     assert(this.side.checkpoints !== undefined, 'it has a disk');
     this.checkpoints = this.side.checkpoints;
     values.onRemovingJournal = (file) => checkTrimming(world, host, this.checkpoints, file);
     if (journal !== undefined) this.checkpoints.continueFrom(journal);
+    const { trainer } = this.side.compression;
+    if (trainer !== undefined)
+      trainer.peers = new SimTrainingPeers(world, { host, thread }, () => this.side.currentView);
     this.side.start(this.links);
     this.checkpoints.open();
     this.setup = {
@@ -278,6 +280,10 @@ export class EccSimPlane implements SimPlane {
 
   get stores(): ShardStore['stores'] {
     return this.side.stores;
+  }
+
+  get trainer(): DictionaryTrainer | undefined {
+    return this.side.compression.trainer;
   }
 
   get persist(): Persist {

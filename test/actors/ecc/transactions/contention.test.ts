@@ -23,8 +23,7 @@ let nodes: VirtualNodes;
 beforeEach(async () => {
   nodes = new VirtualNodes(3, undefined, () => {
     const watch = new KeyWatch();
-    const { engine } = new NodeScripts(NULL_LOGGER, watch);
-    engine.clusterVersion = () => NEWEST_CLUSTER_VERSION;
+    const { engine } = new NodeScripts(NULL_LOGGER, () => NEWEST_CLUSTER_VERSION, watch);
     return { watch, scripts: engine };
   });
   nodes.clusterVersion = NEWEST_CLUSTER_VERSION;

@@ -2,6 +2,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { NULL_LOGGER } from '../../../../src/base/log.js';
 import { finished } from '../../../../src/base/paced.js';
+import { NEWEST_CLUSTER_VERSION } from '../../../../src/core/cluster/cluster-version.js';
 import { SortedSet } from '../../../../src/core/types/sorted-set.js';
 import { COMMANDS as TABLE } from '../../../../src/redis/commands/command-table.js';
 import { arg, CommandError } from '../../../../src/redis/definition/command.js';
@@ -76,7 +77,9 @@ test.each([
   const after = ['EXISTS a', 'ZCARD a', 'ZSCORE a x', 'ZADD a 3 z', 'ZRANGE a 0 -1 WITHSCORES'];
   const outcome = (handler: Handler): unknown => {
     const table = new Map([...TABLE].map(([name, each]) => [name, name === 'zincrby' ? { ...each, handler } : each]));
-    const cache = Object.assign(new EmptyCache(), { engine: new ScriptRunner(table, NULL_LOGGER) });
+    const cache = Object.assign(new EmptyCache(), {
+      engine: new ScriptRunner(table, NULL_LOGGER, () => NEWEST_CLUSTER_VERSION),
+    });
     cache.run(CALLS, { keys: KEYS, args: stored });
     const replies = cache.run(CALLS, { keys: KEYS, args: [...before, 'ZINCRBY a 1 x', ...after] });
     expect(replies).toContain('ERR halfway');

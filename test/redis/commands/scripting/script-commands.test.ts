@@ -87,8 +87,6 @@ describe('a script that exceeds one step', () => {
   const NOT_BUSY = '-NOTBUSY No scripts in execution right now.\r\n';
   const LONG = `local n = 0 ${'n = n + 1 -- a line of a bundled library\n'.repeat(3_000)}`;
 
-  beforeEach(() => void (port.scripts.engine.clusterVersion = () => port.cache.clusterVersion));
-
   test('runs on this node until it uses a key, and keeps its order on the connection', async () => {
     expect(await client.ask('EVAL', `${BUSY} return 1`, '0')).toBe(':1\r\n');
     client.send(Buffer.concat([request('EVAL', `${BUSY} redis.call('INCR', 'k')`, '0'), request('GET', 'other')]));

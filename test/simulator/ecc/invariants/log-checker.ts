@@ -1,7 +1,7 @@
 /**
  * Checks I5 and I6: every entry that a primary considers committed is in the log of every member, and committed entries
- * never change. It inspects every log after every event-loop iteration of its node, and also sees entries that are
- * applied in the iteration in which they arrive.
+ * never change. It inspects every log after every event-loop iteration of its node, and every entry that a log
+ * drops, because a partition's only member appends, commits and drops an entry within one iteration.
  */
 import { crc32 } from 'node:zlib';
 import {
@@ -14,7 +14,8 @@ import {
   sameMember,
 } from '../../../../src/core/cluster/map/cluster-map.js';
 import type { PartitionImage } from '../../../../src/core/replication/group-image.js';
-import type { DataMessage, LogEntry } from '../../../../src/core/replication/messages.js';
+import type { LogEntry } from '../../../../src/core/replication/messages.js';
+import type { PartitionLog } from '../../../../src/core/replication/partition-log.js';
 import type { PartitionState } from '../../../../src/core/replication/partition-state.js';
 import { processOf, type EccCluster } from '../ecc-cluster.js';
 import type { EccProcess, PartitionView } from '../ecc-process.js';
@@ -26,10 +27,8 @@ interface Seen {
 }
 
 interface PartitionHistory {
-  /** The entries that are not applied yet, by index. */
+  /** The entries that were not applied at the last check, by index. */
   readonly seen: Map<number, Seen>;
-  /** The entries that arrived in this iteration and may have been accepted, by index. */
-  readonly arrived: Map<number, Seen>;
   appliedIndex: number;
   /** The state at the last check. If none of it has changed, there is no new violation. */
   lastIndex: number;
@@ -67,19 +66,9 @@ export class LogChecker {
     return this.committedCount;
   }
 
-  /** Called before a node handles messages. */
-  onDelivery(proc: EccProcess, messages: readonly DataMessage[]): void {
-    for (const message of messages) {
-      if (message.type !== 'append' || message.epoch !== proc.group(message.group)?.epoch) continue;
-      const state = proc.state(message.group, message.position);
-      if (state === undefined) continue;
-      for (const entry of message.entries) this.historyOf(state).arrived.set(entry.index, seenAs(entry));
-    }
-  }
-
   /** A primary without replicas commits and drops the entries of its image in the iteration in which it resumes. */
-  onInherited(state: PartitionState, { entries }: PartitionImage): void {
-    for (const entry of entries) this.historyOf(state).arrived.set(entry.index, seenAs(entry));
+  onInherited(state: PartitionState): void {
+    this.historyOf(state);
   }
 
   /** Runs after each event-loop iteration of the node. */
@@ -127,16 +116,16 @@ export class LogChecker {
     const { log } = state;
     const before = track.appliedIndex;
     if (log.durableIndex > (this.durable.get(name) ?? 0)) this.durable.set(name, log.durableIndex);
-    if (track.arrived.size === 0 && track.appliedMap === proc.map && this.isUnchanged(partition, track)) return;
+    if (track.appliedMap === proc.map && this.isUnchanged(partition, track)) return;
     for (let index = before + 1; index <= state.appliedIndex; index++) {
       const entry = log.entryAt(index);
-      const known = entry === undefined ? (track.seen.get(index) ?? track.arrived.get(index)) : seenAs(entry);
+      const known = entry === undefined ? track.seen.get(index) : seenAs(entry);
       track.seen.delete(index);
-      if (known !== undefined && this.commit(proc, name, index, known.digest))
-        this.onCommitted(partition, known.bytes, index);
+      if (known === undefined)
+        this.cluster.fail('every applied entry was in the log', `${proc.host}: ${name}@${index}`);
+      else if (this.commit(proc, name, index, known.digest)) this.onCommitted(partition, known.bytes, index);
     }
     track.appliedIndex = state.appliedIndex;
-    track.arrived.clear();
     for (let index = state.appliedIndex + 1; index <= log.lastIndex; index++) {
       const entry = log.entryAt(index);
       if (entry === undefined || track.seen.get(index)?.digest.startsWith(`${entry.epoch}:`) === true) continue;
@@ -240,7 +229,6 @@ export class LogChecker {
     if (track === undefined) {
       track = {
         seen: new Map(),
-        arrived: new Map(),
         // A sole member commits in the same event-loop iteration.
         appliedIndex: Math.min(state.appliedIndex, state.log.firstIndex - 1),
         lastIndex: -1,
@@ -250,9 +238,21 @@ export class LogChecker {
         appliedMap: undefined,
       };
       this.tracks.set(state, track);
+      keepDropped(state.log, track);
     }
     return track;
   }
+}
+
+/** Records the entries that the log drops before a check has seen them applied. */
+function keepDropped(log: PartitionLog, track: PartitionHistory): void {
+  const dropThrough = log.dropThrough.bind(log);
+  log.dropThrough = (through) => {
+    const last = Math.min(through, log.lastIndex);
+    for (let index = Math.max(log.firstIndex, track.appliedIndex + 1); index <= last; index++)
+      track.seen.set(index, seenAs(log.get(index)));
+    dropThrough(through);
+  };
 }
 
 function seenAs({ epoch, bytes }: LogEntry): Seen {
