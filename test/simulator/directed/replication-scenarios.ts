@@ -300,6 +300,16 @@ export const REPLICATION_SCENARIOS: Record<string, Scenario> = {
     sim.expect('I2: no miss is answered for a key that can return', [first, await read()], ['waiting', 'hit']);
   },
 
+  'the only member of a partition commits entries': async (sim) => {
+    for (const node of [sim.parityHolder(0), sim.parityHolder(1)]) node.crash();
+    await sim.until('the replicas are removed', () => sim.ecc.map.groups[0]?.inSync.length === ECC.code.k);
+    await sim.write(A);
+    await sim.pass();
+    const appliedIndex = sim.plane(sim.primary(A)).proc.state(0, 0)?.appliedIndex;
+    sim.expect('the checker sees what it commits', sim.ecc['logs'].lastCommittedOf('0.0'), appliedIndex);
+    sim.startAll();
+  },
+
   'the first heartbeat of an incarnation arrives after those of the next': async (sim) => {
     const node = sim.follower;
     node.crash();

@@ -3,6 +3,7 @@ import { BACKUP_SCENARIOS } from './backup-scenarios.js';
 import { CLIENT_ORDER_SCENARIOS } from './client-order-scenarios.js';
 import { COMMIT_SCENARIOS } from './commit-scenarios.js';
 import { COMPRESSION_SCENARIOS } from './compression-scenarios.js';
+import { DAMAGE_SCENARIOS } from './damage-scenarios.js';
 import type { Scenario } from './director.js';
 import { EVICTION_SCENARIOS } from './eviction-scenarios.js';
 import { EXACTLY_ONCE_SCENARIOS } from './exactly-once-scenarios.js';
@@ -13,6 +14,7 @@ import { KEY_USE_SCENARIOS } from './key-use-scenarios.js';
 import { LEASE_SCENARIOS } from './lease-scenarios.js';
 import { LINK_SCENARIOS } from './link-scenarios.js';
 import { LOCK_SCENARIOS } from './lock-scenarios.js';
+import { MAP_SCENARIOS } from './map-scenarios.js';
 import { OPTIMISTIC_SCENARIOS } from './optimistic-scenarios.js';
 import { OVERLOAD_SCENARIOS } from './overload-scenarios.js';
 import { RAFT_SCENARIOS } from './raft-scenarios.js';
@@ -55,6 +57,8 @@ export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
     ...KEY_USE_SCENARIOS,
     ...SETTING_SCENARIOS,
     ...COMPRESSION_SCENARIOS,
+    ...DAMAGE_SCENARIOS,
+    ...MAP_SCENARIOS,
     ...VOTER_SCENARIOS,
     ...RESHAPE_SCENARIOS,
     ...RESHAPE_FAULT_SCENARIOS,

@@ -12,6 +12,7 @@ import {
   kOf,
   sameMember,
 } from '../../../src/core/cluster/map/cluster-map.js';
+import type { MapCommand } from '../../../src/core/cluster/map/map-commands.js';
 import type { PeerMessage } from '../../../src/core/raft/messages.js';
 import { findLeaks } from '../../support/leftovers.js';
 import { DictionaryCounts } from '../dictionary-counts.js';
@@ -114,7 +115,8 @@ export class EccMode implements SimMode, EccCluster {
   private readonly parity: ParityChecker;
   private readonly decodability: DecodabilityChecker;
   private readonly losses: DeclaredLosses;
-  private readonly commands = new Map<string, number>();
+  /** The commands that have changed the map, in their order. */
+  readonly commands: MapCommand[] = [];
   private leaseReleases = 0;
   private handOvers = 0;
   private readonly dictionaryCounts = new DictionaryCounts();
@@ -186,7 +188,7 @@ export class EccMode implements SimMode, EccCluster {
       onChange: (change) => {
         const { index, command } = change;
         world.trace.record(world.time.nowMs, 'map', command.type, index, JSON.stringify(command));
-        this.commands.set(command.type, (this.commands.get(command.type) ?? 0) + 1);
+        this.commands.push(command);
         if (ecc.zones === 1) checkShares(change, fail);
         // Otherwise some positions count as several.
         const machineOf = (host: string): string => locationOf(host, world.parameters).machine || host;
@@ -428,7 +430,12 @@ export class EccMode implements SimMode, EccCluster {
   counts(): Readonly<Record<string, number>> {
     return {
       'changes of the cluster map': this.maps.changes,
-      ...Object.fromEntries(COUNTED_COMMANDS.map((type) => [`  of them: ${type}`, this.commands.get(type) ?? 0])),
+      ...Object.fromEntries(
+        COUNTED_COMMANDS.map((type) => [
+          `  of them: ${type}`,
+          this.commands.filter((command) => command.type === type).length,
+        ]),
+      ),
       'positions moved to another node': this.maps.moves,
       'votes taken from who was away': this.absences.demotions,
       'primaries asked to let go': this.leaseReleases,

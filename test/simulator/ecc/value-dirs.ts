@@ -5,6 +5,7 @@
  */
 import type { Checkpoints } from '../../../src/actors/ecc/disk/checkpoints.js';
 import { RestoredImages } from '../../../src/actors/ecc/restored-images.js';
+import { assert } from '../../../src/base/assert.js';
 import type { Prng } from '../../../src/base/prng.js';
 import { formerMember, type Group, type GroupMember } from '../../../src/core/cluster/map/cluster-map.js';
 import type { ReadImage } from '../../../src/core/replication/codecs/image-codec.js';
@@ -27,6 +28,8 @@ interface ValueDir {
   /** A copy of the directory after each stop. */
   readonly backups: ValueFiles[];
   memoryRules?: MemoryRules;
+  /** Whether a scenario has damaged its journal. */
+  isDamaged?: boolean;
 }
 
 export interface OpenValueDir {
@@ -36,6 +39,8 @@ export interface OpenValueDir {
 }
 
 export class ValueDirs {
+  /** A scenario that inspects a shutdown image turns off the random faults of stops. */
+  hasFaultyStops = true;
   private readonly world: World;
   private readonly ecc: EccParameters;
   private readonly prng: Prng;
@@ -100,12 +105,13 @@ export class ValueDirs {
     const { others: images, closed } = from.finish(all);
     disk.completeAll();
     closed.catch((error: unknown) => world.onDefect('a disk', error));
-    const isKilled = !isNeeded && images.length > 0 && prng.chance(1, 5);
+    const mayFail = !isNeeded && this.hasFaultyStops;
+    const isKilled = mayFail && images.length > 0 && prng.chance(1, 5);
     if (isKilled) world.faults.add('killed while it writes its values');
     for (const image of isKilled ? images.slice(0, prng.below(images.length)) : images) {
       folder.files.images.set(image.group, fileOf(image));
     }
-    if (!isNeeded && folder.backups.length > 0 && prng.chance(1, 3)) {
+    if (mayFail && folder.backups.length > 0 && prng.chance(1, 3)) {
       world.faults.add('old values put back');
       folder.files = new ValueFiles(prng.pick(folder.backups));
     }
@@ -129,6 +135,18 @@ export class ValueDirs {
     };
   }
 
+  /** Flips a bit in the middle of the longest journal file of a node that is down. */
+  damageJournal(machine: SimDisk): void {
+    const folder = this.of(machine);
+    const [longest] = [...folder.files.journal].sort(([, a], [, b]) => b.length - a.length);
+    assert(longest !== undefined, 'the node has a journal');
+    const [file, bytes] = longest;
+    const at = bytes.length >> 1;
+    folder.files.write(file, at, Uint8Array.of(bytes[at]! ^ 1));
+    folder.isDamaged = true;
+    this.check(folder);
+  }
+
   wipe(machine: SimDisk): void {
     const folder = this.of(machine);
     folder.files = new ValueFiles();
@@ -137,7 +155,8 @@ export class ValueDirs {
 
   private check(folder: ValueDir): void {
     const { images, damagedFiles } = folder.files.read(this.replayDeps(new SlabPool()));
-    if (damagedFiles.length > 0) this.world.invariants.fail('I31: a power cut damages no journal', damagedFiles.join());
+    if (damagedFiles.length > 0 && folder.isDamaged !== true)
+      this.world.invariants.fail('I31: a power cut damages no journal', damagedFiles.join());
     folder.left = new Map(images.map((image) => [image.group, image]));
   }
 

@@ -4,10 +4,12 @@
  * (test/core/replication/group-world.ts).
  */
 import { BACKUP_MUTATIONS } from './backup-mutations.mjs';
+import { DAMAGE_MUTATIONS } from './damage-mutations.mjs';
 import { EXACTLY_ONCE_MUTATIONS } from './exactly-once-mutations.mjs';
 import { JOURNAL_MUTATIONS } from './journal-mutations.mjs';
 import { KEY_USE_MUTATIONS } from './key-use-mutations.mjs';
 import { LINK_MUTATIONS } from './link-mutations.mjs';
+import { MAP_MUTATIONS } from './map-mutations.mjs';
 import { MEMORY_MUTATIONS } from './memory-mutations.mjs';
 import { NEAR_MUTATIONS } from './near-mutations.mjs';
 import { FOLD_MUTATIONS } from './fold-mutations.mjs';
@@ -579,6 +581,8 @@ export const ECC_MUTATIONS = [
   ...SETTING_MUTATIONS,
   ...FOLD_MUTATIONS,
   ...GRANT_MUTATIONS,
+  ...DAMAGE_MUTATIONS,
+  ...MAP_MUTATIONS,
   ...VOTER_MUTATIONS,
   ...JOURNAL_MUTATIONS,
   ...RESHAPE_MUTATIONS,
