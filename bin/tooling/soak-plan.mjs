@@ -1,10 +1,10 @@
-/** Decides what a soak run does next. A file is due until it has passed a soak run of the current code. */
+/** Decides what a soak run does next. A file is due until it has passed a soak run with its current inputs. */
 import { isExclusive, isLong, secondsOf } from './test-plan.mjs';
 
 /**
  * @typedef {object} FileRecord
  * @property {number} [passedAtMs]
- * @property {string} [code] The digest of the code on which the file last passed.
+ * @property {string} [code] The digest of the inputs (soak-inputs.mjs) with which the file last passed.
  * @property {number} [failedSeed] The file keeps this seed until it passes, so that a fresh one cannot hide a fault.
  * @typedef {Record<string, FileRecord>} SoakRecord
  * @typedef {{ files: string[], seconds: number, isExclusive: boolean, seed: number | undefined }} Job
@@ -13,8 +13,8 @@ import { isExclusive, isLong, secondsOf } from './test-plan.mjs';
 /** Short files share a Vitest process for about this long, because starting one takes longer than most of them. */
 const BATCH_SECONDS = 40;
 
-/** @param {readonly string[]} files @param {SoakRecord} record @param {string} code */
-export const dueFiles = (files, record, code) => files.filter((file) => record[file]?.code !== code);
+/** @param {readonly string[]} files @param {SoakRecord} record @param {Record<string, string>} digests */
+export const dueFiles = (files, record, digests) => files.filter((file) => record[file]?.code !== digests[file]);
 
 /** Makes every file due again, and keeps their order. @param {SoakRecord} record @returns {SoakRecord} */
 export const newRound = (record) =>

@@ -1,10 +1,11 @@
 /** Performs `npm test -- --soak MINUTES`. The record is saved after each job, so an interrupted run can be continued. */
-import { createHash, randomInt } from 'node:crypto';
+import { randomInt } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import { ROOT, filesUnder, replaceFile } from './files.mjs';
 import { ToolError, say } from './run.mjs';
+import { digestsOfInputs } from './soak-inputs.mjs';
 import { describeDue, dueFiles, newRound, planJobs, runJobs } from './soak-plan.mjs';
 import { MAX_SEED } from './test-options.mjs';
 import { allFiles, isReleaseTest } from './test-plan.mjs';
@@ -14,13 +15,12 @@ import { VitestRuns } from './vitest.mjs';
 const RECORD_FILE = '.test-runs/soak.json';
 
 /** Only contents count, so that a new commit message or a change to the manual makes nothing due. */
-function digestOfCode() {
-  const digest = createHash('sha256').update(process.version);
+export function readCode() {
   const isSource = (path) => !path.includes('__pycache__');
   const files = ['bin', 'deploy', 'proto', 'src', 'test'].flatMap((folder) => filesUnder(folder, isSource));
-  for (const file of ['package-lock.json', ...files])
-    digest.update(`\0${file}\0`).update(readFileSync(join(ROOT, file)));
-  return digest.digest('hex').slice(0, 16);
+  const paths = ['package.json', 'package-lock.json', 'tsconfig.json', ...files].sort();
+  // Latin-1 keeps every byte of a binary fixture.
+  return new Map(paths.map((path) => [path, readFileSync(join(ROOT, path), 'latin1')]));
 }
 
 /** @returns {import('./soak-plan.mjs').SoakRecord} */
@@ -35,10 +35,10 @@ function readRecord() {
 
 /** @param {number} minutes @returns {Promise<number>} The exit code. */
 export async function soak(minutes) {
-  const [files, code] = [allFiles(), digestOfCode()];
+  const [files, digests] = [allFiles(), digestsOfInputs(readCode(), process.version)];
   let record = readRecord();
-  if (dueFiles(files, record, code).length === 0) record = newRound(record);
-  const dueJobs = () => planJobs(dueFiles(files, record, code), record);
+  if (dueFiles(files, record, digests).length === 0) record = newRound(record);
+  const dueJobs = () => planJobs(dueFiles(files, record, digests), record);
 
   let signal;
   for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(name, () => (signal = name));
@@ -65,7 +65,7 @@ export async function soak(minutes) {
     const blamed = vitest.results.filter((result) => result.failed).map(({ file }) => file);
     if (blamed.length > 0 && vitest.results.length === chosen.length) failed = blamed;
     for (const file of chosen) {
-      record[file] = failed.includes(file) ? { failedSeed: seed } : { passedAtMs: Date.now(), code };
+      record[file] = failed.includes(file) ? { failedSeed: seed } : { passedAtMs: Date.now(), code: digests[file] };
     }
     replaceFile(RECORD_FILE, JSON.stringify(record, null, 2));
   });

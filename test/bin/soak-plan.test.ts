@@ -28,11 +28,11 @@ test('the nemesis comes first, then a failure with its seed, and then the oldest
   ]);
 });
 
-test('a pass holds until the code changes or a new round begins', () => {
+test('a pass holds until the inputs of its file change or a new round begins', () => {
   const record = { [TLS]: { passedAtMs: 1, code: 'a' } };
-  expect(dueFiles([TLS, ZONES], record, 'a')).toEqual([ZONES]);
-  expect(dueFiles([TLS], record, 'b')).toEqual([TLS]);
-  expect(dueFiles([TLS], newRound(record), 'a')).toEqual([TLS]);
+  expect(dueFiles([TLS, ZONES], record, { [TLS]: 'a', [ZONES]: 'b' })).toEqual([ZONES]);
+  expect(dueFiles([TLS], record, { [TLS]: 'b' })).toEqual([TLS]);
+  expect(dueFiles([TLS], newRound(record), { [TLS]: 'a' })).toEqual([TLS]);
 });
 
 const job = (name: string, seconds: number, isExclusive = false): Job => ({
