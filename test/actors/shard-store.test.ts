@@ -139,7 +139,8 @@ test.each([
 
 describe('when a node dies', () => {
   test('its partitions are rebuilt and served by others once the map changes', async () => {
-    const keys = keysIn('1.0', 40);
+    // With data in both partitions of the group, decoding needs another node.
+    const keys = [...keysIn('1.0', 40), ...keysIn('1.1', 40)];
     for (const key of keys) void cluster.execute(1, set(key, key.repeat(200)), 0);
     await cluster.scheduler.advance(300);
     cluster.kill(2);
@@ -151,7 +152,7 @@ describe('when a node dies', () => {
     for (const key of keys) {
       expect(await cluster.execute(3, get(key))).toMatchObject({ value: bytes(key.repeat(200)) });
     }
-    expect(cluster.sent.get('shard-reply')).toBeGreaterThan(0);
+    expect(cluster.sent.get('range-reply')).toBeGreaterThan(0);
     expect(await cluster.execute(1, set(first, 'new'))).toMatchObject({ applied: true });
     expect(await cluster.execute(3, get(first))).toMatchObject({ value: bytes('new') });
     expect(failures()).toEqual([]);

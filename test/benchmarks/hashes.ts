@@ -5,9 +5,9 @@
  */
 import { Prng } from '../../src/base/prng.js';
 import { median } from '../../src/bench/measure/statistics.js';
-import { NO_LIMIT } from '../../src/core/store/reclaim/memory-limiter.js';
 import { ALWAYS, NO_EXPIRY, type KvRequest, isWrite } from '../../src/core/store/requests.js';
-import { accountOf, SegmentKvStore } from '../../src/core/store/segment-kv-store.js';
+import { accountOf, type SegmentKvStore } from '../../src/core/store/segment-kv-store.js';
+import { newestStore } from '../support/newest-formats.js';
 import { MACHINE_LINE } from './shared/command-line.js';
 
 const MILLION = 1_000_000;
@@ -33,8 +33,7 @@ function ask(store: SegmentKvStore, request: KvRequest): void {
 }
 
 function memoryOf(fieldsPerHash: number): Record<string, number | string> {
-  const store = new SegmentKvStore();
-  store.setMemoryRules({ ...NO_LIMIT, supportsCollections: true, hasSmallRecords: true });
+  const store = newestStore();
   for (let at = 0; at < MILLION; at += fieldsPerHash) {
     if (fieldsPerHash === 1) ask(store, setString(at));
     for (let from = 0; fieldsPerHash > 1 && from < fieldsPerHash; from += FIELDS_PER_REQUEST) {
@@ -60,8 +59,7 @@ function timeOf(store: SegmentKvStore, requestOf: (number: number) => KvRequest,
 }
 
 function costOf(fields: number): Record<string, number | string> {
-  const store = new SegmentKvStore();
-  store.setMemoryRules({ ...NO_LIMIT, supportsCollections: true, hasSmallRecords: true });
+  const store = newestStore();
   const key = nameOf(0);
   for (let from = 0; from < fields; from += FIELDS_PER_REQUEST) {
     ask(store, setFields(0, from, Math.min(FIELDS_PER_REQUEST, fields - from)));
@@ -77,8 +75,7 @@ function costOf(fields: number): Record<string, number | string> {
 }
 
 function costOfStrings(): Record<string, number | string> {
-  const store = new SegmentKvStore();
-  store.setMemoryRules({ ...NO_LIMIT, supportsCollections: true, hasSmallRecords: true });
+  const store = newestStore();
   for (let number = 0; number < 10_000; number++) ask(store, setString(number));
   return {
     'set µs': timeOf(store, setString, 10_000),

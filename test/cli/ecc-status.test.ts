@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { mapTable } from '../../src/cli/tables/map-table.js';
 import { statusTable } from '../../src/cli/tables/status-table.js';
+import { NEWEST_CLUSTER_VERSION } from '../../src/core/cluster/cluster-version.js';
 import { EMPTY_MAP } from '../../src/core/cluster/map/cluster-map.js';
 import { reportMap, type MapReport } from '../../src/core/cluster/map/map-report.js';
 import type { ClusterReport, NodeReport } from '../../src/service/reports/cluster-report.js';
@@ -73,7 +74,7 @@ const report = (nodes: readonly NodeReport[], map: MapReport = reportMap(newMap(
   needed: 2,
   up: nodes.filter(({ up }) => up).length,
   nodes,
-  clusterVersion: 1,
+  clusterVersion: NEWEST_CLUSTER_VERSION,
   heldBackBy: [],
   map,
 });

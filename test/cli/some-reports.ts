@@ -1,4 +1,5 @@
 /** Sample status reports of three-node clusters, for tests of how they are displayed. */
+import { NEWEST_CLUSTER_VERSION } from '../../src/core/cluster/cluster-version.js';
 import type { ClusterMap } from '../../src/core/cluster/map/cluster-map.js';
 import { reportMap } from '../../src/core/cluster/map/map-report.js';
 import type { Transfer } from '../../src/core/recovery/recovery-progress.js';
@@ -60,7 +61,7 @@ export function clusterOf(map: ClusterMap | undefined, changed: Changes = {}): C
     needed: 2,
     up,
     nodes,
-    clusterVersion: 1,
+    clusterVersion: NEWEST_CLUSTER_VERSION,
     heldBackBy: [],
     map: map && reportMap(map, 9),
   };

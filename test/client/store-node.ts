@@ -6,14 +6,14 @@ import type { DcacheClientOptions } from '../../src/client/options.js';
 import { encodeReply, encodeResolution, isRecordRequest } from '../../src/core/store/completions/completions.js';
 import type { KvReply } from '../../src/core/store/replies.js';
 import { isWrite, type KvRequest } from '../../src/core/store/requests.js';
-import { SegmentKvStore } from '../../src/core/store/segment-kv-store.js';
 import { FakeNode } from '../support/fake-node.js';
+import { newestStore } from '../support/newest-formats.js';
 import { raftTopology } from '../support/topology.js';
 import { MAX_WAIT_MS } from '../support/until.js';
 
 /** Returns a function that executes requests on a new store, with completion records and fences. */
 export function storeAnswers(): (request: KvRequest) => KvReply {
-  const store = new SegmentKvStore({});
+  const store = newestStore({});
   const records = new Map<string, Uint8Array>();
   const fenced = new Set<string>();
   return (request) => {

@@ -394,7 +394,7 @@ export class MapStore implements KvStore {
   }
 
   private transaction({ unchanged, requests }: Write<'transaction'>): WriteReply {
-    const refusal = transactionRefusal(requests, (key) => this.records.get(toLatin1(key))?.value.length);
+    const refusal = transactionRefusal(requests, (key) => this.records.get(toLatin1(key))?.value.length, true);
     if (refusal !== undefined) return refusal;
     if (!unchanged.every((seen) => isUnchanged(seen, this.records.get(toLatin1(seen.key)), this.clockOffsetMs))) {
       return { type: 'transaction', replies: null };

@@ -6,9 +6,9 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { FEATURE_VERSIONS } from '../../src/base/features.js';
 import { databaseOf, nameOf } from '../../src/core/store/databases.js';
 import { isWrite, type KvRequest } from '../../src/core/store/requests.js';
-import { SegmentKvStore } from '../../src/core/store/segment-kv-store.js';
 import { Access } from '../../src/service/access.js';
 import { FakeRedisPort } from '../support/fake-redis-port.js';
+import { newestStore } from '../support/newest-formats.js';
 import type { RedisSocket } from '../support/redis-socket.js';
 
 let port: FakeRedisPort;
@@ -17,7 +17,7 @@ let access: Access;
 let requests: KvRequest[];
 
 beforeEach(async () => {
-  const store = new SegmentKvStore();
+  const store = newestStore();
   requests = [];
   access = new Access();
   port = await FakeRedisPort.open((request) => {

@@ -12,6 +12,7 @@ import type { CaptureStep } from '../../src/service/capture-messages.js';
 import { collectCapture } from '../../src/service/collect-capture.js';
 import { newCompressor, openDictionary, ZSTANDARD } from '../support/compression.js';
 import { memorySpool, stringsIn } from '../support/memory-spool.js';
+import { withNewestFormats } from '../support/newest-formats.js';
 import { seededRandom } from '../support/seeds.js';
 
 const NOW_MS = 5_000;
@@ -20,7 +21,9 @@ class OneNode {
   /** Concurrent collectors must draw different numbers. */
   private readonly random = seededRandom();
   readonly compressor = newCompressor();
-  readonly store = new SegmentStore({ hash: new SipKeyHash(seedOfCluster('c')), compressor: this.compressor });
+  readonly store = withNewestFormats(
+    new SegmentStore({ hash: new SipKeyHash(seedOfCluster('c')), compressor: this.compressor }),
+  );
   readonly captures = new Captures({
     scheduler: eventLoopScheduler,
     compressor: this.compressor,

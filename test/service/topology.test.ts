@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import type { NodeId } from '../../src/base/ids.js';
+import { NEWEST_CLUSTER_VERSION } from '../../src/core/cluster/cluster-version.js';
 import type { ClusterView } from '../../src/core/cluster/view.js';
 import { topologyOf } from '../../src/service/topology.js';
 import { applyAll, incarnationOf, newMap } from '../core/cluster/some-maps.js';
@@ -19,7 +20,7 @@ const VIEW: ClusterView = {
   needed: 2,
   up: 3,
   missing: [],
-  clusterVersion: 1,
+  clusterVersion: NEWEST_CLUSTER_VERSION,
   heldBackBy: [],
   redisClusterAddresses: [],
 };
@@ -30,6 +31,8 @@ test('in raft mode requests go to the leader', () => {
   expect(topologyOf('raft', known)).toEqual({
     nodes: ['h1:1', 'h2:1', 'h3:1'],
     leader: 'h2:1',
+    writeIds: true,
+    stepVersions: true,
     mode: 'raft',
     k: 0,
     primaries: [],

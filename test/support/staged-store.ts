@@ -21,6 +21,7 @@ import { KeyWatch } from '../../src/core/store/watch/key-watch.js';
 import { encodeProgram } from '../../src/redis/program/program.js';
 import { splitWokenKeys } from '../../src/redis/program/woken-keys.js';
 import { NodeScripts } from '../../src/redis/server/node-scripts.js';
+import { NEWEST_RULES } from './newest-formats.js';
 
 export const START_MS = 1_000_000;
 
@@ -41,14 +42,7 @@ export class StagedStore {
 
   constructor(rules: MemoryRules = NO_LIMIT) {
     this.store.onFounded('staged');
-    this.store.setMemoryRules({
-      ...rules,
-      supportsCollections: true,
-      hasSmallRecords: true,
-      hasLargeElements: true,
-      patchesAppends: true,
-      protectsKeys: true,
-    });
+    this.store.setMemoryRules({ ...NEWEST_RULES, ...rules });
     this.store.advanceTime(START_MS);
   }
 

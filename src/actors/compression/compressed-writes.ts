@@ -37,8 +37,8 @@ export interface CompressedWritesDeps {
   readonly rules: CompressionRules;
   /** The largest value that fits in one record. */
   readonly maxBytes: number;
-  /** Returns whether the cluster has the feature `compressedBlocks`. By default it does not. */
-  readonly usesBlocks?: () => boolean;
+  /** Returns whether the cluster has the feature `compressedBlocks`. */
+  readonly usesBlocks: () => boolean;
   readonly metrics: Metrics;
 }
 
@@ -103,7 +103,7 @@ export class CompressedWrites implements BlockCompression {
   }
 
   get usesBlocks(): boolean {
-    return this.deps.usesBlocks?.() === true;
+    return this.deps.usesBlocks();
   }
 
   blocksOf(key: Uint8Array, content: Uint8Array): readonly StoredForm[] | undefined {

@@ -115,7 +115,8 @@ function endPagesOf(reader: FieldReader, of: Collection | undefined, valueBytes:
   };
   get(STATE_FIELD);
   try {
-    const tree = new CountedBTree({ get, set: () => undefined, delete: () => undefined }, { isSorted: false });
+    const readOnly = { allowsLargeElements: true, get, set: () => undefined, delete: () => undefined };
+    const tree = new CountedBTree(readOnly, { isSorted: false });
     tree.at(0);
     tree.at(tree.count - 1);
     // The consumers of a list of ids share an attempt, and together often reach the next page.

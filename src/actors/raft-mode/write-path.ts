@@ -74,10 +74,10 @@ export class WritePath {
 
   /** @param compress Compresses values. By default they are left unchanged. */
   constructor(
+    allowsLargeElements: () => boolean,
     sizes: PieceSizes = PIECE_SIZES,
     compress = (write: KeyWrite): KeyWrite => write,
     onDone?: WritePath['onDone'],
-    allowsLargeElements = (): boolean => false,
     packPiece?: PackPiece,
   ) {
     this.onDone = onDone;

@@ -19,7 +19,7 @@ export interface BranchMemo {
 /** Fields by their names in Latin-1. Values are shared and must not be modified. */
 export interface Fields {
   /** Whether all nodes read the trees that large elements need (types/counted-btree.ts). */
-  readonly allowsLargeElements?: boolean;
+  readonly allowsLargeElements: boolean;
   /** Whether a field cannot be read back once it is set. Trees may then only be appended to. */
   readonly isWriteOnly?: boolean | undefined;
   /** It is set only for a command that changes nothing. */

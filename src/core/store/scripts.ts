@@ -150,7 +150,13 @@ export interface ScriptEngine {
    * @param isLocal Checks undeclared keys. By default all keys are local.
    * @param supportsCollections The value in the store's `MemoryRules`.
    */
-  begin(read: ReadKey, nowMs: number, isLocal?: BuiltKeys, supportsCollections?: boolean, remote?: RemoteKeys): void;
+  begin(
+    read: ReadKey,
+    nowMs: number,
+    isLocal: BuiltKeys | undefined,
+    supportsCollections: boolean,
+    remote?: RemoteKeys,
+  ): void;
   /**
    * Runs a script. Nothing in the script makes it throw, except KeyNeeded.
    * @param keys Gets of the keys that the script has declared.

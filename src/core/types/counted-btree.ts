@@ -78,7 +78,7 @@ export class CountedBTree extends TreeReader {
     this.pageBytes = options.pageBytes ?? PAGE_BYTES;
     this.rootBytes = options.rootBytes ?? this.pageBytes;
     this.mayTruncate = options.mayTruncate === true;
-    this.allowsLarge = store.allowsLargeElements === true;
+    this.allowsLarge = store.allowsLargeElements;
   }
 
   /** Changes the form. A tree with short separators cannot become plain again. */

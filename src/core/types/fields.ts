@@ -7,6 +7,8 @@ import type { CollectionFields, Fields } from '../store/keyspace.js';
 
 /** Returns a view of the fields with this prefix, addressed by the rest of their names. */
 export const fieldsWith = (fields: Fields, prefix: string): Fields => ({
+  // The views hold the trees of consumer groups, whose elements are short.
+  allowsLargeElements: false,
   isWriteOnly: fields.isWriteOnly,
   get: (name) => fields.get(prefix + name),
   set: (name, value) => fields.set(prefix + name, value),
@@ -65,6 +67,7 @@ export class MemoryFields implements CollectionFields {
   readonly key: Uint8Array;
   /** The fields may be sent to a cluster of any version. */
   readonly allowsCompactTrees = false;
+  readonly allowsLargeElements = false;
   /** Undefined marks a deleted field. */
   private readonly values = new LargeMap<Uint8Array | undefined>();
 

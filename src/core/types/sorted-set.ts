@@ -289,7 +289,7 @@ export class SortedSet implements OpenCollection {
     for (let bytes = 0; count < members.length && bytes <= 2 * ONE_PAGE_BYTES; count++)
       bytes += Math.min(ONE_PAGE_BYTES, SCORE_BYTES + (members[count]?.member.length ?? 0));
     this.addAll(members.slice(0, count));
-    yield* forEachSlice(members.slice(count), ITEMS_PER_SLICE, (some) => this.appendAll(some.map(elementOf)));
+    yield* forEachSlice(members.slice(count), ITEMS_PER_SLICE, (some) => this.appendAll(some.map(elementOf), false));
   }
 
   /**
@@ -306,7 +306,7 @@ export class SortedSet implements OpenCollection {
    * @param elements In ascending order. Each is an encoded score, followed by its member.
    * @param shortensSeparators Whether a plain set takes the form `separated` once it outgrows one page.
    */
-  appendAll(elements: readonly Uint8Array[], shortensSeparators = false): void {
+  appendAll(elements: readonly Uint8Array[], shortensSeparators: boolean): void {
     const { tree } = this;
     const converts = shortensSeparators && tree.form === 'plain';
     if (converts) tree.convertTo('separated');

@@ -54,6 +54,7 @@ export class SpooledCollection implements CollectionSource, CollectionFields {
   readonly key: Uint8Array;
   readonly hasExpiringFields: boolean;
   readonly allowsCompactTrees = false;
+  readonly allowsLargeElements = false;
   readonly byName: CollectionFields = this;
   readonly set = readOnly;
   readonly delete = readOnly;

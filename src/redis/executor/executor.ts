@@ -270,6 +270,10 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
   }
 
   /** @throws CommandError if the command is unknown, has the wrong arity or writes in a read-only script. */
+  get allowsLargeElements(): boolean {
+    return this.deps.features.largeElements;
+  }
+
   get allowsJson(): boolean {
     return this.deps.features.json;
   }

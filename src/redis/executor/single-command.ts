@@ -211,11 +211,13 @@ class SingleKeyContext implements CommandContext, Keyspace, CollectionFields {
   readonly keyspace: Keyspace = this;
   readonly random = Math.random;
   readonly quota = QUOTA;
+  readonly canBeStaged = false;
   readonly key: Uint8Array;
   readonly nowMs: number;
   readonly indexesGroups: boolean;
   readonly allowsCompactTrees: boolean;
   readonly allowsLargeElements: boolean;
+  readonly allowsJson: boolean;
   readonly notify: CommandContext['notify'];
   readonly events: KeyEvent[] | undefined;
   branches: BranchMemo | undefined;
@@ -249,6 +251,7 @@ class SingleKeyContext implements CommandContext, Keyspace, CollectionFields {
     this.indexesGroups = features.consumerIndexes;
     this.allowsCompactTrees = features.compactTrees;
     this.allowsLargeElements = features.largeElements;
+    this.allowsJson = features.json;
     const events: KeyEvent[] | undefined = wantsEvents ? [] : undefined;
     this.events = events;
     this.notify =

@@ -39,7 +39,7 @@ export async function runSplit(
   elements: RepeatedElements,
   args: readonly Buffer[],
   tryStep: TryStep,
-  allowsLarge = false,
+  allowsLarge: boolean,
 ): Promise<Reply | undefined> {
   const { width } = elements;
   const start = elements.start(args);

@@ -170,10 +170,7 @@ export function* requireDistinct(members: Members, scratch: ScratchSpace, elemen
   }
 }
 
-export function* sortedSetFields(
-  members: Members,
-  { scratch, shortensSeparators = false }: DecodeOptions,
-): PacedFields {
+export function* sortedSetFields(members: Members, { scratch, shortensSeparators }: DecodeOptions): PacedFields {
   const elements = new ExternalSort(scratch);
   try {
     yield* requireDistinct(members, scratch, elements);

@@ -22,11 +22,15 @@ import type { ScratchSpace } from '../scratch/scratch.js';
 import { badFormat, DumpReader, decodePackedList, lengthBytes } from './dump-strings.js';
 import { itemsOfListpack } from './packed-lists.js';
 
-export interface DecodeOptions {
+/** The forms of collections that the cluster supports. */
+export interface DecodeFormats {
   /** As in `StreamWriter`. */
   readonly indexesGroups: boolean;
   /** Whether all nodes read sorted sets with short and truncated separators (types/tree-root.ts). */
-  readonly shortensSeparators?: boolean | undefined;
+  readonly shortensSeparators: boolean;
+}
+
+export interface DecodeOptions extends DecodeFormats {
   readonly scratch: ScratchSpace;
   /** Receives a description of what the store's form cannot keep. */
   readonly onChange: (change: string) => void;

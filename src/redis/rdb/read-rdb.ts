@@ -60,7 +60,7 @@ export class RdbReader {
   private name: Buffer | undefined;
 
   /** The parameters are those of `DecodeOptions`. */
-  constructor(indexesGroups: boolean, scratch: ScratchSpace, shortensSeparators = false) {
+  constructor(indexesGroups: boolean, scratch: ScratchSpace, shortensSeparators: boolean) {
     this.shortensSeparators = shortensSeparators;
     this.input = new RdbInput(scratch);
     this.scratch = scratch;

@@ -29,7 +29,7 @@ const NO_KEYS: RemoteKeys = {
 /** Runs the script in one step. Returns undefined if it needs `runKeylessSliced`. */
 export function tryRunKeyless(engine: ScriptEngine, script: Script, maySlice: boolean): KeylessOutcome | undefined {
   if (maySlice && script.program.length > LIMITS.maxTransactionBytes) return undefined;
-  engine.begin(READ_NOTHING, Date.now(), NONE_LOCAL);
+  engine.begin(READ_NOTHING, Date.now(), NONE_LOCAL, true);
   try {
     const answer = engine.run(script, []);
     return maySlice && isTooLargeResult(answer.encodedReply) ? undefined : answer;

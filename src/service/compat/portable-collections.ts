@@ -38,6 +38,7 @@ function plainList(fields: Uint8Array): Uint8Array {
   const list = new List({
     key: EMPTY_BYTES,
     allowsCompactTrees: false,
+    allowsLargeElements: false,
     get: (name) => valueIn(fields, fromLatin1(name)),
     set: (name, value) => written.set(name, { name: fromLatin1(name), value }),
     delete: () => assert(false, 'the conversion removes no page'),

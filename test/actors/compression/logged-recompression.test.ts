@@ -15,8 +15,9 @@ import {
 import type { ValueCompressor } from '../../../src/core/compression/value-compressor.js';
 import type { LoggedWrite } from '../../../src/core/store/log/logged-writes.js';
 import { ALWAYS, NO_EXPIRY } from '../../../src/core/store/requests.js';
-import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
+import type { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
 import { newCompressor, recompressionFor } from '../../support/compression.js';
+import { newestStore } from '../../support/newest-formats.js';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const VALUE = bytes('{"cookie":{"originalMaxAge":86400000,"httpOnly":true,"path":"/","sameSite":"lax"}}');
@@ -30,9 +31,9 @@ let proposed: DictionaryCommand[];
 
 beforeEach(() => {
   compressor = newCompressor();
-  store = new SegmentKvStore({ compressor });
+  store = newestStore({ compressor });
   const rules = { isOn: true, exceptPrefixes: [bytes('csrf:')] };
-  writes = new CompressedWrites({ compressor, rules, maxBytes: 1_000, metrics: NULL_METRICS });
+  writes = new CompressedWrites({ compressor, rules, maxBytes: 1_000, usesBlocks: () => true, metrics: NULL_METRICS });
   dictionaries = NO_DICTIONARIES;
   proposed = [];
   recompression = new LoggedRecompression({

@@ -24,7 +24,7 @@ const SELF: NodeIdentity = {
   founders: '',
   protocol: PEER_PROTOCOL,
   newestVersion: NEWEST_CLUSTER_VERSION,
-  clusterVersion: 1,
+  clusterVersion: NEWEST_CLUSTER_VERSION,
   redisClusterAddress: '',
   isPersistOff: false,
   machine: '',

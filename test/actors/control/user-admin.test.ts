@@ -1,6 +1,7 @@
 import { beforeEach, expect, test } from 'vitest';
 import { UserTable } from '../../../src/actors/control/cluster-state.js';
 import { UserAdmin } from '../../../src/actors/control/user-admin.js';
+import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import type { UserChange } from '../../../src/core/cluster/users/users.js';
 import { somePassword } from '../../core/cluster/some-users.js';
 import { SingleNodeLeader } from './single-node-leader.js';
@@ -37,7 +38,7 @@ beforeEach(async () => {
   node = new SingleNodeLeader();
   await node.lead();
   users = new UserTable();
-  version = 2;
+  version = NEWEST_CLUSTER_VERSION;
   const members = {
     get version() {
       return version;

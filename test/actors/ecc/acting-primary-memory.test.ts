@@ -6,7 +6,6 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
 import { Prng } from '../../../src/base/prng.js';
 import { partitionOfSlot, slotOf } from '../../../src/base/slots.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import type { DataReport } from '../../../src/core/cluster/leases/heartbeat.js';
 import { applyMapCommand } from '../../../src/core/cluster/map/apply-map-command.js';
 import type { GroupMember } from '../../../src/core/cluster/map/cluster-map.js';
@@ -35,7 +34,6 @@ let rules: MemoryRules;
 async function start(given: MemoryRules): Promise<void> {
   rules = given;
   cluster = new VirtualNodes(3, () => rules);
-  cluster.clusterVersion = NEWEST_CLUSTER_VERSION;
   await cluster.updateMap(5, MAP);
 }
 

@@ -77,7 +77,6 @@ async function start(maxBytes: number, policy: EvictionPolicy): Promise<void> {
       };
     },
   );
-  cluster.clusterVersion = NEWEST_CLUSTER_VERSION;
   await cluster.updateMap(5, MAP);
 }
 

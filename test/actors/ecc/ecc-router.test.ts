@@ -6,6 +6,7 @@ import { UnavailableGroups } from '../../../src/actors/ecc/unavailable-groups.js
 import { DcacheError } from '../../../src/base/errors.js';
 import type { NodeId } from '../../../src/base/ids.js';
 import { partitionOfSlot, slotOf } from '../../../src/base/slots.js';
+import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import type { UnavailableGroup } from '../../../src/core/cluster/leases/heartbeat.js';
 import { EMPTY_MAP, type ClusterMap } from '../../../src/core/cluster/map/cluster-map.js';
 import type { ClusterView } from '../../../src/core/cluster/view.js';
@@ -31,7 +32,7 @@ const VIEW: ClusterView = {
   needed: 2,
   up: 3,
   missing: [],
-  clusterVersion: 1,
+  clusterVersion: NEWEST_CLUSTER_VERSION,
   heldBackBy: [],
   redisClusterAddresses: [],
 };

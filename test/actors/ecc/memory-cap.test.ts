@@ -4,7 +4,6 @@
  */
 import { afterEach, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
-import { FEATURE_VERSIONS } from '../../../src/base/features.js';
 import { Prng } from '../../../src/base/prng.js';
 import { partitionOfSlot, slotOf } from '../../../src/base/slots.js';
 import { fieldsIn } from '../../../src/core/store/collections/fields.js';
@@ -125,7 +124,6 @@ test('with lru, writes always succeed, and keys that are read stay', async () =>
 
 test('with lru, unread collections without a TTL outlast strings', async () => {
   await start('lru', 16, 16, 16);
-  cluster.updateAll({ type: 'view', view: cluster.view({ clusterVersion: FEATURE_VERSIONS.collections }) });
   const tags = Array.from({ length: 20 }, (_, i) => {
     const fields = Array.from({ length: 1 + 10 * i }, (_, j) => ({ name: bytes(`${j}`), value: new Uint8Array(100) }));
     return { type: 'change-hash', key: bytes(`tag ${i}`), change: { type: 'set', fields } } as const;

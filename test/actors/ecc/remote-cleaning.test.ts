@@ -2,7 +2,6 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
 import { Prng } from '../../../src/base/prng.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import { ALWAYS, type KvRequest } from '../../../src/core/store/requests.js';
 import { newMap } from '../../core/cluster/some-maps.js';
 import { type Outcome, VirtualNodes } from './virtual-nodes.js';
@@ -51,7 +50,6 @@ describe('three nodes with RS(2,1)', () => {
     '%s with %s refuses no write and evicts no key',
     async (workload, policy) => {
       cluster = new VirtualNodes(3, () => ({ maxBytes: 24 * MIB, policy }));
-      cluster.clusterVersion = NEWEST_CLUSTER_VERSION;
       await cluster.updateMap(5, newMap(2, 1));
       const all = (requests: readonly KvRequest[]): Promise<Outcome[]> =>
         cluster.executeAll(requests, 5_000, () => undefined);

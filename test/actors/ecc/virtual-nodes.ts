@@ -9,6 +9,7 @@ import { ShardStore } from '../../../src/actors/shard-store.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import type { NodeId } from '../../../src/base/ids.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
+import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import type { DataReport, SavedIncarnation } from '../../../src/core/cluster/leases/heartbeat.js';
 import type { ClusterMap, GroupMember } from '../../../src/core/cluster/map/cluster-map.js';
 import type { Persist } from '../../../src/core/cluster/membership/members.js';
@@ -127,7 +128,7 @@ export class VirtualNodes {
   /** The duration of each disk operation. */
   flushMs = 5;
   readonly diskRules = { ...DISK_RULES, preallocatedBytes: 0 };
-  clusterVersion = 1;
+  clusterVersion = NEWEST_CLUSTER_VERSION;
   readonly nodes: VirtualNode[];
   /** How many messages of each type were sent. */
   readonly sent = new Map<DataMessage['type'], number>();

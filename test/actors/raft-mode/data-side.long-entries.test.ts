@@ -43,7 +43,7 @@ const LEADING: ClusterView = {
   needed: 2,
   up: 3,
   missing: [],
-  clusterVersion: 5,
+  clusterVersion: NEWEST_CLUSTER_VERSION,
   heldBackBy: [],
   redisClusterAddresses: [],
 };

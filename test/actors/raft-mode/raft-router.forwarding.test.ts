@@ -6,6 +6,7 @@ import { StateMachine } from '../../../src/actors/raft-mode/state-machine.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import type { ClusterId, NodeId, RaftId } from '../../../src/base/ids.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
+import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import type { ClusterView } from '../../../src/core/cluster/view.js';
 import { NO_LIMIT } from '../../../src/core/store/reclaim/memory-limiter.js';
 import type { KvReply } from '../../../src/core/store/replies.js';
@@ -48,7 +49,7 @@ const ledBy = (leader: number): ClusterView => ({
   needed: 2,
   up: 3,
   missing: [],
-  clusterVersion: 1,
+  clusterVersion: NEWEST_CLUSTER_VERSION,
   heldBackBy: [],
   redisClusterAddresses: [],
 });

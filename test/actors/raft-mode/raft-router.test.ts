@@ -11,6 +11,7 @@ import { FEATURE_VERSIONS } from '../../../src/base/features.js';
 import type { NodeId } from '../../../src/base/ids.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import { NULL_METRICS } from '../../../src/base/metrics.js';
+import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import { NO_DICTIONARIES } from '../../../src/core/cluster/dictionaries/dictionaries.js';
 import type { ClusterView } from '../../../src/core/cluster/view.js';
 import type { ValueCompressor } from '../../../src/core/compression/value-compressor.js';
@@ -23,6 +24,7 @@ import { CLUSTER, member } from '../../core/cluster/some-members.js';
 import { MapStore } from '../../oracle/map-store.js';
 import { headerAt } from '../../support/batch-header.js';
 import { newCompressor, recompressionFor } from '../../support/compression.js';
+import { NEWEST_RULES } from '../../support/newest-formats.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 import { firstEntryOf } from './first-entry.js';
 
@@ -52,7 +54,7 @@ const view = (changed: Partial<ClusterView> = {}): ClusterView => ({
   needed: 2,
   up: 3,
   missing: [],
-  clusterVersion: 1,
+  clusterVersion: NEWEST_CLUSTER_VERSION,
   heldBackBy: [],
   redisClusterAddresses: [],
   ...changed,
@@ -87,7 +89,13 @@ beforeEach(() => {
   memoryRules = NO_LIMIT;
   compressor = newCompressor();
   const rules = { isOn: true, exceptPrefixes: [] };
-  const writes = new CompressedWrites({ compressor, rules, maxBytes: 1_000, metrics: NULL_METRICS });
+  const writes = new CompressedWrites({
+    compressor,
+    rules,
+    maxBytes: 1_000,
+    usesBlocks: () => true,
+    metrics: NULL_METRICS,
+  });
   const recompression = new LoggedRecompression({
     dictionaries: () => NO_DICTIONARIES,
     propose: () => undefined,
@@ -96,7 +104,7 @@ beforeEach(() => {
   });
   router = new Router({
     compression: { writes, recompression, onApplied: () => undefined },
-    stateMachine: new StateMachine(new MapStore()),
+    stateMachine: new StateMachine(Object.assign(new MapStore(), { memoryRules: NEWEST_RULES })),
     forwarder: {
       forward: (address, request, timeoutMs, caller) =>
         forwarded.push({
@@ -187,6 +195,7 @@ describe('a leader', () => {
       const [proposal] = (await iteration()).proposals;
       return decodeWriteBatch(proposal?.data ?? new Uint8Array()).clockOffsetMs;
     };
+    router.onEvent({ type: 'view', view: { ...LEADING, clusterVersion: FEATURE_VERSIONS.clockOffset - 1 } });
     expect(await offsetOfNextBatch()).toBeUndefined();
     wallMs -= 60_000;
     expect(await offsetOfNextBatch()).toBeUndefined();
@@ -323,7 +332,7 @@ describe('a leader', () => {
     const proposals = (await iteration()).proposals;
     expect(proposals.map(({ data }) => decodeWriteBatch(data))).toEqual([
       // The log time keeps its pace until the first maintenance, although the wall clock of this test stands still.
-      { ...headerAt(wallMs + 50), memoryRules, writes: [] },
+      { ...headerAt(wallMs + 50), memoryRules: { ...NEWEST_RULES, ...memoryRules, keepsLarge: true }, writes: [] },
     ]);
     for (const proposal of proposals) await commit(proposal);
     execute(set('1'));

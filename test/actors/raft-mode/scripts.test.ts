@@ -14,12 +14,13 @@ import { NO_LIMIT } from '../../../src/core/store/reclaim/memory-limiter.js';
 import type { KvReply } from '../../../src/core/store/replies.js';
 import type { KvRequest } from '../../../src/core/store/requests.js';
 import { asLongProgram } from '../../../src/core/store/scripts.js';
-import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
+import type { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
 import { KeyEventBuffer } from '../../../src/core/store/watch/key-event-buffer.js';
 import { KeyWatch } from '../../../src/core/store/watch/key-watch.js';
 import { NodeScripts } from '../../../src/redis/server/node-scripts.js';
 import { CLUSTER, member } from '../../core/cluster/some-members.js';
 import { longIncrement, scripted, replyOf } from '../../redis/scripts/empty-cache.js';
+import { newestStore } from '../../support/newest-formats.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 import { firstEntryOf } from './first-entry.js';
 
@@ -43,7 +44,7 @@ const LEADING: ClusterView = {
   needed: 2,
   up: 3,
   missing: [],
-  clusterVersion: 3,
+  clusterVersion: NEWEST_CLUSTER_VERSION,
   heldBackBy: [],
   redisClusterAddresses: [],
 };
@@ -64,7 +65,7 @@ beforeEach(() => {
   scheduler = new VirtualScheduler();
   [submitted, forwarded, applied, readTickets, clockAheadMs] = [[], [], 0, [], 0];
   const watch = new KeyWatch();
-  store = new SegmentKvStore({ keyEvents: new KeyEventBuffer(watch) });
+  store = newestStore({ keyEvents: new KeyEventBuffer(watch) });
   router = new Router({
     stateMachine: new StateMachine(store),
     forwarder: { forward: (_, request) => void forwarded.push(request) },
@@ -396,7 +397,6 @@ describe('expiry', () => {
   }
 
   test('no field expires in the middle of a script', async () => {
-    store.setMemoryRules({ ...NO_LIMIT, supportsCollections: true, hasSmallRecords: true, hasLargeElements: true });
     const fields = ['a', 'b'].map((name, i) => ({
       name: Buffer.from(name),
       value: Buffer.from(`${i + 1}`),

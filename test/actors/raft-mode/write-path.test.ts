@@ -4,12 +4,12 @@ import { type PendingWrite, WritePath } from '../../../src/actors/raft-mode/writ
 import { DcacheError } from '../../../src/base/errors.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { decodeWriteBatch } from '../../../src/core/store/log/write-batch.js';
-import { NO_LIMIT } from '../../../src/core/store/reclaim/memory-limiter.js';
 import type { KvReply, WriteReply } from '../../../src/core/store/replies.js';
 import type { WriteRequest } from '../../../src/core/store/requests.js';
 import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
 import { headerAt } from '../../support/batch-header.js';
 import { pendingRequest } from '../../support/callers.js';
+import { newestStore } from '../../support/newest-formats.js';
 
 /** A write whose outcome the test reads. */
 interface Tracked {
@@ -28,7 +28,7 @@ const reply = (valueBytes: number): WriteReply => ({ type: 'append', valueBytes,
 
 let path: WritePath;
 beforeEach(() => {
-  path = new WritePath();
+  path = new WritePath(() => true);
 });
 
 /** Submits writes, and returns their single proposal. */
@@ -156,7 +156,7 @@ describe('a large value', () => {
   let nextIndex: number;
 
   beforeEach(() => {
-    path = new WritePath({ ...PIECE_SIZES, largeValueBytes: 10, pieceBytes: 4, maxInFlightBytes: 8 });
+    path = new WritePath(() => true, { ...PIECE_SIZES, largeValueBytes: 10, pieceBytes: 4, maxInFlightBytes: 8 });
     large = track(LARGE);
     path.add(large.write);
     nextIndex = 1;
@@ -267,14 +267,12 @@ test.each([
   ['add', ['append', 'piece', 'piece', 'piece', 'execute']],
   ['addFirst', ['piece', 'piece', 'piece', 'execute', 'append']],
 ] as const)('after %s, a large element is logged as %j, across snapshots', (method, expected) => {
-  path = new WritePath(undefined, undefined, undefined, () => true);
   const [key, value] = [Uint8Array.of(2), Buffer.alloc(1_100_000, 'abcdefg')];
   const request: WriteRequest = { type: 'change-hash', key, change: { type: 'set', fields: [{ name: key, value }] } };
   let outcome: unknown;
   path[method](pendingRequest(request, (result) => (outcome = result)));
   path.add(track().write);
-  let store = new SegmentKvStore();
-  store.setMemoryRules({ ...NO_LIMIT, supportsCollections: true, hasSmallRecords: true, hasLargeElements: true });
+  let store = newestStore();
   const logged: string[] = [];
   for (let round = 0; round < 3; round++) {
     for (const { ticket, data } of path.takeProposals(() => headerAt(1_000))) {

@@ -1,6 +1,7 @@
 /** Tests segment rebuilds on an acting primary with RS(2,2). The other nodes of its group are fakes. */
 import { RebuildScheduler } from '../../../src/actors/recovery/rebuild-scheduler.js';
 import { Notes } from '../../../src/core/replication/notes.js';
+import { withNewestFormats } from '../../support/newest-formats.js';
 import { unlimitedMemory } from '../../support/unlimited-memory.js';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { DegradedReads } from '../../../src/actors/recovery/degraded-reads.js';
@@ -77,7 +78,7 @@ function storeOf(position: number): SegmentStore {
 }
 
 function filled(position: number): SegmentStore {
-  const store = new SegmentStore({ hash: new SipKeyHash(seedOfCluster(CLUSTER)) });
+  const store = withNewestFormats(new SegmentStore({ hash: new SipKeyHash(seedOfCluster(CLUSTER)) }));
   const { table } = store.partition;
   for (let i = 0; table.limit <= SEGMENTS + 1; i++) {
     store.set(new TextEncoder().encode(`${position}-${i}`), new Uint8Array(500).fill(i + position), i + 1, 0);

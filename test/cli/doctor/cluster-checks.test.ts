@@ -7,6 +7,7 @@ import { checkCluster, type ClusterProbe } from '../../../src/cli/doctor/cluster
 import { formatFindings } from '../../../src/cli/doctor/finding.js';
 import { checkDataDir, checkNode } from '../../../src/cli/doctor/machine-checks.js';
 import { checkSettings } from '../../../src/cli/doctor/setting-checks.js';
+import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import type { ClusterReport, NodeReport } from '../../../src/service/reports/cluster-report.js';
 
 const node = (nodeId: string, changes: Partial<NodeReport> = {}): NodeReport => ({
@@ -56,7 +57,7 @@ function probe(nodes: readonly NodeReport[], changes: Partial<ClusterProbe> = {}
     needed: 2,
     up: nodes.filter(({ up }) => up).length,
     nodes,
-    clusterVersion: 1,
+    clusterVersion: NEWEST_CLUSTER_VERSION,
     heldBackBy: [],
     map: undefined,
   };

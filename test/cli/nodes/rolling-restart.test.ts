@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { absenceProblem, type RestartEvent, restartOne, restartOrder } from '../../../src/cli/nodes/rolling-restart.js';
+import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import { reportMap } from '../../../src/core/cluster/map/map-report.js';
 import { rejoinProgress } from '../../../src/core/cluster/redundancy.js';
 import type { ClusterReport, NodeReport } from '../../../src/service/reports/cluster-report.js';
@@ -80,7 +81,7 @@ function report(
     needed: 2,
     up,
     nodes,
-    clusterVersion: 1,
+    clusterVersion: NEWEST_CLUSTER_VERSION,
     heldBackBy: [],
     map: map && reportMap(map, 9),
   };

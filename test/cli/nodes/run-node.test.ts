@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import type { EccReport } from '../../../src/actors/data/data-plane.js';
 import type { NodeId } from '../../../src/base/ids.js';
 import { StatusAnnouncer, sentence } from '../../../src/cli/nodes/run-node.js';
+import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import { EMPTY_MAP } from '../../../src/core/cluster/map/cluster-map.js';
 import type { ClusterView } from '../../../src/core/cluster/view.js';
 import { newMap } from '../../core/cluster/some-maps.js';
@@ -21,7 +22,7 @@ const view = (changed: Partial<ClusterView> = {}): ClusterView => ({
   needed: 3,
   up: 5,
   missing: [],
-  clusterVersion: 1,
+  clusterVersion: NEWEST_CLUSTER_VERSION,
   heldBackBy: [],
   redisClusterAddresses: [],
   ...changed,

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { formatBytes } from '../../../src/base/amounts.js';
 import { statusTable } from '../../../src/cli/tables/status-table.js';
+import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import type { ClusterReport, NodeReport } from '../../../src/service/reports/cluster-report.js';
 import { summary } from '../../../src/service/reports/status/sentences.js';
 
@@ -50,7 +51,7 @@ const report = (...nodes: NodeReport[]): ClusterReport => ({
   needed: 2,
   up: nodes.filter(({ up }) => up).length,
   nodes,
-  clusterVersion: 1,
+  clusterVersion: NEWEST_CLUSTER_VERSION,
   heldBackBy: [],
   map: undefined,
 });

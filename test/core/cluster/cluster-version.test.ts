@@ -7,7 +7,8 @@ import {
 } from '../../../src/core/cluster/cluster-version.js';
 import { member, membersOf } from './some-members.js';
 
-const THREE = membersOf([member(1), member(2), member(3)]);
+/** The cluster is at the first version, from which it can rise to any other. */
+const THREE = membersOf([member(1), member(2), member(3)], { version: 1 });
 
 test('versions are consecutive from 1', () => {
   expect(CLUSTER_VERSIONS.map(({ version }) => version)).toEqual(CLUSTER_VERSIONS.map((_, i) => i + 1));

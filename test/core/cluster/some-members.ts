@@ -29,7 +29,15 @@ export function member(raftId: number, nodeId = `n${raftId}`): Member {
 /** A cluster that n1, n2 and n3 founded, with changes. */
 export function membersOf(list: readonly Member[], changed: Partial<Members> = {}): Members {
   const nextRaftId = Math.max(3, ...list.map(({ raftId }) => raftId)) + 1;
-  return { clusterId: CLUSTER, list, founders: [1, 2, 3], nextRaftId, expected: [], version: 1, ...changed };
+  return {
+    clusterId: CLUSTER,
+    list,
+    founders: [1, 2, 3],
+    nextRaftId,
+    expected: [],
+    version: NEWEST_CLUSTER_VERSION,
+    ...changed,
+  };
 }
 
 export function founders(...nodeIds: string[]): Founder[] {
@@ -51,7 +59,7 @@ export function nodeIdentity(nodeId: string, changed: Partial<NodeIdentity> = {}
     founders: foundersDigest(THREE),
     protocol: PEER_PROTOCOL,
     newestVersion: NEWEST_CLUSTER_VERSION,
-    clusterVersion: 1,
+    clusterVersion: NEWEST_CLUSTER_VERSION,
     redisClusterAddress: '',
     isPersistOff: false,
     machine: '',

@@ -7,6 +7,7 @@ import { PartitionStore } from '../../../src/core/store/segments/partition-store
 import { SegmentStore } from '../../../src/core/store/segments/segment-store.js';
 import { SlabPool } from '../../../src/core/store/segments/slab-pool.js';
 import type { SegmentStoreOptions } from '../../../src/core/store/segments/store-options.js';
+import { withNewestFormats } from '../../support/newest-formats.js';
 import { SEED, SMALL_LAYOUT, SMALL_MAX_KEY_BYTES } from '../store/store-fixture.js';
 
 export const HASH: KeyHash = new SipKeyHash(SEED);
@@ -28,13 +29,15 @@ export function recordedStore(
     return headerOf(holder.store);
   };
   const recorder = new EntryRecorder(partition, headerNow, maxEntryBytes);
-  holder.store = new SegmentStore({
-    hash: partition.hash,
-    maxKeyBytes: SMALL_MAX_KEY_BYTES,
-    ...rest,
-    partition,
-    intercept: () => recorder,
-  });
+  holder.store = withNewestFormats(
+    new SegmentStore({
+      hash: partition.hash,
+      maxKeyBytes: SMALL_MAX_KEY_BYTES,
+      ...rest,
+      partition,
+      intercept: () => recorder,
+    }),
+  );
   return { store: holder.store, recorder };
 }
 

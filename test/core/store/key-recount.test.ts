@@ -3,7 +3,8 @@ import { expect, test } from 'vitest';
 import { keyIn } from '../../../src/core/store/databases.js';
 import { KeyRecount } from '../../../src/core/store/key-recount.js';
 import { ALWAYS, NO_EXPIRY } from '../../../src/core/store/requests.js';
-import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
+import type { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
+import { newestStore } from '../../support/newest-formats.js';
 
 function change(store: SegmentKvStore, number: number, isSet: boolean): void {
   const key = keyIn(number % 3, Buffer.from(`key ${number}`));
@@ -17,7 +18,7 @@ test('a recount is exact for each database, whatever changes between its steps',
     size: 'medium',
   });
   const property = fc.property(steps, (changes) => {
-    const stores = [new SegmentKvStore(), new SegmentKvStore()] as const;
+    const stores = [newestStore(), newestStore()] as const;
     const [store, model] = stores;
     for (const each of stores) for (let number = 0; number < 40; number++) change(each, number, true);
     store.segmentStore.values.onLost(7);

@@ -2,15 +2,16 @@
 import { expect } from 'vitest';
 import { concatBytes } from '../../../src/base/bytes.js';
 import { ALWAYS, NO_EXPIRY, type Lifetime } from '../../../src/core/store/requests.js';
-import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
+import type { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
 import type { KvStore, StoreSnapshot } from '../../../src/core/store/store.js';
+import { newestStore } from '../../support/newest-formats.js';
 import { bytes, SMALL_LAYOUT, SMALL_MAX_KEY_BYTES } from './store-fixture.js';
 
 export const CLUSTER = '0123456789abcdef0123456789abcdef';
 
 /** Creates a store that does not know its cluster yet. */
 export function newStore(): SegmentKvStore {
-  return new SegmentKvStore({ layout: SMALL_LAYOUT, maxKeyBytes: SMALL_MAX_KEY_BYTES });
+  return newestStore({ layout: SMALL_LAYOUT, maxKeyBytes: SMALL_MAX_KEY_BYTES });
 }
 
 export function founded(clusterId = CLUSTER): SegmentKvStore {

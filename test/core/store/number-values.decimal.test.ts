@@ -50,7 +50,7 @@ test('a formatted number parses to the same number', () => {
 });
 
 test('a log from before cluster version 12 still refuses additions to hexadecimal values', () => {
-  const store = new SegmentKvStore({});
+  const store = new SegmentKvStore();
   const [key, hash, value] = [Buffer.from('k'), Buffer.from('h'), Buffer.from('0x7')];
   store.apply({ type: 'append', key, value });
   store.apply({ type: 'change-hash', key: hash, change: { type: 'set', fields: [{ name: key, value }] } });

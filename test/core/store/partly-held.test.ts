@@ -8,6 +8,7 @@ import { removeKeys } from '../../../src/core/store/remove-keys.js';
 import { segmentOf } from '../../../src/core/store/segments/layout.js';
 import { NO_STRIPE } from '../../../src/core/store/segments/segment.js';
 import { SegmentStore } from '../../../src/core/store/segments/segment-store.js';
+import { withNewestFormats } from '../../support/newest-formats.js';
 
 const KEYS = 500;
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
@@ -17,7 +18,7 @@ let store: SegmentStore;
 let dropped: Map<number, Uint8Array>;
 
 beforeEach(() => {
-  store = new SegmentStore({ hash: new SipKeyHash(seedOfCluster('0'.repeat(32))) });
+  store = withNewestFormats(new SegmentStore({ hash: new SipKeyHash(seedOfCluster('0'.repeat(32))) }));
   for (let i = 0; i < KEYS; i++) store.set(bytes(`key-${i}`), new Uint8Array(100).fill(i), i + 1, 0);
   store.set(bytes('large'), new Uint8Array(200_000).fill(7), KEYS + 1, 0);
   dropped = new Map();

@@ -5,7 +5,7 @@
 import { beforeEach, expect, test } from 'vitest';
 import { dictionaryOf } from '../../../src/core/compression/value-compressor.js';
 import type { KeyWrite } from '../../../src/core/store/requests.js';
-import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
+import { newestStore } from '../../support/newest-formats.js';
 import { bytes } from './store-fixture.js';
 import { newCompressor } from '../../support/compression.js';
 
@@ -15,11 +15,11 @@ const VALUE = bytes(`${COMMON}7"}`);
 const DICTIONARIES = [1, 2].map((number) => ({ number, bytes: bytes(`${number}${COMMON}`), isZstandard: true }));
 
 let compressor = newCompressor();
-let store = new SegmentKvStore();
+let store = newestStore();
 
 beforeEach(() => {
   compressor = newCompressor();
-  store = new SegmentKvStore({ compressor });
+  store = newestStore({ compressor });
 });
 
 function compressedSet(dictionary: number): Extract<KeyWrite, { type: 'set' }> {

@@ -8,6 +8,7 @@ import { type RecordRefs, RecordView } from '../../../src/core/store/segments/re
 import { SegmentStore } from '../../../src/core/store/segments/segment-store.js';
 import { SlabPool } from '../../../src/core/store/segments/slab-pool.js';
 import type { SegmentStoreOptions } from '../../../src/core/store/segments/store-options.js';
+import { withNewestFormats } from '../../support/newest-formats.js';
 
 export const SEED: HashSeed = { low: 0x1234abcd, high: 0x5eed5eed };
 
@@ -19,12 +20,14 @@ export const SMALL_LAYOUT = new SegmentLayout([
 export const SMALL_MAX_KEY_BYTES = 2000;
 
 export function smallStore(options: Partial<SegmentStoreOptions> = {}): SegmentStore {
-  return new SegmentStore({
-    hash: new SipKeyHash(SEED),
-    layout: SMALL_LAYOUT,
-    maxKeyBytes: SMALL_MAX_KEY_BYTES,
-    ...options,
-  });
+  return withNewestFormats(
+    new SegmentStore({
+      hash: new SipKeyHash(SEED),
+      layout: SMALL_LAYOUT,
+      maxKeyBytes: SMALL_MAX_KEY_BYTES,
+      ...options,
+    }),
+  );
 }
 
 /** A hash with few values, so that keys collide: all of them when `distinct` is 1. */

@@ -21,7 +21,7 @@ const nodeIdentity = (raftId: number): NodeIdentity => ({
   founders: '',
   protocol: PEER_PROTOCOL,
   newestVersion: NEWEST_CLUSTER_VERSION,
-  clusterVersion: 1,
+  clusterVersion: NEWEST_CLUSTER_VERSION,
   redisClusterAddress: '',
   isPersistOff: false,
   machine: '',

@@ -7,6 +7,7 @@ import { PassThrough } from 'node:stream';
 import { connect as connectTls } from 'node:tls';
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
 import { NULL_LOGGER } from '../../../src/base/log.js';
+import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import { clientDialer, type TlsOptions } from '../../../src/net/security/client-dialer.js';
 import { PLAIN, type Dialer } from '../../../src/net/security/dialer.js';
 import {
@@ -51,7 +52,7 @@ function secretFile(name: string, text: string): string {
   return path;
 }
 
-function security(options: SecurityOptions, clusterVersion = 2): Security {
+function security(options: SecurityOptions, clusterVersion = NEWEST_CLUSTER_VERSION): Security {
   const made = createSecurity(options, {
     logger: NULL_LOGGER,
     onRefused: (reason) => refused.push(reason),
@@ -107,7 +108,11 @@ describe('a port for nodes that share a secret', () => {
   test('logs a repeatedly refused peer once, however many others are refused', async () => {
     const lines: unknown[] = [];
     const logger = { ...NULL_LOGGER, warn: (fields: unknown) => void lines.push(fields) };
-    const made = createSecurity(options('s1', SECRET), { logger, onRefused: () => undefined, clusterVersion: () => 2 });
+    const made = createSecurity(options('s1', SECRET), {
+      logger,
+      onRefused: () => undefined,
+      clusterVersion: () => NEWEST_CLUSTER_VERSION,
+    });
     guarded.push(made);
     const accept = made.guardNodes(PROTOCOL).watch(() => undefined);
     const connectFrom = async (remoteAddress: string): Promise<void> => {

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import { resolveConfig } from '../../../src/node/config/config.js';
 import { NO_LIMITS } from '../../../src/platform/system/machine-limits.js';
 import { nearRules } from '../../../src/service/near/near-holds.js';
@@ -16,8 +17,8 @@ test('a value of the cluster overrides the flag until it is reset', async () => 
   expect([memoryRules.maxBytes, memoryRules.policy, compression.isOn]).toEqual([64 * MIB, 'lru', false]);
 });
 
-const NEW = { clusterVersion: 10, foundingVersion: 10, members: [member(1)] };
-const UPGRADED = { clusterVersion: 10, members: [member(1)] };
+const NEW = { clusterVersion: NEWEST_CLUSTER_VERSION, foundingVersion: NEWEST_CLUSTER_VERSION, members: [member(1)] };
+const UPGRADED = { clusterVersion: NEWEST_CLUSTER_VERSION, members: [member(1)] };
 const WITH_PERSIST_OFF = { ...NEW, members: [member(1), { ...member(2), isPersistOff: true }] } as const;
 
 test.each([
@@ -126,12 +127,12 @@ test.each([
 test('only an upgraded cluster protects collections, until that is ended once all nodes can', async () => {
   const settings = fakeSettings(resolveConfig({}, 1));
   const state = (): unknown => [settings.values['protect-collections'], settings.memoryRules.evictsCollections];
-  settings.onView({ ...NEW, clusterVersion: 13, foundingVersion: 13 });
+  settings.onView(NEW);
   expect(state()).toEqual(['no', true]);
-  settings.onView({ ...NEW, clusterVersion: 12 });
+  settings.onView({ ...NEW, clusterVersion: 12, foundingVersion: 12 });
   await expect(settings.change({ 'protect-collections': 'no' })).rejects.toThrow('needs release 0.8.0');
   await expect(settings.change({ 'maxmemory-policy': 'allkeys-lfu' })).rejects.toThrow('use allkeys-lru');
-  settings.onView({ ...NEW, clusterVersion: 13 });
+  settings.onView({ ...NEW, foundingVersion: 12 });
   expect(state()).toEqual(['yes', false]);
   await settings.change({ 'protect-collections': 'no' });
   expect(state()).toEqual(['no', true]);

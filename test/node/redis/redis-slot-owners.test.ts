@@ -1,6 +1,7 @@
 /** Tests the slot ownership that every request on the Redis Cluster port looks up. */
 import { expect, test } from 'vitest';
 import type { NodeId } from '../../../src/base/ids.js';
+import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import type { ClusterMap } from '../../../src/core/cluster/map/cluster-map.js';
 import type { ClusterView } from '../../../src/core/cluster/view.js';
 import { SlotOwnersOfNode } from '../../../src/node/redis/redis-slot-owners.js';
@@ -23,7 +24,7 @@ const VIEW: ClusterView = {
   needed: 2,
   up: 3,
   missing: [],
-  clusterVersion: 3,
+  clusterVersion: NEWEST_CLUSTER_VERSION,
   heldBackBy: [],
   redisClusterAddresses: [1, 2, 3].map((number) => ({ nodeId: member(number).nodeId, address: `h${number}:7601` })),
 };

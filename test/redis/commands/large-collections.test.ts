@@ -177,8 +177,6 @@ test('a full store lets elements be popped, and loses none that is to be moved',
   cache.store.setMemoryRules({
     maxBytes: 1_000_000,
     policy: 'noeviction',
-    supportsCollections: true,
-    hasSmallRecords: true,
   });
   await fill('RPUSH {k}a');
   const lengths = async (): Promise<number> =>

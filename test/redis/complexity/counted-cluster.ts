@@ -116,7 +116,6 @@ export class CountedCluster {
         return { watch, scripts: engine, wallMs: () => startMs };
       },
     );
-    nodes.clusterVersion = NEWEST_CLUSTER_VERSION;
     await nodes.updateMap(5, newMap(2, 1));
     const port = await FakeRedisPort.open((request, timeoutMs) => execute(nodes.node(1).side, request, timeoutMs));
     port.cache.setTopology(topologyOf('ecc', nodes.node(1).side));

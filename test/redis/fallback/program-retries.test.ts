@@ -33,8 +33,6 @@ test('a producer that is refused at the memory limit is retried once, without ef
   cache.store.setMemoryRules({
     maxBytes: 1_000_000,
     policy: 'noeviction',
-    supportsCollections: true,
-    hasSmallRecords: true,
   });
   const push = ['EVAL', "return redis.call('RPUSH', KEYS[1], string.rep('.', 900000))", '1', 'k'];
   expect(await pipeline(client, [push, 'EXISTS k'])).toEqual([expect.stringMatching(/^-OOM/), 0]);

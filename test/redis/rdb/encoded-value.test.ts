@@ -114,7 +114,9 @@ async function withValue(
 ): Promise<void> {
   expect.hasAssertions();
   const held = new RetainedMemory();
-  for await (const entry of new RdbReader(indexesGroups, SCRATCH).read(inChunks(file, 50_000)[Symbol.asyncIterator]()))
+  for await (const entry of new RdbReader(indexesGroups, SCRATCH, true).read(
+    inChunks(file, 50_000)[Symbol.asyncIterator](),
+  ))
     if (entry.type === 'key' && typeof entry.value !== 'string') use(entry.value, held);
 }
 

@@ -5,7 +5,6 @@ import { finished } from '../../../src/base/paced.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import type { RemoteKeys } from '../../../src/core/store/overlay/overlay-key.js';
 import type { ReadKey } from '../../../src/core/store/overlay/transaction-overlay.js';
-import { NO_LIMIT } from '../../../src/core/store/reclaim/memory-limiter.js';
 import type { KvReply } from '../../../src/core/store/replies.js';
 import { isWrite, type KeyRequest, type KvRequest, type Script } from '../../../src/core/store/requests.js';
 import {
@@ -17,7 +16,7 @@ import {
   type ScriptReply,
   type ScriptedTransaction,
 } from '../../../src/core/store/scripts.js';
-import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
+import type { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
 import { splitStagedProgram } from '../../../src/core/store/staged/staged-program.js';
 import { KeyEventBuffer } from '../../../src/core/store/watch/key-event-buffer.js';
 import { KeyWatch } from '../../../src/core/store/watch/key-watch.js';
@@ -28,6 +27,7 @@ import type { Protocol } from '../../../src/redis/resp/replies.js';
 import { ScriptRunner } from '../../../src/redis/scripts/script-runner.js';
 import { NodeScripts } from '../../../src/redis/server/node-scripts.js';
 import { applyBatch } from '../../support/apply-batch.js';
+import { newestStore } from '../../support/newest-formats.js';
 import { seededRandom } from '../../support/seeds.js';
 
 export interface Call {
@@ -85,14 +85,7 @@ export class EmptyCache {
   isHere: (key: Uint8Array) => boolean = () => true;
 
   constructor(bounds?: ScriptLimits, watch = new KeyWatch()) {
-    this.store = new SegmentKvStore({ keyEvents: new KeyEventBuffer(watch) });
-    this.store.setMemoryRules({
-      ...NO_LIMIT,
-      supportsCollections: true,
-      hasSmallRecords: true,
-      hasLargeElements: true,
-      patchesAppends: true,
-    });
+    this.store = newestStore({ keyEvents: new KeyEventBuffer(watch) });
     const clusterVersion = (): number => this.clusterVersion;
     this.engine =
       bounds === undefined

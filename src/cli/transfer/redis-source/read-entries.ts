@@ -207,7 +207,9 @@ async function readDump(
     const value = new EncodedValue({
       ...encoded,
       maxStringBytes: Infinity,
+      // The entries may be loaded into a cluster of any version.
       indexesGroups: false,
+      shortensSeparators: false,
       scratch,
       explain,
     });

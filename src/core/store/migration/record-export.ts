@@ -40,7 +40,7 @@ export interface ExportOptions extends BacklogSizes {
   readonly source: number;
   readonly sources: number;
   /** Whether the target takes the use of each record. */
-  readonly sendsUse?: boolean;
+  readonly sendsUse: boolean;
 }
 
 function valueUnder(head: RecordView): ValueSize {
@@ -295,7 +295,7 @@ export class RecordExport implements RecordObserver {
 
   private put(stream: number, record: RecordView, location: Location, run: number): void {
     const { values, partition } = this.store;
-    const credit = this.options.sendsUse === true ? values.use.creditOf(location) : 0;
+    const credit = this.options.sendsUse ? values.use.creditOf(location) : 0;
     if (credit > 0)
       this.batches[stream]?.use({ isProtected: partition.table.get(segmentOf(location)).isProtected, credit });
     this.batches[stream]?.put(record, offsetOf(location), run, this.clockOffsetMs);

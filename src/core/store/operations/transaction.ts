@@ -210,7 +210,7 @@ export function valueSteps(
 export function transactionRefusal(
   requests: readonly KeyRequest[],
   bytesOf: (key: Uint8Array) => number | undefined,
-  hasLargeElements = false,
+  hasLargeElements: boolean,
 ): Rejection | undefined {
   let [written, strings, answered] = [0, 0, 0];
   for (const step of valueSteps(requests, bytesOf)) {

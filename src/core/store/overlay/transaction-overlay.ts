@@ -79,7 +79,7 @@ export class TransactionOverlay implements CollectionHost {
    * @param nowMs The time for all subsequent requests.
    * @param supportsCollections The value in the store's `MemoryRules`.
    */
-  begin(read: ReadKey, nowMs: number, supportsCollections = false, remote?: RemoteKeys): void {
+  begin(read: ReadKey, nowMs: number, supportsCollections: boolean, remote?: RemoteKeys): void {
     this.remote = remote;
     this.wokenBy = undefined;
     this.keys = new LargeMap();

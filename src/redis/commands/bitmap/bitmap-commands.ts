@@ -126,8 +126,7 @@ function* bitCount({ keyspace, canBeStaged, isStaged }: CommandContext, args: re
   const [first, last] = bitsOf(range, lengthOf(keyspace, key) ?? 0);
   if (first > last || (range.start < 0 && range.start > range.end)) return 0;
   // A range that is too long for one step is staged before a part of it has been counted in vain.
-  if (canBeStaged === true && isStaged !== true)
-    yield* yieldUpFront((ITEMS_PER_SLICE * (last - first)) / (8 * PIECE_BYTES));
+  if (canBeStaged && isStaged !== true) yield* yieldUpFront((ITEMS_PER_SLICE * (last - first)) / (8 * PIECE_BYTES));
   let count = 0;
   for (let at = first >>> 3; ; at += PIECE_BYTES) {
     const bytes = readRange(keyspace, key, at, Math.min(at + PIECE_BYTES - 1, last >>> 3));

@@ -25,7 +25,7 @@ export const below = ({ random }: CommandContext, count: number): number => Math
 
 /** Limits a reply of random elements, which may repeat without end. */
 export const maxRandomBytes = ({ canBeStaged }: CommandContext): number =>
-  canBeStaged === true ? LIMITS.maxAtomicBytes : LIMITS.maxRedisKeysReplyBytes;
+  canBeStaged ? LIMITS.maxAtomicBytes : LIMITS.maxRedisKeysReplyBytes;
 
 /**
  * Works like `randomFields` with a positive count, also for a collection too large to read in one request. In that case

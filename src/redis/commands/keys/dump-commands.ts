@@ -102,9 +102,19 @@ function pinnedDump(value: PinnedValue): Reply {
   return { type: 'large', whole: () => finished(inPieces()), inPieces };
 }
 
-function* decodePayload(payload: Buffer, indexesGroups: boolean, allowsJson = false): Paced<DumpedValue> {
+function* decodePayload(
+  payload: Buffer,
+  {
+    indexesGroups,
+    allowsLargeElements,
+    allowsJson,
+  }: Pick<CommandContext, 'indexesGroups' | 'allowsLargeElements' | 'allowsJson'>,
+): Paced<DumpedValue> {
   try {
-    const dumped = yield* decodeDumpPaced(payload, LIMITS.maxValueBytes, indexesGroups);
+    const dumped = yield* decodeDumpPaced(payload, LIMITS.maxValueBytes, {
+      indexesGroups,
+      shortensSeparators: allowsLargeElements,
+    });
     if ('as' in dumped && !allowsJson) throw missingFeatureError('json');
     return dumped;
   } catch (error) {
@@ -113,10 +123,10 @@ function* decodePayload(payload: Buffer, indexesGroups: boolean, allowsJson = fa
 }
 
 function* restore(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
-  const { keyspace, indexesGroups, allowsCompactTrees, notify } = context;
+  const { keyspace, allowsCompactTrees, notify } = context;
   const { key, lifetime, replaces } = parseTarget(args);
   if (!replaces && keyspace.ask({ type: 'inspect', key }).found) keyExists();
-  const dumped = yield* decodePayload(arg(args, 2), indexesGroups, context.allowsJson);
+  const dumped = yield* decodePayload(arg(args, 2), context);
   const { deleted } = keyspace.ask({ type: 'delete', key, condition: ALWAYS });
   if (dumped.of === undefined) keyspace.ask(replacement(key, dumped.value, lifetime, dumped.as));
   else {
@@ -147,8 +157,9 @@ function* restore(context: CommandContext, args: readonly Buffer[]): Paced<Reply
 function restoreIncrementally(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
   const target = parseTarget(args);
   return client.requests.change(arg(args, 0), 'data', async (askNow) => {
-    const indexesGroups = client.node.service.features.consumerIndexes;
-    const dumped = await inSlices(decodePayload(arg(args, 2), indexesGroups));
+    const { consumerIndexes, largeElements, json } = client.node.service.features;
+    const formats = { indexesGroups: consumerIndexes, allowsLargeElements: largeElements, allowsJson: json };
+    const dumped = await inSlices(decodePayload(arg(args, 2), formats));
     const { key, lifetime, replaces } = target;
     if (dumped.of === undefined) {
       const condition = replaces ? ALWAYS : ({ type: 'absent' } as const);

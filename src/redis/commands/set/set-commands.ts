@@ -206,7 +206,7 @@ function combined(
   combine: Combine,
   limit = Infinity,
 ): Paced<Uint8Array[]> {
-  if (combine === union || context.canBeStaged !== true) return combineInMemory(context, keys, combine);
+  if (combine === union || !context.canBeStaged) return combineInMemory(context, keys, combine);
   return combine === intersection ? intersectByLookups(context, keys, limit) : subtractByLookups(context, keys);
 }
 

@@ -165,7 +165,7 @@ export function consumerOf(context: CommandContext, { key }: Stream, { consumers
 
 /** Limits the entries that one command delivers to a consumer from one stream. */
 export function maxGroupEntries({ canBeStaged }: CommandContext): number {
-  return canBeStaged === true ? LIMITS.maxAtomicItems : LIMITS.maxGroupReadEntries;
+  return canBeStaged ? LIMITS.maxAtomicItems : LIMITS.maxGroupReadEntries;
 }
 
 interface ReadStream {

@@ -148,7 +148,7 @@ function* combineInMemory(
 ): Paced<Scores> {
   const { keyspace } = context;
   // The sources of other partitions are then fetched together.
-  for (const key of context.canBeStaged === true ? keys : []) {
+  for (const key of context.canBeStaged ? keys : []) {
     if (keyspace.ask({ type: 'inspect', key }).of === 'zset')
       yield* SortedSet.open(keyspace, key).readRanksAhead([[0, Infinity]]);
     if (context.isPauseDue === true) yield;
@@ -233,7 +233,7 @@ function* subtractByLookups(context: CommandContext, sources: Sources): Paced<Sc
 }
 
 function scoresOf(context: CommandContext, combine: Combine, sources: Sources, limit = Infinity): Paced<Scores> {
-  if (combine === union || context.canBeStaged !== true) return combineInMemory(context, combine, sources);
+  if (combine === union || !context.canBeStaged) return combineInMemory(context, combine, sources);
   return combine === intersection ? intersectByLookups(context, sources, limit) : subtractByLookups(context, sources);
 }
 

@@ -19,7 +19,7 @@ const ITEMS_PER_MEMBER = 25;
  * command falls back there never rebuild. A set that has more members than a step is not compact.
  */
 function shouldRebuild({ canBeStaged }: CommandContext, removed: number, remaining: number): boolean {
-  return canBeStaged === true && removed > ITEMS_PER_STEP && remaining <= ITEMS_PER_STEP;
+  return canBeStaged && removed > ITEMS_PER_STEP && remaining <= ITEMS_PER_STEP;
 }
 
 /** Replaces the set with its members outside a range. The old one is freed lazily, without reading its members. */

@@ -1,5 +1,6 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { NodeDrains } from '../../../../src/actors/control/membership/node-drains.js';
+import { NEWEST_CLUSTER_VERSION } from '../../../../src/core/cluster/cluster-version.js';
 import type { ClusterMap } from '../../../../src/core/cluster/map/cluster-map.js';
 import { NodeObserver, type NodeObserverDeps } from '../../../../src/core/cluster/map/node-observer.js';
 import { leavingMembers } from '../../../../src/core/cluster/placement/planned-hand-over.js';
@@ -37,7 +38,7 @@ beforeEach(() => {
     groupsPerNode: 1,
     replaceAfterMs: 0,
     members: () => [],
-    clusterVersion: () => 1,
+    clusterVersion: () => NEWEST_CLUSTER_VERSION,
   };
   open(deps);
   removals = [];
@@ -153,7 +154,7 @@ describe('when other nodes have capacity', () => {
   const isDraining = (): boolean => monitor.observations(scheduler.nowMs()).draining.has(nodeId);
 
   beforeEach(() => {
-    open({ ...deps, clusterVersion: () => 2, members: () => nodes(6) });
+    open({ ...deps, members: () => nodes(6) });
     receiveAll(6);
   });
 
@@ -170,7 +171,7 @@ describe('when other nodes have capacity', () => {
   });
 
   test('a removal that exceeds it is refused with both numbers', async () => {
-    open({ ...deps, clusterVersion: () => 2, members: () => nodes(6) });
+    open({ ...deps, members: () => nodes(6) });
     receiveAll(6, 3);
     await expect(drains.drain(nodeId, remove)).rejects.toThrow(
       'n2 holds 5 shard positions, and under their --max-memory the other nodes have capacity for 3 more',
@@ -194,7 +195,7 @@ describe('when other nodes have capacity', () => {
     ['nothing moves', 6],
     ['a new leader has not heard the only spare node', 5],
   ])('the node keeps its shards if %s', async (_, heard) => {
-    open({ ...deps, clusterVersion: () => 2, members: () => nodes(6) });
+    open({ ...deps, members: () => nodes(6) });
     const removal = drains.drain(nodeId, remove).catch((error: unknown) => error);
     for (let tenths = 0; tenths <= 100; tenths++) {
       receiveAll(heard);
@@ -210,7 +211,7 @@ describe('when other nodes have capacity', () => {
 describe('a machine with workers', () => {
   const [third, fourth, sixth] = [incarnationOf(3).nodeId, incarnationOf(4).nodeId, incarnationOf(6).nodeId];
 
-  beforeEach(() => open({ ...deps, clusterVersion: () => 9, members: () => nodes(7) }));
+  beforeEach(() => open({ ...deps, members: () => nodes(7) }));
 
   test('moves no shard to its own workers', () => {
     receiveAll(7);
@@ -224,7 +225,7 @@ describe('a machine with workers', () => {
   });
 
   test('keeps its positions if the others cannot serve without it', async () => {
-    open({ ...deps, clusterVersion: () => 9, members: () => nodes(5) });
+    open({ ...deps, members: () => nodes(5) });
     receiveAll();
     await expect(drains.drain(nodeId, remove, [third, fourth])).rejects.toMatchObject({ code: 'NOT_ENOUGH_NODES' });
     drains.check();

@@ -17,7 +17,7 @@ function nodeIdentity(nodeId: string, changed: Partial<NodeIdentity> = {}): Node
     founders: 'f',
     protocol: PEER_PROTOCOL,
     newestVersion: NEWEST_CLUSTER_VERSION,
-    clusterVersion: 1,
+    clusterVersion: NEWEST_CLUSTER_VERSION,
     redisClusterAddress: '',
     isPersistOff: false,
     machine: '',

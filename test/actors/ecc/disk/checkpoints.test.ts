@@ -4,7 +4,6 @@
 import { describe, expect, test, vi } from 'vitest';
 import { DcacheError } from '../../../../src/base/errors.js';
 import { partitionOfSlot, slotOf } from '../../../../src/base/slots.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../../src/core/cluster/cluster-version.js';
 import type { ClusterMap } from '../../../../src/core/cluster/map/cluster-map.js';
 import type { Persist } from '../../../../src/core/cluster/membership/members.js';
 import type { KvRequest } from '../../../../src/core/store/requests.js';
@@ -25,7 +24,7 @@ const write = (value: string, key = KEY): KvRequest => set(value, { key });
 
 async function clusterWith(persist: Persist): Promise<VirtualNodes> {
   const cluster = new VirtualNodes(5);
-  Object.assign(cluster, { persist, clusterVersion: NEWEST_CLUSTER_VERSION });
+  cluster.persist = persist;
   await cluster.updateMap(10, MAP);
   return cluster;
 }

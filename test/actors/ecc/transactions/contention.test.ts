@@ -26,7 +26,6 @@ beforeEach(async () => {
     const { engine } = new NodeScripts(NULL_LOGGER, () => NEWEST_CLUSTER_VERSION, watch);
     return { watch, scripts: engine };
   });
-  nodes.clusterVersion = NEWEST_CLUSTER_VERSION;
   await nodes.updateMap(1, newMap(2, 1, 4));
 });
 

@@ -54,7 +54,7 @@ test.each([
   const entries = [collection(code, 'key', times(12_000, element))];
   const sample = await sampleOf(entries);
   expect(sample.keys[0]?.item.scale).toBeGreaterThan(3);
-  for await (const entry of new RdbReader(true, IN_MEMORY).read(
+  for await (const entry of new RdbReader(true, IN_MEMORY, true).read(
     inChunks(rdbOf(entries), 1 << 20)[Symbol.asyncIterator](),
   )) {
     if (entry.type !== 'key' || typeof entry.value === 'string') expect.unreachable();

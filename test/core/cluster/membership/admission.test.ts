@@ -71,7 +71,7 @@ test('a peer that must be rejected ends the search', () => {
 });
 
 test('an additional worker never founds, and joins only a cluster whose leaders support workers', () => {
-  const worker = { ...nodeIdentity('n3'), machine: 'n1', workers: 2, newestVersion: 9 };
+  const worker = { ...nodeIdentity('n3'), machine: 'n1', workers: 2 };
   const memberAt = (clusterVersion: number) => [answer({ ...nodeIdentity('n1'), clusterId: CLUSTER, clusterVersion })];
   expect(decideAdmission(worker, THREE, [answer(nodeIdentity('n1'))]).type).toBe('wait');
   expect(decideAdmission(worker, THREE, memberAt(8)).type).toBe('refused');

@@ -29,7 +29,7 @@ test('a release that does not support the cluster version is rejected by either 
     expect(refusal?.code).toBe('CONFIG_INVALID');
     expect(refusal?.message).toMatch(/^n2 runs a release .* is at version 2: start n2 with release 0\.2\.0 or later$/);
   }
-  expect(refusePeer(nodeIdentity('n1'), old)).toBeUndefined();
+  expect(refusePeer(nodeIdentity('n1', { clusterVersion: 1 }), old)).toBeUndefined();
 });
 
 test('another mode is refused, with the flag', () => {
@@ -70,7 +70,7 @@ test('the initial members are ignored once either node belongs to a cluster', ()
 });
 
 test('the code of the flags no longer matters once the cluster has groups, except to an earlier release', () => {
-  const ecc = { mode: 'ecc', k: 2, m: 1, newestVersion: 10 } as const;
+  const ecc = { mode: 'ecc', k: 2, m: 1, newestVersion: 10, clusterVersion: 9 } as const;
   const member = nodeIdentity('n1', { ...ecc, clusterId: CLUSTER });
   const joiner = nodeIdentity('n4', { ...ecc, k: 3, m: 2 });
   expect(refusePeer(member, joiner, true)).toBeUndefined();

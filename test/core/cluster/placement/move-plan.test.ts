@@ -16,7 +16,7 @@ function plan(
   zones: readonly (string | number)[] = [],
 ) {
   const reports = Object.fromEntries(zones.map((zone, i) => [i + 1, { report: { zone: String(zone) } }]));
-  return planMove(map, observe(map, count, reports, { members: nodes(count), clusterVersion: 2, ...changed }));
+  return planMove(map, observe(map, count, reports, { members: nodes(count), ...changed }));
 }
 
 /** Returns the map after that move. */
@@ -104,7 +104,7 @@ describe('positions that take more memory than others', () => {
   function settleBytes(count: number, bytesOf: (group: number, position: number) => number, start: ClusterMap) {
     let map = start;
     for (let moves = 0; ; moves++) {
-      const changed = { members: nodes(count), clusterVersion: 2 };
+      const changed = { members: nodes(count) };
       const command = planMove(map, observe(map, count, loadsOf(map, count, bytesOf), changed));
       if (command?.type !== 'begin-move') return { map, moves };
       map = afterMove(map, command.group, command.position, command.member.nodeId);
@@ -137,7 +137,7 @@ test('the reason for a move is reported', () => {
   const map = newMap(3, 2);
   const reasonFor = (changed: Partial<Observations>, zones: readonly string[] = []): string => {
     const reports = Object.fromEntries(zones.map((zone, i) => [i + 1, { report: { zone } }]));
-    const observed = observe(map, 6, reports, { members: nodes(6), clusterVersion: 2, ...changed });
+    const observed = observe(map, 6, reports, { members: nodes(6), ...changed });
     const move = planMove(map, observed);
     return move?.type === 'begin-move' ? moveReason(map, observed, move) : 'nothing moves';
   };
@@ -235,7 +235,7 @@ test('a node can be drained while the only node outside a group takes another po
   const map = newMap(3, 2);
   const moving = applyAll(map, [{ type: 'begin-move', group: 0, epoch: 1, position: 0, member: incarnationOf(6) }]);
   for (const now of [map, moving]) {
-    const observed = observe(now, 6, {}, { members: nodes(6), clusterVersion: 2 });
+    const observed = observe(now, 6, {}, { members: nodes(6) });
     expect(planDrain(now, observed, node(2))).toEqual({ positions: 5, capacity: 30 });
   }
 });

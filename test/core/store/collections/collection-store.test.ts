@@ -8,13 +8,17 @@ import { decodePage, decodeValues } from '../../../../src/core/store/collections
 import { NO_LIMIT } from '../../../../src/core/store/reclaim/memory-limiter.js';
 import { ALWAYS, type HashChange, type FieldQuery, type KeyRequest } from '../../../../src/core/store/requests.js';
 import { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
+import { newestStore } from '../../../support/newest-formats.js';
 import { bytes } from '../store-fixture.js';
 
 const KEY = bytes('h');
 let store: SegmentKvStore;
 beforeEach(() => {
-  store = new SegmentKvStore();
+  store = newestStore();
 });
+
+/** Before cluster version 5 buckets hold large fields, and are freed at once. lazy-free.test.ts covers later versions. */
+const useFirstFormats = (): void => void (store = new SegmentKvStore());
 
 const change = (what: HashChange): unknown => store.apply({ type: 'change-hash', key: KEY, change: what });
 const fieldNamed = (number: number, value = `value of ${number}`) => ({
@@ -62,6 +66,7 @@ describe('a change', () => {
   });
 
   test('that removes the last field deletes the key', () => {
+    useFirstFormats();
     fill(0, 300);
     const names = Array.from({ length: 300 }, (_, i) => fieldNamed(i).name);
     expect(change({ type: 'remove', names })).toMatchObject({ count: 300, version: 0 });
@@ -85,6 +90,7 @@ describe('a transaction', () => {
   });
 
   test('that would rewrite large fields repeatedly is refused without effect', () => {
+    useFirstFormats();
     change({ type: 'set', fields: [fieldNamed(0, 'x'.repeat(900_000))] });
     // The field stays in the first bucket whatever else is added to it.
     const among = Array.from({ length: 4_000 }, (_, i) => [
@@ -104,6 +110,7 @@ test('a hash with most of its fields deleted uses little memory, and eventually 
 });
 
 test('a delete or an overwrite frees even the largest hash completely', () => {
+  useFirstFormats();
   fill(0, 20_000);
   store.apply({ type: 'delete', key: KEY, condition: ALWAYS });
   expect(store.stats().bytesFor.live).toBe(0);
@@ -114,7 +121,7 @@ test('a scan returns every field that exists throughout exactly once, while buck
     fc.property(
       fc.array(fc.tuple(fc.integer({ min: -2_000, max: 2_000 }), fc.integer({ min: 1, max: 400 }))),
       (steps) => {
-        store = new SegmentKvStore();
+        store = newestStore();
         fill(0, 300);
         let others = 300;
         const found: string[] = [];
@@ -153,6 +160,7 @@ describe('a hash with the buckets of an earlier cluster version', () => {
   });
   const many = Array.from({ length: 2_000 }, (_, i) => overwriting(i));
   beforeEach(() => {
+    useFirstFormats();
     fill(0, 10_000);
     store.setMemoryRules({ ...NO_LIMIT, supportsCollections: true, hasSmallRecords: true });
   });

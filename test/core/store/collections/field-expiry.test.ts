@@ -12,6 +12,7 @@ import { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
 import { KeyEventBuffer } from '../../../../src/core/store/watch/key-event-buffer.js';
 import { KeyWatch } from '../../../../src/core/store/watch/key-watch.js';
 import { toPortable } from '../../../../src/service/compat/portable-collections.js';
+import { NEWEST_FORMATS } from '../../../support/newest-formats.js';
 
 const key = fromLatin1('hash');
 const describeField = ({ name, value, expiresAtMs }: Field): string =>
@@ -26,8 +27,7 @@ class Scenario {
     const watch = new KeyWatch();
     watch.onSweepDue = () => (this.isDue = true);
     this.store = new SegmentKvStore({ keyEvents: new KeyEventBuffer(watch) });
-    const formats = { supportsCollections: true, hasSmallRecords: true, hasLargeElements: true } as const;
-    this.store.setMemoryRules({ ...this.store.memoryRules, ...formats });
+    this.store.setMemoryRules({ ...this.store.memoryRules, ...NEWEST_FORMATS });
   }
 
   change(change: HashChange): WriteReply {

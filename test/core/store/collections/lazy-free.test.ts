@@ -10,11 +10,11 @@ import { ALWAYS, NO_EXPIRY, type HashChange, type WriteRequest } from '../../../
 import { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
 import { SegmentLayout } from '../../../../src/core/store/segments/layout.js';
 import { findLeaks } from '../../../support/leftovers.js';
+import { NEWEST_FORMATS } from '../../../support/newest-formats.js';
 import { bytes } from '../store-fixture.js';
 
 let store: SegmentKvStore;
-const applyRules = (rules: MemoryRules = NO_LIMIT): void =>
-  store.setMemoryRules({ ...rules, supportsCollections: true });
+const applyRules = (rules: MemoryRules = NO_LIMIT): void => store.setMemoryRules({ ...rules, ...NEWEST_FORMATS });
 beforeEach(() => {
   store = new SegmentKvStore();
   applyRules();
@@ -121,7 +121,7 @@ describe('a large collection', () => {
   test('exceeds the size limit of a value, with a head that stays small', () => {
     fill('h', 70, 1_000_000);
     store.segmentStore.lookUp(bytes('h'), 0);
-    expect(store.segmentStore.entry.storedBytes).toBeLessThan(32);
+    expect(store.segmentStore.entry.storedBytes).toBeLessThanOrEqual(32);
     const one = store.read({ type: 'get', key: bytes('h'), hash: { type: 'fields', names: [bytes('69')] } }, 0);
     expect(one.type === 'get' && decodeValues(one.value, 1)[0]?.length).toBe(1_000_000);
     expect(store.read({ type: 'get', key: bytes('h'), hash: { type: 'all' } }, 0)).toMatchObject({

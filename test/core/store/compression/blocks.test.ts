@@ -15,7 +15,7 @@ const key = bytes('s');
 const SET = { type: 'set', key, value: EMPTY_BYTES, lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false } as const;
 
 function opened(isImmediate: boolean, options: ConstructorParameters<typeof CompressedStore>[0] = {}): CompressedStore {
-  const store = new CompressedStore({ isImmediate, usesBlocks: true, ...options });
+  const store = new CompressedStore({ isImmediate, ...options });
   store.open();
   store.settle();
   return store;
@@ -68,7 +68,7 @@ describe.each([
   });
 
   test('that is older than the first dictionary is rewritten in blocks', () => {
-    const store = new CompressedStore({ isImmediate, usesBlocks: true });
+    const store = new CompressedStore({ isImmediate });
     store.set('s', TEXT);
     store.open();
     store.settle();

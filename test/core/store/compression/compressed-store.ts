@@ -16,15 +16,12 @@ import { type SegmentLayout, STANDARD_LAYOUT } from '../../../../src/core/store/
 import { RecordView } from '../../../../src/core/store/segments/record.js';
 import type { SegmentStore } from '../../../../src/core/store/segments/segment-store.js';
 import { newCompressor, openDictionary, recompressionFor } from '../../../support/compression.js';
+import { NEWEST_FORMATS } from '../../../support/newest-formats.js';
 import { bytes } from '../store-fixture.js';
 
 export const COMMON = '{"cookie":{"originalMaxAge":86400000,"httpOnly":true,"path":"/","sameSite":"lax"},"user":';
-const FORMATS = {
-  supportsCollections: true,
-  hasSmallRecords: true,
-  hasLargeElements: true,
-  patchesAppends: true,
-} as const;
+/** A test that turns `usesBlocks` off gets the formats of the first version with Zstandard. */
+const FORMATS_OF_VERSION_10 = formatRulesOf(FORMAT_RULES.indexOf('protectsKeys'));
 
 /** Returns compressible text that differs by seed and position. */
 export function textOf(length: number, seed = 0): Uint8Array {
@@ -45,7 +42,7 @@ export class CompressedStore {
   constructor(
     options: Partial<RecompressionDeps> & { readonly layout?: SegmentLayout; readonly usesBlocks?: boolean } = {},
   ) {
-    const { layout, usesBlocks = false, ...changed } = options;
+    const { layout, usesBlocks = true, ...changed } = options;
     const { compressor } = this;
     const compress = (value: Uint8Array): Uint8Array | undefined => compressor.compress(value, this.maxBytes);
     this.writes = new CompressedWrites({
@@ -76,7 +73,7 @@ export class CompressedStore {
   }
 
   limit(rules: MemoryRules): void {
-    const formats = this.writes.usesBlocks ? formatRulesOf(FORMAT_RULES.length) : FORMATS;
+    const formats = this.writes.usesBlocks ? NEWEST_FORMATS : FORMATS_OF_VERSION_10;
     for (const store of [this.leader, this.follower]) store.setMemoryRules({ ...rules, ...formats });
   }
 

@@ -116,15 +116,16 @@ describe.each([
 describe('a compressed large string', () => {
   const VALUE = textOf(4_000 * KIB);
 
-  function stored(): CompressedStore {
-    const store = opened();
+  function stored(usesBlocks = true): CompressedStore {
+    const store = opened({ usesBlocks });
     store.set('s', VALUE);
     store.settle();
     return store;
   }
 
   test('is read and patched at the cost of one page', () => {
-    const store = stored();
+    // From cluster version 13 on it has blocks instead, which blocks.test.ts covers.
+    const store = stored(false);
     const decompress = vi.spyOn(ZSTANDARD, 'decompress');
     expect(store.get('s', { range: { first: 3_000_000, last: 3_000_000 } })).toEqual(VALUE.slice(3_000_000, 3_000_001));
     store.apply({ type: 'overwrite', key: bytes('s'), offset: 2_000_000, value: bytes('x') });
@@ -170,6 +171,8 @@ describe('a compressed large string', () => {
     const store = stored();
     const { segments } = store;
     const { partition } = segments;
+    // This seals the segments of the blocks.
+    store.set('other', noise(1, 1_000 * KIB));
     store.apply({ type: 'expire', key: bytes('s'), lifetime: HOUR });
     for (const { number, state } of partition.table.all()) if (state === 'sealed') partition.dropBytes(number);
     const request = { type: 'get', key: bytes('s'), pin: true, ifLarge: 'describe' } as const;
@@ -254,7 +257,8 @@ describe('a planned rewrite', () => {
   });
 
   test('notifies no watcher of the key', () => {
-    const store = opened({ isImmediate: false });
+    // With blocks, the string would be compressed when it is set.
+    const store = opened({ isImmediate: false, usesBlocks: false });
     store.setFields('h', manyFields(100, 150));
     store.set('s', textOf(100 * KIB));
     const events = (store.segments.values.keyEvents = new KeyEventBuffer(new KeyWatch()));

@@ -4,11 +4,12 @@ import { estimateSavedBytes } from '../../../../src/core/store/compression/saved
 import { seedOfCluster, SipKeyHash } from '../../../../src/core/store/index/key-hash.js';
 import { SegmentStore } from '../../../../src/core/store/segments/segment-store.js';
 import { newCompressor, openDictionary } from '../../../support/compression.js';
+import { withNewestFormats } from '../../../support/newest-formats.js';
 
 test('a sample comes close to the saving, and flushed values do not count', () => {
   const compressor = newCompressor();
   openDictionary(compressor, 1, 'common');
-  const store = new SegmentStore({ hash: new SipKeyHash(seedOfCluster('c')), compressor });
+  const store = withNewestFormats(new SegmentStore({ hash: new SipKeyHash(seedOfCluster('c')), compressor }));
   const value = fromLatin1('common'.repeat(50));
   const stored = compressor.compress(value, Infinity)!;
   for (let i = 1; i <= 4_000; i++)

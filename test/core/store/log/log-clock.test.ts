@@ -3,7 +3,8 @@ import { decodeHeader, EMPTY_HEADER, encodeHeader } from '../../../../src/core/r
 import { LogClock, type LogTime } from '../../../../src/core/store/log/log-clock.js';
 import { decodeWriteBatch, encodeWriteBatch } from '../../../../src/core/store/log/write-batch.js';
 import { ALWAYS, type KeyWrite, type Lifetime } from '../../../../src/core/store/requests.js';
-import { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
+import type { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
+import { newestStore } from '../../../support/newest-formats.js';
 
 const HOUR_MS = 3_600_000;
 const START_MS = 1_800_000_000_000;
@@ -74,7 +75,7 @@ describe('a store with a clock offset', () => {
   let store: SegmentKvStore;
 
   beforeEach(() => {
-    store = new SegmentKvStore();
+    store = newestStore();
     store.clockOffsetMs = HOUR_MS;
     store.advanceTime(START_MS + HOUR_MS);
   });
@@ -100,7 +101,7 @@ describe('a store with a clock offset', () => {
 
   test('keeps the offset through a flush and a snapshot', () => {
     store.apply({ type: 'flush' });
-    const copy = new SegmentKvStore();
+    const copy = newestStore();
     const restore = copy.startRestore();
     for (const piece of store.snapshot().pieces()) restore.write(piece);
     restore.finish();

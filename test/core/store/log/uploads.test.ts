@@ -8,9 +8,9 @@ import type { LoggedWrite } from '../../../../src/core/store/log/logged-writes.j
 import { decodeWriteBatch, encodeWriteBatch } from '../../../../src/core/store/log/write-batch.js';
 import type { WriteReply } from '../../../../src/core/store/replies.js';
 import { ALWAYS, NO_EXPIRY, type Condition } from '../../../../src/core/store/requests.js';
-import { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
 import type { KvStore } from '../../../../src/core/store/store.js';
 import { MapStore } from '../../../oracle/map-store.js';
+import { newestStore } from '../../../support/newest-formats.js';
 
 const KIB = 1024;
 const key = (text: string): Uint8Array => Buffer.from(text);
@@ -58,7 +58,7 @@ const logged = (write: LoggedWrite): LoggedWrite => {
 };
 
 const stores: readonly [string, () => KvStore][] = [
-  ['segment store', () => new SegmentKvStore()],
+  ['segment store', () => newestStore()],
   ['Map store', () => new MapStore()],
 ];
 
@@ -139,7 +139,7 @@ describe.each(stores)('a large value in a %s', (_, newStore) => {
 });
 
 test('a value that does not fit the memory limit is refused at its first piece, and uses no memory', () => {
-  const store = new SegmentKvStore();
+  const store = newestStore();
   store.setMemoryRules({ maxBytes: 4 * 1024 * KIB, policy: 'noeviction' });
   const value = fill(5 * 1024 * KIB, 1);
   expect(store.apply(piece(1, 'k', value, 0, 512 * KIB))).toMatchObject({ type: 'rejected', code: 'STORE_FULL' });
@@ -158,7 +158,7 @@ test('concurrent uploads are finished, dropped, flushed and evicted in any order
   });
   fc.assert(
     fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
-      const segments = new SegmentKvStore();
+      const segments = newestStore();
       const map = new MapStore();
       const sent = new Map<number, { name: string; at: number }>();
       const both = (write: LoggedWrite): void => {
@@ -197,7 +197,7 @@ test('concurrent uploads are finished, dropped, flushed and evicted in any order
           expect(values[0]).toEqual(values[1]);
         }
       }
-      expect(restored(segments, new SegmentKvStore()).stateHash()).toBe(segments.stateHash());
+      expect(restored(segments, newestStore()).stateHash()).toBe(segments.stateHash());
       expect(restored(map, new MapStore()).stateHash()).toBe(map.stateHash());
       for (const each of ['a', 'b'])
         expect(valueOf(segments, each)?.equals(valueOf(map, each) ?? key('-')) ?? true).toBe(true);

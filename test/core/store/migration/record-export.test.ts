@@ -14,6 +14,7 @@ import { ALWAYS, type HashChange, type KeyWrite, NO_EXPIRY } from '../../../../s
 import { RecordView } from '../../../../src/core/store/segments/record.js';
 import { SegmentStore } from '../../../../src/core/store/segments/segment-store.js';
 import { runs } from '../../../support/effort.js';
+import { NEWEST_FORMATS } from '../../../support/newest-formats.js';
 import { noise } from '../../../support/noise.js';
 
 const NOW_MS = 1_000_000;
@@ -33,7 +34,7 @@ class Partition {
       intercept: (partition) => (this.recorder = new EntryRecorder(partition, () => headerOf(this.store))),
     });
     const { limiter } = this.store;
-    limiter.supportsCollections = limiter.hasSmallRecords = limiter.hasLargeElements = limiter.patchesAppends = true;
+    Object.assign(limiter, NEWEST_FORMATS);
     this.decisions = new KvDecisions({
       segments: () => this.store,
       nextVersion: () => ++this.version,
@@ -107,7 +108,7 @@ function newSource(prng: Prng, source: number): Source {
     keyIn(i % 5 === 0 ? 1 : 0, text(`${prng.below(1e6)}:${source}${i}`)),
   );
   for (let i = 0; i < 80; i++) partition.write(someWrite(prng, keys));
-  const records = new RecordExport(partition.store, { ranges: TARGETS, source, sources: 2, ...SIZES });
+  const records = new RecordExport(partition.store, { ranges: TARGETS, source, sources: 2, sendsUse: true, ...SIZES });
   partition.recorder.observer = records;
   return { partition, keys, records };
 }
@@ -178,7 +179,7 @@ describe('an export', () => {
     return { type: 'set', key: text(key), value: noise(1, bytes), lifetime, condition: ALWAYS, returnOld: false };
   };
   const exportOf = (partition: Partition): RecordExport => {
-    const options = { ranges: [ALL_SLOTS], source: 0, sources: 1, ...SIZES };
+    const options = { ranges: [ALL_SLOTS], source: 0, sources: 1, sendsUse: true, ...SIZES };
     return (partition.recorder.observer = new RecordExport(partition.store, options));
   };
 

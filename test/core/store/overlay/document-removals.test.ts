@@ -58,7 +58,7 @@ describe.each([
   ['raft', false],
 ])('in %s mode', (_, isImmediate) => {
   function setUp(isCompressed: boolean, isWanted: boolean): CompressedStore {
-    const store = new CompressedStore({ isImmediate, usesBlocks: true, isWantedFor: () => isWanted });
+    const store = new CompressedStore({ isImmediate, isWantedFor: () => isWanted });
     if (isCompressed) store.open();
     store.set('d', BEFORE, NO_EXPIRY, 'json');
     if (!isCompressed) store.open();

@@ -10,8 +10,9 @@ import { decodeValues } from '../../../../src/core/store/collections/hash-answer
 import { TransactionOverlay } from '../../../../src/core/store/overlay/transaction-overlay.js';
 import type { KeyReply } from '../../../../src/core/store/replies.js';
 import { ALWAYS, isWrite, type KeyRequest, NO_EXPIRY, replacement } from '../../../../src/core/store/requests.js';
-import { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
+import type { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
 import { runs } from '../../../support/effort.js';
+import { newestStore } from '../../../support/newest-formats.js';
 import { someKeyRequest, someDocumentRequest } from '../../../support/request-arbitraries.js';
 import { bytes } from '../store-fixture.js';
 
@@ -19,7 +20,7 @@ const NOW_MS = 1_000_000;
 const KEY = bytes('h');
 
 function newStore(before: readonly KeyRequest[]): SegmentKvStore {
-  const store = new SegmentKvStore();
+  const store = newestStore();
   store.advanceTime(NOW_MS);
   for (const request of before) if (isWrite(request)) store.apply(request);
   return store;
@@ -75,7 +76,7 @@ test('for random requests, the overlay replies like the store and leaves the sam
       (before, requests) => {
         const [expected, store] = [newStore(before), newStore(before)];
         const draft = new TransactionOverlay();
-        draft.begin((request) => store.read(request, NOW_MS), NOW_MS);
+        draft.begin((request) => store.read(request, NOW_MS), NOW_MS, true);
         for (const request of requests) {
           const answer = isWrite(request) ? expected.apply(request) : expected.read(request, NOW_MS);
           expect(reported(draft.execute(request), request)).toEqual(reported(answer as KeyReply, request));
@@ -134,7 +135,7 @@ test('a field that changes repeatedly is written once', () => {
   };
   const store = newStore([setting('first')]);
   const draft = new TransactionOverlay();
-  draft.begin((request) => store.read(request, NOW_MS), NOW_MS);
+  draft.begin((request) => store.read(request, NOW_MS), NOW_MS, true);
   for (let i = 1; i <= 100; i++) draft.execute(setting(`${i}`));
   expect(draft.changes()).toEqual([setting('100')]);
 });
@@ -144,7 +145,7 @@ test('a string that takes the place of a deleted document is no splice of it', (
   const store = newStore([replacement(KEY, text, NO_EXPIRY, 'json')]);
   const overlay = new TransactionOverlay();
   overlay.allowsSplices = true;
-  overlay.begin((request) => store.read(request, NOW_MS), NOW_MS);
+  overlay.begin((request) => store.read(request, NOW_MS), NOW_MS, true);
   overlay.execute({ type: 'get', key: KEY, as: 'json' });
   overlay.execute({ type: 'delete', key: KEY, condition: ALWAYS });
   overlay.execute(replacement(KEY, text, NO_EXPIRY, undefined));

@@ -1,8 +1,8 @@
 /** Tests that a full cache keeps the keys that are in use (I100), on the store of each mode. */
 import { describe, expect, test } from 'vitest';
 import type { EvictionPolicy } from '../../../../src/core/store/reclaim/eviction-policy.js';
-import { formatRulesOf } from '../../../../src/core/store/reclaim/memory-limiter.js';
 import { ALWAYS, type KeyWrite, type Lifetime, NO_EXPIRY } from '../../../../src/core/store/requests.js';
+import { NEWEST_FORMATS } from '../../../support/newest-formats.js';
 import { bytes, SMALL_LAYOUT } from '../store-fixture.js';
 import { newReplica } from './mixed-history.js';
 
@@ -32,7 +32,7 @@ class Cache {
 
   constructor(mode: 'ecc' | 'raft', policy: EvictionPolicy, evictsCollections = true) {
     const maxBytes = mode === 'raft' ? 1.3 * LIVE_BYTES : Infinity;
-    this.store.setMemoryRules({ maxBytes, policy, evictsCollections, ...formatRulesOf(7) });
+    this.store.setMemoryRules({ maxBytes, policy, evictsCollections, ...NEWEST_FORMATS });
     if (mode === 'raft') return;
     const state = { policy, isTight: false, isAmple: false, mayClean: true, isReleasing: false };
     this.store.segmentStore.limiter.share({

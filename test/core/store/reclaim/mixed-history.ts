@@ -6,6 +6,7 @@ import { bytes, SMALL_LAYOUT, SMALL_MAX_KEY_BYTES } from '../store-fixture.js';
 
 export const HISTORY_LIMIT_BYTES = 400_000;
 
+/** Returns a store with the formats of the first release. Each test sets the rules that it is about. */
 export function newReplica(): SegmentKvStore {
   return new SegmentKvStore({ layout: SMALL_LAYOUT, maxKeyBytes: SMALL_MAX_KEY_BYTES });
 }

@@ -5,6 +5,7 @@ import { Prng } from '../../../../src/base/prng.js';
 import { KvDecisions } from '../../../../src/core/store/kv-decisions.js';
 import { overwritten } from '../../../../src/core/store/operations/append.js';
 import { costOfPatches } from '../../../../src/core/store/operations/patch-cost.js';
+import { FORMAT_RULES } from '../../../../src/core/store/reclaim/memory-limiter.js';
 import { recordsNeeded } from '../../../../src/core/store/records-needed.js';
 import type { GetRequest } from '../../../../src/core/store/requests.js';
 import { offsetOf, segmentOf, STANDARD_LAYOUT } from '../../../../src/core/store/segments/layout.js';
@@ -20,7 +21,6 @@ const rangeOf = (first: number, last: number): GetRequest => ({ type: 'get', key
 
 function setUp(options: Partial<SegmentStoreOptions> = { layout: STANDARD_LAYOUT }): [SegmentStore, KvDecisions] {
   const store = smallStore(options);
-  store.limiter.supportsCollections = store.limiter.hasLargeElements = true;
   let version = 0;
   return [store, new KvDecisions({ segments: () => store, nextVersion: () => ++version })];
 }
@@ -92,14 +92,13 @@ test('an append rewrites the whole string before cluster version 10, and then on
 
 test('patched appends survive a snapshot', () => {
   const [[store], [restored]] = [setUp(), setUp()];
-  store.limiter.hasSmallRecords = store.limiter.patchesAppends = true;
+  for (const rule of FORMAT_RULES) restored.limiter[rule] = false;
   restoreDecisionState(restored, decisionStateOf(store));
   expect(restored.limiter).toMatchObject({ hasSmallRecords: true, hasLargeElements: true, patchesAppends: true });
 });
 
 test('appends stay within their cost, and start over when their string is evicted', () => {
   const [store, keys] = setUp({ maxBytes: 200_000, policy: 'lru' });
-  store.limiter.patchesAppends = true;
   let model: Uint8Array = EMPTY_BYTES;
   let evictions = 0;
   for (let step = 0; step < 600; step++) {

@@ -35,7 +35,6 @@ const diff = (before: Uint8Array, after: Uint8Array): Splice[] | undefined =>
 
 function storeWith(text: Uint8Array): [SegmentStore, KvDecisions] {
   const store = smallStore({ layout: STANDARD_LAYOUT, intercept: (partition) => new Mirror(partition) });
-  store.limiter.supportsCollections = store.limiter.hasLargeElements = true;
   let version = 0;
   const keys = new KvDecisions({ segments: () => store, nextVersion: () => ++version });
   keys.put(key, text, 9e9, false, 'json');

@@ -120,16 +120,18 @@ describe('a snapshot', () => {
     const store = smallStore();
     let version = 0;
     const write = (key: number): void => void store.set(bytes(`key-${key}`), patterned(400, key), ++version, 1000, 0);
-    for (let key = 0; key < 300; key++) write(key);
+    // The store is much larger than the dead bytes that it may keep.
+    for (let key = 0; key < 10_000; key++) write(key);
     const heldBytes = accountOf(store).totalBytes;
     const snapshot = cutSnapshot(store);
     let maximum = 0;
     let key = 0;
     for (const _frame of snapshot.frames()) {
-      for (let i = 0; i < 20; i++) write(key++ % 300);
+      // The writes begin at the end that the snapshot would reach last.
+      for (let i = 0; i < 20; i++) write(9_999 - (key++ % 10_000));
       maximum = Math.max(maximum, accountOf(store).lingeringBytes);
     }
-    expect(key).toBeGreaterThan(300);
+    expect(key).toBeGreaterThan(10_000);
     expect(maximum).toBeGreaterThan(0);
     expect(maximum).toBeLessThan(heldBytes / 4);
     snapshot.release();

@@ -1,9 +1,10 @@
 import { beforeEach, expect, test, vi } from 'vitest';
 import { toLatin1 } from '../../../../src/base/bytes.js';
 import { ALWAYS, NO_EXPIRY, type Lifetime } from '../../../../src/core/store/requests.js';
-import { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
+import type { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
 import { KeyEventBuffer } from '../../../../src/core/store/watch/key-event-buffer.js';
 import { KeyWatch } from '../../../../src/core/store/watch/key-watch.js';
+import { newestStore } from '../../../support/newest-formats.js';
 
 const SHORT_TTL: Lifetime = { type: 'ttl', ttlMs: 10 };
 
@@ -15,7 +16,7 @@ let reported: string[];
 beforeEach(() => {
   watch = new KeyWatch();
   keyEvents = new KeyEventBuffer(watch);
-  store = new SegmentKvStore({ keyEvents });
+  store = newestStore({ keyEvents });
   reported = [];
 });
 

@@ -8,6 +8,7 @@ import type { BackoffRange } from '../../../../src/base/backoff.js';
 import { DcacheError } from '../../../../src/base/errors.js';
 import type { NodeId } from '../../../../src/base/ids.js';
 import { NULL_LOGGER } from '../../../../src/base/log.js';
+import { NEWEST_CLUSTER_VERSION } from '../../../../src/core/cluster/cluster-version.js';
 import type { Heartbeat, HeartbeatReply } from '../../../../src/core/cluster/leases/heartbeat.js';
 import type { NodeIdentity } from '../../../../src/core/cluster/membership/node-identity.js';
 import type { PeerMessage } from '../../../../src/core/raft/messages.js';
@@ -30,7 +31,7 @@ class Peer implements PeerHandler {
   readonly refusals: string[] = [];
   readonly unreachable: number[] = [];
   connections = 0;
-  clusterVersion = 1;
+  clusterVersion = newestVersion;
   /** Its reason for refusing peers. */
   refuses: DcacheError | undefined;
   joinAnswer: JoinAnswer = { type: 'ask-leader', controlAddress: undefined };
@@ -132,7 +133,7 @@ async function connectedPair(): Promise<{ one: Peer; two: Peer; address: PeerAdd
 }
 
 describe.each([
-  ['links', 5],
+  ['links', NEWEST_CLUSTER_VERSION],
   ['the streams of earlier releases', 3],
 ])('over %s', (_, version) => {
   beforeEach(() => {
@@ -213,7 +214,8 @@ describe.each([
     ],
   };
 
-  test.each([1, 2])(
+  // Version 2 has changed the encoding of heartbeats.
+  test.each([1, version])(
     'in cluster version %i heartbeats and replies arrive intact, with their sender',
     async (version) => {
       const { one, two } = await connectedPair();
@@ -246,7 +248,6 @@ describe.each([
 
   test('discovery messages arrive intact', async () => {
     const { one, two } = await connectedPair();
-    one.clusterVersion = 2;
     const directory = { ...directoryOf('n1 n2 n2', [3]), usedNames: [2] };
     const messages: ControlMessage[] = [
       { type: 'directory', directory },
@@ -259,7 +260,7 @@ describe.each([
     expect(two.control.map(({ message }) => message)).toEqual(messages);
   });
 
-  test.each([1, 2])('in cluster version %i a malformed heartbeat closes the connection', async (version) => {
+  test.each([1, version])('in cluster version %i a malformed heartbeat closes the connection', async (version) => {
     const { one, two } = await connectedPair();
     one.clusterVersion = version;
     one.transport.sendControl(2, { type: 'heartbeat', heartbeat: { ...FULL_HEARTBEAT, nodeId: 'no id' as NodeId } });
@@ -408,7 +409,7 @@ describe.each([
 });
 
 test.each([true, false])('links are used where they can connect (%s), otherwise streams', async (passesLinks) => {
-  newestVersion = 5;
+  newestVersion = NEWEST_CLUSTER_VERSION;
   const [one, two] = [new Peer(1, { initialDelayMs: 1, maxDelayMs: 4 }), new Peer(2)];
   const address = await two.listen();
   let linkBytes = 0;

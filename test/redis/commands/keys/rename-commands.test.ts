@@ -9,11 +9,12 @@ import type { User } from '../../../../src/core/cluster/users/users.js';
 import type { KvReply } from '../../../../src/core/store/replies.js';
 import { isWrite, type KvRequest, type WriteRequest } from '../../../../src/core/store/requests.js';
 import { isScripted } from '../../../../src/core/store/scripts.js';
-import { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
+import type { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
 import { encodeReplies } from '../../../../src/redis/program/program.js';
 import { Access } from '../../../../src/service/access.js';
 import { UNSTAGED_VERSION } from '../../../support/fake-cache.js';
 import { FakeRedisPort } from '../../../support/fake-redis-port.js';
+import { newestStore } from '../../../support/newest-formats.js';
 import { type RedisSocket, request } from '../../../support/redis-socket.js';
 
 let store: SegmentKvStore;
@@ -49,7 +50,7 @@ function answer(request: KvRequest): KvReply {
 
 beforeEach(async () => {
   beforeDelete = undefined;
-  store = new SegmentKvStore();
+  store = newestStore();
   access = new Access();
   store.advanceTime(1_000);
   port = await FakeRedisPort.open((request) => Promise.resolve().then(() => answer(request)), access);

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { NEWEST_CLUSTER_VERSION } from '../../../../src/core/cluster/cluster-version.js';
 import { recoveryState } from '../../../../src/core/recovery/recovery-state.js';
 import type { ClusterReport } from '../../../../src/service/reports/cluster-report.js';
 import { explain, describeExplanation } from '../../../../src/service/reports/status/explanation.js';
@@ -37,14 +38,15 @@ describe('an explanation', () => {
 
   test('of a node that is down reports which node gets its positions, if any', () => {
     const cluster = clusterOf(OUT, { 1: DOWN });
-    const reported = explained({ ...cluster, nodes: [...cluster.nodes, reportOf(4, 'ecc')], up: 3 });
+    const spare = reportOf(4, 'ecc', { ecc: eccOf(4, { mostPlaces: 3 }) });
+    const reported = explained({ ...cluster, nodes: [...cluster.nodes, spare], up: 3 });
     expect(reported.toDo).toContainEqual(expect.stringMatching(/^or wait: n4 gets its shard positions when n1 /));
   });
 
   test('of a dead node reports that its positions wait while no node has memory for them', () => {
     const cluster = clusterOf(OUT, { 1: DOWN });
     const full = reportOf(4, 'ecc', { ecc: eccOf(4, { mostPlaces: 1 }) });
-    const reported = explained({ ...cluster, clusterVersion: 2, nodes: [...cluster.nodes, full], up: 3 });
+    const reported = explained({ ...cluster, nodes: [...cluster.nodes, full], up: 3 });
     expect(reported.missing).toContain(
       'if n1 stays down, 2 shard positions of n1 are unassigned: no other node has free memory for them under its --max-memory',
     );
@@ -125,7 +127,7 @@ describe('an explanation', () => {
     const withCapacity = reportOf(4, 'ecc', { ecc: eccOf(4, { mostPlaces: 3 }) });
     const reported = explained({
       ...cluster,
-      clusterVersion: 2,
+      clusterVersion: NEWEST_CLUSTER_VERSION,
       nodes: [...cluster.nodes.slice(1), withCapacity],
       up: 3,
     });

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { FEATURE_VERSIONS } from '../../../../src/base/features.js';
 import type { NodeReport } from '../../../../src/service/reports/cluster-report.js';
 import { successorsOf, assignmentOf } from '../../../../src/service/reports/status/node-positions.js';
 import { clusterOf, DOWN, eccOf, reportOf } from '../../../cli/some-reports.js';
@@ -19,7 +20,7 @@ test('partitions with an acting primary are not its own, and a node that is down
 });
 
 test('before positions are counted, the first node that is up and holds none gets all of them', () => {
-  const report = clusterOf(MAP);
+  const report = { ...clusterOf(MAP), clusterVersion: FEATURE_VERSIONS.placementByCapacity - 1 };
   const spares = [reportOf(5, 'ecc'), reportOf(4, 'ecc', DOWN), reportOf(6, 'ecc')];
   const more = { ...report, nodes: [...report.nodes, ...spares] };
   expect(successorsOf(report, 'n2')).toEqual({ nodes: [], withoutCapacity: 0 });
@@ -33,7 +34,7 @@ test('afterwards, nodes with capacity get some, and the rest wait', () => {
     reportOf(number, 'ecc', { ecc: eccOf(number, { mostPlaces }) });
   const successors = (...others: NodeReport[]) => {
     const report = clusterOf(MAP);
-    return successorsOf({ ...report, clusterVersion: 2, nodes: [...report.nodes, ...others] }, 'n2');
+    return successorsOf({ ...report, nodes: [...report.nodes, ...others] }, 'n2');
   };
   expect(successors(withCapacity(4, 3), withCapacity(5, 3))).toEqual({ nodes: ['n4', 'n5'], withoutCapacity: 0 });
   expect(successors(withCapacity(4, 1), withCapacity(5, 0))).toEqual({ nodes: ['n4'], withoutCapacity: 2 });

@@ -5,7 +5,7 @@ import type { ActivitySample, NodeActivity } from '../../../../src/service/repor
 import { downtimes } from '../../../../src/service/reports/status/findings.js';
 import { HOT_KEY_SPANS, overviewOf, SPAN_MS } from '../../../../src/service/reports/status/overview.js';
 import { joined, since } from '../../../../src/web/timelines.js';
-import { clusterOf, DOWN, reportOf } from '../../../cli/some-reports.js';
+import { eccOf, clusterOf, DOWN, reportOf } from '../../../cli/some-reports.js';
 import { newMap } from '../../../core/cluster/some-maps.js';
 
 const MAP = newMap(2, 1);
@@ -65,7 +65,10 @@ describe('an overview', () => {
     [0, [4], 'n2 has been down for 7 s.'],
   ])('says for how long a node has been down, with a replacement after %i ms by %j', (replaceAfterMs, spares, text) => {
     const report = clusterOf(MAP, { 2: DOWN });
-    const nodes = [...report.nodes, ...spares.map((number) => reportOf(number, 'ecc'))];
+    const nodes = [
+      ...report.nodes,
+      ...spares.map((number) => reportOf(number, 'ecc', { ecc: eccOf(number, { mostPlaces: 3 }) })),
+    ];
     const events = ['n2', 'n1', 'n2'].map((id, i) => ({ atMs: NOW_MS - 7_000 * (i + 1), text: `${id} is down` }));
     expect(downtimes({ ...report, nodes }, events, NOW_MS, replaceAfterMs)).toMatchObject([{ text }]);
   });

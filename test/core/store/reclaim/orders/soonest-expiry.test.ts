@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { SegmentKvStore } from '../../../../../src/core/store/segment-kv-store.js';
 import { decisionStateOf, restoreDecisionState } from '../../../../../src/core/store/snapshot/decision-state.js';
+import { newestStore } from '../../../../support/newest-formats.js';
 import { bytes, patterned, smallStore } from '../../store-fixture.js';
 
 test('volatile-lru keeps the keys that are read, and all keys without a TTL', () => {
@@ -32,8 +32,7 @@ test.each([
 });
 
 test('a segment that stays due only for expiring fields is fetched for eviction once', () => {
-  const kv = new SegmentKvStore();
-  kv.setMemoryRules({ ...kv.memoryRules, supportsCollections: true, hasSmallRecords: true, hasLargeElements: true });
+  const kv = newestStore();
   const fields = [{ name: bytes('f'), value: bytes('v'), expiresAtMs: 5_000 }];
   kv.apply({ type: 'change-hash', key: bytes('hash'), change: { type: 'set', fields } });
   const store = kv['segments'];
