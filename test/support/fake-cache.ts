@@ -32,6 +32,7 @@ class CountedListeners extends TopologyUpdates {
 
 export class FakeCache {
   readonly service: RpcServer;
+  private readonly metrics = new MetricsRecorder();
   /** The reason that health checks report for not serving. It answers requests anyway. */
   notServing: string | undefined;
   /** Its own address, if the topology does not give it. */
@@ -57,7 +58,13 @@ export class FakeCache {
       },
       shortage: undefined,
     };
-    this.service = new RpcServer(plane, this.keyEvents, new MetricsRecorder(), access);
+    this.service = new RpcServer(plane, this.keyEvents, this.metrics, access);
+  }
+
+  /** The labels of the request counters that count a failure. */
+  get refusals(): readonly string[] {
+    const series = this.metrics.countersOf('requests').filter(({ labels }) => labels['code'] !== 'OK');
+    return series.map(({ labels }) => `${labels['rpc']} ${labels['code']}`);
   }
 
   get sessions(): number {

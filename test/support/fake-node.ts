@@ -17,7 +17,7 @@ export class FakeNode {
   scrubs: () => ScrubRun = () => {
     throw new DcacheError('INVALID_ARGUMENT', 'there is nothing to scrub');
   };
-  private readonly cache = new FakeCache((request, timeoutMs) => this.execute(request, timeoutMs));
+  readonly cache = new FakeCache((request, timeoutMs) => this.execute(request, timeoutMs));
   private readonly server: ClientServer;
   private port = 0;
 

@@ -205,6 +205,24 @@ test('a forwarding node accepts large replies up to its memory budget', async ()
   forwarder.close();
 });
 
+test.each<KvRequest>([
+  set('k', new Uint8Array(2 * MIB)),
+  { type: 'append', key: key('k'), value: new Uint8Array(2 * MIB) },
+  { type: 'overwrite', key: key('k'), offset: 0, value: new Uint8Array(2 * MIB) },
+])('a large $type that gets no memory is counted under its own type', async (request) => {
+  await ask(set('first', new Uint8Array(1)));
+  vi.spyOn(node.cache.service.memory, 'grow').mockReturnValue(false);
+  await expect(client.execute(request, 50, false)).rejects.toThrow();
+  await waitFor('the refusal is counted', () => node.cache.refusals.length > 0);
+  expect(node.cache.refusals).toEqual([`${request.type} OVERLOADED`]);
+});
+
+test('a refused document is counted as a set, like an accepted one', async () => {
+  const request = { ...set('k'.repeat(LIMITS.maxKeyBytes + 1), new Uint8Array(2 * MIB)), as: 'json' } as const;
+  await expect(ask(request)).rejects.toThrow();
+  expect(node.cache.refusals).toEqual(['set KEY_TOO_LARGE']);
+});
+
 describe('the working memory of a node', () => {
   const refusals: DcacheError[] = [];
   const granted: number[] = [];
@@ -221,7 +239,7 @@ describe('the working memory of a node', () => {
       mayReturn: () => true,
       onGrant: (id) => granted.push(id),
       onComplete: (upload) => completed.push(upload),
-      onRefused: (_, error) => refusals.push(error),
+      onRefused: (_id, _type, error) => refusals.push(error),
     });
   const empty = set('k', new Uint8Array());
 

@@ -25,7 +25,12 @@ import { evenPrimaries } from '../../../service/topology.js';
 import { ReadAhead } from '../../link/read-ahead.js';
 import { expiredError, RequestIntake } from '../../link/request-intake.js';
 import { hasCountedValue, Uploads, type UploadsDeps } from '../../protocols/pieces/uploads.js';
-import { type KvRequest as WireKvRequest, SessionRequest, type SessionResponse } from '../generated/dcache/v1/kv.js';
+import {
+  type NewerRequest,
+  type KvRequest as WireKvRequest,
+  SessionRequest,
+  type SessionResponse,
+} from '../generated/dcache/v1/kv.js';
 import { decodeRequest } from '../service-definition.js';
 import { toGrpcStatus } from '../status.js';
 import { writeError } from './kv-replies.js';
@@ -104,7 +109,7 @@ export class SessionServer {
         const work = { id, request, forwarded, timeoutMs: timeLeftMs, release };
         void this.serve({ ...work, startedAtMs: performance.now() });
       },
-      onRefused: (id, error) => this.refuseUncounted(id, 'set', error, performance.now()),
+      onRefused: (id, type, error) => this.refuseUncounted(id, type, error, performance.now()),
     });
     this.input = new ReadAhead({
       source: call,
@@ -190,7 +195,6 @@ export class SessionServer {
 
   private onRequest(envelope: WireKvRequest, waitedMs = 0): void {
     const { id, request: wire, timeoutMs: askedMs, forwarded, valueBytes } = envelope;
-    const rpc = wire?.$case ?? 'unknown';
     const startedAtMs = performance.now();
     const timeoutMs = requestTimeout(askedMs) - waitedMs;
     this.isSelfSession ||= !forwarded;
@@ -215,7 +219,7 @@ export class SessionServer {
         });
       }
     } catch (error) {
-      this.refuseUncounted(id, rpc, asDcacheError(error), startedAtMs);
+      this.refuseUncounted(id, typeOf(wire), asDcacheError(error), startedAtMs);
     }
   }
 
@@ -367,4 +371,11 @@ export function widenConnectionWindows(server: Server): void {
     if (!(listener instanceof EventEmitter)) continue;
     listener.on('session', (session: Http2Session) => session.setLocalWindowSize(WINDOW_BYTES));
   }
+}
+
+/** Returns the type under which the request would have been counted, without decoding it. */
+function typeOf(wire: WireKvRequest['request'] | NewerRequest['request']): KvRequest['type'] | 'unknown' {
+  if (wire === undefined) return 'unknown';
+  if (wire.$case === 'newer' || wire.$case === 'document') return typeOf(wire.value.request);
+  return wire.$case === 'changeHash' ? 'change-hash' : wire.$case;
 }

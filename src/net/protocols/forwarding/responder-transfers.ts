@@ -7,6 +7,7 @@ import { copyBytes, EMPTY_BYTES } from '../../../base/bytes.js';
 import { asDcacheError, DcacheError } from '../../../base/errors.js';
 import { eventLoopScheduler } from '../../../base/scheduling/scheduler.js';
 import type { PinnedValue } from '../../../core/store/replies.js';
+import type { KvRequest } from '../../../core/store/requests.js';
 import type { AuthContext } from '../../../service/access.js';
 import { LinkFault } from '../../link/frame.js';
 import type { Link } from '../../link/link.js';
@@ -58,7 +59,7 @@ export class ResponderTransfers {
       mayReturn: () => service.knownFeatures?.stagedBatches === true,
       onGrant: (id) => this.stream.send({ type: 'grant', id }),
       onComplete: deps.onUploaded,
-      onRefused: (id, error) => this.refuse(id, error),
+      onRefused: (id, type, error) => this.refuse(id, type, error),
     });
   }
 
@@ -105,13 +106,13 @@ export class ResponderTransfers {
     try {
       this.uploads.announce(id, owned, valueBytes, requestTimeout(timeoutMs), this.deps.forwards);
     } catch (error) {
-      this.refuse(id, asDcacheError(error));
+      this.refuse(id, request.type, asDcacheError(error));
     }
   }
 
   /** Counts and rejects a write that has not reached the service. */
-  private refuse(id: number, error: DcacheError): void {
-    this.deps.service.counts.onAnswered('set', error.code, performance.now());
+  private refuse(id: number, type: KvRequest['type'], error: DcacheError): void {
+    this.deps.service.counts.onAnswered(type, error.code, performance.now());
     this.deps.onFailed(id, error);
   }
 

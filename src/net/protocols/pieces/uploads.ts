@@ -40,7 +40,7 @@ export interface UploadsDeps {
   onGrant(id: number): void;
   onComplete(upload: CompleteUpload): void;
   /** Called when the request is refused, and so definitely has no effect. */
-  onRefused(id: number, error: DcacheError): void;
+  onRefused(id: number, type: KvRequest['type'], error: DcacheError): void;
 }
 
 /** The size above which a value needs a claim. */
@@ -113,7 +113,8 @@ export class Uploads {
     const upload = this.begin(id, request, timeoutMs, forwarded, stage);
     this.reserve(upload, valueBytes, () => {
       const { memory, address } = this.deps;
-      const onStalled = (): void => this.refuse(id, 'the value arrived too slowly while others waited for its memory');
+      const onStalled = (): void =>
+        this.refuse(id, request, 'the value arrived too slowly while others waited for its memory');
       memory.awaitClient(upload.claim, { address, onStalled, transferredBytes: () => this.receivedBytes });
       upload.isGranted = true;
       this.incoming.expect(id, valueBytes, this.deps.buffers);
@@ -165,7 +166,7 @@ export class Uploads {
 
   private begin(id: number, request: StreamedRequest, timeoutMs: number, forwarded: boolean, stage: Stage): Upload {
     if (this.uploads.has(id)) throw new DcacheError('INVALID_ARGUMENT', `the request id ${id} is used twice`);
-    const timer = setTimeout(() => this.onTooSlow(id, timeoutMs), timeoutMs);
+    const timer = setTimeout(() => this.onTooSlow(id, request, timeoutMs), timeoutMs);
     const deadlineMs = performance.now() + timeoutMs;
     const upload: Upload = {
       request,
@@ -181,7 +182,7 @@ export class Uploads {
     upload.claim.onWaiting = () => {
       if (!forwarded || deadlineMs - performance.now() > timeoutMs / 2 || !this.deps.mayReturn()) return;
       this.drop(id);
-      this.deps.onRefused(id, keyLocked());
+      this.deps.onRefused(id, request.type, keyLocked());
     };
     return upload;
   }
@@ -200,17 +201,17 @@ export class Uploads {
     this.deps.onComplete({ id, request: joinRequest(upload.request, value), forwarded, timeLeftMs, release });
   }
 
-  private onTooSlow(id: number, timeoutMs: number): void {
+  private onTooSlow(id: number, request: KvRequest, timeoutMs: number): void {
     const isGranted = this.uploads.get(id)?.isGranted === true;
     const what = isGranted
       ? `the value did not arrive within ${timeoutMs} ms`
       : `there was no memory for the value within ${timeoutMs} ms: too many large values are in flight`;
-    this.refuse(id, what, 'retry with a longer timeout');
+    this.refuse(id, request, what, 'retry with a longer timeout');
   }
 
-  private refuse(id: number, problem: string, advice = 'retry'): void {
+  private refuse(id: number, { type }: KvRequest, problem: string, advice = 'retry'): void {
     this.drop(id);
-    this.deps.onRefused(id, new DcacheError('OVERLOADED', `${problem}; nothing was changed, ${advice}`));
+    this.deps.onRefused(id, type, new DcacheError('OVERLOADED', `${problem}; nothing was changed, ${advice}`));
   }
 
   private remove(id: number, upload: Upload): void {

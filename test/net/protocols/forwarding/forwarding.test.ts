@@ -104,6 +104,15 @@ describe('a forwarding link', () => {
     expect(await ask(SET)).toEqual(DONE);
   });
 
+  test('counts a refused large write under its own type', async () => {
+    const { node, ask } = await linked();
+    await failureOf(ask({ type: 'append', key: new Uint8Array(), value: large }));
+    vi.spyOn(node.memory, 'grow').mockReturnValue(false);
+    await failureOf(ask({ type: 'overwrite', key, offset: 0, value: large }, 50));
+    await waitFor('both refusals are counted', () => node.cache.refusals.length === 2);
+    expect(node.cache.refusals).toEqual(['append KEY_TOO_LARGE', 'overwrite OVERLOADED']);
+  });
+
   test('is not used for large values with an older node, nor for old ones that may be large', async () => {
     vi.spyOn(SessionForwarder.prototype, 'acceptsTransfers').mockReturnValueOnce(false);
     const { sender, node, ask } = await linked();

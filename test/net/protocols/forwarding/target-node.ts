@@ -46,9 +46,7 @@ export class TargetNode {
   /** If it is set, it answers requests at once. */
   answer: ((request: KvRequest) => KvReply | undefined) | undefined;
   forwardingServer: ForwardingServer;
-  private readonly cache = new FakeCache((request, timeoutMs, forwarded) =>
-    this.execute(request, timeoutMs, forwarded),
-  );
+  readonly cache = new FakeCache((request, timeoutMs, forwarded) => this.execute(request, timeoutMs, forwarded));
   readonly memory = this.cache.service.memory;
   private links: SocketDataLinks | undefined;
   private clientServer: ClientServer | undefined;
