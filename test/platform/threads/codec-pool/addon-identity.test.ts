@@ -120,14 +120,23 @@ describe('against @ronomon/reed-solomon', () => {
     }
   });
 
-  it('the two layouts match for every segment size of RS(3,2), and only because of the size', () => {
-    const isSame = (k: number, m: number, shardBytes: number) => {
-      const code = erasureCode(k, m);
-      return addonPacketBytes(code, shardBytes) === shardBytes / code.packetsPerShard;
-    };
-    for (const shardBytes of [2 ** 12, 2 ** 14, 2 ** 16, 2 ** 18]) expect(isSame(3, 2, shardBytes)).toBe(true);
-    expect(isSame(3, 2, 2 ** 19)).toBe(false);
-    expect(isSame(10, 4, 2 ** 16)).toBe(true);
-    expect(isSame(10, 4, 2 ** 17)).toBe(false);
-  });
+  it.each([
+    ...[12, 14, 16, 18].map((exponent) => [3, 2, exponent, true] as const),
+    [3, 2, 19, false],
+    [10, 4, 16, true],
+    [10, 4, 17, false],
+  ] as const)(
+    'RS(%i,%i) with shards of 2^%i bytes has the same parity without moving bands: %s',
+    async (k, m, exponent, isSame) => {
+      const shardBytes = 2 ** exponent;
+      const data = Buffer.from(noise(exponent, k * shardBytes));
+      const shards = Array.from({ length: k }, (_, i) => data.subarray(i * shardBytes, (i + 1) * shardBytes));
+      const expected = await encodeByAddon(k, m, data);
+      for (const kernel of KERNELS) {
+        const parity = emptyShards(m, shardBytes);
+        new ErasureCodec(erasureCode(k, m), kernel).encode(shards, parity);
+        expect(expected.equals(concatBytes(parity))).toBe(isSame);
+      }
+    },
+  );
 });
