@@ -6,9 +6,9 @@ import type { ControlActor } from '../actors/control/control-actor.js';
 import { noLeaderError } from '../actors/data/request-router.js';
 import type { ActorRef } from '../actors/runtime/actor.js';
 import { DcacheError } from '../base/errors.js';
-import { type Feature, FEATURE_VERSIONS } from '../base/features.js';
+import { type Feature } from '../base/features.js';
 import { LIMITS } from '../base/limits.js';
-import { releaseOf } from '../core/cluster/cluster-version.js';
+import { releaseOnAllNodes } from '../core/cluster/cluster-version.js';
 import { reportLoss, type GroupLossReport } from '../core/cluster/loss/loss-report.js';
 import type { MapReport } from '../core/cluster/map/map-report.js';
 import type { AcceptedLoss } from '../core/cluster/map/observations.js';
@@ -356,7 +356,7 @@ export class NodeAdmin implements ClusterAdmin {
 
   private requireFeature(feature: Feature, what: string): void {
     if (this.deps.service.features[feature]) return;
-    const needed = `${what} need release ${releaseOf(FEATURE_VERSIONS[feature])} on all nodes`;
+    const needed = `${what} need ${releaseOnAllNodes(feature)}`;
     throw new DcacheError('INVALID_ARGUMENT', `${needed}: dcache cluster status lists the older nodes`);
   }
 

@@ -7,6 +7,7 @@
  * once every member was last seen running a release that supports the next one, and it never falls. From then on, a
  * release that does not support it is refused, both as a peer and on the data directories.
  */
+import { type Feature, FEATURE_VERSIONS } from '../../base/features.js';
 import type { NodeId } from '../../base/ids.js';
 
 /**
@@ -112,6 +113,11 @@ export const NEWEST_CLUSTER_VERSION: number = Math.max(...CLUSTER_VERSIONS.map((
 
 export function releaseOf(clusterVersion: number): string {
   return CLUSTER_VERSIONS.find(({ version }) => version === clusterVersion)?.release ?? 'a later one';
+}
+
+/** Completes the advice "... needs" for a feature that the cluster lacks. */
+export function releaseOnAllNodes(feature: Feature): string {
+  return `release ${releaseOf(FEATURE_VERSIONS[feature])} on all nodes`;
 }
 
 export interface VersionPlan {

@@ -1,8 +1,8 @@
 /** Assembles the collector of a capture, for the command line and for a node that is asked for an RDB file. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DcacheError } from '../../base/errors.js';
-import { FEATURE_VERSIONS, featuresOf } from '../../base/features.js';
-import { releaseOf } from '../../core/cluster/cluster-version.js';
+import { featuresOf } from '../../base/features.js';
+import { releaseOnAllNodes } from '../../core/cluster/cluster-version.js';
 import { openCaptureLink } from '../../net/grpc/capture-client.js';
 import type { Dialer } from '../../net/security/dialer.js';
 import { SpoolFile } from '../../platform/disk/spool-file.js';
@@ -51,7 +51,7 @@ async function untilPlanned(fetchReport: () => Promise<ClusterReport>): Promise<
     const waitedMs = performance.now() - startedAtMs;
     if (plan !== undefined && featuresOf(report.clusterVersion).capture) return plan;
     if (plan !== undefined && waitedMs > VERSION_TIMEOUT_MS) {
-      const needed = `backups need release ${releaseOf(FEATURE_VERSIONS.capture)} on all nodes`;
+      const needed = `backups need ${releaseOnAllNodes('capture')}`;
       throw new DcacheError('INVALID_ARGUMENT', `${needed}; until then, use \`dcache kv dump\``);
     }
     if (waitedMs > PRIMARIES_TIMEOUT_MS)

@@ -4,8 +4,8 @@
  */
 import type { CompressionRules } from '../../actors/compression/compressed-writes.js';
 import { DcacheError } from '../../base/errors.js';
-import { FEATURE_VERSIONS, featuresOf } from '../../base/features.js';
-import { releaseOf } from '../../core/cluster/cluster-version.js';
+import { featuresOf } from '../../base/features.js';
+import { releaseOnAllNodes } from '../../core/cluster/cluster-version.js';
 import type { Code } from '../../core/cluster/code-layout.js';
 import type { ClusterMap } from '../../core/cluster/map/cluster-map.js';
 import type { RegistryEntry } from '../../core/cluster/membership/registry.js';
@@ -37,7 +37,7 @@ import { planLeases } from './setting-leases.js';
 const PREFIX = 'config:';
 /** This entry outlives a reset of `maxmemory`, as data that exceeds the nodes' own limits may. */
 const LIMIT_WAS_SET = 'config:maxmemory-was-set';
-const NEEDS_UPGRADE = `needs release ${releaseOf(FEATURE_VERSIONS.keyUse)} on all nodes`;
+const NEEDS_UPGRADE = `needs ${releaseOnAllNodes('keyUse')}`;
 const DEFAULT_KEEPALIVE_SECONDS = 300;
 /** Linux rejects more. */
 const MAX_KEEPALIVE_SECONDS = 32_767;

@@ -1,10 +1,10 @@
 /** Parses the numbers by which clients select databases (store/databases.ts). */
+import { releaseOnAllNodes } from '../../core/cluster/cluster-version.js';
 import { DATABASES } from '../../core/store/databases.js';
 import type { RedisNode } from '../client/redis-client.js';
 import { CommandError, integer } from './command.js';
 
-export const UPGRADE_PENDING_ERROR =
-  'databases other than 0 need release 0.3.0 on all nodes: dcache cluster status lists the older nodes';
+export const UPGRADE_PENDING_ERROR = `databases other than 0 need ${releaseOnAllNodes('databases')}: dcache cluster status lists the older nodes`;
 
 /** @throws CommandError if the number is invalid or out of range. */
 export function databaseNumber(bytes: Buffer): number {

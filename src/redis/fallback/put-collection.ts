@@ -4,6 +4,7 @@
  * nothing remains if this node dies. Until then it is visible to `SCAN`.
  */
 import { DcacheError } from '../../base/errors.js';
+import { releaseOnAllNodes } from '../../core/cluster/cluster-version.js';
 import type { Collection } from '../../core/store/collection.js';
 import { type Field, fieldBytes } from '../../core/store/collections/fields.js';
 import { ALWAYS, type KeyRequest, type Lifetime, type SeenKey } from '../../core/store/requests.js';
@@ -68,7 +69,7 @@ export async function putCollection(
     if (answer !== 'changed')
       throw new DcacheError(
         'VALUE_TOO_LARGE',
-        'a collection of this size needs release 0.3.0 on all nodes; nothing was changed',
+        `a collection of this size needs ${releaseOnAllNodes('collections')}; nothing was changed`,
       );
     if ((await transact(ask, other, [seen], [])) === undefined) throw copyExpiredError();
     return undefined;

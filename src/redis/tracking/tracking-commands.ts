@@ -4,6 +4,7 @@
  */
 import { fromLatin1 } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
+import { releaseOnAllNodes } from '../../core/cluster/cluster-version.js';
 import { retainedLimitError } from '../client/connection-memory.js';
 import type { RedisClient } from '../client/redis-client.js';
 import { arg, CommandError, integer, syntaxError, word } from '../definition/command.js';
@@ -20,7 +21,7 @@ export async function enableTracking(client: RedisClient, args: readonly Buffer[
   await service.untilFeature('keyTracking');
   if (!service.features.keyTracking) {
     throw new CommandError(
-      'ERR tracking needs release 0.3.0 on all nodes: dcache cluster status lists the older nodes',
+      `ERR tracking needs ${releaseOnAllNodes('keyTracking')}: dcache cluster status lists the older nodes`,
     );
   }
   // The client has disconnected meanwhile.

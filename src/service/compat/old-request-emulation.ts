@@ -7,6 +7,7 @@
 import { EMPTY_BYTES, fromLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import { releaseOnAllNodes } from '../../core/cluster/cluster-version.js';
 import { encodeAny } from '../../core/store/collections/hash-answers.js';
 import { lengthRefusal, overwritten } from '../../core/store/operations/append.js';
 import { partOf } from '../../core/store/operations/get.js';
@@ -15,8 +16,7 @@ import { conditionHolds, mayExpireAt } from '../../core/store/operations/write-o
 import { ALWAYS, type Condition, type KvRequest, type Lifetime } from '../../core/store/requests.js';
 import type { Ask, KvAnswer } from '../ask.js';
 
-export const UPGRADE_REQUIRED =
-  'transactions need release 0.2.0 on all nodes: dcache cluster status lists the older nodes';
+export const UPGRADE_REQUIRED = `transactions need ${releaseOnAllNodes('transactions')}: dcache cluster status lists the older nodes`;
 
 type AnswerOf<Type extends KvAnswer['type']> = Extract<KvAnswer, { type: Type }>;
 type RequestOf<Type extends KvRequest['type']> = Extract<KvRequest, { type: Type }>;

@@ -3,9 +3,9 @@
  * simplified if that is possible. Otherwise it waits briefly for the cluster version to rise, and is then refused.
  */
 import { asDcacheError, DcacheError } from '../../base/errors.js';
-import { type Feature, FEATURE_VERSIONS, type Features } from '../../base/features.js';
+import { type Feature, type Features } from '../../base/features.js';
 import { LIMITS } from '../../base/limits.js';
-import { releaseOf } from '../../core/cluster/cluster-version.js';
+import { releaseOnAllNodes } from '../../core/cluster/cluster-version.js';
 import { requiresVersion2 } from '../../core/store/operations/commands.js';
 import type { Caller } from '../../core/store/replies.js';
 import { isOversized, requestBytes } from '../../core/store/request-sizes.js';
@@ -25,7 +25,7 @@ import { emulateWithOldRequests } from './old-request-emulation.js';
 const UPGRADE_WAIT_MS = 2_000;
 const POLL_MS = 100;
 
-export const LARGE_ELEMENTS_UNSUPPORTED = `elements above 1 MiB need release ${releaseOf(FEATURE_VERSIONS.largeElements)} on all nodes`;
+export const LARGE_ELEMENTS_UNSUPPORTED = `elements above 1 MiB need ${releaseOnAllNodes('largeElements')}`;
 
 export interface VersionGateDeps {
   readonly features: () => Features;
@@ -67,7 +67,7 @@ export class VersionGate {
     if (!this.deps.features().keyUse && reportsUse(request)) return again(withoutUse(request));
     const missing = missingFeature(request, this.deps.features());
     if (missing === undefined && needsLongString(request)) {
-      const needed = `release ${releaseOf(FEATURE_VERSIONS.longStrings)} on all nodes`;
+      const needed = releaseOnAllNodes('longStrings');
       return caller.onFailure(
         new DcacheError('VALUE_TOO_LARGE', `a string of more than ${LIMITS.maxValueBytes} bytes needs ${needed}`),
       );
@@ -117,7 +117,7 @@ export function missingFeatureError(
   feature: Feature,
   what: string = feature === 'json' ? 'JSON documents' : feature,
 ): DcacheError {
-  const needed = `${what} need release ${releaseOf(FEATURE_VERSIONS[feature])} on all nodes`;
+  const needed = `${what} need ${releaseOnAllNodes(feature)}`;
   return new DcacheError('INVALID_ARGUMENT', `${needed}: dcache cluster status lists the older nodes`);
 }
 

@@ -2,6 +2,7 @@ import { Args, Flags } from '@oclif/core';
 import { DcacheError } from '../../../base/errors.js';
 import { type Features, featuresOf } from '../../../base/features.js';
 import { counted, OmissionReport } from '../../../base/omission-report.js';
+import { releaseOnAllNodes } from '../../../core/cluster/cluster-version.js';
 import { databaseOf, keyIn, nameOf } from '../../../core/store/databases.js';
 import { encodingNamed } from '../../../node/config/text-encoding.js';
 import { BaseCommand, connectionFlags, parseDuration, withClient, type Connection } from '../../base-command.js';
@@ -241,7 +242,7 @@ async function* supported(batches: AsyncIterable<RecordBatch>, flags: Connection
 }
 
 const UNSUPPORTED_MESSAGE =
-  'these need release 0.3.0 on all nodes. `dcache cluster status` lists the older nodes; to load only ' +
+  `these need ${releaseOnAllNodes('databases')}. \`dcache cluster status\` lists the older nodes; to load only ` +
   'database 0 of a Redis, append /0 to its address';
 
 /**

@@ -1,6 +1,7 @@
 import { Args, Flags } from '@oclif/core';
 import { parseKeyArgument } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
+import { releaseOnAllNodes } from '../../../core/cluster/cluster-version.js';
 import { ROLES } from '../../../core/cluster/users/users.js';
 import { listUsers, setUser } from '../../../net/grpc/cluster-client.js';
 import type { UserReport, UserSetting } from '../../../service/cluster-admin.js';
@@ -124,6 +125,6 @@ function requireChannels(name: string, users: readonly UserReport[]): void {
   if (users.find((user) => user.name === name)?.channels !== undefined) return;
   throw new DcacheError(
     'INVALID_ARGUMENT',
-    `${name} was set without channel patterns: they need release 0.3.0 on all nodes`,
+    `${name} was set without channel patterns: they need ${releaseOnAllNodes('channelPermissions')}`,
   );
 }

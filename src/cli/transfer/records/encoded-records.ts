@@ -4,6 +4,7 @@ import { LIMITS } from '../../../base/limits.js';
 import type { OmissionReport } from '../../../base/omission-report.js';
 import { ITEMS_PER_SLICE, type Paced } from '../../../base/paced.js';
 import { maxFieldBytes } from '../../../client/hashes.js';
+import { releaseOnAllNodes } from '../../../core/cluster/cluster-version.js';
 import { type Field, fieldBytes, hasExpiry } from '../../../core/store/collections/fields.js';
 import { STANDARD_LAYOUT } from '../../../core/store/segments/layout.js';
 import { longestPatchedKey } from '../../../core/store/segments/patches.js';
@@ -48,7 +49,7 @@ export function* contentOf(value: EncodedValue, options: ContentOptions): Paced<
     return { value: Buffer.concat([...value.parts()]) };
   }
   if (value.dataType === 'json') {
-    if (!features.json) return void leftOut.add('type', name, 'JSON documents need release 0.7.0 on all nodes');
+    if (!features.json) return void leftOut.add('type', name, `JSON documents need ${releaseOnAllNodes('json')}`);
     if (value.length > LIMITS.maxValueBytes) return refuse('the document', value.length, LIMITS.maxValueBytes);
     const text = yield* importJson(Buffer.concat([...value.parts()]));
     if (typeof text === 'string') return void leftOut.addRefused(name, `the document is invalid: ${text}`);
@@ -67,7 +68,11 @@ export function* contentOf(value: EncodedValue, options: ContentOptions): Paced<
       if (field === undefined) yield;
       else if (fieldBytes(field) > max) return refuse('an element', fieldBytes(field), max);
       else if (refusesExpiry && hasExpiry(field))
-        return void leftOut.add('field-expiry', name, 'hashes with expiring fields need release 0.4.0 on all nodes');
+        return void leftOut.add(
+          'field-expiry',
+          name,
+          `hashes with expiring fields need ${releaseOnAllNodes('valkey9Commands')}`,
+        );
       else decoded?.push(field);
     }
   }

@@ -4,10 +4,10 @@
  */
 import { formatBytes } from '../../../base/amounts.js';
 import { DcacheError, type ErrorCode, isErrorCode } from '../../../base/errors.js';
-import { FEATURE_VERSIONS, featuresOf } from '../../../base/features.js';
+import { featuresOf } from '../../../base/features.js';
 import type { NodeId } from '../../../base/ids.js';
 import { SLOT_COUNT } from '../../../base/slots.js';
-import { releaseOf } from '../cluster-version.js';
+import { releaseOnAllNodes } from '../cluster-version.js';
 import { checkCode, type Code } from '../code-layout.js';
 import { sortedNodeIds } from '../default-layout.js';
 import type { ClusterMap, Reshape, Shape } from '../map/cluster-map.js';
@@ -195,7 +195,7 @@ function refuseRequest(
 }
 
 export function describeOldVersion(clusterVersion: number, heldBackBy: readonly string[]): string {
-  const needed = `a reshape needs release ${releaseOf(FEATURE_VERSIONS.reshapes)} on all nodes`;
+  const needed = `a reshape needs ${releaseOnAllNodes('reshapes')}`;
   const remedy = heldBackBy.length > 0 ? `upgrade ${heldBackBy.join(', ')}` : 'try again in a moment';
   return `${needed}, and the cluster is at version ${clusterVersion}: ${remedy}`;
 }

@@ -135,11 +135,11 @@ function* writesOf(key: Uint8Array, { of, as, value }: AnyValue, lifetime: Lifet
 function run(client: RedisClient, command: string, args: readonly Buffer[], transfer: Transfer): Promise<Reply> {
   const { service } = client.node;
   const { from, to } = transfer;
-  if (!service.features.transactions) throw new CommandError(`ERR ${UPGRADE_REQUIRED}`);
   if (databaseOf(to) !== databaseOf(from)) {
     const refusal = command === 'move' ? 'MOVE is not allowed' : 'Copying to another database is not allowed';
     requireDatabase(client.node, databaseOf(to), refusal);
   }
+  if (!service.features.transactions) throw new CommandError(`ERR ${UPGRADE_REQUIRED}`);
   const keys = [from, to];
   return client.requests.runAsBarrier(async (ask) => {
     if (canBeAtomic(client, keys)) {

@@ -1,6 +1,7 @@
 /** Implements MULTI and its related commands. transaction.ts executes what they have queued. */
 import { getHeapStatistics } from 'node:v8';
 import { copyBuffers, copyBytes } from '../../../base/bytes.js';
+import { FEATURE_VERSIONS, type Features } from '../../../base/features.js';
 import { LargeMap } from '../../../base/large-map.js';
 import { LIMITS } from '../../../base/limits.js';
 import { filterPaced, forEachPaced } from '../../../base/paced.js';
@@ -79,17 +80,26 @@ function endTransaction(
   return { ...transaction, watched: watched?.keys ?? [] };
 }
 
+/** Returns the command that needs the latest release among those that older nodes lack, so that one upgrade suffices. */
+function newestUnknown(queued: readonly QueuedCommand[], features: Features): Command | undefined {
+  let [newest, version]: [Command | undefined, number] = [undefined, 0];
+  for (const { command } of queued) {
+    const { needs } = command;
+    if (isUnknownCommand(needs, features) && FEATURE_VERSIONS[needs] > version)
+      [newest, version] = [command, FEATURE_VERSIONS[needs]];
+  }
+  return newest;
+}
+
 function execute(client: RedisClient): Promise<Reply> {
   const { queued, isBroken, watched } = endTransaction(client, 'EXEC');
   if (isBroken) throw new CommandError('EXECABORT Transaction discarded because of previous errors.');
   const { service } = client.node;
   // An older node would execute the other commands, and answer this one as unknown.
-  const firstUnknown = (): Command | undefined =>
-    queued.find(({ command }) => isUnknownCommand(command.needs, service.features))?.command;
-  const awaited = firstUnknown()?.needs;
+  const awaited = newestUnknown(queued, service.features)?.needs;
   if (awaited === undefined) return runTransaction(client, queued, watched);
   return service.untilFeature(awaited).then(() => {
-    const unknown = firstUnknown();
+    const unknown = newestUnknown(queued, service.features);
     if (unknown?.needs !== undefined) throw missingCommandError(unknown.needs, unknown.name);
     return runTransaction(client, queued, watched);
   });

@@ -5,7 +5,7 @@
 import { LIMITS } from '../../../base/limits.js';
 import { forEachPaced } from '../../../base/paced.js';
 import { inSlices, yieldIfDue } from '../../../base/scheduling/slices.js';
-import { UPGRADE_REQUIRED } from '../../../service/compat/old-request-emulation.js';
+import { missingFeatureError } from '../../../service/compat/version-gate.js';
 import type { QueuedCommand, RedisClient } from '../../client/redis-client.js';
 import { CommandError, crossSlot } from '../../definition/command.js';
 import { failureReply } from '../../definition/error-replies.js';
@@ -135,10 +135,9 @@ async function runGuarded(
   if (outcome !== undefined) return 'refusal' in outcome ? outcome.refusal : outcome;
   // A key that is unchanged now may change before the first write.
   if (queued.some((each) => writes(each) || isEval(each))) {
-    const { scriptsInTransactions, transactions } = client.node.service.features;
-    throw scriptsInTransactions || (!queued.some(isEval) && transactions)
-      ? crossSlot(client.node.owners)
-      : new CommandError(`ERR ${UPGRADE_REQUIRED}`);
+    const needs = queued.some(isEval) ? 'scriptsInTransactions' : 'transactions';
+    if (client.node.service.features[needs]) throw crossSlot(client.node.owners);
+    throw missingFeatureError(needs, needs === 'transactions' ? needs : 'scripts in transactions with WATCH');
   }
   return (await areUnchanged(client, watched)) ? runAsPipeline(client, queued, runQueued) : ABORTED;
 }
