@@ -6,7 +6,7 @@ import type { DcacheClientOptions } from '../../src/client/options.js';
 import { encodeReply, encodeResolution, isRecordRequest } from '../../src/core/store/completions/completions.js';
 import type { KvReply } from '../../src/core/store/replies.js';
 import { type Answer, FakeNode, mapAnswers } from '../support/fake-node.js';
-import { eccTopology, raftTopology } from '../support/topology.js';
+import { withoutWriteIds, eccTopology, raftTopology } from '../support/topology.js';
 import { MAX_WAIT_MS } from '../support/until.js';
 import { waitFor } from '../support/wait-for.js';
 
@@ -24,7 +24,7 @@ async function start(resolution: Answer, options: DcacheClientOptions = {}) {
   const first = await FakeNode.start(never);
   const second = await FakeNode.start((request, ms) => (isRecordRequest(request) ? resolution : answers)(request, ms));
   const endpoints = [first.address, second.address];
-  for (const node of [first, second]) node.setTopology({ ...raftTopology(endpoints, node.address), writeIds: true });
+  for (const node of [first, second]) node.setTopology(raftTopology(endpoints, node.address));
   const client = new DcacheClient({ endpoints, timeoutMs: MAX_WAIT_MS, ...options });
   onTestFinished(async () => {
     await Promise.all([first.kill(), second.kill()]);
@@ -76,7 +76,7 @@ test('a write to a new leader waits for an earlier one at the old leader', async
   const { first, second, client } = await start(unrecorded);
   const earlier = client.set('a', '1');
   await waitFor('the write arrives', () => first.received.length === 1);
-  first.setTopology({ ...raftTopology([first.address, second.address], second.address), writeIds: true });
+  first.setTopology(raftTopology([first.address, second.address], second.address));
   await waitFor('the client follows', () => second.sessions === 1);
   const later = client.set('a', '2');
   await client.set('b', 'other key');
@@ -108,8 +108,8 @@ test('retryUnknownWrites repeats a write that cannot be resolved', async () => {
 
 test('an older cluster gets no ID, and the write is not resolved even after an upgrade', async () => {
   const { first, second, client, lose } = await start(unrecorded);
-  first.setTopology(raftTopology());
-  first.answer = () => new Promise(() => first.setTopology({ ...raftTopology(), writeIds: true }));
+  first.setTopology(withoutWriteIds(raftTopology()));
+  first.answer = () => new Promise(() => first.setTopology(raftTopology()));
   expect(await lose(client.set('a', '1'))).toMatchObject([{ code: 'OUTCOME_UNKNOWN' }]);
   expect([actionsAt(first), actionsAt(second)]).toEqual([[undefined], []]);
 });
@@ -124,7 +124,7 @@ test('an interrupted flush continues where its record says', async () => {
 
 test('a flush has no ID in ecc mode', async () => {
   const { first, client, lose } = await start(unrecorded);
-  first.setTopology({ ...eccTopology([first.address], 1, [first.address], 1), writeIds: true });
+  first.setTopology(eccTopology([first.address], 1, [first.address], 1));
   expect(await lose(client.flush())).toMatchObject([{ code: 'OUTCOME_UNKNOWN' }]);
   expect(actionsAt(first)).toEqual([undefined]);
 });

@@ -85,8 +85,8 @@ test('the current node handles the first requests while the client connects to a
   expect([keysOf(first), keysOf(second)]).toEqual([[key], []]);
   await waitFor('the primary is connected', () => second.sessions === 2);
   await newClient.set(key, '2');
-  await newClient.close();
   expect(keysOf(second)).toEqual([key]);
+  await newClient.close();
 });
 
 test('requests for a failed primary go through a node that forwards them', async () => {

@@ -5,6 +5,7 @@ import { LIMITS } from '../../src/base/limits.js';
 import { DcacheClient } from '../../src/client/client.js';
 import type { KvRequest } from '../../src/core/store/requests.js';
 import { FakeNode, mapAnswers } from '../support/fake-node.js';
+import { raftTopology, withoutWriteIds } from '../support/topology.js';
 
 const LARGE = 'x'.repeat(LIMITS.largeValueBytes + 1);
 let node: FakeNode;
@@ -27,6 +28,8 @@ const writes = (): string[] =>
 
 test('a small value does not overtake a large one, and other keys do not wait', async () => {
   await begin();
+  // With write IDs the two small values are batched, which order/pairs.test.ts covers.
+  node.setTopology(withoutWriteIds(raftTopology()));
   await client.count();
   const large = client.set('a', LARGE);
   await Promise.all([client.set('a', 'small'), client.set('a', 'last one'), client.set('b', '1'), large]);

@@ -29,7 +29,12 @@ test.each([
         KEYS.map((key) => [key, 'v'] as const),
         callOptions,
       ),
-    () => client.mdel(KEYS, callOptions),
+    // The outcome of those writes is unknown, which would hold back further writes to their keys.
+    () =>
+      client.mdel(
+        KEYS.map((key) => `other ${key}`),
+        callOptions,
+      ),
   ];
   for (const call of calls) {
     const arrived = node.received.length;

@@ -7,6 +7,7 @@ import { DcacheClient } from '../../src/client/client.js';
 import type { DcacheClientOptions } from '../../src/client/options.js';
 import { FakeNode, mapAnswers, type Answer } from '../support/fake-node.js';
 import { freePorts } from '../support/free-ports.js';
+import { raftTopology, withoutWriteIds } from '../support/topology.js';
 import { MAX_WAIT_MS } from '../support/until.js';
 import { waitFor } from '../support/wait-for.js';
 
@@ -142,10 +143,12 @@ describe('a request that is definitely not applied', () => {
   });
 });
 
-describe('a connection that breaks while requests are in flight', () => {
+// With write IDs the client resolves such a write instead, which attempts.test.ts covers.
+describe('a connection to an older cluster that breaks while requests are in flight', () => {
   async function broken(ask: (client: DcacheClient) => Promise<unknown>, options: DcacheClientOptions = {}) {
     const dying = await fakeNode(never);
     const other = await fakeNode();
+    for (const node of [dying, other]) node.setTopology(withoutWriteIds(raftTopology()));
     const answer = ask(clientOf([dying, other], options));
     answer.catch(() => undefined);
     await waitFor('the request arrives', () => dying.received.length === 1);
@@ -176,6 +179,7 @@ describe('a connection that breaks while requests are in flight', () => {
     const other = await fakeNode(() => {
       throw new DcacheError('INVALID_ARGUMENT', 'made up by the test');
     });
+    for (const node of [dying, other]) node.setTopology(withoutWriteIds(raftTopology()));
     const answer = clientOf([dying, other], { retryUnknownWrites: true }).set('key', 'v');
     answer.catch(() => undefined);
     await waitFor('the request arrives', () => dying.received.length === 1);

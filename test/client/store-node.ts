@@ -8,7 +8,6 @@ import type { KvReply } from '../../src/core/store/replies.js';
 import { isWrite, type KvRequest } from '../../src/core/store/requests.js';
 import { FakeNode } from '../support/fake-node.js';
 import { newestStore } from '../support/newest-formats.js';
-import { raftTopology } from '../support/topology.js';
 import { MAX_WAIT_MS } from '../support/until.js';
 
 /** Returns a function that executes requests on a new store, with completion records and fences. */
@@ -40,7 +39,6 @@ export interface StoreNode {
 export async function startStoreNode(): Promise<StoreNode> {
   const execute = storeAnswers();
   const node = await FakeNode.start(execute);
-  node.setTopology({ ...raftTopology(), writeIds: true });
   onTestFinished(() => node.kill());
   const connect = (options?: DcacheClientOptions): DcacheClient => {
     const client = new DcacheClient({ url: `dcache://${node.address}`, timeoutMs: MAX_WAIT_MS, ...options });
