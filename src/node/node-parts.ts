@@ -22,8 +22,9 @@ import { PubSub } from '../net/protocols/pubsub/pubsub.js';
 import { ConnectionLimit } from '../net/security/connection-limits.js';
 import { PasswordLogins } from '../net/security/logins.js';
 import { type PortProtocol, createSecurity, type Security } from '../net/security/node-security.js';
-import { type PortGuard, withKeepalive } from '../net/security/port-guard.js';
+import { type PortGuard, withSocketOptions } from '../net/security/port-guard.js';
 import { MetricsRecorder } from '../platform/metrics/recorder.js';
+import { setKeepalive } from '../platform/system/tcp-keepalive.js';
 import { Sentinel } from '../redis/sentinel/sentinel.js';
 import { NodeScripts } from '../redis/server/node-scripts.js';
 import { Access } from '../service/access.js';
@@ -240,7 +241,9 @@ export class NodeParts implements ControlEventsDeps {
     const onRefused = (): void => this.metrics.counter('refusedConnections', { reason: 'limit' }).add();
     const clients = new ConnectionLimit(config.connections.clients, config.connections.peers, onRefused);
     const guardClients = (port: Parameters<typeof this.security.guardClients>[0]): PortGuard =>
-      withKeepalive(clients.guard(this.security.guardClients(port)), () => settings.keepaliveSeconds);
+      withSocketOptions(clients.guard(this.security.guardClients(port)), (socket) =>
+        setKeepalive(socket, settings.keepaliveSeconds),
+      );
     this.clientServer = new ClientServer(
       rpcServer,
       this.admin,

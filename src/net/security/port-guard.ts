@@ -33,12 +33,15 @@ export const OPEN_PORT: PortGuard = {
   watch: (onConnection) => (socket) => onConnection(socket, UNRESTRICTED_IDENTITY),
 };
 
-/** Makes the kernel probe a connection that has been idle for `seconds`, unless that is 0 when it is accepted. */
-export function withKeepalive(guard: PortGuard, seconds: () => number): PortGuard {
+/** Lets `prepare` set the options of each accepted socket, before any handshake. */
+export function withSocketOptions(guard: PortGuard, prepare: (socket: Socket) => void): PortGuard {
   return {
     watch(onConnection) {
       const accept = guard.watch(onConnection);
-      return (socket) => accept(socket.setKeepAlive(seconds() > 0, 1000 * seconds()));
+      return (socket) => {
+        prepare(socket);
+        accept(socket);
+      };
     },
   };
 }
