@@ -5,6 +5,7 @@ import { DcacheError } from '../base/errors.js';
 import { DcacheClient } from '../client/client.js';
 import { bufferCodec } from '../client/codec.js';
 import { defaultEndpoints } from '../core/cluster/default-layout.js';
+import { isUsageError, usageError } from './failure.js';
 import { credentialsOf, credentialFlags, type CredentialFlags } from './flags/credentials.js';
 import { withConnectionFlags } from './hints/connection-hints.js';
 import { portHint } from './hints/port-hint.js';
@@ -28,7 +29,9 @@ export abstract class BaseCommand extends Command {
     argv?: string[],
   ): Promise<Interfaces.ParserOutput<F, B, A>> {
     for (const arg of Object.values<{ ignoreStdin?: boolean }>(options?.args ?? {})) arg.ignoreStdin = true;
-    const parsed = await super.parse(options, argv);
+    const parsed = await super.parse(options, argv).catch((error: unknown) => {
+      throw isUsageError(error) ? usageError(error, this.id) : error;
+    });
     const flags: Record<string, unknown> = parsed.flags;
     const basePort = flags['base-port'];
     if (typeof basePort === 'number' && parsed.metadata.flags['endpoints']?.setFromDefault === true) {

@@ -59,19 +59,18 @@ function failureAsJson(failure: DcacheError, message: string): object {
 }
 
 /** Returns whether the error is one that oclif throws for invalid flags or arguments. */
-function isUsageError(error: unknown): error is Error {
+export function isUsageError(error: unknown): error is Error {
   return error instanceof Errors.CLIError || (error instanceof Error && 'oclif' in error);
 }
 
-/** Cleans up an oclif usage error, which has hints on separate lines and may contain colour codes. */
-function usageError(error: Error): DcacheError {
+/**
+ * Cleans up an oclif usage error, which has hints on separate lines and may contain colour codes.
+ * @param commandId The command whose help to suggest, such as `kv:get`.
+ */
+export function usageError(error: Error, commandId?: string): DcacheError {
   const message = stripVTControlCharacters(error.message)
     .replace(/\nSee more help with --help$/, '')
     .replace(/(\w:\/\/)\S+@/g, '$1...@'); // An address may contain a password.
-  return new DcacheError('INVALID_ARGUMENT', `${message}\nSee: ${commandLine()} --help`, { cause: error });
-}
-
-function commandLine(): string {
-  const words = process.argv.slice(2).filter((word) => /^[a-z]+$/.test(word));
-  return ['dcache', ...words.slice(0, 2)].join(' ');
+  const command = ['dcache', ...(commandId?.split(':') ?? [])].join(' ');
+  return new DcacheError('INVALID_ARGUMENT', `${message}\nSee: ${command} --help`, { cause: error });
 }

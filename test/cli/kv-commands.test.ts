@@ -273,6 +273,13 @@ test('a pattern is not a prefix, which is pointed out if nothing is found', asyn
   });
 });
 
+test.each([
+  ['estimate redis://127.0.0.1:6400 --eviction lru', 'estimate'],
+  ['--timeout soon kv get fruit --bogus', 'kv get'],
+])('the usage error of "%s" suggests the help of %s', async (line, command) => {
+  expect((await dcache(line.split(' '))).err).toMatch(new RegExp(`\nSee: \\S*dcache ${command} --.*help\n$`));
+});
+
 test('keys are cleared by prefix, or all after a confirmation', async () => {
   await dcache(['kv', 'mset', 'c:1=a', 'c:2=b', 'd:1=c']);
   expect(await dcache(['kv', 'clear', 'c:'])).toMatchObject({

@@ -54,7 +54,8 @@ export function findHeader(text: string): Header | undefined {
         .slice(0, i)
         .findIndex((other) => !PREAMBLE_LINE.test(other) && !(isTextTable && isBorderLine(other)));
       if (above !== -1) {
-        const what = `the columns key and value are named in line ${i + 1}`;
+        const found = names.filter((_, at) => /^(?:key|value|json)/.test(columns[at] ?? ''));
+        const what = `the columns ${found.join(' and ')} are named in line ${i + 1}`;
         throw new RecordError(`${what}; remove line ${above + 1}${i > above + 1 ? ` to ${i}` : ''} above it`);
       }
       checkNames(names, columns);

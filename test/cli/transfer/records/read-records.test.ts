@@ -225,6 +225,8 @@ test.each<[RecordFormat, string, string]>([
     'Export of May,\n,\nkey,value\na,b',
     'the columns key and value are named in line 3; remove line 1 to 2 above it',
   ],
+  ['csv', 'My export\nkey,json\na,[1]', 'the columns key and json are named in line 2; remove line 1 above it'],
+  ['csv', 'My export\nKey,ttlMs,valueBase64\na,1,YQ==', 'the columns Key and valueBase64 are named in line 2'],
   ['csv', 'key,value,Key\na,b,c', 'there are two columns key'],
   ['csv', 'key,value\na,b\nc', 'line 3: it has 1 fields, the first row has 2'],
   ['csv', 'key,value\na,b,c', 'line 2: it has 3 fields, the first row has 2'],
