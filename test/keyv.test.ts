@@ -1,6 +1,7 @@
 import Keyv from 'keyv';
 import Keyv6 from 'keyv6';
 import { describe, expect, test, vi } from 'vitest';
+import { LIMITS } from '../src/base/limits.js';
 import { DcacheError } from '../src/index.js';
 import { KeyvDcache, type KeyvDcacheEntry } from '../src/keyv.js';
 import { startStoreNode } from './client/store-node.js';
@@ -8,7 +9,30 @@ import { startStoreNode } from './client/store-node.js';
 describe.each([
   [5, (store: KeyvDcache, namespace?: string) => new Keyv({ store, ...(namespace && { namespace }) })],
   [6, (store: KeyvDcache, namespace?: string) => new Keyv6({ store, ...(namespace && { namespace }) })],
-])('with Keyv %i', (_, keyvOf) => {
+])('with Keyv %i', (version, keyvOf) => {
+  test('deleteMany has the result that this version promises', async () => {
+    const cache = keyvOf(new KeyvDcache((await startStoreNode()).connect()));
+    await cache.setMany(['a', 'b'].map((key) => ({ key, value: 1 })));
+    expect(await cache.deleteMany(['a', 'missing'])).toEqual(version === 6 ? [true, false] : false);
+    expect(await cache.deleteMany(['b'])).toEqual(version === 6 ? [true] : true);
+  });
+
+  test.each([
+    ['with a lone surrogate', '\ud83d'],
+    ['that is too long', 'k'.repeat(LIMITS.maxKeyBytes + 1)],
+  ])('a key %s fails alone in a bulk call', async (_, bad) => {
+    const cache = keyvOf(new KeyvDcache((await startStoreNode()).connect()));
+    const listener = vi.fn();
+    cache.on('error', listener);
+    const keys = ['a', bad, 'b'];
+    const entries = keys.map((key, i) => ({ key, value: i, ttl: 60_000 * (1 + (i % 2)) }));
+    expect(await cache.setMany(entries)).toEqual([true, false, true]);
+    expect(await cache.getMany(keys)).toEqual([0, undefined, 2]);
+    expect(await cache.deleteMany(['a', bad])).toEqual(version === 6 ? [true, false] : false);
+    expect(await cache.hasMany(keys)).toEqual([false, false, true]);
+    expect(listener).toHaveBeenCalledTimes(4);
+  });
+
   test('clear and iterator cover exactly one namespace', async () => {
     const client = (await startStoreNode()).connect();
     await client.set('foreign', 'x');
@@ -56,6 +80,15 @@ test.each([
   await store.set('a', 'x', ttl);
   await store.setMany([{ key: 'b', value: 'x', ttl }]);
   expect([await client.ttl('keyv::a'), await client.ttl('keyv::b')]).toEqual([expected, expected]);
+});
+
+test.each([NaN, 'soon' as unknown as number])('a TTL of %s is refused', async (ttl) => {
+  const store = new KeyvDcache((await startStoreNode()).connect());
+  const entry = { key: 'a', value: 'x', ttl };
+  await expect(store.set('a', 'x', ttl)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
+  await expect(store.setMany([entry])).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
+  expect(await store.setMany([entry, { key: 'b', value: 'x' }])).toEqual([false, true]);
+  expect(await store.hasMany(['a', 'b'])).toEqual([false, true]);
 });
 
 test('calls with many keys keep their order, and the last entry of a key wins', async () => {

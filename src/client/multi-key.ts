@@ -21,12 +21,15 @@ export interface KeyFailure {
 export class DcacheBatchError extends DcacheError {
   /** The failures in position order. There is at least one. */
   readonly failures: readonly KeyFailure[];
+  /** The results by position, with `undefined` for the failed keys. It is not enumerable, which keeps values out of logs. */
+  declare readonly results: readonly unknown[];
 
-  constructor(failures: readonly KeyFailure[], total: number) {
+  constructor(failures: readonly KeyFailure[], total: number, results: readonly unknown[] = []) {
     const mostSevere = (failures.find(({ error }) => error.outcome === 'unknown') ?? failures[0])?.error;
     const code = mostSevere?.code ?? 'INTERNAL';
     super(code, `${failures.length} of ${total} keys failed: ${mostSevere?.message ?? ''}`, { cause: mostSevere });
     this.failures = failures;
+    Object.defineProperty(this, 'results', { value: results });
   }
 }
 
@@ -53,7 +56,7 @@ export async function forEachKey<Item, Result>(
   await Promise.all(Array.from({ length: Math.min(MAX_CONCURRENCY, items.length) }, worker));
   if (failures.length === 0) return results;
   failures.sort((a, b) => a.position - b.position);
-  throw new DcacheBatchError(failures, items.length);
+  throw new DcacheBatchError(failures, items.length, Array.from(results));
 }
 
 /**
