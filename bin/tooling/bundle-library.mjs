@@ -21,7 +21,7 @@ import { DcacheError } from '../base/errors.js';
 export async function startNode(...args) {
   if (!import.meta.url?.includes('/bundle/esm/'))
     throw new DcacheError('CONFIG_INVALID', 'startNode cannot run inside a bundle; mark the package dcache as external');
-  const url = import.meta.url.replace(/bundle.esm.[^/]+$/, 'dist/node/start-node.js');
+  const url = import.meta.url.replace(/bundle.esm.[^/]+$/, 'dist/node/start-embedded.js');
   return (await import(/* webpackIgnore: true */ /* @vite-ignore */ url)).startNode(...args);
 }`;
 
@@ -32,7 +32,7 @@ import { DcacheError } from '../base/errors.js';
 export async function startNode(...args) {
   try {
     const { createRequire } = runInThisContext('process').getBuiltinModule('node:module');
-    return await createRequire(__filename)('../../dist/node/start-node.js').startNode(...args);
+    return await createRequire(__filename)('../../dist/node/start-embedded.js').startNode(...args);
   } catch (error) {
     throw error?.name === 'DcacheError' ? new DcacheError(error.code, error.message, { cause: error }) : error;
   }
@@ -41,7 +41,7 @@ export async function startNode(...args) {
 const nodeFromDist = (contents) => ({
   name: 'node-from-dist',
   setup(build) {
-    build.onLoad({ filter: /[\\/]dist[\\/]node[\\/]start-node\.js$/ }, () => ({ contents, loader: 'js' }));
+    build.onLoad({ filter: /[\\/]dist[\\/]node[\\/]start-embedded\.js$/ }, () => ({ contents, loader: 'js' }));
   },
 });
 

@@ -10,7 +10,8 @@ const DEFAULT_LISTENER: NodeListener = {
 };
 
 /**
- * Starts a node in this process, and resolves once it listens. Rejects with a DcacheError if it cannot start.
+ * Starts a node in this process, and resolves once it listens. Rejects with a DcacheError if it cannot start,
+ * as with an unknown option or under fake timers.
  * @param listener Without one, a later failure of the node becomes a process warning.
  * @param program The name of the program in the commands that the node suggests to operators.
  */
@@ -19,5 +20,5 @@ export async function startNode(
   listener: NodeListener = DEFAULT_LISTENER,
   program = 'dcache',
 ): Promise<StartedNode> {
-  return (await import('./start-node.js')).startNode(options, listener, program);
+  return (await import('./start-embedded.js')).startNode(options, listener, program);
 }

@@ -5,10 +5,10 @@
  */
 import { readFileSync } from 'node:fs';
 import { isMap, isScalar, isSeq, LineCounter, parseDocument, type Document, type Node as YamlNode } from 'yaml';
-import { distance } from 'fastest-levenshtein';
 import { DcacheError, reasonOf } from '../../base/errors.js';
 import type { NodeOptions } from './node-options.js';
-import { SETTING_NAMES, settingOf, type Kind, type SettingName } from './settings.js';
+import { addField } from './option-fields.js';
+import type { SettingName } from './settings.js';
 import { decodeText, UnreadableText } from './text-encoding.js';
 
 /** The size limit is many times what all fields need. YAML parsing time can grow quadratically. */
@@ -40,10 +40,8 @@ export function parseConfig(path: string, source: string): NodeOptions {
   for (const pair of document.contents.items) {
     const name = isScalar(pair.key) ? String(pair.key.value) : '';
     const line = lineOf(pair.key, lines);
-    const key = fieldOf(name);
-    if (key === undefined) throw invalid(path, line, unknownField(name));
-    if (key in options) throw invalid(path, line, `${key} is set twice`);
-    options[key] = checkKind(path, line, key, asKind(settingOf(key).kind, values[name], pair.value));
+    const field = { name, value: values[name], written: asWritten(values[name], pair.value) };
+    const key = addField(options, field, (problem) => invalid(path, line, problem));
     origins[key] = `${path}, line ${line}: ${key}`;
   }
   return { ...options, origins };
@@ -61,26 +59,6 @@ function valuesOf(path: string, document: Document): Readonly<Record<string, unk
   }
 }
 
-const normalizeName = (name: string): string => name.toLowerCase().replace(/[-_ ]/g, '');
-const BY_NORMALIZED_NAME: ReadonlyMap<string, SettingName> = new Map(
-  SETTING_NAMES.map((name) => [normalizeName(name), name]),
-);
-/** The largest edit distance that counts as a typo. */
-const MAX_DISTANCE = 2;
-
-/** Looks up a setting, accepting both maxMemory and the flag spelling max-memory. */
-function fieldOf(name: string): SettingName | undefined {
-  return BY_NORMALIZED_NAME.get(normalizeName(name));
-}
-
-function unknownField(name: string): string {
-  const near = SETTING_NAMES.filter((known) => distance(normalizeName(name), normalizeName(known)) <= MAX_DISTANCE);
-  return (
-    `unknown field "${name}"; ` +
-    `${near.length > 0 ? `did you mean ${near.join(' or ')}?` : `the fields are ${SETTING_NAMES.join(', ')}`}`
-  );
-}
-
 /**
  * Normalises what YAML does not recognise: classic Mac line endings, and no-break spaces around names and values, as
  * copied from web pages.
@@ -91,48 +69,10 @@ function asPlainText(text: string): string {
     .replace(/^[ \u00a0]+|:[ \u00a0]+|[ \u00a0]+$/gm, (spaces) => spaces.replaceAll('\u00a0', ' '));
 }
 
-/** Converts a scalar to the kind of its setting, so that quotes make no difference. Anything else is returned as it is. */
-function asKind(kind: Kind, value: unknown, node: unknown): unknown {
-  switch (kind) {
-    case 'whole number':
-      return typeof value === 'string' && /^[-+]?\d+$/.test(value) ? Number(value) : value;
-    case 'true or false':
-      return typeof value === 'string' && /^(?:true|false)$/i.test(value) ? value.toLowerCase() === 'true' : value;
-    case 'text':
-      // The source keeps what parsing loses, as in `zone: 01`.
-      return (typeof value === 'number' || typeof value === 'boolean') && isScalar(node) ? node.source : value;
-    case 'list of texts':
-      return Array.isArray(value) && isSeq(node) ? value.map((item, i) => asKind('text', item, node.items[i])) : value;
-    case 'text or whole number':
-      return value;
-  }
-}
-
-function checkKind(path: string, line: number, field: SettingName, value: unknown): unknown {
-  const { kind } = settingOf(field);
-  if (isOfKind(kind, value)) return value;
-  const needed =
-    kind === 'list of texts'
-      ? `a list, such as: ${field}: [n1=10.0.0.1:7201, n2=10.0.0.2:7201]`
-      : kind === 'true or false'
-        ? kind
-        : `a ${kind}`;
-  throw invalid(path, line, `${field} must be ${needed}`);
-}
-
-function isOfKind(kind: Kind, value: unknown): boolean {
-  switch (kind) {
-    case 'text':
-      return typeof value === 'string';
-    case 'whole number':
-      return Number.isSafeInteger(value);
-    case 'text or whole number':
-      return typeof value === 'string' || Number.isSafeInteger(value);
-    case 'true or false':
-      return typeof value === 'boolean';
-    case 'list of texts':
-      return Array.isArray(value) && value.every((item) => typeof item === 'string');
-  }
+/** Replaces numbers and booleans by their source, which keeps what parsing loses, as in `zone: 01`. */
+function asWritten(value: unknown, node: unknown): unknown {
+  if (Array.isArray(value) && isSeq(node)) return value.map((item, i) => asWritten(item, node.items[i]));
+  return (typeof value === 'number' || typeof value === 'boolean') && isScalar(node) ? node.source : value;
 }
 
 function readText(path: string): string {
