@@ -20,5 +20,5 @@ export async function startNode(
   listener: NodeListener = DEFAULT_LISTENER,
   program = 'dcache',
 ): Promise<StartedNode> {
-  return (await import('./start-embedded.js')).startNode(options, listener, program);
+  return (await import('./start-embedded.js')).startNode(options, listener, program, (task) => process.nextTick(task));
 }
