@@ -79,7 +79,13 @@ export class ScriptRunner implements ScriptEngine, EngineDeps {
     return featuresOf(this.clusterVersion());
   }
 
-  begin(read: ReadKey, nowMs: number, isLocal?: BuiltKeys, supportsCollections = false, remote?: RemoteKeys): void {
+  begin(
+    read: ReadKey,
+    nowMs: number,
+    isLocal: BuiltKeys | undefined,
+    supportsCollections: boolean,
+    remote?: RemoteKeys,
+  ): void {
     if (remote !== undefined) this.lua.seed(remote.random);
     this.isLocal = isLocal;
     this.overlay.begin(read, nowMs, supportsCollections, remote);

@@ -229,7 +229,7 @@ test('an internal error in a command aborts the script and is logged', () => {
     () => NEWEST_CLUSTER_VERSION,
   );
   const { script, requests } = scripted("return redis.pcall('GET', KEYS[1])", ONE);
-  engine.begin(() => ({ type: 'get', value: null, version: 0 }), 0);
+  engine.begin(() => ({ type: 'get', value: null, version: 0 }), 0, undefined, true);
   const { encodedReply, isStopped } = engine.run(script ?? { program: new Uint8Array(), readsOnly: true }, requests);
   expect([Buffer.from(encodedReply).toString(), isStopped]).toEqual([
     '-ERR the script hit an internal error of the server; nothing was changed\r\n',
@@ -258,7 +258,7 @@ test('commands that copy a large value repeatedly are not run in one step', () =
   const outcomeOf = (copies: number): CommandReplies => {
     const copy = ['COPY', 'a', 'b', 'REPLACE'].map((word) => Buffer.from(word));
     const program = encodeCommands({ watched: [], commands: Array.from({ length: copies }, () => copy), protocol: 2 });
-    cache.engine.begin((read) => cache.store.read(read, cache.nowMs), cache.nowMs);
+    cache.engine.begin((read) => cache.store.read(read, cache.nowMs), cache.nowMs, undefined, true);
     const keys = ['a', 'b'].map((key) => ({ type: 'get', key: Buffer.from(key) }) as const);
     return decodeReplies(cache.engine.run({ program, readsOnly: false }, keys).encodedReply);
   };
@@ -278,7 +278,7 @@ test.each([
   const outcomeOf = (lines: readonly string[], watched: readonly SeenKey[] = []): CommandReplies => {
     const commands = lines.map((each) => each.split(' ').map((word) => Buffer.from(word)));
     const program = encodeCommands({ watched, commands, protocol: 2 });
-    cache.engine.begin((read) => cache.store.read(read, cache.nowMs), cache.nowMs);
+    cache.engine.begin((read) => cache.store.read(read, cache.nowMs), cache.nowMs, undefined, true);
     const keys = ['a', 'b'].map((key) => ({ type: 'get', key: Buffer.from(key) }) as const);
     return decodeReplies(cache.engine.run({ program, readsOnly: false }, keys).encodedReply);
   };
