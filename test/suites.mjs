@@ -7,6 +7,7 @@
 const MEDIUM = [
   'actors/ecc/disk/checkpoints',
   'actors/ecc/shrink-at-rest',
+  'actors/ecc/volatile-eviction',
   'actors/recovery/checked-reads',
   'actors/recovery/record-reads',
   'actors/runtime/thread-actor',

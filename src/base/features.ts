@@ -157,6 +157,9 @@ export const FEATURE_VERSIONS = {
   splices: 13,
   /** `protect-collections` is `no` by default. This depends on the version at which the cluster was founded. */
   evictsCollectionsByDefault: 13,
+
+  /** Raft replicas sample only keys with a TTL when they evict by expiry (`MemoryRules.samplesKeys`). */
+  keySamples: 14,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

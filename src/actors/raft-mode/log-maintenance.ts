@@ -112,6 +112,7 @@ export class LogMaintenance {
       ...(features.protectedKeys && { protectsKeys: true }),
       ...(features.hexAdditions && { addsToHex: true }),
       ...(features.keyUse && { followsUse: true }),
+      ...(features.keySamples && { samplesKeys: true }),
       ...(features.keyUse && policy === 'lru' && evictsCollections === true && { evictsCollections }),
     };
   }

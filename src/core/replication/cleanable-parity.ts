@@ -17,7 +17,8 @@ export function cleanableParityBytes(
   tables: readonly SegmentTable[],
   policy: EvictionPolicy,
 ): number {
-  const liveShare = 1 - toleratedDeadShare(policy);
+  // Only primaries know how much is evictable.
+  const liveShare = 1 - toleratedDeadShare(policy, 1);
   let longestBytes = 0;
   for (const table of tables) {
     let [sealedBytes, liveBytes, largestBytes] = [0, 0, 0];

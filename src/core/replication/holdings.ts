@@ -26,6 +26,7 @@ export function countMemory(holdings: Holdings, parity: ParityShards | undefined
   let heldBytes = (parity?.overheadBytes ?? 0) + retained.overheadBytes;
   let reservedBytes = 0;
   let transientBytes = 0;
+  let liveBytes = 0;
   for (const holding of holdings) {
     if (holding === undefined) continue;
     const state = stateOf(holding);
@@ -35,6 +36,7 @@ export function countMemory(holdings: Holdings, parity: ParityShards | undefined
     heldBytes += index.heldBytes + table.overheadBytes + state.log.heldBytes;
     reservedBytes += table.openGrowthBytes;
     transientBytes += state.log.heldBytes;
+    liveBytes = Math.max(liveBytes, table.liveBytes);
     if (holding.role === 'primary') {
       heldBytes += holding.primary.frameBytes;
       transientBytes += holding.primary.frameBytes;
@@ -43,7 +45,7 @@ export function countMemory(holdings: Holdings, parity: ParityShards | undefined
       transientBytes += holding.receiver.reservedBytes;
     }
   }
-  return { heldBytes, reservedBytes, transientBytes };
+  return { heldBytes, reservedBytes, transientBytes, liveBytes };
 }
 
 /** Returns the memory that a learner needs, or undefined if it awaits no segment. */

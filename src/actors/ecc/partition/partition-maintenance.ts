@@ -16,12 +16,7 @@ import {
 } from '../../../core/replication/memory/reclaim-planner.js';
 import type { Recompression } from '../../../core/store/compression/recompression.js';
 import type { PartitionClock } from '../../../core/store/log/log-clock.js';
-import {
-  COMPACTED_GAP_SHARE,
-  type ReclaimOptions,
-  toleratedDeadShare,
-  type NeededSegment,
-} from '../../../core/store/reclaim/reclaim.js';
+import { COMPACTED_GAP_SHARE, type ReclaimOptions, type NeededSegment } from '../../../core/store/reclaim/reclaim.js';
 import type { SegmentRebuilder } from '../../recovery/ports.js';
 import { PrimaryRecompression } from './primary-recompression.js';
 
@@ -153,9 +148,8 @@ export class PartitionMaintenance {
         return hasFreed;
       }
       case 'clean-for-members': {
-        const { cleaner, limiter } = this.primary.store;
-        const deadShare = toleratedDeadShare(limiter.policy);
-        return this.deps.change(() => cleaner.shrink(budgetBytes, deadShare, COMPACTED_GAP_SHARE)).result;
+        const { cleaner, reclaim } = this.primary.store;
+        return this.deps.change(() => cleaner.shrink(budgetBytes, reclaim.minDeadShare, COMPACTED_GAP_SHARE)).result;
       }
       case 'evict-for-members':
         return this.evictForMembers(budgetBytes);

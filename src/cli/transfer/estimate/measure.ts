@@ -42,6 +42,7 @@ const FORMATS: Required<
   protectsKeys: true,
   addsToHex: true,
   followsUse: true,
+  samplesKeys: true,
 };
 const DICTIONARY = 1;
 /** A record has the same size with any expiry time, and the store's clock never advances. */

@@ -141,7 +141,8 @@ function demands(
     const freeBytes = Math.max((1 - slackShareOf(node)) * slack, ENTRY_COST * (data.largestEntryBytes ?? 0));
     const bytes = needs.get(nodeId) ?? 0;
     // Cleaning opens a second segment in each partition, and leaves some dead bytes.
-    const cleaningBytes = partitionsHeld(shape) * unitBytes(capBytes, shape) + bytes * toleratedDeadShare('noeviction');
+    const cleaningBytes =
+      partitionsHeld(shape) * unitBytes(capBytes, shape) + bytes * toleratedDeadShare('noeviction', 0);
     const deadBytes = (bytes * (data.deadBytes ?? 0)) / Math.max(1, data.bytes);
     return {
       node,

@@ -72,6 +72,8 @@ const RECLAIM_SHARE = 1 / 2;
 const WARMER_SHARE = 4 / 5;
 /** The share of the slack that stays free even with `MemoryRules.usesSlack`. */
 const KEPT_SLACK_SHARE = 1 / 8;
+/** The share of the slack that fragmentation may borrow under a `volatile` policy. */
+const FRAGMENTATION_SLACK_SHARE = 3 / 4;
 /** The memory that a descending node frees at a time, in units. */
 const DESCENT_UNITS = 4;
 /**
@@ -142,6 +144,8 @@ export class NodeMemory {
   foldBytes = 0;
   /** The memory that was requested and could not be granted. Reclamation continues until that much is free. */
   private demandBytes = 0;
+  /** Under a `volatile` policy, the most live data that has fitted beside the whole slack since the node had headroom. */
+  private fittedBytes = 0;
   private canReclaim = true;
   private isRequestUnanswered = false;
   /**
@@ -260,6 +264,7 @@ export class NodeMemory {
 
   private setLimit(bytes: number): void {
     this.limitBytes = bytes;
+    this.fittedBytes = 0;
     this.share = budgetOf(bytes, this.shape, this.targetBytes);
   }
 
@@ -447,7 +452,8 @@ export class NodeMemory {
   get missingBytes(): number {
     const { spareBytes, demandBytes } = this;
     const slack = this.slackBytes * (this.rules.usesSlack === true ? KEPT_SLACK_SHARE : 1);
-    const slackDeficit = slack - spareBytes - (spareBytes < slack ? this.transientBytes : 0);
+    const slackDeficit =
+      spareBytes < slack ? this.lessFragmentation(slack - spareBytes - this.transientBytes) : slack - spareBytes;
     const missing = demandBytes > 0 ? Math.max(slackDeficit, demandBytes - spareBytes) : slackDeficit;
     if (!this.isDescending) return Math.max(0, missing);
     const toTarget = missing + this.limitBytes - this.targetBytes;
@@ -459,6 +465,8 @@ export class NodeMemory {
     this.canReclaim = true;
     this.isRequestUnanswered = false;
     this.demandBytes = 0;
+    if (!this.mayEvict || this.rules.policy === 'lru' || this.hasHeadroom) this.fittedBytes = 0;
+    else if (this.hasSpareMemory(0)) this.fittedBytes = Math.max(this.fittedBytes, this.liveBytes);
   }
 
   /**
@@ -507,6 +515,22 @@ export class NodeMemory {
     // Without eviction the rest may never come, and a partial grant would keep the slack from all other partitions.
     const target = Math.max(this.usualGrantBytes, fits || this.mayEvict ? requestedBytes : 0);
     return Math.floor(Math.min(target, grantedBytes + this.freeBytes));
+  }
+
+  /**
+   * Returns the part of a deficit that live data causes, or that exceeds what fragmentation may borrow. Open segments,
+   * dead records and gaps vary by several segments per partition, which can be more than all keys with a TTL.
+   */
+  private lessFragmentation(deficitBytes: number): number {
+    if (this.fittedBytes === 0 || this.rules.policy === 'noeviction') return deficitBytes;
+    const unborrowedBytes = deficitBytes - FRAGMENTATION_SLACK_SHARE * this.slackBytes;
+    return Math.min(deficitBytes, Math.max(this.liveBytes - this.fittedBytes, unborrowedBytes));
+  }
+
+  private get liveBytes(): number {
+    let bytes = 0;
+    for (const { sums } of this.users) bytes += (sums.cached ?? sums.now).liveBytes ?? 0;
+    return bytes;
   }
 
   private get transientBytes(): number {

@@ -14,8 +14,6 @@
  * lose recently read values, and the memory that they free would go to parity, which is as long as the longest
  * partition of a group.
  */
-import type { EvictionPolicy } from '../../store/reclaim/eviction-policy.js';
-import { toleratedDeadShare } from '../../store/reclaim/reclaim.js';
 
 /** The maximum number of partitions that take their turn in one plan, which bounds the pause. */
 const MAX_STEPS = 6;
@@ -72,7 +70,6 @@ export type Plan<Action, Result = void> = Generator<Action, Result, boolean>;
 
 /** The part of `NodeMemory` that the planner reads. Like all views, it reflects each action at once. */
 export interface NodeView {
-  readonly rules: { readonly policy: EvictionPolicy };
   readonly isShort: boolean;
   readonly missingBytes: number;
   readonly unitBytes: number;
@@ -91,6 +88,7 @@ export interface PartitionView {
     readonly store: {
       readonly coldestAt: number;
       readonly limiter: { readonly isAmple: boolean };
+      readonly reclaim: { readonly minDeadShare: number };
       readonly partition: { readonly table: Readonly<Record<'writtenBytes' | 'liveBytes' | 'opened', number>> };
     };
     /** See `PrimaryMemory`. */
@@ -183,10 +181,10 @@ function* planOwnShortage<Partition extends PartitionView>(
 ): Plan<NodeAction<Partition>, ReclaimVerdict> {
   const releasingBytes = partitions.reduce((sum, { primary }) => sum + primary.memory.releasingBytes, 0);
   if (releasingBytes >= node.missingBytes) return 'unchanged';
-  const sparse = (): Partition[] => partitions.filter((partition) => cleanableBytes(node, partition) > 0);
+  const sparse = (): Partition[] => partitions.filter((partition) => cleanableBytes(partition) > 0);
   // It is recomputed after each action, because one large value can free so much that no others need to be evicted.
   const missingAfterCleaning = (): number =>
-    partitions.reduce((rest, partition) => rest - cleanableBytes(node, partition), node.missingBytes - releasingBytes);
+    partitions.reduce((rest, partition) => rest - cleanableBytes(partition), node.missingBytes - releasingBytes);
   const neededBytes = missingAfterCleaning();
   if (planPeerCleaning(node, neededBytes, history, nowMs) === 'wait') {
     history.peerEviction = undefined;
@@ -289,9 +287,9 @@ function* untilGain<Partition>(
 }
 
 /** Returns the dead bytes that are worth cleaning, by the threshold that the cleaning itself uses. */
-function cleanableBytes({ rules }: NodeView, { primary }: PartitionView): number {
+function cleanableBytes({ primary }: PartitionView): number {
   const { writtenBytes, liveBytes } = primary.store.partition.table;
-  return Math.max(0, writtenBytes * (1 - toleratedDeadShare(rules.policy)) - liveBytes);
+  return Math.max(0, writtenBytes * (1 - primary.store.reclaim.minDeadShare) - liveBytes);
 }
 
 function continueWait(wait: ParityWait | undefined, bytes: number, nowMs: number): ParityWait {

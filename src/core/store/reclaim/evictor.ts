@@ -123,7 +123,7 @@ export class Evictor {
       coldest: this.victims.coldest,
     });
     this.clock = new ClockOrder(partition, limiter);
-    this.ttl = new SoonestExpiryOrder(partition, (view) => this.isEvictable(view) && !this.isProtected(view));
+    this.ttl = new SoonestExpiryOrder(partition, limiter, (view) => this.isEvictable(view) && !this.isProtected(view));
   }
 
   get position(): readonly number[] {

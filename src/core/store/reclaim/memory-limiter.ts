@@ -84,6 +84,11 @@ export interface MemoryRules {
    * on, and stays in force once set.
    */
   readonly followsUse?: true;
+  /**
+   * The samples of `ttl` count keys with a TTL instead of records, as they always do in ecc mode. It applies from cluster
+   * version 14 on, and stays in force once set.
+   */
+  readonly samplesKeys?: true;
 }
 
 /** The rules that stay in force once set. Each requires those before it, so logs and snapshots store their number. */
@@ -95,6 +100,7 @@ export const FORMAT_RULES = [
   'protectsKeys',
   'addsToHex',
   'followsUse',
+  'samplesKeys',
 ] as const;
 type FormatRule = (typeof FORMAT_RULES)[number];
 
@@ -165,6 +171,8 @@ export class MemoryLimiter {
   addsToHex = false;
   /** See `MemoryRules.followsUse`. */
   followsUse = false;
+  /** See `MemoryRules.samplesKeys`. */
+  samplesKeys = false;
   /**
    * True in ecc mode, where one replica decides for all. In raft mode each replica decides, and must agree with earlier
    * releases. `share` sets it.
@@ -261,7 +269,7 @@ export class MemoryLimiter {
   /** Delegates the memory accounting to `shared` from now on. */
   share(shared: SharedMemory): void {
     this.shared = shared;
-    this.usesNodeLimit = this.followsUse = true;
+    this.usesNodeLimit = this.followsUse = this.samplesKeys = true;
   }
 
   /** Whether cleaning may continue now. */

@@ -10,6 +10,7 @@
  * frees memory at this very node (`MemoryLimiter.frees`).
  */
 import { assertNever } from '../../../base/assert.js';
+import type { SegmentTable } from '../segments/segment-table.js';
 import type { Cleaner } from './cleaner.js';
 import type { EvictionPolicy } from './eviction-policy.js';
 import type { Evictor } from './evictor.js';
@@ -17,20 +18,32 @@ import type { Expirer } from './expirer.js';
 import type { MemoryLimiter } from './memory-limiter.js';
 import type { SpaceAllocator } from './space-allocator.js';
 
-/** The minimum dead share of a segment that is cleaned only to free memory. */
+/** The dead share of a segment that is worth cleaning if nothing can be evicted. */
 const MIN_RECLAIM_SHARE = 1 / 32;
+/** The lowest such share while the few evictable values would otherwise go without freeing anything. */
+const MIN_EVICTING_SHARE = 1 / 64;
 /**
- * The minimum dead share when there is an eviction policy, because evicting is cheaper than moving nearly everything.
+ * The dead bytes that a store tolerates per evictable byte, because evicting is cheaper than moving nearly everything.
+ * `ttl` tolerates fewer, because its evictions are scattered and always leave that many.
  */
-const EVICTION_DEAD_SHARE = 1 / 8;
+const DEAD_PER_EVICTABLE: Readonly<Record<Exclude<EvictionPolicy, 'noeviction'>, number>> = {
+  lru: 1 / 8,
+  'volatile-lru': 1 / 8,
+  ttl: 1 / 16,
+};
 /** The share of free segment numbers above which a store compacts its stripes for members that are short of memory. */
 export const COMPACTED_GAP_SHARE = 1 / 32;
 /** The expiry budget in a segment that was fetched for expiry, which amounts to a pause of a few milliseconds. */
 const SEGMENT_BUDGET_BYTES = 512 * 1024;
 
-/** Returns the share of dead bytes that is not worth cleaning, even if memory is short. */
-export function toleratedDeadShare(policy: EvictionPolicy): number {
-  return policy === 'noeviction' ? MIN_RECLAIM_SHARE : EVICTION_DEAD_SHARE;
+/**
+ * Returns the share of dead bytes that is not worth cleaning, even if memory is short. It is proportional to what the
+ * policy may evict, so that only a fixed part of that is evicted before cleaning turns it into free memory.
+ * @param evictableShare See `Reclaim.evictableShare`.
+ */
+export function toleratedDeadShare(policy: EvictionPolicy, evictableShare: number): number {
+  if (policy === 'noeviction' || evictableShare === 0) return MIN_RECLAIM_SHARE;
+  return Math.max(MIN_EVICTING_SHARE, DEAD_PER_EVICTABLE[policy] * evictableShare);
 }
 
 /** A non-local segment and the purpose for which it is needed. */
@@ -52,6 +65,7 @@ export interface ReclaimOptions {
 }
 
 export interface ReclaimDeps {
+  readonly table: Pick<SegmentTable, 'liveBytes'>;
   readonly limiter: MemoryLimiter;
   readonly cleaner: Cleaner;
   readonly expirer: Expirer;
@@ -77,7 +91,9 @@ export class Reclaim {
     if (cleaner.reclaim(budgetBytes, this.minDeadShare, isForMembers)) return true;
     if (onlyCleans) return false;
     if (isForMembers && cleaner.compact(budgetBytes)) return true;
-    if (allocator.evictBytes(budgetBytes, isLastResort) > 0 || limiter.isReleasing) return true;
+    // Few evictable values are spread over many segments, and a whole budget of them would be most of them.
+    const evictedBytes = budgetBytes * Math.max(this.evictableShare, MIN_RECLAIM_SHARE);
+    if (allocator.evictBytes(evictedBytes, isLastResort) > 0 || limiter.isReleasing) return true;
     return !isForNumbers && (cleaner.compact(budgetBytes) || cleaner.vacateOpen(budgetBytes));
   }
 
@@ -116,7 +132,14 @@ export class Reclaim {
     }
   }
 
-  private get minDeadShare(): number {
-    return toleratedDeadShare(this.deps.limiter.policy);
+  /** See `toleratedDeadShare`. */
+  get minDeadShare(): number {
+    return toleratedDeadShare(this.deps.limiter.policy, this.evictableShare);
+  }
+
+  /** The share of the live bytes that a policy other than `noeviction` may evict. */
+  private get evictableShare(): number {
+    const { allocator, table } = this.deps;
+    return 1 - allocator.keptBytes / Math.max(1, table.liveBytes);
   }
 }

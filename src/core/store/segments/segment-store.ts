@@ -60,7 +60,7 @@ export class SegmentStore {
   readonly evictor: Evictor;
   readonly allocator: SpaceAllocator;
   /** Frees memory that is shared with other stores, in ecc mode. */
-  private readonly reclaim: Reclaim;
+  readonly reclaim: Reclaim;
   /** The result of the last successful lookup. It is valid until the next lookup or change. */
   readonly entry: StoredEntry;
   readonly pool: SlabPool;
@@ -132,6 +132,7 @@ export class SegmentStore {
       earliestExpiryMs,
     });
     this.reclaim = new Reclaim({
+      table: partition.table,
       limiter,
       cleaner,
       expirer: this.expirer,

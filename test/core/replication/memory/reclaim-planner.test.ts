@@ -6,13 +6,19 @@ import {
   planUpkeep,
   runPlan,
 } from '../../../../src/core/replication/memory/reclaim-planner.js';
-import type { EvictionPolicy } from '../../../../src/core/store/reclaim/eviction-policy.js';
+import { toleratedDeadShare } from '../../../../src/core/store/reclaim/reclaim.js';
 
 const MIB = 1024 ** 2;
 
-function partitionOf({ coldestAt = 0, deadMib = 0, releasingBytes = 0, isMemberFull = false } = {}) {
+function partitionOf({
+  coldestAt = 0,
+  deadMib = 0,
+  releasingBytes = 0,
+  isMemberFull = false,
+  minDeadShare = 1 / 8,
+} = {}) {
   const table = { writtenBytes: 100 * MIB, liveBytes: (100 - deadMib) * MIB, opened: 0 };
-  const store = { coldestAt, limiter: { isAmple: true }, partition: { table } };
+  const store = { coldestAt, limiter: { isAmple: true }, reclaim: { minDeadShare }, partition: { table } };
   const memory = {
     addressSpace: { isShort: false },
     isReleasing: releasingBytes > 0,
@@ -26,7 +32,6 @@ function partitionOf({ coldestAt = 0, deadMib = 0, releasingBytes = 0, isMemberF
 }
 
 class ShortNode {
-  readonly rules: { policy: EvictionPolicy } = { policy: 'lru' };
   readonly unitBytes = MIB / 4;
   isShort = true;
   missingBytes = MIB;
@@ -54,14 +59,20 @@ test('nothing is started while pending releases will suffice', () => {
 });
 
 test.each([
-  ['lru', 10, 'evict'],
-  ['lru', 20, 'clean'],
-  ['noeviction', 10, 'clean'],
-] as const)('with %s and %i percent of dead bytes, the action is to %s', (policy, deadMib, action) => {
-  const node = new ShortNode();
-  node.rules.policy = policy;
-  expect(node.plan(0, [partitionOf({ deadMib })])).toBe(`${action} freeing`);
-});
+  ['lru', 100, 10, 'evict'],
+  ['lru', 100, 20, 'clean'],
+  ['noeviction', 0, 10, 'clean'],
+  ['volatile-lru', 100, 10, 'evict'],
+  ['volatile-lru', 10, 5, 'clean'],
+  ['volatile-lru', 0, 2, 'evict'],
+  ['ttl', 100, 10, 'clean'],
+] as const)(
+  'with %s, %i percent of evictable and %i of dead bytes, the action is to %s',
+  (policy, evictable, deadMib, action) => {
+    const minDeadShare = toleratedDeadShare(policy, evictable / 100);
+    expect(new ShortNode().plan(0, [partitionOf({ deadMib, minDeadShare })])).toBe(`${action} freeing`);
+  },
+);
 
 test('a node that gains nothing asks the largest groups, and then all', () => {
   const node = new ShortNode();

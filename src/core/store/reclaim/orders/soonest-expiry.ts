@@ -1,7 +1,9 @@
 /**
- * This module chooses the record that the `ttl` policy evicts. It samples records at a random position in the index and
- * takes the one that expires first, as Redis does. If none of them has a TTL, it searches the segment with the earliest
- * expiry.
+ * This module chooses the record that the `ttl` policy evicts. It samples keys with a TTL at a random position in the
+ * index and takes the one that expires first, as Redis does. If too few records there are such keys, it searches the
+ * segments with the earliest expiry instead.
+ *
+ * Raft logs before cluster version 14 sample records of any kind, take even a lone candidate, and search one segment.
  */
 import { IndexCursor } from '../../index/hash-index.js';
 import { avalanche } from '../../segments/byte-hash.js';
@@ -9,9 +11,14 @@ import { type Location, locationAt, offsetOf, segmentOf } from '../../segments/l
 import type { PartitionStore } from '../../segments/partition-store.js';
 import { RecordView } from '../../segments/record.js';
 import type { Segment } from '../../segments/segment.js';
+import type { MemoryLimiter } from '../memory-limiter.js';
 
-/** The number of records that one eviction samples. Redis takes 5 and a pool of 16. */
+/** The number of keys that one eviction samples. Redis takes 5 and a pool of 16. */
 const SAMPLES = 16;
+/** The most records that a sample visits to find them. Fragments, buckets and keys without a TTL do not count. */
+const MAX_VISITS = 256;
+/** The most segments that a search compares. Each costs a scan. */
+const MAX_COMPARED = 4;
 const LOWEST_TAG = -(2 ** 31);
 
 /** Ranks sampled records by something other than their expiry. The lowest rank is evicted. */
@@ -26,13 +33,19 @@ export class SoonestExpiryOrder {
   /** Non-local segments that stay due only for expiring fields or lazy frees. Rebuilding one again would free nothing. */
   readonly exhausted = new WeakSet<Segment>();
   private readonly store: PartitionStore;
+  private readonly limiter: Pick<MemoryLimiter, 'samplesKeys'>;
   private readonly isEvictable: (view: RecordView) => boolean;
   private readonly view = new RecordView();
   private readonly cursor = new IndexCursor();
 
   /** @param isEvictable whether a value can be evicted through this record of it */
-  constructor(store: PartitionStore, isEvictable: (view: RecordView) => boolean) {
+  constructor(
+    store: PartitionStore,
+    limiter: Pick<MemoryLimiter, 'samplesKeys'>,
+    isEvictable: (view: RecordView) => boolean,
+  ) {
     this.store = store;
+    this.limiter = limiter;
     this.isEvictable = isEvictable;
   }
 
@@ -45,13 +58,16 @@ export class SoonestExpiryOrder {
     const cursor = this.cursor;
     const { index } = this.store;
     let lowest = Infinity;
-    let location = 0;
+    let [location, candidates] = [0, 0];
+    const { samplesKeys } = this.limiter;
+    const maxVisits = samplesKeys ? MAX_VISITS : SAMPLES;
     let more = index.seek(cursor, avalanche(++this.draws)) || index.seek(cursor, LOWEST_TAG);
-    for (let sample = 0; sample < SAMPLES && more; sample++) {
+    for (let visits = 0; visits < maxVisits && candidates < SAMPLES && more; visits++) {
       const segment = this.store.table.get(segmentOf(cursor.location));
       if (segment.isRaw) {
         this.store.readAt(cursor.location, this.view);
         const rank = ranking?.rankOf(segment, offsetOf(cursor.location)) ?? this.view.expiresAtMs;
+        if (this.view.expiresAtMs > 0) candidates++;
         if (this.view.expiresAtMs > 0 && rank < lowest && this.isEvictable(this.view)) {
           if (location === 0) ranking?.onFirstCandidate(segment, offsetOf(cursor.location));
           lowest = rank;
@@ -60,7 +76,7 @@ export class SoonestExpiryOrder {
       }
       more = index.advance(cursor);
     }
-    return location;
+    return samplesKeys && candidates < SAMPLES ? 0 : location;
   }
 
   /** Returns the non-local segment with the earliest known expiry time. */
@@ -72,16 +88,23 @@ export class SoonestExpiryOrder {
     );
   }
 
+  /** A segment's soonest expiry is only a lower bound, so the search continues while another could have an earlier one. */
   private search(): Location {
     const passed = new Set<Segment>();
-    for (;;) {
+    const maxCompared = this.limiter.samplesKeys ? MAX_COMPARED : 1;
+    let [best, bestExpiryMs] = [0, Infinity];
+    for (let compared = 0; compared < maxCompared;) {
       const due = this.store.table.soonest.best(-Infinity, (segment) => segment.isRaw && !passed.has(segment));
-      if (due === undefined) return 0;
+      if (due === undefined || (best !== 0 && due.soonestExpiryMs >= bestExpiryMs)) break;
       if (due.state === 'sealed' && !this.store.isIntact(due)) continue;
-      const location = this.soonestIn(due);
-      if (location !== 0) return location;
       passed.add(due);
+      const location = this.soonestIn(due);
+      if (location === 0) continue;
+      compared++;
+      this.store.readAt(location, this.view);
+      if (this.view.expiresAtMs < bestExpiryMs) [best, bestExpiryMs] = [location, this.view.expiresAtMs];
     }
+    return best;
   }
 
   /**

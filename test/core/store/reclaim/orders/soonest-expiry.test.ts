@@ -1,4 +1,5 @@
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
+import type { SegmentStore } from '../../../../../src/core/store/segments/segment-store.js';
 import { decisionStateOf, restoreDecisionState } from '../../../../../src/core/store/snapshot/decision-state.js';
 import { newestStore } from '../../../../support/newest-formats.js';
 import { bytes, patterned, smallStore } from '../../store-fixture.js';
@@ -47,4 +48,38 @@ test('a segment that stays due only for expiring fields is fetched for eviction 
   expect(store.evictor.evictFrom(due.number)).toBe(0);
   store.partition.dropBytes(due.number);
   expect(store.evictor.segmentToFetch(false)).toBe(0);
+});
+
+/** Fills a store under `ttl` with 30 values for a day, then writes short-lived ones. Returns how many of the 30 stay. */
+function lastingValuesLeft(
+  samplesKeys: boolean,
+  write: (store: SegmentStore, key: Uint8Array, expiresAtMs: number) => void,
+): number {
+  const store = smallStore({ policy: 'ttl', maxBytes: 4 * 1024 * 1024 });
+  store.limiter.samplesKeys = samplesKeys;
+  const lasting = Array.from({ length: 30 }, (_, i) => bytes(`day${i}`));
+  for (let i = 0; i < 300; i++) {
+    if (i < 60 && i % 2 === 0) write(store, lasting[i / 2]!, 86_400_000);
+    write(store, bytes(`minutes${i}`), 600_000 + i);
+  }
+  return lasting.filter((key) => store.delete(key, 0)).length;
+}
+
+describe.each<[string, Parameters<typeof lastingValuesLeft>[1]]>([
+  ['fragments', (store, key, expiresAtMs) => void store.set(key, patterned(40_000, 1), 1, 0, expiresAtMs)],
+  [
+    'keys without a TTL',
+    (store, key, expiresAtMs) => {
+      store.set(key, patterned(30_000, 1), 1, 0, expiresAtMs);
+      for (let i = 0; i < 100; i++) store.set(Buffer.concat([key, bytes(`:${i}`)]), bytes('v'), 1, 0);
+    },
+  ],
+])('if most records are %s', (_, write) => {
+  test('ttl still evicts what expires soonest', () => {
+    expect(lastingValuesLeft(true, write)).toBe(30);
+  });
+
+  test('a log before cluster version 14 still evicts the lone candidate of a sample', () => {
+    expect(lastingValuesLeft(false, write)).toBeLessThan(28);
+  });
 });
