@@ -10,7 +10,8 @@ import { prepareChange } from './operations/change-hash.js';
 import { costOfRuns } from './operations/hash-runs.js';
 import { keyCommandOf } from './operations/key-commands.js';
 import { costOfPatches } from './operations/patch-cost.js';
-import { growthBytes, valueSteps, withoutLastDeletes } from './operations/transaction.js';
+import { growthOfReplacements, type MeasureSet } from './operations/replacements.js';
+import { growthOfAll, valueSteps, withoutLastDeletes } from './operations/transaction.js';
 import type { KeyRequest, KeyWrite } from './requests.js';
 import { HEAD_VALUE_BYTES } from './segments/fragments.js';
 import { patchOf } from './segments/patches.js';
@@ -41,17 +42,23 @@ export interface WriteCost {
   readonly bytes: number;
   /** Whether the write increases the live data. */
   readonly grows: boolean;
-  /** For a transaction, the most by which the live data grows. */
+  /** For a set or a transaction, the most by which the live data grows. */
   readonly growthBytes?: number;
+  /** False if all growth is due to the stored form of values that become no longer. */
+  readonly lengthens?: boolean;
   /** For a piece of a staged batch, the memory that all pieces need. */
   readonly totalBytes?: number;
 }
 
 const FREE: WriteCost = { bytes: 0, grows: false };
 
-/** Returns the cost of a write. It looks up the key, whose records must be local. */
-export function costOfWrite(store: SegmentStore, request: KeyWrite, nowMs: number): WriteCost {
-  if (request.type === 'transaction') return costOfTransaction(store, withoutLastDeletes(request.requests), nowMs);
+/**
+ * Returns the cost of a write. It looks up the key, whose records must be local.
+ * @param measure Without it, a value that the request does not carry compressed counts as incompressible.
+ */
+export function costOfWrite(store: SegmentStore, request: KeyWrite, nowMs: number, measure?: MeasureSet): WriteCost {
+  if (request.type === 'transaction')
+    return costOfTransaction(store, withoutLastDeletes(request.requests), nowMs, measure);
   const command = keyCommandOf(request);
   if (command.writes === 'nothing') return FREE;
   if (request.type === 'change-hash') return costOfChange(store, request);
@@ -62,12 +69,9 @@ export function costOfWrite(store: SegmentStore, request: KeyWrite, nowMs: numbe
   const valueBytes = command.writtenBytes(request, oldBytes);
   const isInPieces = request.type === 'set' && valueBytes > LIMITS.largeValueBytes;
   const bytes = placed(store, request.key.length, valueBytes, isInPieces ? LOGGED_PIECES_BYTES : Infinity);
-  return { bytes, grows: !exists || valueBytes > oldBytes || mayOutgrowCompressed(store, valueBytes) };
-}
-
-/** Returns whether a new value may take more memory than the one in `store.entry`, although it is no longer. */
-function mayOutgrowCompressed({ entry, partition }: SegmentStore, valueBytes: number): boolean {
-  return (partition.found.isCompressed || entry.mayHaveCompressedPages) && valueBytes > entry.storedBytes;
+  if (request.type !== 'set') return { bytes, grows: !exists || valueBytes > store.entry.totalStoredBytes() };
+  const { growthBytes: growth, lengthens } = growthOfReplacements(store, [request], nowMs, measure);
+  return { bytes, grows: growth > 0, growthBytes: Math.max(0, growth), lengthens };
 }
 
 /** Returns the cost of a TTL change. For a large value only the head is rewritten. */
@@ -106,37 +110,32 @@ export function costOfImport(store: SegmentStore, batchBytes: number): WriteCost
   return { bytes: FIXED_BYTES + 2 * batchBytes + openings, grows: true };
 }
 
-function costOfTransaction(store: SegmentStore, requests: readonly KeyRequest[], nowMs: number): WriteCost {
+function costOfTransaction(
+  store: SegmentStore,
+  requests: readonly KeyRequest[],
+  nowMs: number,
+  measure?: MeasureSet,
+): WriteCost {
   const { largestBytes } = store.partition.table.layout;
-  let [bytes, recordsBytes, grows] = [0, 0, false];
+  let [bytes, recordsBytes] = [0, 0];
   const bytesOf = (key: Uint8Array): number | undefined =>
     store.lookUp(key, nowMs) === 'hit' ? store.entry.valueBytes : undefined;
   const patches = costOfPatches(store, requests);
-  for (const { request, before, written } of valueSteps(patches.others, bytesOf)) {
+  for (const { request, written } of valueSteps(patches.others, bytesOf)) {
     if (written === undefined) continue;
     if (request.type === 'change-hash') continue;
     bytes += FIXED_BYTES;
     recordsBytes += recordBytes(RECORD_VALUE, request.key.length, written, true);
-    grows ||= written > (before ?? -1);
-    grows ||= request.type === 'set' && bytesOf(request.key) !== undefined && mayOutgrowCompressed(store, written);
   }
   const keyBytes = requests.reduce((max, { key }) => Math.max(max, key.length), 0);
   const runs = costOfRuns(store, requests);
   const hashes = costOfBuckets(store, keyBytes, runs);
   bytes += hashes.bytes;
-  grows ||= hashes.grows;
-  if (patches.records > 0) {
-    bytes += costOfBuckets(store, keyBytes, { ...NO_COST, bytes: patches.bytes, records: patches.records }).bytes;
-    grows ||= patches.growth > 0;
-  }
+  bytes += costOfBuckets(store, keyBytes, { ...NO_COST, bytes: patches.bytes, records: patches.records }).bytes;
   if (bytes === 0) return FREE;
   const openings = Math.ceil(recordsBytes / largestBytes) * opening(store, Math.min(recordsBytes, largestBytes));
-  const others = patches.others.filter(({ type }) => type !== 'change-hash');
-  return {
-    bytes: bytes + recordsBytes + openings,
-    grows,
-    growthBytes: runs.growth + patches.growth + growthBytes(others, bytesOf),
-  };
+  const growth = growthOfAll(store, patches, runs.growth, nowMs, measure);
+  return { bytes: bytes + recordsBytes + openings, grows: growth.growthBytes > 0, ...growth };
 }
 
 /**

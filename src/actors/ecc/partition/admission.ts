@@ -9,8 +9,16 @@
  * A wait that ends without a known shortage, as when a silent member renews no grant, fails with a retryable error.
  */
 import { formatBytes } from '../../../base/amounts.js';
+import { concatBytes } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
+import { LIMITS } from '../../../base/limits.js';
 import type { PrimaryPartition } from '../../../core/replication/replica.js';
+import { blockBytesOf } from '../../../core/store/compression/blocks.js';
+import {
+  carriedBytesOf,
+  type MeasureSet,
+  OVERWRITE_RESERVE_SHARE,
+} from '../../../core/store/operations/replacements.js';
 import type { KeyWrite } from '../../../core/store/requests.js';
 import { costOfWrite, type WriteCost } from '../../../core/store/write-cost.js';
 
@@ -37,12 +45,16 @@ const MAX_WAIT_MS = 3_000;
 const FREED_BYTES_PER_MS = 2 * 1024;
 /** The largest fraction of its timeout that a write waits, so that the sender still learns the reason. */
 const MAX_WAIT_SHARE = 0.7;
+/** The stored size of a value that is written in pieces is estimated from this many blocks. */
+const SAMPLED_BLOCKS = 16;
 const DISTANT_PAST_MS = Number.MIN_SAFE_INTEGER;
 
 export interface AdmissionDeps {
   readonly primary: PrimaryPartition;
   /** Returns the largest cost that this node can ever admit for one write. */
   readonly largestWriteBytes: () => number;
+  /** Returns the write in the form in which it will be executed. */
+  readonly compress: (write: KeyWrite) => KeyWrite;
   /** Called when a write is refused. */
   onRefused(): void;
   /** Called when other members must be queried, or memory must be reclaimed locally. */
@@ -67,6 +79,8 @@ export class Admission {
   private confirmedFullAtMs = DISTANT_PAST_MS;
   /** The net growth that consumers have caused since other writes were last allowed to grow. A new primary starts from 0. */
   private reserveUsedBytes = 0;
+  /** The fewest live bytes that a write has found since writes were last allowed to grow. */
+  private fullAtBytes = Infinity;
 
   constructor(deps: AdmissionDeps) {
     this.deps = deps;
@@ -86,11 +100,12 @@ export class Admission {
     const { primary } = this.deps;
     const { memory } = primary;
     if (memory.allowanceBytes === Infinity && memory.pressure === 'none') return 'now';
-    if (memory.pressure === 'none') this.reserveUsedBytes = 0;
+    if (memory.pressure === 'none') this.onNoPressure();
+    else this.fullAtBytes = Math.min(this.fullAtBytes, primary.store.partition.table.liveBytes);
     // Nothing is evicted for a batch that can never fit.
     if (knownCost?.totalBytes !== undefined && knownCost.totalBytes > this.deps.largestWriteBytes())
       return this.refuse(knownCost.totalBytes, 'which is more than the limit allows for one transaction', 'write less');
-    const own = this.afterReserve(request, knownCost ?? costOfWrite(primary.store, request, wallMs));
+    const own = this.afterReserve(request, knownCost ?? this.costOf(request, wallMs));
     const cost = own.bytes === 0 || extraBytes === 0 ? own : { ...own, bytes: own.bytes + extraBytes };
     const { bytes } = cost;
     if (this.hasSpaceFor(cost, nowMs - firstWaitAtMs)) return 'now';
@@ -121,6 +136,12 @@ export class Admission {
     );
   }
 
+  /** Records that writes may grow the data. */
+  onNoPressure(): void {
+    this.reserveUsedBytes = 0;
+    this.fullAtBytes = Infinity;
+  }
+
   /** Records how much a write that may use the reserve has changed the partition's live bytes. */
   onConsumerWrite(growthBytes: number): void {
     if (this.deps.primary.memory.pressure === 'none') return;
@@ -134,6 +155,31 @@ export class Admission {
     memory.ask(grows && hasStayedFull && store.limiter.policy === 'noeviction' ? 1 : bytes, nowMs);
     this.deps.onWaiting();
   }
+
+  /** Values are compressed on trial only if their growth might get the write refused. */
+  private costOf(request: KeyWrite, wallMs: number): WriteCost {
+    const { memory, store } = this.deps.primary;
+    const cost = costOfWrite(store, request, wallMs);
+    if (!cost.grows || memory.pressure === 'none') return cost;
+    if (memory.pressure === 'relieving' && this.canRestoreSlack(cost.bytes)) return cost;
+    const measured = costOfWrite(store, request, wallMs, this.measure);
+    if (measured.lengthens !== false) return measured;
+    const grownBytes = store.partition.table.liveBytes + (measured.growthBytes ?? 0) - this.fullAtBytes;
+    const fits = grownBytes <= OVERWRITE_RESERVE_SHARE * memory.consumerReserveBytes;
+    return fits ? { ...measured, grows: false } : measured;
+  }
+
+  private readonly measure: MeasureSet = (set) => {
+    const { value, key } = set;
+    const { store } = this.deps.primary;
+    // A new key grows the data at any size.
+    if (store.lookUp(key, store.clockMs) !== 'hit') return value.length;
+    const blockBytes = blockBytesOf(store.partition.table.layout.fragmentAboveBytes);
+    const sample = value.length > LIMITS.largeValueBytes ? sampleOf(value, blockBytes) : value;
+    const stored = this.deps.compress({ ...set, value: sample });
+    if (stored.type !== 'set' || stored.isCompressed !== true) return value.length;
+    return Math.ceil((carriedBytesOf(stored) * value.length) / sample.length);
+  };
 
   /** Growth that fits the reserve for consumers is admitted like a write that does not grow. */
   private afterReserve(request: KeyWrite, cost: WriteCost): WriteCost {
@@ -201,6 +247,14 @@ export class Admission {
     const { policy } = this.deps.primary.store.limiter;
     return policy === 'noeviction' ? 'delete keys, or choose an eviction policy' : 'delete keys';
   }
+}
+
+/** Returns evenly spaced blocks of a value. */
+function sampleOf(value: Uint8Array, blockBytes: number): Uint8Array {
+  const stride = Math.floor(value.length / SAMPLED_BLOCKS);
+  return concatBytes(
+    Array.from({ length: SAMPLED_BLOCKS }, (_, i) => value.subarray(i * stride, i * stride + blockBytes)),
+  );
 }
 
 function lateGrant(): DcacheError {

@@ -227,7 +227,7 @@ export class FastPath implements StampedReader {
     done?: WriteReply,
   ): { readonly result: WriteReply; readonly index: number } | undefined {
     const { deps, opened: before } = this;
-    const { store, memory } = this.primary;
+    const { store } = this.primary;
     adoptFormats(deps);
     if (before !== undefined) before.verifies = true;
     const prepared = prepareChange(store, request, before);
@@ -235,7 +235,7 @@ export class FastPath implements StampedReader {
     const { plan } = prepared;
     // The key pointer of a renamed collection may have to be removed, and has not been verified.
     if (before?.head?.origin !== undefined && plan?.isSmall !== false) return undefined;
-    if (!memory.hasSpaceFor(costOfBuckets(store, request.key.length, plan ?? NO_COST).bytes)) return undefined;
+    if (!this.slowPath.tryAdmitFast(costOfBuckets(store, request.key.length, plan ?? NO_COST).bytes)) return undefined;
     const write = (): WriteReply => {
       store.advanceClock(nowMs);
       const reply = deps.decisions.writePrepared(request, prepared);
@@ -265,8 +265,8 @@ export class FastPath implements StampedReader {
     if (request.condition.type !== 'always' || request.returnOld || !hasKnownExpiry || !isSmall) return false;
     const { isWanted } = this.service.keyEvents;
     if (isWanted && !this.service.keyEvents.watch.isEmpty) return false;
-    const { store, memory } = primary;
-    if (!memory.hasSpaceFor(SMALL_SET_BYTES + key.length + value.length)) return false;
+    const { store } = primary;
+    if (!this.slowPath.tryAdmitFast(SMALL_SET_BYTES + key.length + value.length)) return false;
     if (store.expiryPause !== undefined && lifetime.type === 'ttl') return false;
     if (!store.canSetFast(key, value.length, nowMs)) return false;
     if (request.keepsType === true && store.entry.location !== 0 && store.entry.document !== as) return false;

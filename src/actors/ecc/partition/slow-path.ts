@@ -104,6 +104,7 @@ export class SlowPath {
     this.admission = new Admission({
       primary,
       largestWriteBytes,
+      compress: (write) => deps.compress(write),
       onRefused: () => deps.onRefused(),
       onWaiting: () => deps.onChanged(),
     });
@@ -362,6 +363,13 @@ export class SlowPath {
       this.waitForSpace(pending, verdict);
     }
     return verdict === 'now';
+  }
+
+  /** Returns whether a write of this cost may grow the data at once, as those of the fast path must. */
+  tryAdmitFast(bytes: number): boolean {
+    if (!this.deps.primary.memory.hasSpaceFor(bytes)) return false;
+    this.admission.onNoPressure();
+    return true;
   }
 
   /** I80 a. */

@@ -8,7 +8,7 @@ import { LIMITS } from '../../../base/limits.js';
 import { isPacked, originalLength } from '../compression/blocks.js';
 import { rejected, type Rejection } from '../replies.js';
 import type { KeyRequest } from '../requests.js';
-import { Extents, MAX_EXTENT_BYTES, pageBytesAt, pageBytesOf, pagesBetween } from '../segments/extents.js';
+import { Extents, MAX_EXTENT_BYTES, pageBytesAt, pageBytesOf, pagesBetween, type Span } from '../segments/extents.js';
 import { decodeHeadValue, HEAD_VALUE_BYTES } from '../segments/fragments.js';
 import { HEAD_BYTES_PER_FRAGMENT, patchOf } from '../segments/patches.js';
 import { RECORD_HEAD, recordBytes } from '../segments/record.js';
@@ -23,10 +23,14 @@ export interface PatchCost {
   records: number;
   /** The most by which the live data grows. */
   growth: number;
+  /** The part of that growth which splices make up for by removing compressed fragments. */
+  freedBytes: number;
+  /** See `Growth.lengthens`. */
+  lengthens: boolean;
 }
 
 export function costOfPatches(store: SegmentStore, requests: readonly KeyRequest[]): PatchCost {
-  const cost: PatchCost = { others: requests, bytes: 0, records: 0, growth: 0 };
+  const cost: PatchCost = { others: requests, bytes: 0, records: 0, growth: 0, freedBytes: 0, lengthens: false };
   let byKey: Map<string, KeyRequest[]> | undefined;
   for (const request of requests)
     if (patchOf(store, request) !== undefined) (byKey ??= new Map()).set(toLatin1(request.key), []);
@@ -91,11 +95,13 @@ function addSplicesCost(store: SegmentStore, requests: readonly KeyRequest[], co
   const splices = requests.filter(isSplice);
   const { key } = splices[0]!;
   store.lookUp(key, store.clockMs);
+  const run = decodeHeadValue(partition.found).version;
   const mayBeCompressed = entry.mayHaveCompressedPages;
   const isImmediate = store.values.compression?.isImmediate === true;
   const extents = Extents.of(partition, partition.found);
   assert(extents !== undefined, 'the fragments of a value that is patched are local');
   let [bytes, records, extentCount, growth] = [0, requests.length, extents.length, 0];
+  let [freedBytes, addedBytes, expandedBytes] = [0, 0, 0];
   for (const [i, splice] of splices.entries()) {
     const spans = touchedSpans(extents, splice);
     // A neighbour may be merged, and an earlier splice may have moved the boundaries at both ends.
@@ -108,14 +114,33 @@ function addSplicesCost(store: SegmentStore, requests: readonly KeyRequest[], co
     extentCount += parts + 1;
     const newBytes = splice.isFilter === true ? 0 : splice.value.length;
     growth += newBytes - (mayBeCompressed || splice.isFilter === true ? 0 : splice.removedBytes);
+    if (splice.isFilter !== true) {
+      addedBytes += newBytes - splice.removedBytes;
+      if (mayBeCompressed) freedBytes += storedBytesWithin(store, splice, run, spans);
+    }
     // Raft replicas must decide alike, whatever their settings.
-    if (isImmediate) growth += expansionOf(store, splice);
+    if (isImmediate) expandedBytes += expansionOf(store, splice);
     else if (mayBeCompressed && newBytes >= splice.removedBytes) growth += 2 * splicedBytesOf(layout, true);
   }
   const overhead = recordBytes(RECORD_HEAD, key.length, HEAD_VALUE_BYTES, true);
   cost.bytes += bytes + records * overhead + requests.length * extentCount * MAX_EXTENT_BYTES;
   cost.records += records;
-  cost.growth += Math.max(0, growth);
+  growth = Math.max(0, growth + expandedBytes);
+  cost.growth += growth;
+  cost.freedBytes += Math.min(growth, freedBytes);
+  cost.lengthens ||= addedBytes > 0;
+}
+
+/** Returns the stored size of the fragments that a splice removes entirely. */
+function storedBytesWithin({ partition }: SegmentStore, splice: Splice, run: number, spans: readonly Span[]): number {
+  const { key, offset: from, removedBytes } = splice;
+  const tag = partition.keyTag(key);
+  let storedBytes = 0;
+  for (const { number, offset, bytes } of spans) {
+    if (offset < from || offset + bytes > from + removedBytes) continue;
+    if (partition.findFragment(key, tag, run, number) !== 0) storedBytes += partition.found.valueBytes;
+  }
+  return storedBytes;
 }
 
 function addCost(
@@ -153,6 +178,7 @@ function addCost(
   const divided = new Set<number>();
   let length = before.length === 0 ? extents.valueBytes : 0;
   cost.growth += headBytes;
+  cost.lengthens = true;
   for (const request of patches) {
     // A string that is still small is rewritten whole.
     add(length <= layout.fragmentAboveBytes ? layout.fragmentAboveBytes + headBytes : headBytes, 1, false);

@@ -14,10 +14,12 @@ import { requestBytes } from '../request-sizes.js';
 import type { KeyRequest, SeenKey } from '../requests.js';
 import { isLongScript, isMessage, isStaged } from '../scripts.js';
 import { isHead, RECORD_VALUE, recordBytes } from '../segments/record.js';
+import type { SegmentStore } from '../segments/segment-store.js';
 import type { RequestOf, StoreKeys, WriteCommand } from './command.js';
 import { costOfRuns, executeAll } from './hash-runs.js';
 import { KEY_COMMAND_OF_KIND, keyCommandOf } from './key-commands.js';
-import { costOfPatches, isSplice, patchRefusal } from './patch-cost.js';
+import { costOfPatches, isSplice, type PatchCost, patchRefusal } from './patch-cost.js';
+import { type Growth, growthOfReplacements, type MeasureSet } from './replacements.js';
 import { type CurrentValue, wallExpiry } from './write-options.js';
 
 const KIND = 14;
@@ -255,8 +257,30 @@ function recordsBytes(requests: readonly KeyRequest[], bytesOf: (key: Uint8Array
   return bytes;
 }
 
-/** Returns the most by which the requests can increase the stored size. */
-export function growthBytes(requests: readonly KeyRequest[], bytesOf: (key: Uint8Array) => number | undefined): number {
+/**
+ * Returns the growth of a transaction, which is at least 0. What its sets free counts against the rest.
+ * @param collectionBytes The growth of its collections.
+ */
+export function growthOfAll(
+  store: SegmentStore,
+  patches: PatchCost,
+  collectionBytes: number,
+  nowMs: number,
+  measure?: MeasureSet,
+): Growth {
+  const replaced = growthOfReplacements(store, patches.others, nowMs, measure);
+  const others = replaced.others.filter(({ type }) => type !== 'change-hash');
+  const addedBytes =
+    collectionBytes +
+    growthBytes(others, (key) => (store.lookUp(key, nowMs) === 'hit' ? store.entry.valueBytes : undefined));
+  return {
+    growthBytes: Math.max(0, replaced.growthBytes + patches.growth - patches.freedBytes + addedBytes),
+    lengthens: replaced.lengthens || patches.lengthens || addedBytes > 0,
+  };
+}
+
+/** Returns the most by which the requests can increase the lengths of the values. */
+function growthBytes(requests: readonly KeyRequest[], bytesOf: (key: Uint8Array) => number | undefined): number {
   let growth = 0;
   for (const { request, before, written } of valueSteps(requests, bytesOf)) {
     if (written === undefined) continue;

@@ -5,11 +5,12 @@
 import { type ByteSlab, setBytes } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
 import { type Collection, collectionOf } from '../collection.js';
+import { decodeHashHead } from '../collections/hash-head.js';
 import { type DocumentKind, documentOf } from '../data-types.js';
 import { bytesOf, type PinnedValue, type ValuePart } from '../replies.js';
 import { tooLongToRead } from '../request-checks.js';
 import { visitRange } from './extents.js';
-import { hasExtents } from './fragments.js';
+import { decodeHeadValue, hasExtents } from './fragments.js';
 import { segmentOf } from './layout.js';
 import type { PartitionStore } from './partition-store.js';
 import { type RecordView, isHead, RECORD_COLLECTION, RECORD_COLLECTION_HEAD } from './record.js';
@@ -86,6 +87,23 @@ export class StoredEntry {
   /** The value bytes in the first record, which are all the stored bytes unless the value is large. */
   get storedBytes(): number {
     return this.record.valueBytes;
+  }
+
+  /**
+   * Returns the bytes that the value takes in all its records, without the headers of a string's records. A fragment
+   * that is not local counts as empty.
+   */
+  totalStoredBytes(): number {
+    const { record, store } = this;
+    if (record.kind === RECORD_COLLECTION_HEAD) return record.valueBytes + decodeHashHead(record).storedBytes;
+    if (!hasExtents(record)) return isHead(record.kind) ? this.valueBytes : record.valueBytes;
+    const { version, count } = decodeHeadValue(record);
+    const key = record.key();
+    let bytes = 0;
+    for (let number = 0; number < count; number++)
+      if (store.findFragment(key, this.tag, version, number) !== 0) bytes += store.found.valueBytes;
+    this.reread();
+    return bytes;
   }
 
   /**

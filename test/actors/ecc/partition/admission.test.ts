@@ -1,8 +1,10 @@
 /** Tests which writes are admitted, delayed or refused, based on the memory that the members have reported. */
-import { beforeEach, expect, test, vi } from 'vitest';
+import { beforeEach, describe, expect, test, vi } from 'vitest';
 import { Admission } from '../../../../src/actors/ecc/partition/admission.js';
 import { DcacheError } from '../../../../src/base/errors.js';
 import { ALWAYS, NO_EXPIRY, type KeyWrite } from '../../../../src/core/store/requests.js';
+import { CompressedStore, textOf } from '../../../core/store/compression/compressed-store.js';
+import { noise } from '../../../support/noise.js';
 import { FakePartition } from './fake-partition.js';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
@@ -27,6 +29,7 @@ beforeEach(() => {
   admission = new Admission({
     primary,
     largestWriteBytes: () => LARGEST_BYTES,
+    compress: (write) => write,
     onRefused: () => undefined,
     onWaiting: () => undefined,
   });
@@ -171,6 +174,7 @@ test('a refusal names only remedies that apply', () => {
 
 test('a large value waits longer than a small one for memory being reclaimed', () => {
   admission = new Admission({
+    compress: (write) => write,
     primary,
     largestWriteBytes: () => Infinity,
     onRefused: () => undefined,
@@ -212,4 +216,46 @@ test.each([
 ])('a write that gets no grant in time may be retried if %s', (_name, pressure, heardAtMs) => {
   Object.assign(primary.memory, { allowanceBytes: 0, pressure, heardAtMs });
   expect([admit(SET, 2_900), admit(SET, 3_100)]).toEqual(['wait', 'OVERLOADED']);
+});
+
+describe('a full partition with compressed values', () => {
+  let store: CompressedStore;
+  const overwrite = (value: Uint8Array): KeyWrite => ({ ...SET, value });
+
+  beforeEach(() => {
+    store = new CompressedStore({ isImmediate: true });
+    store.open();
+    admission = new Admission({
+      primary: Object.assign(primary, { store: store.segments }),
+      largestWriteBytes: () => Infinity,
+      compress: (write) => store.writes.of(write),
+      onRefused: () => undefined,
+      onWaiting: () => undefined,
+    });
+    Object.assign(primary.memory, { allowanceBytes: 1e7, pressure: 'full', heardAtMs: 0 });
+  });
+
+  test.each([
+    [400_000, 400_000],
+    [100_000, 50_000],
+    [30_000, 20_000],
+    [3_000_000, 2_000_000],
+  ])('admits over %d bytes of text %d that compress as well, but not noise', (before, after) => {
+    store.set('k', textOf(before));
+    expect(admit(overwrite(textOf(after)), 0)).toBe('now');
+    expect(admit(overwrite(noise(1, after)), 0)).toBe('STORE_FULL');
+  });
+
+  test('lets values of the same length take only a part of the reserve, until writes may grow again', () => {
+    primary.memory.consumerReserveBytes = 20_000;
+    const admitsNoise = (length: number): boolean => {
+      const value = textOf(100_000);
+      value.set(noise(1, length));
+      return admit(overwrite(value), 0) === 'now' && store.set('k', value) !== undefined;
+    };
+    store.set('k', textOf(100_000));
+    expect([2_000, 4_000, 6_000].map(admitsNoise)).toEqual([true, true, false]);
+    admission.onNoPressure();
+    expect(admitsNoise(6_000)).toBe(true);
+  });
 });
