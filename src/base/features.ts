@@ -160,6 +160,8 @@ export const FEATURE_VERSIONS = {
 
   /** Raft replicas sample only keys with a TTL when they evict by expiry (`MemoryRules.samplesKeys`). */
   keySamples: 14,
+  /** Raft replicas judge every overwrite by stored sizes (`MemoryRules.comparesStored`). */
+  storedGrowth: 14,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

@@ -113,6 +113,7 @@ export class LogMaintenance {
       ...(features.hexAdditions && { addsToHex: true }),
       ...(features.keyUse && { followsUse: true }),
       ...(features.keySamples && { samplesKeys: true }),
+      ...(features.storedGrowth && { comparesStored: true }),
       ...(features.keyUse && policy === 'lru' && evictsCollections === true && { evictsCollections }),
     };
   }

@@ -99,7 +99,11 @@ export const CLUSTER_VERSIONS = [
       'large strings in compressed blocks; ' +
       'versions for the values within a transaction, so that clients can batch writes; returns of memory grants',
   },
-  { version: 14, release: '0.9.0', enables: 'samples of keys instead of records for `volatile-ttl` in raft mode' },
+  {
+    version: 14,
+    release: '0.9.0',
+    enables: 'samples of keys instead of records for `volatile-ttl`, and overwrites at their stored size, in raft mode',
+  },
 ] as const satisfies readonly ClusterVersion[];
 
 export interface ClusterVersion {

@@ -14,11 +14,8 @@ import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { PrimaryPartition } from '../../../core/replication/replica.js';
 import { blockBytesOf } from '../../../core/store/compression/blocks.js';
-import {
-  carriedBytesOf,
-  type MeasureSet,
-  OVERWRITE_RESERVE_SHARE,
-} from '../../../core/store/operations/replacements.js';
+import { carriedBytesOf, type MeasureSet } from '../../../core/store/operations/replacements.js';
+import { OVERWRITE_RESERVE_SHARE } from '../../../core/store/reclaim/memory-limiter.js';
 import type { KeyWrite } from '../../../core/store/requests.js';
 import { costOfWrite, type WriteCost } from '../../../core/store/write-cost.js';
 

@@ -43,6 +43,7 @@ const FORMATS: Required<
   addsToHex: true,
   followsUse: true,
   samplesKeys: true,
+  comparesStored: true,
 };
 const DICTIONARY = 1;
 /** A record has the same size with any expiry time, and the store's clock never advances. */

@@ -77,9 +77,10 @@ export class Uploads {
     if (at !== (run?.valueBytes ?? 0)) return undefined;
     try {
       if (run === undefined) {
-        run = store.beginRun(key, totalBytes, store.clockMs);
+        run = store.beginRun(key, totalBytes, store.clockMs, true);
         this.states.set(upload, { upload, run });
       }
+      store.allocator.admitPiece(run, bytes.length, totalBytes);
       store.addToRun(run, bytes, isCompressed);
       return undefined;
     } catch (error) {

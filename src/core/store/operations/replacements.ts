@@ -11,12 +11,6 @@ import type { SegmentStore } from '../segments/segment-store.js';
 import type { RequestOf } from './command.js';
 import { keyCommandOf } from './key-commands.js';
 
-/**
- * The share of the consumers' reserve by which a full store may grow through writes that lengthen nothing. Two values of
- * the same length and kind rarely compress to the same size, so half of such overwrites would otherwise be refused.
- */
-export const OVERWRITE_RESERVE_SHARE = 1 / 4;
-
 /** Returns the bytes that the value of a set will take in the store. */
 export type MeasureSet = (set: RequestOf<'set'>) => number;
 

@@ -77,7 +77,10 @@ export const transaction = {
     if (limiter.isLimited && limiter.supportsCollections) {
       // A pop also rewrites pages, and must succeed in a full store.
       const others = patches.others.filter(({ type }) => type !== 'change-hash');
-      keys.segments.admitGrowth(growth + patches.growth + growthBytes(others, bytesOf), mayUseReserve);
+      const all: Growth = limiter.comparesStored
+        ? growthOfAll(keys.segments, patches, growth, keys.timeMs)
+        : { growthBytes: growth + patches.growth + growthBytes(others, bytesOf), lengthens: true };
+      keys.segments.admitGrowth(all.growthBytes, mayUseReserve, all.lengthens);
       const otherBytes = recordsBytes(others, bytesOf);
       allocator.reserve(bytes + patches.bytes + otherBytes, otherBytes);
     } else if (limiter.isLimited) keys.segments.admitGrowth(growthBytes(requests, bytesOf));

@@ -20,6 +20,11 @@ const MAX_LIVE_SHARE = 0.9;
 /** Consumers may exceed the limit of live records by this share of it, which is less than half of what is left for dead bytes. */
 const CONSUMER_RESERVE_SHARE = 0.04;
 /**
+ * The share of the consumers' reserve by which a full store may grow through writes that lengthen nothing. Two values of
+ * the same length and kind rarely compress to the same size, so half of such overwrites would otherwise be refused.
+ */
+export const OVERWRITE_RESERVE_SHARE = 1 / 4;
+/**
  * The reserve that moves must leave, in segments. It covers the growth of the index before the next segment is opened,
  * which is less than half a segment.
  */
@@ -89,6 +94,11 @@ export interface MemoryRules {
    * version 14 on, and stays in force once set.
    */
   readonly samplesKeys?: true;
+  /**
+   * Transactions and uploads are admitted by stored sizes instead of lengths, and overwrites may use a part of the
+   * consumers' reserve (operations/replacements.ts). It applies from cluster version 14 on, and stays in force once set.
+   */
+  readonly comparesStored?: true;
 }
 
 /** The rules that stay in force once set. Each requires those before it, so logs and snapshots store their number. */
@@ -101,6 +111,7 @@ export const FORMAT_RULES = [
   'addsToHex',
   'followsUse',
   'samplesKeys',
+  'comparesStored',
 ] as const;
 type FormatRule = (typeof FORMAT_RULES)[number];
 
@@ -173,6 +184,8 @@ export class MemoryLimiter {
   followsUse = false;
   /** See `MemoryRules.samplesKeys`. */
   samplesKeys = false;
+  /** See `MemoryRules.comparesStored`. */
+  comparesStored = false;
   /**
    * True in ecc mode, where one replica decides for all. In raft mode each replica decides, and must agree with earlier
    * releases. `share` sets it.
@@ -259,6 +272,11 @@ export class MemoryLimiter {
   /** Bytes by which the writes of consumers may exceed `liveLimitBytes`. Replicas decide by it, so it is a part of the log format. */
   get consumerReserveBytes(): number {
     return Math.floor(this.liveLimitBytes * CONSUMER_RESERVE_SHARE);
+  }
+
+  /** The equivalent for writes that lengthen nothing. */
+  get overwriteReserveBytes(): number {
+    return this.comparesStored ? Math.floor(this.consumerReserveBytes * OVERWRITE_RESERVE_SHARE) : 0;
   }
 
   /** See `HexRule`. In ecc mode the sum is logged, so replicas need not agree on the rule. */

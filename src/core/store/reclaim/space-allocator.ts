@@ -8,7 +8,7 @@ import { PAGE_BYTES } from '../segments/layout.js';
 import type { PartitionStore } from '../segments/partition-store.js';
 import type { Placement } from '../segments/placement.js';
 import { RECORD_HEAD } from '../segments/record.js';
-import type { Values } from '../segments/values.js';
+import type { FragmentRun, Values } from '../segments/values.js';
 import type { Cleaner } from './cleaner.js';
 import type { Evictor } from './evictor.js';
 import type { Expirer } from './expirer.js';
@@ -20,6 +20,9 @@ const EXPIRY_SCAN_BYTES = 64 * 1024;
 const MIN_DESCENT_BYTES = 64 * 1024;
 /** The maximum number of segments that one write cleans before it evicts or is refused. */
 const MAX_CLEANINGS = 32;
+
+/** The writes that may exceed the limit of live records, each by an amount of `MemoryLimiter`. */
+export type Reserve = 'consumers' | 'overwrites';
 
 /** The parts of a store that are needed to free space. */
 export interface SpaceAllocatorDeps {
@@ -44,8 +47,12 @@ export class SpaceAllocator {
     this.deps = deps;
   }
 
-  /** Ensures that a value of `totalBytes` for `key` may be added to the live data. */
-  admit(totalBytes: number, tag: number, key: Uint8Array, nowMs: number): void {
+  /**
+   * Ensures that a value of `totalBytes` for `key` may be added to the live data.
+   * @param length The length of the value.
+   * @param isInPieces Whether `admitPiece` follows, because the stored size is not known yet.
+   */
+  admit(totalBytes: number, tag: number, key: Uint8Array, nowMs: number, length: number, isInPieces = false): void {
     const { partition, limiter, values } = this.deps;
     if (!limiter.isLimited || this.isReserved) return;
     const limit = limiter.liveLimitBytes;
@@ -53,29 +60,48 @@ export class SpaceAllocator {
     this.deps.expirer.step(nowMs, EXPIRY_SCAN_BYTES);
     const old = partition.find(tag, key, 0, key.length);
     const oldExpires = partition.found.expiresAtMs > 0;
+    const isOverwrite = limiter.comparesStored && old !== 0 && length <= values.valueBytes(partition.found);
     const oldBytes = old === 0 ? 0 : values.storedBytes(tag, old, partition.found);
-    this.reclaimFor(totalBytes - oldBytes, totalBytes, oldExpires ? 0 : oldBytes);
+    const growth = totalBytes - oldBytes;
+    // The growth of a value in pieces is not known yet, so any reserve suffices here.
+    this.withReserve(isInPieces ? -Infinity : growth, isOverwrite ? 'overwrites' : undefined, () =>
+      this.reclaimFor(growth, totalBytes, oldExpires ? 0 : oldBytes),
+    );
   }
 
-  /** Ensures that the live data may grow by `bytes`. */
-  admitGrowth(bytes: number, nowMs: number): void {
-    const { partition, limiter, expirer } = this.deps;
-    if (!limiter.isLimited || this.isReserved || partition.table.liveBytes + bytes <= limiter.liveLimitBytes) return;
-    expirer.step(nowMs, EXPIRY_SCAN_BYTES);
-    this.reclaimFor(bytes, bytes, 0);
+  /** Ensures that a run whose value has `length` may grow by `bytes`, if `admit` has left that open. */
+  admitPiece({ key, tag, fragmentBytes }: FragmentRun, bytes: number, length: number): void {
+    const { partition, limiter, values } = this.deps;
+    if (!limiter.isLimited || !limiter.comparesStored) return;
+    const keptBytes = limiter.policy === 'noeviction' ? partition.table.liveBytes : this.keptBytes;
+    const excessBytes = keptBytes + bytes - limiter.liveLimitBytes - limiter.overwriteReserveBytes;
+    const old = excessBytes > 0 ? partition.find(tag, key, 0, key.length) : 0;
+    if (old === 0 || length > values.valueBytes(partition.found)) return;
+    const isKept = limiter.policy === 'noeviction' || partition.found.expiresAtMs === 0;
+    const oldBytes = values.storedBytes(tag, old, partition.found);
+    if (fragmentBytes + bytes > oldBytes && excessBytes > (isKept ? oldBytes : 0)) throw this.fullError(length);
   }
 
   /**
-   * Like `admitGrowth`, but if no space can be freed, live records may exceed their limit by the reserve for consumers.
+   * Ensures that the live data may grow by `bytes`.
+   * @param reserve What live records may use beyond their limit if no space can be freed.
    */
-  admitConsumerGrowth(bytes: number, nowMs: number): void {
+  admitGrowth(bytes: number, nowMs: number, reserve?: Reserve): void {
+    const { partition, limiter, expirer } = this.deps;
+    if (!limiter.isLimited || this.isReserved || partition.table.liveBytes + bytes <= limiter.liveLimitBytes) return;
+    expirer.step(nowMs, EXPIRY_SCAN_BYTES);
+    this.withReserve(bytes, reserve, () => this.reclaimFor(bytes, bytes, 0));
+  }
+
+  /** Runs `reclaim`, whose refusal does not count if the growth fits the reserve. */
+  private withReserve(growth: number, reserve: Reserve | undefined, reclaim: () => void): void {
     const { partition, limiter } = this.deps;
     try {
-      this.admitGrowth(bytes, nowMs);
+      reclaim();
     } catch (error) {
-      const isFull = error instanceof DcacheError && error.code === 'STORE_FULL';
-      if (!isFull || partition.table.liveBytes + bytes > limiter.liveLimitBytes + limiter.consumerReserveBytes)
-        throw error;
+      if (reserve === undefined || !(error instanceof DcacheError && error.code === 'STORE_FULL')) throw error;
+      const reserveBytes = reserve === 'consumers' ? limiter.consumerReserveBytes : limiter.overwriteReserveBytes;
+      if (partition.table.liveBytes + growth > limiter.liveLimitBytes + reserveBytes) throw error;
     }
   }
 

@@ -223,7 +223,7 @@ export class SegmentStore {
     const size = isLarge
       ? this.largeBytes(key, value.length, blocks?.length)
       : recordBytes(RECORD_VALUE, key.length, value.length, expiresAtMs > 0);
-    this.allocator.admit(size, tag, key, this.clock);
+    this.allocator.admit(size, tag, key, this.clock, isCompressed ? originalLength(value) : value.length);
     if (isLarge) {
       const run = this.values.beginRun(key, tag);
       try {
@@ -287,22 +287,23 @@ export class SegmentStore {
    * Ensures that the stored data may grow by `bytes` through the writes that follow.
    * @throws DcacheError STORE_FULL
    */
-  admitGrowth(bytes: number, mayUseReserve = false): void {
-    if (mayUseReserve) this.allocator.admitConsumerGrowth(bytes, this.clock);
-    else this.allocator.admitGrowth(bytes, this.clock);
+  admitGrowth(bytes: number, mayUseReserve = false, lengthens = true): void {
+    const reserve = mayUseReserve ? 'consumers' : lengthens ? undefined : 'overwrites';
+    this.allocator.admitGrowth(bytes, this.clock, reserve);
   }
 
   /**
    * Starts a value of `totalBytes` that arrives in pieces, after checking that there is space for it now. It copies
    * `key`. The value becomes visible with `setRun`, and an unwanted run must be dropped. Several runs may be in
    * progress, even for the same key.
+   * @param admitsPieces Whether the caller passes each piece to `SpaceAllocator.admitPiece`.
    * @throws DcacheError KEY_TOO_LARGE, VALUE_TOO_LARGE or STORE_FULL.
    */
-  beginRun(key: Uint8Array, totalBytes: number, nowMs: number): FragmentRun {
+  beginRun(key: Uint8Array, totalBytes: number, nowMs: number, admitsPieces = false): FragmentRun {
     this.checkSizes(key, totalBytes);
     this.advanceClock(nowMs);
     const tag = this.partition.keyTag(key);
-    this.allocator.admit(this.largeBytes(key, totalBytes), tag, key, this.clock);
+    this.allocator.admit(this.largeBytes(key, totalBytes), tag, key, this.clock, totalBytes, admitsPieces);
     // `slice()` of a Buffer would not copy.
     return this.values.beginRun(new Uint8Array(key), tag);
   }

@@ -1,5 +1,6 @@
 /** Tests that the growth of an overwrite follows from the stored sizes of both values. */
 import { describe, expect, test } from 'vitest';
+import { FORMAT_RULES, formatRulesOf } from '../../../../src/core/store/reclaim/memory-limiter.js';
 import { ALWAYS, type KeyRequest, type KeyWrite, NO_EXPIRY } from '../../../../src/core/store/requests.js';
 import { costOfWrite } from '../../../../src/core/store/write-cost.js';
 import { noise } from '../../../support/noise.js';
@@ -78,4 +79,58 @@ test('a splice frees the blocks that it removes', () => {
   expect(costOfWrite(segments, splice(300_000), 0).grows).toBe(false);
   expect(costOfWrite(segments, splice(1_000), 0)).toMatchObject({ grows: true, lengthens: false });
   expect(costOfWrite(segments, splice(999), 0)).toMatchObject({ grows: true, lengthens: true });
+});
+
+describe('a full store in raft mode', () => {
+  const AT_VERSION_13 = formatRulesOf(FORMAT_RULES.indexOf('comparesStored'));
+  const paths = {
+    alone: (store: CompressedStore, value: Uint8Array) => store.set('k', value),
+    'in a transaction': (store: CompressedStore, value: Uint8Array) =>
+      store.apply(store.writes.of(together({ type: 'delete', key, condition: ALWAYS }, setOf(value)))),
+    'in pieces': (store: CompressedStore, value: Uint8Array) => {
+      const upload = { upload: 1, totalBytes: value.length };
+      for (let at = 0; at < value.length; at += 65_536) {
+        const piece = value.subarray(at, at + 65_536);
+        const packed = store.writes.packed(key, piece);
+        store.apply({
+          type: 'piece',
+          ...upload,
+          key,
+          at,
+          bytes: packed ?? piece,
+          ...(packed && { isCompressed: true }),
+        });
+      }
+      return store.apply({ type: 'finish', ...upload, write: setOf(new Uint8Array()) });
+    },
+  };
+
+  function accepts(path: keyof typeof paths, value: Uint8Array, isNewest = true): boolean {
+    const store = storeWith('blocks', false);
+    store.limit({ maxBytes: 16 * 1024 ** 2, policy: 'noeviction' });
+    for (const { segmentStore } of isNewest ? [] : [store.leader, store.follower])
+      for (const rule of FORMAT_RULES) segmentStore.limiter[rule] = AT_VERSION_13[rule] === true;
+    let count = 0;
+    for (const length of [15_000, 100]) {
+      const filler = noise(1, length);
+      while (store.apply(setOf(filler, bytes(`f${count++}`)))?.type !== 'rejected');
+    }
+    const reply = paths[path](store, value);
+    expect(store.follower.stateHash()).toBe(store.leader.stateHash());
+    return reply?.type !== 'rejected';
+  }
+
+  const slightlyLarger = textOf(400_000);
+  slightlyLarger.set(noise(1, 2_000));
+
+  test.each(Object.keys(paths) as (keyof typeof paths)[])('accepts text over text %s, but not noise', (path) => {
+    expect([slightlyLarger, noise(1, 400_000)].map((value) => accepts(path, value))).toEqual([true, false]);
+  });
+
+  test.each(Object.keys(paths) as (keyof typeof paths)[])(
+    'refuses it %s when it replays a log of version 13',
+    (path) => {
+      expect(accepts(path, slightlyLarger, false)).toBe(false);
+    },
+  );
 });
