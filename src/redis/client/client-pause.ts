@@ -15,6 +15,16 @@ const WRITES_LIBRARIES = /^(?:load|delete|flush|restore)$/i;
 const MIN_SHARE_LEFT = 0.9;
 const MAX_TIMER_MS = 2 ** 31 - 1;
 
+type Mode = 'write' | 'all';
+
+interface Deadline {
+  readonly endMs: number;
+  /** The end without the margins of pauses that are not confirmed yet. */
+  readonly askedMs: number;
+}
+
+const NO_DEADLINE: Deadline = { endMs: 0, askedMs: 0 };
+
 interface Call {
   readonly command: CommandSpec;
   readonly args: readonly Buffer[];
@@ -28,7 +38,7 @@ export function mayWrite({ command: { name, flags }, args }: Call): boolean {
 
 export class ClientPause {
   /** The commands that are paused now. Callers only read it. */
-  mode: 'write' | 'all' | undefined;
+  mode: Mode | undefined;
   private readonly registry: NodeRegistry;
   private timer: NodeJS.Timeout | undefined;
   private readonly waiters = new Set<() => void>();
@@ -41,23 +51,45 @@ export class ClientPause {
 
   /**
    * A pause in effect is never shortened or weakened. It resolves once the writes in flight have ended. If they have
-   * used up much of its duration, it begins again, with a margin for the writes that may have started since.
+   * used up much of its duration, it begins again, with a margin for the writes that may have started since. The rest
+   * of the margin is then taken back.
    */
-  async begin(mode: 'write' | 'all', durationMs: number): Promise<void> {
+  async begin(mode: Mode, durationMs: number): Promise<void> {
     const { registry } = this;
-    const lasting = (ms: number): readonly RegistryEntry[] => {
-      const [writesMs = 0, allMs = 0] = this.deadlines;
-      const endMs = Date.now() + ms;
-      return [[ENTRY, `${Math.max(writesMs, endMs)} ${mode === 'all' ? Math.max(allMs, endMs) : allMs}`]];
+    const leftMs = (field: keyof Deadline): number => (this.deadlines?.[mode][field] ?? Infinity) - Date.now();
+    const extend = (marginMs: number): readonly RegistryEntry[] =>
+      this.change(mode, ({ endMs, askedMs }) => ({
+        endMs: Math.max(endMs, Date.now() + durationMs + marginMs),
+        askedMs: Math.max(askedMs, Date.now() + durationMs),
+      }));
+    const trim = (): readonly RegistryEntry[] => {
+      if (this.deadlines === undefined) return [];
+      return this.change(mode, ({ endMs, askedMs }) => {
+        const trimmedMs = Math.min(endMs, Math.max(askedMs, Date.now() + durationMs));
+        return { endMs: trimmedMs, askedMs: trimmedMs };
+      });
     };
-    for (let marginMs = 0; ;) {
-      const startedAtMs = Date.now();
-      await registry.cutOff(() => lasting(durationMs + marginMs));
-      const endMs = this.deadlines[mode === 'all' ? 1 : 0];
-      // There is no deadline after CLIENT UNPAUSE.
-      if (endMs === undefined || durationMs === 0 || endMs - Date.now() >= MIN_SHARE_LEFT * durationMs) return;
-      marginMs = Math.max(2 * marginMs, Date.now() - startedAtMs);
+    let marginMs = 0;
+    try {
+      for (;;) {
+        const startedAtMs = Date.now();
+        await registry.cutOff(() => extend(marginMs));
+        if (durationMs === 0 || leftMs('endMs') >= MIN_SHARE_LEFT * durationMs) return;
+        marginMs = Math.max(2 * marginMs, Date.now() - startedAtMs);
+      }
+    } finally {
+      // This pause may also rest on the margin of another, which must not take it back.
+      const restsOnMargin = leftMs('askedMs') < MIN_SHARE_LEFT * durationMs && leftMs('endMs') > 0;
+      if (marginMs > 0 || restsOnMargin) await registry.commit(trim);
     }
+  }
+
+  /** A pause of all commands is also one of writes. */
+  private change(mode: Mode, changed: (deadline: Deadline) => Deadline): readonly RegistryEntry[] {
+    const { deadlines = { write: NO_DEADLINE, all: NO_DEADLINE } } = this;
+    const write = changed(deadlines.write);
+    const all = mode === 'all' ? changed(deadlines.all) : deadlines.all;
+    return [[ENTRY, `${write.endMs} ${all.endMs} ${write.askedMs} ${all.askedMs}`]];
   }
 
   unpause(): Promise<void> {
@@ -82,12 +114,16 @@ export class ClientPause {
     return resume;
   }
 
-  private get deadlines(): readonly number[] {
-    return this.registry.entries.get(ENTRY)?.split(' ').map(Number) ?? [];
+  /** Undefined after CLIENT UNPAUSE. Older nodes read and write only the first two numbers. */
+  private get deadlines(): Readonly<Record<Mode, Deadline>> | undefined {
+    const numbers = this.registry.entries.get(ENTRY)?.split(' ').map(Number);
+    if (numbers === undefined) return undefined;
+    const [writesMs = 0, allMs = 0, askedWritesMs = writesMs, askedAllMs = allMs] = numbers;
+    return { write: { endMs: writesMs, askedMs: askedWritesMs }, all: { endMs: allMs, askedMs: askedAllMs } };
   }
 
   private refresh(): void {
-    const [writesMs = 0, allMs = 0] = this.deadlines;
+    const [writesMs, allMs] = [this.deadlines?.write.endMs ?? 0, this.deadlines?.all.endMs ?? 0];
     const nowMs = Date.now();
     this.mode = allMs > nowMs ? 'all' : writesMs > nowMs ? 'write' : undefined;
     clearTimeout(this.timer);
