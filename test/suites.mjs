@@ -130,6 +130,7 @@ export const GATE = [
   'process/ecc-pauses',
   'process/ecc-survival',
   'process/recycled-buffers',
+  'process/stalled-readers',
   'process/request-costs',
   'process/survival',
   'redis-clients/differential/differential',

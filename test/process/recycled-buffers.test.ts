@@ -131,6 +131,29 @@ describe.each(['ecc', 'raft'] as const)('in %s mode', (mode) => {
     vi.restoreAllMocks();
   });
 
+  test('a client that does not read a value which has grown by appends pins none of its segments', async () => {
+    const writer = await connect(0);
+    const pages = Array.from({ length: 80 }, () => newValue(16 * KIB));
+    for (const page of pages) {
+      writer.send(Buffer.concat([request('APPEND', '{a}log', page), request('SET', '{a}other', newValue(60 * KIB))]));
+      expect([(await writer.reply())[0], await writer.reply()]).toEqual([':', '+OK\r\n']);
+    }
+    const [pins, unpins] = [vi.spyOn(SlabPool.prototype, 'pin'), vi.spyOn(SlabPool.prototype, 'unpin')];
+    const readers = await Promise.all([0, 1, 2].map((node) => connect(node)));
+    for (const [node, reader] of readers.entries()) {
+      const observer = await connect(node);
+      reader.socket.pause();
+      for (let i = 0; i < 8; i++) reader.send(request('GET', '{a}log'));
+      await until('replies wait', async () => /omem=\d{7}/.test(await observer.ask('CLIENT', 'LIST')));
+    }
+    await waitFor('no segment is pinned', () => unpins.mock.calls.length >= pins.mock.calls.length);
+    vi.restoreAllMocks();
+    for (const reader of readers) {
+      reader.socket.resume();
+      for (let i = 0; i < 8; i++) expect((await reader.reply()) === bulk(Buffer.concat(pages))).toBe(true);
+    }
+  });
+
   test('the values that the Node.js client has returned stay unchanged', async () => {
     const client = new DcacheClient({ endpoints: addresses.slice(3, 6), codec: bufferCodec, timeoutMs: 60_000 });
     // Sequential requests make the client open its links.

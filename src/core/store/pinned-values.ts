@@ -2,6 +2,7 @@
 import type { BufferPool } from '../../base/buffer-pool.js';
 import { copyInto } from '../../base/bytes.js';
 import type { PinnedValue, ValuePart } from './replies.js';
+import { REGION_BYTES } from './segments/slab-pool.js';
 
 /** Takes ownership of `bytes`, which return to the pool when the value is first released. */
 export function pooledValue(buffers: BufferPool, bytes: Uint8Array): PinnedValue {
@@ -11,6 +12,20 @@ export function pooledValue(buffers: BufferPool, bytes: Uint8Array): PinnedValue
     isReleased = true;
   };
   return { parts: [bytes], bytes: bytes.length, release };
+}
+
+/** The first and last segment of a value may be almost unused by it. */
+const EDGE_BYTES = 2 * REGION_BYTES;
+const MAX_PINNED_SHARE = 1.25;
+
+/** Returns whether `segmentBytes` are too many to keep for the value's sake. */
+export function isExcessive(segmentBytes: number, { bytes }: PinnedValue): boolean {
+  return segmentBytes > MAX_PINNED_SHARE * bytes + EDGE_BYTES;
+}
+
+/** Returns whether the value pins much more than its size, as one that was appended to, patched or spliced may. */
+export function isScattered(value: PinnedValue): boolean {
+  return isExcessive(value.segments?.bytes ?? 0, value);
 }
 
 /**

@@ -119,6 +119,10 @@ export interface PinnedValue {
   /** The parts of the value. They stay unchanged until `release`, whatever is written meanwhile. */
   readonly parts: readonly ValuePart[];
   readonly bytes: number;
+  /** Set if the parts lie in segments: the size of those, and how much of that the store has freed since. */
+  readonly segments?: { readonly bytes: number; freedBytes(): number };
+  /** Ends the value's claim on working memory, if it has one, because its holder is now charged for it. */
+  readonly onCharged?: () => void;
   /** Releases the parts once they are no longer needed. It is idempotent. */
   release(): void;
 }

@@ -31,6 +31,7 @@ import type { ClientPause } from './client-pause.js';
 import type { CommandStats } from './command-stats.js';
 import { ConnectionMemory } from './connection-memory.js';
 import type { EarlierKeyspace } from './earlier-keyspace.js';
+import type { ReplyTurns } from './reply-turns.js';
 import { ownSlots, scannedSlots, type SlotOwners } from './slot-owners.js';
 import { type Broker, Subscriptions } from './subscriptions.js';
 import type { Tunings } from './tunings.js';
@@ -125,7 +126,7 @@ export interface ClientConnection extends AwaitedClient {
    * next reply or ordinary message, and may then push urgent ones.
    */
   push(bytes: Uint8Array | (() => void), isUrgent?: boolean): void;
-  /** Replies to the requests already started, and closes the connection. Later ones have no effect. */
+  /** Replies to the requests already started, and closes the connection. Later ones have no effect, and a client that holds this up is cut off. */
   shutDown(): void;
   disconnect(): void;
   /** Reports that a command has blocked or unblocked. */
@@ -137,13 +138,22 @@ export interface ClientConnection extends AwaitedClient {
   /** Waits for the earlier requests, and reads what has arrived. Resolves with a refusal if the input may have ended. */
   confirmOpen(): Promise<Reply | undefined>;
   unanswered(): readonly StartedCommand[];
+  /** Returns the oldest command without a reply. */
+  nextCommand(): object | undefined;
+  readonly turns: ReplyTurns;
+  /** Whether its started commands make no progress until the client reads, and none of its writes can start during a pause. */
+  readonly isHeldBack: boolean;
+  /** Whether it holds so many replies that no further large one may be produced. */
+  readonly isFull: boolean;
+  /** Whether replies can no longer be sent. */
+  readonly isGone: boolean;
   /** Lets a barrier command write to the socket itself, unless other output may come. */
   takeSocket(): Socket | undefined;
   /** Returns the bytes of unparsed input and of unsent output. */
   buffered(): readonly [input: number, output: number];
 }
 
-interface StartedCommand {
+export interface StartedCommand {
   readonly command: CommandSpec | undefined;
   readonly words: readonly Buffer[];
   readonly isBarrier: boolean;
@@ -219,6 +229,14 @@ export class RedisClient {
     this.authContext = parts.authContext;
     this.requests = new OrderedRequests(parts.node.service, parts.authContext, (answer) => this.untilServed(answer));
     this.memory = new ConnectionMemory(parts.node.service.memory, connection);
+  }
+
+  /**
+   * Runs a request that may have a large reply (reply-turns.ts). Others may be waiting for a woken client (I68 b), and a
+   * transaction must not stop halfway.
+   */
+  inTurn<Result>(work: () => Promise<Result>): Promise<Result> {
+    return this.wait !== undefined || this.isExecuting ? work() : this.connection.turns.run(work);
   }
 
   /** Waits until the blocked clients that a program has woken are served. Returns undefined if it has woken none. */

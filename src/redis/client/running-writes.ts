@@ -1,19 +1,23 @@
 /** Lets a command that cuts clients off wait for their writes, which could otherwise overwrite later ones. */
 import { whileTrue } from '../../base/scheduling/polling.js';
 import { mayWrite } from './client-pause.js';
-import type { RedisClient } from './redis-client.js';
+import type { RedisClient, StartedCommand } from './redis-client.js';
 
-/** Resolves when the writes that these clients have started are answered, blocked or paused. */
+/** Resolves when the writes that these clients have started are answered, blocked, paused or held back. */
 export async function untilWritesEnd(clients: readonly RedisClient[]): Promise<void> {
   const started = clients.map((client) => ({ client, commands: client.connection.unanswered() }));
   for (const { client, commands } of started) {
     for (const each of commands) {
-      const { command, words, isBarrier } = each;
-      if (command === undefined || !(command.name === 'exec' || mayWrite({ command, args: words.slice(1, 2) })))
-        continue;
-      await whileTrue(() => each.reply === undefined && !(isBarrier && isSuspended(client)));
+      await whileTrue(
+        () => isUnansweredWrite(each) && !(each.isBarrier && isSuspended(client)) && !client.connection.isHeldBack,
+      );
     }
   }
+}
+
+export function isUnansweredWrite({ reply, command, words }: StartedCommand): boolean {
+  if (reply !== undefined || command === undefined) return false;
+  return command.name === 'exec' || mayWrite({ command, args: words.slice(1, 2) });
 }
 
 /** Transactions that kill or pause each other would otherwise wait forever. */

@@ -11,12 +11,7 @@ import { LIMITS } from '../../base/limits.js';
 import type { Script } from '../../core/store/requests.js';
 import type { Ask } from '../../service/ask.js';
 import type { QueuedCommand, RedisClient } from '../client/redis-client.js';
-import {
-  type Batch,
-  keepsOrderWhenForwarded,
-  type OrderedRequests,
-  SMALL_WRITE_BYTES,
-} from '../ordering/ordered-requests.js';
+import { type Batch, keepsOrderWhenForwarded, SMALL_WRITE_BYTES } from '../ordering/ordered-requests.js';
 import type { AccessKind } from '../ordering/write-order.js';
 import { textOf } from '../program/program.js';
 import { decodeBatchResults, LazyBatch } from '../program/program-batch.js';
@@ -96,7 +91,7 @@ export function runBatched(client: RedisClient, call: BatchedCall): Promise<Repl
         node.service.areColocated([last.key, first])) &&
       last.add(waiting);
     if (requests.tryJoin(key, kind, add)) return;
-    const batch = new CallBatch(first, isSpanning, requests);
+    const batch = new CallBatch(first, isSpanning, client);
     batch.add(waiting);
     // In raft mode the writes behind a program would otherwise wait for a second round trip.
     requests.enqueueBatch(key, kind, batch, kind !== 'read' && requests.isSingleLog);
@@ -113,7 +108,7 @@ class CallBatch implements Batch {
   readonly key: Uint8Array;
   /** Whether its first call spans hash slots, so that other such calls can share its two-phase commit. */
   readonly isSpanning: boolean;
-  private readonly requests: Pick<OrderedRequests, 'isSingleLog'>;
+  private readonly client: RedisClient;
   private all: readonly Waiting[] = NO_ITEMS;
   private bytes = 0;
   private words = 0;
@@ -125,16 +120,16 @@ class CallBatch implements Batch {
   /** The commands, as long as all are direct. */
   private direct: QueuedCommand[] | undefined = [];
 
-  constructor(key: Uint8Array, isSpanning: boolean, requests: Pick<OrderedRequests, 'isSingleLog'>) {
+  constructor(key: Uint8Array, isSpanning: boolean, client: RedisClient) {
     this.key = key;
     this.isSpanning = isSpanning;
-    this.requests = requests;
+    this.client = client;
   }
 
   get mayBeReordered(): boolean {
     if (this.bytes > SMALL_WRITE_BYTES || (this.rewrites > 0 && this.all.length > 1)) return true;
     if (this.hasData && this.mayHitReservation) return true;
-    return this.direct === undefined && this.requests.isSingleLog;
+    return this.direct === undefined && this.client.requests.isSingleLog;
   }
 
   /** Returns false if the batch is full. */
@@ -156,6 +151,18 @@ class CallBatch implements Batch {
   }
 
   run(ask: Ask): Promise<void> {
+    // A write that has left its lane would be overtaken.
+    const mayWait = this.mayBeReordered || this.all.every(({ call }) => call.kind === 'read');
+    return mayWait ? this.whenRoom(() => this.send(ask)) : this.send(ask);
+  }
+
+  /** I68 h. */
+  private whenRoom(work: () => Promise<void>): Promise<void> {
+    const { client } = this;
+    return client.connection.isFull ? client.inTurn(() => Promise.resolve()).then(work) : work();
+  }
+
+  private send(ask: Ask): Promise<void> {
     const { all } = this;
     if (this.bytes > LIMITS.maxTransactionBytes || (all.length === 1 && !all.some(needsBatch)))
       return this.runEach(ask);
@@ -179,8 +186,9 @@ class CallBatch implements Batch {
   /** Sends the calls one by one. */
   private runEach(ask: Ask, from = 0): Promise<void> {
     const { call, resolve, reject } = this.all[from]!;
-    const done = call.runUnbatched(ask).then(resolve, reject);
-    return from + 1 === this.all.length ? done : done.then(() => this.runEach(ask, from + 1));
+    const isUnwanted = call.kind === 'read' && this.client.connection.isGone;
+    const done = isUnwanted ? Promise.resolve(resolve(null)) : call.runUnbatched(ask).then(resolve, reject);
+    return from + 1 === this.all.length ? done : done.then(() => this.whenRoom(() => this.runEach(ask, from + 1)));
   }
 
   private sendPrograms(ask: Ask): Promise<readonly Reply[] | undefined> {

@@ -3,14 +3,15 @@ import { assert } from '../../base/assert.js';
 import { DcacheError, asDcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { errorFields } from '../../base/log.js';
+import { isScattered } from '../../core/store/pinned-values.js';
 import { releaseReply } from '../../core/store/replies.js';
-import type { GetRequest } from '../../core/store/requests.js';
-import { UNCLAIMED_BYTES } from '../client/connection-memory.js';
+import type { KvRequest } from '../../core/store/requests.js';
+import type { KvAnswer } from '../../service/ask.js';
 import type { RedisClient } from '../client/redis-client.js';
 import { CommandError, type Command } from '../definition/command.js';
 import { failureReply } from '../definition/error-replies.js';
 import { mayFreeMemory } from '../fallback/index.js';
-import { OrderedRequest } from '../ordering/ordered-requests.js';
+import { answerBytes, OrderedRequest, SMALL_READ_BYTES } from '../ordering/ordered-requests.js';
 import { decodeReplies } from '../program/program.js';
 import { extractReply } from '../requests/command-reply.js';
 import { type Outcome, replyFrom } from '../requests/direct-command.js';
@@ -36,6 +37,7 @@ export abstract class CommandRequest extends OrderedRequest {
   protocol: Protocol;
   /** The arguments while the request is in flight, unless the command's `fastPath` builds the reply. */
   args: readonly Buffer[] | undefined;
+  private isRepeated = false;
 
   constructor(client: RedisClient, command: Command | undefined) {
     super();
@@ -53,7 +55,10 @@ export abstract class CommandRequest extends OrderedRequest {
 
   onAnswer(outcome: Outcome): void {
     const { client, command, args, request } = this;
-    if (request.type === 'get' && request.ifLarge === 'describe' && this.maybeRetryRead(request, outcome)) return;
+    if (this.mode === 'reads' && !this.isRepeated && !(outcome instanceof DcacheError)) {
+      const isSmallValue = outcome.type === 'get' && (outcome.value?.length ?? 0) <= SMALL_READ_BYTES;
+      if (!isSmallValue && this.maybeRetryRead(outcome)) return;
+    }
     assert(command !== undefined, 'only a command sends a request');
     this.args = undefined;
     let reply: Reply | undefined;
@@ -110,31 +115,45 @@ export abstract class CommandRequest extends OrderedRequest {
   }
 
   /**
-   * Repeats a read once there is memory for its value, and keeps its position meanwhile. That applies to a value that was
-   * only described, and to one for a full connection: a pipeline may have started many reads before their size was known.
+   * Repeats a read once it has its turn and its memory, and keeps its position meanwhile. That applies to a value that was
+   * only described or must be copied, and to one for which the connection has no room (I68 h).
    */
-  private maybeRetryRead(request: GetRequest, outcome: Outcome): boolean {
-    if (outcome instanceof DcacheError) return false;
-    const { client } = this;
-    let bytes = outcome.type === 'get' ? (outcome.value?.length ?? 0) : 0;
-    if (outcome.type === 'pinned' && outcome.value.bytes <= LIMITS.largeValueBytes) bytes = outcome.value.bytes;
-    if (outcome.type === 'inspect') bytes = outcome.valueBytes;
-    else if (bytes <= UNCLAIMED_BYTES || client.connection.buffered()[1] < LIMITS.maxRedisBacklogBytes) return false;
+  private maybeRetryRead(outcome: KvAnswer): boolean {
+    const { request } = this;
+    const bytes = answerBytes(request, outcome);
+    const isDescribed = outcome.type === 'inspect' && request.type === 'get';
+    if (!isDescribed && (bytes <= SMALL_READ_BYTES || this.mayKeep(outcome, bytes))) return false;
     releaseReply(outcome);
-    this.retryRead(request, bytes);
+    this.retryRead(bytes);
     return true;
   }
 
-  private retryRead(request: GetRequest, bytes: number): void {
-    const { client } = this;
-    const claimed: GetRequest = { ...request, ifLarge: 'claimed' };
-    this.request = claimed;
-    void client.memory
-      .forReply(request.hash === undefined ? bytes : COLLECTION_COPIES * bytes, bytes > UNCLAIMED_BYTES, () =>
+  private mayKeep(outcome: KvAnswer, bytes: number): boolean {
+    const { connection } = this.client;
+    if (this.order === undefined) return true;
+    if (connection.isFull) return false;
+    if (bytes <= LIMITS.largeValueBytes) return true;
+    // A reply behind an unanswered command would have no claim (I68 b).
+    return connection.nextCommand() === this && !(outcome.type === 'pinned' && isScattered(outcome.value));
+  }
+
+  private retryRead(bytes: number): void {
+    const { client, request } = this;
+    const isGet = request.type === 'get';
+    const claimed: KvRequest = isGet && request.ifLarge === 'describe' ? { ...request, ifLarge: 'claimed' } : request;
+    const claimedBytes = isGet && request.hash !== undefined ? COLLECTION_COPIES * bytes : bytes;
+    const read = async (): Promise<Outcome | undefined> => {
+      if (client.connection.isGone) return undefined;
+      return client.memory.forReply(claimedBytes, bytes > SMALL_READ_BYTES, () =>
         client.requests.sendImmediately(claimed),
-      )
+      );
+    };
+    this.request = claimed;
+    this.isRepeated = true;
+    void client.connection.turns
+      .run(read, this)
       .catch(asDcacheError)
-      .then((answer) => this.onAnswer(answer));
+      .then((answer) => (answer === undefined ? this.finish(null) : this.onAnswer(answer)));
   }
 
   private finish(reply: Reply): void {

@@ -17,6 +17,7 @@ import { isSmall } from '../../net/protocols/forwarding/kv-frames.js';
 import type { AuthContext } from '../../service/access.js';
 import type { Ask, KvAnswer } from '../../service/ask.js';
 import { slotsOf } from '../../service/topology.js';
+import { isTooLargeResult } from '../program/program.js';
 import { resultForUnstorable } from '../spec/unstorable-keys.js';
 import { keyHash, KeyOrder, type AccessMode } from './key-order.js';
 import { type AccessKind, type Gated, type Generation, WriteOrder } from './write-order.js';
@@ -98,6 +99,24 @@ const MAX_ORDERED_KEYS = 256;
 /** A write above this size may wait for memory or be sent in pieces, so that small ones would overtake it. */
 export const SMALL_WRITE_BYTES = 64 * 1024;
 
+/** A read above this size is repeated later if its connection has no room for the reply. */
+export const SMALL_READ_BYTES = 64 * 1024;
+
+/** Returns the size of the data that a read has returned, or has only described. */
+export function answerBytes(request: KvRequest, answer: KvAnswer): number {
+  if (answer.type === 'get') return answer.value?.length ?? 0;
+  if (answer.type === 'pinned') return answer.value.bytes;
+  if (answer.type === 'transaction') return answer.encodedReply?.length ?? 0;
+  return answer.type === 'inspect' && request.type === 'get' ? answer.valueBytes : 0;
+}
+
+function mayBeRepeated(request: KvRequest, answer: KvAnswer): boolean {
+  const encodedReply = answer.type === 'transaction' ? answer.encodedReply : undefined;
+  return (
+    answerBytes(request, answer) > SMALL_READ_BYTES || (encodedReply !== undefined && isTooLargeResult(encodedReply))
+  );
+}
+
 /**
  * A write that returns the old value is forwarded over a Session, and so loses its order with those on the forwarding
  * link. Within a transaction it uses the link.
@@ -142,6 +161,12 @@ class Job implements Gated {
 }
 
 export class OrderedRequests {
+  /** The number of requests and batches that have passed the ordering, and have not ended. Callers only read it. */
+  runningCount = 0;
+  /** Called after one of them has ended. */
+  onEnded: (() => void) | undefined;
+  /** Callers only read it. */
+  isCancelled = false;
   private readonly service: RpcServer;
   private readonly authContext: AuthContext;
   private readonly untilServed: UntilServed | undefined;
@@ -203,8 +228,15 @@ export class OrderedRequests {
     const known = this.keyOrder.mayUseFastRead(hash)
       ? this.service.tryFastRead(this.authContext, request, false)
       : undefined;
-    if (known !== undefined) caller.onAnswer(known);
-    else if (this.keyOrder.enterImmediately(hash, 'reads')) this.submit(request, hash, 'reads', caller);
+    if (known !== undefined) {
+      // A read that may be repeated needs a position, or a later write could overtake it.
+      const isSmallValue = known.type === 'get' && (known.value?.length ?? 0) <= SMALL_READ_BYTES;
+      if (!isSmallValue && mayBeRepeated(request, known) && this.keyOrder.enterImmediately(hash, 'reads')) {
+        caller.request = request;
+        this.onEntered(caller, hash, 'reads');
+      }
+      caller.onAnswer(known);
+    } else if (this.keyOrder.enterImmediately(hash, 'reads')) this.submit(request, hash, 'reads', caller);
     else return false;
     return true;
   }
@@ -222,10 +254,31 @@ export class OrderedRequests {
   }
 
   private submit(request: KvRequest, hash: number, mode: AccessMode, caller: OrderedRequest): void {
+    this.onEntered(caller, hash, mode);
+    this.send(request, caller);
+  }
+
+  private onEntered(caller: OrderedRequest, hash: number, mode: AccessMode): void {
     caller.order = this;
     caller.hash = hash;
     caller.mode = mode;
-    this.service.submitWithRetry(this.authContext, request, caller);
+    this.runningCount++;
+  }
+
+  private send(request: KvRequest, caller: OrderedRequest): void {
+    if (!this.isCancelled) return this.service.submitWithRetry(this.authContext, request, caller);
+    caller.request = request;
+    queueMicrotask(() => caller.onAnswer(new DcacheError('CANCELLED', 'the connection has been closed')));
+  }
+
+  /** Fails all requests that have not been sent yet. */
+  cancel(): void {
+    this.isCancelled = true;
+  }
+
+  private end(): void {
+    this.runningCount--;
+    this.onEnded?.();
   }
 
   onPlaced({ hash }: OrderedRequest): void {
@@ -236,6 +289,7 @@ export class OrderedRequests {
     this.keyOrder.over(hash, mode, hasLogPosition);
     if (heldLane !== undefined) this.writeOrder.leave(heldLane);
     if (generation !== undefined) this.writeOrder.onAnswered(generation);
+    this.end();
   }
 
   /** Orders a request by every key that it names, including the watched keys of a transaction. Rejects with a DcacheError. */
@@ -262,10 +316,12 @@ export class OrderedRequests {
         this.begin(work).then(
           (result) => {
             this.keyOrder.endBarrier();
+            this.end();
             resolve(result);
           },
           (error: Error) => {
             this.keyOrder.endBarrier();
+            this.end();
             reject(error);
           },
         );
@@ -336,7 +392,8 @@ export class OrderedRequests {
     if (lane !== undefined && this.lanes > 1) caller.generation = writeOrder.onDataWrite(lane);
     if (!keepsOrder) caller.heldLane = lane;
     job.start = () => {
-      this.service.submitWithRetry(this.authContext, request, caller);
+      this.runningCount++;
+      this.send(request, caller);
       if (lane !== undefined && keepsOrder) writeOrder.leave(lane);
     };
     this.enterKey(job, caller.hash, caller.mode);
@@ -360,6 +417,7 @@ export class OrderedRequests {
         for (const hash of job.hashes) keyOrder.over(hash, 'writes', false);
         if (lane !== undefined && mayBeReordered) writeOrder.leave(lane);
         if (job.generation !== undefined) writeOrder.onAnswered(job.generation);
+        this.end();
       };
       this.begin(batch.run.bind(batch)).then(finish, (error: unknown) => {
         batch.fail(error);
@@ -373,6 +431,7 @@ export class OrderedRequests {
 
   /** Starts work that has passed the ordering. It must leave it again even if it throws. */
   private begin<Result>(work: (ask: Ask) => Promise<Result>): Promise<Result> {
+    this.runningCount++;
     try {
       return work(this.sendImmediately);
     } catch (error) {
@@ -420,7 +479,7 @@ export class OrderedRequests {
   readonly sendImmediately: Ask = (request) => {
     if (!('key' in request) || request.type === 'transaction' || isStorableKey(request.key)) {
       return new Promise((resolve, reject) =>
-        this.service.submitWithRetry(this.authContext, request, new PromisedRequest(resolve, reject, this.untilServed)),
+        this.send(request, new PromisedRequest(resolve, reject, this.untilServed)),
       );
     }
     return new Promise((resolve) => resolve(resultForUnstorable(request)));

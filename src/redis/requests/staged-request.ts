@@ -40,8 +40,8 @@ export async function sendStaged(
     const staged = await inSlices(checkAndEncode(client, keys, program));
     return sendProgram(ask, keys.slice(0, 1), { program: staged, readsOnly });
   };
-  const encodedReply = await client.memory
-    .forReply(EXPECTED_REPLY_BYTES, client.wait === undefined, run, ({ length }) => length)
+  const encodedReply = await client
+    .inTurn(() => client.memory.forReply(EXPECTED_REPLY_BYTES, client.wait === undefined, run, ({ length }) => length))
     .catch((error: unknown) => {
       throw isStoreFull(error) ? new NoMemoryToStage(error) : error;
     });

@@ -7,7 +7,7 @@ import { copyInto } from '../../base/bytes.js';
 import { finished, forEachPaced, ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import type { StringSink } from '../../base/packed-strings.js';
 import { FieldCursor } from '../../core/store/collections/fields.js';
-import { pooledValue } from '../../core/store/pinned-values.js';
+import { isScattered, pooledValue } from '../../core/store/pinned-values.js';
 import type { PinnedValue } from '../../core/store/replies.js';
 import { MAX_FRAMING_BYTES, writeBulkAt, writeReply } from './encode-reply.js';
 import { isList, type Pieces, type Protocol, type Reply } from './replies.js';
@@ -19,7 +19,7 @@ export type FieldPart = 'names' | 'members' | 'values' | 'both';
 const AGGREGATES = { names: 'array', members: 'set', values: 'array', both: 'map' } as const;
 
 /** The size above which processing takes more than about a millisecond. */
-const LARGE_BYTES = 256 * 1024;
+export const LARGE_BYTES = 256 * 1024;
 const INITIAL_BLOCK_BYTES = 4 * 1024;
 const MAX_BLOCK_BYTES = 1024 * 1024;
 /** The size of a piece: a few milliseconds of work, even before the code is JIT-compiled. */
@@ -88,9 +88,9 @@ export function fieldsReply(fields: Uint8Array | PinnedValue, part: FieldPart): 
   };
 }
 
-/** Returns the reply for a large string. Its compressed parts are decompressed a piece at a time. */
+/** Returns the reply for a large string. If it must be copied, that happens a piece at a time. */
 export function stringReply(value: PinnedValue): Reply {
-  if (!isCompressed(value)) return { type: 'pinned', value };
+  if (!mustCopy(value)) return { type: 'pinned', value };
   return {
     type: 'large',
     whole: () => finished(joined(value)),
@@ -103,8 +103,9 @@ function* joinedInPool(value: PinnedValue, buffers: BufferPool): Pieces {
   return { type: 'pinned', value: pooledValue(buffers, yield* joined(value, buffers)) };
 }
 
-export function isCompressed({ parts }: PinnedValue): boolean {
-  return parts.some((part) => !(part instanceof Uint8Array));
+/** Returns whether the value cannot be sent in place, because it is compressed or would pin too much (I120 d). */
+export function mustCopy(value: PinnedValue): boolean {
+  return isScattered(value) || value.parts.some((part) => !(part instanceof Uint8Array));
 }
 
 /** Copies a pinned value into its own memory a piece at a time, and releases the original. */

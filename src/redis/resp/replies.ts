@@ -143,6 +143,15 @@ export function replyBytes(reply: Reply | undefined): number {
   return reply.type === 'pinned' ? reply.value.bytes : 0;
 }
 
+/** Ends the claims that the reply's values have brought along, because its connection now accounts for them (I68 b). */
+export function onReplyCharged(reply: Reply): void {
+  if (typeof reply !== 'object' || reply === null || reply instanceof Uint8Array) return;
+  if (isList(reply)) reply.forEach(onReplyCharged);
+  else if (reply.type === 'pinned') reply.value.onCharged?.();
+  else if (reply.type === 'parts')
+    for (const part of reply.parts) if (!(part instanceof Uint8Array)) part.onCharged?.();
+}
+
 /** Releases what a reply holds if it will not be sent. */
 export function releaseRedisReply(reply: Reply): void {
   if (typeof reply !== 'object' || reply === null || reply instanceof Uint8Array) return;

@@ -32,6 +32,7 @@ export function admitCommand(slot: ReplySlot, command: Command, words: readonly 
     (command.isBarrier === true && isBlockingPop(client, command, words) && client.connection.isBehind);
   const { database } = client.transaction ?? client;
   slot.isBarrier = mustWait || mustBeBarrier(command, words) || lacksFeature(client, command);
+  slot.precedesPause = client.node.pause.mode === undefined;
   slot.words = words;
   slot.database = database;
   if (client.stats.monitors.size > 0) feedMonitors(client.stats.monitors, client, command.name, words);
@@ -58,8 +59,10 @@ async function startLater(slot: ReplySlot, command: Command): Promise<Reply | un
   const { client, words, database } = slot;
   if (mustAwaitCatchUp(client, command)) await awaitCatchUp(client, command);
   while (isPaused(client, command, words)) {
+    slot.precedesPause = false;
     if (!(await client.connection.awaitPauseChange())) return DISCONNECTED;
     slot.startedAtMs = performance.now();
+    slot.precedesPause = client.node.pause.mode === undefined;
     authorize(client, command);
   }
   // What a pop takes for a client that has gone is lost.

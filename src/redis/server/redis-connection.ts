@@ -17,17 +17,20 @@ import { ReadAhead } from '../../net/link/read-ahead.js';
 import { sentBytes, readSocket, type SocketReader } from '../../net/link/socket-reads.js';
 import { UNCLAIMED_BYTES, retainedLimitError } from '../client/connection-memory.js';
 import { type ClientConnection, type ClientParts, RedisClient, DISCONNECTED } from '../client/redis-client.js';
+import { ReplyTurns } from '../client/reply-turns.js';
+import { isUnansweredWrite } from '../client/running-writes.js';
 import { copyQueued } from '../commands/transactions/transaction-commands.js';
 import { type Command, CommandError } from '../definition/command.js';
 import { asLoading, isClusterFailure } from '../definition/error-replies.js';
 import { commandFailure } from '../exec/command-request.js';
 import { writeReply } from '../resp/encode-reply.js';
-import { isLongList, encodeReplyPaced } from '../resp/large-replies.js';
+import { isLongList, LARGE_BYTES, encodeReplyPaced } from '../resp/large-replies.js';
 import {
   errorReply,
   errorPrefix,
   isError,
   isLarge,
+  onReplyCharged,
   type Pieces,
   releaseRedisReply,
   type Reply,
@@ -93,6 +96,8 @@ export class RedisConnection implements SocketReader, ClientConnection {
   private typicalReplyBytes = LIMITS.maxRedisBacklogBytes / INITIAL_IN_FLIGHT;
   /** The total size of the replies that wait for an earlier one. */
   private readyBytes = 0;
+  /** The number of large replies that wait to have their next piece built. */
+  private assemblingCount = 0;
   /** The bytes of the replies that have bypassed the socket's counters. */
   private directBytes = 0;
   private readonly pushes = new PushQueue();
@@ -107,6 +112,11 @@ export class RedisConnection implements SocketReader, ClientConnection {
   private waitsForTurn = false;
   private isConfirming = false;
   private wasEndHidden = false;
+  /** Set once this node has begun to close the connection. */
+  private isShutDown = false;
+  /** Undefined until the first large reply. */
+  private replyTurns: ReplyTurns | undefined;
+  private stopWatchingPause: (() => void) | undefined;
 
   constructor(parts: ClientParts, socket: Socket, shared: SharedConnectionState) {
     const client = (this.client = new RedisClient(parts, this));
@@ -161,6 +171,87 @@ export class RedisConnection implements SocketReader, ClientConnection {
     this.isClosing = true;
     this.cancelWait();
     this.maybeClose();
+    if (!this.isShutDown) this.cutOffIfWaiting();
+    this.isShutDown = true;
+  }
+
+  /** Ends a connection that is being closed, if it still waits for its client or a pause after a grace period. */
+  private cutOffIfWaiting(): void {
+    const check = (): void => {
+      const isStuck = this.replyTurns?.isStuck === true;
+      // The writes would otherwise run after the pause, long after their client was killed.
+      if (isStuck && this.holdsPausedWrites) this.client.requests.cancel();
+      if (isStuck || this.socket.writableLength > 0) this.disconnect();
+      if (isStuck) this.replyTurns?.advance();
+      if (this.inFlight > 0) this.cutOffIfWaiting();
+    };
+    if (this.inFlight > 0 || this.socket.writableLength > 0) setTimeout(check, LINGER_MS).unref();
+  }
+
+  get isFull(): boolean {
+    const bytes = this.socket.writableLength + this.readyBytes + this.assemblingCount * LARGE_BYTES;
+    return bytes >= LIMITS.maxRedisBacklogBytes;
+  }
+
+  get isGone(): boolean {
+    return this.socket.destroyed;
+  }
+
+  get isHeldBack(): boolean {
+    return !this.isShutDown && this.replyTurns?.isStuck === true;
+  }
+
+  private get holdsPausedWrites(): boolean {
+    const { node, requests } = this.client;
+    if (node.pause.mode === undefined || requests.isCancelled) return false;
+    return this.slots.some((slot) => slot.precedesPause && isUnansweredWrite(slot));
+  }
+
+  get turns(): ReplyTurns {
+    return (this.replyTurns ??= this.createTurns());
+  }
+
+  private createTurns(): ReplyTurns {
+    const { requests } = this.client;
+    const turns = new ReplyTurns({
+      backlog: () => (this.isGone ? [0, 0] : [this.unreadBytes, this.buffered()[1]]),
+      nextCommand: () => this.nextCommand(),
+      runningCount: () => requests.runningCount,
+      isAssembling: () => this.assemblingCount > 0,
+      isPaused: () => this.holdsPausedWrites,
+      onWait: (waits) => this.onTurnWait(waits),
+    });
+    requests.onEnded = () => turns.advance();
+    return turns;
+  }
+
+  private onTurnWait(waits: boolean): void {
+    this.shared.inProgress += waits ? -1 : 1;
+    if (waits) for (const slot of this.slots) slot.unpin();
+    this.accountInputsBehind();
+    if (this.turns.hasWaiters) this.watchPause();
+    else this.stopWatchingPause?.();
+  }
+
+  private watchPause(): void {
+    this.stopWatchingPause ??= this.client.node.pause.onceChanged(() => {
+      this.stopWatchingPause = undefined;
+      if (!this.turns.hasWaiters) return;
+      this.watchPause();
+      this.turns.advance();
+    });
+  }
+
+  /** The arguments of a write that is behind an unread reply can be parked like that reply (I68 f). */
+  private accountInputsBehind(): void {
+    const isAwaited = this.turns.hasWaiters && this.unreadBytes >= LIMITS.maxRedisBacklogBytes;
+    const { memory } = this.client.node.service;
+    for (const { input } of this.slots)
+      if (input !== undefined) memory.awaitClient(input, isAwaited ? this : undefined);
+  }
+
+  nextCommand(): ReplySlot | undefined {
+    return this.slots.find(({ reply }) => reply === undefined);
   }
 
   /** Whether the client is waiting for this node. */
@@ -448,12 +539,19 @@ export class RedisConnection implements SocketReader, ClientConnection {
   }
 
   /** Replies behind an unanswered request do not count, because that request may be waiting for memory. */
+  private get unreadBytes(): number {
+    const { socket, slots } = this;
+    return socket.destroyed ? 0 : socket.writableLength + (slots[0]?.reply === undefined ? 0 : this.readyBytes);
+  }
+
   private accountOutput(): void {
-    const { socket, slots, client } = this;
-    const readyBytes = slots[0]?.reply === undefined ? 0 : this.readyBytes;
-    client.memory.onOutput(socket.destroyed ? 0 : socket.writableLength + readyBytes);
+    const { socket, client, replyTurns } = this;
+    client.memory.onOutput(this.unreadBytes);
     client.memory.onBuffered(this.parser.heldBytes, socket.writableLength);
     this.input.onOutput();
+    if (replyTurns?.hasWaiters !== true) return;
+    this.accountInputsBehind();
+    replyTurns.advance();
   }
 
   private begin(request: RedisRequest): void {
@@ -469,6 +567,7 @@ export class RedisConnection implements SocketReader, ClientConnection {
     this.shared.inProgress++;
     const reply = admitCommand(slot, command, request.args);
     if (slot.isBarrier && slot.reply === undefined) this.isHeld = true;
+    if (slot.input !== undefined && this.replyTurns?.hasWaiters === true) this.accountInputsBehind();
     if (reply === undefined) return;
     if (reply instanceof Promise) this.awaitReply(slot, reply);
     else this.onReply(slot, reply);
@@ -495,8 +594,11 @@ export class RedisConnection implements SocketReader, ClientConnection {
     if (reply === DISCONNECTED) slot.isSuppressed = this.isClosing = true;
     slot.record(reply);
     slot.reply = reply;
-    this.readyBytes += replyBytes(reply);
+    const bytes = replyBytes(reply);
+    this.readyBytes += bytes;
+    if (bytes > LIMITS.largeValueBytes) onReplyCharged(reply);
     slot.releaseInput();
+    if (this.replyTurns?.isBusy === true) slot.unpin();
     if (this.client.memory.hasFinished) {
       this.accountOutput();
       this.client.memory.releaseFinished();
@@ -509,6 +611,7 @@ export class RedisConnection implements SocketReader, ClientConnection {
     slot.batch.pendingCount--;
     this.shared.inProgress--;
     if (this.isClosing && this.inFlight === 0) this.client.departed.delete(this.client);
+    this.replyTurns?.advance();
     if (this.isDispatching) return;
     this.flushSoon(slot.batch);
     const mayResume = this.inFlight <= LIMITS.maxRequestsPerRedisConnection / 2 && this.input.isPaused;
@@ -532,8 +635,12 @@ export class RedisConnection implements SocketReader, ClientConnection {
     } catch (error) {
       return this.onReply(slot, commandFailure(this.client, slot.command, error));
     }
-    if (next.done === true) this.onReply(slot, next.value);
-    else clientWork.enqueue(slot.command?.name ?? 'replies', () => this.assemble(slot, pieces));
+    if (next.done === true) return this.onReply(slot, next.value);
+    this.assemblingCount++;
+    clientWork.enqueue(slot.command?.name ?? 'replies', () => {
+      this.assemblingCount--;
+      this.assemble(slot, pieces);
+    });
   }
 
   private deliver(reply: Reply): void {

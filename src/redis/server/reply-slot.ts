@@ -1,12 +1,14 @@
 /** Holds a connection's state for a request that it has started. */
 import type { Claim } from '../../actors/data/working-memory.js';
 import { EMPTY_BYTES, copyText } from '../../base/bytes.js';
-import { ITEMS_PER_SLICE } from '../../base/paced.js';
+import { LIMITS } from '../../base/limits.js';
+import { finished, ITEMS_PER_SLICE } from '../../base/paced.js';
 import { keyIn } from '../../core/store/databases.js';
 import type { RedisClient } from '../client/redis-client.js';
 import type { Command } from '../definition/command.js';
 import { CommandRequest } from '../exec/command-request.js';
-import { errorPrefix, isError, type Reply } from '../resp/replies.js';
+import { joined } from '../resp/large-replies.js';
+import { errorPrefix, isError, isPinned, type Reply } from '../resp/replies.js';
 import { extractKeys } from '../spec/key-arguments.js';
 
 interface ReplySlotOwner {
@@ -39,6 +41,8 @@ export class ReplySlot extends CommandRequest {
   onSent: ((reply: Reply) => void) | undefined;
   /** Whether no later command may overtake this one. */
   isBarrier = false;
+  /** Whether it was admitted while no CLIENT PAUSE was in effect. */
+  precedesPause = false;
   /** The claim for its arguments, if they are large. */
   input: Claim | undefined;
   readonly batch: Batch;
@@ -73,6 +77,13 @@ export class ReplySlot extends CommandRequest {
       from: authContext.address,
       clientName: name.length > MAX_LOGGED_BYTES ? copyText(name.slice(0, MAX_LOGGED_BYTES)) : name,
     });
+  }
+
+  /** Copies a reply that would keep a whole segment for a few bytes while it waits for an earlier one (I120 d). */
+  unpin(): void {
+    const { reply = null } = this;
+    if (isPinned(reply) && reply.value.segments !== undefined && reply.value.bytes <= LIMITS.largeValueBytes)
+      this.reply = finished(joined(reply.value));
   }
 
   releaseInput(): void {

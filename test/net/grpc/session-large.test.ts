@@ -14,6 +14,7 @@ import { isScripted, type ScriptedTransaction } from '../../../src/core/store/sc
 import { STAGED_TAG } from '../../../src/core/store/staged/staged-program.js';
 import { SessionClient } from '../../../src/net/grpc/session/session-client.js';
 import { Uploads, type CompleteUpload } from '../../../src/net/protocols/pieces/uploads.js';
+import { OutgoingValues } from '../../../src/net/protocols/pieces/value-pieces.js';
 import { encodedReplyOf, requestFor } from '../../../src/redis/requests/program-request.js';
 import { openCursor } from '../../../src/service/sealed-cursor.js';
 import { FakeNode, mapAnswers } from '../../support/fake-node.js';
@@ -63,6 +64,19 @@ test.each([-1, 0, 1, LIMITS.valuePieceBytes, LIMITS.valuePieceBytes + 1])(
     expect(reply.type === 'get' && reply.value !== null && Buffer.compare(reply.value, value)).toBe(0);
   },
 );
+
+test('a read fails if its client is stalled while the value pins many freed segments', async () => {
+  const release = vi.fn();
+  const segments = { bytes: 80 * MIB, freedBytes: () => 80 * MIB };
+  const value = { parts: [patterned(2 * MIB, 1)], bytes: 2 * MIB, segments, release };
+  node.answer = () => ({ type: 'pinned', value, version: 1 });
+  const grant = vi.spyOn(OutgoingValues.prototype, 'grant').mockReturnValue();
+  await expect(ask({ type: 'get', key: key('k') })).rejects.toMatchObject({ code: 'OVERLOADED' });
+  grant.mockRestore();
+  expect(release).toHaveBeenCalled();
+  const reply = await ask({ type: 'get', key: key('k') });
+  expect(reply.type === 'get' && reply.value !== null && Buffer.compare(reply.value, patterned(2 * MIB, 1))).toBe(0);
+});
 
 test('concurrent ones are not mixed up, whatever their lengths', async () => {
   const values = [5 * MIB + 7, 2 * MIB, 3 * MIB - 1].map((bytes, seed) => patterned(bytes, seed));

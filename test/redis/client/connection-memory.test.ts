@@ -75,7 +75,7 @@ test.each(['DISCARD', 'QUIT'])('the memory reservation of an open transaction is
 test('a reply behind a request that waits for memory holds none', async () => {
   const free = fill('reply');
   client.send(Buffer.concat([request('GET', 'first'), request('GET', 'second')]));
-  await answer(1, valueOf(2 * MIB));
+  await answer(1, valueOf(MIB));
   await answer(0, described(2 * MIB));
   await untilWaiting(1);
   expect(memory.usedBytes).toBe(memory.limitBytes);
@@ -103,10 +103,19 @@ test('a value for a connection whose backlog is full is read again when there is
   client.send(Buffer.concat(['a', 'b', 'c'].map((key) => request('GET', key))));
   await answer(2, valueOf(LIMITS.maxRedisBacklogBytes));
   await answer(1, valueOf(MIB / 2));
+  await answer(0, valueOf(1));
   await untilWaiting(1);
   free();
   await answer(3, valueOf(2));
+  expect([await client.reply(), await client.reply()]).toEqual(['$1\r\nv\r\n', '$2\r\nvv\r\n']);
+});
+
+test('a large value behind an unanswered command is dropped, and read again under a claim', async () => {
+  client.send(Buffer.concat([request('GET', 'first'), request('GET', 'second')]));
+  await answer(1, valueOf(2 * MIB));
+  await answer(2, valueOf(2));
   await answer(0, valueOf(1));
+  expect(received[2]?.request).toMatchObject({ type: 'get', ifLarge: 'claimed' });
   expect([await client.reply(), await client.reply()]).toEqual(['$1\r\nv\r\n', '$2\r\nvv\r\n']);
 });
 

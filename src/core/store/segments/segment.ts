@@ -256,6 +256,11 @@ export class Segment {
     return () => this.pool.unpin(block);
   }
 
+  /** The block that `pin` keeps. */
+  get currentBlock(): Readonly<Pick<Block, 'bytes' | 'freed'>> | undefined {
+    return this.block;
+  }
+
   /** Lends the bytes of a sealed, local segment. */
   lend(): Loan {
     assert(this.block !== undefined, 'a borrowed segment is local');

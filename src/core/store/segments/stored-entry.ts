@@ -169,12 +169,18 @@ export class StoredEntry {
     };
     if (isHead(this.record.kind)) this.values.eachFragment(this.record, keep);
     else keep(this.store.contents.partOf(this.record));
-    const unpins = Array.from(segments, (number) => this.store.table.get(number).pin());
+    const pinned = Array.from(segments, (number) => this.store.table.get(number));
+    const unpins = pinned.map((segment) => segment.pin());
+    const blocks = pinned.map(({ currentBlock }) => currentBlock);
     this.reread();
     const { valueBytes: bytes } = this;
     return {
       parts,
       bytes,
+      segments: {
+        bytes: blocks.reduce((sum, block) => sum + (block?.bytes.length ?? 0), 0),
+        freedBytes: () => blocks.reduce((sum, block) => sum + (block?.freed === true ? block.bytes.length : 0), 0),
+      },
       release: () => {
         for (const unpin of unpins.splice(0)) unpin();
       },

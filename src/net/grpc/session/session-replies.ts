@@ -5,12 +5,15 @@
  * A client that does not read applies backpressure: nothing more is written, and this object's owner stops reading
  * requests.
  */
+import type { WorkingMemory } from '../../../actors/data/working-memory.js';
 import { LIMITS } from '../../../base/limits.js';
+import { eventLoopScheduler } from '../../../base/scheduling/scheduler.js';
 import type { KvReply } from '../../../core/store/replies.js';
 import { deferredFlush } from '../../link/deferred-flush.js';
 import { CLIENT_LINK_VERSION } from '../../protocols/forwarding/kv-frames.js';
 import { splitReply } from '../../protocols/pieces/large-replies.js';
-import { DOWNLOAD_GRACE_MS, OutgoingValues } from '../../protocols/pieces/value-pieces.js';
+import { StalledValues } from '../../protocols/pieces/stalled-values.js';
+import { DOWNLOAD_GRACE_MS, OutgoingValues, type TakenPiece } from '../../protocols/pieces/value-pieces.js';
 import type { KvReply as WireKvReply, SessionResponse } from '../generated/dcache/v1/kv.js';
 import { writeReply, type WireReply, writeError } from './kv-replies.js';
 
@@ -43,11 +46,12 @@ export class SessionReplies {
   private replies: WireKvReply[] = [];
   private grants: number[] = [];
   private readonly values = new OutgoingValues();
+  private readonly stalled: StalledValues;
   private readonly timers = new Map<number, NodeJS.Timeout>();
   private isFirst = true;
   private blocked = false;
-  /** The id of the request whose piece the stream has not accepted yet. */
-  private sending: number | undefined;
+  /** The piece that the stream has not accepted yet. */
+  private sending: TakenPiece | undefined;
   private isDiscarding = false;
   private closed = false;
 
@@ -58,11 +62,23 @@ export class SessionReplies {
    */
   constructor(
     sink: SessionSink,
+    memory: WorkingMemory,
     takeTopology: () => SessionResponse['topology'],
     onFlushed: () => void,
     forwardingPort: SessionResponse['forwardingPort'],
   ) {
     this.sink = sink;
+    this.stalled = new StalledValues({
+      values: this.values,
+      memory,
+      scheduler: eventLoopScheduler,
+      onRefused: (id, error) => {
+        // The request has already ended, and only its last piece keeps the value.
+        if (this.isDiscarding && this.sending?.id === id) return;
+        this.drop(id);
+        this.addError(id, writeError(error));
+      },
+    });
     this.takeTopology = takeTopology;
     this.onFlushed = onFlushed;
     this.forwardingPort = forwardingPort;
@@ -91,6 +107,7 @@ export class SessionReplies {
     const { reply: rest, value } = isWhole ? { reply, value: undefined } : splitReply(reply);
     if (value !== undefined) {
       this.values.announce(id, value);
+      this.stalled.watch();
       const letGo = (): void => this.drop(id);
       this.timers.set(id, setTimeout(letGo, timeLeftMs + DOWNLOAD_GRACE_MS));
     }
@@ -112,7 +129,7 @@ export class SessionReplies {
   /** Drops the value of a reply that the client no longer wants. */
   drop(id: number): void {
     this.cancelTimer(id);
-    if (this.sending === id) this.isDiscarding = true;
+    if (this.sending?.id === id && this.sending.isBorrowed) this.isDiscarding = true;
     else this.values.drop(id);
     this.flushLater();
   }
@@ -122,6 +139,7 @@ export class SessionReplies {
     this.closed = true;
     this.replies = [];
     this.values.dropAll();
+    this.stalled.stop();
     for (const timer of this.timers.values()) clearTimeout(timer);
     this.timers.clear();
   }
@@ -185,7 +203,8 @@ export class SessionReplies {
     });
     if (piece === undefined) return;
     const { id, data, isLast } = piece;
-    this.sending = id;
+    this.sending = piece;
+    if (isLast && !piece.isBorrowed) this.values.drop(id);
     this.isDiscarding = false;
     this.sink.write({ ...EMPTY_RESPONSE, pieces: [{ id, data, givenUp: false }] }, () => {
       this.sending = undefined;

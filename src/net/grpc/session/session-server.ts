@@ -94,6 +94,7 @@ export class SessionServer {
     const { call, authContext, service, queued, linkPeer, logger } = deps;
     this.replies = new SessionReplies(
       call,
+      service.memory,
       () => this.takeTopology(),
       () => this.onFlushed(),
       linkPeer && { nodeId: linkPeer.nodeId, address: linkPeer.dataAddress },

@@ -11,6 +11,7 @@ import type { KvRequest } from '../../../core/store/requests.js';
 import type { AuthContext } from '../../../service/access.js';
 import { LinkFault } from '../../link/frame.js';
 import type { Link } from '../../link/link.js';
+import { StalledValues } from '../pieces/stalled-values.js';
 import { type CompleteUpload, Uploads } from '../pieces/uploads.js';
 import { DOWNLOAD_GRACE_MS } from '../pieces/value-pieces.js';
 import { isSmall } from './kv-frames.js';
@@ -33,6 +34,7 @@ export class ResponderTransfers {
   readonly stream: PieceStream;
   private readonly deps: ResponderTransfersDeps;
   private readonly uploads: Uploads;
+  private readonly stalled: StalledValues;
   /** For each download in progress, the function that cancels its deadline. */
   private readonly downloads = new Map<number, () => void>();
   private acceptsUploads = true;
@@ -49,6 +51,12 @@ export class ResponderTransfers {
       onLastPiece: (id) => this.drop(id),
       onUndecodable: (id, error) => this.fail(id, error),
       onDrained,
+    });
+    this.stalled = new StalledValues({
+      values: this.stream.outgoing,
+      memory,
+      scheduler: eventLoopScheduler,
+      onRefused: (id, error) => this.fail(id, error),
     });
     this.uploads = new Uploads({
       memory,
@@ -76,6 +84,7 @@ export class ResponderTransfers {
       this.fail(id, new DcacheError('DEADLINE_EXCEEDED', `the value was not read within ${limitMs} ms`));
     this.downloads.set(id, eventLoopScheduler.after(limitMs, expire));
     this.stream.outgoing.announce(id, value);
+    this.stalled.watch();
     this.stream.send({ type: 'download', id, valueBytes: value.bytes, version });
   }
 
@@ -86,6 +95,7 @@ export class ResponderTransfers {
   }
 
   onClosed(): void {
+    this.stalled.stop();
     this.stopUploads();
     for (const id of this.downloads.keys()) this.drop(id);
   }

@@ -82,7 +82,7 @@ export class Downloads {
       };
       return {
         type: 'pinned',
-        value: { parts: [value], bytes: value.length, release: releaseAll },
+        value: { parts: [value], bytes: value.length, release: releaseAll, onCharged: release },
         version: reply.version,
       };
     }

@@ -11,7 +11,7 @@ import { concatBytes } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { UndecodableValue } from '../../../core/compression/undecodable-value.js';
-import { copyParts } from '../../../core/store/pinned-values.js';
+import { copyParts, isScattered } from '../../../core/store/pinned-values.js';
 import { bytesOf, type PinnedValue } from '../../../core/store/replies.js';
 
 /** A value is released if its client has not received it this long after the request's deadline. */
@@ -32,6 +32,11 @@ export interface OutgoingPiece {
   /** The start of the target, if there is one. Otherwise a view into the value, or a copy of several small parts. */
   readonly data: Uint8Array;
   readonly isLast: boolean;
+}
+
+export interface TakenPiece extends OutgoingPiece {
+  /** Whether `data` may be a view, which is valid only until the value is dropped. */
+  readonly isBorrowed: boolean;
 }
 
 /** Returns the next bytes of the current part, and moves on. */
@@ -75,6 +80,8 @@ function takeInto(outgoing: Outgoing, target: Uint8Array): Uint8Array {
 }
 
 export class OutgoingValues {
+  /** The total size of the pieces so far. Callers only read it. */
+  takenBytes = 0;
   private readonly announced = new Map<number, PinnedValue>();
   /** The granted values in the order in which they are served. */
   private readonly granted = new Map<number, Outgoing>();
@@ -89,11 +96,16 @@ export class OutgoingValues {
     return this.granted.size > 0;
   }
 
+  /** Returns the values that still have pieces to send, by id. */
+  unsent(): readonly (readonly [number, PinnedValue])[] {
+    return [...Array.from(this.granted, ([id, { value }]) => [id, value] as const), ...this.announced];
+  }
+
   /** Takes ownership of `value`, which must have at least one byte and is released by `drop`. */
   announce(id: number, value: PinnedValue): void {
     // A collection may have buckets without fields, and no piece is empty.
     const parts = value.parts.filter(({ length }) => length > 0);
-    this.announced.set(id, { parts, bytes: value.bytes, release: () => value.release() });
+    this.announced.set(id, { ...value, parts, release: () => value.release() });
   }
 
   /** Records the other end's grant. Has no effect on a dropped value. */
@@ -118,11 +130,11 @@ export class OutgoingValues {
   }
 
   /**
-   * Returns the next piece to send, or undefined if there is none. The piece is borrowed until its value is dropped.
+   * Returns the next piece to send, or undefined if there is none.
    * @param onUndecodable Called for a stored value that cannot be sent, which has been dropped.
    * @param target Receives a copy of the piece. All targets must have the same length.
    */
-  next(onUndecodable?: (id: number, error: UndecodableValue) => void, target?: Uint8Array): OutgoingPiece | undefined {
+  next(onUndecodable?: (id: number, error: UndecodableValue) => void, target?: Uint8Array): TakenPiece | undefined {
     for (const [id, outgoing] of this.granted) {
       try {
         return this.takePiece(id, outgoing, target);
@@ -135,14 +147,17 @@ export class OutgoingValues {
     return undefined;
   }
 
-  private takePiece(id: number, outgoing: Outgoing, target: Uint8Array | undefined): OutgoingPiece {
+  private takePiece(id: number, outgoing: Outgoing, target: Uint8Array | undefined): TakenPiece {
     const { parts } = outgoing.value;
-    const data = target === undefined ? takeView(outgoing) : takeInto(outgoing, target);
+    // A stalled receiver must not keep all segments of a scattered value for one piece.
+    const isBorrowed = target === undefined && !isScattered(outgoing.value);
+    const data = isBorrowed ? takeView(outgoing) : takeInto(outgoing, target ?? new Uint8Array(LIMITS.valuePieceBytes));
+    this.takenBytes += data.length;
     this.granted.delete(id);
     const isLast = outgoing.part >= parts.length;
     if (isLast) this.sent.set(id, outgoing.value);
     else this.granted.set(id, outgoing);
-    return { id, data, isLast };
+    return { id, data, isLast, isBorrowed };
   }
 }
 

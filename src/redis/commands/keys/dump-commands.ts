@@ -7,6 +7,7 @@ import type { Collection } from '../../../core/store/collection.js';
 import { decodeAny } from '../../../core/store/collections/hash-answers.js';
 import { type DocumentKind, isCollection } from '../../../core/store/data-types.js';
 import { bytesOf, type PinnedValue } from '../../../core/store/replies.js';
+import type { Ask } from '../../../service/ask.js';
 import { ALWAYS, NO_EXPIRY, type Lifetime, type SeenKey, replacement } from '../../../core/store/requests.js';
 import { compacted } from '../../../core/types/elements.js';
 import { missingFeatureError } from '../../../service/compat/version-gate.js';
@@ -33,7 +34,7 @@ import {
   encodeCollectionDump,
   encodeDump,
 } from '../../rdb/dump-format.js';
-import { isCompressed, joined } from '../../resp/large-replies.js';
+import { mustCopy, joined } from '../../resp/large-replies.js';
 import { OK, type Pieces, type Reply } from '../../resp/replies.js';
 import type { CommandContext, Handler } from '../../spec/handler.js';
 
@@ -64,10 +65,10 @@ function dumpOf(of: Collection | DocumentKind | undefined, value: Uint8Array): R
  */
 function dumpInPlace(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
   const key = arg(args, 0);
-  return client.requests.change(key, 'read', async (askNow) => {
+  const read = async (askNow: Ask): Promise<Reply> => {
     try {
       const answer = await askNow({ type: 'get', key, pin: true });
-      if (answer.type === 'pinned' && isCompressed(answer.value)) {
+      if (answer.type === 'pinned' && mustCopy(answer.value)) {
         const { value } = answer;
         const bytes = await client.memory.forReply(value.bytes, true, () => inSlices(joined(value)));
         return pinnedDump({ parts: [bytes], bytes: bytes.length, release: () => undefined });
@@ -83,7 +84,8 @@ function dumpInPlace(client: RedisClient, args: readonly Buffer[]): Promise<Repl
       if (answer.type === 'pinned') return largeDump(of, answer.value);
       return answer.type === 'get' && answer.value !== null ? dumpOf(of, answer.value) : null;
     }
-  });
+  };
+  return client.requests.change(key, 'read', (askNow) => client.inTurn(() => read(askNow)));
 }
 
 function largeDump(of: Collection | DocumentKind, value: PinnedValue): Reply {
@@ -97,7 +99,7 @@ function pinnedDump(value: PinnedValue): Reply {
   function* inPieces(): Pieces {
     const parts = yield* dumpOfParts(value.parts.map(bytesOf));
     const bytes = parts.reduce((sum, { length }) => sum + length, 0);
-    return { type: 'pinned', value: { parts, bytes, release: () => value.release() } };
+    return { type: 'pinned', value: { ...value, parts, bytes } };
   }
   return { type: 'large', whole: () => finished(inPieces()), inPieces };
 }

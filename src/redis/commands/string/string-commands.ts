@@ -32,7 +32,7 @@ import {
 import { runHandler } from '../../exec/run-command.js';
 import type { RequestSender } from '../../requests/direct-command.js';
 import { forEachKey } from '../../requests/multi-key.js';
-import { isCompressed, joined, stringReply } from '../../resp/large-replies.js';
+import { mustCopy, joined, stringReply } from '../../resp/large-replies.js';
 import { isList, isPinned, OK, type PinnedReply, releaseRedisReply, type Reply } from '../../resp/replies.js';
 import { type CommandContext, type Handler, mapRequests } from '../../spec/handler.js';
 import { compareAndSet, comparesDigest, comparisonIndex } from './conditional-commands.js';
@@ -180,18 +180,18 @@ function getEach(sender: RequestSender, _: Command, keys: readonly Buffer[]): Pr
   return forEachKey(keys, getOne, releaseRedisReply);
 }
 
-/** Decompresses the large values among the replies, a piece at a time and within the working memory. */
-async function withDecompressed({ memory }: RedisClient, replies: Reply): Promise<Reply> {
+/** Copies the large values among the replies that cannot be sent in place, a piece at a time and within the working memory. */
+async function withCopies({ memory }: RedisClient, replies: Reply): Promise<Reply> {
   if (!isList(replies)) return replies;
   const pinned = replies.filter(isPinned);
-  const compressed = pinned.filter(({ value }) => isCompressed(value));
-  if (compressed.length === 0) return replies;
-  const bytes = compressed.reduce((sum, { value }) => sum + value.bytes, 0);
+  const copied = pinned.filter(({ value }) => mustCopy(value));
+  if (copied.length === 0) return replies;
+  const bytes = copied.reduce((sum, { value }) => sum + value.bytes, 0);
   // A value from another node holds a claim of a later stage, so its request must not wait (I68 b).
-  return memory.forReply(bytes, compressed.length === pinned.length, async () => {
+  return memory.forReply(bytes, copied.length === pinned.length, async () => {
     const plain: Reply[] = [];
     for (const reply of replies)
-      plain.push(isPinned(reply) && isCompressed(reply.value) ? await inSlices(joined(reply.value)) : reply);
+      plain.push(isPinned(reply) && mustCopy(reply.value) ? await inSlices(joined(reply.value)) : reply);
     return plain;
   });
 }
@@ -243,7 +243,7 @@ const MGET: Command = toCommand('string', {
   since: '1.0.0',
   usage: 'key [key ...]',
   summary: 'Returns the values of several keys',
-  run: async (client, keys) => withDecompressed(client, await runHandler(client, MGET, keys, { runPerKey: getEach })),
+  run: async (client, keys) => withCopies(client, await runHandler(client, MGET, keys, { runPerKey: getEach })),
   isDirect: true,
   handler: getMany,
 });
