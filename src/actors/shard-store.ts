@@ -41,7 +41,7 @@ import type { ScrubRun } from '../service/scrub-run.js';
 import { Compression } from './compression/compression.js';
 import { LeaseReader } from './control/ecc/lease-memory.js';
 import type { ControlEvent } from './control/events.js';
-import type { DataPlane, DataStats, EccReport } from './data/data-plane.js';
+import type { DataPlane, DataStats, EccReport, WritableMemory } from './data/data-plane.js';
 import type { PendingRequest } from './data/pending-request.js';
 import { DataPeers } from './ecc/data-peers.js';
 import { Reporter } from './ecc/data-report.js';
@@ -50,7 +50,7 @@ import { EccRouter } from './ecc/ecc-router.js';
 import { Leave } from './ecc/leave.js';
 import type { LocalGroups } from './ecc/local-groups.js';
 import { MapLog } from './ecc/map-log.js';
-import { statsOf } from './ecc/memory-stats.js';
+import { statsOf, writableOf } from './ecc/memory-stats.js';
 import { openCheckpoints, openGroups, type StoreParts } from './ecc/open-groups.js';
 import type { PartitionService } from './ecc/partition/partition-service.js';
 import { numberingOf, partitionsToCut } from './ecc/partition/partitions-to-cut.js';
@@ -320,6 +320,10 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
 
   get storeStats(): DataStats {
     return statsOf(this.groups?.groups.values() ?? [], this.memory);
+  }
+
+  get writable(): WritableMemory | undefined {
+    return writableOf(this.groups?.groups.values() ?? [], this.memory);
   }
 
   get stores(): readonly SegmentStore[] {

@@ -338,8 +338,20 @@ export const METRICS = {
   memory: {
     type: 'gauge',
     name: 'dcache_memory_bytes',
-    help: 'Memory under --max-memory: the limit (cap), what writes may still use, and the reserve; ecc mode.',
+    help: 'Memory under --max-memory: the limit (cap), what writes may still use, including the slack, and the reserve; ecc mode.',
     labels: ['of'],
+  },
+  writable: {
+    type: 'gauge',
+    name: 'dcache_writable_bytes',
+    help: 'Memory that new data can still take before writes are refused, including what the policy would evict; 0 without a limit.',
+    labels: [],
+  },
+  capacity: {
+    type: 'gauge',
+    name: 'dcache_capacity_bytes',
+    help: 'The most memory that data can take under --max-memory; 0 without a limit.',
+    labels: [],
   },
   evictions: {
     type: 'counter',
@@ -440,7 +452,7 @@ export const METRICS = {
   refusedWrites: {
     type: 'counter',
     name: 'dcache_refused_writes_total',
-    help: 'Writes rejected because a node that would hold the value is at its memory limit; ecc mode.',
+    help: 'Writes rejected because a node that would hold the value is at its memory limit. The primary counts them, or in raft mode the node that was asked.',
     labels: [],
   },
   nearHits: {

@@ -2,7 +2,7 @@
 import { randomInt } from 'node:crypto';
 import { Compression } from '../actors/compression/compression.js';
 import type { ControlEvent } from '../actors/control/events.js';
-import type { DataPlane, DataStats } from '../actors/data/data-plane.js';
+import { type DataPlane, type DataStats, type WritableMemory, writableMemory } from '../actors/data/data-plane.js';
 import { DataSide } from '../actors/raft-mode/data-side.js';
 import { Router } from '../actors/raft-mode/raft-router.js';
 import { StateMachine } from '../actors/raft-mode/state-machine.js';
@@ -207,6 +207,13 @@ export class RaftPlane implements NodePlane, DataPlane {
 
   get storeStats(): DataStats {
     return this.router.storeStats;
+  }
+
+  get writable(): WritableMemory | undefined {
+    const { limiter, allocator, partition } = this.kvStore.segmentStore;
+    if (!limiter.isLimited) return undefined;
+    const keptBytes = limiter.policy === 'noeviction' ? partition.table.liveBytes : allocator.keptBytes;
+    return writableMemory(limiter.liveLimitBytes - keptBytes, limiter.liveLimitBytes);
   }
 
   get stores(): readonly SegmentStore[] {

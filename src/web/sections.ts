@@ -67,7 +67,7 @@ const COLUMNS: readonly GlossaryTerm[] = [
     'hits',
     'keys',
   ] as const),
-  ...(['memory', 'saving', 'resident', 'free', 'uptime', 'release'] as const),
+  ...(['memory', 'saving', 'resident', 'writable', 'uptime', 'release'] as const),
 ];
 const ECC_COLUMNS: readonly GlossaryTerm[] = ['primaries', 'groups'];
 
@@ -114,8 +114,8 @@ function cellOf(node: NodeOverview, column: GlossaryTerm): Child {
       return node.savedBytes === null ? '–' : formatBytes(node.savedBytes);
     case 'resident':
       return presentResident(node.residentBytes);
-    case 'free':
-      return freePercent(node);
+    case 'writable':
+      return percent(node.writableShare ?? null);
     case 'uptime':
       return formatDuration(node.uptimeMs);
     case 'release':
@@ -147,8 +147,8 @@ function totalOf({ nodes: all, now, total }: Pick<Overview, 'nodes' | 'total' | 
       return formatBytes(total.savedBytes);
     case 'resident':
       return presentResident(total.residentBytes);
-    case 'free':
-      return freePercent(total);
+    case 'writable':
+      return percent(total.writableShare ?? null);
     default:
       return '';
   }
@@ -165,14 +165,12 @@ function roleOf({ nodeId, up, role, notServing, isShortOfNodes, suspect }: NodeO
   return notServing === '' ? role : element('strong', { class: 'bad', title: notServing }, 'not serving');
 }
 
-type Memory = Pick<Total, 'bytes' | 'capBytes' | 'freeBytes'>;
+type Memory = Pick<Total, 'bytes' | 'capBytes'>;
 
 /** Formats memory use, for example "1.2 GiB of 2.0 GiB". */
 function formatMemory({ bytes, capBytes }: Memory): string {
   return capBytes === 0 ? formatBytes(bytes) : `${formatBytes(bytes)} of ${formatBytes(capBytes)}`;
 }
-
-const freePercent = ({ capBytes, freeBytes }: Memory): string => percent(capBytes === 0 ? null : freeBytes / capBytes);
 
 /** Renders a bar of the node's memory classes, and the total as text. */
 function memory(node: NodeOverview): HTMLElement {

@@ -12,6 +12,7 @@ import { ERROR_CODES } from '../../src/base/errors.js';
 import { METRICS } from '../../src/base/metrics.js';
 import { renderRecorded } from '../../src/platform/metrics/exposition.js';
 import { MetricsRecorder } from '../../src/platform/metrics/recorder.js';
+import { MIN_WRITABLE_SHARE } from '../../src/service/reports/status/writable-memory.js';
 import { needs } from '../support/requirements.js';
 
 interface Rule {
@@ -75,6 +76,10 @@ test('each alert names its paragraph in the manual, and each paragraph has its a
     expect(annotations.runbook).toBe(`docs/operations/alerts.md#${alert.toLowerCase()}`);
     expect(annotations.summary).not.toBe('');
   }
+});
+
+test('the alert for memory has the threshold of the status', () => {
+  expect(rules.find(({ alert }) => alert === 'DcacheMemoryAlmostFull')?.expr).toContain(` < ${MIN_WRITABLE_SHARE} * `);
 });
 
 const hasPromtool = spawnSync('promtool', ['--version']).status === 0;

@@ -73,12 +73,11 @@ groups:
           summary: '{{ $labels.instance }} rejects writes: a node is at its --max-memory'
           runbook: docs/operations/alerts.md#dcachewritesrefused
       - alert: DcacheMemoryAlmostFull
-        expr: >-
-          dcache_memory_bytes{of="free"} < on (job, instance) 0.05 * (dcache_memory_bytes{of="cap"} > 0)
-        for: 10m
+        expr: dcache_writable_bytes < 0.15 * dcache_capacity_bytes
+        for: 2m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} has less than 5% of its --max-memory left'
+          summary: '{{ $labels.instance }} has less than 15% of its capacity left, and will then refuse writes'
           runbook: docs/operations/alerts.md#dcachememoryalmostfull
       - alert: DcacheDiskTooSmall
         expr: dcache_disk_bytes{of="needed"} > ignoring(of) dcache_disk_bytes{of="free"}

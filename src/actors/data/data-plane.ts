@@ -75,6 +75,8 @@ export interface DataPlane {
   /** The last Raft index that the main thread has applied. */
   readonly appliedIndex: number;
   readonly storeStats: DataStats;
+  /** Undefined without a memory limit, and while the node holds no group. */
+  readonly writable: WritableMemory | undefined;
   readonly compression: Compression;
   /** The stores that this node may read. In ecc mode each key is in exactly one such store cluster-wide. */
   readonly stores: readonly SegmentStore[];
@@ -110,6 +112,20 @@ export interface DataStats {
  */
 export const ECC_BYTES = ['live', 'dead', 'index', 'parity', 'tail', 'other'] as const;
 export type EccBytes = Readonly<Record<(typeof ECC_BYTES)[number], number>>;
+
+/** How far a node is from refusing writes. The status, the dashboard, `doctor` and the alerts all go by it. */
+export interface WritableMemory {
+  /** The memory that new data can still take, including what the policy would evict for it. */
+  readonly writableBytes: number;
+  /** The most memory that data can take, which is positive and at least `writableBytes`. */
+  readonly capacityBytes: number;
+}
+
+/** Returns the figures as whole numbers within their bounds. */
+export function writableMemory(writableBytes: number, capacityBytes: number): WritableMemory {
+  const maxBytes = Math.max(1, Math.floor(capacityBytes));
+  return { writableBytes: Math.max(0, Math.floor(Math.min(writableBytes, capacityBytes))), capacityBytes: maxBytes };
+}
 
 /** A node's memory budget in bytes. All fields are 0 without a memory limit. */
 export interface EccMemory {

@@ -10,6 +10,7 @@ import { type OutcomeObserver, pendingOf, type PendingRequest } from './pending-
 interface OutcomesDeps {
   readonly counts: RequestCounts;
   readonly activity: Activity;
+  readonly topology: { readonly mode: string };
 }
 
 export class Outcomes implements OutcomeObserver {
@@ -46,6 +47,9 @@ export class Outcomes implements OutcomeObserver {
 
   onFailure({ request, from, askedAtMs }: PendingRequest, error: DcacheError): void {
     const ms = this.deps.counts.onAnswered(request.type, error.code, askedAtMs);
-    if (from !== undefined) this.deps.activity.onFailure(request, error.code, ms, from);
+    if (from === undefined) return;
+    this.deps.activity.onFailure(request, error.code, ms, from);
+    // In ecc mode the primary counts them. In raft mode every replica refuses the write.
+    if (error.code === 'STORE_FULL' && this.deps.topology.mode === 'raft') this.deps.counts.onRefusedWrite();
   }
 }

@@ -4,7 +4,15 @@
  */
 import { LIMITS } from '../../base/limits.js';
 import type { NodeMemory } from '../../core/replication/memory/node-memory.js';
-import type { DataStats, EccBytes, EccMemory } from '../data/data-plane.js';
+import type { EvictionPolicy } from '../../core/store/reclaim/eviction-policy.js';
+import { toleratedDeadShare } from '../../core/store/reclaim/reclaim.js';
+import {
+  type DataStats,
+  type EccBytes,
+  type EccMemory,
+  type WritableMemory,
+  writableMemory,
+} from '../data/data-plane.js';
 import type { LocalGroup } from './local-group.js';
 
 export function statsOf(
@@ -36,6 +44,37 @@ export function statsOf(
   const bytes = memory?.heldBytes ?? 0;
   const reported: EccBytes = { ...bytesFor, other: bytes - live - dead - index - parity - tail };
   return { keys, isTakingOver, bytes, bytesFor: reported };
+}
+
+export function writableOf(
+  groups: Iterable<Pick<LocalGroup, 'replica'>>,
+  memory: NodeMemory | undefined,
+): WritableMemory | undefined {
+  if (memory?.isLimited !== true) return undefined;
+  const { capacityBytes, growthBytes, rules } = memory;
+  if (rules.policy === 'lru') return writableMemory(capacityBytes, capacityBytes);
+  let bytes = growthBytes;
+  for (const { replica } of groups) bytes += reclaimableBytesOf(replica, rules.policy);
+  return writableMemory(bytes, capacityBytes);
+}
+
+/**
+ * Estimates the part of a group's memory on this node, including parity, that a shortage would free by cleaning and by
+ * evicting the keys with a TTL.
+ */
+function reclaimableBytesOf(replica: LocalGroup['replica'], policy: EvictionPolicy): number {
+  let [heldBytes, writtenBytes, keptBytes] = [replica.parity?.heldBytes ?? 0, 0, 0];
+  for (let position = 0; position < LIMITS.maxDataPositions; position++) {
+    const state = replica.state(position);
+    if (state === undefined) continue;
+    const { table } = state.store;
+    const { expiringBytes } = replica.primary(position)?.store.values ?? state.header;
+    heldBytes += table.raw.heldBytes;
+    writtenBytes += table.writtenBytes;
+    keptBytes += Math.max(0, table.liveBytes - (policy === 'noeviction' ? 0 : expiringBytes));
+  }
+  const cleanedBytes = keptBytes / (1 - toleratedDeadShare(policy, 0));
+  return cleanedBytes >= writtenBytes ? 0 : heldBytes * (1 - cleanedBytes / writtenBytes);
 }
 
 /** @param memory Undefined while there are no groups. */

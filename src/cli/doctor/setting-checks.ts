@@ -1,13 +1,19 @@
-/** Checks that the nodes agree on their settings, have a memory limit, and admit clients at their Redis ports. */
+/** Checks that the nodes agree on their settings, have a memory limit and room below it, and admit clients at their Redis ports. */
 import { policyNamed } from '../../core/store/reclaim/eviction-policy.js';
 import type { ClusterReport } from '../../service/reports/cluster-report.js';
 import { describeMemoryLimits } from '../../service/reports/status/sentences.js';
 import { describeExpiryPause, RESUME_EXPIRY, summarizeSettings } from '../../service/reports/status/settings.js';
+import {
+  ALMOST_FULL_HINT,
+  describeAlmostFull,
+  describeWritable,
+} from '../../service/reports/status/writable-memory.js';
 import { type Finding, ok, warning } from './finding.js';
 
 export function checkSettings(report: ClusterReport): Finding[] {
   return [
     ...checkLimit(report),
+    ...checkWritable(report),
     ...checkAgreement(report),
     ...checkExpiry(report),
     ...checkCollections(report),
@@ -24,6 +30,12 @@ function checkLimit(report: ClusterReport): Finding[] {
     return describeMemoryLimits(report) === '' ? [] : [ok(check, describeMemoryLimits(report))];
   const message = `no memory limit at ${unlimited.join(', ')}: the data can grow until the node is killed`;
   return [warning(check, message, 'dcache cluster config maxmemory SIZE')];
+}
+
+function checkWritable({ nodes }: ClusterReport): Finding[] {
+  const [almostFull, writable] = [describeAlmostFull(nodes), describeWritable(nodes)];
+  if (almostFull !== undefined) return [warning('cluster memory', almostFull, ALMOST_FULL_HINT)];
+  return writable === '' ? [] : [ok('cluster memory', writable)];
 }
 
 function checkAgreement(report: ClusterReport): Finding[] {

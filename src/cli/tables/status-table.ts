@@ -26,6 +26,11 @@ import {
   CRASH_LOOP_HINT,
   describeCrashLoops,
 } from '../../service/reports/status/suspects.js';
+import {
+  ALMOST_FULL_HINT,
+  describeAlmostFull,
+  describeWritable,
+} from '../../service/reports/status/writable-memory.js';
 import { guaranteeLines } from '../../service/reports/status/write-guarantee.js';
 import { eccTable } from './ecc-table.js';
 import { fittingTable, type Cell } from './tables.js';
@@ -70,6 +75,8 @@ export function statusTable(report: ClusterReport, maxColumns = Infinity, showsL
     ...disks,
     ...guaranteeLines(report),
   ];
+  const almostFull = describeAlmostFull(nodes);
+  if (almostFull !== undefined) lines.push(`${almostFull}\n  ${ALMOST_FULL_HINT}`);
   const paused = describeExpiryPause(report);
   if (paused !== undefined) lines.push(`${paused}; if none is running, resume it: ${RESUME_EXPIRY}`);
   const undone = describeRollback(report);
@@ -80,7 +87,9 @@ export function statusTable(report: ClusterReport, maxColumns = Infinity, showsL
   const paragraphs = [
     table,
     showsLatencies || suspects.length > 0 ? latencyLines(report).join('\n') : '',
-    [describeMemoryLimits(report), ...settingLines(report)].join('\n').trim(),
+    [describeMemoryLimits(report), ...settingLines(report), describeWritable(nodes)]
+      .filter((line) => line !== '')
+      .join('\n'),
     lines.join('\n'),
     summary(report),
     describeCompression(report),

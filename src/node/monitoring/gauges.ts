@@ -20,6 +20,8 @@ export function registerGauges(
   for (const what of Object.keys(plane.storeStats.bytesFor)) {
     metrics.gauge('storeBytes', { for: what }, () => plane.storeStats.bytesFor[what] ?? 0);
   }
+  metrics.gauge('writable', {}, () => plane.writable?.writableBytes ?? 0);
+  metrics.gauge('capacity', {}, () => plane.writable?.capacityBytes ?? 0);
   metrics.gauge('residentMemory', {}, ownResidentBytes);
   metrics.gauge('raftTerm', {}, () => plane.currentView?.term ?? 0);
   metrics.gauge('raftApplied', {}, () => plane.appliedIndex);

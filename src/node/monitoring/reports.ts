@@ -141,6 +141,7 @@ export class Reports {
       needed: view?.needed ?? 0,
       reachable: view?.up ?? 1,
       ...(plane.ecc?.memory ?? memoryUnder(settings.memoryRules, bytes)),
+      ...plane.writable,
       ecc: plane.ecc && config.ecc && { ...eccReport(plane.ecc, config.ecc), persistence: persistence?.report },
       supervised: this.deps.restart !== undefined,
       startCommand: this.deps.startCommand,

@@ -54,6 +54,9 @@ export interface NodeReport {
   readonly capBytes: number;
   readonly freeBytes: number;
   readonly reserveBytes: number;
+  /** See `WritableMemory`. Undefined without a limit, and if the node or the queried node is older than release 0.9.0. */
+  readonly writableBytes?: number | undefined;
+  readonly capacityBytes?: number | undefined;
   /** Undefined in raft mode, and for a node that is down. */
   readonly ecc: EccNodeReport | undefined;
   /** Whether a supervisor starts the node again after a restart request. */

@@ -379,6 +379,15 @@ export class NodeMemory {
     return Math.max(0, this.spareBytes);
   }
 
+  /** The memory that data can still take without eviction. It is negative while more than that is in use. */
+  get growthBytes(): number {
+    return this.spareBytes + this.transientBytes - this.keptSlackBytes - (this.limitBytes - this.targetBytes);
+  }
+
+  private get keptSlackBytes(): number {
+    return this.slackBytes * (this.rules.usesSlack === true ? KEPT_SLACK_SHARE : 1);
+  }
+
   /** The maximum log bytes that a primary retains for a lagging learner. */
   get learnerLogBytes(): number {
     const bytes = Math.min(LIMITS.maxLearnerLogBytes, this.rules.maxBytes * LEARNER_LOG_SHARE);
@@ -451,7 +460,7 @@ export class NodeMemory {
   /** The bytes that must be freed. */
   get missingBytes(): number {
     const { spareBytes, demandBytes } = this;
-    const slack = this.slackBytes * (this.rules.usesSlack === true ? KEPT_SLACK_SHARE : 1);
+    const slack = this.keptSlackBytes;
     const slackDeficit =
       spareBytes < slack ? this.lessFragmentation(slack - spareBytes - this.transientBytes) : slack - spareBytes;
     const missing = demandBytes > 0 ? Math.max(slackDeficit, demandBytes - spareBytes) : slackDeficit;

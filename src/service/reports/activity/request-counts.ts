@@ -35,6 +35,10 @@ export class RequestCounts {
     return ms;
   }
 
+  onRefusedWrite(): void {
+    this.metrics.counter('refusedWrites', {}).add();
+  }
+
   /** Runs `work` and records its outcome. Rejects with a DcacheError. */
   async run<Result>(rpc: string, work: () => Promise<Result>): Promise<Result> {
     const startedAtMs = performance.now();

@@ -15,6 +15,7 @@ import {
 } from './sentences.js';
 import { startCommand } from './start-command.js';
 import { CRASH_LOOP_HINT, describeCrashLoops } from './suspects.js';
+import { ALMOST_FULL_HINT, describeAlmostFull } from './writable-memory.js';
 
 export interface Finding {
   readonly severity: 'problem' | 'hint';
@@ -23,24 +24,14 @@ export interface Finding {
   readonly toDo: readonly string[];
 }
 
-/** The fields of a node's overview that this module examines. */
-export interface NodeLoad {
-  readonly nodeId: string;
-  readonly up: boolean;
-  readonly capBytes: number;
-  readonly freeBytes: number;
-}
-
 /** A key with this share of the requests is a hot key, whose load falls on a single node. */
 const HOT_SHARE = 0.2;
 /** A key with a lower request rate causes no trouble. */
 const HOT_PER_SECOND = 100;
-const MIN_FREE_RATIO = 0.05;
 
 export function findingsOf(
   report: ClusterReport,
   state: readonly RecoveringNode[],
-  nodes: readonly NodeLoad[],
   busiest: readonly { readonly key: string; readonly share: number; readonly perSecond: number }[],
 ): readonly Finding[] {
   const { missing, toDo } = explain(report, state, startCommand);
@@ -79,7 +70,9 @@ export function findingsOf(
       text,
       toDo: ['Find the cause on each of these machines: dcache doctor'],
     })),
-    ...fullNodes(nodes),
+    ...[describeAlmostFull(report.nodes) ?? []]
+      .flat()
+      .map((line): Finding => ({ severity: 'hint', text: `${line}.`, toDo: [ALMOST_FULL_HINT] })),
     ...hotKeys(busiest),
   ];
 }
@@ -104,19 +97,6 @@ export function downtimes(
     const text = `${nodeId} has been down for ${formatDuration(nowMs - sinceMs)}.${spares === '' ? '' : replacement}`;
     return [{ severity: 'hint', text, toDo: [] }];
   });
-}
-
-function fullNodes(nodes: readonly NodeLoad[]): readonly Finding[] {
-  const full = nodes.filter(
-    ({ up, capBytes, freeBytes }) => up && capBytes > 0 && freeBytes < MIN_FREE_RATIO * capBytes,
-  );
-  if (full.length === 0) return [];
-  const names = full.map(({ nodeId }) => nodeId).join(', ');
-  const text =
-    `${names} ${full.length === 1 ? 'has' : 'have'} less than 5% of --max-memory left: keys are evicted, or ` +
-    'writes are rejected.';
-  const toDo = ['raise the limit: dcache cluster config maxmemory SIZE', 'or add a node: dcache cluster add NAME'];
-  return [{ severity: 'hint', text, toDo }];
 }
 
 function hotKeys(

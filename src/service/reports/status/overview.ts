@@ -27,6 +27,7 @@ import { healthOf, isServing, type HealthState } from './health.js';
 import { assignmentOf } from './node-positions.js';
 import { describeReshape, reshapePercent } from './reshape-status.js';
 import { recoveryLines, summary, describeUnassigned } from './sentences.js';
+import { writableShareOf } from './writable-memory.js';
 
 export interface Overview {
   /** The time of the overview, in ms since the Unix epoch. */
@@ -67,6 +68,8 @@ export interface Total {
   /** The memory limit and the free memory, which are 0 without a limit. */
   readonly capBytes: number;
   readonly freeBytes: number;
+  /** That of the fullest node. */
+  readonly writableShare: number | null;
 }
 
 export interface ClientOverview extends ConnectedClients {
@@ -94,6 +97,8 @@ export interface NodeOverview {
   readonly residentBytes: number | null;
   readonly capBytes: number;
   readonly freeBytes: number;
+  /** The share of its capacity that new data can still take, or null if it has no limit or does not report it. */
+  readonly writableShare: number | null;
   /** The number of partitions for which the node is primary, and of groups in which it is in sync. */
   readonly leads: number;
   readonly holds: number;
@@ -180,7 +185,7 @@ export function overviewOf(
     serves: isServing(report),
     health: healthOf(report),
     summary: whole(summary(report)),
-    findings: findingsOf(report, recoveryState(report, new Map()), nodes, busy).map((finding) => ({
+    findings: findingsOf(report, recoveryState(report, new Map()), busy).map((finding) => ({
       ...finding,
       toDo: finding.toDo.map((sentence) => whole(sentence)),
     })),
@@ -224,6 +229,7 @@ function totalOf({ nodes, mode }: ClusterReport): Total {
     residentBytes: totalResidentBytes(nodes.filter(({ up }) => up)),
     capBytes: sum(({ capBytes }) => capBytes),
     freeBytes: sum(({ freeBytes }) => freeBytes),
+    writableShare: writableShareOf(nodes),
   };
 }
 
@@ -262,6 +268,7 @@ function nodeOverview(
     bytesFor,
     capBytes,
     freeBytes,
+    writableShare: writableShareOf([node]),
     answerMs,
     leastAnswerMs,
     latency: node.latency,

@@ -122,6 +122,7 @@ describe('an overview', () => {
       residentBytes: null,
       capBytes: 200,
       freeBytes: 80,
+      writableShare: null,
     });
     expect(overview.clients).toEqual([{ ...client, connections: 4, listening: 2, nodes: ['n1', 'n2'] }]);
     expect(overviewOf(clusterOf(undefined, { 1: full, 2: full }), activity, NOW_MS).total.keys).toBe(10);
@@ -140,9 +141,13 @@ describe('an overview', () => {
     ]);
   });
 
-  test('warns of a node that is almost full', () => {
-    const full = clusterOf(MAP, { 2: { capBytes: 100, freeBytes: 4 } });
-    expect(overviewOf(full, ALL, NOW_MS).findings[0]).toMatchObject({ severity: 'hint', text: /^n2 has less than 5%/ });
+  test('warns by what can still be written, and not by the free memory', () => {
+    const overviewWith = (freeBytes: number, writableBytes: number) =>
+      overviewOf(clusterOf(MAP, { 2: { capBytes: 120, capacityBytes: 100, freeBytes, writableBytes } }), ALL, NOW_MS);
+    expect(overviewWith(1, 15)).toMatchObject({ findings: [], total: { writableShare: 0.15 } });
+    expect(overviewWith(30, 14).findings.map(({ text }) => text)).toEqual([
+      expect.stringMatching(/^n2 has less than 15% left .* after another 14 B \(14%\) at n2/),
+    ]);
   });
 });
 

@@ -163,7 +163,15 @@ export interface NodeStatusResponse {
     | SuspectReport
     | undefined;
   /** How often the node has restarted without a gap of ten minutes. It is set like `suspect`, from release 0.8.0 on. */
-  recentRestarts?: number | undefined;
+  recentRestarts?:
+    | number
+    | undefined;
+  /**
+   * The memory that new data can still take before writes are refused, including what the policy would evict, and the
+   * most that data can take. Absent without a limit, and if the node or the queried node runs a release before 0.9.0.
+   */
+  writableBytes?: number | undefined;
+  capacityBytes?: number | undefined;
 }
 
 export interface NodeStatusResponse_BytesForEntry {
@@ -1331,6 +1339,8 @@ function createBaseNodeStatusResponse(): NodeStatusResponse {
     latency: undefined,
     suspect: undefined,
     recentRestarts: undefined,
+    writableBytes: undefined,
+    capacityBytes: undefined,
   };
 }
 
@@ -1470,6 +1480,12 @@ export const NodeStatusResponse: MessageFns<NodeStatusResponse> = {
     }
     if (message.recentRestarts !== undefined) {
       writer.uint32(528).uint32(message.recentRestarts);
+    }
+    if (message.writableBytes !== undefined) {
+      writer.uint32(560).uint64(message.writableBytes);
+    }
+    if (message.capacityBytes !== undefined) {
+      writer.uint32(568).uint64(message.capacityBytes);
     }
     return writer;
   },
@@ -1848,6 +1864,22 @@ export const NodeStatusResponse: MessageFns<NodeStatusResponse> = {
             }
 
             message.recentRestarts = reader.uint32();
+            continue;
+          }
+          case 70: {
+            if (tag !== 560) {
+              break;
+            }
+
+            message.writableBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 71: {
+            if (tag !== 568) {
+              break;
+            }
+
+            message.capacityBytes = longToNumber(reader.uint64());
             continue;
           }
         }
