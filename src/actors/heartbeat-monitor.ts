@@ -33,6 +33,7 @@ import type { Observations } from '../core/cluster/map/observations.js';
 import { removalReason } from '../core/cluster/map/removal-reason.js';
 import type { WorkerLocations } from '../core/cluster/membership/machines.js';
 import type { ReadState } from '../core/raft/ready.js';
+import { usableBytesWith } from '../core/replication/memory/memory-reserve.js';
 import type { EccOptions } from './control/control-options.js';
 import { DataLosses } from './control/ecc/data-losses.js';
 import { ReshapeRequests } from './control/ecc/reshape-requests.js';
@@ -111,6 +112,7 @@ export class HeartbeatMonitor {
       lossPolicy,
       replaceAfterMs,
       groupsPerNode,
+      usableBytes: ecc.usableBytes ?? usableBytesWith(),
       leaderSinceMs: nowMs,
       term: deps.term,
       timeoutFactor: deps.raft.timeoutFactor,

@@ -103,7 +103,7 @@ export class SimNode {
       disk: this.currentDisk,
       clock: this.clock,
       clockRate: this.clockRate,
-      memoryRules: prng.pick(this.world.parameters.memoryRules),
+      memoryRules: this.world.parameters.memoryRulesOf?.[this.host] ?? prng.pick(this.world.parameters.memoryRules),
       prng: prng.fork(),
       crash: () => this.crash(),
     });

@@ -10,6 +10,7 @@ import type { SavedIncarnation } from '../../core/cluster/leases/heartbeat.js';
 import type { LeaseGrant } from '../../core/cluster/leases/lease-holder.js';
 import type { LossPolicy } from '../../core/cluster/loss/losses.js';
 import type { Founder, NodeIdentity } from '../../core/cluster/membership/node-identity.js';
+import type { UsableBytes } from '../../core/cluster/placement/layout.js';
 import type { RaftLog } from '../../core/raft/log-store.js';
 import { MIN_TRANSFER_BYTES, handOver } from '../runtime/hand-over.js';
 import type { SnapshotFiles } from '../snapshots/snapshot-files.js';
@@ -49,6 +50,8 @@ export interface EccOptions {
   readonly timings: EccTimings;
   /** The number of groups per node in a new cluster. Defaults to GROUPS_PER_NODE. */
   readonly groupsPerNode?: number;
+  /** The simulator sets it, because its segments are smaller. */
+  readonly usableBytes?: UsableBytes;
   /** How this node handles a lost group while it is leader. Defaults to `wait`. */
   readonly onLoss?: LossPolicy;
   /**

@@ -167,4 +167,6 @@ export interface EccReport {
   readonly resyncPauseMs: number;
   /** The number of shard positions that fit the node's memory limit, including those that it holds. */
   readonly maxPositions: number;
+  /** See `DataReport.roomBytes`. */
+  readonly roomBytes?: number | undefined;
 }

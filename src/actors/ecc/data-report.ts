@@ -62,7 +62,7 @@ export class Reporter {
     const lostGroups = [...lost].sort((a, b) => a - b);
     const memory = underLimit(this.store.memory, this.deps.memoryRules.maxBytes);
     const resyncPauseMs = resyncWatch.backoff.leftMs(this.deps.scheduler.nowMs());
-    const sums = { primaryCount, candidateBytes, resyncPauseMs, maxPositions: this.maxPositions };
+    const sums = { primaryCount, candidateBytes, resyncPauseMs, maxPositions: this.maxPositions, ...this.room };
     const migration = groups?.migrations.report?.state;
     return { map, mapIndex, incarnation, leaseLeftMs: lease.leftMs, lostGroups, transfers, memory, migration, ...sums };
   }
@@ -98,6 +98,7 @@ export class Reporter {
       packedFrom: groups?.oldestDictionary ?? 0,
       ...capacity,
       ...(maxBytes !== Infinity && { limitBytes: maxBytes }),
+      ...this.room,
       loads: this.meter.loads,
       refillPaused: resyncWatch.backoff.isPaused(nowMs),
       damaged: groups?.damaged ?? [],
@@ -117,6 +118,11 @@ export class Reporter {
       lastIndexes: parts.flatMap(({ lastIndexes }) => lastIndexes),
       unacknowledged: [...ages].map(([nodeId, ageMs]) => ({ nodeId, ageMs })),
     };
+  }
+
+  private get room(): { readonly roomBytes?: number } {
+    const { memory } = this.store;
+    return memory?.isLimited === true ? { roomBytes: memory.roomBytes } : {};
   }
 
   private get maxPositions(): number {

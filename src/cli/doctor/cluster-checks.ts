@@ -15,6 +15,7 @@ import {
 import { startCommand } from '../hints/start-command.js';
 import { checkCertificate, type PresentedCertificate } from './certificate-checks.js';
 import { ok, problem, warning, type Finding, NO_CLUSTER } from './finding.js';
+import { checkLayout } from './layout-checks.js';
 import { checkSettings } from './setting-checks.js';
 
 /** If the nodes' wall clocks differ by more than this, keys expire noticeably early or late after a failover. */
@@ -58,6 +59,7 @@ export async function checkCluster(
     ...lines,
     checkService(report),
     ...checkSuspects(report),
+    ...checkLayout(report),
     ...checkSettings(report),
     ...checkStop(report),
     ...clocks,

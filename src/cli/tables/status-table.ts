@@ -2,7 +2,8 @@
 import { formatBytes, formatDuration } from '../../base/amounts.js';
 import type { ClusterReport, NodeReport } from '../../service/reports/cluster-report.js';
 import { presentResident } from '../../service/reports/resident.js';
-import { describeReshape, suggestReshape } from '../../service/reports/status/reshape-status.js';
+import { describeUnusable, suggestReshape } from '../../service/reports/status/layout-advice.js';
+import { describeReshape } from '../../service/reports/status/reshape-status.js';
 import {
   notServingReasons,
   describeMemoryLimits,
@@ -87,7 +88,7 @@ export function statusTable(report: ClusterReport, maxColumns = Infinity, showsL
   const paragraphs = [
     table,
     showsLatencies || suspects.length > 0 ? latencyLines(report).join('\n') : '',
-    [describeMemoryLimits(report), ...settingLines(report), describeWritable(nodes)]
+    [describeMemoryLimits(report), ...settingLines(report), describeWritable(nodes), ...capacityLines(report)]
       .filter((line) => line !== '')
       .join('\n'),
     lines.join('\n'),
@@ -97,6 +98,11 @@ export function statusTable(report: ClusterReport, maxColumns = Infinity, showsL
     suggestion === undefined ? '' : `${suggestion.reason}: ${suggestion.command}`,
   ];
   return paragraphs.filter((paragraph) => paragraph !== '').join('\n\n');
+}
+
+function capacityLines(report: ClusterReport): readonly string[] {
+  const unusable = describeUnusable(report);
+  return unusable === undefined ? [] : [`${unusable.text}; ${unusable.fix}`];
 }
 
 function row(node: NodeReport): Cell[] {

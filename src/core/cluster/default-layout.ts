@@ -113,12 +113,12 @@ export function defaultGroups(
   nodes: readonly NodeId[],
   k: number,
   m: number,
-  perNode = 1,
+  count = nodes.length,
 ): readonly (readonly NodeId[])[] {
   const n = k + m;
   assert(nodes.length >= n && new Set(nodes).size === nodes.length, 'every position has a node');
   const rotations = nodes.map((_, group) => [...nodes.slice(group), ...nodes.slice(0, group)].slice(0, n));
-  return Array.from({ length: perNode }, () => rotations).flat();
+  return Array.from({ length: count }, (_, group) => rotations[group % nodes.length] ?? []);
 }
 
 /** Returns a copy sorted by character code, so that every machine has the same order. */

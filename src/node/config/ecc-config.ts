@@ -93,7 +93,7 @@ function resolveReads(text: string): 'lease' | 'confirmed' {
 /** A zone may be as long as a host name, which is its default. */
 const ZONE = /^[!-~]{1,253}$/;
 
-function resolveZone(text = ''): string {
+export function resolveZone(text = ''): string {
   if (!ZONE.test(text))
     throw invalid('zone', text, 'up to 253 letters, digits and punctuation without spaces, like rack-7');
   return text;

@@ -232,7 +232,7 @@ function eccReport(report: EccReport, { k, m, zone }: EccConfig): EccNodeReport 
   const { resyncPauseMs: refillPauseMs, maxPositions: mostPlaces } = report;
   const leaseLeftMs = Math.max(0, Math.floor(report.leaseLeftMs));
   const numbers = { incarnation, mapIndex, leaseLeftMs, k, m, candidateBytes, refillPauseMs, mostPlaces };
-  return { ...numbers, lostGroups, transfers, zone, migration: report.migration };
+  return { ...numbers, lostGroups, transfers, zone, migration: report.migration, roomBytes: report.roomBytes };
 }
 
 function indexOf({ ecc }: NodeReport): number {

@@ -154,6 +154,8 @@ export interface EccNodeReport {
    * of release 0.1.0.
    */
   readonly mostPlaces: number;
+  /** See `DataReport.roomBytes`. */
+  readonly roomBytes?: number | undefined;
   /** The node's failure domain: its `--zone`, or its machine. Empty from a node of release 0.1.0. */
   readonly zone: string;
   /** Undefined from a node of a release before 0.3.0, which persists nothing. */

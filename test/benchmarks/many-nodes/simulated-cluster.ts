@@ -19,6 +19,7 @@ import {
 import { encodeMap } from '../../../src/core/cluster/map/map-codec.js';
 import type { Declaration, MapCommand } from '../../../src/core/cluster/map/map-commands.js';
 import { NodeObserver } from '../../../src/core/cluster/map/node-observer.js';
+import { usableBytesWith } from '../../../src/core/replication/memory/memory-reserve.js';
 
 const STEP_MS = 10;
 /** The delay from a proposal until the map contains it. */
@@ -68,6 +69,7 @@ export class SimulatedCluster {
       timeoutFactor: 1,
       lossPolicy: 'wait',
       groupsPerNode: 1,
+      usableBytes: usableBytesWith(),
       replaceAfterMs: 0,
       members: () => this.nodes.map(({ nodeId }) => nodeId),
       clusterVersion: () => NEWEST_CLUSTER_VERSION,

@@ -27,6 +27,7 @@ import {
 import type { Declaration, MapCommand } from '../../../src/core/cluster/map/map-commands.js';
 import { NodeObserver } from '../../../src/core/cluster/map/node-observer.js';
 import { primaryRoles } from '../../../src/core/cluster/map/observations.js';
+import { usableBytesWith } from '../../../src/core/replication/memory/memory-reserve.js';
 import { incarnationOf } from './some-maps.js';
 
 const STEP_MS = 10;
@@ -218,6 +219,7 @@ export class LeaseSimulation {
       code: this.code,
       lossPolicy: 'wait',
       groupsPerNode: 1,
+      usableBytes: usableBytesWith(),
       replaceAfterMs: 0,
       leaderSinceMs: this.nowMs,
       timeoutFactor: 1,

@@ -31,7 +31,7 @@ export const incarnations = (count: number, incarnation = 1): GroupMember[] =>
  * n(i + 1).
  */
 export function newMap(k: number, m: number, groupsPerNode = 1): ClusterMap {
-  const groups = defaultGroups(nodes(k + m), k, m, groupsPerNode);
+  const groups = defaultGroups(nodes(k + m), k, m, groupsPerNode * (k + m));
   return applyMapCommand(EMPTY_MAP, { type: 'create-groups', k, m, groups, members: incarnations(k + m) }, 1);
 }
 

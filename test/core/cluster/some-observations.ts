@@ -10,6 +10,7 @@ import type { ClusterMap, GroupMember } from '../../../src/core/cluster/map/clus
 import type { MapCommand } from '../../../src/core/cluster/map/map-commands.js';
 import { planMapChanges } from '../../../src/core/cluster/map/map-planner.js';
 import type { NodeObservation, Observations } from '../../../src/core/cluster/map/observations.js';
+import { usableBytesWith } from '../../../src/core/replication/memory/memory-reserve.js';
 import { incarnationOf } from './some-maps.js';
 
 export const NOW = 100_000;
@@ -90,6 +91,7 @@ export function observe(
     members: [],
     clusterVersion: NEWEST_CLUSTER_VERSION,
     groupsPerNode: 1,
+    usableBytes: usableBytesWith(),
     replaceAfterMs: 0,
     removing: new Set<NodeId>(),
     excluded: new Map(),

@@ -11,7 +11,7 @@ type CommandOf<Type extends ReshapeCommand['type']> = Extract<ReshapeCommand, { 
 export const FIRST_MAP = newMap(2, 1);
 
 export function reshapeTo(map: ClusterMap, k = 3, m = 2, groups = 5): CommandOf<'begin-reshape'> {
-  const holders = defaultGroups(nodes(5), k, m, groups).slice(0, groups);
+  const holders = defaultGroups(nodes(5), k, m, groups);
   return { type: 'begin-reshape', version: map.history?.version ?? 0, k, m, holders };
 }
 

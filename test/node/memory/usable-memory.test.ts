@@ -15,7 +15,7 @@ function mapOf(k: number, m: number, perNode = GROUPS_PER_NODE): ClusterMap {
     ...EMPTY_MAP,
     k,
     m,
-    groups: defaultGroups(nodeIds, k, m, perNode).map((holders) => ({ ...template, holders })),
+    groups: defaultGroups(nodeIds, k, m, perNode * nodeIds.length).map((holders) => ({ ...template, holders })),
   };
 }
 

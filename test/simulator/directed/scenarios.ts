@@ -10,6 +10,7 @@ import { EXACTLY_ONCE_SCENARIOS } from './exactly-once-scenarios.js';
 import { FOLD_SCENARIOS } from './fold-scenarios.js';
 import { GRANT_SCENARIOS } from './grant-scenarios.js';
 import { GRAY_SCENARIOS } from './gray-scenarios.js';
+import { GROWTH_SCENARIOS } from './growth-scenarios.js';
 import { KEY_USE_SCENARIOS } from './key-use-scenarios.js';
 import { LEASE_SCENARIOS } from './lease-scenarios.js';
 import { LINK_SCENARIOS } from './link-scenarios.js';
@@ -59,6 +60,7 @@ export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
     ...COMPRESSION_SCENARIOS,
     ...DAMAGE_SCENARIOS,
     ...MAP_SCENARIOS,
+    ...GROWTH_SCENARIOS,
     ...VOTER_SCENARIOS,
     ...RESHAPE_SCENARIOS,
     ...RESHAPE_FAULT_SCENARIOS,

@@ -52,8 +52,32 @@ async function returnToZone(sim: Director): Promise<void> {
   sim.expect('I49: exchanges end', voters(sim), settled);
 }
 
+/** The first zone has n1 and n4, so it would have half of four votes. */
+async function loseLargestZone(sim: Director): Promise<void> {
+  await sim.pass(REPLACE_AFTER_MS);
+  sim.expect('I130: no zone has half of the votes', voters(sim).length, 3);
+  await sim.untilHealthy();
+  for (const key of KEYS) await sim.ask(sim.leader, setOf(key, key));
+  for (const host of ['n1', 'n4']) sim.node(host).crash();
+  await sim.until('the other zones elect a leader', () => sim.world.leader() !== undefined);
+  await sim.pass(1_500);
+  for (const key of KEYS) {
+    const reply = await sim.ask(sim.leader, { type: 'get', key: fromLatin1(key) });
+    sim.expect(
+      'the other zones serve every key',
+      !(reply instanceof DcacheError) && 'value' in reply && reply.value !== null,
+    );
+  }
+  sim.startAll();
+}
+
 export const VOTER_SCENARIOS: Readonly<Record<string, Scenario>> = {
   'a machine fails with all its workers': [cluster(9, { joiners: { count: 6, as: 'workers' } }), loseMachine],
+  'a node joins one of three zones, which then fails': [
+    cluster(4, { zones: 3, joiners: { count: 1, as: 'nodes' } }),
+    loseLargestZone,
+  ],
+  'one of three zones has half of the founders, and fails': [cluster(4, { zones: 3 }), loseLargestZone],
   'a node returns to a zone with few voters': [
     cluster(8, { zones: 3, joiners: { count: 1, as: 'nodes' } }),
     returnToZone,

@@ -154,6 +154,7 @@ export class EccMode implements SimMode, EccCluster {
       replaceAfterMs: ecc.replaceAfterMs,
       nowMs: () => this.nowMs,
       isRemoved,
+      toleratedFailures: () => this.map.m,
       votersBefore: (index) => world.invariants.configurationBefore(index).voters,
       zoneOf: (raftId) => {
         const node = world.nodes.find(({ disk }) => disk.identity()?.raftId === raftId);
@@ -189,10 +190,15 @@ export class EccMode implements SimMode, EccCluster {
         const { index, command } = change;
         world.trace.record(world.time.nowMs, 'map', command.type, index, JSON.stringify(command));
         this.commands.push(command);
-        if (ecc.zones === 1) checkShares(change, fail);
+        // Shares follow the memory limits, which test/core/cluster/placement/ checks.
+        const { memoryRules, memoryRulesOf = {} } = world.parameters;
+        const hasEqualNodes =
+          new Set([...memoryRules, ...Object.values(memoryRulesOf)].map(({ maxBytes }) => maxBytes)).size === 1;
+        if (ecc.zones === 1 && hasEqualNodes) checkShares(change, fail);
         // Otherwise some positions count as several.
         const machineOf = (host: string): string => locationOf(host, world.parameters).machine || host;
-        if (ecc.positionLoads.times === 1) checkMove(change, { zones: ecc.zones, machineOf, isRemoved, fail });
+        if (ecc.positionLoads.times === 1)
+          checkMove(change, { zones: ecc.zones, hasEqualNodes, machineOf, isRemoved, fail });
         this.leases.onMapChange(change);
         this.migrations.onMapChange(change);
         this.absences.onMapChange(change);

@@ -22,6 +22,7 @@ import type { Persist } from '../../../src/core/cluster/membership/members.js';
 import type { ErasureCodec } from '../../../src/core/erasure/erasure-codec.js';
 import { runRebuild, type RebuildJob } from '../../../src/core/recovery/rebuild-plan.js';
 import { GroupReplica } from '../../../src/core/replication/group-replica.js';
+import { usableBytesWith } from '../../../src/core/replication/memory/memory-reserve.js';
 import { seedOfCluster, SipKeyHash } from '../../../src/core/store/index/key-hash.js';
 import type { Caller, KvReply } from '../../../src/core/store/replies.js';
 import type { KvRequest } from '../../../src/core/store/requests.js';
@@ -235,6 +236,7 @@ export class EccSimPlane implements SimPlane {
           timings: ecc.timings,
           onLoss: ecc.loss === 'policy' ? 'reset' : 'wait',
           groupsPerNode: ecc.groupsPerNode,
+          usableBytes: usableBytesWith(ecc.layout),
           replaceAfterMs: ecc.replaceAfterMs,
           zone: zoneOfHost(host, ecc.zones),
           resumes: restoredImages.incarnations,

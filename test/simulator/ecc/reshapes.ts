@@ -29,7 +29,7 @@ export class Reshapes {
   async begin({ k, m }: Code, groups: number): Promise<void> {
     const version = this.version;
     const hosts = this.world.nodes.map(({ host }) => host as NodeId);
-    const holders = defaultGroups(hosts, k, m, Math.ceil(groups / hosts.length)).slice(0, groups);
+    const holders = defaultGroups(hosts, k, m, groups);
     await this.proposeUntil({ type: 'begin-reshape', version, k, m, holders }, () => this.version !== version);
   }
 

@@ -3,7 +3,7 @@ import { isAdditionalWorker, type Location, NO_LOCATION } from '../../../src/cor
 import { MAX_VOTERS } from '../../../src/core/cluster/membership/membership-plan.js';
 import type { ClusterView } from '../../../src/core/cluster/view.js';
 import type { Parameters } from '../scenario/parameters.js';
-import { zoneOfHost } from './sim-zones.js';
+import { zoneOfHost, zonesThatVotesSurvive } from './sim-zones.js';
 
 export function founderCount({ nodes, ecc }: Parameters): number {
   return nodes - (ecc?.joiners?.count ?? 0);
@@ -21,15 +21,17 @@ export function locationOf(host: string, parameters: Parameters): Location {
 
 /** Returns the role in which I49 leaves a node without a vote in a stable cluster, or undefined if it must vote. */
 export function spareRoleOf(view: ClusterView | undefined, parameters: Parameters): 'learner' | 'worker' | undefined {
-  if (view === undefined || parameters.ecc?.joiners === undefined) return undefined;
+  if (view === undefined) return undefined;
   const { nodeId, raftId, members, voters } = view;
   const own = locationOf(nodeId, parameters);
   const founders = founderCount(parameters);
   if (isAdditionalWorker(nodeId, own)) return voters.length === founders ? 'worker' : undefined;
-  if (voters.includes(raftId) || voters.length !== Math.max(MAX_VOTERS, founders)) return undefined;
+  if (voters.includes(raftId)) return undefined;
   const zones = members
     .filter((member) => voters.includes(member.raftId))
     .map((voter) => locationOf(voter.nodeId, parameters).zone);
+  const wouldLower = zonesThatVotesSurvive([...zones, own.zone]) < zonesThatVotesSurvive(zones);
+  if (!wouldLower && voters.length !== Math.max(MAX_VOTERS, founders)) return undefined;
   const votesIn = (zone: string): number => zones.filter((other) => other === zone).length;
   return zones.every((zone) => votesIn(zone) < votesIn(own.zone) + 2) ? 'learner' : undefined;
 }

@@ -22,3 +22,10 @@ export function unevenZones({ holders }: Group, hosts: readonly string[], zones:
     crowded && `${zoneOfHost(crowded, zones)} has ${inZone(zoneOfHost(crowded, zones))} holders, another one ${fewest}`
   );
 }
+
+/** Returns how many zones may fail, largest first, while a majority of the voters in these zones remains. */
+export function zonesThatVotesSurvive(zonesOfVoters: readonly (string | undefined)[]): number {
+  const sizes = [...new Set(zonesOfVoters)].map((zone) => zonesOfVoters.filter((other) => other === zone).length);
+  let left = zonesOfVoters.length;
+  return sizes.sort((a, b) => b - a).filter((size) => 2 * (left -= size) > zonesOfVoters.length).length;
+}

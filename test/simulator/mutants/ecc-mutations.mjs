@@ -412,7 +412,7 @@ export const ECC_MUTATIONS = [
   {
     name: 'groups-over-the-first-nodes-only',
     breaks: 'every founder has its share of a new cluster',
-    file: 'src/core/cluster/placement/move-plan.ts',
+    file: 'src/core/cluster/placement/new-groups.ts',
     find: 'if (!featuresOf(observed.clusterVersion).placementByCapacity) return groups;',
     put: 'if (groups.length > 0) return groups.map(() => groups[0] ?? []);',
   },
@@ -435,16 +435,16 @@ export const ECC_MUTATIONS = [
   {
     name: 'two-holders-in-one-zone-too-many',
     breaks: 'I19: the holders of a stable group are spread evenly over the zones',
-    file: 'src/core/cluster/placement/move-plan.ts',
-    find: 'zone === donor.zone ? 0 : (others[position] ?? 0) - holders',
-    put: 'zone === donor.zone ? 0 : (others[position] ?? 0) - holders - 2',
+    file: 'src/core/cluster/placement/balance.ts',
+    find: 'inZone(donor.zone) - 1 - inZone(zone)',
+    put: 'inZone(donor.zone) - 3 - inZone(zone)',
   },
   {
     name: 'planner-never-rests',
     breaks: 'I19: rebalancing terminates while nothing else changes',
-    file: 'src/core/cluster/placement/move-plan.ts',
-    find: 'if (gain < MIN_GAIN * weight || gain <= (best?.gain ?? 0)) continue;',
-    put: 'if (gain <= (best?.gain ?? -99)) continue;',
+    file: 'src/core/cluster/placement/balance.ts',
+    find: '+ saving - cost;',
+    put: '+ saving - cost + 99;',
   },
   {
     name: 'a-living-voter-demoted',

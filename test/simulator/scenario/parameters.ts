@@ -37,6 +37,8 @@ export interface Parameters {
   readonly recompressionVisits?: number;
   /** The memory settings of each process. In raft mode the leader's are in force, and none allows eviction. */
   readonly memoryRules: readonly MemoryRules[];
+  /** A scenario may set those of single hosts, also between two of their starts. */
+  readonly memoryRulesOf?: Record<string, MemoryRules>;
   readonly timings: ControlTimings;
   readonly flow: FlowLimits;
   readonly snapshots: SnapshotPolicy;

@@ -3,6 +3,7 @@
  * demotes voters that are down, removes nodes, and records changed addresses. The decisions come from
  * cluster/membership/membership-plan.ts and take effect only through the Raft log.
  */
+import { assert } from '../../../base/assert.js';
 import { DcacheError } from '../../../base/errors.js';
 import { type ClusterId, isNodeId, type NodeId, type RaftId } from '../../../base/ids.js';
 import { LIMITS } from '../../../base/limits.js';
@@ -13,6 +14,7 @@ import {
   upgradeStateOf,
   type VersionPlan,
 } from '../../../core/cluster/cluster-version.js';
+import { refuseNewMember } from '../../../core/cluster/membership/admission.js';
 import {
   isAdditionalWorker,
   workerCountOf,
@@ -30,10 +32,8 @@ import {
 } from '../../../core/cluster/membership/members.js';
 import {
   planAdmission,
-  planDemotion,
-  planExchange,
-  planPromotion,
   planRemoval,
+  planVotes,
   type MembershipChange,
   type MembershipObservation,
 } from '../../../core/cluster/membership/membership-plan.js';
@@ -137,11 +137,7 @@ export class Membership {
     this.countSilentTicks();
     if (++this.ticks % TICKS_BETWEEN_CHECKS !== 0) return;
     const members = this.deps.members.snapshot();
-    const observed = this.observe();
-    const change =
-      planPromotion(members, observed) ??
-      planDemotion(members, observed, this.deps.replaceAfterMs) ??
-      planExchange(members, observed, this.deps.raft.status().id);
+    const change = planVotes(members, this.observe(), this.deps.raft.status().id, this.deps.replaceAfterMs);
     if (change !== undefined) this.proposeChange(change);
     for (const member of this.staleMembers()) this.proposeCommand({ type: 'update', member });
     this.maybeRaiseVersion();
@@ -354,15 +350,9 @@ export class Membership {
 
   async expect(nodeId: string): Promise<void> {
     const { members } = this.deps;
-    if (!isNodeId(nodeId)) {
-      throw new DcacheError(
-        'INVALID_ARGUMENT',
-        `"${nodeId}" is not a valid node id: use up to 32 lower-case letters, digits and dashes, starting with a letter`,
-      );
-    }
-    if (members.byNodeId(nodeId) !== undefined) {
-      throw new DcacheError('INVALID_ARGUMENT', `${nodeId} is already a member; see \`dcache cluster status\``);
-    }
+    const refusal = refuseNewMember(nodeId, members.list);
+    if (refusal !== undefined) throw refusal;
+    assert(isNodeId(nodeId), 'an invalid id has been refused');
     if (members.expected.includes(nodeId)) return;
     if (members.list.length + members.expected.length >= LIMITS.maxNodes) throw tooManyNodes();
     this.proposeCommandOrThrow({ type: 'expect', nodeId });

@@ -3,6 +3,7 @@ import { DcacheError } from '../../../base/errors.js';
 import { removeNode } from '../../../net/grpc/cluster-client.js';
 import type { ClusterReport } from '../../../service/reports/cluster-report.js';
 import { faultToleranceOf, serviceStateOf } from '../../../service/reports/status/cluster-state.js';
+import { forecastRemoval } from '../../../service/reports/status/layout-change.js';
 import { additionalWorkers, machineOf } from '../../../service/reports/status/machines.js';
 import {
   successorsOf,
@@ -13,11 +14,13 @@ import {
 import { BaseCommand, connectionFlags, type Connection } from '../../base-command.js';
 import { callCluster } from '../../call-cluster.js';
 import { reportSource, type ReportSource } from '../../report-source.js';
+import { layoutTable } from '../../tables/layout-table.js';
 
 export default class ClusterRemove extends BaseCommand {
   static override summary = 'Remove a node from the cluster permanently';
   static override description =
-    'The node may be up or down. In ecc mode a live node is drained first, so that no request fails and ' +
+    'The node may be up or down. In ecc mode the command first prints the capacity and the fault tolerance before ' +
+    'and after, and warns if it lowers the tolerance or evicts keys. A live node is drained first, so that no request fails and ' +
     'redundancy is kept; the command fails if the other nodes cannot serve without it or lack the memory for ' +
     'its shards. The Raft quorum shrinks accordingly. Stop the node and remove its data directory afterwards. ' +
     'A machine is removed with all its workers.';
@@ -25,6 +28,7 @@ export default class ClusterRemove extends BaseCommand {
   static override args = { node: Args.string({ description: 'id of the node', required: true }) };
   static override flags = {
     ...connectionFlags,
+    'dry-run': Flags.boolean({ description: 'print the forecast and change nothing' }),
     timeout: Flags.string({
       description: 'how long to wait without progress, like 30s',
       env: 'DCACHE_TIMEOUT',
@@ -44,6 +48,14 @@ export default class ClusterRemove extends BaseCommand {
     const primaryCount = sumOf(leaving, (id) => assignmentOf(before, id).primaryCount);
     const held = sumOf(leaving, (id) => assignmentOf(before, id).held);
     if (leaving.length > 1) this.printNotice(`${node} has ${leaving.length} workers: ${leaving.join(', ')}`);
+    const forecast = isMember(before, node) ? forecastRemoval(before, leaving) : undefined;
+    if (forecast !== undefined) this.log(`${layoutTable(forecast)}\n`);
+    if (flags['dry-run']) {
+      if (!isMember(before, node))
+        throw new DcacheError('NOT_A_MEMBER', `the cluster has no node named ${node}; see \`dcache cluster status\``);
+      this.printNotice(`nothing was changed; without --dry-run, ${node} is removed`);
+      return { node, removed: false, ...forecast };
+    }
     if (held > 0)
       this.printNotice(
         `${node} is leaving ${held} groups and handing over the ${primaryCount} partitions for which it is primary ...`,
@@ -55,7 +67,14 @@ export default class ClusterRemove extends BaseCommand {
     const positionsTakenBy = [...new Set([...successors, ...successorsOf(after, ...leaving).nodes])].sort();
     if (before.map !== undefined) this.printNotice(nextStepsHint(before, after, leaving));
     const spare = positionsTakenBy.length === 1 ? (positionsTakenBy[0] ?? null) : null;
-    return { node, removed: true, partitionsHandedOver: primaryCount, spare, placesTakenBy: positionsTakenBy };
+    return {
+      node,
+      removed: true,
+      partitionsHandedOver: primaryCount,
+      spare,
+      placesTakenBy: positionsTakenBy,
+      ...forecast,
+    };
   }
 
   /** Moving the node's data may outlast a request timeout. The removal then continues, and the request is repeated. */

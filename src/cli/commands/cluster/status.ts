@@ -4,6 +4,7 @@ import { handleInterrupt } from '../../../platform/system/stop-signals.js';
 import type { ClusterReport } from '../../../service/reports/cluster-report.js';
 import { faultToleranceOf, reportsLoss } from '../../../service/reports/status/cluster-state.js';
 import { healthOf } from '../../../service/reports/status/health.js';
+import { layoutSummaryOf } from '../../../service/reports/status/layout.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { withConnectionFlags } from '../../hints/connection-hints.js';
 import { isStdoutClosed, terminalWidth } from '../../output/output.js';
@@ -70,5 +71,5 @@ export default class ClusterStatus extends BaseCommand {
 }
 
 function toJson(report: ClusterReport): object {
-  return { ...report, ...faultToleranceOf(report), health: healthOf(report) };
+  return { ...report, ...faultToleranceOf(report), layout: layoutSummaryOf(report), health: healthOf(report) };
 }

@@ -124,7 +124,7 @@ export function bytesByHolder(
 
 function inEcc(nodes: number, { k, m }: Code, data: Placed): Placement {
   const nodeIds = Array.from({ length: nodes }, (_, i) => defaultNode(i + 1).nodeId);
-  const groups = defaultGroups(nodeIds, k, m, GROUPS_PER_NODE);
+  const groups = defaultGroups(nodeIds, k, m, GROUPS_PER_NODE * nodes);
   const bytesByNode = bytesByHolder(groups, k, data);
   const usableBytes = Math.max(...bytesByNode.values()) / USABLE_SHARE;
   const shardCounts = { data: GROUPS_PER_NODE * k, parity: GROUPS_PER_NODE * m };

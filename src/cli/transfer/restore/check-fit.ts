@@ -126,7 +126,7 @@ function demands(
   // During a reshape the groups have different codes, so a new cluster of the new shape stands in.
   const groups: readonly (readonly string[])[] =
     map.reshape !== undefined && nodes.length >= k + m
-      ? defaultGroups(nodeIds, k, m, GROUPS_PER_NODE)
+      ? defaultGroups(nodeIds, k, m, GROUPS_PER_NODE * nodeIds.length)
       : map.groups.map(({ positions }) => positions.map(({ holder }) => holder));
   // Open segments count in full, because their growth is reserved.
   const needs = bytesByHolder(groups, k, data, 1);

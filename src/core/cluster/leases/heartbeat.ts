@@ -128,6 +128,8 @@ export interface DataReport {
   readonly freeBytes: number;
   /** The node's memory limit. It is omitted if there is none, and by releases up to 0.4.0. */
   readonly limitBytes?: number | undefined;
+  /** The data that the node can add without evicting. It is omitted without a limit or a position, and up to 0.8.0. */
+  readonly roomBytes?: number | undefined;
   /** The number of shard positions that fit under the node's memory limit, including those that it holds. */
   readonly mostPlaces: number;
   readonly loads: readonly PositionLoad[];

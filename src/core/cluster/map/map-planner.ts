@@ -23,7 +23,7 @@ import { orphansFor } from '../loss/retained-plan.js';
 import { successorOf } from '../loss/saved-copies.js';
 import { lacksWorkers, machinesOf } from '../membership/machines.js';
 import { planMove } from '../placement/move-plan.js';
-import { groupsPerNode, placeGroups } from '../placement/new-groups.js';
+import { placeGroups } from '../placement/new-groups.js';
 import {
   maxConcurrentGroups,
   groupsToRelease,
@@ -151,12 +151,11 @@ function planCreation(observed: Observations): MapCommand | undefined {
   const nodeIds = sortedNodeIds([...observed.nodes.keys()].filter((nodeId) => isAlive(observed, nodeId)));
   const machines = new Set(nodeIds.map(machinesOf(observed.workers)));
   if (machines.size < k + m || mayMoreArrive(observed)) return undefined;
-  const perNode = groupsPerNode(observed, nodeIds, { k, m });
   return {
     type: 'create-groups',
     k,
     m,
-    groups: placeGroups(observed, nodeIds, { k, m }, perNode),
+    groups: placeGroups(observed, nodeIds, { k, m }),
     members: liveMembers(observed, nodeIds),
   };
 }

@@ -14,6 +14,7 @@ import { LeaseLedger, type ReleaseRequest } from '../leases/lease-ledger.js';
 import { type LossPreview, previewLosses, unavailableGroupsOf } from '../loss/loss-plan.js';
 import type { LossPolicy } from '../loss/losses.js';
 import type { WorkerLocations } from '../membership/machines.js';
+import type { UsableBytes } from '../placement/layout.js';
 import { moveReason } from '../placement/move-plan.js';
 import {
   isStoppedWithOthers,
@@ -61,6 +62,7 @@ export interface NodeObserverDeps {
   readonly code: Code;
   /** The number of groups per node for a new cluster. */
   readonly groupsPerNode: number;
+  readonly usableBytes: UsableBytes;
   readonly leaderSinceMs: number;
   /** The leader's term. */
   readonly term: number;
@@ -83,6 +85,7 @@ export class NodeObserver {
   private readonly timings: EccTimings;
   private readonly code: Code;
   private readonly groupsPerNode: number;
+  private readonly usableBytes: UsableBytes;
   private readonly lossPolicy: LossPolicy;
   private readonly replaceAfterMs: number;
   private readonly workers: NodeObserverDeps['workers'];
@@ -118,6 +121,7 @@ export class NodeObserver {
     this.timings = deps.timings;
     this.code = deps.code;
     this.groupsPerNode = deps.groupsPerNode;
+    this.usableBytes = deps.usableBytes;
     this.lossPolicy = deps.lossPolicy;
     this.replaceAfterMs = deps.replaceAfterMs;
     this.members = deps.members;
@@ -370,6 +374,7 @@ export class NodeObserver {
       timings: this.timings,
       code: this.code,
       groupsPerNode: this.groupsPerNode,
+      usableBytes: this.usableBytes,
       // A node that has lost its disk is listed under two Raft IDs until the new one replaces the old.
       members: [...new Set(this.members())],
       workers: this.workers?.(),

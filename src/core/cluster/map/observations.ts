@@ -11,6 +11,7 @@ import type { GroupEpoch, Heartbeat } from '../leases/heartbeat.js';
 import { leaseEndMs, type Lease, type ReleaseRequest } from '../leases/lease-ledger.js';
 import type { LossPolicy } from '../loss/losses.js';
 import type { WorkerLocations } from '../membership/machines.js';
+import type { UsableBytes } from '../placement/layout.js';
 import { primaryOf, sameMember, type Group, type GroupMember } from './cluster-map.js';
 
 export interface NodeObservation {
@@ -80,6 +81,7 @@ export interface Observations {
   /** The code and the number per node of the groups to be created. */
   readonly code: Code;
   readonly groupsPerNode: number;
+  readonly usableBytes: UsableBytes;
   /** The nodes that belong to the cluster. Any other node that a group still names was permanently removed. */
   readonly members: readonly NodeId[];
   /** The members that are workers, as far as this node has seen their handshakes. */

@@ -13,8 +13,10 @@
  * A majority that loses its disks at the same time founds a new cluster. This is the loss that raft mode allows
  * (docs/internals/raft.md).
  */
+import { DcacheError } from '../../../base/errors.js';
 import { featuresOf } from '../../../base/features.js';
 import type { RaftId } from '../../../base/ids.js';
+import { isNodeId } from '../../../base/ids.js';
 import { majorityOf } from '../view.js';
 import { isAdditionalWorker } from './machines.js';
 import type { Founder, NodeIdentity } from './node-identity.js';
@@ -73,4 +75,19 @@ export function decideAdmission(
   const index = names.indexOf(self.nodeId);
   if (index < 0 || isAdditionalWorker(self.nodeId, self) || up < needed) return { type: 'wait', up, needed, missing };
   return { type: 'found', raftId: (index + 1) as RaftId };
+}
+
+/** Returns why `cluster add` cannot announce a node of this name, or undefined if it can. */
+export function refuseNewMember(
+  nodeId: string,
+  members: readonly { readonly nodeId: string }[],
+): DcacheError | undefined {
+  if (!isNodeId(nodeId)) {
+    return new DcacheError(
+      'INVALID_ARGUMENT',
+      `"${nodeId}" is not a valid node id: use up to 32 lower-case letters, digits and dashes, starting with a letter`,
+    );
+  }
+  if (!members.some((member) => member.nodeId === nodeId)) return undefined;
+  return new DcacheError('INVALID_ARGUMENT', `${nodeId} is already a member; see \`dcache cluster status\``);
 }

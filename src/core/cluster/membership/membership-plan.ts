@@ -3,10 +3,12 @@
  * leader's knowledge of its followers, and returns at most one change. Changes are made one at a time; Raft would
  * refuse a second one anyway.
  *
- * A node joins as a learner under a Raft id that has never been used, and becomes a voter when it has caught up. The
+ * A node joins as a learner under a Raft id that has never been used, and becomes a voter when it has caught up, unless that lowers
+ * the tolerance of zone failures. The
  * same change removes the earlier Raft ids of its node id, so a dead voter is replaced in one step and the number of
  * voters never drops. A machine has one vote, and votes are spread over zones (docs/internals/raft.md, I49).
  */
+import { type Domains, isLower, type Tolerance, toleranceOf, widestGroup } from '../placement/layout.js';
 import { isAdditionalWorker, type Location } from './machines.js';
 import type { Member, Members } from './members.js';
 
@@ -41,6 +43,16 @@ export interface MembershipObservation {
   readonly toleratedFailures?: number | undefined;
 }
 
+interface Candidate {
+  readonly raftId: number;
+  readonly nodeId: string;
+}
+
+/** The part of the member list that decides who votes. */
+interface Electorate extends Pick<Members, 'founders'> {
+  readonly list: readonly Candidate[];
+}
+
 export interface MembershipChange {
   readonly changes: readonly { readonly type: 'add-voter' | 'add-learner' | 'remove'; readonly id: number }[];
   readonly added: readonly Member[];
@@ -51,18 +63,67 @@ export interface MembershipChange {
  */
 const CAUGHT_UP_WITHIN = 512;
 
-export function planPromotion(members: Members, observed: MembershipObservation): MembershipChange | undefined {
+/**
+ * Plans the promotion of a learner that lowers no tolerance (I130), or else of two. For example, a second node in one of
+ * three zones stays a learner until another zone has a second node too.
+ */
+export function planPromotion(members: Electorate, observed: MembershipObservation): MembershipChange | undefined {
   if (observed.joint) return undefined;
-  for (const learner of candidates(members, observed, observed.voters)) {
-    const replaced = idsOf(members, learner.nodeId).filter((id) => id !== learner.raftId);
-    const votersAfter = observed.voters.filter((id) => !replaced.includes(id)).length + 1;
-    if (votersAfter > maxVoters(members, observed)) continue;
+  const learners = candidates(members, observed, observed.voters);
+  const max = maxVoters(members, observed);
+  const pairs =
+    observed.voters.length + 2 > max ? [] : learners.flatMap((a, i) => learners.slice(i + 1).map((b) => [a, b]));
+  for (const promoted of [...learners.map((learner) => [learner]), ...pairs]) {
+    const added = promoted.map(({ raftId }) => raftId);
+    const replaced = promoted.flatMap(({ nodeId }) => idsOf(members, nodeId)).filter((id) => !added.includes(id));
+    const voters = [...observed.voters.filter((id) => !replaced.includes(id)), ...added];
+    if (voters.length > max || (lowersTolerance(observed, voters) && !isNeededForCode(members, observed, voters)))
+      continue;
     return {
-      changes: [{ type: 'add-voter', id: learner.raftId }, ...replaced.map((id) => ({ type: 'remove', id }) as const)],
+      changes: [
+        ...added.map((id) => ({ type: 'add-voter', id }) as const),
+        ...replaced.map((id) => ({ type: 'remove', id }) as const),
+      ],
       added: [],
     };
   }
   return undefined;
+}
+
+/** Returns whether these voters tolerate less than the present ones, now or once all of them are up. */
+function lowersTolerance(observed: MembershipObservation, voters: readonly number[]): boolean {
+  const isActive = (id: number): boolean =>
+    observed.progress.find(({ raftId }) => raftId === id)?.recentlyActive !== false;
+  const isLowerWith = (isUp: (id: number) => boolean): boolean =>
+    isLower(toleranceOfVoters(observed, voters, isUp), toleranceOfVoters(observed, observed.voters, isUp));
+  // A successor of a dead voter adds a vote, whatever its zone.
+  return isLowerWith(isActive) || (voters.length > observed.voters.length && isLowerWith(() => true));
+}
+
+/**
+ * Returns whether the code needs these voters to tolerate its m failures, in zones that no group of that code could
+ * survive anyway. Only a reshape that an operator has asked for leads there.
+ */
+function isNeededForCode(members: Electorate, observed: MembershipObservation, voters: readonly number[]): boolean {
+  const { toleratedFailures: m = 0 } = observed;
+  const before = toleranceOfVoters(observed, observed.voters).nodes;
+  if (before >= m || toleranceOfVoters(observed, voters).nodes <= before) return false;
+  const machines = members.list.map(({ raftId, nodeId }) => {
+    const location = observed.locationOf(raftId);
+    return { zone: location?.zone ?? `unseen ${nodeId}`, machine: location?.machine || nodeId };
+  });
+  return widestGroup(machines, m, 1) <= 2 * m;
+}
+
+/** While some node states no zone, all count as one. A voter whose handshake the leader has not seen is alone in its own. */
+function toleranceOfVoters(
+  { locationOf }: MembershipObservation,
+  voters: readonly number[],
+  isUp: (raftId: number) => boolean = () => true,
+): Tolerance {
+  const locate = (id: number): Domains => ({ machine: `${id}`, zone: locationOf(id)?.zone ?? `unseen ${id}` });
+  const tolerance = toleranceOf(voters.filter(isUp), Math.floor(voters.length / 2) + 1, locate);
+  return voters.some((id) => locationOf(id)?.zone === '') ? { ...tolerance, zones: 0 } : tolerance;
 }
 
 /**
@@ -73,7 +134,7 @@ export function planPromotion(members: Members, observed: MembershipObservation)
  * @param silentMs The silence after which a voter is demoted; 0 disables demotion.
  */
 export function planDemotion(
-  members: Members,
+  members: Electorate,
   observed: MembershipObservation,
   silentMs: number,
 ): MembershipChange | undefined {
@@ -95,22 +156,26 @@ export function planDemotion(
   };
 }
 
-/** Plans to move one vote from the zone with the most voters to a zone with at least two fewer (I49 d). */
+/**
+ * Plans to take a vote from the zone with the most voters. It goes to a zone with at least two fewer (I49 d). If no
+ * learner is there, votes lapse instead, provided that another zone may then fail (I49 f).
+ */
 export function planExchange(
-  members: Members,
+  members: Electorate,
   observed: MembershipObservation,
   leader: number,
 ): MembershipChange | undefined {
   const { voters, progress, joint } = observed;
-  const [learner] = candidates(members, observed, voters);
-  if (joint || learner === undefined) return undefined;
-  if ([...voters, learner.raftId].some((id) => zoneOf(observed, id) === '')) return undefined;
+  if (joint || voters.some((id) => zoneOf(observed, id) === '')) return undefined;
   const followers = voters.filter((id) => id !== leader);
   if (!followers.every((id) => progress.some(({ raftId, recentlyActive }) => raftId === id && recentlyActive)))
     return undefined;
   const votesAt = (raftId: number): number => votesInZoneOf(observed, voters, raftId);
   const [crowdedVoter] = followers.sort((a, b) => votesAt(b) - votesAt(a));
-  if (crowdedVoter === undefined || votesAt(crowdedVoter) < votesAt(learner.raftId) + 2) return undefined;
+  if (crowdedVoter === undefined) return undefined;
+  const learner = candidates(members, observed, voters).find(({ raftId }) => zoneOf(observed, raftId) !== '');
+  if (learner === undefined || votesAt(crowdedVoter) < votesAt(learner.raftId) + 2)
+    return planLapse(observed, followers);
   return {
     changes: [
       { type: 'add-voter', id: learner.raftId },
@@ -120,9 +185,44 @@ export function planExchange(
   };
 }
 
+/** The remaining voters tolerate as many node failures as before, or at least as many as the code does. */
+function planLapse(observed: MembershipObservation, followers: readonly number[]): MembershipChange | undefined {
+  const before = toleranceOfVoters(observed, observed.voters);
+  const minNodes = Math.min(before.nodes, observed.toleratedFailures ?? Infinity);
+  for (let { voters } = observed; voters.length > MIN_VOTERS;) {
+    const votesAt = (raftId: number): number => votesInZoneOf(observed, voters, raftId);
+    const [crowdedVoter] = followers.filter((id) => voters.includes(id)).sort((a, b) => votesAt(b) - votesAt(a));
+    voters = voters.filter((id) => id !== crowdedVoter);
+    const after = toleranceOfVoters(observed, voters);
+    if (after.nodes < minNodes) break;
+    if (after.zones <= before.zones) continue;
+    const demoted = observed.voters.filter((id) => !voters.includes(id));
+    return { changes: demoted.map((id) => ({ type: 'add-learner', id })), added: [] };
+  }
+  return undefined;
+}
+
+/** Plans the most urgent of the three changes above. */
+export function planVotes(
+  members: Electorate,
+  observed: MembershipObservation,
+  leader: number,
+  silentMs: number,
+): MembershipChange | undefined {
+  return (
+    planPromotion(members, observed) ??
+    planDemotion(members, observed, silentMs) ??
+    planExchange(members, observed, leader)
+  );
+}
+
 /** Returns the learners that may become voters now, beginning with the zones that have the fewest of `voters`. */
-function candidates(members: Members, observed: MembershipObservation, voters: readonly number[]): readonly Member[] {
-  const mayVote = ({ raftId, nodeId }: Member): boolean => {
+function candidates(
+  members: Electorate,
+  observed: MembershipObservation,
+  voters: readonly number[],
+): readonly Candidate[] {
+  const mayVote = ({ raftId, nodeId }: Candidate): boolean => {
     const location = observed.locationOf(raftId);
     return location !== undefined && !isAdditionalWorker(nodeId, location);
   };
@@ -143,11 +243,11 @@ function zoneOf({ locationOf }: MembershipObservation, raftId: number): string {
  * Returns the maximum number of voters. All founders vote, however many there are, and replacing a voter does not
  * increase the count. The voters tolerate as many failures as the code does, which a reshape may have raised.
  */
-function maxVoters({ founders }: Members, { voters, toleratedFailures = 0 }: MembershipObservation): number {
+function maxVoters({ founders }: Electorate, { voters, toleratedFailures = 0 }: MembershipObservation): number {
   return Math.max(MAX_VOTERS, founders.length, voters.length, 2 * toleratedFailures + 1);
 }
 
-function caughtUpLearners({ list }: Members, observed: MembershipObservation): readonly Member[] {
+function caughtUpLearners({ list }: Electorate, observed: MembershipObservation): readonly Candidate[] {
   return observed.learners.flatMap((raftId) => {
     const member = list.find((known) => known.raftId === raftId);
     const progress = observed.progress.find((known) => known.raftId === raftId);
@@ -179,6 +279,6 @@ export function planRemoval(members: Members, voters: readonly number[], nodeId:
   return { changes: ids.map((id) => ({ type: 'remove', id })), added: [] };
 }
 
-function idsOf(members: Members, nodeId: string): number[] {
+function idsOf(members: Electorate, nodeId: string): number[] {
   return members.list.filter((member) => member.nodeId === nodeId).map((member) => member.raftId);
 }

@@ -1,7 +1,7 @@
 /**
  * This module assigns the free shard positions of groups. The candidates are the nodes that have no position in the
  * group and have capacity for one more. It prefers the machine and then the zone with the fewest holders of the group,
- * then the node that holds the fewest positions, then the first by name. The positions of one group are assigned one at
+ * then the node that holds the fewest positions for its size, then the first by name. The positions of one group are assigned one at
  * a time, each after the previous one has been taken.
  *
  * Changes to several groups are planned from one map. All free positions are therefore assigned in one fixed order,
@@ -9,6 +9,9 @@
  * module is pure.
  */
 import { sortedNodeIds } from '../default-layout.js';
+import type { Code } from '../code-layout.js';
+import type { BalancedNode } from './balance.js';
+import type { UsableBytes } from './layout.js';
 import { shardPositionsHeld } from './shard-counts.js';
 import { countInZone } from './zones.js';
 
@@ -35,6 +38,7 @@ export function assignPositions<Id extends string, Group extends GroupPositions<
   recipients: ReadonlyMap<Id, number>,
   zoneOf: (nodeId: Id) => string,
   machineOf: (nodeId: Id) => string = (nodeId) => nodeId,
+  sizeOf: (nodeId: Id) => number = () => 1,
 ): readonly PositionAssignment<Id>[] {
   const held = shardPositionsHeld(groups);
   const nodeIds = sortedNodeIds([...recipients.keys()]);
@@ -44,18 +48,37 @@ export function assignPositions<Id extends string, Group extends GroupPositions<
     if (holder === undefined) continue;
     const staying = group.holders.filter((nodeId) => !isFree(group, nodeId));
     let by: Id | undefined;
-    let min = { onMachine: Infinity, inZone: Infinity, holds: Infinity };
+    let min = { onMachine: Infinity, inZone: Infinity, load: Infinity };
     for (const nodeId of nodeIds) {
       const holds = held.get(nodeId) ?? 0;
       if (group.holders.includes(nodeId) || holds >= (recipients.get(nodeId) ?? 0)) continue;
       const inZone = countInZone(staying, zoneOf(nodeId), zoneOf);
       const onMachine = countInZone(staying, machineOf(nodeId), machineOf);
-      if ((onMachine - min.onMachine || inZone - min.inZone || holds - min.holds) >= 0) continue;
+      const load = (holds + 1) / sizeOf(nodeId);
+      if ((onMachine - min.onMachine || inZone - min.inZone || load - min.load) >= 0) continue;
       by = nodeId;
-      min = { onMachine, inZone, holds };
+      min = { onMachine, inZone, load };
     }
     if (by !== undefined) held.set(by, (held.get(by) ?? 0) + 1);
     assignments.push({ group: group.id, holder, by });
   }
   return assignments;
+}
+
+/** What a node holds in sync, and the size of a position that it may have to add. */
+export interface Replacing extends Code {
+  readonly usableBytes: UsableBytes;
+  readonly filled: number;
+  readonly positionBytes: number;
+}
+
+/** Returns how many positions the node can hold without evicting (I130). Further ones count as parity, which needs more. */
+export function positionsThatFit({ limitBytes, roomBytes, maxPositions }: BalancedNode, replacing: Replacing): number {
+  if (limitBytes === Infinity) return maxPositions;
+  const { usableBytes, filled, positionBytes, m } = replacing;
+  const usableWith = (count: number): number =>
+    usableBytes(limitBytes, replacing, m > 0 ? { data: 0, parity: count } : { data: count, parity: 0 });
+  const freeBytes = roomBytes ?? usableWith(filled) - filled * positionBytes;
+  const costBytes = positionBytes + usableWith(filled) - usableWith(filled + 1);
+  return Math.min(maxPositions, filled + Math.floor(Math.max(0, freeBytes) / Math.max(1, costBytes)));
 }

@@ -1,7 +1,8 @@
 /**
  * This module reassigns the shard positions of a node that was permanently removed (`cluster remove`) or has been
  * silent for `--replace-after` (I15), as soon as it is out of the group. The other nodes each take as many as they have
- * capacity for (position-assignment.ts), and join like a node that returns empty.
+ * capacity for (position-assignment.ts), and join like a node that returns empty. They evict for that only if an
+ * operator has removed the node (I130).
  *
  * A holder that returns earlier keeps its positions, because moving its share for a restart would cost more than it is
  * worth. A holder that returns later holds nothing, and gets its share like an added node (move-plan.ts). The module is
@@ -12,10 +13,13 @@ import type { NodeId } from '../../../base/ids.js';
 import { replacementByLayout } from '../compat/seat-replacement.js';
 import type { ClusterMap, Group } from '../map/cluster-map.js';
 import type { MapCommand } from '../map/map-commands.js';
-import type { Observations } from '../map/observations.js';
+import { isRemoved, type Observations } from '../map/observations.js';
 import { machinesOf } from '../membership/machines.js';
-import { assignPositions } from './position-assignment.js';
-import { isFree, mayTakeShards, shardCapacity } from './shard-counts.js';
+import { relativeSizes } from './layout.js';
+import { observedNodes } from './observed-nodes.js';
+import { assignPositions, positionsThatFit } from './position-assignment.js';
+import { positionBytes } from './position-weights.js';
+import { isFree, shardPositionsHeld } from './shard-counts.js';
 import { zonesOf } from './zones.js';
 
 /**
@@ -35,10 +39,22 @@ interface Replacement {
 }
 
 function byCapacity(map: ClusterMap, group: Group, observed: Observations): Replacement | undefined {
+  const { usableBytes } = observed;
+  const nodes = observedNodes(observed);
+  const bytesOf = positionBytes(map.groups, observed);
+  const free = map.groups.flatMap((other) =>
+    other.holders.flatMap((holder, position) =>
+      isFree(other, holder, observed) ? { holder, bytes: bytesOf(other.id, position) } : [],
+    ),
+  );
+  const mayEvict = free.some(({ holder }) => isRemoved(observed, holder));
+  const filled = shardPositionsHeld(map.groups.map(({ inSync }) => ({ holders: inSync.map(({ nodeId }) => nodeId) })));
+  const largest = { k: map.k, m: map.m, usableBytes, positionBytes: Math.max(...free.map(({ bytes }) => bytes)) };
   const recipients = new Map(
-    observed.members
-      .filter((nodeId) => mayTakeShards(observed, nodeId))
-      .map((nodeId) => [nodeId, shardCapacity(observed, nodeId)]),
+    [...nodes].map(([nodeId, node]) => [
+      nodeId,
+      mayEvict ? node.maxPositions : positionsThatFit(node, { ...largest, filled: filled.get(nodeId) ?? 0 }),
+    ]),
   );
   const assignments = assignPositions(
     map.groups,
@@ -46,6 +62,7 @@ function byCapacity(map: ClusterMap, group: Group, observed: Observations): Repl
     recipients,
     zonesOf(observed),
     machinesOf(observed.workers),
+    relativeSizes(nodes, map, usableBytes),
   );
   const found = assignments.find(({ group: id }) => id === group.id);
   return found?.by === undefined ? undefined : { holder: found.holder, by: found.by };

@@ -4,7 +4,6 @@
  * as possible. The module is pure.
  */
 import type { NodeId } from '../../../base/ids.js';
-import { dataPositionsOf, type GroupReport, type MapReport } from '../map/map-report.js';
 import { isAlive, type Observations } from '../map/observations.js';
 import { machinesOf } from '../membership/machines.js';
 
@@ -40,18 +39,6 @@ function interleaved(nodeIds: readonly NodeId[], zoneOf: (nodeId: NodeId) => str
     .map(({ nodeId }) => nodeId);
 }
 
-/** Returns a lookup of zones as numbers, for callers that compare them often. */
-export function zoneNumbers(observed: Observations): (nodeId: NodeId) => number {
-  const zoneOf = zonesOf(observed);
-  const numbers = new Map<string, number>();
-  return (nodeId) => {
-    const zone = zoneOf(nodeId);
-    const number = numbers.get(zone) ?? numbers.size;
-    numbers.set(zone, number);
-    return number;
-  };
-}
-
 /** Counts how many of these nodes are in that zone. */
 export function countInZone<Id extends string>(
   nodeIds: readonly Id[],
@@ -67,44 +54,4 @@ export function countInZone<Id extends string>(
 export function areZonesInformative(zones: readonly string[]): boolean {
   const names = new Set(zones);
   return names.size > 1 && names.size < zones.length && !names.has('');
-}
-
-/** The node reports from which a pure function derives how many entire zones may fail in a serving cluster. */
-interface ZoneLiveness {
-  /** Returns the zone of a node that is up and reports one. */
-  readonly zoneOf: (nodeId: string) => string | undefined;
-  /** The voters that are up, and how many of them are needed. */
-  readonly voters: readonly string[];
-  readonly votersNeeded: number;
-  /** Returns whether this incarnation of the node is up. */
-  readonly isUp: (nodeId: string, incarnation: number) => boolean;
-}
-
-/** Returns how many zones may fail, whichever they are, with all their nodes at the same time. */
-export function zonesMayFail({ groups }: MapReport, liveness: ZoneLiveness): number {
-  const { zoneOf, voters, votersNeeded, isUp } = liveness;
-  const inSync = ({ positions }: GroupReport): readonly string[] =>
-    positions
-      .filter(({ state, holder, incarnation }) => state === 'in-sync' && isUp(holder, incarnation))
-      .map(({ holder }) => holder);
-  const tolerated = groups.map((group) => zoneTolerance(inSync(group), dataPositionsOf(group), zoneOf));
-  return Math.max(0, Math.min(zoneTolerance(voters, votersNeeded, zoneOf), ...tolerated));
-}
-
-/** Returns how many zones can fail, largest first, while `needed` nodes remain. */
-export function zoneTolerance<Id extends string>(
-  nodeIds: readonly Id[],
-  needed: number,
-  zoneOf: (nodeId: Id) => string | undefined,
-): number {
-  const counts = new Map<string | undefined, number>();
-  for (const nodeId of nodeIds) counts.set(zoneOf(nodeId), (counts.get(zoneOf(nodeId)) ?? 0) + 1);
-  let left = nodeIds.length;
-  let zones = 0;
-  for (const count of [...counts.values()].sort((a, b) => b - a)) {
-    left -= count;
-    if (left < needed) break;
-    zones++;
-  }
-  return zones;
 }

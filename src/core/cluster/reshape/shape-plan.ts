@@ -15,9 +15,11 @@ import type { ReshapeCommand } from '../map/map-commands.js';
 import { reportShape, type ShapeReport } from '../map/map-report.js';
 import { isAlive, isRemoved, type NodeObservation, type Observations } from '../map/observations.js';
 import { lacksWorkers, machinesOf } from '../membership/machines.js';
-import { groupsPerNode, placeGroups } from '../placement/new-groups.js';
+import { judgeLayout } from '../placement/layout.js';
+import { placeGroups } from '../placement/new-groups.js';
+import { observedNodes } from '../placement/observed-nodes.js';
 import { mayTakeShards } from '../placement/shard-counts.js';
-import { areZonesInformative, zonesOf, zoneTolerance } from '../placement/zones.js';
+import { areZonesInformative, zonesOf } from '../placement/zones.js';
 import { GROUP_ID_MODULUS, shapeOf } from './reshape.js';
 
 export interface ReshapeRequest {
@@ -148,11 +150,13 @@ function planWhileRunning(
 }
 
 function outline(action: string, from: Shape, to: Shape, observed: Observations): ReshapePlan {
-  const zoneOf = zonesOf(observed);
-  const hasZones = areZonesInformative(observed.members.map(zoneOf));
+  const nodes = observedNodes(observed);
+  const hasZones = areZonesInformative(observed.members.map(zonesOf(observed)));
   const planned = (shape: Shape): PlannedShape => {
-    const tolerated = shape.holders.map((holders) => zoneTolerance(holders, shape.k, zoneOf));
-    return { ...reportShape(shape), ...(hasZones && tolerated.length > 0 && { zonesMayFail: Math.min(...tolerated) }) };
+    const groups = shape.holders.map((holders) => ({ k: shape.k, holders, members: holders }));
+    // A reshape changes no vote.
+    const { ofShards } = judgeLayout({ ...shape, groups, nodes, voters: [], votesNeeded: 0 }, observed.usableBytes);
+    return { ...reportShape(shape), ...(hasZones && groups.length > 0 && { zonesMayFail: ofShards.zones }) };
   };
   return { action, from: planned(from), to: planned(to), mapIndex: observed.mapIndex, ...NO_FORECAST };
 }
@@ -167,11 +171,10 @@ function newShape(map: ClusterMap, observed: Observations, code: Code, memory: M
   const anew = { ...observed, nodes: new Map([...observed.nodes].map(([id, node]) => [id, withCapacity(node)])) };
   const nodeIds = sortedNodeIds(observed.members);
   const maxGroups = Math.min(GROUP_ID_MODULUS - 1 - map.groups.length, SLOT_COUNT / code.k);
-  const perNode = Math.min(groupsPerNode(anew, nodeIds, code), Math.floor(maxGroups / nodeIds.length));
   return {
     ...code,
     layout: map.history?.partitionCounts.length ?? 1,
-    holders: placeGroups(anew, nodeIds, code, perNode),
+    holders: placeGroups(anew, nodeIds, code, maxGroups),
   };
 }
 

@@ -12,8 +12,9 @@
  * - spare regions of the pool, since small blocks do not always fill them.
  */
 import type { EvictionPolicy } from '../../store/reclaim/eviction-policy.js';
+import type { UsableBytes } from '../../cluster/placement/layout.js';
 import type { ShardCounts } from '../../cluster/placement/shard-counts.js';
-import type { SegmentLayout } from '../../store/segments/layout.js';
+import { type SegmentLayout, STANDARD_LAYOUT } from '../../store/segments/layout.js';
 import { segmentCharge } from '../../store/segments/segment.js';
 import { REGION_BYTES } from '../../store/segments/slab-pool.js';
 
@@ -177,4 +178,18 @@ export function standingBytes(limitBytes: number, shape: NodeShape): number {
     (partitions - shardCountsOf(shape).data) * defaultGrantBytes(limitBytes, shape) +
     partitions * segmentCharge(unitBytes(limitBytes, shape))
   );
+}
+
+/** Returns the memory model by which layouts are judged. Without a policy it assumes the usual slack. */
+export function usableBytesWith(layout: SegmentLayout = STANDARD_LAYOUT, policy?: EvictionPolicy): UsableBytes {
+  return (limitBytes, { k, m }, shardCounts) => {
+    if (limitBytes === Infinity) return Infinity;
+    const shape = { k, m, layout, shardCounts };
+    return (
+      limitBytes -
+      reserveBytes(limitBytes, shape) -
+      slackBytes(limitBytes, shape, policy) -
+      standingBytes(limitBytes, shape)
+    );
+  };
 }

@@ -3,9 +3,10 @@
  * Pure.
  */
 import type { MapReport } from '../../../core/cluster/map/map-report.js';
-import { areZonesInformative, zonesMayFail } from '../../../core/cluster/placement/zones.js';
+import { judgeLayout } from '../../../core/cluster/placement/layout.js';
 import { serviceState, type ServiceState } from '../../../core/cluster/service-state.js';
 import type { ClusterReport } from '../cluster-report.js';
+import { hasZones, layoutOf, usableBytesOf } from './layout.js';
 import { machinesUp } from './machines.js';
 
 /**
@@ -52,9 +53,7 @@ export function stateOf(report: ClusterReport, map: MapReport, n: number): Servi
   const leader = nodes.find(({ role }) => role === 'leader');
   const isUp = (nodeId: string, incarnation: number): boolean =>
     nodes.some((node) => node.nodeId === nodeId && node.ecc?.incarnation === incarnation);
-  const zones = new Map(nodes.flatMap(({ nodeId, ecc }) => (ecc === undefined ? [] : [[nodeId, ecc.zone]])));
-  const voters = nodes.filter(({ role }) => role === 'leader' || role === 'follower').map(({ nodeId }) => nodeId);
-  const zoned = { zoneOf: (nodeId: string) => zones.get(nodeId), voters, votersNeeded: needed, isUp };
+  const layout = layoutOf(report, map);
   return serviceState(map, n, leader !== undefined, {
     nodes: nodes.length,
     up,
@@ -63,6 +62,6 @@ export function stateOf(report: ClusterReport, map: MapReport, n: number): Servi
     votersNeeded: needed,
     lostGroups: lostGroups(report),
     isUp,
-    zonesMayFail: areZonesInformative([...zones.values()]) ? zonesMayFail(map, zoned) : undefined,
+    zonesMayFail: hasZones(layout) ? judgeLayout(layout, usableBytesOf(report)).tolerance.zones : undefined,
   });
 }

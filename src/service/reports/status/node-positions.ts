@@ -1,8 +1,15 @@
 /** Derives from the cluster report a node's shard positions in ecc mode, and which nodes would take them over. Pure. */
 import { featuresOf } from '../../../base/features.js';
-import { assignPositions, type GroupPositions } from '../../../core/cluster/placement/position-assignment.js';
+import type { BalancedNode } from '../../../core/cluster/placement/balance.js';
+import { relativeSizes } from '../../../core/cluster/placement/layout.js';
+import {
+  assignPositions,
+  type GroupPositions,
+  positionsThatFit,
+} from '../../../core/cluster/placement/position-assignment.js';
 import { shardPositionsHeld } from '../../../core/cluster/placement/shard-counts.js';
 import type { ClusterReport, NodeReport } from '../cluster-report.js';
+import { layoutOf, usableBytesOf } from './layout.js';
 
 export interface NodeAssignment {
   /**
@@ -55,19 +62,25 @@ export interface Successors {
 export function successorsOf(report: ClusterReport, ...nodeIds: readonly string[]): Successors {
   const groups = positionsOfGroups(report);
   const others = report.nodes.filter((node) => node.up && !nodeIds.includes(node.nodeId));
-  const zones = new Map(others.map((node) => [node.nodeId, node.ecc?.zone ?? '']));
-  const zoneOf = (other: string): string => zones.get(other) ?? '';
+  const nodes = report.map === undefined ? new Map<string, BalancedNode>() : layoutOf(report, report.map).nodes;
   const assigned = assignPositions(
     groups,
     (_, holder) => nodeIds.includes(holder),
-    eligibleRecipients(others, report),
-    zoneOf,
+    eligibleRecipients(others, report, nodeIds),
+    (other) => nodes.get(other)?.zone ?? '',
+    (other) => nodes.get(other)?.machine ?? other,
+    report.map && relativeSizes(nodes, report.map, usableBytesOf(report)),
   );
   const holders = holdersById(groups);
   const hasOutsideNode = ({ group }: { readonly group: number }): boolean =>
     others.some((other) => holders.get(group)?.includes(other.nodeId) === false);
   const waiting = countsPositions(report) ? assigned.filter(({ by }) => by === undefined).filter(hasOutsideNode) : [];
   return { nodes: [...new Set(assigned.flatMap(({ by }) => by ?? []))], withoutCapacity: waiting.length };
+}
+
+/** Works like `successorsOf`, once an operator has removed the node. */
+export function successorsAfterRemoval(report: ClusterReport, nodeId: string): Successors {
+  return successorsOf({ ...report, nodes: report.nodes.filter((node) => node.nodeId !== nodeId) }, nodeId);
 }
 
 function positionsOfGroups({ map }: ClusterReport): readonly GroupPositions<string>[] {
@@ -86,8 +99,18 @@ function countsPositions({ clusterVersion }: ClusterReport): boolean {
  * Returns the candidate nodes with the number of shard positions that each can hold. Before the cluster version that
  * counts positions, one node that has none takes them all.
  */
-function eligibleRecipients(nodes: readonly NodeReport[], report: ClusterReport): ReadonlyMap<string, number> {
-  if (countsPositions(report)) return new Map(nodes.map(({ nodeId, ecc }) => [nodeId, shardCapacity(ecc)]));
+function eligibleRecipients(
+  nodes: readonly NodeReport[],
+  report: ClusterReport,
+  replaced: readonly string[],
+): ReadonlyMap<string, number> {
+  if (countsPositions(report)) {
+    const capacities = capacitiesOf(
+      report,
+      replaced.some((id) => !report.nodes.some(({ nodeId }) => nodeId === id)),
+    );
+    return new Map(nodes.map(({ nodeId }) => [nodeId, capacities.get(nodeId) ?? 0]));
+  }
   const held = shardPositionsHeld(positionsOfGroups(report));
   const [spare] = nodes
     .map(({ nodeId }) => nodeId)
@@ -96,9 +119,16 @@ function eligibleRecipients(nodes: readonly NodeReport[], report: ClusterReport)
   return new Map(spare === undefined ? [] : [[spare, Infinity]]);
 }
 
-/**
- * Returns how many shard positions a node can hold, which is 0 while it reports that its current share does not fit.
- */
-function shardCapacity(ecc: NodeReport['ecc']): number {
-  return ecc === undefined || ecc.refillPauseMs > 0 ? 0 : ecc.mostPlaces;
+/** Returns how many shard positions each running node can hold. Nodes evict only for a holder that was removed (I130). */
+function capacitiesOf(report: ClusterReport, mayEvict: boolean): ReadonlyMap<string, number> {
+  if (report.map === undefined) return new Map();
+  const { k, m, nodes, groups, dataBytes } = layoutOf(report, report.map);
+  const filled = shardPositionsHeld(groups.map(({ members = [] }) => ({ holders: members })));
+  const replacing = { k, m, usableBytes: usableBytesOf(report), positionBytes: dataBytes / (k * groups.length) };
+  return new Map(
+    [...nodes].map(([nodeId, node]) => [
+      nodeId,
+      mayEvict ? node.maxPositions : positionsThatFit(node, { ...replacing, filled: filled.get(nodeId) ?? 0 }),
+    ]),
+  );
 }

@@ -1,24 +1,13 @@
-/** Describes a running reshape, and suggests one that has become possible. Pure. */
+/** Describes a running reshape. Pure. */
 import { featuresOf } from '../../../base/features.js';
 import { SLOT_COUNT } from '../../../base/slots.js';
-import { type Code, defaultCode } from '../../../core/cluster/code-layout.js';
-import { GROUPS_PER_NODE } from '../../../core/cluster/default-layout.js';
 import type { ClusterMap } from '../../../core/cluster/map/cluster-map.js';
 import { reportShape, type ReshapeReport, type ShapeReport } from '../../../core/cluster/map/map-report.js';
-import { isFullyRedundant } from '../../../core/cluster/redundancy.js';
 import { shapeOf } from '../../../core/cluster/reshape/reshape.js';
 import type { ClusterReport } from '../cluster-report.js';
-import { faultToleranceOf } from './cluster-state.js';
-import { machineOf } from './machines.js';
 
 /** One or two aborted migrations are normal when a node restarts. */
 const NOTABLE_ABORTS = 3;
-/** A code that tolerates no more failures is suggested only if it saves this share of the memory. */
-const MIN_SAVING = 0.1;
-/** Wider codes save little more memory, and read more shards for each one that they rebuild. */
-const MAX_SUGGESTED_NODES = 10;
-/** With fewer shard positions per node than this, the nodes cannot have similar shares. */
-const MIN_POSITIONS_PER_NODE = 3;
 
 /** The migration states that hold a reshape up (MIGRATION_STATES). */
 const PAUSES: Readonly<Record<string, (nodes: string) => string>> = {
@@ -83,53 +72,4 @@ export function describeReshape(report: ClusterReport): string | undefined {
     `${describeShape(reshape.to)}: ${reshapePercent(reshape)}% of the hash slots` +
     (pause === undefined ? '' : `; paused: ${pause}`)
   );
-}
-
-export interface ReshapeSuggestion {
-  readonly reason: string;
-  readonly command: string;
-}
-
-/**
- * Suggests a reshape to a healthy cluster that has outgrown its shape. A cluster with as many groups per node as a new
- * one gets no suggestion, because its operator has chosen the code for these nodes.
- */
-export function suggestReshape(report: ClusterReport): ReshapeSuggestion | undefined {
-  const { map, nodes, clusterVersion } = report;
-  if (map === undefined || map.reshape !== undefined || !featuresOf(clusterVersion).reshapes) return undefined;
-  if (map.groups.length >= GROUPS_PER_NODE * nodes.length || !isFullyRedundant(report)) return undefined;
-  const better = betterCode(report, map);
-  if (better !== undefined) {
-    const { k, m } = better;
-    const tolerance = m > map.m ? `tolerate ${m} ${m === 1 ? 'failure' : 'failures'} instead of ${map.m}, and ` : '';
-    return {
-      reason: `RS(${k},${m}) would ${tolerance}store ${copiesOf(better).toFixed(2)} bytes per byte instead of ${copiesOf(map).toFixed(2)}`,
-      command: `dcache cluster reshape --k ${k} --m ${m}`,
-    };
-  }
-  const groups = map.groups.length;
-  if (groups >= nodes.length || groups * (map.k + map.m) >= MIN_POSITIONS_PER_NODE * nodes.length) return undefined;
-  return {
-    reason: `${groups} groups are too few to load ${nodes.length} nodes evenly`,
-    command: 'dcache cluster reshape',
-  };
-}
-
-/** Returns the code of a new cluster of this size, or a narrower one that keeps the tolerance of zone failures. */
-function betterCode(report: ClusterReport, present: Code): Code | undefined {
-  const machines = Math.min(new Set(report.nodes.map(machineOf)).size, MAX_SUGGESTED_NODES);
-  const m = Math.max(present.m, defaultCode(machines).m);
-  const { zonesMayFail = 0 } = faultToleranceOf(report);
-  const zones = new Map<string | undefined, Set<string>>();
-  for (const node of report.nodes)
-    zones.set(node.ecc?.zone, (zones.get(node.ecc?.zone) ?? new Set<string>()).add(machineOf(node)));
-  const perZone = zonesMayFail === 0 ? Infinity : Math.floor(m / zonesMayFail);
-  const width = [...zones.values()].reduce((sum, { size }) => sum + Math.min(size, perZone), 0);
-  const code = { k: Math.min(machines, width) - m, m };
-  if (code.k <= m || code.k + m <= present.k + present.m) return undefined;
-  return m > present.m || copiesOf(code) <= (1 - MIN_SAVING) * copiesOf(present) ? code : undefined;
-}
-
-function copiesOf({ k, m }: Code): number {
-  return (k + m) / k;
 }

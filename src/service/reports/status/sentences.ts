@@ -10,7 +10,7 @@ import { recoveryProgress, type NodeRecovery } from '../../../core/recovery/reco
 import type { ClusterReport, NodeReport, PersistenceReport } from '../cluster-report.js';
 import { stateOf } from './cluster-state.js';
 import { healthOf } from './health.js';
-import { successorsOf } from './node-positions.js';
+import { successorsOf, successorsAfterRemoval } from './node-positions.js';
 import { summarizeSuspect, suspectsOf } from './suspects.js';
 
 /** Returns the summary, such as "serving; 1 more node may fail". */
@@ -137,8 +137,10 @@ export function describeUnassigned(report: ClusterReport): readonly string[] {
         ? ['a shard position', 'is unassigned', 'it']
         : [`${withoutCapacity} shard positions`, 'are unassigned', 'them'];
     const when = down.includes(nodeId) ? `if ${nodeId} stays down, ` : '';
+    const evicts = when !== '' && successorsAfterRemoval(report, nodeId).withoutCapacity < withoutCapacity;
+    const remedy = evicts ? `; to evict keys for ${them}: dcache cluster remove ${nodeId}` : '';
     return [
-      `${when}${positions} of ${nodeId} ${wait}: no other node has free memory for ${them} under its --max-memory`,
+      `${when}${positions} of ${nodeId} ${wait}: no other node has free memory for ${them} under its --max-memory${remedy}`,
     ];
   });
 }

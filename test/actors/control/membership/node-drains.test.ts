@@ -5,6 +5,7 @@ import type { ClusterMap } from '../../../../src/core/cluster/map/cluster-map.js
 import { NodeObserver, type NodeObserverDeps } from '../../../../src/core/cluster/map/node-observer.js';
 import { leavingMembers } from '../../../../src/core/cluster/placement/planned-hand-over.js';
 import { mayTakeShards } from '../../../../src/core/cluster/placement/shard-counts.js';
+import { usableBytesWith } from '../../../../src/core/replication/memory/memory-reserve.js';
 import { applyAll, incarnationOf, incarnations, newMap, nodes } from '../../../core/cluster/some-maps.js';
 import { heartbeatOf, TIMINGS } from '../../../core/cluster/some-observations.js';
 import { VirtualScheduler } from '../../../support/virtual-scheduler.js';
@@ -36,6 +37,7 @@ beforeEach(() => {
     code: { k: 3, m: 2 },
     lossPolicy: 'wait',
     groupsPerNode: 1,
+    usableBytes: usableBytesWith(),
     replaceAfterMs: 0,
     members: () => [],
     clusterVersion: () => NEWEST_CLUSTER_VERSION,

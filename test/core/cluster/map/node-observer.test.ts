@@ -8,6 +8,7 @@ import { EMPTY_MAP, sameMember, type GroupMember } from '../../../../src/core/cl
 import { planReleases } from '../../../../src/core/cluster/map/map-planner.js';
 import { NodeObserver } from '../../../../src/core/cluster/map/node-observer.js';
 import { STABLE_MS, planHandOver } from '../../../../src/core/cluster/placement/planned-hand-over.js';
+import { usableBytesWith } from '../../../../src/core/replication/memory/memory-reserve.js';
 import {
   applyAll,
   firstNodeIsComplete,
@@ -27,6 +28,7 @@ function monitor(map = MAP, members: readonly NodeId[] = []): NodeObserver {
     code: { k: 3, m: 2 },
     lossPolicy: 'wait',
     groupsPerNode: 1,
+    usableBytes: usableBytesWith(),
     replaceAfterMs: 0,
     leaderSinceMs: NOW,
     timeoutFactor: 1,

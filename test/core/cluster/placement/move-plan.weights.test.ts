@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { PositionLoad } from '../../../../src/core/cluster/leases/heartbeat.js';
-import { positionWeights } from '../../../../src/core/cluster/placement/move-plan.js';
+import { positionWeights } from '../../../../src/core/cluster/placement/position-weights.js';
 import { newMap } from '../some-maps.js';
 import { observe } from '../some-observations.js';
 

@@ -88,7 +88,7 @@ describe('a plan', () => {
   });
 
   test('has fewer groups under a small memory limit', () => {
-    expect(plan({ k: 3, m: 2 }, { limitMib: 100, positionMib: 1 }).plan.to.groups).toBe(5);
+    expect(plan({ k: 3, m: 2 }, { limitMib: 100, positionMib: 1 }).plan.to.groups).toBe(6);
   });
 
   test('lets a full cache change to a cheaper code, but not to a costlier one', () => {

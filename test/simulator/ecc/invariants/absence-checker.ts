@@ -10,6 +10,7 @@ import { type ConfChangeV2, decodeConfChange } from '../../../../src/core/raft/c
 import type { PeerMessage } from '../../../../src/core/raft/messages.js';
 import type { Entry } from '../../../../src/core/raft/types.js';
 import { MessageGaps } from '../../message-gaps.js';
+import { zonesThatVotesSurvive } from '../sim-zones.js';
 import type { MapChange } from './map-checker.js';
 
 /** This exceeds the maximum drift of a leader's clock. */
@@ -30,6 +31,8 @@ export interface AbsenceCheckerDeps {
   /** The voters of the configuration before that entry. */
   votersBefore(index: number): readonly number[];
   zoneOf(raftId: number): string | undefined;
+  /** The m of the code. */
+  toleratedFailures(): number;
   fail(invariant: string, details: string): void;
 }
 
@@ -98,7 +101,14 @@ export class AbsenceChecker {
       if (type === 'normal') continue;
       const changes = decodeConfChange(data)?.changes ?? [];
       const voters = this.deps.votersBefore(index);
-      if (this.balancesZones(changes, voters, term)) continue;
+      const zoneGain = this.zoneGainOf(changes, voters);
+      if (zoneGain < 0 && changes.every((change) => change.type === 'add-voter') && !this.lacksVotesForCode(voters))
+        this.deps.fail(
+          'I130: no promotion lowers the tolerance of zone failures',
+          `voters ${voters.join()} at ${index}`,
+        );
+      // These demote active voters.
+      if (zoneGain > 0 || this.balancesZones(changes, voters, term)) continue;
       for (const change of changes) {
         if (change.type !== 'add-learner' || !voters.includes(change.id)) continue;
         this.demoted++;
@@ -108,14 +118,28 @@ export class AbsenceChecker {
     }
   }
 
+  private zoneGainOf(changes: ConfChangeV2['changes'], before: readonly number[]): number {
+    const added = changes.filter(({ type }) => type === 'add-voter').map(({ id }) => id);
+    const after = [...before.filter((voter) => !changes.some(({ id }) => id === voter)), ...added];
+    const [from, to] = [before, after].map((voters) => voters.map((id) => this.deps.zoneOf(id)));
+    // The zone of a voter whose disk is lost is no longer known.
+    if ([...from!, ...to!].includes(undefined)) return 0;
+    return zonesThatVotesSurvive(to!) - zonesThatVotesSurvive(from!);
+  }
+
+  private lacksVotesForCode(voters: readonly number[]): boolean {
+    return voters.length <= 2 * this.deps.toleratedFailures();
+  }
+
   private balancesZones(
     [recipient, donor, ...more]: ConfChangeV2['changes'],
     voters: readonly number[],
     term: number,
   ): boolean {
     if (recipient?.type !== 'add-voter' || donor?.type !== 'add-learner' || more.length > 0) return false;
-    // While a seat is free, the learner is promoted without an exchange.
-    if (voters.length < MAX_VOTERS || voters.includes(recipient.id)) return false;
+    // While a seat is free, the learner is promoted without an exchange, unless that lowers the tolerance.
+    const mayBePromoted = voters.length < MAX_VOTERS && this.zoneGainOf([recipient], voters) >= 0;
+    if (mayBePromoted || voters.includes(recipient.id)) return false;
     if ([...voters, recipient.id].some((id) => (this.deps.zoneOf(id) ?? '') === '')) return false;
     // Only an active follower is exchanged. An early demotion of a silent voter has the same form.
     if (this.answers.currentMs(term, String(donor.id)) > ACTIVE_WITHIN_MS) return false;

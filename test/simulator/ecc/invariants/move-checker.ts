@@ -11,13 +11,18 @@ import type { MapChange } from './map-checker.js';
 
 export interface MoveRules {
   readonly zones: number;
+  /** Otherwise a larger node may take positions from one that has fewer. */
+  readonly hasEqualNodes: boolean;
   readonly machineOf: (host: string) => string;
   /** Its positions may move to nodes that have more. */
   readonly isRemoved: (host: string) => boolean;
   readonly fail: (invariant: string, details: string) => void;
 }
 
-export function checkMove({ command, before }: MapChange, { zones, machineOf, isRemoved, fail }: MoveRules): void {
+export function checkMove(
+  { command, before }: MapChange,
+  { zones, hasEqualNodes, machineOf, isRemoved, fail }: MoveRules,
+): void {
   if (command.type !== 'begin-move') return;
   const { position, member } = command;
   const holders = groupOf(before, command.group)?.holders ?? [];
@@ -34,7 +39,7 @@ export function checkMove({ command, before }: MapChange, { zones, machineOf, is
   const kind = position < before.k ? 'data' : 'parity';
   const nodes = [from, member.nodeId].map((nodeId) => shardCountsOf(before, nodeId));
   const nodesAfter = nodes.map((counts, i) => ({ ...counts, [kind]: counts[kind] + (i === 0 ? -1 : 1) }));
-  if (zonesAfter === zonesBefore && imbalanceOf(nodesAfter) < imbalanceOf(nodes)) return;
+  if (zonesAfter === zonesBefore && (!hasEqualNodes || imbalanceOf(nodesAfter) < imbalanceOf(nodes))) return;
   const [has, gets] = nodes.map(({ data, parity }) => `${data} data and ${parity} parity places`);
   const what = `a ${kind} place of group ${command.group} goes from ${from}, with ${has}, to ${member.nodeId}, with ${gets}`;
   fail('I19: a move spreads positions more evenly', what);

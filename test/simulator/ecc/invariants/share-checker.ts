@@ -13,7 +13,9 @@ export function checkShares({ command, after }: MapChange, fail: (invariant: str
   const times = after.groups.length / command.members.length;
   for (const { nodeId } of command.members) {
     const { data, parity } = shardCountsOf(after, nodeId);
-    if (data === times * after.k && parity === times * after.m) continue;
+    // With a few more groups than a multiple of the nodes, only the totals can be equal.
+    const hasEachKind = !Number.isInteger(times) || data === times * after.k;
+    if (hasEachKind && data + parity === Math.round(times * (after.k + after.m))) continue;
     fail('every founder has its share', `${nodeId} has ${data} data and ${parity} parity positions`);
   }
 }

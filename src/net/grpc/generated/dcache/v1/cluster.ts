@@ -297,7 +297,11 @@ export interface EccStatus {
    * The node's part in the running migration of a reshape, if there is one. The states "memory", "disk", "capture" and
    * "batch" hold it up.
    */
-  migration?: string | undefined;
+  migration?:
+    | string
+    | undefined;
+  /** The data that the node can add without evicting. It is absent without a limit or a shard position. */
+  roomBytes?: number | undefined;
 }
 
 export interface PersistenceStatus {
@@ -2689,6 +2693,7 @@ function createBaseEccStatus(): EccStatus {
     zone: "",
     persistence: undefined,
     migration: undefined,
+    roomBytes: undefined,
   };
 }
 
@@ -2736,6 +2741,9 @@ export const EccStatus: MessageFns<EccStatus> = {
     }
     if (message.migration !== undefined) {
       writer.uint32(162).string(message.migration);
+    }
+    if (message.roomBytes !== undefined) {
+      writer.uint32(168).uint64(message.roomBytes);
     }
     return writer;
   },
@@ -2865,6 +2873,14 @@ export const EccStatus: MessageFns<EccStatus> = {
             }
 
             message.migration = reader.string();
+            continue;
+          }
+          case 21: {
+            if (tag !== 168) {
+              break;
+            }
+
+            message.roomBytes = longToNumber(reader.uint64());
             continue;
           }
         }

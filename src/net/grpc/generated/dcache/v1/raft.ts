@@ -254,7 +254,11 @@ export interface Heartbeat {
     | SavedDictionary
     | undefined;
   /** The duration of a current or recent step of the main thread that exceeded a lease. */
-  longStepMs?: number | undefined;
+  longStepMs?:
+    | number
+    | undefined;
+  /** The data that the node can add without evicting. */
+  roomBytes?: number | undefined;
 }
 
 export interface SavedDictionary {
@@ -2259,6 +2263,7 @@ function createBaseHeartbeat(): Heartbeat {
     limitBytes: undefined,
     offeredDictionary: undefined,
     longStepMs: undefined,
+    roomBytes: undefined,
   };
 }
 
@@ -2358,6 +2363,9 @@ export const Heartbeat: MessageFns<Heartbeat> = {
     }
     if (message.longStepMs !== undefined) {
       writer.uint32(232).uint32(message.longStepMs);
+    }
+    if (message.roomBytes !== undefined) {
+      writer.uint32(240).uint64(message.roomBytes);
     }
     return writer;
   },
@@ -2625,6 +2633,14 @@ export const Heartbeat: MessageFns<Heartbeat> = {
             }
 
             message.longStepMs = reader.uint32();
+            continue;
+          }
+          case 30: {
+            if (tag !== 240) {
+              break;
+            }
+
+            message.roomBytes = longToNumber(reader.uint64());
             continue;
           }
         }

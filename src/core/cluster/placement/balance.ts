@@ -1,0 +1,262 @@
+/**
+ * This module finds the move of a shard position that improves a layout most (docs/internals/placement.md, I19 and
+ * I130). It is pure, and works on plain descriptions of nodes, so that commands can forecast what the leader will do.
+ *
+ * The cost of a layout is lowest when the holders of each group are spread evenly over machines, then over zones and,
+ * with strictly lower priority, when data positions, parity positions and their sum are spread over the nodes in
+ * proportion to their memory. Each position counts with its weight, and a node costs the squares of its loads, divided by
+ * its size. A move must lower the cost by at least {@link MIN_GAIN}. The cost cannot fall forever, so moves end as long as
+ * the weights are stable.
+ */
+import type { Code } from '../code-layout.js';
+import {
+  isLower,
+  type LayoutNode,
+  relativeSizes,
+  type Tolerance,
+  toleranceOf,
+  type UsableBytes,
+  widestGroup,
+  withComparableLimits,
+} from './layout.js';
+
+/** The gain of evening out a group's holders between two zones by one. It outweighs any balance between nodes. */
+const ZONE_GAIN = 1e9;
+/** The same gain between two machines with workers. It outweighs any balance between zones. */
+const MACHINE_GAIN = 1e11;
+/** The gain of draining a node, which outweighs all other gains. */
+const DRAIN_GAIN = 1e14;
+/** The minimum gain of a move per unit of weight. Evening out two equal nodes by one position gains at least 2. */
+const MIN_GAIN = 1.1;
+/** The balance of a node that is smaller still would outweigh the zones. */
+const MIN_SIZE = 1e-4;
+
+export interface BalancedNode extends LayoutNode {
+  /** The number of shard positions up to which it may receive more, even by evicting. */
+  readonly maxPositions: number;
+  /** The data that it can add without evicting. By default it is what its limit leaves beside its positions. */
+  readonly roomBytes?: number | undefined;
+  /** Whether an operator removes it. Its positions then move even if that lowers the tolerance or evicts. */
+  readonly isDraining?: boolean;
+}
+
+export interface BalancedGroup<Id> {
+  readonly id: number;
+  readonly holders: readonly Id[];
+}
+
+/** Returns a figure of a shard position, by group and position. */
+export type OfPosition = (group: number, position: number) => number;
+
+export interface Placement<Id extends string> extends Code {
+  /** Among equally good recipients, the first is chosen. */
+  readonly nodes: ReadonlyMap<Id, BalancedNode>;
+  readonly groups: readonly BalancedGroup<Id>[];
+  readonly usableBytes: UsableBytes;
+  readonly weightOf: OfPosition;
+  readonly bytesOf: OfPosition;
+}
+
+export interface Move<Id> {
+  readonly group: number;
+  readonly position: number;
+  readonly to: Id;
+  /** The amount by which the move lowers the cost. */
+  readonly gain: number;
+}
+
+const SHARD_KINDS = ['data', 'parity'] as const;
+type ShardKind = (typeof SHARD_KINDS)[number];
+
+/** A node with what it holds. */
+interface Holder<Id> extends BalancedNode {
+  readonly nodeId: Id;
+  readonly size: number;
+  readonly counts: Record<ShardKind, number>;
+  /** The sums of the weights. */
+  readonly loads: Record<ShardKind, number>;
+  bytes: number;
+}
+
+/** A node that may receive a position of one kind, with its figures afterwards. */
+interface Recipient<Id> {
+  readonly node: Holder<Id>;
+  readonly usableBytes: number;
+  readonly roomBytes: number;
+}
+
+/** The workers of one machine, or the other nodes of one zone. */
+interface Domain<Id> {
+  readonly zone: string;
+  readonly machine: string | undefined;
+  /** They begin with the least loaded. */
+  readonly recipients: Recipient<Id>[];
+}
+
+/** Returns the best move, or undefined if none improves the layout. */
+export function bestMove<Id extends string>(
+  placement: Placement<Id>,
+  mayChange: (group: BalancedGroup<Id>) => boolean = () => true,
+): Move<Id> | undefined {
+  const balance = new Balance(placement);
+  let best: Move<Id> | undefined;
+  for (const group of placement.groups) {
+    const move = balance.bestIn(group);
+    if (move !== undefined && move.gain > (best?.gain ?? 0) && mayChange(group)) best = move;
+  }
+  return best;
+}
+
+/** Returns the groups after all moves that would follow each other. A stated `roomBytes` stays as it is. */
+export function settle<Id extends string>(placement: Placement<Id>): readonly BalancedGroup<Id>[] {
+  let { groups } = placement;
+  // One move per position is more than enough.
+  for (let left = groups.length * (placement.k + placement.m); left > 0; left--) {
+    const move = bestMove({ ...placement, groups });
+    if (move === undefined) break;
+    const { position, to } = move;
+    groups = groups.map(({ id, holders }) => ({
+      id,
+      holders: id === move.group ? holders.with(position, to) : holders,
+    }));
+  }
+  return groups;
+}
+
+class Balance<Id extends string> {
+  private readonly placement: Placement<Id>;
+  private readonly nodes = new Map<Id, Holder<Id>>();
+  /** The memory per unit of weight at the fullest node, which decides the capacity. */
+  private readonly unitBytes: number;
+  private readonly domains: Record<ShardKind, readonly Domain<Id>[]>;
+
+  constructor(placement: Placement<Id>) {
+    const { k, nodes, groups, usableBytes, weightOf, bytesOf } = placement;
+    this.placement = placement;
+    const sizeOf = relativeSizes(nodes, placement, usableBytes);
+    for (const [nodeId, node] of withComparableLimits(nodes)) {
+      const [counts, loads] = [
+        { data: 0, parity: 0 },
+        { data: 0, parity: 0 },
+      ];
+      this.nodes.set(nodeId, { ...node, nodeId, size: Math.max(MIN_SIZE, sizeOf(nodeId)), counts, loads, bytes: 0 });
+    }
+    for (const { id, holders } of groups) {
+      for (const [position, nodeId] of holders.entries()) {
+        const [node, kind] = [this.nodes.get(nodeId), position < k ? 'data' : 'parity'] as const;
+        if (node === undefined) continue;
+        node.counts[kind]++;
+        node.loads[kind] += weightOf(id, position);
+        node.bytes += bytesOf(id, position);
+      }
+    }
+    const loaded = [...this.nodes.values()].filter((node) => totalOf(node.loads) > 0);
+    this.unitBytes = Math.min(...loaded.map((node) => this.usableBytesOf(node) / totalOf(node.loads)));
+    this.domains = { data: this.domainsFor('data'), parity: this.domainsFor('parity') };
+  }
+
+  bestIn(group: BalancedGroup<Id>): Move<Id> | undefined {
+    const { k, weightOf, bytesOf } = this.placement;
+    const holders = group.holders.flatMap((nodeId) => this.nodes.get(nodeId) ?? []);
+    if (holders.length < group.holders.length) return undefined;
+    const [inZone, onMachine] = [countsBy(holders, 'zone'), countsBy(holders, 'machine')];
+    let best: Move<Id> | undefined;
+    for (const [position, donor] of holders.entries()) {
+      const kind = position < k ? 'data' : 'parity';
+      const [weight, bytes] = [weightOf(group.id, position), bytesOf(group.id, position)];
+      const isDraining = donor.isDraining === true;
+      const saving = (isDraining ? DRAIN_GAIN : 0) + (weight * (slopeOf(donor, kind) - 2 * weight)) / donor.size;
+      for (const { zone, machine, recipients } of this.domains[kind]) {
+        // Each is half the decrease in the sum of the squared numbers of holders per domain.
+        const zoneGain = zone === donor.zone ? 0 : inZone(donor.zone) - 1 - inZone(zone);
+        const machineGain = machine === donor.machine ? 0 : onMachine(donor.machine) - 1 - onMachine(machine);
+        for (const recipient of recipients) {
+          const { node } = recipient;
+          const cost = (weight * (slopeOf(node, kind) + 2 * weight)) / node.size;
+          const gain = machineGain * MACHINE_GAIN + zoneGain * ZONE_GAIN + saving - cost;
+          if (gain < MIN_GAIN * weight || gain <= (best?.gain ?? 0)) break;
+          if (holders.includes(node)) continue;
+          const isAllowed =
+            isDraining ||
+            (recipient.roomBytes >= bytes &&
+              this.keepsTolerance(holders, position, node) &&
+              (this.keepsCapacity(recipient, weight) ||
+                machineGain > 0 ||
+                (zoneGain > 0 && this.leadsToZoneTolerance(holders, recipient, bytes))));
+          if (isAllowed) best = { group: group.id, position, to: node.nodeId, gain };
+        }
+      }
+    }
+    return best;
+  }
+
+  private keepsCapacity({ node, usableBytes }: Recipient<Id>, weight: number): boolean {
+    return usableBytes / (totalOf(node.loads) + weight) >= this.unitBytes;
+  }
+
+  private keepsTolerance(holders: readonly Holder<Id>[], position: number, recipient: Holder<Id>): boolean {
+    const toleranceWith = (some: readonly Holder<Id>[]): Tolerance =>
+      toleranceOf(some, this.placement.k, (node) => node);
+    return !isLower(toleranceWith(holders.with(position, recipient)), toleranceWith(holders));
+  }
+
+  /**
+   * Returns whether evening out the zones is worth a lower capacity, because another zone may fail in the end. That takes
+   * positions of every group, so the recipient must have room for its share of them.
+   */
+  private leadsToZoneTolerance(holders: readonly Holder<Id>[], to: Recipient<Id>, bytes: number): boolean {
+    const { k, m, groups } = this.placement;
+    const { zone, counts, maxPositions } = to.node;
+    const staying = [...this.nodes.values()].filter(({ isDraining }) => isDraining !== true);
+    const wanted = toleranceOf(holders, k, (node) => node).zones + 1;
+    if (widestGroup(staying, m, wanted) < k + m) return false;
+    const elsewhere = staying.filter((node) => node.zone !== zone);
+    const perGroup = k + m - widestGroup(elsewhere, m, wanted);
+    const share = Math.ceil((groups.length * perGroup) / (staying.length - elsewhere.length));
+    return share > totalOf(counts) && share <= maxPositions && (share - totalOf(counts)) * bytes <= to.roomBytes;
+  }
+
+  private usableBytesOf({ limitBytes, counts }: Holder<Id>, added?: ShardKind): number {
+    const after = added === undefined ? counts : { ...counts, [added]: counts[added] + 1 };
+    return this.placement.usableBytes(limitBytes, this.placement, after);
+  }
+
+  private domainsFor(kind: ShardKind): readonly Domain<Id>[] {
+    const all = [...this.nodes.values()];
+    const workers = new Set(all.filter(({ nodeId, machine }) => machine !== nodeId).map(({ machine }) => machine));
+    const costOf = (node: Holder<Id>): number => (slopeOf(node, kind) + 2) / node.size;
+    const eligible = all.filter((node) => node.isDraining !== true && node.maxPositions > totalOf(node.counts));
+    const domains = new Map<string, Domain<Id>>();
+    for (const node of eligible.sort((a, b) => costOf(a) - costOf(b))) {
+      const [before, usableBytes] = [this.usableBytesOf(node), this.usableBytesOf(node, kind)];
+      const reservedBytes = before === Infinity ? 0 : before - usableBytes;
+      const roomBytes = (node.roomBytes ?? before - node.bytes) - reservedBytes;
+      const machine = workers.has(node.machine) ? node.machine : undefined;
+      const name = `${machine} ${node.zone}`;
+      const domain = domains.get(name) ?? { zone: node.zone, machine, recipients: [] };
+      domain.recipients.push({ node, usableBytes, roomBytes });
+      domains.set(name, domain);
+    }
+    return [...domains.values()];
+  }
+}
+
+function countsBy(nodes: readonly LayoutNode[], kind: 'zone' | 'machine'): (name: string | undefined) => number {
+  const counts = new Map<string | undefined, number>();
+  for (const { [kind]: name } of nodes) counts.set(name, (counts.get(name) ?? 0) + 1);
+  return (name) => counts.get(name) ?? 0;
+}
+
+function totalOf({ data, parity }: Readonly<Record<ShardKind, number>>): number {
+  return data + parity;
+}
+
+/**
+ * Returns the marginal cost of a node of size 1. It costs the sum of the squares of its data load, parity load and total
+ * load. A position of weight w therefore adds w × slope + 2 w² to the cost of the recipient, and subtracts w × slope - 2
+ * w² from that of the donor. A further 2 per unit of load rounds a small node's share down, where it would else be full
+ * first.
+ */
+function slopeOf({ loads }: Holder<unknown>, kind: ShardKind): number {
+  return 2 * (loads[kind] + totalOf(loads) + 1);
+}

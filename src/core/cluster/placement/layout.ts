@@ -1,0 +1,163 @@
+/**
+ * This module judges a layout, which is the nodes, their votes and the holders of the groups: which failures it
+ * tolerates, how much it holds, and whether it can heal. The planners, the status and the forecasts of commands all use
+ * it (docs/internals/placement.md, I130). It is pure.
+ *
+ * Keys are spread evenly over the partitions, so all shard positions have one size. The node with the least memory per
+ * position therefore decides the capacity, and the memory that the others have beyond that is unusable.
+ */
+import type { Code } from '../code-layout.js';
+
+/** The failure domains of a node. A node without workers is its own machine. */
+export interface Domains {
+  readonly zone: string;
+  readonly machine: string;
+}
+
+export interface LayoutNode extends Domains {
+  /** Infinity if there is no limit. */
+  readonly limitBytes: number;
+}
+
+type PositionCounts = Readonly<Record<'data' | 'parity', number>>;
+
+/** Returns what a memory limit leaves for the data of these shard positions. It is negative if they do not fit. */
+export type UsableBytes = (limitBytes: number, code: Code, counts: PositionCounts) => number;
+
+export interface LayoutGroup {
+  /** The number of members that it needs, which is also the number of its data positions. */
+  readonly k: number;
+  readonly holders: readonly string[];
+  /** The holders that are in sync. By default they are all that are up. */
+  readonly members?: readonly string[];
+}
+
+export interface Layout extends Code {
+  /** The nodes that are up. */
+  readonly nodes: ReadonlyMap<string, LayoutNode>;
+  /** The voters that are up, and the majority of all voters. */
+  readonly voters: readonly string[];
+  readonly votesNeeded: number;
+  readonly groups: readonly LayoutGroup[];
+}
+
+/** How many of each may fail at the same time, whichever they are. `nodes` is negative if too few are up. */
+export interface Tolerance {
+  readonly nodes: number;
+  readonly machines: number;
+  readonly zones: number;
+}
+
+export interface Verdict {
+  /** The lower of the next two. */
+  readonly tolerance: Tolerance;
+  readonly ofVotes: Tolerance;
+  readonly ofShards: Tolerance;
+  /** The bytes of records and their index that fit, without parity. It is Infinity without memory limits. */
+  readonly capacityBytes: number;
+  /** The memory that each node with a limit cannot fill, because another node is full first. */
+  readonly unusableBytes: ReadonlyMap<string, number>;
+  /** The data up to which the other machines can take the positions of any failed one, or 0 if none is spare. */
+  readonly healableBytes: number;
+}
+
+const UNKNOWN: Domains = { zone: '', machine: '' };
+const NO_POSITIONS: PositionCounts = { data: 0, parity: 0 };
+
+export function judgeLayout(layout: Layout, usableBytes: UsableBytes): Verdict {
+  const { k, m, nodes, voters, votesNeeded, groups } = layout;
+  const locate = (nodeId: string): Domains => nodes.get(nodeId) ?? UNKNOWN;
+  const ofVotes = toleranceOf(voters, votesNeeded, locate);
+  const ofShards = lowest(
+    groups.map((group) => toleranceOf(group.members ?? group.holders.filter((id) => nodes.has(id)), group.k, locate)),
+  );
+  const counts = countPositions(groups);
+  const shares = [...withComparableLimits(nodes)].map(([nodeId, { machine, limitBytes }]) => {
+    const { data, parity } = counts.get(nodeId) ?? NO_POSITIONS;
+    const bytes = Math.max(0, usableBytes(limitBytes, layout, { data, parity }));
+    return { nodeId, machine, bytes, positions: data + parity };
+  });
+  const positionBytes = Math.min(...shares.flatMap(({ bytes, positions }) => (positions > 0 ? bytes / positions : [])));
+  const capacityBytes = Math.floor(positionBytes * groups.reduce((sum, group) => sum + group.k, 0));
+  const limited = shares.filter(({ nodeId }) => nodes.get(nodeId)?.limitBytes !== Infinity && positionBytes < Infinity);
+  const bytesOf = (some: typeof shares): number => some.reduce((sum, { bytes }) => sum + bytes, 0);
+  const machines = [...new Set(shares.map(({ machine }) => machine))];
+  const leftBytes = machines.map((failed) => bytesOf(shares.filter(({ machine }) => machine !== failed)));
+  return {
+    tolerance: lowest([ofVotes, ofShards]),
+    ofVotes,
+    ofShards,
+    capacityBytes: groups.length === 0 ? 0 : capacityBytes,
+    unusableBytes: new Map(
+      limited.map(({ nodeId, bytes, positions }) => [
+        nodeId,
+        Math.max(0, Math.floor(bytes - positions * positionBytes)),
+      ]),
+    ),
+    healableBytes:
+      machines.length > k + m ? Math.min(capacityBytes, Math.floor((Math.min(...leftBytes) * k) / (k + m))) : 0,
+  };
+}
+
+/** Returns the failures after which `needed` of these nodes remain. */
+export function toleranceOf<Id>(up: readonly Id[], needed: number, locate: (id: Id) => Domains): Tolerance {
+  const domains = up.map(locate);
+  const mayFail = (kind: keyof Domains): number => {
+    const counts = new Map<string, number>();
+    for (const { [kind]: name } of domains) counts.set(name, (counts.get(name) ?? 0) + 1);
+    let left = up.length;
+    return [...counts.values()].sort((a, b) => b - a).filter((count) => (left -= count) >= needed).length;
+  };
+  return { nodes: up.length - needed, machines: mayFail('machine'), zones: mayFail('zone') };
+}
+
+/** Returns whether `after` tolerates fewer failures of some kind. */
+export function isLower(after: Tolerance, before: Tolerance): boolean {
+  return after.nodes < before.nodes || after.machines < before.machines || after.zones < before.zones;
+}
+
+function lowest(tolerances: readonly Tolerance[]): Tolerance {
+  const min = (kind: keyof Tolerance): number => tolerances.reduce((low, each) => Math.min(low, each[kind]), Infinity);
+  return { nodes: min('nodes'), machines: min('machines'), zones: min('zones') };
+}
+
+/** Returns the most holders that a group can have on these nodes if m of its shards cover the failure of `zones` zones. */
+export function widestGroup(nodes: Iterable<Domains>, m: number, zones: number): number {
+  const machines = new Map<string, Set<string>>();
+  for (const { zone, machine } of nodes) machines.set(zone, (machines.get(zone) ?? new Set<string>()).add(machine));
+  const perZone = zones === 0 ? Infinity : Math.floor(m / zones);
+  return [...machines.values()].reduce((sum, { size }) => sum + Math.min(size, perZone), 0);
+}
+
+/** A node without a limit is not known to be larger than any other, so it counts as the largest of those with one. */
+export function withComparableLimits<Id, Node extends LayoutNode>(nodes: ReadonlyMap<Id, Node>): ReadonlyMap<Id, Node> {
+  const limits = [...nodes.values()].map(({ limitBytes }) => limitBytes).filter(Number.isFinite);
+  if (limits.length === 0 || limits.length === nodes.size) return nodes;
+  const largest = Math.max(...limits);
+  return new Map([...nodes].map(([id, node]) => [id, { ...node, limitBytes: Math.min(node.limitBytes, largest) }]));
+}
+
+/** Returns each node's memory for shard positions, relative to the largest. */
+export function relativeSizes<Id>(
+  nodes: ReadonlyMap<Id, LayoutNode>,
+  code: Code,
+  usableBytes: UsableBytes,
+): (nodeId: Id) => number {
+  const bytes = new Map<Id, number>();
+  for (const [nodeId, { limitBytes }] of withComparableLimits(nodes))
+    bytes.set(nodeId, Math.max(1, usableBytes(limitBytes, code, NO_POSITIONS)));
+  const largest = Math.max(...bytes.values());
+  return (nodeId) => (largest === Infinity ? 1 : (bytes.get(nodeId) ?? largest) / largest);
+}
+
+function countPositions(groups: readonly LayoutGroup[]): ReadonlyMap<string, PositionCounts> {
+  const counts = new Map<string, { data: number; parity: number }>();
+  for (const { k, holders } of groups) {
+    for (const [position, nodeId] of holders.entries()) {
+      const held = counts.get(nodeId) ?? { data: 0, parity: 0 };
+      held[position < k ? 'data' : 'parity']++;
+      counts.set(nodeId, held);
+    }
+  }
+  return counts;
+}

@@ -1,0 +1,66 @@
+/** Lets positions move and be replaced in a cache that evicts (docs/internals/placement.md, I130). */
+import { minMemoryLimitBytes } from '../../../src/core/replication/memory/memory-reserve.js';
+import type { MemoryRules } from '../../../src/core/store/reclaim/memory-limiter.js';
+import { atLeader } from '../administrator.js';
+import type { Parameters } from '../scenario/parameters.js';
+import { ECC, faultFreeEcc } from './calm-parameters.js';
+import { type Director, type Scenario, setOf } from './director.js';
+
+const CODE = { k: 2, m: 1 };
+const REPLACE_AFTER_MS = 1_000;
+const MIN_BYTES = minMemoryLimitBytes({ ...CODE, layout: ECC.layout });
+const LARGE: MemoryRules = { maxBytes: 2 * MIN_BYTES, policy: 'lru' };
+const VALUE = 'x'.repeat(3_000);
+
+function fourNodes(fourth: MemoryRules): Parameters {
+  const base = faultFreeEcc({ code: CODE, replaceAfterMs: REPLACE_AFTER_MS });
+  return { ...base, nodes: 4, memoryRules: [LARGE], memoryRulesOf: { n4: fourth } };
+}
+
+const evictions = (sim: Director): number => sim.world.mode.counts()['values evicted'] ?? 0;
+const positionsOf = (sim: Director, host: string): number =>
+  sim.ecc.map.groups.filter(({ holders }) => holders.some((holder) => holder === host)).length;
+
+/** Returns the number of evictions once they have begun and ended. */
+async function fillUp(sim: Director): Promise<number> {
+  for (let batch = 0; evictions(sim) === 0; batch++)
+    await Promise.all(Array.from({ length: 20 }, (_, i) => sim.ask(sim.leader, setOf(`${batch}:${i}`, VALUE))));
+  await sim.pass(1_000);
+  return evictions(sim);
+}
+
+export const GROWTH_SCENARIOS: Record<string, Scenario> = {
+  'a smaller node joins a full cache': [
+    fourNodes({ ...LARGE, maxBytes: MIN_BYTES }),
+    async (sim) => {
+      const small = sim.node('n4');
+      await sim.moveLeadershipFrom(small);
+      small.crash();
+      await sim.until('the others take its positions', () => positionsOf(sim, 'n4') === 0);
+      await sim.pass(1_000);
+      const before = await fillUp(sim);
+      small.start();
+      await sim.pass(4_000);
+      sim.expect('I130: a move evicts nothing', evictions(sim), before);
+    },
+  ],
+
+  'a node of a full cache stays down': [
+    fourNodes(LARGE),
+    async (sim) => {
+      const node = sim.node('n4');
+      await sim.moveLeadershipFrom(node);
+      const before = await fillUp(sim);
+      node.crash();
+      await sim.pass(3 * REPLACE_AFTER_MS);
+      sim.expect('I130: a replacement evicts nothing', evictions(sim), before);
+      node.hasBeenRemoved = true;
+      await atLeader(sim.world, (control) => control.removeNode(node.host));
+      await sim.until('the others evict for the positions of a removed node', () => positionsOf(sim, 'n4') === 0);
+      await sim.until('the groups are complete', () => sim.ecc.map.groups.every(({ inSync }) => inSync.length === 3));
+      await atLeader(sim.world, (control) => control.expectNode(node.host));
+      node.loseDisk();
+      node.start();
+    },
+  ],
+};
