@@ -67,9 +67,10 @@ test('a node that is gone when its removal is repeated counts as removed', async
   });
 });
 
-test('the JSON result has the fields of earlier releases', async () => {
+test('the JSON result has the fields of earlier releases, and the forecast', async () => {
   const { result } = await remove('n3', { reports: [BEFORE, WITHOUT_N3], removals: ['done'] });
-  expect(Object.keys(result ?? {})).toEqual(['node', 'removed', 'partitionsHandedOver', 'spare', 'placesTakenBy']);
+  const earlier = ['node', 'removed', 'partitionsHandedOver', 'spare', 'placesTakenBy'];
+  expect(Object.keys(result ?? {})).toEqual([...earlier, 'before', 'after', 'warnings']);
 });
 
 test('a node that is gone after a timed-out removal is not removed again', async () => {

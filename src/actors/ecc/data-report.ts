@@ -122,7 +122,7 @@ export class Reporter {
 
   private get room(): { readonly roomBytes?: number } {
     const { memory } = this.store;
-    return memory?.isLimited === true ? { roomBytes: memory.roomBytes } : {};
+    return memory?.isLimited === true ? { roomBytes: Math.max(0, Math.floor(memory.growthBytes)) } : {};
   }
 
   private get maxPositions(): number {

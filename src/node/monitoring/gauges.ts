@@ -63,7 +63,7 @@ export class CommitGauge {
 function registerEccGauges(metrics: Metrics, report: () => EccReport | undefined): void {
   metrics.gauge('leaseLeft', {}, () => (report()?.leaseLeftMs ?? 0) / 1000);
   metrics.gauge('memory', { of: 'cap' }, () => report()?.memory.capBytes ?? 0);
-  metrics.gauge('memory', { of: 'free' }, () => report()?.memory.freeBytes ?? 0);
+  metrics.gauge('memory', { of: 'free' }, () => report()?.roomBytes ?? report()?.memory.freeBytes ?? 0);
   metrics.gauge('memory', { of: 'reserve' }, () => report()?.memory.reserveBytes ?? 0);
   metrics.gauge('partitionsLed', {}, () => report()?.primaryCount ?? 0);
   metrics.gauge('lostGroups', {}, () => report()?.lostGroups.length ?? 0);

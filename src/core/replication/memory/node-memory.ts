@@ -321,14 +321,6 @@ export class NodeMemory {
     return Math.min(max, filled + Math.floor((this.freeBytes * filled) / Math.max(1, this.heldBytes)));
   }
 
-  /** The data that can be added without evicting or refusing writes. Transient memory would yield to it. */
-  get roomBytes(): number {
-    return Math.max(
-      0,
-      Math.floor(this.spareBytes + this.transientBytes - this.slackBytes - (this.limitBytes - this.targetBytes)),
-    );
-  }
-
   join(user: MemoryUser): void {
     this.users = [...this.users, user];
   }
