@@ -96,6 +96,7 @@ export class Participant {
       connected: () => transport.connected(),
       handOverLeadership: () => this.handOverLeadership(),
       toleratedFailures: () => state.map.current.m,
+      groups: () => state.map.current.groups,
       whenDrained: (nodeId, remove, workers) => this.ecc?.drains?.drain(nodeId, remove, workers) ?? remove(),
     });
     const { raft } = this;

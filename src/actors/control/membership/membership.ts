@@ -14,6 +14,7 @@ import {
   upgradeStateOf,
   type VersionPlan,
 } from '../../../core/cluster/cluster-version.js';
+import { type Group, kOf } from '../../../core/cluster/map/cluster-map.js';
 import { refuseNewMember } from '../../../core/cluster/membership/admission.js';
 import {
   isAdditionalWorker,
@@ -74,6 +75,7 @@ export interface MembershipDeps {
   readonly handOverLeadership: () => boolean;
   /** Returns the m of the cluster's code, or 0 if it has none. */
   readonly toleratedFailures?: () => number;
+  readonly groups?: () => readonly Group[];
   /** Calls `remove` once nothing depends on the node or its additional workers, which may be immediately. */
   readonly whenDrained: (nodeId: NodeId, remove: () => Promise<void>, workers: readonly NodeId[]) => Promise<void>;
 }
@@ -410,6 +412,7 @@ export class Membership {
       progress,
       locationOf,
       toleratedFailures: this.deps.toleratedFailures?.(),
+      groups: this.deps.groups?.().map((group) => ({ k: kOf(group), holders: group.holders })),
     };
   }
 

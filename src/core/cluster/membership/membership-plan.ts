@@ -8,7 +8,14 @@
  * same change removes the earlier Raft ids of its node id, so a dead voter is replaced in one step and the number of
  * voters never drops. A machine has one vote, and votes are spread over zones (docs/internals/raft.md, I49).
  */
-import { type Domains, isLower, type Tolerance, toleranceOf, widestGroup } from '../placement/layout.js';
+import {
+  type Domains,
+  isLower,
+  type LayoutGroup,
+  type Tolerance,
+  toleranceOf,
+  widestGroup,
+} from '../placement/layout.js';
 import { isAdditionalWorker, type Location } from './machines.js';
 import type { Member, Members } from './members.js';
 
@@ -41,6 +48,8 @@ export interface MembershipObservation {
   readonly locationOf: (raftId: number) => Location | undefined;
   /** The number of failures that the erasure code tolerates, if there is one. */
   readonly toleratedFailures?: number | undefined;
+  /** The groups of ecc mode. */
+  readonly groups?: readonly LayoutGroup[] | undefined;
 }
 
 interface Candidate {
@@ -112,7 +121,23 @@ function isNeededForCode(members: Electorate, observed: MembershipObservation, v
     const location = observed.locationOf(raftId);
     return { zone: location?.zone ?? `unseen ${nodeId}`, machine: location?.machine || nodeId };
   });
-  return widestGroup(machines, m, 1) <= 2 * m;
+  // A group with several workers of one machine may survive a zone nevertheless.
+  return widestGroup(machines, m, 1) <= 2 * m && zonesOfShards(members, observed) === 0;
+}
+
+/** Returns how many zones may fail as far as the shards are concerned, once all their holders are in sync. */
+function zonesOfShards({ list }: Electorate, { groups = [], locationOf }: MembershipObservation): number {
+  const zones = new Map(list.map(({ raftId, nodeId }) => [nodeId, locationOf(raftId)?.zone]));
+  const locate = (nodeId: string): Domains => ({ machine: nodeId, zone: zones.get(nodeId) ?? `unseen ${nodeId}` });
+  const tolerated = groups.map(
+    ({ k, holders }) =>
+      toleranceOf(
+        holders.filter((nodeId) => zones.has(nodeId)),
+        k,
+        locate,
+      ).zones,
+  );
+  return groups.length === 0 ? 0 : Math.min(...tolerated);
 }
 
 /** While some node states no zone, all count as one. A voter whose handshake the leader has not seen is alone in its own. */
@@ -175,7 +200,7 @@ export function planExchange(
   if (crowdedVoter === undefined) return undefined;
   const learner = candidates(members, observed, voters).find(({ raftId }) => zoneOf(observed, raftId) !== '');
   if (learner === undefined || votesAt(crowdedVoter) < votesAt(learner.raftId) + 2)
-    return planLapse(observed, followers);
+    return planLapse(members, observed, followers);
   return {
     changes: [
       { type: 'add-voter', id: learner.raftId },
@@ -185,8 +210,15 @@ export function planExchange(
   };
 }
 
-/** The remaining voters tolerate as many node failures as before, or at least as many as the code does. */
-function planLapse(observed: MembershipObservation, followers: readonly number[]): MembershipChange | undefined {
+/**
+ * The remaining voters tolerate as many node failures as before. They may tolerate only as many as the code does, if the
+ * shards survive the zone failures that they gain.
+ */
+function planLapse(
+  members: Electorate,
+  observed: MembershipObservation,
+  followers: readonly number[],
+): MembershipChange | undefined {
   const before = toleranceOfVoters(observed, observed.voters);
   const minNodes = Math.min(before.nodes, observed.toleratedFailures ?? Infinity);
   for (let { voters } = observed; voters.length > MIN_VOTERS;) {
@@ -196,6 +228,7 @@ function planLapse(observed: MembershipObservation, followers: readonly number[]
     const after = toleranceOfVoters(observed, voters);
     if (after.nodes < minNodes) break;
     if (after.zones <= before.zones) continue;
+    if (after.nodes < before.nodes && zonesOfShards(members, observed) <= before.zones) break;
     const demoted = observed.voters.filter((id) => !voters.includes(id));
     return { changes: demoted.map((id) => ({ type: 'add-learner', id })), added: [] };
   }

@@ -129,6 +129,9 @@ class Balance<Id extends string> {
   /** The memory per unit of weight at the fullest node, which decides the capacity. */
   private readonly unitBytes: number;
   private readonly domains: Record<ShardKind, readonly Domain<Id>[]>;
+  /** These cache what would else be computed for every position: costs by weight, and shares by zone. */
+  private readonly minCosts = { data: new Map<number, number>(), parity: new Map<number, number>() };
+  private readonly zoneShares = new Map<string, number>();
 
   constructor(placement: Placement<Id>) {
     const { k, nodes, groups, usableBytes, weightOf, bytesOf } = placement;
@@ -160,60 +163,84 @@ class Balance<Id extends string> {
     const holders = group.holders.flatMap((nodeId) => this.nodes.get(nodeId) ?? []);
     if (holders.length < group.holders.length) return undefined;
     const [inZone, onMachine] = [countsBy(holders, 'zone'), countsBy(holders, 'machine')];
+    let tolerance: Tolerance | undefined;
     let best: Move<Id> | undefined;
     for (const [position, donor] of holders.entries()) {
       const kind = position < k ? 'data' : 'parity';
       const [weight, bytes] = [weightOf(group.id, position), bytesOf(group.id, position)];
       const isDraining = donor.isDraining === true;
       const saving = (isDraining ? DRAIN_GAIN : 0) + (weight * (slopeOf(donor, kind) - 2 * weight)) / donor.size;
+      // Where each node has its own zone there are many domains, and only the balance can improve.
+      if (
+        !isDraining &&
+        inZone(donor.zone) === 1 &&
+        onMachine(donor.machine) === 1 &&
+        saving < this.minCost(kind, weight)
+      )
+        continue;
       for (const { zone, machine, recipients } of this.domains[kind]) {
         // Each is half the decrease in the sum of the squared numbers of holders per domain.
         const zoneGain = zone === donor.zone ? 0 : inZone(donor.zone) - 1 - inZone(zone);
         const machineGain = machine === donor.machine ? 0 : onMachine(donor.machine) - 1 - onMachine(machine);
         for (const recipient of recipients) {
           const { node } = recipient;
-          const cost = (weight * (slopeOf(node, kind) + 2 * weight)) / node.size;
+          const cost = costOf(node, kind, weight);
           const gain = machineGain * MACHINE_GAIN + zoneGain * ZONE_GAIN + saving - cost;
           if (gain < MIN_GAIN * weight || gain <= (best?.gain ?? 0)) break;
           if (holders.includes(node)) continue;
-          const isAllowed =
-            isDraining ||
-            (recipient.roomBytes >= bytes &&
-              this.keepsTolerance(holders, position, node) &&
-              (this.keepsCapacity(recipient, weight) ||
-                machineGain > 0 ||
-                (zoneGain > 0 && this.leadsToZoneTolerance(holders, recipient, bytes))));
-          if (isAllowed) best = { group: group.id, position, to: node.nodeId, gain };
+          if (!isDraining) {
+            if (recipient.roomBytes < bytes) continue;
+            const keepsCapacity = this.keepsCapacity(recipient, weight);
+            if (!keepsCapacity && machineGain <= 0 && zoneGain <= 0) continue;
+            tolerance ??= toleranceOf(holders, k, (holder) => holder);
+            if (!keepsCapacity && machineGain <= 0 && !this.hasRoomForZone(recipient, tolerance.zones + 1, bytes))
+              continue;
+            const after = toleranceOf(holders.with(position, node), k, (holder) => holder);
+            if (isLower(after, tolerance)) continue;
+          }
+          best = { group: group.id, position, to: node.nodeId, gain };
         }
       }
     }
     return best;
   }
 
+  /** Returns the lowest cost of a position at any recipient that keeps the capacity. */
+  private minCost(kind: ShardKind, weight: number): number {
+    const known = this.minCosts[kind].get(weight);
+    if (known !== undefined) return known;
+    const costs = this.domains[kind]
+      .flatMap(({ recipients }) => recipients)
+      .map((recipient) => (this.keepsCapacity(recipient, weight) ? costOf(recipient.node, kind, weight) : Infinity));
+    const cost = Math.min(...costs);
+    this.minCosts[kind].set(weight, cost);
+    return cost;
+  }
+
   private keepsCapacity({ node, usableBytes }: Recipient<Id>, weight: number): boolean {
     return usableBytes / (totalOf(node.loads) + weight) >= this.unitBytes;
   }
 
-  private keepsTolerance(holders: readonly Holder<Id>[], position: number, recipient: Holder<Id>): boolean {
-    const toleranceWith = (some: readonly Holder<Id>[]): Tolerance =>
-      toleranceOf(some, this.placement.k, (node) => node);
-    return !isLower(toleranceWith(holders.with(position, recipient)), toleranceWith(holders));
+  /**
+   * Returns whether evening out the zones is worth a lower capacity, because this many zones may fail in the end. That
+   * takes positions of every group, so the recipient must have room for its share of them.
+   */
+  private hasRoomForZone({ node, roomBytes }: Recipient<Id>, zones: number, bytes: number): boolean {
+    const key = `${zones} ${node.zone}`;
+    const share = this.zoneShares.get(key) ?? this.zoneShare(node.zone, zones);
+    this.zoneShares.set(key, share);
+    const missing = share - totalOf(node.counts);
+    return missing > 0 && share <= node.maxPositions && missing * bytes <= roomBytes;
   }
 
-  /**
-   * Returns whether evening out the zones is worth a lower capacity, because another zone may fail in the end. That takes
-   * positions of every group, so the recipient must have room for its share of them.
-   */
-  private leadsToZoneTolerance(holders: readonly Holder<Id>[], to: Recipient<Id>, bytes: number): boolean {
+  /** Returns the positions that each node of a zone must hold for this many zones to fail, or 0 if they never may. */
+  private zoneShare(zone: string, zones: number): number {
     const { k, m, groups } = this.placement;
-    const { zone, counts, maxPositions } = to.node;
     const staying = [...this.nodes.values()].filter(({ isDraining }) => isDraining !== true);
-    const wanted = toleranceOf(holders, k, (node) => node).zones + 1;
-    if (widestGroup(staying, m, wanted) < k + m) return false;
+    if (widestGroup(staying, m, zones) < k + m) return 0;
     const elsewhere = staying.filter((node) => node.zone !== zone);
-    const perGroup = k + m - widestGroup(elsewhere, m, wanted);
-    const share = Math.ceil((groups.length * perGroup) / (staying.length - elsewhere.length));
-    return share > totalOf(counts) && share <= maxPositions && (share - totalOf(counts)) * bytes <= to.roomBytes;
+    const perGroup = k + m - widestGroup(elsewhere, m, zones);
+    return Math.ceil((groups.length * perGroup) / (staying.length - elsewhere.length));
   }
 
   private usableBytesOf({ limitBytes, counts }: Holder<Id>, added?: ShardKind): number {
@@ -224,10 +251,9 @@ class Balance<Id extends string> {
   private domainsFor(kind: ShardKind): readonly Domain<Id>[] {
     const all = [...this.nodes.values()];
     const workers = new Set(all.filter(({ nodeId, machine }) => machine !== nodeId).map(({ machine }) => machine));
-    const costOf = (node: Holder<Id>): number => (slopeOf(node, kind) + 2) / node.size;
     const eligible = all.filter((node) => node.isDraining !== true && node.maxPositions > totalOf(node.counts));
     const domains = new Map<string, Domain<Id>>();
-    for (const node of eligible.sort((a, b) => costOf(a) - costOf(b))) {
+    for (const node of eligible.sort((a, b) => costOf(a, kind, 1) - costOf(b, kind, 1))) {
       const [before, usableBytes] = [this.usableBytesOf(node), this.usableBytesOf(node, kind)];
       const reservedBytes = before === Infinity ? 0 : before - usableBytes;
       const roomBytes = (node.roomBytes ?? before - node.bytes) - reservedBytes;
@@ -245,6 +271,11 @@ function countsBy(nodes: readonly LayoutNode[], kind: 'zone' | 'machine'): (name
   const counts = new Map<string | undefined, number>();
   for (const { [kind]: name } of nodes) counts.set(name, (counts.get(name) ?? 0) + 1);
   return (name) => counts.get(name) ?? 0;
+}
+
+/** Returns what a further position of this weight adds to the cost of a node. */
+function costOf(node: Holder<unknown>, kind: ShardKind, weight: number): number {
+  return (weight * (slopeOf(node, kind) + 2 * weight)) / node.size;
 }
 
 function totalOf({ data, parity }: Readonly<Record<ShardKind, number>>): number {

@@ -37,7 +37,12 @@ export function forecastLayout(before: PlannedLayout, change: LayoutChange, usab
   const settled = settle({
     k,
     m,
-    nodes: new Map([...all].map(([id, node]) => [id, { ...node, roomBytes: undefined, isDraining: isLeaving(id) }])),
+    // The leader breaks ties by name.
+    nodes: new Map(
+      [...all]
+        .sort(([a], [b]) => (a < b ? -1 : 1))
+        .map(([id, node]) => [id, { ...node, roomBytes: undefined, isDraining: isLeaving(id) }]),
+    ),
     groups: before.groups.map(({ holders }, id) => ({ id, holders })),
     usableBytes,
     weightOf: () => 1,
@@ -45,14 +50,14 @@ export function forecastLayout(before: PlannedLayout, change: LayoutChange, usab
   });
   const groups = settled.map(({ holders }) => ({ k, holders }));
   const silentVoters = before.silentVoters.filter((nodeId) => !removed.includes(nodeId));
-  const voters = settleVotes({ ...before, nodes, silentVoters });
+  const voters = settleVotes({ ...before, nodes, groups, silentVoters });
   const votesNeeded = Math.floor((voters.length + silentVoters.length) / 2) + 1;
   const removedHolders = [...new Set(groups.flatMap(({ holders }) => holders.filter(isLeaving)))];
   return { k, m, nodes, groups, voters, votesNeeded, silentVoters, removedHolders, dataBytes };
 }
 
 /** Returns the running voters once no change is due. */
-function settleVotes({ nodes, voters: present, silentVoters, m }: PlannedLayout): readonly string[] {
+function settleVotes({ nodes, voters: present, silentVoters, m, groups }: PlannedLayout): readonly string[] {
   const names = [...nodes.keys(), ...silentVoters];
   const list = names.map((nodeId, i) => ({ nodeId, raftId: i + 1 }));
   const nameOf = (raftId: number): string => names[raftId - 1] ?? '';
@@ -70,6 +75,7 @@ function settleVotes({ nodes, voters: present, silentVoters, m }: PlannedLayout)
         return node && { zone: node.zone, machine: node.machine, workers: 0 };
       },
       toleratedFailures: m,
+      groups,
     };
     const change = planVotes({ list, founders: [] }, observed, voters[0] ?? 0, 0);
     if (change === undefined) break;

@@ -80,9 +80,13 @@ export function judgeLayout(layout: Layout, usableBytes: UsableBytes): Verdict {
   const positionBytes = Math.min(...shares.flatMap(({ bytes, positions }) => (positions > 0 ? bytes / positions : [])));
   const capacityBytes = Math.floor(positionBytes * groups.reduce((sum, group) => sum + group.k, 0));
   const limited = shares.filter(({ nodeId }) => nodes.get(nodeId)?.limitBytes !== Infinity && positionBytes < Infinity);
-  const bytesOf = (some: typeof shares): number => some.reduce((sum, { bytes }) => sum + bytes, 0);
   const machines = [...new Set(shares.map(({ machine }) => machine))];
-  const leftBytes = machines.map((failed) => bytesOf(shares.filter(({ machine }) => machine !== failed)));
+  const bytesWithout = (failed: string): number[] =>
+    shares.flatMap(({ machine, bytes }) => (machine === failed ? [] : bytes));
+  const healableBytes =
+    machines.length > k + m
+      ? Math.min(capacityBytes, ...machines.map((failed) => mostData(bytesWithout(failed), layout)))
+      : 0;
   return {
     tolerance: lowest([ofVotes, ofShards]),
     ofVotes,
@@ -94,9 +98,19 @@ export function judgeLayout(layout: Layout, usableBytes: UsableBytes): Verdict {
         Math.max(0, Math.floor(bytes - positions * positionBytes)),
       ]),
     ),
-    healableBytes:
-      machines.length > k + m ? Math.min(capacityBytes, Math.floor((Math.min(...leftBytes) * k) / (k + m))) : 0,
+    healableBytes,
   };
+}
+
+/** Returns the data that fits on nodes of these sizes. A node has one position per group at most, however large it is. */
+function mostData(sizes: readonly number[], { k, m }: Code): number {
+  const descending = sizes.toSorted((a, b) => b - a);
+  // If the largest nodes are in every group, the others share the remaining positions.
+  const perPosition = Array.from(
+    { length: k + m },
+    (_, largest) => descending.slice(largest).reduce((sum, bytes) => sum + bytes, 0) / (k + m - largest),
+  );
+  return Math.floor(k * Math.min(...perPosition));
 }
 
 /** Returns the failures after which `needed` of these nodes remain. */

@@ -8,7 +8,6 @@
  * each taking the earlier ones into account, so the result for one group is the same as if all had been requested. The
  * module is pure.
  */
-import { sortedNodeIds } from '../default-layout.js';
 import type { Code } from '../code-layout.js';
 import type { BalancedNode } from './balance.js';
 import type { UsableBytes } from './layout.js';
@@ -30,37 +29,44 @@ export interface PositionAssignment<Id extends string> {
 
 /**
  * @param isFree Returns whether that holder's position in the group is to be reassigned.
- * @param recipients The nodes that may receive positions, with the capacity of each, including the positions that it holds.
+ * @param recipientsFor Returns the nodes that may receive that holder's positions, with the capacity of each, including
+ *   the positions that it holds.
  */
 export function assignPositions<Id extends string, Group extends GroupPositions<Id>>(
   groups: readonly Group[],
   isFree: (group: Group, holder: Id) => boolean,
-  recipients: ReadonlyMap<Id, number>,
+  recipientsFor: (holder: Id) => ReadonlyMap<Id, number>,
   zoneOf: (nodeId: Id) => string,
   machineOf: (nodeId: Id) => string = (nodeId) => nodeId,
   sizeOf: (nodeId: Id) => number = () => 1,
 ): readonly PositionAssignment<Id>[] {
   const held = shardPositionsHeld(groups);
-  const nodeIds = sortedNodeIds([...recipients.keys()]);
   const assignments: PositionAssignment<Id>[] = [];
-  for (const group of groups) {
-    const holder = group.holders.find((nodeId) => isFree(group, nodeId));
-    if (holder === undefined) continue;
+  const choose = (group: Group, holder: Id): Id | undefined => {
     const staying = group.holders.filter((nodeId) => !isFree(group, nodeId));
     let by: Id | undefined;
     let min = { onMachine: Infinity, inZone: Infinity, load: Infinity };
-    for (const nodeId of nodeIds) {
+    for (const [nodeId, capacity] of recipientsFor(holder)) {
       const holds = held.get(nodeId) ?? 0;
-      if (group.holders.includes(nodeId) || holds >= (recipients.get(nodeId) ?? 0)) continue;
+      if (group.holders.includes(nodeId) || holds >= capacity) continue;
       const inZone = countInZone(staying, zoneOf(nodeId), zoneOf);
       const onMachine = countInZone(staying, machineOf(nodeId), machineOf);
       const load = (holds + 1) / sizeOf(nodeId);
-      if ((onMachine - min.onMachine || inZone - min.inZone || load - min.load) >= 0) continue;
+      const order = onMachine - min.onMachine || inZone - min.inZone || load - min.load;
+      if (order > 0 || (order === 0 && by !== undefined && by < nodeId)) continue;
       by = nodeId;
       min = { onMachine, inZone, load };
     }
-    if (by !== undefined) held.set(by, (held.get(by) ?? 0) + 1);
-    assignments.push({ group: group.id, holder, by });
+    return by;
+  };
+  for (const group of groups) {
+    const choices = group.holders
+      .filter((holder) => isFree(group, holder))
+      .map((holder) => ({ group: group.id, holder, by: choose(group, holder) }));
+    const assignment = choices.find(({ by }) => by !== undefined) ?? choices[0];
+    if (assignment === undefined) continue;
+    if (assignment.by !== undefined) held.set(assignment.by, (held.get(assignment.by) ?? 0) + 1);
+    assignments.push(assignment);
   }
   return assignments;
 }
@@ -79,6 +85,13 @@ export function positionsThatFit({ limitBytes, roomBytes, maxPositions }: Balanc
   const usableWith = (count: number): number =>
     usableBytes(limitBytes, replacing, m > 0 ? { data: 0, parity: count } : { data: count, parity: 0 });
   const freeBytes = roomBytes ?? usableWith(filled) - filled * positionBytes;
-  const costBytes = positionBytes + usableWith(filled) - usableWith(filled + 1);
-  return Math.min(maxPositions, filled + Math.floor(Math.max(0, freeBytes) / Math.max(1, costBytes)));
+  const leftBytes = freeBytes - usableWith(filled);
+  // The reserves do not grow evenly with the positions, so the count is searched.
+  let [fitting, max] = [Math.min(filled, maxPositions), maxPositions];
+  while (fitting < max) {
+    const count = Math.ceil((fitting + max) / 2);
+    if (leftBytes + usableWith(count) >= (count - filled) * positionBytes) fitting = count;
+    else max = count - 1;
+  }
+  return fitting;
 }

@@ -17,7 +17,7 @@ import { isRemoved, type Observations } from '../map/observations.js';
 import { machinesOf } from '../membership/machines.js';
 import { relativeSizes } from './layout.js';
 import { observedNodes } from './observed-nodes.js';
-import { assignPositions, positionsThatFit } from './position-assignment.js';
+import { assignPositions, type PositionAssignment, positionsThatFit } from './position-assignment.js';
 import { positionBytes } from './position-weights.js';
 import { isFree, shardPositionsHeld } from './shard-counts.js';
 import { zonesOf } from './zones.js';
@@ -38,32 +38,51 @@ interface Replacement {
   readonly by: NodeId;
 }
 
+/** All groups are planned from one observation, and again at every tick for as long as no node has room. */
+const ASSIGNED = new WeakMap<
+  Observations,
+  { readonly map: ClusterMap; readonly assignments: readonly PositionAssignment<NodeId>[] }
+>();
+
 function byCapacity(map: ClusterMap, group: Group, observed: Observations): Replacement | undefined {
+  const known = ASSIGNED.get(observed);
+  const assignments =
+    known?.map === map
+      ? known.assignments
+      : assignReplacements(map, observed, (other, holder) => isFree(other, holder, observed));
+  ASSIGNED.set(observed, { map, assignments });
+  const found = assignments.find(({ group: id }) => id === group.id);
+  return found?.by === undefined ? undefined : { holder: found.holder, by: found.by };
+}
+
+/** Returns who would take the next vacant position of each group. */
+export function assignReplacements(
+  map: ClusterMap,
+  observed: Observations,
+  isVacant: (group: Group, holder: NodeId) => boolean,
+): readonly PositionAssignment<NodeId>[] {
   const { usableBytes } = observed;
   const nodes = observedNodes(observed);
   const bytesOf = positionBytes(map.groups, observed);
-  const free = map.groups.flatMap((other) =>
-    other.holders.flatMap((holder, position) =>
-      isFree(other, holder, observed) ? { holder, bytes: bytesOf(other.id, position) } : [],
-    ),
+  const sizes = map.groups.flatMap((group) =>
+    group.holders.flatMap((holder, position) => (isVacant(group, holder) ? bytesOf(group.id, position) : [])),
   );
-  const mayEvict = free.some(({ holder }) => isRemoved(observed, holder));
   const filled = shardPositionsHeld(map.groups.map(({ inSync }) => ({ holders: inSync.map(({ nodeId }) => nodeId) })));
-  const largest = { k: map.k, m: map.m, usableBytes, positionBytes: Math.max(...free.map(({ bytes }) => bytes)) };
-  const recipients = new Map(
-    [...nodes].map(([nodeId, node]) => [
-      nodeId,
-      mayEvict ? node.maxPositions : positionsThatFit(node, { ...largest, filled: filled.get(nodeId) ?? 0 }),
-    ]),
-  );
-  const assignments = assignPositions(
+  const largest = { k: map.k, m: map.m, usableBytes, positionBytes: Math.max(0, ...sizes) };
+  const capacities = (mayEvict: boolean): ReadonlyMap<NodeId, number> =>
+    new Map(
+      [...nodes].map(([nodeId, node]) => [
+        nodeId,
+        mayEvict ? node.maxPositions : positionsThatFit(node, { ...largest, filled: filled.get(nodeId) ?? 0 }),
+      ]),
+    );
+  const [byEvicting, byRoom] = [capacities(true), capacities(false)];
+  return assignPositions(
     map.groups,
-    (other, holder) => isFree(other, holder, observed),
-    recipients,
+    isVacant,
+    (holder) => (isRemoved(observed, holder) ? byEvicting : byRoom),
     zonesOf(observed),
     machinesOf(observed.workers),
     relativeSizes(nodes, map, usableBytes),
   );
-  const found = assignments.find(({ group: id }) => id === group.id);
-  return found?.by === undefined ? undefined : { holder: found.holder, by: found.by };
 }

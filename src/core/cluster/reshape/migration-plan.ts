@@ -19,6 +19,7 @@ import {
 } from '../map/observations.js';
 import { machinesOf } from '../membership/machines.js';
 import { assignPositions } from '../placement/position-assignment.js';
+import { assignReplacements } from '../placement/replacement-plan.js';
 import { mayTakeShards, shardCapacity } from '../placement/shard-counts.js';
 import { zonesOf } from '../placement/zones.js';
 import { allowsMigration, migratingGroups, missingHolders, nextGroupId, nextIndexOf } from './reshape.js';
@@ -72,14 +73,7 @@ function mayContinueWithout(absent: readonly NodeId[], map: ClusterMap, observed
   if (!featuresOf(observed.clusterVersion).degradedMigrations) return false;
   if (!absent.every((nodeId) => isPermanentlyGone(observed, nodeId))) return false;
   const isVacant = (_group: unknown, holder: NodeId): boolean => absent.includes(holder);
-  const replacements = assignPositions(
-    map.groups,
-    isVacant,
-    recipientsOf(observed),
-    zonesOf(observed),
-    machinesOf(observed.workers),
-  );
-  return replacements.every(({ by }) => by === undefined);
+  return assignReplacements(map, observed, isVacant).every(({ by }) => by === undefined);
 }
 
 function isPermanentlyGone(observed: Observations, nodeId: NodeId): boolean {
@@ -107,7 +101,7 @@ function nextHolders(map: ClusterMap, observed: Observations): readonly NodeId[]
     const [assignment] = assignPositions(
       [next, ...map.groups],
       (group, holder) => group === next && isGone(holder),
-      recipients,
+      () => recipients,
       zonesOf(observed),
       machinesOf(observed.workers),
     );

@@ -33,6 +33,9 @@ export interface AdditionForecast extends LayoutForecast {
 
 /** The most machines that a next step asks for. */
 const MAX_FURTHER_MACHINES = 8;
+/** Further machines that add no more than this part of their share are not worth suggesting. */
+const MIN_STEP_SHARE = 0.5;
+const RAISE_LIMITS = 'raise the limit of all nodes instead: dcache cluster config maxmemory SIZE';
 
 /** Returns undefined in raft mode, before the groups exist and during a reshape. */
 function plannedLayoutOf(report: ClusterReport): PlannedLayout | undefined {
@@ -70,7 +73,7 @@ export function forecastAddition(
     forecastChange(report, layout, { added: nodesOf(layout, nodeId, machines) });
   const forecast = { ...adding([machine]), machine };
   const { capacityBytes } = forecast.before;
-  if (capacityBytes === null || limitBytes === Infinity) return forecast;
+  if (capacityBytes === null || capacityBytes === 0 || limitBytes === Infinity) return forecast;
 
   const totalBytes = [...layout.nodes.values()].reduce((sum, node) => sum + node.limitBytes, 0);
   const gainOf = (after: LayoutSummary): number => (after.capacityBytes ?? capacityBytes) / capacityBytes - 1;
@@ -89,23 +92,37 @@ export function forecastAddition(
   let best: { machines: readonly NewMachine[]; gain: number; ratio: number } | undefined;
   for (const machines of steps) {
     const gain = gainOf(adding(machines).after);
-    const ratio = gain / shareOf(machines);
-    if (gain > gainOf(forecast.after) && ratio > (best?.ratio ?? 0)) best = { machines, gain, ratio };
-    // A step is good enough once it reaches the share of one machine, since more machines only cost more.
-    if (best !== undefined && best.gain >= MIN_GROWTH_SHARE * shareOf([further]) && ratio >= 1 / 2) break;
+    // A higher limit that avoids a loss of capacity is good enough.
+    const avoidsLoss = machines.length === 1 && gainOf(forecast.after) < 0 && gain >= 0;
+    const ratio = avoidsLoss ? Infinity : gain / shareOf(machines);
+    if (gain > gainOf(forecast.after) && ratio > (best?.ratio ?? MIN_STEP_SHARE)) best = { machines, gain, ratio };
+    if (best !== undefined && best.ratio >= MIN_GROWTH_SHARE) break;
   }
-  const shortfall = `${nodeId} adds ${percentOf(gainOf(forecast.after))} of capacity for ${percentOf(shareOf([machine]))} more memory`;
-  return { ...forecast, nextStep: `${shortfall}; ${describeStep(best?.machines, best?.gain ?? 0, further)}` };
+  const gain = gainOf(forecast.after);
+  const effect =
+    gain < 0 ? `lowers the capacity by ${percentOf(-gain)} despite` : `adds ${percentOf(gain)} of capacity for`;
+  const shortfall = `${nodeId} ${effect} ${percentOf(shareOf([machine]))} more memory`;
+  const step =
+    best === undefined
+      ? RAISE_LIMITS
+      : describeStep(nodesOf(layout, nodeId, best.machines), layout, best.gain, further);
+  return { ...forecast, nextStep: `${shortfall}; ${step}` };
 }
 
-/** All of these work on a full cluster, unlike a reshape. */
-function describeStep(machines: readonly NewMachine[] | undefined, gain: number, further: NewMachine): string {
-  if (machines === undefined) return 'raise the limit of all nodes instead: dcache cluster config maxmemory SIZE';
+/** Every next step works on a full cluster, unlike a reshape. */
+function describeStep(added: PlannedLayout['nodes'], layout: PlannedLayout, gain: number, further: NewMachine): string {
   const result = `for ${percentOf(gain)} in all`;
   const limit = formatBytes(further.limitBytes);
-  if (machines.length === 1) return `give it a limit of ${limit}, ${result}`;
-  const count = machines.length - 1;
-  return `add ${count} more ${count === 1 ? 'node' : 'nodes'} of ${limit}, ${result}: dcache cluster add NAME`;
+  const [first, ...others] = [...added].flatMap(([nodeId, node]) => (nodeId === node.machine ? node : []));
+  if (first === undefined || others.length === 0) return `give it a limit of ${limit}, ${result}`;
+  const nodes = `${others.length} more ${others.length === 1 ? 'node' : 'nodes'} of ${limit}`;
+  const hasNamedZones = emptiestZone(new Map([...layout.nodes, [first.machine, first]])) !== undefined;
+  if (!hasNamedZones) return `add ${nodes}, ${result}: dcache cluster add NAME`;
+  const zones = `${others.length === 1 ? 'zone' : 'zones'} ${others
+    .map(({ zone }) => zone)
+    .sort()
+    .join(', ')}`;
+  return `add ${nodes} in ${zones}, ${result}: dcache cluster add NAME --zone ZONE`;
 }
 
 /** Returns the nodes of the new machines. Those without a zone join the emptiest one, or else have their own. */
@@ -153,5 +170,5 @@ function compare(before: LayoutSummary, after: LayoutSummary): LayoutForecast {
 }
 
 function percentOf(share: number): string {
-  return `${Math.round(100 * share)}%`;
+  return `${Number((100 * share).toFixed(share < 0.1 ? 1 : 0))}%`;
 }

@@ -63,10 +63,11 @@ export function successorsOf(report: ClusterReport, ...nodeIds: readonly string[
   const groups = positionsOfGroups(report);
   const others = report.nodes.filter((node) => node.up && !nodeIds.includes(node.nodeId));
   const nodes = report.map === undefined ? new Map<string, BalancedNode>() : layoutOf(report, report.map).nodes;
+  const recipients = new Map(nodeIds.map((holder) => [holder, eligibleRecipients(others, report, holder)]));
   const assigned = assignPositions(
     groups,
     (_, holder) => nodeIds.includes(holder),
-    eligibleRecipients(others, report, nodeIds),
+    (holder) => recipients.get(holder) ?? new Map(),
     (other) => nodes.get(other)?.zone ?? '',
     (other) => nodes.get(other)?.machine ?? other,
     report.map && relativeSizes(nodes, report.map, usableBytesOf(report)),
@@ -102,13 +103,10 @@ function countsPositions({ clusterVersion }: ClusterReport): boolean {
 function eligibleRecipients(
   nodes: readonly NodeReport[],
   report: ClusterReport,
-  replaced: readonly string[],
+  replaced: string,
 ): ReadonlyMap<string, number> {
   if (countsPositions(report)) {
-    const capacities = capacitiesOf(
-      report,
-      replaced.some((id) => !report.nodes.some(({ nodeId }) => nodeId === id)),
-    );
+    const capacities = capacitiesOf(report, !report.nodes.some(({ nodeId }) => nodeId === replaced));
     return new Map(nodes.map(({ nodeId }) => [nodeId, capacities.get(nodeId) ?? 0]));
   }
   const held = shardPositionsHeld(positionsOfGroups(report));

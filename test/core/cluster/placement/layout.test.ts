@@ -52,6 +52,13 @@ test('a spare node lets the cluster heal while the data fits without one node', 
   expect(verdict).toMatchObject({ capacityBytes: 800, healableBytes: 600 });
 });
 
+test('a large node heals no more than one position per group', () => {
+  expect(judge({ zones: 'abcd', k: 2, m: 1, limits: [300, 300, 3_000, 3_000] })).toMatchObject({
+    capacityBytes: 800,
+    healableBytes: 600,
+  });
+});
+
 test('nodes without limits have no capacity', () => {
   expect(judge({ zones: 'abcd', k: 2, m: 1 })).toMatchObject({ capacityBytes: Infinity, unusableBytes: new Map() });
 });
