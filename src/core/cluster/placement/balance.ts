@@ -101,8 +101,8 @@ export function bestMove<Id extends string>(
   const balance = new Balance(placement);
   let best: Move<Id> | undefined;
   for (const group of placement.groups) {
-    const move = balance.bestIn(group);
-    if (move !== undefined && move.gain > (best?.gain ?? 0) && mayChange(group)) best = move;
+    const move = balance.bestIn(group, best?.gain ?? 0);
+    if (move !== undefined && mayChange(group)) best = move;
   }
   return best;
 }
@@ -158,7 +158,8 @@ class Balance<Id extends string> {
     this.domains = { data: this.domainsFor('data'), parity: this.domainsFor('parity') };
   }
 
-  bestIn(group: BalancedGroup<Id>): Move<Id> | undefined {
+  /** Returns the best move in the group, if it gains more than `gainToBeat`. */
+  bestIn(group: BalancedGroup<Id>, gainToBeat: number): Move<Id> | undefined {
     const { k, weightOf, bytesOf } = this.placement;
     const holders = group.holders.flatMap((nodeId) => this.nodes.get(nodeId) ?? []);
     if (holders.length < group.holders.length) return undefined;
@@ -175,7 +176,7 @@ class Balance<Id extends string> {
         !isDraining &&
         inZone(donor.zone) === 1 &&
         onMachine(donor.machine) === 1 &&
-        saving < this.minCost(kind, weight)
+        saving - this.minCost(kind, weight) <= (best?.gain ?? gainToBeat)
       )
         continue;
       for (const { zone, machine, recipients } of this.domains[kind]) {
@@ -186,7 +187,7 @@ class Balance<Id extends string> {
           const { node } = recipient;
           const cost = costOf(node, kind, weight);
           const gain = machineGain * MACHINE_GAIN + zoneGain * ZONE_GAIN + saving - cost;
-          if (gain < MIN_GAIN * weight || gain <= (best?.gain ?? 0)) break;
+          if (gain < MIN_GAIN * weight || gain <= (best?.gain ?? gainToBeat)) break;
           if (holders.includes(node)) continue;
           if (!isDraining) {
             if (recipient.roomBytes < bytes) continue;

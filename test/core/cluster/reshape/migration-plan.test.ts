@@ -63,6 +63,19 @@ describe('the way back from a group that has lost a holder', () => {
     expect(planReshapeStep(map, observe(map, 4, {}, { members: nodes(4) }))).toEqual(command);
   });
 
+  test('begins if the holder is down and the only other node has no room for its position', () => {
+    const planWith = (roomBytes: number): unknown => {
+      const reports = {
+        1: { report: { loads: [{ group, bytes: 2 ** 20, processor: 0 }] } },
+        5: { heardMsAgo: 30_000 },
+        6: { report: { limitBytes: 2 ** 30, roomBytes } },
+      };
+      return planReshapeStep(map, observe(map, 6, reports, { members: nodes(6), replaceAfterMs: 10_000 }));
+    };
+    expect(planWith(0)).toMatchObject({ type: 'begin-migration', absent: [node(5)] });
+    expect(planWith(2 ** 29)).toBeUndefined();
+  });
+
   test.each([
     ['the holder may return', 5, { members: nodes(5) }],
     ['another node can replace it', 6, { members: [1, 2, 3, 4, 6].map(node) }],
