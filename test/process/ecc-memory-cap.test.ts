@@ -50,8 +50,8 @@ eccScenario(
     await untilRedundant(scenario);
     const client = scenario.client();
     const written = (await Promise.all(Array.from({ length: 16 }, (_, i) => fillUp(client, i, 1_000)))).flat();
-    // RS(2,1): two bytes of three are data; 3 x 16 MiB hold 32 MiB of it less the reserves.
-    expect(written.length * 12_000).toBeGreaterThan(12 * MIB);
+    // RS(2,1): two bytes of three are data; 3 x 16 MiB hold 32 MiB of it less the reserves of four groups.
+    expect(written.length * 12_000).toBeGreaterThan(11 * MIB);
     expect(written.length * 12_000).toBeLessThan(32 * MIB);
     expectWithinLimit(await status(scenario), 16 * MIB);
 

@@ -96,6 +96,7 @@ interface Refusal {
 }
 
 const MIB = 1024 ** 2;
+const MAX_LIMIT_ROUNDS = 4;
 const NO_FORECAST = { nodes: [], peakBytes: 0, movedBytes: 0 } as const;
 
 export function planReshape(
@@ -113,7 +114,8 @@ export function planReshape(
   if (obstacle !== undefined) return { plan: { ...unchanged, refusal: obstacle } };
   const to = newShape(map, observed, code, memory);
   if (to.k === from.k && to.m === from.m && to.holders.length === from.holders.length) return { plan: unchanged };
-  const { largestPartitionBytes, ...forecast } = memory.forecast(map, to, observed);
+  const { largestPartitionBytes, ...present } = memory.forecast(map, to, observed);
+  const forecast = { ...present, nodes: withSufficientLimit(present.nodes, map, observed, code, memory) };
   const plan = { ...outline('begin', from, to, observed), ...forecast };
   const refusal =
     refuseZones(plan, observed) ??
@@ -176,6 +178,35 @@ function newShape(map: ClusterMap, observed: Observations, code: Code, memory: M
     layout: map.history?.partitionCounts.length ?? 1,
     holders: placeGroups(anew, nodeIds, code, maxGroups),
   };
+}
+
+/** A higher limit may give the new shape more groups, so the limit that a refusal suggests is tried with its own shape. */
+function withSufficientLimit(
+  nodes: readonly NodeForecast[],
+  map: ClusterMap,
+  observed: Observations,
+  code: Code,
+  memory: MemoryModel,
+): readonly NodeForecast[] {
+  const neededBy = (all: readonly NodeForecast[]): number => Math.max(...all.map((node) => node.neededLimitBytes));
+  const firstBytes = neededBy(nodes);
+  let neededBytes = firstBytes;
+  for (let round = 0; round < MAX_LIMIT_ROUNDS && neededBytes > 0; round++) {
+    const limitBytes = Math.ceil(neededBytes / MIB) * MIB;
+    const raise = (node: NodeObservation): NodeObservation => {
+      const { heartbeat } = node;
+      const addedBytes = limitBytes - (heartbeat.limitBytes ?? Infinity);
+      if (addedBytes <= 0) return node;
+      return { ...node, heartbeat: { ...heartbeat, limitBytes, freeBytes: heartbeat.freeBytes + addedBytes } };
+    };
+    const raised = { ...observed, nodes: new Map([...observed.nodes].map(([id, node]) => [id, raise(node)])) };
+    const stillBytes = neededBy(memory.forecast(map, newShape(map, raised, code, memory), raised).nodes);
+    if (stillBytes <= neededBytes) break;
+    neededBytes = stillBytes;
+  }
+  return nodes.map((node) =>
+    node.neededLimitBytes === firstBytes ? { ...node, neededLimitBytes: neededBytes } : node,
+  );
 }
 
 function refuseRequest(

@@ -27,6 +27,8 @@ interface Cluster {
   readonly limitMib?: number;
   /** Whether writes have filled every node. */
   readonly isFull?: boolean;
+  /** The limit to which that of the full nodes has been raised since. */
+  readonly raisedMib?: number;
   readonly zones?: number;
   readonly down?: number;
   readonly observed?: Partial<Observations>;
@@ -39,7 +41,8 @@ function plan(request: Partial<Parameters<typeof planReshape>[2]>, cluster: Clus
     const loads = held.map(({ id }) => ({ group: id, bytes: positionMib * MIB, processor: 0 }));
     if (limitMib === undefined) return { loads };
     const freeMib = isFull ? 0 : limitMib - held.length * (positionMib + 2);
-    return { loads, limitBytes: limitMib * MIB, freeBytes: freeMib * MIB };
+    const { raisedMib = limitMib } = cluster;
+    return { loads, limitBytes: raisedMib * MIB, freeBytes: (freeMib + raisedMib - limitMib) * MIB };
   };
   const changes = nodes(count).map((_, i) => {
     const report = { ...reportOf(i + 1), zone: zones === undefined ? '' : `zone-${i % zones}` };
@@ -89,6 +92,15 @@ describe('a plan', () => {
 
   test('has fewer groups under a small memory limit', () => {
     expect(plan({ k: 3, m: 2 }, { limitMib: 100, positionMib: 1 }).plan.to.groups).toBe(6);
+  });
+
+  test('suggests a limit that suffices, although a higher limit may mean more groups', () => {
+    for (let limitMib = 40; limitMib <= 200; limitMib += 4) {
+      const cluster = { map: newMap(2, 1), count: 4, limitMib, positionMib: limitMib / 4 };
+      const [, raisedMib] = /maxmemory (\d+)mb/.exec(plan({ k: 3 }, cluster).plan.refusal?.message ?? '') ?? [];
+      const raised = plan({ k: 3 }, { ...cluster, raisedMib: Number(raisedMib) });
+      expect([raisedMib !== undefined, raised.plan.refusal], `${limitMib} MiB`).toEqual([true, undefined]);
+    }
   });
 
   test('lets a full cache change to a cheaper code, but not to a costlier one', () => {
