@@ -1,7 +1,7 @@
 /** Tries the alerts on real clusters that have their conditions, and on clusters that are close to them. */
 import { Redis } from 'ioredis';
 import { randomBytes } from 'node:crypto';
-import { statfsSync, writeFileSync } from 'node:fs';
+import { closeSync, openSync, readFileSync, readSync, statfsSync, writeFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { writableShareOf } from '../../src/service/reports/status/writable-memory.js';
@@ -201,6 +201,23 @@ alertTest('a node is reported if it keeps pausing, but not for one pause', ECC, 
   await alerts.untilFiring('DcacheSlowNode');
 });
 
+/** Changes one byte of every copy of `marker` in the anonymous memory of a node, as faulty memory might. */
+function damage(cluster: Scenario, id: string, marker: string): void {
+  const { pid } = cluster.node(id);
+  cluster.node(id).signal('SIGSTOP');
+  const memory = openSync(`/proc/${pid}/mem`, 'r+');
+  const regions = readFileSync(`/proc/${pid}/maps`, 'utf8').matchAll(/^(\w+)-(\w+) rw-p \w+ 00:00 0 *(\[heap\])?$/gm);
+  for (const [, from = '', end = ''] of regions) {
+    const start = parseInt(from, 16);
+    const bytes = Buffer.allocUnsafe(parseInt(end, 16) - start);
+    readSync(memory, bytes, 0, bytes.length, start);
+    for (let at = bytes.indexOf(marker); at >= 0; at = bytes.indexOf(marker, at + 1))
+      writeSync(memory, '?', start + at);
+  }
+  closeSync(memory);
+  cluster.node(id).signal('SIGCONT');
+}
+
 alertTest('a disk is too small once the limit exceeds its free space', ONE_ECC_NODE, async (cluster) => {
   await cluster.plan('n1');
   const alerts = probe(cluster);
@@ -214,6 +231,27 @@ alertTest('a disk is too small once the limit exceeds its free space', ONE_ECC_N
 });
 
 describe('on Linux', NEEDS_LINUX, () => {
+  alertTest('damaged shards are reported only if they cannot be repaired', ECC, async (cluster) => {
+    await cluster.startAll({
+      compression: 'off',
+      'lease-ms': '5000',
+      'heartbeat-timeout-ms': '7000',
+      'link-timeout-ms': '15000',
+    });
+    await untilRedundant(cluster);
+    const [alerts, redis, marker] = [probe(cluster), connect(cluster), randomBytes(12).toString('hex')];
+    const write = (i: number): Promise<unknown> =>
+      redis.set(`key:${i}`, Buffer.concat([Buffer.from(marker), randomBytes(10_000)]));
+    await Promise.all(Array.from({ length: 120 }, (_, i) => write(i)));
+    const scrub = async (): Promise<string> => (await cluster.cli(['cluster', 'scrub', '--json'])).stdout;
+    damage(cluster, 'n1', marker);
+    expect(await scrub()).toMatch(/"mended":[1-9]/);
+    expect(await alerts.firingOf('DcacheDamagedShards')).toEqual([]);
+    for (const id of ['n1', 'n2']) damage(cluster, id, marker);
+    expect(await scrub()).toMatch(/"unmended":[1-9]/);
+    await alerts.untilFiring('DcacheDamagedShards');
+  });
+
   alertTest('a full disk leaves values unsaved', ECC, async (cluster) => {
     const disks = new FullDisks(cluster.folder);
     cluster.environmentOf = (id) => disks.environmentOf(id);
