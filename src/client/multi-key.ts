@@ -21,7 +21,10 @@ export interface KeyFailure {
 export class DcacheBatchError extends DcacheError {
   /** The failures in position order. There is at least one. */
   readonly failures: readonly KeyFailure[];
-  /** The results by position, with `undefined` for the failed keys. It is not enumerable, which keeps values out of logs. */
+  /**
+   * The results by position, with `undefined` for the failed keys. It is not enumerable, which keeps values out of
+   * logs.
+   */
   declare readonly results: readonly unknown[];
 
   constructor(failures: readonly KeyFailure[], total: number, results: readonly unknown[] = []) {

@@ -1,4 +1,7 @@
-/** Checks that the nodes agree on their settings, have a memory limit and room below it, and admit clients at their Redis ports. */
+/**
+ * Checks that the nodes agree on their settings, have a memory limit and room below it, and admit clients at their
+ * Redis ports.
+ */
 import { policyNamed } from '../../core/store/reclaim/eviction-policy.js';
 import type { ClusterReport } from '../../service/reports/cluster-report.js';
 import { describeMemoryLimits } from '../../service/reports/status/sentences.js';

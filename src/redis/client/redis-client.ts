@@ -126,7 +126,10 @@ export interface ClientConnection extends AwaitedClient {
    * next reply or ordinary message, and may then push urgent ones.
    */
   push(bytes: Uint8Array | (() => void), isUrgent?: boolean): void;
-  /** Replies to the requests already started, and closes the connection. Later ones have no effect, and a client that holds this up is cut off. */
+  /**
+   * Replies to the requests already started, and closes the connection. Later ones have no effect, and a client that
+   * holds this up is cut off.
+   */
   shutDown(): void;
   disconnect(): void;
   /** Reports that a command has blocked or unblocked. */
@@ -141,7 +144,10 @@ export interface ClientConnection extends AwaitedClient {
   /** Returns the oldest command without a reply. */
   nextCommand(): object | undefined;
   readonly turns: ReplyTurns;
-  /** Whether its started commands make no progress until the client reads, and none of its writes can start during a pause. */
+  /**
+   * Whether its started commands make no progress until the client reads, and none of its writes can start during a
+   * pause.
+   */
   readonly isHeldBack: boolean;
   /** Whether it holds so many replies that no further large one may be produced. */
   readonly isFull: boolean;

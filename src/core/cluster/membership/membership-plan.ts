@@ -3,10 +3,10 @@
  * leader's knowledge of its followers, and returns at most one change. Changes are made one at a time; Raft would
  * refuse a second one anyway.
  *
- * A node joins as a learner under a Raft id that has never been used, and becomes a voter when it has caught up, unless that lowers
- * the tolerance of zone failures. The
- * same change removes the earlier Raft ids of its node id, so a dead voter is replaced in one step and the number of
- * voters never drops. A machine has one vote, and votes are spread over zones (docs/internals/raft.md, I49).
+ * A node joins as a learner under a Raft id that has never been used, and becomes a voter when it has caught up, unless
+ * that lowers the tolerance of zone failures. The same change removes the earlier Raft ids of its node id, so a dead
+ * voter is replaced in one step and the number of voters never drops. A machine has one vote, and votes are spread over
+ * zones (docs/internals/raft.md, I49).
  */
 import {
   type Domains,
@@ -140,7 +140,10 @@ function zonesOfShards({ list }: Electorate, { groups = [], locationOf }: Member
   return groups.length === 0 ? 0 : Math.min(...tolerated);
 }
 
-/** While some node states no zone, all count as one. A voter whose handshake the leader has not seen is alone in its own. */
+/**
+ * While some node states no zone, all count as one. A voter whose handshake the leader has not seen is alone in its
+ * own.
+ */
 function toleranceOfVoters(
   { locationOf }: MembershipObservation,
   voters: readonly number[],

@@ -285,9 +285,9 @@ function totalOf({ data, parity }: Readonly<Record<ShardKind, number>>): number 
 
 /**
  * Returns the marginal cost of a node of size 1. It costs the sum of the squares of its data load, parity load and total
- * load. A position of weight w therefore adds w × slope + 2 w² to the cost of the recipient, and subtracts w × slope - 2
- * w² from that of the donor. A further 2 per unit of load rounds a small node's share down, where it would else be full
- * first.
+ * load. A position of weight w therefore adds w × slope + 2 w² to the cost of the recipient, and subtracts w × slope -
+ * 2 w² from that of the donor. A further 2 per unit of load rounds a small node's share down, where it would else be
+ * full first.
  */
 function slopeOf({ loads }: Holder<unknown>, kind: ShardKind): number {
   return 2 * (loads[kind] + totalOf(loads) + 1);

@@ -1,8 +1,8 @@
 /**
  * This module assigns the free shard positions of groups. The candidates are the nodes that have no position in the
  * group and have capacity for one more. It prefers the machine and then the zone with the fewest holders of the group,
- * then the node that holds the fewest positions for its size, then the first by name. The positions of one group are assigned one at
- * a time, each after the previous one has been taken.
+ * then the node that holds the fewest positions for its size, then the first by name. The positions of one group are
+ * assigned one at a time, each after the previous one has been taken.
  *
  * Changes to several groups are planned from one map. All free positions are therefore assigned in one fixed order,
  * each taking the earlier ones into account, so the result for one group is the same as if all had been requested. The
@@ -78,7 +78,9 @@ export interface Replacing extends Code {
   readonly positionBytes: number;
 }
 
-/** Returns how many positions the node can hold without evicting (I130). Further ones count as parity, which needs more. */
+/**
+ * Returns how many positions the node can hold without evicting (I130). Further ones count as parity, which needs more.
+ */
 export function positionsThatFit({ limitBytes, roomBytes, maxPositions }: BalancedNode, replacing: Replacing): number {
   if (limitBytes === Infinity) return maxPositions;
   const { usableBytes, filled, positionBytes, m } = replacing;

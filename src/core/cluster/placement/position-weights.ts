@@ -62,7 +62,10 @@ function rounded(weight: number): number {
   return weight > LIGHT ? 1 : LIGHT;
 }
 
-/** Returns the memory of each shard position with its indexes. One whose holder reports none is as large as any of its group. */
+/**
+ * Returns the memory of each shard position with its indexes. One whose holder reports none is as large as any of its
+ * group.
+ */
 export function positionBytes(
   groups: readonly Pick<Group, 'id' | 'holders'>[],
   { nodes }: Pick<Observations, 'nodes'>,

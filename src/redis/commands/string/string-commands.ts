@@ -180,7 +180,10 @@ function getEach(sender: RequestSender, _: Command, keys: readonly Buffer[]): Pr
   return forEachKey(keys, getOne, releaseRedisReply);
 }
 
-/** Copies the large values among the replies that cannot be sent in place, a piece at a time and within the working memory. */
+/**
+ * Copies the large values among the replies that cannot be sent in place, a piece at a time and within the working
+ * memory.
+ */
 async function withCopies({ memory }: RedisClient, replies: Reply): Promise<Reply> {
   if (!isList(replies)) return replies;
   const pinned = replies.filter(isPinned);

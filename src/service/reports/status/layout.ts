@@ -1,4 +1,6 @@
-/** Describes the layout of an ecc-mode cluster from its report, for the judge in core/cluster/placement/layout.ts. Pure. */
+/**
+ * Describes the layout of an ecc-mode cluster from its report, for the judge in core/cluster/placement/layout.ts. Pure.
+ */
 import { dataPositionsOf, type MapReport } from '../../../core/cluster/map/map-report.js';
 import type { BalancedNode } from '../../../core/cluster/placement/balance.js';
 import type { PlannedLayout } from '../../../core/cluster/placement/forecast.js';
