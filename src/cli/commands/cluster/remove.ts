@@ -53,7 +53,10 @@ export default class ClusterRemove extends BaseCommand {
     if (flags['dry-run']) {
       if (!isMember(before, node))
         throw new DcacheError('NOT_A_MEMBER', `the cluster has no node named ${node}; see \`dcache cluster status\``);
-      this.printNotice(`nothing was changed; without --dry-run, ${node} is removed`);
+      this.printNotice(
+        `nothing was changed; without --dry-run, ${node} is removed, unless the other nodes cannot serve without it ` +
+          'or lack the memory for its shards',
+      );
       return { node, removed: false, ...forecast };
     }
     if (held > 0)
