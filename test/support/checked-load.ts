@@ -28,6 +28,8 @@ export class CheckedLoad {
   readonly violations: string[] = [];
   /** The longest wait in ms, by phase and kind of client. */
   readonly longestMs = new Map<string, number>();
+  /** The requests that have succeeded so far. */
+  answered = 0;
   private readonly options: CheckedLoadOptions;
   private readonly values: Values;
   /** How often each key has been overwritten, or -1 after a write whose outcome is unknown. */
@@ -123,6 +125,7 @@ export class CheckedLoad {
       const [phase, startedAtMs] = [this.phases.at(-1), performance.now()];
       try {
         await send();
+        this.answered++;
       } catch (error) {
         const reason = (error instanceof Error ? error.message : String(error)).slice(0, 100);
         phase?.failed.set(reason, (phase.failed.get(reason) ?? 0) + 1);
