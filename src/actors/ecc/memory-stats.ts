@@ -68,7 +68,8 @@ function reclaimableBytesOf(replica: LocalGroup['replica'], policy: EvictionPoli
     const state = replica.state(position);
     if (state === undefined) continue;
     const { table } = state.store;
-    const { expiringBytes } = replica.primary(position)?.store.values ?? state.header;
+    const primary = replica.primary(position);
+    const { expiringBytes } = primary?.serving === true ? primary.store.values : state.header;
     heldBytes += table.raw.heldBytes;
     writtenBytes += table.writtenBytes;
     keptBytes += Math.max(0, table.liveBytes - (policy === 'noeviction' ? 0 : expiringBytes));
