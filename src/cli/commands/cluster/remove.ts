@@ -52,7 +52,10 @@ export default class ClusterRemove extends BaseCommand {
     if (forecast !== undefined) this.log(`${layoutTable(forecast)}\n`);
     if (flags['dry-run']) {
       if (!isMember(before, node))
-        throw new DcacheError('NOT_A_MEMBER', `the cluster has no node named ${node}; see \`dcache cluster status\``);
+        throw new DcacheError(
+          'NOT_A_MEMBER',
+          `no node named ${node} has joined, so there is nothing to forecast; see \`dcache cluster status\``,
+        );
       this.printNotice(
         `nothing was changed; without --dry-run, ${node} is removed, unless the other nodes cannot serve without it ` +
           'or lack the memory for its shards',

@@ -48,7 +48,16 @@ function forecastChange(report: ClusterReport, layout: PlannedLayout, change: La
   // Moves that are still due count for both sides, so that only the change makes a difference.
   const [before, after] = [forecastLayout(layout, {}, usableBytes), forecastLayout(layout, change, usableBytes)];
   const showsZones = hasZones(before) || hasZones(after);
-  return compare(summarizeLayout(before, usableBytes, showsZones), summarizeLayout(after, usableBytes, showsZones));
+  const forecast = compare(
+    summarizeLayout(before, usableBytes, showsZones),
+    summarizeLayout(after, usableBytes, showsZones),
+  );
+  const down = report.nodes.filter(({ up, nodeId }) => !up && change.removed?.includes(nodeId) !== true);
+  if (down.length === 0) return forecast;
+  const warning =
+    `${down.map(({ nodeId }) => nodeId).join(', ')} ${down.length === 1 ? 'is' : 'are'} down: these figures count only ` +
+    'the running nodes, and no shard moves between running nodes meanwhile';
+  return { ...forecast, warnings: [...forecast.warnings, warning] };
 }
 
 export function forecastRemoval(report: ClusterReport, removed: readonly string[]): LayoutForecast | undefined {
@@ -73,7 +82,8 @@ export function forecastAddition(
     forecastChange(report, layout, { added: nodesOf(layout, nodeId, machines) });
   const forecast = { ...adding([machine]), machine };
   const { capacityBytes } = forecast.before;
-  if (capacityBytes === null || capacityBytes === 0 || limitBytes === Infinity) return forecast;
+  const isComplete = layout.nodes.size === report.nodes.length;
+  if (capacityBytes === null || capacityBytes === 0 || limitBytes === Infinity || !isComplete) return forecast;
 
   const totalBytes = [...layout.nodes.values()].reduce((sum, node) => sum + node.limitBytes, 0);
   const gainOf = (after: LayoutSummary): number => (after.capacityBytes ?? capacityBytes) / capacityBytes - 1;
@@ -81,7 +91,10 @@ export function forecastAddition(
     machines.reduce((sum, each) => sum + each.limitBytes, 0) / totalBytes;
   if (gainOf(forecast.after) >= MIN_GROWTH_SHARE * shareOf([machine])) return forecast;
 
-  const further = { ...usual, limitBytes: Number.isFinite(usual.limitBytes) ? usual.limitBytes : limitBytes };
+  const further = {
+    ...usual,
+    limitBytes: Math.max(limitBytes, Number.isFinite(usual.limitBytes) ? usual.limitBytes : 0),
+  };
   const steps = [
     ...(limitBytes < further.limitBytes ? [[{ ...machine, limitBytes: further.limitBytes }]] : []),
     ...Array.from({ length: MAX_FURTHER_MACHINES }, (_, i) => [
