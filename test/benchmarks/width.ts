@@ -2,17 +2,17 @@
  * `npm run bench -- width` measures what a wider erasure code costs, on k + m real nodes that hold the same amount each:
  *
  * - the memory and CPU time of an idle node;
- * - the bytes between nodes and the CPU time for a read of one node's keys, before and after it is killed;
+ * - the bytes between nodes and the CPU time for a read of one node's keys, after it is killed;
  * - the same for each byte of that node's shards when it returns empty.
  *
  * It counts bytes and CPU time, less those of the idle cluster, because sixteen nodes saturate a small machine. For the
- * same reason it detects failures slowly. Options:
+ * same reason it detects failures slowly, and excludes no slow node. Options:
  *
  *   --k=3,8,14       the codes
  *   --m=2
- *   --mib=32         the shards of each node; the cluster holds k times as much in values
- *   --reads=3000     the measured reads of each kind, after as many to warm up
- *   --seconds=10     the time to settle after loading, and the length of the idle measurement
+ *   --mib=12         the shards of each node; the cluster holds k times as much in values
+ *   --reads=1500     the measured reads of each kind, after as many to warm up
+ *   --seconds=6      the time to settle after loading, and the length of the idle measurement
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { partitionOfSlot, slotOf } from '../../src/base/slots.js';
@@ -35,13 +35,16 @@ const POLL_MS = 1_000;
 const NODE_FLAGS = {
   compression: 'off',
   'rebuild-delay': 'off',
-  'election-ticks': '60',
-  'lease-ms': '5000',
-  'heartbeat-timeout-ms': '6000',
-  'link-timeout-ms': '15000',
+  'tick-ms': '500',
+  'election-ticks': '20',
+  'hang-ms': '20000',
+  'heartbeat-ms': '1000',
+  'lease-ms': '8000',
+  'heartbeat-timeout-ms': '10000',
+  'link-timeout-ms': '30000',
 };
 
-const flags = parseFlags({ k: '3,8,14', m: '2', mib: '32', reads: '3000', seconds: '10' });
+const flags = parseFlags({ k: '3,8,14', m: '2', mib: '12', reads: '1500', seconds: '6' });
 const shardBytes = positive('mib', flags.mib) * MIB;
 const reads = positive('reads', flags.reads);
 const idleMs = 1_000 * positive('seconds', flags.seconds);
@@ -94,6 +97,8 @@ function readAll(client: DcacheClient<Buffer>, numbers: readonly number[]): Prom
 async function measure(cluster: BenchCluster, { k, m }: Code): Promise<Record<string, string>> {
   const client = cluster.connect(BULK_WRITES);
   const entries = Math.floor((k * shardBytes) / SIZE.valueBytes);
+  const [redis] = cluster.connectRedis(1);
+  await redis?.config('SET', 'remove-slow-nodes', 'no');
   await cluster.untilFullyRedundant();
   await fill(client, SIZE, 0, entries);
   const report = await cluster.untilFullyRedundant();
@@ -110,7 +115,8 @@ async function measure(cluster: BenchCluster, { k, m }: Code): Promise<Record<st
     await readAll(client, warmUp);
     return costOf(cluster, () => readAll(client, measured), idle);
   };
-  const healthy = await costOfReads();
+  // This warms up the code that healthy and degraded reads share.
+  await costOfReads();
   await cluster.node(victim).kill();
   const degraded = await costOfReads();
   let startCpuSeconds = 0;
@@ -129,7 +135,6 @@ async function measure(cluster: BenchCluster, { k, m }: Code): Promise<Record<st
     'store, bytes per byte of values': (storeBytes / (k * shardBytes)).toFixed(2),
     'resident beyond the store, MiB per node': (overheadBytes / (k + m) / MIB).toFixed(0),
     'idle CPU time, ms per second and node': ((1_000 * idle.cpuSeconds) / idle.seconds / (k + m)).toFixed(0),
-    'healthy read, µs of CPU time': ((1e6 * healthy.cpuSeconds) / reads).toFixed(0),
     'degraded read, µs of CPU time': ((1e6 * degraded.cpuSeconds) / reads).toFixed(0),
     'degraded read, KiB between nodes': (degraded.sentBytes / reads / 1_024).toFixed(1),
     'segments rebuilt by those reads': String(degraded.rebuilds),
