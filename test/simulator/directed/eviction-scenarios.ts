@@ -66,7 +66,7 @@ export const EVICTION_SCENARIOS: Record<string, Scenario> = {
       unchanged: [],
       requests: [
         { type: 'append', key, value: Buffer.from('y') },
-        ...Array.from({ length: 20 }, (_, i) => setOf(`${A}new${i}`, VALUE)),
+        ...Array.from({ length: 40 }, (_, i) => setOf(`${A}new${i}`, VALUE)),
       ],
     });
     const [appended] = ('replies' in reply && reply.replies) || [];
