@@ -18,6 +18,17 @@ const inAnyChunks =
     assert.deepEqual(await read(input, 1 + (input.length % 61)).catch(String), unchunked);
   };
 
+/** A decoded stream gets a random stamp, which would differ between two readings. */
+async function entriesWithFixedStamps(input: Uint8Array, chunkBytes: number): Promise<unknown> {
+  const { random } = Math;
+  Math.random = () => 0.5;
+  try {
+    return await entriesOf(input, chunkBytes);
+  } finally {
+    Math.random = random;
+  }
+}
+
 async function commandsOf(input: Uint8Array, chunkBytes: number): Promise<ReplayCommand[]> {
   const all: ReplayCommand[] = [];
   for await (const commands of readCommands(inChunks(input, chunkBytes))) all.push(...commands);
@@ -37,7 +48,7 @@ export const REDIS_FILE_TARGETS: readonly Target[] = [
       .tuple(fc.shuffledSubarray(Object.values(ENTRIES)), fc.constantFrom('REDIS0010', 'REDIS0014', 'VALKEY080'))
       .map(([entries, magic]) => rdbOf(entries, magic)),
     fixChecksums: (input) => void input.fill(0, Math.max(0, input.length - 8)),
-    read: inAnyChunks(entriesOf),
+    read: inAnyChunks(entriesWithFixedStamps),
     isRefusal,
   },
   {
