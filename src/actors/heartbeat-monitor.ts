@@ -314,6 +314,10 @@ function summarize(command: MapCommand): LogFields {
       };
     case 'replace-holder':
       return { change: command.type, group: command.group, holder: command.holder, member: command.by };
+    case 'begin-restart':
+      return { change: command.type, member: command.member.nodeId, graceMs: command.graceMs };
+    case 'end-restart':
+      return { change: command.type, member: command.member.nodeId };
     case 'begin-reshape':
       return { change: command.type, k: command.k, m: command.m, groups: command.holders.length };
     case 'cancel-reshape':

@@ -46,6 +46,7 @@ export interface RecoveryDeps {
   readonly turns: RebuildScheduler;
   /** After a holder has been down this long, its segments are rebuilt proactively. 0 means never. */
   readonly rebuildDelayMs: number;
+  restartGraceMs(nodeId: NodeId | undefined): number;
   clusterVersion(): number;
   /** Scrubs this stripe soon. */
   suspect(group: number, stripe: number): void;
@@ -147,7 +148,8 @@ export class Recovery implements Rebuilder {
       check: (stripe) => check.check(stripe),
       foldMissing: (stripe) => check.foldMissing(stripe),
     };
-    this.background = new BackgroundRebuild({ group: id, k, delayMs, replica, reads, scheduler, logger });
+    const graceMs = (position: number): number => deps.restartGraceMs(this.group.holders[position]);
+    this.background = new BackgroundRebuild({ group: id, k, delayMs, graceMs, replica, reads, scheduler, logger });
     this.sweep = new LossSweep({
       k,
       replica,

@@ -162,6 +162,8 @@ export const FEATURE_VERSIONS = {
   keySamples: 14,
   /** Raft replicas judge every overwrite by stored sizes (`MemoryRules.comparesStored`). */
   storedGrowth: 14,
+  /** The map lists the nodes that are saving or loading their values (I144). */
+  plannedRestarts: 14,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

@@ -14,6 +14,7 @@ import { appliedVersion, featuresOf } from '../base/features.js';
 import type { Logger } from '../base/log.js';
 import { whileTrue } from '../base/scheduling/polling.js';
 import { eventLoopScheduler } from '../base/scheduling/scheduler.js';
+import { restartGraceMs } from '../core/cluster/map/cluster-map.js';
 import { failureTimeoutTicks } from '../core/cluster/discovery/discovery.js';
 import type { NodeIdentity } from '../core/cluster/membership/node-identity.js';
 import { KeyWatch } from '../core/store/watch/key-watch.js';
@@ -226,7 +227,10 @@ export class NodeParts implements ControlEventsDeps {
       const mayHaveAny = settings.compression.isOn || dataPlane.compression.compressor.known.length > 0;
       if (mayHaveAny && rpcServer.features.zstandard) await countFlush(this.admin.registry);
     };
-    this.overviews = new Overviews(this.admin, invocation.connectionArguments, config.ecc?.replaceAfterMs ?? 0);
+    this.overviews = new Overviews(this.admin, invocation.connectionArguments, (nodeId) => {
+      const replaceAfterMs = config.ecc?.replaceAfterMs ?? 0;
+      return replaceAfterMs === 0 ? 0 : replaceAfterMs + restartGraceMs(this.dataPlane.ecc?.map ?? {}, nodeId);
+    });
     const linkPeer = config.ecc === undefined ? undefined : nodeIdentity;
     this.pubSub = new PubSub({
       topology: this.topology,

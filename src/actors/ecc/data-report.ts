@@ -106,7 +106,7 @@ export class Reporter {
       ...(migration && { migration }),
       ...(offeredDictionary && { offeredDictionary }),
       leaving: leaving.isLeaving || checkpoints?.mustLeave === true,
-      keepsCopy: leaving.isLeaving && (this.deps.disk?.persist() ?? 'off') !== 'off',
+      keepsCopy: (leaving.isLeaving || this.isHalting) && (this.deps.disk?.persist() ?? 'off') !== 'off',
       adopting: checkpoints?.adopting ?? [],
       halting: this.isHalting,
       resumes: restoredImages.incarnations,

@@ -17,7 +17,7 @@ type Services = 'scheduler' | 'wallMs' | 'logger' | 'metrics' | 'workingMemory' 
 type Settings = 'recoveryRate' | 'rebuildDelayMs' | 'pieceSizes' | 'pausedSinceMs';
 
 /** The dependencies that the node provides to its groups. */
-export interface NodeDeps extends Pick<ShardStoreDeps, Services | Settings> {
+export interface NodeDeps extends Pick<ShardStoreDeps, Services | Settings>, Pick<RecoveryDeps, 'restartGraceMs'> {
   readonly spec: Omit<ReplicaSpec, 'k' | 'm' | 'codec'>;
   readonly links: Pick<DataLinks, 'send'>;
   readonly lease: { isHeldFor(group: number): boolean; remainingMsFor(group: number): number };

@@ -3,7 +3,7 @@ import { appliedVersion, featuresOf } from '../../base/features.js';
 import type { ClusterId, NodeId } from '../../base/ids.js';
 import { guardedScheduler } from '../../base/scheduling/scheduler.js';
 import { DEFAULT_ECC_TIMINGS } from '../../core/cluster/leases/ecc-timings.js';
-import type { ClusterMap } from '../../core/cluster/map/cluster-map.js';
+import { type ClusterMap, restartGraceMs } from '../../core/cluster/map/cluster-map.js';
 import { shardCountsOf } from '../../core/cluster/placement/shard-counts.js';
 import { widestCodeOf } from '../../core/cluster/reshape/reshape.js';
 import { FoldQueue } from '../../core/replication/fold-queue.js';
@@ -97,6 +97,7 @@ export function openGroups(deps: ShardStoreDeps, parts: StoreParts, clusterId: C
     minReplicas: deps.minReplicas ?? (() => 0),
     confirmsReads: deps.confirmsReads ?? false,
     clusterVersion: () => appliedVersion(router.currentView),
+    restartGraceMs: (nodeId) => restartGraceMs(parts.map, nodeId),
     isImpaired: () => router.isImpaired || checkpoints?.failure !== undefined,
     shortage: () => router.shortage,
     routes: router,

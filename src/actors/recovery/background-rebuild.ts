@@ -16,6 +16,8 @@ export interface BackgroundRebuildDeps {
   readonly k: number;
   /** How long a holder must be down before rebuilding starts. 0 means that segments are rebuilt only on demand. */
   readonly delayMs: number;
+  /** Returns the time that is added because the position's holder is saving or loading its values (I144). */
+  readonly graceMs: (position: number) => number;
   readonly replica: Pick<Replica, 'primary' | 'state' | 'parity'>;
   readonly reads: Pick<DegradedReads, 'rebuild' | 'isBusy' | 'canCache'>;
   readonly scheduler: Scheduler;
@@ -63,9 +65,9 @@ export class BackgroundRebuild {
   }
 
   private isDue(position: number): boolean {
-    const { scheduler, delayMs } = this.deps;
+    const { scheduler, delayMs, graceMs } = this.deps;
     const actingMs = scheduler.nowMs() - (this.actingSinceMs.get(position) ?? Infinity);
-    return this.expedited.has(position) || (delayMs > 0 && actingMs >= delayMs);
+    return this.expedited.has(position) || (delayMs > 0 && actingMs >= delayMs + graceMs(position));
   }
 
   /** Advances the rebuild. Call it every few milliseconds. */

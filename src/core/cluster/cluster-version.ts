@@ -102,7 +102,8 @@ export const CLUSTER_VERSIONS = [
   {
     version: 14,
     release: '0.9.0',
-    enables: 'samples of keys instead of records for `volatile-ttl`, and overwrites at their stored size, in raft mode',
+    enables:
+      'grace periods for planned restarts in ecc mode; samples of keys instead of records for `volatile-ttl`, and overwrites at their stored size, in raft mode',
   },
 ] as const satisfies readonly ClusterVersion[];
 

@@ -27,12 +27,16 @@ interface Round {
 export class Overviews {
   private readonly admin: Pick<ClusterAdmin, 'clusterReport' | 'clusterActivity'>;
   private readonly connectionArguments: ConnectionArguments;
-  private readonly replaceAfterMs: number;
+  private readonly replaceAfterMs: (nodeId: string) => number;
   private readonly history = new SampleHistory();
   private last: Round | undefined;
 
   /** @param connectionArguments The arguments for commands run on this node's machine. */
-  constructor(admin: Overviews['admin'], connectionArguments: ConnectionArguments, replaceAfterMs: number) {
+  constructor(
+    admin: Overviews['admin'],
+    connectionArguments: ConnectionArguments,
+    replaceAfterMs: Overviews['replaceAfterMs'],
+  ) {
     this.replaceAfterMs = replaceAfterMs;
     this.admin = admin;
     this.connectionArguments = connectionArguments;

@@ -93,6 +93,7 @@ export function observe(
     groupsPerNode: 1,
     usableBytes: usableBytesWith(),
     replaceAfterMs: 0,
+    restarts: map.restarts,
     removing: new Set<NodeId>(),
     excluded: new Map(),
     lossPolicy: 'wait',

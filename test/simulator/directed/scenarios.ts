@@ -25,6 +25,7 @@ import { RESERVATION_SCENARIOS } from './reservation-scenarios.js';
 import { RESHAPE_FAULT_SCENARIOS } from './reshape-fault-scenarios.js';
 import { RESHAPE_MEMORY_SCENARIOS } from './reshape-memory-scenarios.js';
 import { RESHAPE_SCENARIOS } from './reshape-scenarios.js';
+import { RESTART_SCENARIOS } from './restart-scenarios.js';
 import { RETAINED_SCENARIOS } from './retained-scenarios.js';
 import { SAVED_COPY_SCENARIOS } from './saved-copy-scenarios.js';
 import { SETTING_SCENARIOS } from './setting-scenarios.js';
@@ -60,6 +61,7 @@ export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
     ...COMPRESSION_SCENARIOS,
     ...DAMAGE_SCENARIOS,
     ...MAP_SCENARIOS,
+    ...RESTART_SCENARIOS,
     ...GROWTH_SCENARIOS,
     ...VOTER_SCENARIOS,
     ...RESHAPE_SCENARIOS,

@@ -5,6 +5,30 @@ const APPLY = 'src/core/cluster/map/apply-map-command.ts';
 /** @type {readonly import('./mutations.mjs').Mutation[]} */
 export const MAP_MUTATIONS = [
   {
+    name: 'restarting-node-replaced',
+    breaks: 'I144: a node keeps its positions during its grace period',
+    scenario: 'a large node stops and never returns',
+    file: 'src/core/cluster/map/observations.ts',
+    find: ' + restartGraceMs(observed, nodeId);',
+    put: ';',
+  },
+  {
+    name: 'restarting-node-rebuilt',
+    breaks: 'I144: nothing is rebuilt in the background during a grace period',
+    scenario: 'a large node stops and never returns',
+    file: 'src/actors/ecc/open-groups.ts',
+    find: 'restartGraceMs(parts.map, nodeId)',
+    put: '0',
+  },
+  {
+    name: 'grace-outlasts-restart',
+    breaks: 'I144: a crash after a restart gets no grace period',
+    scenario: 'a large node restarts and then crashes',
+    file: 'src/core/cluster/map/map-planner.ts',
+    find: 'if (restartEnd !== undefined) return [restartEnd];',
+    put: '',
+  },
+  {
     name: 'stale-removal-applied',
     breaks: 'I3: a command that was planned in another epoch has no effect',
     scenario: 'earlier map commands are committed again',

@@ -135,7 +135,7 @@ export interface DataReport {
   readonly loads: readonly PositionLoad[];
   /** Whether the node is about to stop. It must be removed from its groups one by one and not be readmitted. */
   readonly leaving: boolean;
-  /** The node is leaving in order to shut down, and will write its values to disk (I35). */
+  /** The node is shutting down, and will write its values to disk (I35, I144). */
   readonly keepsCopy: boolean;
   /** Groups in which a primary on this node has entries that it may not commit while former members are listed (I35). */
   readonly commitsWaiting: readonly number[];

@@ -17,6 +17,7 @@ import {
   kOf,
   neededMembers,
   primaryOf,
+  restartGraceMs,
   shardPositionOf,
 } from '../map/cluster-map.js';
 import { hasEnoughInSync, departedThatMayReturn, formerAfter } from '../map/former-members.js';
@@ -44,6 +45,11 @@ import {
  * came later would have to resync.
  */
 const RESUME_WAIT_TIMEOUTS = 10;
+/**
+ * Large nodes finish loading further apart, so this share of a missing node's grace period is added (I144). It is
+ * small, because the group does not serve meanwhile.
+ */
+const RESUME_WAIT_GRACE_SHARE = 1 / 32;
 
 export function planResume(map: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
   const successions = dueSuccessions(map, group, observed);
@@ -129,9 +135,11 @@ function displacedBy(successions: readonly Succession[], group: Group, k: number
 
 function mayMoreArrive(successions: readonly Succession[], observed: Observations): boolean {
   const { members, nodes, nowMs, timings } = observed;
-  if (members.every((nodeId) => isAlive(observed, nodeId))) return false;
+  const missing = members.filter((nodeId) => !isAlive(observed, nodeId));
+  if (missing.length === 0) return false;
+  const graceMs = Math.max(...missing.map((nodeId) => restartGraceMs(observed, nodeId)));
   const lastArrivalMs = Math.max(...successions.map(({ member }) => nodes.get(member.nodeId)?.sinceMs ?? 0));
-  return nowMs - lastArrivalMs < RESUME_WAIT_TIMEOUTS * timings.heartbeatTimeoutMs;
+  return nowMs - lastArrivalMs < RESUME_WAIT_TIMEOUTS * timings.heartbeatTimeoutMs + RESUME_WAIT_GRACE_SHARE * graceMs;
 }
 
 /**

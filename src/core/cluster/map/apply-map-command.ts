@@ -30,6 +30,7 @@ import {
   UNDONE_VERSIONS,
 } from './cluster-map.js';
 import { type AttributedDeclaration, type MapCommand, SKIPPED_EPOCH } from './map-commands.js';
+import { applyRestartCommand } from './planned-restarts.js';
 
 /** The largest version floor. A version takes six bytes in a record. */
 export const MAX_VERSION_FLOOR = 2 ** 48 - 1;
@@ -76,6 +77,9 @@ export function applyMapCommand(map: ClusterMap, command: MapCommand, raftIndex:
       return changeGroup(map, command, (group) => replaceHolder(group, command, kOf(group)));
     case 'acknowledge-loss':
       return changeGroup(map, command, (group) => acknowledgeLoss(group, command));
+    case 'begin-restart':
+    case 'end-restart':
+      return applyRestartCommand(map, command);
     default:
       return applyReshapeCommand(map, command);
   }

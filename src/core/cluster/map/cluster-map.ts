@@ -121,6 +121,19 @@ export interface ClusterMap {
   readonly reshape?: Reshape;
   /** Set from the first reshape on. */
   readonly history?: ReshapeHistory;
+  /** At most one per node (I144). It is omitted if there are none. */
+  readonly restarts?: readonly PlannedRestart[] | undefined;
+}
+
+export interface PlannedRestart {
+  /** The incarnation that has stopped with its values. */
+  readonly member: GroupMember;
+  readonly graceMs: number;
+}
+
+/** Returns how much longer than a failed node this one may be absent, because it is saving or loading its values. */
+export function restartGraceMs({ restarts }: Pick<ClusterMap, 'restarts'>, nodeId: string | undefined): number {
+  return restarts?.find(({ member }) => member.nodeId === nodeId)?.graceMs ?? 0;
 }
 
 export interface Shape {

@@ -14,7 +14,8 @@
  * written once any group has it. Format 4, from version 7 on, is format 3 followed in each group by the list of former
  * members, and is written while there are any. Format 5, from version 10 on, adds to each group `isSalvaging` (1 byte)
  * and the orphans of each learner, and is written while a group has either. Format 6, also from version 10 on, is
- * format 5 followed by the state of reshapes (reshape-codec.ts), and is written from the first reshape on.
+ * format 5 followed by the state of reshapes (reshape-codec.ts), and is written from the first reshape on. Format 7, from
+ * version 14 on, is written during planned restarts: `7 (member graceMs)*`, followed by the map in an earlier format.
  *
  *   command := ENTRY_KIND.map format(1 byte) kind(1 byte) fields in the order of map-commands.ts
  */
@@ -46,6 +47,7 @@ import {
   type GroupMember,
   type JoiningMember,
   type LossNotice,
+  type PlannedRestart,
 } from './cluster-map.js';
 import type { AttributedDeclaration, MapCommand, Succession } from './map-commands.js';
 
@@ -55,6 +57,7 @@ const FORMAT_WITH_UNDONE = 3;
 const FORMAT_WITH_FORMER = 4;
 const FORMAT_WITH_RETAINED = 5;
 const FORMAT_WITH_RESHAPES = 6;
+const FORMAT_WITH_RESTARTS = 7;
 const KIND = {
   'create-groups': 1,
   remove: 2,
@@ -73,6 +76,8 @@ const KIND = {
   'forget-former': 30,
   salvage: 33,
   ...RESHAPE_KINDS,
+  'begin-restart': 43,
+  'end-restart': 44,
 } as const;
 /** Commands with an optional field that a later cluster version added have kinds of their own. */
 const REMOVE_KEEPING_COPY = 31;
@@ -82,8 +87,10 @@ const ACCEPT_LOSS_WITH_ROLL_BACK = 35;
 
 export function encodeMap(map: ClusterMap): Uint8Array<ArrayBuffer> {
   const format = oldestFormatOf(map);
-  const writer = new ByteWriter().uint8(format);
-  writer.varint(map.k).varint(map.m);
+  const writer = new ByteWriter();
+  if (map.restarts !== undefined)
+    writeList(writer.uint8(FORMAT_WITH_RESTARTS), map.restarts, (restart) => writeRestart(writer, restart));
+  writer.uint8(format).varint(map.k).varint(map.m);
   writeList(writer, map.groups, (group) => {
     writeGroup(writer, group, format !== FORMAT);
     if (format >= FORMAT_WITH_UNDONE) writer.varint(group.undone ?? 0);
@@ -106,7 +113,13 @@ function oldestFormatOf({ groups, history }: ClusterMap): number {
 /** Decodes a cluster map. Throws MalformedBytes on invalid input. */
 export function decodeMap(bytes: Uint8Array): ClusterMap {
   const reader = new ByteReader(bytes);
-  const format = readFormat(reader, 'cluster map', FORMAT, FORMAT_WITH_RESHAPES);
+  const format = readFormat(reader, 'cluster map', FORMAT, FORMAT_WITH_RESTARTS);
+  if (format !== FORMAT_WITH_RESTARTS) return readMap(reader, format);
+  const restarts = readList(reader, () => readRestart(reader));
+  return { ...readMap(reader, readFormat(reader, 'cluster map', FORMAT, FORMAT_WITH_RESHAPES)), restarts };
+}
+
+function readMap(reader: ByteReader, format: number): ClusterMap {
   const k = reader.varint();
   const m = reader.varint();
   let id = 0;
@@ -285,6 +298,10 @@ function writeCommand(writer: ByteWriter, command: MapCommand): void {
     case 'acknowledge-loss':
       writer.varint(command.group).varint(command.lossGeneration);
       return;
+    case 'begin-restart':
+      return writeRestart(writer, command);
+    case 'end-restart':
+      return writeMember(writer, command.member);
     default:
       return writeReshapeCommand(writer, command);
   }
@@ -382,9 +399,22 @@ function readCommand(reader: ByteReader): MapCommand {
       };
     case KIND['acknowledge-loss']:
       return { type: 'acknowledge-loss', group: group(), lossGeneration: reader.varint() };
+    case KIND['begin-restart']:
+      return { type: 'begin-restart', ...readRestart(reader) };
+    case KIND['end-restart']:
+      return { type: 'end-restart', member: readMember(reader) };
     default:
       return readReshapeCommand(reader, kind);
   }
+}
+
+function writeRestart(writer: ByteWriter, { member, graceMs }: PlannedRestart): void {
+  writeMember(writer, member);
+  writer.varint(graceMs);
+}
+
+function readRestart(reader: ByteReader): PlannedRestart {
+  return { member: readMember(reader), graceMs: reader.varint() };
 }
 
 function readSuccessions(reader: ByteReader): readonly Succession[] {

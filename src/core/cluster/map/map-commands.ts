@@ -77,7 +77,14 @@ export type ReshapeCommand =
   /** Gives the target its slots. The primary of every source has reported the fence of that step. */
   | { readonly type: 'switch-slots'; readonly target: number; readonly step: number };
 
+/** The commands that list a planned restart (I144). They change no epoch, and require cluster version 14. */
+export type RestartCommand =
+  /** Applies only while that incarnation is a member or learner of some group. */
+  | { readonly type: 'begin-restart'; readonly member: GroupMember; readonly graceMs: number }
+  | { readonly type: 'end-restart'; readonly member: GroupMember };
+
 export type MapCommand =
+  | RestartCommand
   | ReshapeCommand
   /**
    * The first command of a cluster. It creates the groups in epoch 1 with all members in sync, and has no effect if

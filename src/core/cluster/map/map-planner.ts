@@ -68,6 +68,7 @@ import {
   remains,
   type Observations,
 } from './observations.js';
+import { planRestartBegin, planRestartEnd } from './planned-restarts.js';
 
 /**
  * A floor is raised when a log comes this close to it. The margin is the number of writes that a partition can accept
@@ -89,6 +90,9 @@ const NONE: ReadonlySet<number> = new Set();
  */
 export function planMapChanges(map: ClusterMap, observed: Observations, inProgress = NONE): readonly MapCommand[] {
   if (map.groups.length === 0) return listOf(planCreation(observed));
+  // It must be listed before the node has left its groups.
+  const restart = planRestartBegin(map, observed);
+  if (restart !== undefined) return inProgress.size === 0 ? [restart] : [];
   const reshapeStep = inProgress.size === 0 ? planReshapeStep(map, observed) : undefined;
   if (reshapeStep !== undefined) return [reshapeStep];
   const coldStart = planColdStart(map, observed);
@@ -99,6 +103,8 @@ export function planMapChanges(map: ClusterMap, observed: Observations, inProgre
   const urgent = settled.flatMap((group) => listOf(planGroupChange(map, group, observed, indexes)));
   const isBusy = inProgress.size > 0 || groupsToRelease(map, observed).length > 0;
   if (urgent.length > 0 || isBusy || !isQuiescent(observed)) return urgent;
+  const restartEnd = planRestartEnd(map, observed);
+  if (restartEnd !== undefined) return [restartEnd];
   const promotions = settled.flatMap((group) => listOf(planPromotion(group, observed)));
   return promotions.length > 0 ? promotions.slice(0, maxConcurrentGroups(map)) : planMoves(map, observed);
 }

@@ -381,6 +381,7 @@ export class NodeObserver {
       clusterVersion: this.clusterVersion(),
       dictionaries: this.dictionaries?.(),
       replaceAfterMs: this.replaceAfterMs,
+      restarts: this.map.restarts,
       movesBlockedUntilMs: this.moves.blockedUntilMs,
       draining: this.draining,
       removing: this.removing,

@@ -12,7 +12,7 @@ import { leaseEndMs, type Lease, type ReleaseRequest } from '../leases/lease-led
 import type { LossPolicy } from '../loss/losses.js';
 import type { WorkerLocations } from '../membership/machines.js';
 import type { UsableBytes } from '../placement/layout.js';
-import { primaryOf, sameMember, type Group, type GroupMember } from './cluster-map.js';
+import { primaryOf, restartGraceMs, sameMember, type ClusterMap, type Group, type GroupMember } from './cluster-map.js';
 
 export interface NodeObservation {
   /** The newest incarnation that has sent a heartbeat. */
@@ -92,6 +92,8 @@ export interface Observations {
   readonly dictionaries?: readonly Dictionary[] | undefined;
   /** How long a node may be silent before its shard positions are reassigned; 0 means forever. */
   readonly replaceAfterMs: number;
+  /** The planned restarts in the map, which extend that time. */
+  readonly restarts?: ClusterMap['restarts'];
   /** For each node, the time until which no shard position moves there. */
   readonly movesBlockedUntilMs: ReadonlyMap<NodeId, number>;
   /** The nodes that are being drained so that they can be removed from the cluster. */
@@ -125,7 +127,7 @@ export function isPresumedDead(observed: Observations, nodeId: NodeId): boolean 
   if (replaceAfterMs === 0) return false;
   const excludedMs = nowMs - (observed.excluded.get(nodeId)?.sinceMs ?? nowMs);
   const absentMs = Math.max(excludedMs, isSilent(observed, nodeId) ? silentMs(observed, nodeId) : 0);
-  return Math.min(absentMs, nowMs - awakeSinceMs) >= replaceAfterMs;
+  return Math.min(absentMs, nowMs - awakeSinceMs) >= replaceAfterMs + restartGraceMs(observed, nodeId);
 }
 
 export function exclusionOf({ excluded }: Observations, { nodeId, incarnation }: GroupMember): Exclusion | undefined {

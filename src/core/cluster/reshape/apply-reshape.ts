@@ -77,6 +77,7 @@ function beginReshape(map: ClusterMap, { k, m, holders, version }: CommandOf<'be
   if (isUnusable || !holders.every((nodeIds) => areDistinct(nodeIds, k + m))) return map;
   const to = { layout: history.partitionCounts.length, k, m, holders };
   return {
+    ...map,
     k,
     m,
     groups: groups.map((group, index) => ({

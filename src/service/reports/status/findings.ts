@@ -80,18 +80,18 @@ export function findingsOf(
 /**
  * Reports for how long nodes have been down, as far as the events show it.
  * @param events Newest first.
- * @param replaceAfterMs 0 if nodes are never replaced.
+ * @param replaceAfterMs Returns 0 if the node is never replaced.
  */
 export function downtimes(
   report: ClusterReport,
   events: readonly ClusterEvent[],
   nowMs: number,
-  replaceAfterMs: number,
+  replaceAfterMs: (nodeId: string) => number,
 ): readonly Finding[] {
   return report.nodes.flatMap(({ nodeId, up }): Finding[] => {
     const sinceMs = events.find(({ text }) => text === downEvent(nodeId))?.atMs;
     if (up || sinceMs === undefined) return [];
-    const leftMs = sinceMs + replaceAfterMs - nowMs;
+    const leftMs = sinceMs + replaceAfterMs(nodeId) - nowMs;
     const spares = leftMs > 0 ? successorsOf(report, nodeId).nodes.join(', ') : '';
     const replacement = ` In about ${formatDuration(leftMs)}, --replace-after moves its shards to ${spares}.`;
     const text = `${nodeId} has been down for ${formatDuration(nowMs - sinceMs)}.${spares === '' ? '' : replacement}`;

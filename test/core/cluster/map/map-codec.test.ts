@@ -32,7 +32,7 @@ test('only a map with a moving position needs a format that release 0.1.0 lacks'
   const moving = applyAll(map, [{ type: 'begin-move', group: 0, epoch: 1, position: 1, member: incarnationOf(4) }]);
   expect([encodeMap(map)[0], encodeMap(moving)[0]]).toEqual([1, 2]);
   expect(decodeMap(encodeMap(moving))).toEqual(moving);
-  expect(() => decodeMap(encodeMap(map).with(0, 7))).toThrow(/format 7, this version reads 1 to 6/);
+  expect(() => decodeMap(encodeMap(map).with(0, 8))).toThrow(/format 8, this version reads 1 to 7/);
 });
 
 test('bytes of another kind of entry are refused', () => {

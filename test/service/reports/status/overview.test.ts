@@ -70,7 +70,7 @@ describe('an overview', () => {
       ...spares.map((number) => reportOf(number, 'ecc', { ecc: eccOf(number, { mostPlaces: 3 }) })),
     ];
     const events = ['n2', 'n1', 'n2'].map((id, i) => ({ atMs: NOW_MS - 7_000 * (i + 1), text: `${id} is down` }));
-    expect(downtimes({ ...report, nodes }, events, NOW_MS, replaceAfterMs)).toMatchObject([{ text }]);
+    expect(downtimes({ ...report, nodes }, events, NOW_MS, () => replaceAfterMs)).toMatchObject([{ text }]);
   });
 
   test('shows what compression saves, a fallback codec, and values that cannot be decompressed', () => {
