@@ -2,6 +2,7 @@
  * This module reads what a ByteWriter wrote. The input is untrusted: every read is bounds-checked, and
  * {@link MalformedBytes} reports where decoding failed.
  */
+import { ITEMS_PER_SLICE, type Paced } from './paced.js';
 
 /**
  * Signals that bytes are not in the expected format. The caller that knows their source converts it into an error from
@@ -122,12 +123,23 @@ export class ByteReader {
 
 /** Reads a count followed by that many items, each of which takes at least one byte. */
 export function readList<T>(reader: ByteReader, readItem: (at: number) => T, max = Infinity): T[] {
-  const count = reader.varint();
-  if (count > reader.remaining) throw new MalformedBytes(`a list of ${count} in ${reader.remaining} bytes`);
-  if (count > max) throw new MalformedBytes(`a list of ${count} where ${max} are possible`);
+  const count = readCount(reader, max);
   const items: T[] = [];
   for (let at = 0; at < count; at++) items.push(readItem(at));
   return items;
+}
+
+export function* readListPaced<T>(reader: ByteReader, readItem: () => T, max = Infinity): Paced<T[]> {
+  const items: T[] = [];
+  for (let left = readCount(reader, max); left > 0; left--) if (items.push(readItem()) % ITEMS_PER_SLICE === 0) yield;
+  return items;
+}
+
+function readCount(reader: ByteReader, max: number): number {
+  const count = reader.varint();
+  if (count > reader.remaining) throw new MalformedBytes(`a list of ${count} in ${reader.remaining} bytes`);
+  if (count > max) throw new MalformedBytes(`a list of ${count} where ${max} are possible`);
+  return count;
 }
 
 export function readByteStrings(reader: ByteReader): Uint8Array[] {

@@ -1,18 +1,18 @@
 /** Encodes and decodes group images in memory, as a node does with files. */
 import {
   decodeImage,
-  encodeImage,
   type ImageMemory,
+  type ImageSource,
   type ReadImage,
 } from '../../src/core/replication/codecs/image-codec.js';
+import { encodeImage } from '../../src/core/replication/codecs/image-writer.js';
 import type { GroupImage } from '../../src/core/replication/group-image.js';
 
 export function fileOf(image: GroupImage): Uint8Array {
   return Buffer.concat([...encodeImage(image)]);
 }
 
-/** Throws MalformedBytes. */
-export function imageIn(file: Uint8Array, memory: ImageMemory): ReadImage {
+export function sourceOf(file: Uint8Array): ImageSource {
   const source = {
     remainingBytes: file.length,
     readInto(target: Uint8Array): boolean {
@@ -22,7 +22,12 @@ export function imageIn(file: Uint8Array, memory: ImageMemory): ReadImage {
       return this.remainingBytes >= 0;
     },
   };
-  const steps = decodeImage(source, memory);
+  return source;
+}
+
+/** Throws MalformedBytes. */
+export function imageIn(file: Uint8Array, memory: ImageMemory): ReadImage {
+  const steps = decodeImage(sourceOf(file), memory);
   for (;;) {
     const step = steps.next();
     if (step.done === true) return step.value;

@@ -10,7 +10,7 @@ import type { SlabPool } from '../store/segments/slab-pool.js';
 import type { EntryHeader } from './codecs/entry-codec.js';
 import type { ImageHistory } from './image-history.js';
 import type { LogEntry } from './messages.js';
-import type { DetachedShards } from './parity-shards.js';
+import type { DetachedShards, ParityShards } from './parity-shards.js';
 import type { SegmentCandidates } from './resync/reusable-segments.js';
 
 /** A partition's state, in the form in which a replica holds it. */
@@ -65,7 +65,9 @@ export interface GroupImage extends GroupHoldings, ImageHead {
 }
 
 /** A running node's state of a group, all of it committed. It is borrowed for the current event-loop iteration. */
-export type LiveHoldings = Pick<GroupHoldings, 'partitions' | 'parity'>;
+export interface LiveHoldings extends Pick<GroupHoldings, 'partitions'> {
+  readonly parity: ParityShards | undefined;
+}
 
 /** Returns the data positions of the partitions of which the holder of a shard position is a member. */
 export function heldPositions({
@@ -112,10 +114,8 @@ export function hasRestartedEmpty(image: ImageHead, group: Group): boolean {
 export function heldBytesOf({ partitions, parity, retained }: GroupHoldings): number {
   let bytes = retained.heldBytes;
   for (const { block } of parity.shards) bytes += block.bytes.length;
-  for (const { store } of partitions) {
-    bytes += store.index.heldBytes + store.table.overheadBytes;
-    for (const segment of store.table.all()) bytes += segment.heldBytes;
-  }
+  for (const { store } of partitions)
+    bytes += store.index.heldBytes + store.table.overheadBytes + store.table.raw.heldBytes;
   return bytes;
 }
 

@@ -85,5 +85,5 @@ export function liveImages(
     partitions.push(imageOfState(position, state));
   }
   if (holdings.some((holding) => holding?.role === 'primary' && holding.primary.isAhead)) return 'changing';
-  return { partitions, parity: parity?.all() ?? { shards: [], owed: [] } };
+  return { partitions, parity };
 }

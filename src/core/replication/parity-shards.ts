@@ -15,6 +15,7 @@
  * redundancy. For each position of a stripe, at most one segment is recorded or owed.
  */
 import { assert } from '../../base/assert.js';
+import { LazyCopy } from '../../base/lazy-copy.js';
 import { NO_POSITIONS, type PositionSet, withPosition } from '../erasure/erasure-code.js';
 import type { ErasureCodec } from '../erasure/erasure-codec.js';
 import { avalanche, hashBytes } from '../store/segments/byte-hash.js';
@@ -80,6 +81,10 @@ export class ParityShards {
   private readonly stripes = new Map<number, ParityStripe>();
   /** The checksums of the segments still to be folded in, by stripe number and data position. No inner map is empty. */
   private readonly missingByStripe = new Map<number, Map<number, number>>();
+  /** The stripes that have deferred changes. */
+  private readonly lagging = new Set<number>();
+  /** Its parts are stripe numbers. */
+  lazyCopy: LazyCopy | undefined = undefined;
   private shardBytes = 0;
   /** The highest stripe number of any shard, or 0 if there are none. */
   private highest = 0;
@@ -148,6 +153,7 @@ export class ParityShards {
 
   /** Records a fold for which `admitsDeferral` holds. The segment becomes owed if it turns out to be corrupt. */
   foldLater(number: number, deferred: DeferredChange): void {
+    this.lazyCopy?.before(number);
     const { change } = deferred;
     assert(this.isEmptyAt(change.position, number), 'a segment is folded into an empty position');
     const stripe = this.stripes.get(number) ?? this.addStripe(number);
@@ -172,6 +178,7 @@ export class ParityShards {
    * to be owed. `bytes` are only read.
    */
   unfold(position: number, number: number, bytes: Uint8Array, checksum: number): void {
+    this.lazyCopy?.before(number);
     if (this.tryUnfoldLater(position, number, bytes, checksum)) return;
     this.catchUp(number);
     if (this.isMissing(position, number, checksum)) {
@@ -326,6 +333,15 @@ export class ParityShards {
     return { shards, owed: this.owed() };
   }
 
+  /** Starts to pass the current shards to `take`, each before it next changes. They are borrowed. */
+  beginCopy(take: (shard: DetachedShard) => void): LazyCopy {
+    this.catchUpAll();
+    return new LazyCopy(this, this.highest + 1, (number) => {
+      const block = this.stripes.get(number)?.block;
+      if (block !== undefined) take({ number, block, contributions: this.contributions(number) });
+    });
+  }
+
   /** Hands over all shards and owed segments, including ownership of their memory. */
   detach(): DetachedShards {
     const all = this.all();
@@ -377,6 +393,7 @@ export class ParityShards {
   }
 
   private foldIn(position: number, number: number, segment: Uint8Array, checksum: number): void {
+    this.lazyCopy?.before(number);
     const { block, checksums } = this.stripes.get(number) ?? this.addStripe(number);
     this.xorInto(position, segment, block);
     checksums.set(position, checksum);
@@ -422,6 +439,7 @@ export class ParityShards {
         this.onApplied(number, stripe, results);
       },
     };
+    this.lagging.add(number);
     this.queue.add(stripe.backlog, deferred);
   }
 
@@ -438,7 +456,7 @@ export class ParityShards {
   }
 
   private catchUpAll(): void {
-    for (const number of this.stripes.keys()) this.catchUp(number);
+    for (const number of this.lagging) this.catchUp(number);
   }
 
   /** Completes the oldest deferred changes of a shard, which have these results. */
@@ -456,7 +474,10 @@ export class ParityShards {
         this.markMissing(change.position, number, change.checksum);
       }
     }
-    if (backlog.deferred.length === 0) stripe.backlog = undefined;
+    if (backlog.deferred.length === 0) {
+      stripe.backlog = undefined;
+      this.lagging.delete(number);
+    }
     if (checksums.size === 0) this.dropStripe(number, stripe);
     else if (hasResidue) this.reset(number);
     this.deferral?.onApplied();
@@ -477,10 +498,12 @@ export class ParityShards {
   }
 
   private dropStripe(number: number, { block, backlog }: ParityStripe): void {
+    this.lazyCopy?.before(number);
     if (backlog !== undefined) this.queue.remove(backlog);
     this.shardBytes -= block.bytes.length;
     this.pool.free(block);
     this.stripes.delete(number);
+    this.lagging.delete(number);
     while (this.highest > 0 && !this.stripes.has(this.highest)) this.highest--;
   }
 }

@@ -4,12 +4,13 @@
  * image gets its final name only once it is complete and flushed, so an interrupted shutdown leaves the groups that
  * were finished.
  */
-import { closeSync, constants, fdatasyncSync, fstatSync, openSync, readSync, write } from 'node:fs';
+import { closeSync, constants, fdatasync, fstatSync, openSync, readSync, write } from 'node:fs';
 import { mkdir, open, rename, rm, stat, statfs, type FileHandle } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setImmediate as nextIteration } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { DISK_RULES, type ValueDisk } from '../../actors/ecc/disk/value-disk.js';
+import { setBytes } from '../../base/bytes.js';
 import type { ImageSource } from '../../core/replication/codecs/image-codec.js';
 import { hasCode, namesIn, syncDir } from './folders.js';
 import { freeBytesIn } from './free-space.js';
@@ -83,7 +84,7 @@ export class ValueFolder implements ValueDisk {
     const fd = openSync(path, 'r');
     try {
       // A killed process may have left writes in the page cache that a power failure would lose.
-      if (process.platform !== 'win32') fdatasyncSync(fd);
+      if (process.platform !== 'win32') await promisify(fdatasync)(fd);
       const steps = decode(new FileSource(fd));
       for (let count = 1; ; count++) {
         const step = steps.next();
@@ -238,7 +239,7 @@ export class ValueFolder implements ValueDisk {
 }
 
 /**
- * Yields batches of copied pieces, each borrowed until the next is requested. After many empty pieces it yields a batch
+ * Yields batches of copied pieces, each borrowed until the next is requested. After many small pieces it yields a batch
  * that may be empty, so that other work can run.
  */
 function* batchesOf(pieces: Iterable<Uint8Array>): Generator<Uint8Array, void> {
@@ -246,9 +247,9 @@ function* batchesOf(pieces: Iterable<Uint8Array>): Generator<Uint8Array, void> {
   let [length, count] = [0, 0];
   for (const piece of pieces) {
     if (length + piece.length > batch.length) batch = Buffer.concat([batch.subarray(0, length)], length + piece.length);
-    batch.set(piece, length);
+    setBytes(batch, piece, length);
     length += piece.length;
-    if (length < BATCH_BYTES && (piece.length > 0 || ++count < STEPS_PER_ITERATION)) continue;
+    if (length < BATCH_BYTES && ++count < STEPS_PER_ITERATION) continue;
     yield batch.subarray(0, length);
     [length, count] = [0, 0];
   }

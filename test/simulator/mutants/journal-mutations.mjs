@@ -37,6 +37,14 @@ export const JOURNAL_MUTATIONS = [
     put: 'isWhole: true }',
   },
   {
+    name: 'index-changed-under-its-image',
+    scenario: 'a parity shard changes while its image is written',
+    breaks: 'I145: an image has the state at its cut',
+    file: 'src/core/store/index/hash-index.ts',
+    find: 'this.lazyCopy?.before(rangeOf(tag, this.lazyCopy.partCount));',
+    put: '',
+  },
+  {
     name: 'shard-changed-under-its-image',
     scenario: 'a parity shard changes while its image is written',
     breaks: 'I31: an image is of one moment',

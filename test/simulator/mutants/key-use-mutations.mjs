@@ -25,8 +25,8 @@ export const KEY_USE_MUTATIONS = [
     scenario: 'a cluster with protected keys restarts',
     breaks: BREAKS,
     file: 'src/core/replication/codecs/image-codec.ts',
-    find: 'adoptUse(store.table, ages, false);',
-    put: '',
+    find: 'adoptUse(store.table, some, false)',
+    put: 'some',
   },
   {
     name: 'migration-drops-use',

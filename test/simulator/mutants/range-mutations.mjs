@@ -49,8 +49,8 @@ export const RANGE_MUTATIONS = [
     breaks: 'I58 a: images carry line sums',
     scenario: 'line sums survive a restart and a resync',
     file: 'src/core/replication/codecs/image-codec.ts',
-    find: 'length, records, lineSums);',
-    put: 'length, records);',
+    find: 'length, records, lineSums, indexed);',
+    put: 'length, records, undefined, indexed);',
   },
   {
     name: 'resync-without-line-sums',

@@ -38,7 +38,7 @@ export const RETAINED_MUTATIONS = [
     name: 'image-without-dictionaries',
     breaks: 'I77 a: an image carries its dictionaries',
     scenario: 'the log lacks the dictionaries of images',
-    file: 'src/core/replication/codecs/image-codec.ts',
+    file: 'src/core/replication/codecs/image-writer.ts',
     find: 'image.history.dictionaries !== undefined',
     put: 'false',
   },

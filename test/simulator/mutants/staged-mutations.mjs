@@ -46,7 +46,7 @@ export const STAGED_MUTATIONS = [
     name: 'image-without-pieces',
     breaks: 'I52: an image has the pieces of a batch',
     scenario: 'a committed batch passes to a learner, and then through images',
-    file: 'src/core/replication/codecs/image-codec.ts',
+    file: 'src/core/replication/codecs/image-writer.ts',
     find: 'return partitions.some(({ header }) => header.notes?.some(([name]) => isBatchNote(name)));',
     put: 'return false;',
   },

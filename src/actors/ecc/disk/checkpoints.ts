@@ -15,7 +15,7 @@ import type { Scheduler } from '../../../base/scheduling/scheduler.js';
 import { type ClusterHealth, isSuspect } from '../../../core/cluster/health/node-health.js';
 import { type Group, type GroupMember, shardPositionOf } from '../../../core/cluster/map/cluster-map.js';
 import type { Persist } from '../../../core/cluster/membership/members.js';
-import { cutImage, isIncomplete } from '../../../core/replication/codecs/image-codec.js';
+import { cutImage, isIncomplete } from '../../../core/replication/codecs/image-writer.js';
 import type { GroupImage, ImageHead, LiveHoldings } from '../../../core/replication/group-image.js';
 import type { ImageHistory } from '../../../core/replication/image-history.js';
 import type { ReadJournal } from '../../../core/replication/journal-replay.js';
@@ -365,7 +365,7 @@ export class Checkpoints {
       if (group.next !== undefined || head === undefined || nowMs < group.exemptUntilMs) continue;
       const isDue = firstFile === undefined || journal.bytesFrom(firstFile) > maxBytes;
       const holdings = isDue || group.isIncomplete ? deps.replica(group.id)?.liveHoldings() : undefined;
-      const isUseful = holdings !== undefined && (isDue || holdings === 'changing' || !isIncomplete(head, holdings));
+      const isUseful = holdings !== undefined && (isDue || holdings === 'changing' || !isIncomplete(holdings));
       if (isUseful && holdings === 'changing' && nowMs - (group.quiescingSinceMs ??= nowMs) < MAX_QUIESCE_MS) return;
       if (needsQuiesce(group)) {
         group.quiescingSinceMs = undefined;

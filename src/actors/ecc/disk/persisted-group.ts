@@ -1,6 +1,6 @@
 /** Tracks what the disk holds of one group: from which file on the journal covers it, and the image that is being written. */
 import { codeOf, type Group } from '../../../core/cluster/map/cluster-map.js';
-import type { ImageCut } from '../../../core/replication/codecs/image-codec.js';
+import type { ImageCut } from '../../../core/replication/codecs/image-writer.js';
 import { type GroupImage, type ImageHead, nameOf } from '../../../core/replication/group-image.js';
 import type { GroupJournal } from '../../../core/replication/group-journal.js';
 import { type ImageHistory, NO_HISTORY, staleReason } from '../../../core/replication/image-history.js';

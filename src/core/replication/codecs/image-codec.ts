@@ -1,6 +1,6 @@
 /**
- * Encodes a group image as a file. This is an on-disk format, so any change needs a new format number. Integers are
- * varints, and a list is its length followed by its items.
+ * Defines and decodes the file of a group image, which image-writer.ts encodes. This is an on-disk format, so any change
+ * needs a new format number. Integers are varints, and a list is its length followed by its items.
  *
  *   file      := frame(head) partition* batches* frame(contents) block*
  *   frame     := length(4 bytes) hash(4 bytes) payload, padded to a multiple of 8
@@ -16,113 +16,38 @@
  * and are independent: a damaged or truncated block is skipped, and is rebuilt from parity like one corrupted in
  * memory.
  */
-import { readList, ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
-import { ByteWriter } from '../../../base/byte-writer.js';
-import { EMPTY_BYTES, fromLatin1, toLatin1 } from '../../../base/bytes.js';
+import { readList, readListPaced, ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
+import type { ByteWriter } from '../../../base/byte-writer.js';
+import { EMPTY_BYTES, toLatin1 } from '../../../base/bytes.js';
 import { type Incarnation, isClusterId } from '../../../base/ids.js';
-import { readDictionaryList, writeDictionaryList } from '../../cluster/dictionaries/dictionary-codec.js';
+import { forEachSlice, type Paced } from '../../../base/paced.js';
+import { readDictionaryList } from '../../cluster/dictionaries/dictionary-codec.js';
 import { readFormat, readIncarnation, readNodeId, writeList, writeText } from '../../cluster/field-codec.js';
-import { FIRST_TAG, IndexCursor } from '../../store/index/hash-index.js';
+import { EntryList } from '../../store/index/entry-list.js';
+import { HashIndex } from '../../store/index/hash-index.js';
 import { seedOfCluster, SipKeyHash } from '../../store/index/key-hash.js';
-import { adoptUse, readUse, useOf, writeUse } from '../../store/reclaim/segment-use.js';
+import { adoptUse, readSegmentUse } from '../../store/reclaim/segment-use.js';
 import { hashBytes } from '../../store/segments/byte-hash.js';
-import { type SegmentLayout, segmentOf } from '../../store/segments/layout.js';
+import type { SegmentLayout } from '../../store/segments/layout.js';
 import { PartitionStore } from '../../store/segments/partition-store.js';
-import type { Segment } from '../../store/segments/segment.js';
-import { metadataOf } from '../../store/segments/segment-table.js';
-import { Loan, type SlabPool } from '../../store/segments/slab-pool.js';
-import {
-  type CutName,
-  discard,
-  type GroupImage,
-  type ImageHead,
-  type LiveHoldings,
-  type PartitionImage,
-} from '../group-image.js';
-import { readHistory, writeHistory } from '../image-history.js';
-import { isBatchNote } from '../notes.js';
+import type { SlabPool } from '../../store/segments/slab-pool.js';
+import { discard, type GroupImage, type ImageHead, type PartitionImage } from '../group-image.js';
+import { readHistory } from '../image-history.js';
 import type { DetachedShard, MissingSegment } from '../parity-shards.js';
-import { type RetainedSegment, SegmentCandidates } from '../resync/reusable-segments.js';
-import { openImages } from '../resync/transfer-stream.js';
-import { decodeHeader, encodeHeader } from './entry-codec.js';
-import { readBegin, readMetadata, readLineSums, writeBegin, writeMetadata, writeLineSums } from './transfer-codec.js';
+import { SegmentCandidates } from '../resync/reusable-segments.js';
+import { decodeHeader } from './entry-codec.js';
+import { readBeginPaced, readMetadata, readLineSums } from './transfer-codec.js';
 
-const FORMAT = 1;
+export const FORMAT = 1;
 /**
  * A format with the same layout, which indicates that the node had handed the group over. It is written from cluster
  * version 7 on.
  */
-const FORMAT_OF_DEPARTED = 2;
+export const FORMAT_OF_DEPARTED = 2;
 /** It is added to either format if the image has staged batches, which need cluster version 10. */
-const WITH_BATCHES = 2;
-const FRAME_HEAD_BYTES = 8;
-
-/** Bytes that are accessed lazily, when they are about to be written. */
-type LazyBytes = Pick<Loan, 'bytes'>;
-
-interface Contents {
-  /** The blocks of the raw segments, in the order of their frames. */
-  readonly blocks: LazyBytes[];
-  readonly kept: readonly RetainedSegment[];
-  readonly shards: readonly (Omit<DetachedShard, 'block'> & { readonly block: LazyBytes })[];
-  readonly owed: readonly MissingSegment[];
-}
-
-/** Yields the pieces of the file in order. Blocks are views of the image's memory. */
-export function* encodeImage(image: GroupImage): Generator<Uint8Array, void> {
-  const { group, partitions, parity, retained } = image;
-  yield headFrame(image, partitions);
-  const blocks: LazyBytes[] = [];
-  const keep = ({ bytes, length }: Segment): boolean => blocks.push({ bytes: bytes.subarray(0, length) }) > 0;
-  for (const partition of partitions) yield* encodePartition(group, partition, keep);
-  yield* encodeBatches(partitions);
-  yield* encodeContents({ blocks, kept: retained.all(), ...parity });
-}
-
-export interface ImageCut {
-  /** The pieces of the file, in order. Each is borrowed for the event-loop iteration in which it is taken. */
-  readonly pieces: Iterable<Uint8Array>;
-  /** Whether the image lacks some segments or shards because they were not available locally. */
-  readonly isIncomplete: boolean;
-  /** Signals that no more pieces will be taken. */
-  end(): void;
-}
-
-/**
- * Takes an image of state that keeps changing. Everything but the blocks is copied immediately. A block is copied only
- * if it changes before it is taken (copy-on-write).
- */
-export function cutImage(
-  head: ImageHead & Pick<GroupImage, 'history'>,
-  cut: CutName,
-  holdings: LiveHoldings,
-): ImageCut {
-  const { partitions, parity } = holdings;
-  const frames = [headFrame({ ...head, incarnations: [], cut }, partitions)];
-  const blocks: Loan[] = [];
-  // The raw bytes that an acting primary keeps beside its parity shard are a cache.
-  const keep = (segment: Segment): boolean =>
-    head.shardPosition < head.logStarts.length && blocks.push(segment.lend()) > 0;
-  for (const partition of partitions)
-    for (const each of encodePartition(head.group, partition, keep)) frames.push(each);
-  const shards = parity.shards.map((shard) => ({ ...shard, block: new Loan(shard.block) }));
-  function* pieces(): Generator<Uint8Array, void> {
-    yield* frames;
-    yield* encodeBatches(partitions);
-    yield* encodeContents({ blocks, kept: [], shards, owed: parity.owed });
-  }
-  const end = (): void => {
-    for (const loan of blocks) loan.end();
-    for (const { block } of shards) block.end();
-  };
-  return { pieces: pieces(), isIncomplete: isIncomplete(head, holdings), end };
-}
-
-/** Returns whether bytes that belong to the shard position are missing. */
-export function isIncomplete({ shardPosition, logStarts }: ImageHead, { partitions, parity }: LiveHoldings): boolean {
-  if (shardPosition >= logStarts.length) return parity.owed.length > 0;
-  return partitions.some(({ store }) => store.table.droppedCount > 0);
-}
+export const WITH_BATCHES = 2;
+export const FRAME_HEAD_BYTES = 8;
+const AGES_PER_STEP = 64;
 
 export function writeHead(writer: ByteWriter, head: ImageHead): void {
   writer.lengthAndBytes(new TextEncoder().encode(head.clusterId));
@@ -143,131 +68,6 @@ export function readHead(reader: ByteReader): ImageHead {
     shardPosition: reader.varint(),
     logStarts: readList(reader, () => reader.varint()),
   };
-}
-
-function headFrame(
-  image: ImageHead & Pick<GroupImage, 'incarnations' | 'cut' | 'hasDeparted' | 'history'>,
-  partitions: readonly PartitionImage[],
-): Uint8Array {
-  return frame((writer) => {
-    const format = image.hasDeparted === true ? FORMAT_OF_DEPARTED : FORMAT;
-    writeHead(writer.uint8(format + (hasBatches(partitions) ? WITH_BATCHES : 0)), image);
-    writeList(writer, image.incarnations, (incarnation) => writer.varint(incarnation));
-    writeList(writer, image.cut ? [image.cut] : [], ({ incarnation, serial }) =>
-      writer.varint(incarnation).varint(serial),
-    );
-    writeHistory(writer.varint(partitions.length), image.history);
-    if (image.history.dictionaries !== undefined) writeDictionaryList(writer.uint8(1), image.history.dictionaries);
-  });
-}
-
-function hasBatches(partitions: readonly PartitionImage[]): boolean {
-  return partitions.some(({ header }) => header.notes?.some(([name]) => isBatchNote(name)));
-}
-
-/** These notes are too large for one event-loop iteration. Their bytes never change, so they can be encoded later. */
-function* encodeBatches(partitions: readonly PartitionImage[]): Generator<Uint8Array, void> {
-  for (const { header } of hasBatches(partitions) ? partitions : []) {
-    const notes = header.notes?.flatMap(([name, note]) => (note && isBatchNote(name) ? { name, ...note } : [])) ?? [];
-    yield frame((writer) => writer.varint(notes.length));
-    for (const { name, reservedBytes, bytes } of notes)
-      yield frame((writer) => writer.lengthAndBytes(fromLatin1(name)).varint(reservedBytes).lengthAndBytes(bytes));
-  }
-}
-
-function* encodeContents({ blocks, kept, ...parity }: Contents): Generator<Uint8Array, void> {
-  const hashes = new Map<number, number>();
-  for (const { number, block } of parity.shards) {
-    hashes.set(number, hashBytes(block.bytes, block.bytes.length, 0));
-    // The empty chunk lets the writer pause.
-    yield EMPTY_BYTES;
-  }
-  yield frame((writer) => {
-    writeList(writer, kept, ({ number, serial, bytes, checksum }) => {
-      writer.varint(number).varint(serial).varint(bytes.length).int32(checksum);
-    });
-    writeList(writer, parity.shards, ({ number, contributions }) => {
-      writer.varint(number).int32(hashes.get(number) ?? 0);
-      writeList(writer, contributions, ({ position, checksum }) => writer.varint(position).int32(checksum));
-    });
-    writeList(writer, parity.owed, ({ position, number, checksum }) =>
-      writer.varint(position).varint(number).int32(checksum),
-    );
-  });
-  for (const block of [...blocks, ...kept, ...parity.shards.map((shard) => shard.block)]) yield block.bytes;
-}
-
-/** @param keep Called for each raw segment. If it returns false, the segment's bytes are omitted. */
-function* encodePartition(
-  group: number,
-  partition: PartitionImage,
-  keep: (segment: Segment) => boolean,
-): Generator<Uint8Array, void> {
-  const { position, store, appliedIndex: index, appliedEpoch: indexEpoch, entries } = partition;
-  const cut = { group, position, joinIndex: 0, index };
-  const sealed = store.sealedListings();
-  yield frame((writer) => {
-    const start = { opened: store.table.opened, open: openImages(store), headless: store.headless.list() };
-    const notes = partition.header.notes?.filter(([name]) => !isBatchNote(name));
-    const header = encodeHeader({ ...partition.header, notes });
-    writeBegin(writer, { type: 'transfer-begin', ...cut, ...start, epoch: 0, indexEpoch, header, sealed });
-    writeList(writer, entries, ({ epoch, bytes }) => writer.varint(epoch).lengthAndBytes(bytes));
-    writeUse(
-      writer,
-      [...store.table.all()].map((segment) => useOf(store.table, segment, false)),
-    );
-  });
-  const recordsOf = recordsBySegment(store);
-  for (const { number } of sealed) {
-    const segment = store.table.get(number);
-    const { length } = segment;
-    const isRaw = segment.isRaw && length > 0 && keep(segment);
-    yield frame((writer) => {
-      writeMetadata(writer, {
-        type: 'transfer-facts',
-        ...cut,
-        facts: metadataOf(segment),
-        length,
-        records: recordsOf(number),
-      });
-      writer.uint8(isRaw ? 1 : 0);
-      if (!isRaw && segment.lineSums !== undefined) writeLineSums(writer.uint8(1), segment.lineSums);
-    });
-  }
-}
-
-/**
- * Groups the records' tags and locations by segment with a counting sort. They come from the index, which also covers
- * segments whose bytes are not local.
- */
-function recordsBySegment({ index, table }: PartitionStore): (number: number) => Int32Array {
-  const cursor = new IndexCursor();
-  const starts = new Uint32Array(table.limit + 1);
-  for (let more = index.seek(cursor, FIRST_TAG); more; more = index.advance(cursor)) {
-    const next = segmentOf(cursor.location) + 1;
-    starts[next] = (starts[next] ?? 0) + 2;
-  }
-  for (let number = 1; number < starts.length; number++)
-    starts[number] = (starts[number] ?? 0) + (starts[number - 1] ?? 0);
-  const ends = starts.slice();
-  const records = new Int32Array(2 * index.size);
-  for (let more = index.seek(cursor, FIRST_TAG); more; more = index.advance(cursor)) {
-    const number = segmentOf(cursor.location);
-    const at = ends[number] ?? 0;
-    records[at] = cursor.tag;
-    records[at + 1] = cursor.location;
-    ends[number] = at + 2;
-  }
-  return (number) => records.subarray(starts[number], ends[number]);
-}
-
-function frame(write: (writer: ByteWriter) => void): Uint8Array {
-  const writer = new ByteWriter().skip(FRAME_HEAD_BYTES);
-  write(writer);
-  const bytes = writer.align(FRAME_HEAD_BYTES).finish();
-  const length = bytes.length - FRAME_HEAD_BYTES;
-  new Int32Array(bytes.buffer, 0, 2).set([length, hashBytes(bytes.subarray(FRAME_HEAD_BYTES), length, 0)]);
-  return bytes;
 }
 
 /** A file that is read sequentially. */
@@ -293,10 +93,10 @@ export interface ReadImage extends GroupImage {
 }
 
 /**
- * Decodes an image, yielding after each segment.
+ * Decodes an image, yielding after each bounded step (I145).
  * @throws MalformedBytes after freeing the memory that it allocated.
  */
-export function* decodeImage(source: ImageSource, memory: ImageMemory): Generator<void, ReadImage> {
+export function* decodeImage(source: ImageSource, memory: ImageMemory): Paced<ReadImage> {
   const reader = new ImageReader(source, memory);
   try {
     return yield* reader.read();
@@ -323,7 +123,7 @@ class ImageReader {
     this.scratch = new Uint8Array(memory.layout.largestBytes);
   }
 
-  *read(): Generator<void, ReadImage> {
+  *read(): Paced<ReadImage> {
     const reader = this.frame();
     const format = readFormat(reader, 'file of values', FORMAT, FORMAT_OF_DEPARTED + WITH_BATCHES);
     const head = {
@@ -340,7 +140,7 @@ class ImageReader {
     const hash = new SipKeyHash(seedOfCluster(head.clusterId));
     for (let left = partitionCount; left > 0; left--) yield* this.readPartition(new PartitionStore(pool, layout, hash));
     if (format > WITH_BATCHES) yield* this.readBatches();
-    this.readContents();
+    yield* this.readContents();
     for (const readBlock of this.blocks) {
       readBlock();
       yield;
@@ -349,9 +149,9 @@ class ImageReader {
     return { ...head, history, partitions, parity, retained, damaged };
   }
 
-  private *readPartition(store: PartitionStore): Generator<void, void> {
+  private *readPartition(store: PartitionStore): Paced<void> {
     const reader = this.frame();
-    const begin = readBegin(reader);
+    const begin = yield* readBeginPaced(reader);
     const { position, index: appliedIndex, indexEpoch: appliedEpoch } = begin;
     const entries = readList(reader, (at) => ({
       index: appliedIndex + at + 1,
@@ -359,7 +159,7 @@ class ImageReader {
       bytes: reader.lengthAndBytes(),
     }));
     // Earlier releases write only zero padding here, and ignore the ages.
-    const ages = reader.remaining > 0 ? readUse(reader) : [];
+    const ages = reader.remaining > 0 ? yield* readListPaced(reader, () => readSegmentUse(reader)) : [];
     this.partitions.push({
       position,
       store,
@@ -369,14 +169,17 @@ class ImageReader {
       entries,
     });
     if (!store.beginTransfer(begin)) throw new MalformedBytes('an open segment does not match its header');
+    const indexed = new EntryList();
+    yield* store.index.beginCopy(indexed).complete();
     for (let left = begin.sealed.length; left > 0; left--) {
-      this.readSealed(store);
+      this.readSealed(store, indexed);
       yield;
     }
-    adoptUse(store.table, ages, false);
+    store.index = yield* HashIndex.of(indexed);
+    yield* forEachSlice(ages, AGES_PER_STEP, (some) => adoptUse(store.table, some, false));
   }
 
-  private *readBatches(): Generator<void, void> {
+  private *readBatches(): Paced<void> {
     for (const [i, partition] of this.partitions.entries()) {
       const notes = [...(partition.header.notes ?? [])];
       for (let left = this.frame().varint(); left > 0; left--) {
@@ -391,7 +194,7 @@ class ImageReader {
     }
   }
 
-  private readSealed(store: PartitionStore): void {
+  private readSealed(store: PartitionStore, indexed: EntryList): void {
     const reader = this.frame();
     const { facts, length, records } = readMetadata(reader);
     const isRaw = reader.uint8() !== 0;
@@ -400,25 +203,25 @@ class ImageReader {
     const isIn =
       length === 0
         ? store.restoreSegment({ ...facts, bytes: EMPTY_BYTES })
-        : store.restoreFolded(facts, length, records, lineSums);
+        : store.restoreFolded(facts, length, records, lineSums, indexed);
     if (!isIn) throw new MalformedBytes('a sealed segment does not match its header');
     if (!isRaw || length === 0) return;
     const { number, checksum } = facts;
     this.blocks.push(() => store.readBytes(number, (bytes) => this.readBlock(bytes, checksum)));
   }
 
-  private readContents(): void {
+  private *readContents(): Paced<void> {
     const reader = this.frame();
     const { pool, layout } = this.memory;
     const { shards, owed } = this.parity;
-    readList(reader, () => {
+    yield* readListPaced(reader, () => {
       const [number, serial, length, checksum] = [reader.varint(), reader.varint(), reader.varint(), reader.int32()];
       this.blocks.push(() => {
         const bytes = this.scratch.subarray(0, length);
         if (this.readBlock(bytes, checksum)) this.retained.add({ number, serial, checksum, bytes }, pool);
       });
     });
-    readList(reader, () => {
+    yield* readListPaced(reader, () => {
       const [number, hash] = [reader.varint(), reader.int32()];
       const contributions = readList(reader, () => ({ position: reader.varint(), checksum: reader.int32() }));
       this.blocks.push(() => {
@@ -430,7 +233,9 @@ class ImageReader {
         }
       });
     });
-    readList(reader, () => owed.push({ position: reader.varint(), number: reader.varint(), checksum: reader.int32() }));
+    yield* readListPaced(reader, () =>
+      owed.push({ position: reader.varint(), number: reader.varint(), checksum: reader.int32() }),
+    );
   }
 
   private readBlock(target: Uint8Array, hash: number): boolean {

@@ -3,9 +3,10 @@
  * part of message-codec.ts. Readers throw MalformedBytes.
  */
 import { assert } from '../../../base/assert.js';
-import { readList, type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
+import { readList, readListPaced, type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import type { ByteWriter } from '../../../base/byte-writer.js';
 import { LIMITS } from '../../../base/limits.js';
+import { finished, forEachPaced, type Paced } from '../../../base/paced.js';
 import type { PartitionName } from '../../cluster/map/cluster-map.js';
 import { hashWords } from '../../store/segments/byte-hash.js';
 import type { HeadlessFragment } from '../../store/segments/fragments.js';
@@ -98,10 +99,14 @@ export function beginBytes({ header, sealed, open, headless }: TransferBegin): n
 }
 
 export function writeBegin(writer: ByteWriter, message: TransferBegin): void {
+  finished(writeBeginPaced(writer, message));
+}
+
+export function* writeBeginPaced(writer: ByteWriter, message: TransferBegin): Paced<void> {
   writePartition(writer, message).varint(message.epoch).varint(message.joinIndex);
   writer.varint(message.index).varint(message.indexEpoch).lengthAndBytes(message.header).varint(message.opened);
   writer.varint(message.sealed.length);
-  for (const { number, checksum } of message.sealed) writer.varint(number).float64(checksum);
+  yield* forEachPaced(message.sealed, ({ number, checksum }) => writer.varint(number).float64(checksum));
   writer.varint(message.open.length);
   for (const image of message.open) writeImage(writer, image);
   writer.varint(message.headless.length);
@@ -109,6 +114,10 @@ export function writeBegin(writer: ByteWriter, message: TransferBegin): void {
 }
 
 export function readBegin(reader: ByteReader): TransferBegin {
+  return finished(readBeginPaced(reader));
+}
+
+export function* readBeginPaced(reader: ByteReader): Paced<TransferBegin> {
   const name = readPartition(reader);
   const epoch = reader.varint();
   const joinIndex = reader.varint();
@@ -116,7 +125,7 @@ export function readBegin(reader: ByteReader): TransferBegin {
   const indexEpoch = reader.varint();
   const header = reader.lengthAndBytes();
   const opened = reader.varint();
-  const sealed = readList(reader, () => readListing(reader), MAX_SEGMENTS);
+  const sealed = yield* readListPaced(reader, () => readListing(reader), MAX_SEGMENTS);
   const open = readList(reader, () => readImage(reader), MAX_SEGMENTS);
   if (open.some(({ state }) => state !== 'open')) throw new MalformedBytes('a sealed segment among the open ones');
   const headless = readList(reader, () => readFragment(reader));

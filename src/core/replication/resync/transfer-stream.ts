@@ -380,7 +380,7 @@ function openBytes({ open }: TransferBegin): number {
 }
 
 export function openImages(store: PartitionStore): readonly SegmentImage[] {
-  return [...store.table.all()].filter(({ state }) => state === 'open').map(copyOfSegment);
+  return store.table.allOpen().map(copyOfSegment);
 }
 
 /** The progress of a learner's stream, in bytes of the sealed segments that its primary listed. */

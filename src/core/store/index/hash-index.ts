@@ -9,6 +9,9 @@
  * rely on that.
  */
 import { assert } from '../../../base/assert.js';
+import { LazyCopy } from '../../../base/lazy-copy.js';
+import type { Paced } from '../../../base/paced.js';
+import { type EntryList, sortPairs } from './entry-list.js';
 import { IndexBucket, IndexPages, SLOTS_PER_PAGE } from './index-bucket.js';
 
 const SPLIT_PAGES = 16;
@@ -16,6 +19,10 @@ const SPLIT_PAGES = 16;
 const MERGE_ENTRIES = (SPLIT_PAGES / 2) * SLOTS_PER_PAGE * 0.7;
 /** Beyond this depth buckets only grow, because tags that agree in so many bits are not a result of size alone. */
 const MAX_DEPTH = 20;
+/** The most entries that a bucket of a bulk load gets on average, which is a little less than splits it. */
+const LOADED_ENTRIES = SPLIT_PAGES * SLOTS_PER_PAGE * 0.8;
+/** The most entries in an average part of a lazy copy. A write may have to copy one part. */
+const COPIED_ENTRIES = 64;
 const SIGN = 0x80000000;
 /** Estimates of V8's memory per bucket and per directory entry. Everything else is counted exactly. */
 const BUCKET_OBJECT_BYTES = 240;
@@ -35,6 +42,8 @@ export class IndexCursor {
 }
 
 export class HashIndex {
+  /** Its parts are equal ranges of tags. */
+  lazyCopy: LazyCopy | undefined = undefined;
   private readonly pages = new IndexPages();
   private entryCount = 0;
   private bucketCount = 1;
@@ -48,6 +57,41 @@ export class HashIndex {
     const first = new IndexBucket(this.pages, 0);
     this.directory = [first, first];
     this.foundBucket = first;
+  }
+
+  /** Builds an index bucket by bucket, which avoids the cache misses and the repeated growth of single inserts. */
+  static *of(entries: EntryList): Paced<HashIndex> {
+    const index = new HashIndex();
+    const depth = depthFor(entries.size, LOADED_ENTRIES);
+    const bucketCount = 2 ** depth;
+    const pairsOf = yield* entries.group(bucketCount, (tag) => rangeOf(tag, bucketCount));
+    index.foundBucket.dispose();
+    index.directory = [];
+    for (let at = 0; at < bucketCount; at++) {
+      const pairs = pairsOf(at);
+      sortPairs(pairs);
+      index.foundBucket = new IndexBucket(index.pages, depth);
+      index.foundBucket.fill(pairs, 0, pairs.length);
+      index.directory.push(index.foundBucket);
+      yield;
+    }
+    index.directoryDepth = depth;
+    if (depth === 0) index.doubleDirectory();
+    index.bucketCount = bucketCount;
+    index.entryCount = entries.size;
+    return index;
+  }
+
+  /** Starts to copy the current entries to `target`. */
+  beginCopy(target: Pick<EntryList, 'insert'>): LazyCopy {
+    const rangeCount = 2 ** depthFor(this.size, COPIED_ENTRIES);
+    const width = 2 ** 32 / rangeCount;
+    const cursor = new IndexCursor();
+    return new LazyCopy(this, rangeCount, (range) => {
+      const first = (FIRST_TAG + range * width) | 0;
+      for (let more = this.seek(cursor, first); more && cursor.tag < first + width; more = this.advance(cursor))
+        target.insert(cursor.tag, cursor.location);
+    });
   }
 
   get size(): number {
@@ -82,6 +126,7 @@ export class HashIndex {
 
   /** Adds an entry, which must not exist yet. */
   insert(tag: number, location: number): void {
+    this.beforeChange(tag);
     let bucket = this.bucketOf(tag);
     if (bucket.isFull) {
       this.makeSpace(bucket);
@@ -94,6 +139,7 @@ export class HashIndex {
 
   /** Removes an entry, which must exist. */
   remove(tag: number, location: number): void {
+    this.beforeChange(tag);
     const bucket = this.bucketOf(tag);
     const slot = bucket.slotOf(tag, location);
     assert(slot >= 0, 'a removed record is in the index');
@@ -104,6 +150,7 @@ export class HashIndex {
 
   /** Changes the location of an existing entry. */
   replace(tag: number, from: number, to: number): void {
+    this.beforeChange(tag);
     const bucket = this.bucketOf(tag);
     const slot = bucket.slotOf(tag, from);
     assert(slot >= 0, 'a moved record is in the index');
@@ -123,6 +170,10 @@ export class HashIndex {
   advance(cursor: IndexCursor): boolean {
     cursor.slot++;
     return this.settle(cursor);
+  }
+
+  private beforeChange(tag: number): void {
+    this.lazyCopy?.before(rangeOf(tag, this.lazyCopy.partCount));
   }
 
   private settle(cursor: IndexCursor): boolean {
@@ -223,4 +274,13 @@ function lowerBoundOfBit(entries: Int32Array, end: number, bit: number): number 
     else high = middle;
   }
   return low * 2;
+}
+
+/** Returns how often the tags must be halved until a range has at most `perRange` of the entries on average. */
+function depthFor(entries: number, perRange: number): number {
+  return Math.max(0, Math.ceil(Math.log2(entries / perRange)));
+}
+
+function rangeOf(tag: number, rangeCount: number): number {
+  return ((tag - FIRST_TAG) * rangeCount * 2 ** -32) | 0;
 }

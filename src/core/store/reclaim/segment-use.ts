@@ -44,17 +44,24 @@ export function useBytes(list: readonly SegmentUse[]): number {
 
 export function writeUse(writer: ByteWriter, list: readonly SegmentUse[]): void {
   writer.varint(list.length);
-  for (const { number, serial, isProtected, age, touched } of list)
-    writer.varint(number).varint(serial).uint8(Number(isProtected)).varint(age).lengthAndBytes(touched);
+  for (const use of list) writeSegmentUse(writer, use);
+}
+
+export function writeSegmentUse(writer: ByteWriter, { number, serial, isProtected, age, touched }: SegmentUse): void {
+  writer.varint(number).varint(serial).uint8(Number(isProtected)).varint(age).lengthAndBytes(touched);
 }
 
 /** @throws MalformedBytes */
 export function readUse(reader: ByteReader): readonly SegmentUse[] {
-  return readList(reader, () => ({
+  return readList(reader, () => readSegmentUse(reader));
+}
+
+export function readSegmentUse(reader: ByteReader): SegmentUse {
+  return {
     number: reader.varint(),
     serial: reader.varint(),
     isProtected: reader.uint8() === 1,
     age: reader.varint(),
     touched: reader.lengthAndBytes(),
-  }));
+  };
 }

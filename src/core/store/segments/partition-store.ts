@@ -475,14 +475,21 @@ export class PartitionStore implements LocationCommands {
    * records are not the live ones.
    * @param records The records as `liveRecords` returns them.
    * @param length The length of the segment in bytes.
+   * @param index Takes their index entries, if the caller builds the index later.
    */
-  restoreFolded(metadata: SegmentMetadata, length: number, records: Int32Array, lineSums?: Uint16Array): boolean {
+  restoreFolded(
+    metadata: SegmentMetadata,
+    length: number,
+    records: Int32Array,
+    lineSums?: Uint16Array,
+    index: Pick<HashIndex, 'insert'> = this.index,
+  ): boolean {
     const segment = this.table.restoreDropped(metadata, length);
     this.table.setLineSums(segment, lineSums);
     for (let i = 0; i < records.length; i += 2) {
       const location = records[i + 1] ?? 0;
       if (segmentOf(location) !== metadata.number || !segment.isLive(offsetOf(location))) return false;
-      this.index.insert(records[i] ?? 0, location);
+      index.insert(records[i] ?? 0, location);
     }
     return records.length === 2 * countBits(segment.live);
   }

@@ -3,6 +3,7 @@
  * instructed; PartitionStore manages their contents.
  */
 import { assert } from '../../../base/assert.js';
+import type { LazyCopy } from '../../../base/lazy-copy.js';
 import { GhostQueue } from '../reclaim/ghost-queue.js';
 import { hashBytes } from './byte-hash.js';
 import { type Location, offsetOf, PAGE_BYTES, type SegmentLayout, segmentOf, SPAN_BYTES } from './layout.js';
@@ -48,6 +49,8 @@ export class SegmentTable {
   readonly ghosts = new GhostQueue();
   /** Read-only for other classes. */
   sealed = new SealedQueues();
+  /** Its parts are segment numbers. It learns of seals, and of changes to sealed segments other than their use. */
+  lazyCopy: LazyCopy | undefined = undefined;
   /** The segments by number. Entry 0 stays empty. */
   private readonly segments: (Segment | undefined)[] = [undefined];
   /** The sealed segments by their dead share, and all segments by their negated soonest expiry. */
@@ -160,6 +163,7 @@ export class SegmentTable {
 
   /** Must be used where the time may become earlier, because the queues and the search depend on it. */
   setSoonestExpiry(segment: Segment, expiresAtMs: number): void {
+    this.lazyCopy?.before(segment.number);
     segment.soonestExpiryMs = expiresAtMs;
     this.soonest.onChanged(segment);
     if (segment.state === 'sealed') this.setAge(segment, segment.head, segment.usedAt);
@@ -168,6 +172,11 @@ export class SegmentTable {
   /** Yields the segments in use, in order of number. */
   *all(): IterableIterator<Segment> {
     for (const segment of this.segments) if (segment !== undefined) yield segment;
+  }
+
+  /** Returns the open segments, in order of number. */
+  allOpen(): Segment[] {
+    return [...this.openSegments].sort((a, b) => a.number - b.number);
   }
 
   /** One more than the largest number ever used. */
@@ -250,6 +259,7 @@ export class SegmentTable {
   setDead(location: Location, sizeBytes: number): void {
     const segment = this.get(segmentOf(location));
     assert(segment.isLive(offsetOf(location)), 'a removed record was live');
+    this.lazyCopy?.before(segment.number);
     segment.clearLive(offsetOf(location));
     segment.liveBytes -= sizeBytes;
     this.liveTotal -= sizeBytes;
@@ -385,7 +395,10 @@ export class SegmentTable {
 
   /** Releases all segments and resets the table. */
   clear(): void {
-    for (const segment of this.all()) segment.dropBytes();
+    for (const segment of this.all()) {
+      this.lazyCopy?.before(segment.number);
+      segment.dropBytes();
+    }
     this.segments.length = 1;
     this.usedBelow = 1;
     this.openSegments.clear();
@@ -495,6 +508,7 @@ export class SegmentTable {
   }
 
   private remove(segment: Segment): void {
+    this.lazyCopy?.before(segment.number);
     this.sealed.remove(segment);
     this.tally(segment, -1);
     this.segmentCount--;
@@ -518,6 +532,7 @@ export class SegmentTable {
 
   /** Makes a change that alters a segment's charged size or state, and updates the totals and queues. */
   private recharge(segment: Segment, change: () => void): void {
+    this.lazyCopy?.before(segment.number);
     this.chargedTotal -= segment.chargedBytes;
     this.tally(segment, -1);
     const wasSealed = segment.state === 'sealed';
