@@ -10,7 +10,7 @@ groups:
           summary: '{{ $labels.instance }} is unreachable'
           runbook: docs/operations/alerts.md#dcachenodedown
       - alert: DcacheNoLeader
-        expr: dcache_raft_has_leader == 0
+        expr: dcache_raft_has_leader == 0 unless dcache_loading == 1
         for: 1m
         labels: { severity: critical }
         annotations:

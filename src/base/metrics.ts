@@ -97,6 +97,12 @@ export const METRICS = {
     help: '1 while the setting pause-expiry keeps keys from expiring, as during a migration; otherwise 0.',
     labels: [],
   },
+  loading: {
+    type: 'gauge',
+    name: 'dcache_loading',
+    help: '1 while the node loads its data from disk, otherwise 0.',
+    labels: [],
+  },
   raftTerm: { type: 'gauge', name: 'dcache_raft_term', help: 'Current Raft term.', labels: [] },
   raftCommit: { type: 'gauge', name: 'dcache_raft_commit_index', help: 'Last committed log index.', labels: [] },
   raftApplied: {

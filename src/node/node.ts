@@ -144,6 +144,7 @@ export class Node {
     parts.admin.collectStartCommands();
     registerGauges(parts.metrics, parts.dataPlane, () => parts.control);
     parts.metrics.gauge('expiryPaused', {}, () => Number(parts.settings.pausedSinceMs !== undefined));
+    parts.metrics.gauge('loading', {}, () => Number(parts.plane.loader.isReading));
     if (parts.security.daysLeft(0) !== undefined) {
       parts.metrics.gauge('certificateDaysLeft', {}, () => parts.security.daysLeft(Date.now()) ?? 0);
     }
@@ -245,12 +246,13 @@ export class Node {
     parts.leases.update(false);
     const redis = parts.redisPorts.close(500);
     parts.pubSub.close();
-    await Promise.all([this.httpServer?.close(), parts.clientServer.close(500), redis]);
+    await Promise.all([parts.clientServer.close(500), redis]);
     try {
       if (saves) await parts.plane.save?.();
       this.hasSaved = saves;
     } finally {
-      await Promise.all([parts.plane.close(), parts.control?.stop()]);
+      // Saving can take longer than a liveness probe allows, so the HTTP port stays open until now.
+      await Promise.all([this.httpServer?.close(), parts.plane.close(), parts.control?.stop()]);
       // The control thread would otherwise consider this thread hung.
       this.stopMeasuring();
       parts.security.close();

@@ -1,4 +1,5 @@
 /** Tests that nodes in ecc mode restart with their values. */
+import { execFileSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect } from 'vitest';
@@ -229,6 +230,35 @@ eccScenario(
     expect((await scenario.cli(['cluster', 'status'])).stdout).toContain('may have been rolled back');
     await scenario.node('n3').waitForOutput('value files are set aside');
     expect(quarantinedAt(scenario, 'n3')).toContain('journal-1');
+  },
+  RS_2_1,
+);
+
+eccScenario(
+  'nodes that take long to save after `cluster stop` get a grace period, and stay live but not ready',
+  async (scenario) => {
+    await scenario.startAll({ compression: 'off', 'log-level': 'info' });
+    await untilRedundant(scenario);
+    const client = scenario.client();
+    for (const key of KEYS.slice(0, 160)) await setAll(scenario, client, [[`large:${key}`, key.padEnd(500_000, '.')]]);
+    // Nodes report their size once a second.
+    const uptimeMs = async (): Promise<number> => (await scenario.untilServing()).nodes[0]?.uptimeMs ?? 0;
+    const filledAtMs = await uptimeMs();
+    await scenario.until('the sizes are reported', async () => (await uptimeMs()) > filledAtMs + 2_000);
+    for (const id of scenario.founders) {
+      mkdirSync(valuesDirOf(scenario, id), { recursive: true });
+      // Opening a pipe without a reader never ends.
+      execFileSync('mkfifo', [join(valuesDirOf(scenario, id), 'unfinished-1')]);
+    }
+    await scenario.cli(['cluster', 'stop']);
+    await scenario.until('n1 is saving', () => existsSync(join(valuesDirOf(scenario, 'n1'), 'group-0')));
+    const statusOf = async (path: string): Promise<number> =>
+      (await fetch(`http://${scenario.planOf('n1').http}/${path}`)).status;
+    expect(await Promise.all(['livez', 'metrics', 'healthz', 'readyz'].map(statusOf))).toEqual([200, 200, 503, 503]);
+    await scenario.until(
+      'all nodes are listed',
+      () => scenario.founders.flatMap((id) => scenario.node(id).output.match(/begin-restart/g) ?? []).length >= 3,
+    );
   },
   RS_2_1,
 );

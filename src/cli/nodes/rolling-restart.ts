@@ -6,6 +6,7 @@
  */
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { dataPositionsOf } from '../../core/cluster/map/map-report.js';
+import { graceMsFor } from '../../core/cluster/map/planned-restarts.js';
 import { hasRejoined, rejoinProgress } from '../../core/cluster/redundancy.js';
 import { restartNode } from '../../net/grpc/cluster-client.js';
 import type { Dialer } from '../../net/security/dialer.js';
@@ -24,6 +25,9 @@ const REQUEST_TIMEOUT_MS = 2_000;
  * this long.
  */
 const FINAL_AFTER_MS = 3_000;
+const BASE_WAIT_MS = 600_000;
+/** One grace period covers saving and loading, and two more a full resync beside clients. */
+const WAIT_GRACE_PERIODS = 3;
 
 /** The events of a restart, in order. */
 export type RestartEvent =
@@ -46,6 +50,13 @@ export interface RestartDeps {
   readonly onEvent: (event: RestartEvent) => void;
   /** The timeout per node, covering the waits before and after its restart. */
   readonly waitMs: number;
+}
+
+/** Returns the timeout per node. It follows from the largest machine, because a restart also waits for the others. */
+export function defaultWaitMs({ nodes }: ClusterReport): number {
+  const bytes = new Map<string, number>();
+  for (const node of nodes) bytes.set(machineOf(node), (bytes.get(machineOf(node)) ?? 0) + node.bytes);
+  return BASE_WAIT_MS + WAIT_GRACE_PERIODS * graceMsFor(Math.max(0, ...bytes.values()));
 }
 
 /**

@@ -1,5 +1,11 @@
 import { describe, expect, test } from 'vitest';
-import { absenceProblem, type RestartEvent, restartOne, restartOrder } from '../../../src/cli/nodes/rolling-restart.js';
+import {
+  absenceProblem,
+  defaultWaitMs,
+  type RestartEvent,
+  restartOne,
+  restartOrder,
+} from '../../../src/cli/nodes/rolling-restart.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import { reportMap } from '../../../src/core/cluster/map/map-report.js';
 import { rejoinProgress } from '../../../src/core/cluster/redundancy.js';
@@ -183,4 +189,12 @@ describe('a machine with workers', () => {
     expect(absenceProblem(withFourth('n2'), 'n2')).toBeUndefined();
     expect(absenceProblem(withFourth('n2', newMap(3, 0)), 'n2')?.reason).toContain('fewer than 3 shards');
   });
+});
+
+test('the default wait grows with the data of the largest machine', () => {
+  const bytes = 50 * 2 ** 30;
+  expect(defaultWaitMs(report(MAP))).toBe(600_000);
+  expect(defaultWaitMs(report(MAP, { 1: { bytes }, 2: { bytes }, 3: { bytes, workerOf: 'n2' } }))).toBe(
+    600_000 + 100 * 96_000,
+  );
 });

@@ -5,7 +5,7 @@ import { dialerOf } from '../../flags/credentials.js';
 import { withConnectionFlags } from '../../hints/connection-hints.js';
 import { progressFactory, SILENT, type Progress } from '../../output/progress.js';
 import { reportSource } from '../../report-source.js';
-import { restartOne, restartOrder, type RestartEvent } from '../../nodes/rolling-restart.js';
+import { defaultWaitMs, restartOne, restartOrder, type RestartEvent } from '../../nodes/rolling-restart.js';
 import { formatDuration } from '../../../base/amounts.js';
 
 /** The total of one node's progress bar. */
@@ -29,9 +29,9 @@ export default class ClusterRestart extends BaseCommand {
   static override flags = {
     ...connectionFlags,
     wait: Flags.string({
-      description: 'how long to wait for each node to be back, like 90s or 10m',
+      description:
+        'how long to wait for each node to be back, like 90s or 10m; by default 10m plus 96s per GiB on the largest machine',
       env: 'DCACHE_WAIT',
-      default: '10m',
       helpValue: 'TIME',
     }),
   };
@@ -43,11 +43,13 @@ export default class ClusterRestart extends BaseCommand {
 
   async run(): Promise<object> {
     const { argv, flags } = await this.parse(ClusterRestart);
-    const waitMs = parseDuration('wait', flags.wait);
+    const givenWaitMs = flags.wait === undefined ? undefined : parseDuration('wait', flags.wait);
     const source = reportSource(flags);
     const dialer = dialerOf(flags);
     const startedAtMs = performance.now();
-    const restarted = restartOrder(await source.fetch(), argv.map(String));
+    const report = await source.fetch();
+    const waitMs = givenWaitMs ?? defaultWaitMs(report);
+    const restarted = restartOrder(report, argv.map(String));
     this.showsBar = process.stderr.isTTY && !this.jsonEnabled();
     this.startBar = await progressFactory(this.showsBar);
     try {
