@@ -261,6 +261,8 @@ export const REPLICATION_SCENARIOS: Record<string, Scenario> = {
       await sim.fill(A);
       await sim.until('the first image write has started', () => disk.isBusyWithImage(0));
       await sim.fill(B);
+      // These overwrite records of sealed segments.
+      await sim.fill(A);
       disk.hungImages.clear();
       await sim.until('the image is written', () => !disk.isBusyWithImage(0));
       await sim.pass(1_000);
