@@ -50,8 +50,8 @@ export interface RecoveryDeps {
   clusterVersion(): number;
   /** Scrubs this stripe soon. */
   suspect(group: number, stripe: number): void;
-  /** Steps the cores of all groups and carries out their output. */
-  pump(): void;
+  /** Lets the streams of that group cut segments now. */
+  onRebuiltForLearner(group: number): void;
   /** Steps that group once, in the next event-loop iteration. */
   pumpLater(group: number): void;
 }
@@ -200,7 +200,7 @@ export class Recovery implements Rebuilder {
     this.rebuild(position, [number], 'background')
       .then(
         // Waiters resume now, because under memory pressure the segment may be dropped in the next iteration.
-        () => this.deps.pump(),
+        () => this.deps.onRebuiltForLearner(this.group.id),
         (error: unknown) => this.deps.logger.warn({ position, number, ...errorFields(error) }, 'a rebuild failed'),
       )
       .finally(() => this.needed.delete(name));

@@ -30,7 +30,6 @@ import type { GroupImage } from '../core/replication/group-image.js';
 import type { ImageHistory } from '../core/replication/image-history.js';
 import type { NodeMemory } from '../core/replication/memory/node-memory.js';
 import { type DataMessage, isRoutine } from '../core/replication/messages.js';
-import type { TransferPace } from '../core/replication/resync/transfer-pace.js';
 import type { Caller, KvReply } from '../core/store/replies.js';
 import type { KvRequest } from '../core/store/requests.js';
 import type { FastRequest } from '../core/store/scripts.js';
@@ -56,6 +55,7 @@ import type { PartitionService } from './ecc/partition/partition-service.js';
 import { numberingOf, partitionsToCut } from './ecc/partition/partitions-to-cut.js';
 import type { DataLinkHandler, DataLinks, ShardStoreDeps } from './ecc/ports.js';
 import { RestoredImages } from './ecc/restored-images.js';
+import { isForLearner } from './ecc/resync-jobs.js';
 import { ResyncWatch } from './ecc/resync-watch.js';
 import { Ticks } from './ecc/ticks.js';
 import { UnavailableGroups } from './ecc/unavailable-groups.js';
@@ -73,13 +73,6 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
   readonly leaving: Leave;
   readonly compression: Compression;
   readonly resyncWatch: ResyncWatch;
-  /** Set once the groups are known. */
-  private pace: TransferPace | undefined;
-  /** The total number of Appends with entries received, whose senders wait for an acknowledgement. */
-  private appends = 0;
-  private fastPathReads = 0;
-  /** The total number of requests and of Appends with entries, as of the last tick. */
-  private servedBefore = 0;
   map: ClusterMap = EMPTY_MAP;
   groups: LocalGroups | undefined;
   readonly peers: DataPeers;
@@ -148,7 +141,7 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
     this.ticks = new Ticks({
       scheduler,
       isIdle: () => this.isIdle,
-      onTick: (lateMs) => this.guarded(() => this.tick(lateMs)),
+      onTick: () => this.guarded(() => this.tick()),
       onMaintenance: () => this.guarded(() => this.maintenance()),
     });
   }
@@ -186,7 +179,7 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
     if (service === undefined || this.stopped) return undefined;
     try {
       const reply = service.tryFastRead(request, this.slab);
-      if (reply !== undefined) this.fastPathReads++;
+      if (reply !== undefined) this.deps.scheduler.background.onClientWork();
       return reply;
     } catch (error) {
       // The slow path answers with that error.
@@ -343,12 +336,17 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
     try {
       for (const message of messages) {
         if (this.stopped) return;
-        if (!isRoutine(message)) ticks.wake();
-        if (message.type === 'append' && message.entries.length > 0) this.appends++;
-        const group = groups?.groups.get(message.group);
-        if (group !== undefined) group.onMessage(from, message, nowMs);
+        const isRare = !isRoutine(message);
+        if (isRare) ticks.wake();
+        if (message.type === 'append' ? message.entries.length > 0 : message.type === 'range-request')
+          deps.scheduler.background.onClientWork();
+        if (groups === undefined) continue;
+        const group = groups.groups.get(message.group);
         // The sender's map differs from this node's.
-        else if (groups !== undefined) deps.metrics.counter('misdirected', {}).add();
+        if (group === undefined) deps.metrics.counter('misdirected', {}).add();
+        else if (isRare && isForLearner(message))
+          groups.resync.receive(group.onMessage.bind(group, from, message, nowMs));
+        else group.onMessage(from, message, nowMs);
       }
     } catch (error) {
       this.fail(error);
@@ -455,10 +453,9 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
   private maybeOpenGroups(): void {
     const clusterId = this.currentView?.clusterId;
     if (this.groups !== undefined || clusterId === undefined || this.map.groups.length === 0) return;
-    const { groups, memory, pace } = openGroups(this.deps, this, clusterId);
+    const { groups, memory } = openGroups(this.deps, this, clusterId);
     memory.resync.tryRaiseLimit = () => this.resyncWatch.tryRaiseLimit(memory, true);
     this.memory = memory;
-    this.pace = pace;
     this.groups = groups;
     groups.onMap(this.map, this.appliedIndex);
   }
@@ -503,13 +500,9 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
     return this.map.groups.some((group) => group.joining.length > 0 && shardPositionOf(group, nodeId) >= 0);
   }
 
-  private tick(lateMs: number): void {
+  private tick(): void {
     this.lease.check();
-    const served = this.appends + this.fastPathReads + this.router.requestsAccepted;
-    const isServing = served > this.servedBefore || this.router.requestsInFlight > 0;
-    this.servedBefore = served;
     if (this.router.requestsInFlight > 0) this.ticks.onTraffic();
-    this.pace?.onTick({ lateMs, isServing }, this.deps.scheduler.nowMs());
     this.groups?.tick();
     // During a resync, a stream may break or complete at any time, and the Raft leader is waiting for that report.
     if (this.hasLearner) this.report();

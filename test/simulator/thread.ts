@@ -3,8 +3,9 @@
  * It can be stalled (by a garbage collection, a SIGSTOP or a slow disk), and it exits with its process. Its clock runs
  * at its own rate.
  */
+import { BackgroundQueue } from '../../src/base/scheduling/background-queue.js';
 import type { Scheduler } from '../../src/base/scheduling/scheduler.js';
-import { WorkQueue } from '../../src/base/scheduling/work-queue.js';
+import { WorkQueue, type WorkQueueDeps } from '../../src/base/scheduling/work-queue.js';
 import type { VirtualTime } from './virtual-time.js';
 
 /** The duration of an idle event-loop iteration. */
@@ -44,11 +45,13 @@ export interface ThreadOptions {
 }
 
 export class SimThread implements Scheduler {
-  readonly work: WorkQueue = new WorkQueue({
+  private readonly eventLoop: WorkQueueDeps = {
     nowMs: () => this.nowMs() + (this.effectMs - this.time.nowMs) * this.options.clockRate,
     nextIteration: (task) => this.nextIteration(task),
     afterMicrotasks: (task) => this.soon(task),
-  });
+  };
+  readonly work: WorkQueue = new WorkQueue(this.eventLoop);
+  readonly background: BackgroundQueue = new BackgroundQueue({ ...this.eventLoop, after: this.after.bind(this) });
   /** The duration of each program that the thread runs in one step. */
   programMs = 0;
   /** The total duration of its computations. */

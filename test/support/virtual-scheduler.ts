@@ -1,6 +1,7 @@
 /** A scheduler in virtual time. Tasks run only when the test lets them, in a deterministic order. */
+import { BackgroundQueue } from '../../src/base/scheduling/background-queue.js';
 import type { Scheduler } from '../../src/base/scheduling/scheduler.js';
-import { WorkQueue } from '../../src/base/scheduling/work-queue.js';
+import { WorkQueue, type WorkQueueDeps } from '../../src/base/scheduling/work-queue.js';
 
 interface Timer {
   readonly atMs: number;
@@ -8,11 +9,13 @@ interface Timer {
 }
 
 export class VirtualScheduler implements Scheduler {
-  readonly work: WorkQueue = new WorkQueue({
+  private readonly eventLoop: WorkQueueDeps = {
     nowMs: () => this.now,
     nextIteration: (task) => this.nextIteration(task),
     afterMicrotasks: (task) => this.soon(task),
-  });
+  };
+  readonly work: WorkQueue = new WorkQueue(this.eventLoop);
+  readonly background: BackgroundQueue = new BackgroundQueue({ ...this.eventLoop, after: this.after.bind(this) });
   private now = 0;
   private readonly thisIteration: (() => void)[] = [];
   private readonly laterIterations: (() => void)[] = [];

@@ -140,6 +140,7 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
    * @param forwarded Whether it comes from another node, in which case it is never forwarded again.
    */
   ask(request: KvRequest, timeoutMs: number, forwarded: boolean, caller: Caller): void {
+    this.deps.scheduler.background.onClientWork();
     const asked = pendingOf(request, caller);
     if (forwarded && timeoutMs >= LIMITS.noDeadlineMs) {
       asked.clientNumber = timeoutMs - LIMITS.noDeadlineMs;

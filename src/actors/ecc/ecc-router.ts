@@ -114,11 +114,6 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
     this.coordinatorState.respondToRead = this.reads.respondTo.bind(this.reads);
   }
 
-  /** The total number of requests ever accepted. */
-  get requestsAccepted(): number {
-    return this.pending.accepted;
-  }
-
   /** The reason why this node cannot serve now, or undefined if it can. */
   get notServing(): string | undefined {
     if (this.draining) return 'the node is stopping';

@@ -1,6 +1,5 @@
 /** Defines the dependencies that a node's groups share: memory, threads, links and clocks. */
 import type { DcacheError } from '../../base/errors.js';
-import type { Slices } from '../../base/scheduling/slices.js';
 import type { ReplicaSpec } from '../../core/replication/replica.js';
 import type { Recompression } from '../../core/store/compression/recompression.js';
 import type { KeyWrite } from '../../core/store/requests.js';
@@ -51,7 +50,5 @@ export interface NodeDeps extends Pick<ShardStoreDeps, Services | Settings>, Pic
 /** The dependencies that LocalGroups adds for each of its groups. */
 export interface GroupDeps extends NodeDeps, Omit<RecoveryDeps, keyof NodeDeps> {
   readonly spec: ReplicaSpec;
-  /** Time slices for maintenance, which can be deferred. */
-  readonly slices: Slices;
   readonly steps: GroupSteps;
 }

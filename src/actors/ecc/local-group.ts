@@ -362,7 +362,7 @@ export class LocalGroup implements GroupPort {
 
   private newService(position: number, primary: PrimaryPartition): PartitionService {
     const { id } = this;
-    const { spec, lease: leases, scheduler, slices, logger, metrics, pieceSizes, routes, gate, wallMs } = this.deps;
+    const { spec, lease: leases, scheduler, logger, metrics, pieceSizes, routes, gate, wallMs } = this.deps;
     const slots = this.slots[position];
     const lease = new GroupLease(leases, id);
     const clock = new PartitionClock(primary, {
@@ -380,7 +380,6 @@ export class LocalGroup implements GroupPort {
       primary,
       lease,
       scheduler,
-      slices,
       pieceSizes,
       logger,
       clock,

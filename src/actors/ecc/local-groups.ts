@@ -4,7 +4,6 @@
  */
 import { featuresOf } from '../../base/features.js';
 import type { NodeId } from '../../base/ids.js';
-import { Slices } from '../../base/scheduling/slices.js';
 import type { Code } from '../../core/cluster/code-layout.js';
 import type { GroupEpoch } from '../../core/cluster/leases/heartbeat.js';
 import {
@@ -38,6 +37,7 @@ import type { PartitionService } from './partition/partition-service.js';
 import type { Coding } from './ports.js';
 import { Migrations, type MigrationsDeps } from './reshape/migrations.js';
 import type { RestoredImages } from './restored-images.js';
+import { ResyncJobs } from './resync-jobs.js';
 
 /** The maintenance rounds between searches for evictable raw segments, each of which scans all segments. */
 const ROUNDS_PER_ADOPTION = 20;
@@ -75,9 +75,7 @@ export class LocalGroups {
   private readonly reclaim: MemoryReclaim;
   private readonly groupDeps: Omit<GroupDeps, 'spec' | 'pool'>;
   readonly migrations: Migrations;
-  private readonly slices: Slices;
-  /** The services whose maintenance is queued for a time slice. */
-  private readonly maintenanceQueued = new Set<PartitionService>();
+  readonly resync: ResyncJobs;
   /** Whether segments that were corrupt on disk may still be missing. */
   private hasMissingRestored = false;
   /** The histories of the images whose states this node retains, by group. */
@@ -102,7 +100,13 @@ export class LocalGroups {
             'spread the data over more hash tags, or add nodes or --workers and run `dcache cluster reshape`',
         ),
     });
-    this.slices = new Slices(scheduler);
+    this.resync = new ResyncJobs({
+      scheduler,
+      pace: deps.spec.pace,
+      links: deps.links,
+      replicas: () => [...this.replicas()],
+      stepGroups: () => this.stepNow(this.map.groups.flatMap(({ id, joining }) => (joining.length > 0 ? id : []))),
+    });
     this.steps = new GroupSteps({
       scheduler,
       reclaim: this.reclaim,
@@ -115,11 +119,11 @@ export class LocalGroups {
     this.groupDeps = {
       ...deps,
       steps: this.steps,
-      slices: this.slices,
+      links: this.resync,
       buffers: new ShardBuffers(),
-      turns: new RebuildScheduler(memory, () => memory.groupNodes),
+      turns: new RebuildScheduler(memory, () => memory.groupNodes, scheduler),
       suspect: (group, stripe) => this.scrubber.suspect(group, stripe),
-      pump: () => this.pump(),
+      onRebuiltForLearner: (group) => this.resync.cutRebuilt(() => this.stepNow([group])),
       pumpLater: (group) => this.pumpLater(this.groups.get(group)),
     };
     this.migrations = new Migrations({
@@ -250,6 +254,7 @@ export class LocalGroups {
     this.pump();
     this.closeDeparted();
     this.migrations.onMap(map);
+    this.resync.onMap();
   }
 
   private get duplicateBytes(): number {
@@ -311,7 +316,7 @@ export class LocalGroups {
       former: [],
       acting: old.acting.map((acting) => (acting === nodeId ? null : acting)),
     });
-    this.steps.now([this.groups.get(id) ?? []].flat());
+    this.stepNow([id]);
     this.close(id);
   }
 
@@ -396,7 +401,7 @@ export class LocalGroups {
     this.watch.observe(streams, this.map, this.deps.scheduler.nowMs());
     for (const service of this.services) service.dropSettled();
     for (const group of this.groups.values()) {
-      if (!group.defersMaintenance) for (const service of group.primaryServices()) this.scheduleMaintenance(service);
+      if (!group.defersMaintenance) for (const service of group.primaryServices()) service.maintenance.wake();
     }
     for (const group of this.groups.values()) group.maintenance();
     sweepCompletions(this.completions, this.deps.scheduler.nowMs());
@@ -419,21 +424,11 @@ export class LocalGroups {
     }
   }
 
-  /**
-   * Schedules maintenance. Expired keys are removed as fast as allowed; all other work runs once per maintenance tick.
-   */
-  private scheduleMaintenance(service: PartitionService): void {
-    if (this.maintenanceQueued.has(service)) return;
-    this.maintenanceQueued.add(service);
-    this.slices.add(() => {
-      this.maintenanceQueued.delete(service);
-      if (!this.stopped && service.maintenance.step()) this.scheduleMaintenance(service);
-    });
-  }
-
   stop(): void {
     this.stopped = this.steps.stopped = true;
     this.migrations.stop();
+    this.resync.stop();
+    this.groupDeps.turns.stop();
     this.scrubber.stop();
     for (const { recovery } of this.groups.values()) recovery.stop();
   }
@@ -461,6 +456,10 @@ export class LocalGroups {
 
   private pumpLater(group: LocalGroup | undefined): void {
     if (group !== undefined) this.steps.later(group);
+  }
+
+  private stepNow(ids: readonly number[]): void {
+    this.steps.now(ids.flatMap((id) => this.groups.get(id) ?? []));
   }
 
   private pump(): void {

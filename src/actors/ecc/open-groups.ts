@@ -48,7 +48,6 @@ export interface StoreParts
 export interface OpenGroups {
   readonly groups: LocalGroups;
   readonly memory: NodeMemory;
-  readonly pace: TransferPace;
 }
 
 /** Call it once the cluster id, which seeds the key hash, and the first map are known. */
@@ -109,7 +108,7 @@ export function openGroups(deps: ShardStoreDeps, parts: StoreParts, clusterId: C
   retained.observe('near_cache_holds', () => near.usage);
   retained.observe('rebuilt_segments', () => memory.cacheUsage);
   observeCompletions(retained, () => groups.completions);
-  return { groups, memory, pace };
+  return { groups, memory };
 }
 
 export function openCheckpoints(deps: ShardStoreDeps, parts: StoreParts, disk: DiskDeps): Checkpoints {

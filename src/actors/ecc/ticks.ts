@@ -16,8 +16,7 @@ export interface TicksDeps {
   readonly scheduler: Scheduler;
   /** Returns whether no work needs attention within the next few milliseconds. */
   isIdle(): boolean;
-  /** @param lateMs How late the tick fired, which measures the load on the thread. */
-  onTick(lateMs: number): void;
+  onTick(): void;
   onMaintenance(): void;
 }
 
@@ -69,12 +68,11 @@ export class Ticks {
     this.coalescedTicks = ticks;
     const nowMs = scheduler.nowMs();
     const delayMs = isQuiescent ? untilNext(ticks * TICK_MS, nowMs) : TICK_MS;
-    const dueMs = nowMs + delayMs;
     this.cancel = scheduler.after(delayMs, () => {
       this.ticksWithoutWork += ticks;
       this.ticksWithoutRequests += ticks;
       this.ticks += ticks;
-      this.deps.onTick(scheduler.nowMs() - dueMs);
+      this.deps.onTick();
       if (this.ticks >= MAINTENANCE_TICKS) {
         this.ticks = 0;
         if (!this.stopped) this.deps.onMaintenance();

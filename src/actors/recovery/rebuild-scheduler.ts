@@ -3,7 +3,11 @@
  * for, and always at least one, for which there is a reserve (memory/memory-reserve.ts). Urgent rebuilds never
  * wait for background ones (for learners, for holders that stay down, and for scrubs): each priority has its own
  * permits, and urgent rebuilds go first when memory is short.
+ *
+ * A background rebuild starts in a step of a job, which is charged for the wait for the other nodes and the codec pool.
  */
+import { type JobHandle, type JobState, MAX_REMOTE_MS } from '../../base/scheduling/jobs.js';
+import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import type { NodeMemory } from '../../core/replication/memory/node-memory.js';
 
 /**
@@ -25,7 +29,10 @@ export interface RebuildPermit {
 
 interface Waiting {
   priority: RebuildPriority;
+  /** Whether another job accounts for it. */
+  readonly isPaced: boolean;
   begin(priority: RebuildPriority): void;
+  onEnded?(): void;
 }
 
 export class RebuildScheduler {
@@ -34,18 +41,29 @@ export class RebuildScheduler {
   /** The waiting rebuilds in arrival order. */
   private waiting: Waiting[] = [];
   private readonly running = { urgent: 0, background: 0 };
+  private readonly scheduler: Scheduler;
+  private readonly job: JobHandle;
+  /** The job's rebuilds that have started. They overlap, and the time up to `chargedUntilMs` is charged only once. */
+  private inFlight = 0;
+  private chargedUntilMs = -Infinity;
+  private isStopped = false;
 
   /** @param nodes Returns the number of nodes in the widest group, each of which may contribute a shard to a rebuild. */
-  constructor(memory: Pick<NodeMemory, 'unitBytes' | 'hasSpace'>, nodes: () => number) {
+  constructor(memory: Pick<NodeMemory, 'unitBytes' | 'hasSpace'>, nodes: () => number, scheduler: Scheduler) {
     this.memory = memory;
     this.nodes = nodes;
+    this.scheduler = scheduler;
+    this.job = scheduler.background.add({ name: 'rebuild', step: () => this.step() });
   }
 
-  /** @param work Receives the priority that the rebuild had when it started. */
-  run(work: (priority: RebuildPriority) => Promise<void>, priority: RebuildPriority): RebuildPermit {
-    const waiting: Waiting = { priority, begin: () => undefined };
+  /**
+   * @param work Receives the priority that the rebuild had when it started.
+   * @param isPaced Whether the caller is a step of another job.
+   */
+  run(work: (priority: RebuildPriority) => Promise<void>, priority: RebuildPriority, isPaced = false): RebuildPermit {
+    const waiting: Waiting = { priority, isPaced, begin: () => undefined };
     const started = new Promise<RebuildPriority>((resolve) => (waiting.begin = resolve));
-    const done = this.execute(started, work);
+    const done = this.execute(waiting, started, work);
     this.waiting.push(waiting);
     this.beginNext();
     const prioritize = (): void => {
@@ -55,7 +73,15 @@ export class RebuildScheduler {
     return { done, prioritize };
   }
 
+  /** Lets the waiting rebuilds start without steps, so that they fail and their callers resume. */
+  stop(): void {
+    this.isStopped = true;
+    this.job.end();
+    this.beginNext();
+  }
+
   private async execute(
+    waiting: Waiting,
     started: Promise<RebuildPriority>,
     work: (priority: RebuildPriority) => Promise<void>,
   ): Promise<void> {
@@ -64,6 +90,7 @@ export class RebuildScheduler {
       await work(priority);
     } finally {
       this.running[priority]--;
+      waiting.onEnded?.();
       this.beginNext();
     }
   }
@@ -72,11 +99,34 @@ export class RebuildScheduler {
     for (;;) {
       const next = this.nextOf('urgent') ?? this.nextOf('background');
       if (next === undefined) return;
-      const { priority } = next;
-      this.waiting = this.waiting.filter((other) => other !== next);
-      this.running[priority]++;
-      next.begin(priority);
+      if (next.priority === 'background' && !next.isPaced && !this.isStopped) return this.job.wake();
+      this.begin(next);
     }
+  }
+
+  private step(): JobState {
+    const next = this.nextOf('background');
+    if (next !== undefined) {
+      const startMs = this.scheduler.nowMs();
+      this.inFlight++;
+      next.onEnded = () => this.charge(startMs);
+      this.begin(next);
+      this.beginNext();
+    }
+    return this.inFlight > 0 ? 'throttled' : 'idle';
+  }
+
+  private charge(startMs: number): void {
+    const nowMs = this.scheduler.nowMs();
+    this.job.chargeElapsed(Math.min(MAX_REMOTE_MS, nowMs - Math.max(startMs, this.chargedUntilMs)));
+    this.chargedUntilMs = nowMs;
+    if (--this.inFlight === 0) this.job.wake();
+  }
+
+  private begin(next: Waiting): void {
+    this.waiting = this.waiting.filter((other) => other !== next);
+    this.running[next.priority]++;
+    next.begin(next.priority);
   }
 
   /** Returns the first waiting rebuild that may start now. */

@@ -226,7 +226,7 @@ export class StripeCheck {
       return segments.size === wanted.length ? true : undefined;
     };
     try {
-      await turns.run(async () => void (await fetcher.ask(stripe, view, attempt)), 'background').done;
+      await turns.run(async () => void (await fetcher.ask(stripe, view, attempt)), 'background', true).done;
       return use({ segments, hadMismatches: wrong > 0 });
     } finally {
       view.release();

@@ -2,12 +2,16 @@
  * Schedules the tasks of actors and provides the time. It is injected, so that a simulator can run local actors on
  * virtual time from one queue.
  */
+import { BackgroundQueue } from './background-queue.js';
 import { flushPolicy } from './flush-policy.js';
-import { type ClientWork, WorkQueue } from './work-queue.js';
+import type { BackgroundWork, JobState } from './jobs.js';
+import { type ClientWork, WorkQueue, type WorkQueueDeps } from './work-queue.js';
 
 export interface Scheduler {
   /** The time budget and queue for the work that clients cause on this thread. */
   readonly work: ClientWork;
+  /** The queue for all work on this thread that can wait for clients. */
+  readonly background: BackgroundWork;
   /** Runs `task` in this event-loop iteration, after the currently running code. */
   soon(task: () => void): void;
   /** Runs `task` after pending I/O has been handled. */
@@ -39,20 +43,37 @@ export function untilNext(periodMs: number, nowMs: number): number {
 const { hrtime } = process;
 
 /** Captured, because one callback that a fake timer swallowed would stop the queue for good. */
-const { setImmediate: realImmediate, performance } = globalThis;
+const {
+  setImmediate: realImmediate,
+  setTimeout: realTimeout,
+  clearTimeout: clearRealTimeout,
+  performance,
+} = globalThis;
 const RESOLVED = Promise.resolve();
 
-/** This thread's work queue, on the clock of `performance.now()`. */
-export const clientWork = new WorkQueue({
+const EVENT_LOOP: WorkQueueDeps = {
   nowMs: () => performance.now(),
   nextIteration: (task) => void realImmediate(task),
   // Node drains all microtasks before it runs a tick that one of them has scheduled.
   afterMicrotasks: (task) => void RESOLVED.then(() => process.nextTick(task)),
+};
+
+/** This thread's work queue, on the clock of `performance.now()`. */
+export const clientWork = new WorkQueue(EVENT_LOOP);
+
+/** This thread's background jobs. */
+export const backgroundWork = new BackgroundQueue({
+  ...EVENT_LOOP,
+  after: (delayMs, task) => {
+    const timer = realTimeout(task, delayMs);
+    return () => clearRealTimeout(timer);
+  },
 });
 
 /** The scheduler backed by this thread's event loop. */
 export const eventLoopScheduler: Scheduler = {
   work: clientWork,
+  background: backgroundWork,
   soon: (task) => queueMicrotask(task),
   nextIteration: (task) => void setImmediate(task),
   whenBatched: (task) => flushPolicy.add(task),
@@ -72,12 +93,25 @@ export function guardedScheduler(scheduler: Scheduler, guard: (task: () => void)
   const guarded = (task: () => void) => (): void => guard(task);
   // Every write batches the same task, which is therefore wrapped only once.
   let batched: { readonly task: () => void; readonly run: () => void } | undefined;
-  const { work } = scheduler;
+  const { work, background } = scheduler;
   return {
     work: {
       hasTime: work.hasTime.bind(work),
       enqueue: (command, task) => work.enqueue(command, guarded(task)),
       nextIteration: (command, task) => work.nextIteration(command, guarded(task)),
+    },
+    background: {
+      add: (job) =>
+        background.add({
+          name: job.name,
+          progress: () => job.progress?.(),
+          step: () => {
+            let state: JobState = 'done';
+            guard(() => (state = job.step()));
+            return state;
+          },
+        }),
+      onClientWork: () => background.onClientWork(),
     },
     soon: (task) => scheduler.soon(guarded(task)),
     nextIteration: (task) => scheduler.nextIteration(guarded(task)),

@@ -2,7 +2,7 @@
  * Captures the timers and the clock at load time. Test frameworks replace them with fakes that stand still until a test
  * advances them, and a client that used those would neither send requests nor time out.
  */
-import { clientWork, type Scheduler } from '../../base/scheduling/scheduler.js';
+import { backgroundWork, clientWork, type Scheduler } from '../../base/scheduling/scheduler.js';
 
 export const { setTimeout, clearTimeout, setImmediate, queueMicrotask } = globalThis;
 
@@ -13,6 +13,7 @@ export const nowMs = performance.now.bind(performance);
 
 export const realScheduler: Scheduler = {
   work: clientWork,
+  background: backgroundWork,
   soon: (task) => queueMicrotask(task),
   nextIteration: (task) => void setImmediate(task),
   // An application issues its requests when promises settle, after the read that answered the previous ones.

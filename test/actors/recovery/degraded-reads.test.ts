@@ -136,7 +136,7 @@ function newReads(cacheBytes?: number): DegradedReads {
     scheduler,
     memory,
     buffers,
-    turns: new RebuildScheduler(memory, () => 4),
+    turns: new RebuildScheduler(memory, () => 4, scheduler),
     ...(cacheBytes === undefined ? {} : { cacheBytes: () => cacheBytes }),
   });
 }

@@ -6,7 +6,6 @@ import type { DcacheError } from '../../../base/errors.js';
 import type { Features } from '../../../base/features.js';
 import type { Logger } from '../../../base/log.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
-import type { Slices } from '../../../base/scheduling/slices.js';
 import type { PrimaryPartition } from '../../../core/replication/replica.js';
 import type { Recompression } from '../../../core/store/compression/recompression.js';
 import type { PartitionClock } from '../../../core/store/log/log-clock.js';
@@ -42,7 +41,6 @@ export interface PartitionServiceDeps {
   /** If undefined, the lease suffices for reads. */
   readonly confirmation?: Pick<ReadConfirmation, 'confirm'> | undefined;
   readonly scheduler: Scheduler;
-  readonly slices: Slices;
   /** Returns whether all members support the log entry that deletes all keys. */
   deletesKeysAtomically(): boolean;
   /** Returns the features that all members support. */

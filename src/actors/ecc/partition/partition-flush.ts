@@ -1,12 +1,13 @@
 /**
  * Deletes the keys of one partition of which this node is primary. It uses a single log entry if all keys go
- * (docs/internals/replication.md, I23), and otherwise one chunk per event-loop iteration.
+ * (docs/internals/replication.md, I23), and otherwise one chunk per step of a background job.
  */
 import { DcacheError } from '../../../base/errors.js';
+import type { JobHandle } from '../../../base/scheduling/jobs.js';
 import type { PrimaryPartition } from '../../../core/replication/replica.js';
 import { FENCED } from '../../../core/store/completions/completions.js';
 import { ALL_DATABASES } from '../../../core/store/databases.js';
-import { FIRST_TAG } from '../../../core/store/index/hash-index.js';
+import { FIRST_TAG, progressAt } from '../../../core/store/index/hash-index.js';
 import { removeKeys } from '../../../core/store/remove-keys.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import type { PartitionLocks } from '../transactions/partition-locks.js';
@@ -26,11 +27,22 @@ export class PartitionFlush {
   private readonly locks: PartitionLocks;
   /** The flushes in progress that have already removed keys. */
   private started: PendingRequest[] = [];
+  /** The next chunk of each flush that waits for a step. */
+  private readonly chunks: { readonly tag: number; readonly remove: () => void }[] = [];
+  private readonly job: JobHandle;
 
   constructor(deps: PartitionServiceDeps, service: Serving, locks: PartitionLocks) {
     this.locks = locks;
     this.deps = deps;
     this.service = service;
+    this.job = deps.scheduler.background.add({
+      name: 'flush',
+      step: () => {
+        this.chunks.shift()?.remove();
+        return this.chunks.length > 0 ? 'busy' : 'idle';
+      },
+      progress: () => this.chunks[0] && progressAt(this.chunks[0].tag),
+    });
   }
 
   get isInProgress(): boolean {
@@ -60,11 +72,11 @@ export class PartitionFlush {
   }
 
   /**
-   * Removes the keys from `fromTag` on, one chunk per time slice. `removed` counts the keys already removed by the
+   * Removes the keys from `fromTag` on, one chunk per step. `removed` counts the keys already removed by the
    * entries up to `index`.
    */
   private flushFrom(pending: PendingRequest, fromTag: number, removed: number, index: number): void {
-    const { primary, decisions, clock, slices } = this.deps;
+    const { primary, decisions, clock } = this.deps;
     if (pending.settled) return;
     if (this.service.hasEnded) return this.service.returnToRouter(pending);
     const nextStep = (tag: number, total: number, last: number) => (): void =>
@@ -105,7 +117,9 @@ export class PartitionFlush {
     const { records } = this.service;
     if (nextTag !== fromTag) records.release(pending);
     const resume = nextStep(nextTag, total, lastIndex);
-    if (!records.tryReadAhead(pending, { part: 'record', locations: missing, required }, resume)) slices.add(resume);
+    if (records.tryReadAhead(pending, { part: 'record', locations: missing, required }, resume)) return;
+    this.chunks.push({ tag: nextTag, remove: resume });
+    this.job.wake();
   }
 }
 

@@ -5,6 +5,7 @@
  */
 import { assertNever } from '../../../base/assert.js';
 import { errorFields, type Logger } from '../../../base/log.js';
+import type { JobHandle } from '../../../base/scheduling/jobs.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
 import type { PrimaryPartition } from '../../../core/replication/replica.js';
 import {
@@ -53,6 +54,7 @@ export class PartitionMaintenance {
   readonly history = new PartitionHistory();
   private readonly deps: PartitionMaintenanceDeps;
   private readonly remote: RemoteMaintenance;
+  private readonly job: JobHandle;
   private readonly recompression: PrimaryRecompression;
   /** The number of bytes moved to free memory that have already been reported. */
   private reportedMoved = 0;
@@ -64,6 +66,12 @@ export class PartitionMaintenance {
     this.primary = deps.primary;
     this.recompression = new PrimaryRecompression(deps);
     this.remote = new RemoteMaintenance({ ...deps, mayChange: () => this.mayChange });
+    this.job = deps.scheduler.background.add({ name: 'maintenance', step: () => (this.step() ? 'busy' : 'idle') });
+  }
+
+  /** Schedules one step, and further ones while urgent work remains. Call it often. */
+  wake(): void {
+    this.job.wake();
   }
 
   /** Whether background work may change the partition now. */
@@ -77,7 +85,7 @@ export class PartitionMaintenance {
     return this.recompression.clearedBelow;
   }
 
-  /** Does one step of maintenance, and returns whether more urgent work remains. Call it often. */
+  /** Does one step of maintenance, and returns whether more urgent work remains. */
   step(): boolean {
     if (!this.mayChange) return false;
     this.reportFreedMemory();

@@ -7,7 +7,6 @@
  * is declared in an epoch, commits wait for it until the map drops it or a later epoch begins, whatever happens to its
  * stream, because it may already have been promoted.
  */
-import type { NodeId } from '../../../base/ids.js';
 import { LIMITS } from '../../../base/limits.js';
 import { type GroupMember, type JoiningMember, type PartitionName, sameMember } from '../../cluster/map/cluster-map.js';
 import type { EntryHeader } from '../codecs/entry-codec.js';
@@ -29,7 +28,6 @@ interface Learner {
 interface Joining {
   readonly learners: readonly JoiningMember[];
   readonly epoch: number;
-  readonly holder: NodeId;
 }
 
 export class Learners {
@@ -50,7 +48,7 @@ export class Learners {
   }
 
   /** Sets the current learners and epoch. */
-  onJoining({ learners: joining, epoch, holder }: Joining): void {
+  onJoining({ learners: joining, epoch }: Joining): void {
     const isNewEpoch = epoch !== this.epoch;
     this.epoch = epoch;
     for (const [nodeId, { progress, stream }] of this.learners) {
@@ -63,11 +61,7 @@ export class Learners {
       if (known === undefined) {
         this.learners.set(member.nodeId, {
           progress: new PeerProgress(member, member.joinIndex, 0),
-          stream: new TransferStream(
-            this.name,
-            member.joinIndex,
-            this.pace.flowTo(member.nodeId, member.nodeId === holder),
-          ),
+          stream: new TransferStream(this.name, member.joinIndex, this.pace.flowTo(member.nodeId)),
           counted: false,
           declaredEpoch: 0,
         });

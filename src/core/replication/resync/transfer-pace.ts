@@ -1,11 +1,9 @@
 /**
- * Limits the rate at which a node sends segments to learners, across all groups. It uses token buckets, the link's
+ * Limits the rate at which a node sends segments to learners, across all groups. It uses a token bucket, the link's
  * backlog, and a window per learner. Client-critical traffic (Appends, degraded reads) uses the same links and is not
  * counted: transfers take the spare capacity of a link, up to the configured rate.
  *
- * While the node is serving, transfers are limited to the rate that it can spare (`ForegroundRate`). The exception is a
- * stream to a data holder whose partition has an acting primary. Until that holder is back, overwritten values must be
- * rebuilt first, which costs clients more than the stream does.
+ * Every stream cuts only within a `step`, which the node's background queue grants (I143).
  *
  * A learner's streams share its window, and those polled first get it first. Its partitions therefore complete one
  * after another, and the first can come in sync while the last are still being sent. Each stream may always have one
@@ -21,11 +19,10 @@ import { LinkQueue } from './link-queue.js';
 
 /** No more segments are cut for a peer while this many bytes are queued for its socket. */
 const MAX_BACKLOG_BYTES = 1024 * 1024;
-/**
- * The bytes cut per event-loop iteration for all learners together. Reading, framing and queueing a MiB takes a
- * millisecond or two.
- */
-const ITERATION_BYTES = 1024 * 1024;
+/** The bytes cut per step for all learners together. Verifying, framing and queueing them takes about a millisecond. */
+const STEP_BYTES = 512 * 1024;
+/** A smaller segment counts as this much of a step, for the cost of its message. */
+const MIN_CUT_BYTES = 16 * 1024;
 
 export interface TransferPaceOptions {
   /** The maximum rate. Infinity means as fast as the links allow. */
@@ -37,11 +34,11 @@ export interface TransferPaceOptions {
 /** One stream's share of its learner's window. */
 export interface StreamFlow {
   readonly link: LinkQueue;
-  /** Whether a segment may be cut now. */
+  /** Whether a segment may be cut now. If only a step is lacking, the stream will be polled again in one. */
   mayCut(nowMs: number): boolean;
   /**
    * Records that a segment of `bytes` has been cut. One that the learner has kept takes few `linkBytes`, and only those
-   * count towards the rates. It fills the window all the same, because verifying and indexing it takes as long.
+   * count towards the rate. It fills the step and the window all the same, because verifying and indexing it takes as long.
    */
   onCut(bytes: number, linkBytes?: number): void;
   /** Records that the learner has installed a segment sent at `sentAtMs`. */
@@ -51,47 +48,49 @@ export interface StreamFlow {
 }
 
 export class TransferPace {
+  /** Asks for a call of `step`. A core that runs without a shell has none, and cuts whenever it is polled. */
+  onStepDue: (() => void) | undefined;
   private readonly options: TransferPaceOptions;
   private readonly learners = new Map<NodeId, { readonly window: TransferWindow; readonly link: LinkQueue }>();
-  private readonly foreground = new ForegroundRate();
-  /** `allowed` enforces the maximum rate, and `left` the capacity that remains while the node is serving. */
   private readonly allowed: TokenBucket;
-  private readonly left = new TokenBucket(Infinity);
-  /** The bytes cut in the event-loop iteration with this timestamp. */
-  private iteration = { atMs: -Infinity, bytes: 0 };
+  /** The bytes that the running step may still cut, or undefined between steps. */
+  private stepBytes: number | undefined;
 
   constructor(options: TransferPaceOptions = { bytesPerSecond: Infinity, backlogBytes: () => 0 }) {
     this.options = options;
     this.allowed = new TokenBucket(options.bytesPerSecond);
   }
 
-  /** Reports the node's load since the last call. Call it every few milliseconds. */
-  onTick(load: Load, nowMs: number): void {
-    this.foreground.onTick(load, nowMs);
-    this.left.setRate(this.foreground.bytesPerSecond, nowMs);
+  get isInStep(): boolean {
+    return this.stepBytes !== undefined;
   }
 
-  /**
-   * Creates the flow for a new stream to `to`.
-   * @param isHolder Whether `to` is the holder of the stream's data position.
-   */
-  flowTo(to: NodeId, isHolder = false): StreamFlow {
+  /** Lets the streams that `poll` polls cut a few segments. Returns whether they have used the whole step. */
+  step(poll: () => void): boolean {
+    this.stepBytes = STEP_BYTES;
+    poll();
+    const isUsed = this.stepBytes <= 0;
+    this.stepBytes = undefined;
+    return isUsed;
+  }
+
+  /** Creates the flow for a new stream to `to`. */
+  flowTo(to: NodeId): StreamFlow {
     const { window, link } = this.learners.get(to) ?? { window: new TransferWindow(), link: new LinkQueue() };
     this.learners.set(to, { window, link });
-    const buckets = isHolder ? [this.allowed] : [this.allowed, this.left];
     let inProgress = 0;
     return {
       link,
       mayCut: (nowMs) =>
-        this.mayCutInIteration(nowMs) &&
         (inProgress === 0 || window.hasSpace) &&
-        buckets.every((bucket) => bucket.hasTokens(nowMs)) &&
-        this.options.backlogBytes(to) < MAX_BACKLOG_BYTES,
+        this.allowed.hasTokens(nowMs) &&
+        this.options.backlogBytes(to) < MAX_BACKLOG_BYTES &&
+        this.hasStep(),
       onCut: (bytes, linkBytes = bytes) => {
         inProgress += bytes;
-        this.iteration.bytes += bytes;
+        if (this.stepBytes !== undefined) this.stepBytes -= Math.max(MIN_CUT_BYTES, bytes);
         window.onCut(bytes);
-        for (const bucket of buckets) bucket.take(linkBytes);
+        this.allowed.take(linkBytes);
       },
       onAcknowledged: (bytes, sentAtMs, nowMs) => {
         inProgress -= bytes;
@@ -104,18 +103,19 @@ export class TransferPace {
     };
   }
 
-  private mayCutInIteration(nowMs: number): boolean {
-    if (nowMs !== this.iteration.atMs) this.iteration = { atMs: nowMs, bytes: 0 };
-    return this.iteration.bytes < ITERATION_BYTES;
+  private hasStep(): boolean {
+    if (this.onStepDue === undefined || (this.stepBytes ?? 0) > 0) return true;
+    this.onStepDue();
+    return false;
   }
 }
 
 /** The capacity of an idle bucket, expressed as time at its rate. */
 const BURST_MS = 100;
 
-/** A token bucket with an adjustable byte rate. It refills over time and may be overdrawn by one large take. */
+/** A token bucket of bytes. It refills over time and may be overdrawn by one large take. */
 class TokenBucket {
-  private rate: number;
+  private readonly rate: number;
   private tokens: number;
   private filledAtMs: number | undefined;
 
@@ -123,13 +123,6 @@ class TokenBucket {
   constructor(bytesPerSecond: number) {
     this.rate = bytesPerSecond;
     this.tokens = this.capacity;
-  }
-
-  /** Changes the rate from now on. */
-  setRate(bytesPerSecond: number, nowMs: number): void {
-    this.fill(nowMs);
-    this.rate = bytesPerSecond;
-    this.tokens = bytesPerSecond === Infinity ? Infinity : Math.min(this.tokens, this.capacity);
   }
 
   /** Returns whether any token is available. A caller that takes more than there are leaves a debt. */
@@ -152,61 +145,6 @@ class TokenBucket {
     if (this.rate !== Infinity && sinceMs > 0) {
       this.tokens = Math.min(this.capacity, this.tokens + (this.rate * sinceMs) / 1000);
     }
-  }
-}
-
-/**
- * The minimum rate per node. n - 1 nodes send to a learner concurrently, so a group of five nodes sends at least 20
- * MiB/s.
- */
-const MIN_BYTES_PER_SECOND = 5 * 1024 * 1024;
-const MAX_BYTES_PER_SECOND = 1024 * 1024 * 1024;
-/** The interval at which the rate is re-evaluated. */
-const PERIOD_MS = 100;
-/** An average event-loop lag of this much indicates contention. */
-const LATE_MS = 2;
-const GROWTH = 1.25;
-
-export interface Load {
-  /** How late the tick fired. */
-  readonly lateMs: number;
-  /** Whether latency-sensitive requests have arrived since the last tick. */
-  readonly isServing: boolean;
-}
-
-/**
- * Adapts the rate that a serving node can spare for transfers. Client requests, and the Appends that others wait for,
- * share the node's thread, CPU and links with segments sent to learners, and take priority. While there are any,
- * transfers are limited to a rate that is halved when the event loop lags and grows while it does not. The rate thus
- * converges on the idle capacity, whichever resource is scarce. It never falls below MIN_BYTES_PER_SECOND, or a busy
- * cluster would stay without redundancy. With no requests to serve there is no limit.
- *
- * It is pure: the shell measures, and reports on every tick what it has seen since the last.
- */
-export class ForegroundRate {
-  private rate = Infinity;
-  private period = { sinceMs: -Infinity, ticks: 0, lateMs: 0, isServing: false };
-
-  /** The current rate, or Infinity if there is no foreground load. */
-  get bytesPerSecond(): number {
-    return this.rate;
-  }
-
-  onTick({ lateMs, isServing }: Load, nowMs: number): void {
-    const { period } = this;
-    period.ticks++;
-    period.lateMs += lateMs;
-    period.isServing ||= isServing;
-    // The first client requests start the pacing at its minimum.
-    if (isServing && this.rate === Infinity) this.rate = MIN_BYTES_PER_SECOND;
-    if (nowMs - period.sinceMs < PERIOD_MS) return;
-    this.rate = period.isServing ? this.adjustedRate(period.lateMs / period.ticks) : Infinity;
-    this.period = { sinceMs: nowMs, ticks: 0, lateMs: 0, isServing: false };
-  }
-
-  private adjustedRate(lateMs: number): number {
-    if (lateMs >= LATE_MS) return Math.max(MIN_BYTES_PER_SECOND, this.rate / 2);
-    return Math.min(MAX_BYTES_PER_SECOND, this.rate * GROWTH);
   }
 }
 

@@ -31,6 +31,11 @@ const DIRECTORY_ENTRY_BYTES = 8;
 /** The lowest tag, at which a removal starts. */
 export const FIRST_TAG = -(2 ** 31);
 
+/** Returns how far a traversal in tag order has come. Tags are hashes, so that is also its share of the records. */
+export function progressAt(tag: number): { readonly done: number; readonly total: number } {
+  return { done: tag - FIRST_TAG, total: 2 ** 32 };
+}
+
 /**
  * A position between entries in (tag, location) order. Its owner reuses it, and it is valid until the index changes.
  */

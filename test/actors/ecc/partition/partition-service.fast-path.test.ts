@@ -9,7 +9,6 @@ import { PartitionService } from '../../../../src/actors/ecc/partition/partition
 import { featuresOf } from '../../../../src/base/features.js';
 import type { Incarnation, NodeId } from '../../../../src/base/ids.js';
 import { NULL_LOGGER } from '../../../../src/base/log.js';
-import { Slices } from '../../../../src/base/scheduling/slices.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../../src/core/cluster/cluster-version.js';
 import { ValueCompressor } from '../../../../src/core/compression/value-compressor.js';
 import { EMPTY_HEADER } from '../../../../src/core/replication/codecs/entry-codec.js';
@@ -80,7 +79,6 @@ class Led {
       transactions: ONLY_PARTITION,
       recompression: recompressionFor(compressor),
       scheduler,
-      slices: new Slices(scheduler),
       logger: NULL_LOGGER,
       lease: { isHeld: true },
       onMemoryFreed: ignore,

@@ -9,7 +9,6 @@ import type { DcacheError } from '../../../../src/base/errors.js';
 import { featuresOf } from '../../../../src/base/features.js';
 import { NULL_LOGGER } from '../../../../src/base/log.js';
 import { NULL_METRICS } from '../../../../src/base/metrics.js';
-import { Slices } from '../../../../src/base/scheduling/slices.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../../src/core/cluster/cluster-version.js';
 import type { KvReply } from '../../../../src/core/store/replies.js';
 import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../../src/core/store/requests.js';
@@ -127,7 +126,6 @@ export class ServedPartition {
       },
       lease,
       scheduler,
-      slices: new Slices(scheduler),
       features: () => featuresOf(this.clusterVersion),
       deletesKeysAtomically: () => this.deletesKeysAtomically,
       clock: { timeMs: () => this.wallMs, maybeLogTime: () => false },

@@ -46,41 +46,28 @@ describe('transfer pacing', () => {
     expect(sent / 100_000_000).toBeGreaterThan(0.98);
   });
 
-  it('starts at most four segments per event-loop iteration, for all learners together', () => {
+  it.each([
+    ['sent', SEGMENT_BYTES],
+    ['kept', 100],
+  ])('cuts two %s segments per step for all learners together, and none between steps', (_, linkBytes) => {
     const pace = new TransferPace();
+    let [cut, isDue] = [0, false];
+    pace.onStepDue = () => (isDue = true);
     const flows = ['n2', 'n3', 'n4'].map((id) => pace.flowTo(id as NodeId));
-    for (const nowMs of [0, 0.5, 1]) {
-      let cut = 0;
+    const poll = (): void => {
       for (const flow of flows) {
-        while (flow.mayCut(nowMs)) {
-          flow.onCut(SEGMENT_BYTES);
-          flow.onAcknowledged(SEGMENT_BYTES, nowMs, nowMs);
-          cut++;
+        for (; flow.mayCut(0); cut++) {
+          flow.onCut(SEGMENT_BYTES, linkBytes);
+          flow.onAcknowledged(SEGMENT_BYTES, 0, 0);
         }
       }
-      expect(cut).toBe(4);
-    }
-  });
-
-  it('keeps to the minimum while the node serves with a delayed event loop, and to its rate at all times', () => {
-    for (const [bytesPerSecond, minimum, maximum] of [
-      [Infinity, 5_000_000, 6_000_000],
-      [2_000_000, 1_900_000, 2_500_000],
-    ] as const) {
-      const pace = new TransferPace({ bytesPerSecond, backlogBytes: () => 0 });
-      const flow = pace.flowTo(TO);
-      let sent = 0;
-      for (let nowMs = 0; nowMs < 10_000; nowMs += 10) {
-        pace.onTick({ lateMs: 5, isServing: true }, nowMs);
-        while (flow.mayCut(nowMs)) {
-          flow.onCut(SEGMENT_BYTES);
-          flow.onAcknowledged(SEGMENT_BYTES, nowMs, nowMs);
-          sent += SEGMENT_BYTES;
-        }
-      }
-      expect(sent / 10).toBeGreaterThan(minimum);
-      expect(sent / 10).toBeLessThan(maximum);
-    }
+    };
+    poll();
+    expect([cut, isDue]).toEqual([0, true]);
+    expect(pace.step(poll)).toBe(true);
+    expect(pace.step(() => undefined)).toBe(false);
+    poll();
+    expect(cut).toBe(2);
   });
 
   it('sends nothing on a congested link', () => {

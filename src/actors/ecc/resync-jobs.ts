@@ -1,0 +1,123 @@
+/**
+ * Runs both ends of a node's resync streams as background jobs (I143). A primary cuts segments only in steps of the
+ * first job. A learner must install a segment when it arrives, because the log continues behind it. Its job therefore
+ * sends the acknowledgements, and is charged for each installation then, so the senders' windows pass its pace on.
+ */
+import { Fifo } from '../../base/fifo.js';
+import type { NodeId } from '../../base/ids.js';
+import type { JobHandle, JobProgress, JobState } from '../../base/scheduling/jobs.js';
+import type { Scheduler } from '../../base/scheduling/scheduler.js';
+import type { DataMessage } from '../../core/replication/messages.js';
+import type { Replica } from '../../core/replication/replica.js';
+import type { TransferPace } from '../../core/replication/resync/transfer-pace.js';
+import type { DataLinks } from './ports.js';
+
+export interface ResyncJobsDeps {
+  readonly scheduler: Scheduler;
+  readonly pace: TransferPace;
+  readonly links: Pick<DataLinks, 'send'>;
+  replicas(): readonly Pick<Replica, 'transfers' | 'isInSync'>[];
+  /** Steps the groups that have learners. */
+  stepGroups(): void;
+}
+
+interface HeldAck {
+  readonly to: NodeId;
+  readonly message: DataMessage;
+  costMs: number;
+}
+
+export class ResyncJobs {
+  private readonly deps: ResyncJobsDeps;
+  private readonly sender: JobHandle;
+  private readonly receiver: JobHandle;
+  /** The senders' windows bound their number. */
+  private readonly acks = new Fifo<HeldAck>();
+  private newestAck: HeldAck | undefined;
+
+  constructor(deps: ResyncJobsDeps) {
+    const { background } = deps.scheduler;
+    this.deps = deps;
+    this.sender = background.add({ name: 'resync-send', step: () => this.cut(), progress: () => this.sentBytes });
+    this.receiver = background.add({
+      name: 'resync-receive',
+      step: () => this.acknowledge(),
+      progress: () => this.groupsInSync,
+    });
+    deps.pace.onStepDue = () => this.sender.wake();
+  }
+
+  /** Sends any message of a group. */
+  send(to: NodeId, message: DataMessage): void {
+    const { links, pace } = this.deps;
+    if (message.type === 'transfer-taken') {
+      this.acks.push((this.newestAck = { to, message, costMs: 0 }));
+      this.receiver.wake();
+    } else if (message.type === 'transfer-segment' && !pace.isInStep) {
+      // It has waited for a commit.
+      this.sender.chargeElapsed(this.timed(() => links.send(to, message)));
+    } else links.send(to, message);
+  }
+
+  /** Runs `handle`, which handles a message for which `isForLearner` holds. */
+  receive(handle: () => void): void {
+    const before = this.newestAck;
+    const costMs = this.timed(handle);
+    if (this.newestAck !== undefined && this.newestAck !== before) this.newestAck.costMs = costMs;
+    else this.receiver.chargeElapsed(costMs);
+  }
+
+  /** Lets a group cut a segment that may be dropped before the next step. Its rebuild has waited for a step instead. */
+  cutRebuilt(stepGroup: () => void): void {
+    this.sender.chargeElapsed(this.timed(() => this.deps.pace.step(stepGroup)));
+  }
+
+  /** Streams end with a change of the map, after which the jobs report that they are idle. */
+  onMap(): void {
+    this.sender.wake();
+    this.receiver.wake();
+  }
+
+  stop(): void {
+    this.sender.end();
+    this.receiver.end();
+  }
+
+  private cut(): JobState {
+    if (this.deps.pace.step(() => this.deps.stepGroups())) return 'busy';
+    return this.deps.replicas().some((replica) => replica.transfers().length > 0) ? 'throttled' : 'idle';
+  }
+
+  private acknowledge(): JobState {
+    const ack = this.acks.shift();
+    if (ack !== undefined) {
+      this.deps.links.send(ack.to, ack.message);
+      this.receiver.charge(ack.costMs);
+    }
+    if (this.acks.length > 0) return 'busy';
+    return this.deps.replicas().every(({ isInSync }) => isInSync) ? 'idle' : 'throttled';
+  }
+
+  private get sentBytes(): JobProgress {
+    const streams = this.deps.replicas().flatMap((replica) => replica.transfers());
+    return {
+      done: streams.reduce((sum, { doneBytes }) => sum + doneBytes, 0),
+      total: streams.reduce((sum, { totalBytes }) => sum + totalBytes, 0),
+    };
+  }
+
+  private get groupsInSync(): JobProgress {
+    const replicas = this.deps.replicas();
+    return { done: replicas.filter(({ isInSync }) => isInSync).length, total: replicas.length };
+  }
+
+  private timed(work: () => void): number {
+    const startMs = this.deps.scheduler.nowMs();
+    work();
+    return this.deps.scheduler.nowMs() - startMs;
+  }
+}
+
+export function isForLearner({ type }: DataMessage): boolean {
+  return type.startsWith('transfer-') && type !== 'transfer-taken' && type !== 'transfer-kept';
+}
