@@ -140,10 +140,10 @@ export class Recovery implements Rebuilder {
     this.reads = reads;
     this.scrubbed = {
       group: id,
-      get isBusy(): boolean {
-        return reads.isBusy;
+      incompleteStripes: () => replica.parity?.incompleteStripes() ?? [],
+      *missingStripes() {
+        return spec.m === 0 ? [] : yield* check.missingStripes();
       },
-      incompleteStripes: () => [...new Set(replica.parity?.owed().map(({ number }) => number))],
       stripes: () => check.stripes(),
       check: (stripe) => check.check(stripe),
       foldMissing: (stripe) => check.foldMissing(stripe),
@@ -155,7 +155,7 @@ export class Recovery implements Rebuilder {
       replica,
       reads,
       logger,
-      nowMs: () => scheduler.nowMs(),
+      scheduler,
       primary: (position) => primaries.primary(position),
       onLost: (segments) => {
         metrics.counter('lostSegments', {}).add(segments);
@@ -163,6 +163,7 @@ export class Recovery implements Rebuilder {
       },
     });
     this.recounts = new KeyRecounts({
+      scheduler,
       primary: (position) => primaries.primary(position),
       onCorrected: () => deps.pumpLater(id),
     });
@@ -239,7 +240,6 @@ export class Recovery implements Rebuilder {
   maintenance(): void {
     this.recordCache.onTime(this.deps.scheduler.nowMs());
     this.reads.cache.pruneReleased();
-    this.trimCache();
     this.background.tick();
     this.sweep.maybeRun();
     this.recounts.tick(this.group);
@@ -248,6 +248,9 @@ export class Recovery implements Rebuilder {
   stop(): void {
     this.fetcher.stop();
     this.ranges.stop();
+    this.background.stop();
+    this.sweep.stop();
+    this.recounts.stop();
     this.recordCache.clear();
     this.reads.cache.clear();
   }

@@ -336,16 +336,14 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
     try {
       for (const message of messages) {
         if (this.stopped) return;
-        const isRare = !isRoutine(message);
-        if (isRare) ticks.wake();
+        if (!isRoutine(message)) ticks.wake();
         if (message.type === 'append' ? message.entries.length > 0 : message.type === 'range-request')
           deps.scheduler.background.onClientWork();
         if (groups === undefined) continue;
         const group = groups.groups.get(message.group);
         // The sender's map differs from this node's.
         if (group === undefined) deps.metrics.counter('misdirected', {}).add();
-        else if (isRare && isForLearner(message))
-          groups.resync.receive(group.onMessage.bind(group, from, message, nowMs));
+        else if (isForLearner(message)) groups.resync.receive(group.onMessage.bind(group, from, message, nowMs));
         else group.onMessage(from, message, nowMs);
       }
     } catch (error) {

@@ -563,6 +563,12 @@ export const METRICS = {
     help: 'Main-thread time of the client work that was queued, by command. On a saturated node, that is all client work.',
     labels: ['command'],
   },
+  backgroundTime: {
+    type: 'counter',
+    name: 'dcache_background_seconds_total',
+    help: 'Time charged to background jobs: their steps, and the work that these cause on other threads and nodes.',
+    labels: ['type'],
+  },
   eventLoopDelay: {
     type: 'histogram',
     name: 'dcache_event_loop_delay_seconds',

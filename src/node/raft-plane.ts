@@ -85,6 +85,7 @@ export class RaftPlane implements NodePlane, DataPlane {
       submit,
     });
     this.dataSide = new DataSide({
+      scheduler: eventLoopScheduler,
       router: this.router,
       compression,
       stateMachine,

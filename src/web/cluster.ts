@@ -25,6 +25,7 @@ const parts = {
   nodes: new Panel(element('div'), sections.nodes),
   legend: new Panel(element('ul', { class: 'legend', 'aria-label': 'Memory by use' }), sections.memoryLegend),
   reshape: new Panel(element('div'), sections.reshape),
+  jobs: new Panel(element('div'), sections.jobs),
   groups: new Panel(element('div'), sections.groups),
   busiest: new Panel(element('div'), sections.hotKeys),
   spanning: new Panel(element('div'), sections.spanning),
@@ -75,6 +76,7 @@ document.body.append(
     recovery,
     reshape,
     section('Nodes', parts.nodes.node, parts.legend.node, groups),
+    section('Background jobs', parts.jobs.node),
     section('Recent events', parts.events.node),
     section(
       'History',
@@ -111,6 +113,7 @@ function show(overview: Overview): void {
   parts.legend.show({ nodes });
   groups.hidden = overview.groups.length === 0;
   parts.groups.show({ groups: overview.groups, nodes: nodes.map(({ nodeId }) => ({ nodeId })) });
+  parts.jobs.show(overview.jobs);
   parts.busiest.show({ busiest });
   spanning.hidden = overview.spanning.length === 0;
   parts.spanning.show({ spanning: overview.spanning });

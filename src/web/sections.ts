@@ -192,6 +192,17 @@ export function memoryLegend({ nodes: all }: Pick<Overview, 'nodes'>): readonly 
   );
 }
 
+export function jobs(all: Overview['jobs']): readonly Child[] {
+  if (all.length === 0) return [element('p', { class: 'soft' }, 'No background jobs are running.')];
+  const rows = all.map(({ nodeId, name, priority, state, progress }) => {
+    if (progress === undefined) return [nodeId, name, priority, state, '', '–'];
+    const bar = element('progress', { value: String(progress), 'aria-label': `${name} on ${nodeId}` });
+    return [nodeId, name, priority, state, bar, `${Math.floor(100 * progress)}%`];
+  });
+  const textColumns = ['job', 'priority', 'state', 'progress'];
+  return [table('Background jobs', ['node', ...textColumns, 'done'], rows, textColumns)];
+}
+
 export interface HeldGroups {
   readonly groups: readonly GroupOverview[];
   readonly nodes: readonly Pick<NodeOverview, 'nodeId'>[];

@@ -113,6 +113,7 @@ export class RaftSimPlane implements SimPlane {
     });
     this.compression.start();
     this.dataSide = new DataSide({
+      scheduler: thread,
       router: this.router,
       compression,
       stateMachine: this.stateMachine,

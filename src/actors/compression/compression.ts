@@ -92,6 +92,7 @@ export class Compression {
       submit({ proposals, reads: [], applied: 0 }, () => undefined);
     };
     this.recompression = new LoggedRecompression({
+      scheduler,
       newRecompression: () => this.newRecompression(false),
       store: () => stores()[0],
       dictionaries: () => registry.current,
@@ -153,6 +154,7 @@ export class Compression {
   }
 
   stop(): void {
+    this.recompression.stop();
     this.trainer?.stop();
   }
 

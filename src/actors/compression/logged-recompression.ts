@@ -3,6 +3,7 @@
  * proposes the new forms of records through the log, a few at a time (I69). It proposes to drop an earlier dictionary
  * once no record needs it.
  */
+import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import {
   closedDictionaries,
   type Dictionaries,
@@ -11,8 +12,10 @@ import {
 import type { Recompression } from '../../core/store/compression/recompression.js';
 import type { LoggedWrite } from '../../core/store/log/logged-writes.js';
 import type { SegmentStore } from '../../core/store/segments/segment-store.js';
+import { RecompressionJob } from './recompression-job.js';
 
 export interface LoggedRecompressionDeps {
+  readonly scheduler: Scheduler;
   newRecompression(): Recompression;
   /** Returns the store with the state that this node has applied, or undefined if it has no segments. */
   store(): SegmentStore | undefined;
@@ -21,9 +24,11 @@ export interface LoggedRecompressionDeps {
 }
 
 export class LoggedRecompression {
+  /** Asks for a call of `next`. */
+  onStepDue: () => void = () => undefined;
   private readonly deps: LoggedRecompressionDeps;
   /** Set only while this node is the leader, because another leader may have changed anything before. */
-  private recompression: Recompression | undefined;
+  private job: RecompressionJob | undefined;
 
   constructor(deps: LoggedRecompressionDeps) {
     this.deps = deps;
@@ -31,20 +36,25 @@ export class LoggedRecompression {
 
   /** Whether `next` should be called as soon as its previous result is applied. */
   get isUrgent(): boolean {
-    return this.recompression?.isUrgent === true;
+    return this.job?.recompression.isUrgent === true;
   }
 
   /** Has the value of a key compressed soon, which a logged write has stored uncompressed. */
   defer(key: Uint8Array): void {
     const store = this.deps.store();
-    if (this.recompression?.isWantedFor(key) === true && store?.lookUp(key, store.clockMs) === 'hit')
-      this.recompression.defer(store.entry.tag, store.entry.storedBytes);
+    if (this.job?.recompression.isWantedFor(key) === true && store?.lookUp(key, store.clockMs) === 'hit')
+      this.job.recompression.defer(store.entry.tag, store.entry.storedBytes);
   }
 
   onBecameFollower(): void {
     const store = this.deps.store();
     if (store !== undefined) store.values.compression = undefined;
-    this.recompression = undefined;
+    this.stop();
+  }
+
+  stop(): void {
+    this.job?.end();
+    this.job = undefined;
   }
 
   /**
@@ -55,10 +65,11 @@ export class LoggedRecompression {
   next(nowMs: number): readonly LoggedWrite[] | undefined {
     const store = this.deps.store();
     if (store === undefined) return undefined;
-    const recompression = (this.recompression ??= this.deps.newRecompression());
+    this.job ??= new RecompressionJob(this.deps.newRecompression(), this.deps.scheduler, () => this.onStepDue());
+    const { recompression } = this.job;
     store.values.compression = recompression;
     if (this.tryDrop(recompression.clearedBelow)) return [];
-    const rewrites = recompression.step(store, nowMs);
+    const rewrites = this.job.plan(store, nowMs);
     return rewrites.length === 0 ? undefined : rewrites.map((rewrite) => ({ type: 'rewrite', ...rewrite }));
   }
 

@@ -332,11 +332,6 @@ export class PendingRequests implements RequestSet {
     return this.openBytes;
   }
 
-  /** The total number of requests ever accepted. */
-  get accepted(): number {
-    return this.acceptedTotal;
-  }
-
   /** Accepts a request for routing. If a limit is reached, it fails the caller and returns undefined. */
   accept<Request extends KvRequest>(
     request: Request,

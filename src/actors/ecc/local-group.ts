@@ -331,16 +331,6 @@ export class LocalGroup implements GroupPort {
     this.recovery.trimCache();
   }
 
-  /** Yields the stripes whose segment this node, as a data holder, should have but lacks. */
-  *missingStripes(): IterableIterator<number> {
-    if (this.replica.parity !== undefined || this.deps.spec.m === 0) return;
-    for (let position = 0; position < this.deps.spec.k; position++) {
-      const table = this.replica.state(position)?.store.table;
-      if (table === undefined || table.droppedCount === 0) continue;
-      for (const { number, state, isRaw } of table.all()) if (state === 'sealed' && !isRaw) yield number;
-    }
-  }
-
   close(): void {
     this.confirmation?.stop();
     this.recovery.stop();

@@ -39,8 +39,6 @@ import { Migrations, type MigrationsDeps } from './reshape/migrations.js';
 import type { RestoredImages } from './restored-images.js';
 import { ResyncJobs } from './resync-jobs.js';
 
-/** The maintenance rounds between searches for evictable raw segments, each of which scans all segments. */
-const ROUNDS_PER_ADOPTION = 20;
 /** No node has this ID. */
 const NO_NODE = '' as NodeId;
 
@@ -70,14 +68,11 @@ export class LocalGroups {
   private map: ClusterMap = EMPTY_MAP;
   readonly scrubber: Scrubber;
   private readonly steps: GroupSteps;
-  private maintenanceRounds = 0;
   private policy: EvictionPolicy;
   private readonly reclaim: MemoryReclaim;
   private readonly groupDeps: Omit<GroupDeps, 'spec' | 'pool'>;
   readonly migrations: Migrations;
   readonly resync: ResyncJobs;
-  /** Whether segments that were corrupt on disk may still be missing. */
-  private hasMissingRestored = false;
   /** The histories of the images whose states this node retains, by group. */
   private readonly retainedImages = new Map<number, ImageHistory>();
   private stopped = false;
@@ -244,7 +239,7 @@ export class LocalGroups {
         local.onSlots(map, group);
         if (journal !== undefined)
           journal.isIncomplete = (inherited?.damaged ?? 0) > 0 || this.mustReplaceAdopted(journal);
-        this.hasMissingRestored ||= inherited !== undefined;
+        if (inherited !== undefined) this.scrubber.repairMissing();
         this.groups.set(group.id, local);
         if (inherited !== undefined) this.retainedImages.set(group.id, inherited.history);
         this.maybeDropRetainedImage(local);
@@ -405,23 +400,7 @@ export class LocalGroups {
     }
     for (const group of this.groups.values()) group.maintenance();
     sweepCompletions(this.completions, this.deps.scheduler.nowMs());
-    if (this.maintenanceRounds++ % ROUNDS_PER_ADOPTION !== 0) return;
     for (const group of this.groups.values()) group.trimCache();
-    if (this.hasMissingRestored) this.repairRestored();
-  }
-
-  /**
-   * Reports missing stripes to the scrubber again, because it accepts only a limited number at a time and cannot repair
-   * them until the other nodes are back.
-   */
-  private repairRestored(): void {
-    this.hasMissingRestored = false;
-    for (const group of this.groups.values()) {
-      for (const stripe of group.missingStripes()) {
-        this.hasMissingRestored = true;
-        this.scrubber.suspect(group.id, stripe);
-      }
-    }
   }
 
   stop(): void {
@@ -430,6 +409,7 @@ export class LocalGroups {
     this.resync.stop();
     this.groupDeps.turns.stop();
     this.scrubber.stop();
+    for (const { maintenance } of this.services) maintenance.stop();
     for (const { recovery } of this.groups.values()) recovery.stop();
   }
 

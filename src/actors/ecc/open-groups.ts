@@ -130,6 +130,7 @@ export function openCheckpoints(deps: ShardStoreDeps, parts: StoreParts, disk: D
     isUpToDate: () => parts.restoredImages.isSettled && parts.lease.leftMs > 0,
     isDecided: (group) => !parts.restoredImages.isOpen(group),
     heldBytes: () => parts.memory?.heldBytes ?? 0,
+    bytesOf: (group) => parts.groups?.groups.get(group)?.load.bytes ?? 0,
     replica: (group) => parts.groups?.replica(group),
     onProgress: (group) => parts.guarded(() => parts.groups?.onDiskProgress(group)),
     onReportDue: () => parts.guarded(() => parts.report()),

@@ -118,6 +118,10 @@ export class ResyncJobs {
   }
 }
 
-export function isForLearner({ type }: DataMessage): boolean {
+/** Returns whether a message lets a learner catch up. Entries that are not committed yet are the clients' work. */
+export function isForLearner(message: DataMessage): boolean {
+  const { type } = message;
+  if (type === 'append')
+    return message.joinIndex > 0 && (message.entries.at(-1)?.index ?? Infinity) <= message.commitIndex;
   return type.startsWith('transfer-') && type !== 'transfer-taken' && type !== 'transfer-kept';
 }

@@ -5,6 +5,8 @@
  */
 import { InvariantViolation } from '../../base/assert.js';
 import type { Logger } from '../../base/log.js';
+import { AsyncJob } from '../../base/scheduling/jobs.js';
+import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import { NO_DICTIONARIES } from '../../core/cluster/dictionaries/dictionaries.js';
 import type { Compression } from '../compression/compression.js';
 import type { ControlEvent } from '../control/events.js';
@@ -17,6 +19,7 @@ export interface DataSideDeps {
   readonly router: Router;
   readonly stateMachine: StateMachine;
   readonly compression?: Pick<Compression, 'onDictionaries'>;
+  readonly scheduler: Scheduler;
   readonly files: SnapshotFiles;
   readonly logger: Logger;
   /** Reports to the control side that the snapshot is durable, or could not be written. */
@@ -137,17 +140,20 @@ export class DataSide {
   private async cut(): Promise<void> {
     const { stateMachine, files, logger } = this.deps;
     const snapshot = stateMachine.store.snapshot();
+    const job = new AsyncJob('snapshot', this.deps.scheduler);
     try {
       await writeSnapshot({
         index: stateMachine.appliedIndex,
         term: stateMachine.appliedTerm,
         pieces: snapshot.pieces(),
+        job,
         files,
         logger,
         isStopped: () => this.stopped,
         onWritten: (written) => this.deps.onSnapshotWritten(written),
       });
     } finally {
+      job.end();
       snapshot.release();
     }
   }

@@ -6,8 +6,10 @@
  */
 import { asDcacheError } from '../../base/errors.js';
 import { errorFields, type Logger } from '../../base/log.js';
+import { type JobHandle, type JobProgress, type JobState, SEGMENTS_PER_STEP } from '../../base/scheduling/jobs.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import type { Replica } from '../../core/replication/replica.js';
+import type { SegmentTable } from '../../core/store/segments/segment-table.js';
 import type { DegradedReads } from './degraded-reads.js';
 
 export interface BackgroundRebuildDeps {
@@ -40,9 +42,20 @@ export class BackgroundRebuild {
   private lacksMemory = false;
   private pausedUntilMs = 0;
   private isRunning = false;
+  private readonly job: JobHandle;
+  private state: JobState = 'idle';
 
   constructor(deps: BackgroundRebuildDeps) {
     this.deps = deps;
+    this.job = deps.scheduler.background.add({
+      name: 'rebuild',
+      step: () => (this.state = this.step()),
+      progress: () => this.progress,
+    });
+  }
+
+  stop(): void {
+    this.job.end();
   }
 
   /**
@@ -82,24 +95,35 @@ export class BackgroundRebuild {
         this.expedited.delete(position);
       } else if (!this.actingSinceMs.has(position)) this.actingSinceMs.set(position, nowMs);
     }
-    if (!this.isRunning && this.isInProgress && nowMs >= this.pausedUntilMs) this.resume();
+    if (this.isInProgress || this.state !== 'idle') this.job.wake();
   }
 
-  private resume(): void {
-    const { reads, scheduler, logger, group } = this.deps;
-    const next = reads.isBusy ? undefined : this.next();
-    if (next === undefined) return;
-    const { position, number } = next;
-    this.lacksMemory = !reads.canCache(next.bytes);
-    if (this.lacksMemory) {
-      this.pauseBefore(position, number);
-      return;
+  private step(): JobState {
+    const { reads, scheduler } = this.deps;
+    const next = this.dueTables.find(([position, { limit }]) => (this.scannedUpTo.get(position) ?? 0) < limit - 1);
+    if (next === undefined) return 'idle';
+    if (this.isRunning || reads.isBusy || scheduler.nowMs() < this.pausedUntilMs) return 'throttled';
+    const [position, table] = next;
+    const from = (this.scannedUpTo.get(position) ?? 0) + 1;
+    for (let number = from; number < Math.min(table.limit, from + SEGMENTS_PER_STEP); number++) {
+      this.scannedUpTo.set(position, number);
+      const segment = table.maybe(number);
+      if (segment?.state !== 'sealed' || segment.isRaw) continue;
+      this.lacksMemory = !reads.canCache(segment.sizeBytes);
+      if (this.lacksMemory) this.pauseBefore(position, number);
+      else this.rebuild(position, number);
+      return 'throttled';
     }
+    return 'busy';
+  }
+
+  private rebuild(position: number, number: number): void {
+    const { reads, logger, group } = this.deps;
     this.isRunning = true;
     reads.rebuild(position, [number], 'background').then(
       () => {
         this.isRunning = false;
-        scheduler.nextIteration(() => this.tick());
+        this.job.wake();
       },
       (error: unknown) => {
         this.isRunning = false;
@@ -117,18 +141,19 @@ export class BackgroundRebuild {
     if (this.scannedUpTo.get(position) === number) this.scannedUpTo.set(position, number - 1);
   }
 
-  /** Returns the next locally missing segment of a holder that has been down for long enough. */
-  private next(): { readonly position: number; readonly number: number; readonly bytes: number } | undefined {
-    const { replica } = this.deps;
-    for (const position of this.actingSinceMs.keys()) {
-      const table = replica.state(position)?.store.table;
-      if (table === undefined || !this.isDue(position) || table.droppedCount === 0) continue;
-      for (let number = (this.scannedUpTo.get(position) ?? 0) + 1; number < table.limit; number++) {
-        this.scannedUpTo.set(position, number);
-        const segment = table.maybe(number);
-        if (segment?.state === 'sealed' && !segment.isRaw) return { position, number, bytes: segment.sizeBytes };
-      }
-    }
-    return undefined;
+  /** The tables that lack segments of a holder that has been down for long enough. */
+  private get dueTables(): readonly (readonly [position: number, table: SegmentTable])[] {
+    return [...this.actingSinceMs.keys()].flatMap((position) => {
+      const table = this.deps.replica.state(position)?.store.table;
+      return table !== undefined && table.droppedCount > 0 && this.isDue(position) ? [[position, table] as const] : [];
+    });
+  }
+
+  private get progress(): JobProgress {
+    const tables = this.dueTables.map(([, table]) => table);
+    return {
+      done: tables.reduce((sum, { count, droppedCount }) => sum + count - droppedCount, 0),
+      total: tables.reduce((sum, { count }) => sum + count, 0),
+    };
   }
 }

@@ -10,6 +10,7 @@
  */
 import { DcacheError } from '../../base/errors.js';
 import type { NodeId } from '../../base/ids.js';
+import { SEGMENTS_PER_STEP } from '../../base/scheduling/jobs.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import type { NodeMemory } from '../../core/replication/memory/node-memory.js';
 import type { Replica } from '../../core/replication/replica.js';
@@ -61,6 +62,8 @@ export class DegradedReads implements SegmentRebuilder {
   private readonly deps: DegradedReadsDeps;
   readonly cache: RebuiltCache;
   private readonly inProgress = new Map<string, RebuildPermit>();
+  /** The segment number at which `adoptFolded` continues, by position. */
+  private readonly adoptFrom = new Map<number, number>();
 
   constructor(deps: DegradedReadsDeps) {
     this.deps = deps;
@@ -80,16 +83,19 @@ export class DegradedReads implements SegmentRebuilder {
 
   /**
    * Adds the segments that this node has sealed and folded as acting primary to the cache, so that they can be evicted
-   * too.
+   * too. Each call examines the next few, in rotation.
    */
   adoptFolded(position: number): void {
     const { replica } = this.deps;
     const { parity } = replica;
     const table = replica.state(position)?.store.table;
     if (table === undefined || parity === undefined) return;
-    for (const segment of table.all()) {
-      const { number, state, isRaw, checksum } = segment;
-      if (state !== 'sealed' || !isRaw || !parity.has(position, number, checksum)) continue;
+    const from = this.adoptFrom.get(position) ?? 1;
+    const end = Math.min(from + SEGMENTS_PER_STEP, table.limit);
+    this.adoptFrom.set(position, end < table.limit ? end : 1);
+    for (let number = from; number < end; number++) {
+      const segment = table.maybe(number);
+      if (segment?.state !== 'sealed' || !segment.isRaw || !parity.has(position, number, segment.checksum)) continue;
       this.cache.add(table, segment);
     }
     this.cache.makeSpace();

@@ -22,6 +22,9 @@
  * is rolled back, and its segments become suspects again.
  */
 import { errorFields, type Logger } from '../../base/log.js';
+import type { Paced } from '../../base/paced.js';
+import { AsyncJob, SEGMENTS_PER_STEP } from '../../base/scheduling/jobs.js';
+import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import type { Group } from '../../core/cluster/map/cluster-map.js';
 import type { PrimaryPartition, Replica } from '../../core/replication/replica.js';
 import type { SegmentTable } from '../../core/store/segments/segment-table.js';
@@ -32,7 +35,7 @@ export interface LossSweepDeps {
   readonly k: number;
   readonly replica: Pick<Replica, 'state' | 'parity' | 'epoch'>;
   readonly reads: Pick<DegradedReads, 'checkRecoverable'>;
-  readonly nowMs: () => number;
+  readonly scheduler: Scheduler;
   readonly logger: Logger;
   /** Returns the partition while this node is its primary. */
   primary(position: number): PrimaryPartition | undefined;
@@ -53,27 +56,29 @@ interface RebuildFailure {
   readonly lossGeneration: number;
 }
 
-interface Suspect {
-  readonly segment: Segment;
-  /** Whether the segment is part of a declared loss. */
-  readonly isDeclared: boolean;
-}
-
-interface Suspicion extends Suspect {
-  readonly rounds: number;
+/** The result of a round for one position. */
+interface Verdicts {
+  /** The number of consecutive rounds in which each segment has been undecodable. */
+  readonly rounds: Map<Segment, number>;
+  /** Those with enough rounds that are part of a declared loss, as far as one entry can discard them. */
+  readonly lost: Segment[];
+  /** Whether one with enough rounds is not part of a declared loss. */
+  isDamaged: boolean;
 }
 
 export class LossSweep {
   private readonly deps: LossSweepDeps;
   private group: Group | undefined;
   /** The suspicions of the current epoch, by position. */
-  private suspicions = new Map<number, readonly Suspicion[]>();
+  private suspicions = new Map<number, Verdicts>();
   /**
    * The segments that could not be rebuilt for a request, each with its position and the group's lossGeneration at that
    * time.
    */
   private readonly failedSegments = new Map<Segment, RebuildFailure>();
-  private isRunning = false;
+  /** Set during a round. */
+  private job: AsyncJob | undefined;
+  private isStopped = false;
   private nextRoundMs = 0;
 
   constructor(deps: LossSweepDeps) {
@@ -94,41 +99,55 @@ export class LossSweep {
 
   /** Whether data of which this node is primary is undecodable, and no loss has been declared for it. */
   get isDamaged(): boolean {
-    return [...this.suspicions.values()].flat().some(({ rounds, isDeclared }) => rounds >= ROUNDS && !isDeclared);
+    return [...this.suspicions.values()].some(({ isDamaged }) => isDamaged);
   }
 
   /** Starts a round if one is due. Call it every few milliseconds. */
   maybeRun(): void {
     const { group } = this;
-    const { nowMs, logger } = this.deps;
-    if (group === undefined || this.isRunning || nowMs() < this.nextRoundMs) return;
+    const { scheduler, logger } = this.deps;
+    if (group === undefined || this.job !== undefined || scheduler.nowMs() < this.nextRoundMs) return;
     if (group.lossGeneration === 0 && this.failedSegments.size === 0) return;
-    this.isRunning = true;
-    this.round(group)
+    const job = (this.job = new AsyncJob('loss-sweep', scheduler));
+    this.round(group, job)
       .catch((error: unknown) =>
         logger.warn({ group: group.id, ...errorFields(error) }, 'a scan for lost segments failed'),
       )
       .finally(() => {
-        this.isRunning = false;
-        this.nextRoundMs = nowMs() + ROUND_MS;
+        job.end();
+        this.job = undefined;
+        this.nextRoundMs = scheduler.nowMs() + ROUND_MS;
       });
   }
 
-  private async round(group: Group): Promise<void> {
+  stop(): void {
+    this.isStopped = true;
+    this.job?.end();
+  }
+
+  private async round(group: Group, job: AsyncJob): Promise<void> {
     for (let position = 0; position < this.deps.k; position++) {
       if (this.deps.primary(position)?.serving !== true) {
         this.reset(position);
         continue;
       }
-      const before = this.suspicions.get(position) ?? [];
-      const found: Suspicion[] = [];
-      for (const suspect of this.suspects(group, position)) {
-        const { segment } = suspect;
-        const verdict = await this.deps.reads.checkRecoverable(position, segment.number, (other) =>
-          this.isHeld(group, other),
+      const before = this.suspicions.get(position);
+      const found: Verdicts = { rounds: new Map(), lost: [], isDamaged: false };
+      const suspects = await job.inSteps(this.suspects(group, position));
+      let done = 0;
+      for (const [segment, isDeclared] of suspects) {
+        job.progress = { done: done++, total: suspects.size };
+        await job.turn();
+        if (this.isStopped) return;
+        const verdict = await job.remotely(
+          this.deps.reads.checkRecoverable(position, segment.number, (other) => this.isHeld(group, other)),
         );
-        const rounds = (before.find((known) => known.segment === segment)?.rounds ?? 0) + 1;
-        if (verdict === 'undecodable') found.push({ ...suspect, rounds });
+        if (verdict !== 'undecodable') continue;
+        const rounds = (before?.rounds.get(segment) ?? 0) + 1;
+        found.rounds.set(segment, rounds);
+        if (rounds < ROUNDS) continue;
+        if (!isDeclared) found.isDamaged = true;
+        else if (found.lost.length < SEGMENTS_PER_ENTRY) found.lost.push(segment);
       }
       // The result belongs to an earlier epoch.
       if (this.group?.epoch !== group.epoch) return;
@@ -144,45 +163,40 @@ export class LossSweep {
       if (failure.position === position) this.failedSegments.delete(segment);
   }
 
-  private suspects(group: Group, position: number): Suspect[] {
+  /** Returns the segments to probe, and whether each is part of a declared loss. */
+  private *suspects(group: Group, position: number): Paced<ReadonlyMap<Segment, boolean>> {
     const table = this.deps.replica.state(position)?.store.table;
     const hasLost = group.lossGeneration > 0 && group.isSalvaging !== true && !this.isHeld(group, position);
-    const suspects: Suspect[] = hasLost
-      ? this.undecodableCandidates(group, position).map((segment) => ({ segment, isDeclared: true }))
-      : [];
+    const suspects = new Map<Segment, boolean>();
+    for (let number = 1; hasLost && number < (table?.limit ?? 0); number++) {
+      if (number % SEGMENTS_PER_STEP === 0) yield;
+      const segment = table?.maybe(number);
+      if (segment !== undefined && this.mayBeUndecodable(group, position, segment)) suspects.set(segment, true);
+    }
     for (const [segment, failure] of this.failedSegments) {
       if (failure.position !== position) continue;
       if (!isMissing(table, segment)) this.failedSegments.delete(segment);
-      else if (!suspects.some((known) => known.segment === segment)) {
-        suspects.push({ segment, isDeclared: group.lossGeneration > failure.lossGeneration });
-      }
+      else if (!suspects.has(segment)) suspects.set(segment, group.lossGeneration > failure.lossGeneration);
     }
     return suspects;
   }
 
-  /** Returns the segments that may be undecodable since a loss was declared. */
-  private undecodableCandidates(group: Group, position: number): Segment[] {
+  /** Returns whether a segment may be undecodable since a loss was declared. */
+  private mayBeUndecodable(group: Group, position: number, { number, state, isRaw, checksum }: Segment): boolean {
     const { replica, k } = this.deps;
     const { parity } = replica;
-    const table = replica.state(position)?.store.table;
-    if (parity === undefined || table === undefined) return [];
+    if (parity === undefined || state !== 'sealed' || isRaw) return false;
     const parityHolders = group.inSync.filter(({ nodeId }) => group.holders.indexOf(nodeId) >= k).length;
-    return [...table.all()].filter(({ number, state, isRaw, checksum }) => {
-      if (state !== 'sealed' || isRaw) return false;
-      const stripe = [...parity.contributions(number), ...parity.owed().filter((owed) => owed.number === number)];
-      const unheld = new Set(stripe.map((each) => each.position).filter((each) => !this.isHeld(group, each)));
-      return unheld.size > parityHolders || !parity.has(position, number, checksum);
-    });
+    const stripe = [...parity.contributions(number), ...parity.owedAt(number)];
+    const unheld = new Set(stripe.map((each) => each.position).filter((each) => !this.isHeld(group, each)));
+    return unheld.size > parityHolders || !parity.has(position, number, checksum);
   }
 
-  private giveUp(group: Group, position: number, found: readonly Suspicion[]): void {
+  private giveUp(group: Group, position: number, found: Verdicts): void {
     const primary = this.deps.primary(position);
     const table = this.deps.replica.state(position)?.store.table;
     if (primary?.serving !== true || primary.isFull || table === undefined) return;
-    const lost = found
-      .filter(({ segment, rounds, isDeclared }) => isDeclared && rounds >= ROUNDS && isMissing(table, segment))
-      .slice(0, SEGMENTS_PER_ENTRY)
-      .map(({ segment }) => segment.number);
+    const lost = found.lost.filter((segment) => isMissing(table, segment)).map(({ number }) => number);
     if (lost.length === 0) return;
     const keysBefore = primary.store.values.keyCount;
     primary.change(() => primary.store.lose(lost));

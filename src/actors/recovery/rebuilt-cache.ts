@@ -5,6 +5,7 @@
  * I59: the cache yields to values. Its memory never counts as a shortage (memory/node-memory.ts), and is given up
  * as soon as something else needs it.
  */
+import { SEGMENTS_PER_STEP } from '../../base/scheduling/jobs.js';
 import type { NodeMemory } from '../../core/replication/memory/node-memory.js';
 import type { Segment } from '../../core/store/segments/segment.js';
 import type { SegmentTable } from '../../core/store/segments/segment-table.js';
@@ -24,6 +25,8 @@ export class RebuiltCache {
   /** The segments that a learner's stream is about to send. They are evicted last, or each would be rebuilt repeatedly. */
   readonly awaited = new Set<Segment>();
   private heldBytes = 0;
+  /** Where `pruneReleased` continues. */
+  private unpruned: Iterator<[Segment, Rebuilt], undefined> | undefined;
 
   /**
    * @param maxBytes Returns the current capacity.
@@ -65,7 +68,8 @@ export class RebuiltCache {
   makeSpace(): void {
     const { memory } = this;
     if (this.entries.size === 0) return;
-    const maxBytes = this.maxBytes();
+    // A capacity that has fallen is approached over several calls.
+    const maxBytes = Math.max(this.maxBytes(), this.heldBytes * (1 - SEGMENTS_PER_STEP / this.entries.size));
     if (memory.isShort) {
       // A small segment may keep a whole region of the pool in use, which is more than it is accounted for.
       for (const [segment, entry] of this.entries)
@@ -81,9 +85,14 @@ export class RebuiltCache {
     }
   }
 
-  /** Forgets the segments that the store has released or dropped itself. */
+  /** Forgets the segments that the store has released or dropped itself. Each call examines the next few. */
   pruneReleased(): void {
-    for (const [segment, entry] of this.entries) if (!isCached(segment, entry)) this.remove(segment, entry);
+    this.unpruned ??= this.entries.entries();
+    for (let left = SEGMENTS_PER_STEP; left > 0 && this.unpruned !== undefined; left--) {
+      const next = this.unpruned.next().value;
+      if (next === undefined) this.unpruned = undefined;
+      else if (!isCached(...next)) this.remove(...next);
+    }
   }
 
   clear(): void {

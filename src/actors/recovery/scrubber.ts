@@ -1,11 +1,13 @@
 /**
- * Scrubs all data on this node by checking each stripe (stripe-check.ts), one at a time and at a limited byte rate. A
+ * Scrubs all data on this node by checking each stripe (stripe-check.ts), one per step of a background job. A
  * pass runs automatically once per interval, or immediately on request. Single stripes are checked when a rebuild has
  * made them suspect. The scrubber also folds in the segments that parity shards owe. LocalGroups owns one instance per
  * node.
  */
 import { errorFields, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
+import type { Paced } from '../../base/paced.js';
+import { AsyncJob } from '../../base/scheduling/jobs.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import type { ScrubProgress, ScrubRun } from '../../service/scrub-run.js';
 import type { Finding, StripeFindings } from './stripe-check.js';
@@ -13,11 +15,10 @@ import type { Finding, StripeFindings } from './stripe-check.js';
 /** The scrubber's view of one of this node's groups. */
 export interface ScrubbedGroup {
   readonly group: number;
-  /** Whether requests are waiting for segments of this group. */
-  readonly isBusy: boolean;
   /** Returns the numbers of the stripes whose local shards owe segments. */
-  incompleteStripes(): readonly number[];
-  stripes(): readonly number[];
+  incompleteStripes(): Iterable<number>;
+  missingStripes(): Paced<readonly number[]>;
+  stripes(): Paced<readonly number[]>;
   check(stripe: number): Promise<StripeFindings>;
   /** Folds in the owed segments, and resolves with the number of bytes folded. */
   foldMissing(stripe: number): Promise<number>;
@@ -39,17 +40,14 @@ interface StripeToCheck {
   readonly mended: number;
 }
 
+/** Never rejects. */
+type RepairTask = (job: AsyncJob) => Promise<unknown>;
+
 interface Pass extends ScrubRun {
-  bytesPerSecond: number;
+  job: AsyncJob;
   progress: ScrubProgress;
 }
 
-/** The rate of an automatic background pass. */
-const BACKGROUND_BYTES_PER_SECOND = 8 * 1024 * 1024;
-/** The rate of a requested pass, and of folding in owed segments. */
-const EAGER_BYTES_PER_SECOND = 64 * 1024 * 1024;
-/** How long a background pass pauses while requests are waiting for rebuilds. */
-const BUSY_PAUSE_MS = 50;
 /**
  * Up to MAX_RECHECKS stripes that could not be checked are retried at the end of a pass, after a delay, for up to
  * MAX_CHECKS attempts. Stripes that changed during their check have settled by then. A larger number means that something is
@@ -64,6 +62,8 @@ const MAX_CHECKS = 3;
 const RETRY_MS = 2_000;
 /** The maximum number of queued suspect stripes. The next pass finds the others. */
 const MAX_SUSPECTS = 256;
+/** The interval between searches for missing segments, while there are any. */
+const SEARCH_MS = 1_000;
 
 const NOTHING: ScrubProgress = {
   stripes: 0,
@@ -84,10 +84,12 @@ export class Scrubber {
    * while.
    */
   private readonly suspects = new Map<string, { group: number; stripe: number; atMs: number; isChecked: boolean }>();
-  private isRepairing = false;
-  /** The earliest time to retry the pending folds. `refolds` selects the one to continue with. */
+  /** Set while suspect or incomplete stripes are being repaired. */
+  private repair: AsyncJob | undefined;
+  /** The earliest time to retry the pending folds. */
   private refoldAtMs = 0;
-  private refolds = 0;
+  /** The time of the next search for missing segments. */
+  private searchAtMs = Infinity;
   private stopped = false;
 
   constructor(deps: ScrubberDeps) {
@@ -97,7 +99,16 @@ export class Scrubber {
 
   /** Starts a full pass now, or speeds up the pass in progress. */
   run(): ScrubRun {
-    return this.begin(EAGER_BYTES_PER_SECOND);
+    const job = new AsyncJob('scrub', this.deps.scheduler);
+    if (this.pass === undefined) return this.begin(job);
+    this.pass.job.end();
+    this.pass.job = job;
+    return this.pass;
+  }
+
+  /** Has the segments repaired that were corrupt on disk. That is retried, because it needs the other nodes. */
+  repairMissing(): void {
+    this.searchAtMs = -Infinity;
   }
 
   /** Queues a stripe for checking, because a shard from this node was part of a rebuild with a wrong result. */
@@ -117,38 +128,36 @@ export class Scrubber {
     }
     this.maybeRepair();
     if (intervalMs > 0 && nowMs >= this.nextPassMs && this.pass === undefined) {
-      this.begin(BACKGROUND_BYTES_PER_SECOND);
+      this.begin(new AsyncJob('periodic-scrub', scheduler));
     }
   }
 
   stop(): void {
     this.stopped = true;
+    this.pass?.job.end();
+    this.repair?.end();
   }
 
-  private begin(bytesPerSecond: number): ScrubRun {
-    if (this.pass !== undefined) {
-      this.pass.bytesPerSecond = Math.max(this.pass.bytesPerSecond, bytesPerSecond);
-      return this.pass;
-    }
+  private begin(job: AsyncJob): ScrubRun {
     const { scheduler, intervalMs } = this.deps;
     this.nextPassMs = scheduler.nowMs() + intervalMs;
-    const work = [...this.deps.groups()].flatMap((group) =>
-      group.stripes().map((stripe) => ({ group, stripe, mended: 0 })),
-    );
-    const done = Promise.resolve().then(() => this.runPass(pass, work));
-    const pass: Pass = { bytesPerSecond, progress: { ...NOTHING, stripes: work.length }, done };
+    const pass: Pass = { job, progress: NOTHING, done: Promise.resolve().then(() => this.runPass(pass)) };
     this.pass = pass;
     return pass;
   }
 
-  private async runPass(pass: Pass, work: readonly StripeToCheck[]): Promise<ScrubProgress> {
+  private async runPass(pass: Pass): Promise<ScrubProgress> {
     try {
-      let left = work;
-      for (let attempt = 1; left.length > 0 && !this.stopped; attempt++) {
-        if (attempt > 1) await this.pause(RETRY_MS);
+      const lists = new Map<ScrubbedGroup, readonly number[]>();
+      for (const group of this.deps.groups()) lists.set(group, await pass.job.inSteps(group.stripes()));
+      pass.progress = { ...NOTHING, stripes: [...lists.values()].reduce((sum, { length }) => sum + length, 0) };
+      let left = await this.checkAll(pass, stripesIn(lists), MAX_RECHECKS);
+      for (let attempt = 2; left.length > 0 && !this.stopped; attempt++) {
+        await new Promise<void>((resolve) => this.deps.scheduler.after(RETRY_MS, resolve));
         left = await this.checkAll(pass, left, attempt < MAX_CHECKS ? MAX_RECHECKS : 0);
       }
     } finally {
+      pass.job.end();
       this.pass = undefined;
     }
     const { progress } = pass;
@@ -162,24 +171,18 @@ export class Scrubber {
    * Resolves with at most `maxLeft` stripes that could not be checked and may be retried. All others are counted in the
    * progress by then.
    */
-  private async checkAll(pass: Pass, work: readonly StripeToCheck[], maxLeft: number): Promise<StripeToCheck[]> {
-    const { scheduler } = this.deps;
+  private async checkAll(pass: Pass, work: Iterable<StripeToCheck>, maxLeft: number): Promise<StripeToCheck[]> {
     const left: StripeToCheck[] = [];
-    let dueMs = scheduler.nowMs();
     for (const { group, stripe, mended } of work) {
-      while (pass.bytesPerSecond === BACKGROUND_BYTES_PER_SECOND && group.isBusy && !this.stopped) {
-        await this.pause(BUSY_PAUSE_MS);
-      }
+      pass.job.progress = { done: pass.progress.stripesDone, total: pass.progress.stripes };
+      await pass.job.turn();
       if (this.stopped) return [];
-      const { findings, bytes } = await this.checked(group, stripe);
+      const { findings, bytes } = await pass.job.remotely(this.checked(group, stripe));
       if (findings.includes('unchecked') && left.length < maxLeft) {
         left.push({ group, stripe, mended: mended + count(findings, 'mended') });
       } else {
         pass.progress = added(pass.progress, findings, bytes, mended);
       }
-      dueMs = Math.max(dueMs, scheduler.nowMs() - 1000) + (bytes / pass.bytesPerSecond) * 1000;
-      // The pause lets other work run even if no delay is due.
-      await this.pause(Math.max(0, dueMs - scheduler.nowMs()));
     }
     return left;
   }
@@ -196,59 +199,70 @@ export class Scrubber {
     }
   }
 
-  /** Processes pending folds and suspect stripes, one stripe at a time. */
   private maybeRepair(): void {
-    if (this.isRepairing || this.stopped) return;
-    const repairTask = this.nextSuspect() ?? this.nextIncomplete();
-    if (repairTask === undefined) return;
-    this.isRepairing = true;
-    void repairTask().then((bytes) => {
-      this.deps.scheduler.after((bytes / EAGER_BYTES_PER_SECOND) * 1000, () => {
-        this.isRepairing = false;
-        this.maybeRepair();
-      });
-    });
+    if (this.repair !== undefined || this.stopped) return;
+    const tasks = this.repairTasks();
+    const first = tasks.next().value;
+    if (first !== undefined) void this.runRepairs(first, tasks);
   }
 
-  private nextSuspect(): (() => Promise<number>) | undefined {
+  private async runRepairs(first: RepairTask, rest: Generator<RepairTask, undefined>): Promise<void> {
+    const job = (this.repair = new AsyncJob('repair', this.deps.scheduler));
+    for (let task: RepairTask | undefined = first; task !== undefined; task = rest.next().value) {
+      await job.turn();
+      if (this.stopped) return;
+      await job.remotely(task(job));
+    }
+    job.end();
+    this.repair = undefined;
+  }
+
+  /** Yields one round of repairs. A stripe that becomes suspect meanwhile goes first. */
+  private *repairTasks(): Generator<RepairTask, undefined> {
+    const nowMs = this.deps.scheduler.nowMs();
+    if (nowMs >= this.searchAtMs) yield (job) => this.suspectMissing(job);
+    yield* this.suspectChecks();
+    if (nowMs < this.refoldAtMs) return;
+    for (const group of this.deps.groups()) {
+      for (const stripe of group.incompleteStripes()) {
+        yield () => this.refold(group, stripe);
+        yield* this.suspectChecks();
+      }
+    }
+  }
+
+  private *suspectChecks(): Generator<RepairTask, undefined> {
     for (const suspect of this.suspects.values()) {
       if (suspect.isChecked) continue;
       suspect.isChecked = true;
       suspect.atMs = this.deps.scheduler.nowMs();
       const group = [...this.deps.groups()].find((each) => each.group === suspect.group);
-      if (group === undefined) continue;
-      return async () => (await this.checked(group, suspect.stripe)).bytes;
+      if (group !== undefined) yield () => this.checked(group, suspect.stripe);
     }
-    return undefined;
   }
 
-  private nextIncomplete(): (() => Promise<number>) | undefined {
+  private async suspectMissing(job: AsyncJob): Promise<void> {
+    this.searchAtMs = Infinity;
+    for (const group of this.deps.groups()) {
+      const stripes = await job.inSteps(group.missingStripes());
+      for (const stripe of stripes.slice(0, MAX_SUSPECTS)) this.suspect(group.group, stripe);
+      if (stripes.length > 0) this.searchAtMs = this.deps.scheduler.nowMs() + SEARCH_MS;
+    }
+  }
+
+  private async refold(group: ScrubbedGroup, stripe: number): Promise<void> {
     const { scheduler, logger } = this.deps;
-    if (scheduler.nowMs() < this.refoldAtMs) return undefined;
-    const incompleteStripes = [...this.deps.groups()].flatMap((group) =>
-      group.incompleteStripes().map((stripe) => ({ group, stripe })),
-    );
-    const next = incompleteStripes[this.refolds++ % incompleteStripes.length];
-    if (next === undefined) return undefined;
-    const { group, stripe } = next;
-    return async () => {
-      let bytes = 0;
-      try {
-        bytes = await group.foldMissing(stripe);
-      } catch (error) {
-        logger.error({ group: group.group, stripe, ...errorFields(error) }, 'a parity shard could not be recomputed');
-      }
-      if (bytes === 0) this.refoldAtMs = scheduler.nowMs() + RETRY_MS / incompleteStripes.length;
-      return bytes;
-    };
+    try {
+      if ((await group.foldMissing(stripe)) > 0) return;
+    } catch (error) {
+      logger.error({ group: group.group, stripe, ...errorFields(error) }, 'a parity shard could not be recomputed');
+    }
+    this.refoldAtMs = scheduler.nowMs() + RETRY_MS;
   }
+}
 
-  private pause(ms: number): Promise<void> {
-    return new Promise((resolve) => {
-      if (ms > 0) this.deps.scheduler.after(ms, resolve);
-      else this.deps.scheduler.nextIteration(resolve);
-    });
-  }
+function* stripesIn(lists: ReadonlyMap<ScrubbedGroup, readonly number[]>): Generator<StripeToCheck, void> {
+  for (const [group, stripes] of lists) for (const stripe of stripes) yield { group, stripe, mended: 0 };
 }
 
 function count(findings: readonly Finding[], finding: Finding): number {

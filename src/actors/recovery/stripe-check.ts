@@ -12,10 +12,13 @@ import { bytesEqual } from '../../base/bytes.js';
 import { asDcacheError } from '../../base/errors.js';
 import type { NodeId } from '../../base/ids.js';
 import { errorFields, type Logger } from '../../base/log.js';
+import type { Paced } from '../../base/paced.js';
+import { SEGMENTS_PER_STEP } from '../../base/scheduling/jobs.js';
 import type { Contribution } from '../../core/replication/messages.js';
 import type { ParityShards } from '../../core/replication/parity-shards.js';
 import type { Replica } from '../../core/replication/replica.js';
 import { hashBytes } from '../../core/store/segments/byte-hash.js';
+import type { SegmentTable } from '../../core/store/segments/segment-table.js';
 import type { Segment } from '../../core/store/segments/segment.js';
 import type { SegmentRebuilder } from './ports.js';
 import type { RebuildScheduler } from './rebuild-scheduler.js';
@@ -74,17 +77,34 @@ export class StripeCheck {
    * Returns the numbers of the stripes in which this node holds something to check, in ascending order. There are none
    * while it is not in sync.
    */
-  stripes(): number[] {
-    const { replica, k } = this.deps;
+  *stripes(): Paced<readonly number[]> {
+    const { replica } = this.deps;
     if (!replica.isInSync) return [];
-    const numbers = new Set<number>();
-    for (let position = 0; position < k; position++) {
-      for (const segment of replica.state(position)?.store.table.all() ?? []) {
-        if (this.isKept(position, segment)) numbers.add(segment.number);
-      }
-      for (const { number } of replica.parity?.listings(position) ?? []) numbers.add(number);
+    return yield* this.stripesWith(
+      (position, segment) => this.isKept(position, segment) || replica.parity?.hasShard(segment.number) === true,
+    );
+  }
+
+  /** Returns the stripes whose segment this node, as a data holder, should have but lacks. */
+  *missingStripes(): Paced<readonly number[]> {
+    if (this.deps.replica.parity !== undefined || this.tables.every((table) => !table?.droppedCount)) return [];
+    return yield* this.stripesWith((_, { state, isRaw }) => state === 'sealed' && !isRaw);
+  }
+
+  private get tables(): readonly (SegmentTable | undefined)[] {
+    return Array.from({ length: this.deps.k }, (_, position) => this.deps.replica.state(position)?.store.table);
+  }
+
+  private *stripesWith(isWanted: (position: number, segment: Segment) => boolean): Paced<readonly number[]> {
+    const { tables } = this;
+    const limit = Math.max(...tables.map((table) => table?.limit ?? 0));
+    const numbers: number[] = [];
+    for (let number = 1; number < limit; number++) {
+      if (number % SEGMENTS_PER_STEP === 0) yield;
+      const segments = tables.map((table) => table?.maybe(number));
+      if (segments.some((segment, position) => segment && isWanted(position, segment))) numbers.push(number);
     }
-    return [...numbers].sort((a, b) => a - b);
+    return numbers;
   }
 
   async check(stripe: number): Promise<StripeFindings> {
@@ -111,7 +131,7 @@ export class StripeCheck {
    */
   async foldMissing(stripe: number): Promise<number> {
     const { replica } = this.deps;
-    const owed = (replica.parity?.owed() ?? []).filter(({ number }) => number === stripe);
+    const owed = replica.parity?.owedAt(stripe) ?? [];
     return this.gather(stripe, owed, ({ segments }) => {
       let bytes = 0;
       for (const { position, checksum } of owed) {

@@ -6,6 +6,7 @@ import { ByteWriter } from '../../base/byte-writer.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import { AsyncJob } from '../../base/scheduling/jobs.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import { EMPTY_REGISTRY, type Registry, writeRegistry } from '../../core/cluster/membership/registry.js';
 import type { NumberedDictionary, ValueCompressor } from '../../core/compression/value-compressor.js';
@@ -110,6 +111,7 @@ class NodeCapture {
   private readonly readsZstandard: boolean;
   private readonly deps: CapturesDeps;
   private readonly gate: TransactionGate;
+  private readonly job: AsyncJob;
   private readonly segments = new CutSegments(() => this.onOverflow());
   private readonly cuts: PartitionCut[] = [];
   private readonly cutIndexes: (number | undefined)[] = [];
@@ -134,6 +136,7 @@ class NodeCapture {
     this.readsZstandard = readsZstandard;
     this.deps = deps;
     this.gate = gate;
+    this.job = new AsyncJob('backup', deps.scheduler);
   }
 
   get isActive(): boolean {
@@ -159,6 +162,7 @@ class NodeCapture {
   end(failure: DcacheError): void {
     if (!this.isActive) return;
     this.failure = failure;
+    this.job.end();
     this.cancelDeadline?.();
     this.segments.release();
     this.unpause();
@@ -230,6 +234,7 @@ class NodeCapture {
       ...cut,
       sizeBytes: (conversions.get(cut.partition) ?? cut).sizeBytes,
     }));
+    this.job.progress = { done: 0, total: partitions.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0) };
     return { partitions, wasStill, dictionaries: [...this.dictionaries.values()], registry, numbering };
   }
 
@@ -237,7 +242,7 @@ class NodeCapture {
     for (const segment of this.segments.preview()) {
       if ('bytes' in segment) {
         this.conversions.get(segment.partition)?.measure(segment);
-        await new Promise<void>((resolve) => this.deps.scheduler.nextIteration(resolve));
+        await this.job.turn();
       } else await this.rebuild(segment);
       this.check();
       this.expectCollector();
@@ -251,6 +256,8 @@ class NodeCapture {
   private async read(): Promise<Uint8Array> {
     const { segments, batch } = this;
     this.expectCollector();
+    await this.job.turn(batch.length);
+    this.check();
     const rebuilds = segments.missing(MAX_CONCURRENT_REBUILDS).flatMap((cut) => this.rebuild(cut) ?? []);
     await Promise.all(rebuilds);
     batch.clear();

@@ -1,5 +1,6 @@
 /** Makes a snapshot of the state machine durable, in both modes. It writes the file and notifies the control side. */
 import { errorFields, type Logger } from '../../base/log.js';
+import type { AsyncJob } from '../../base/scheduling/jobs.js';
 import type { WrittenSnapshot, SnapshotFiles } from './snapshot-files.js';
 
 export interface SnapshotToWrite {
@@ -8,6 +9,8 @@ export interface SnapshotToWrite {
   readonly term: number;
   /** The content, consumed lazily as it is written. */
   readonly pieces: Iterable<Uint8Array>;
+  /** Paces a large snapshot. */
+  readonly job?: AsyncJob;
   readonly files: SnapshotFiles;
   readonly logger: Logger;
   /** Returns whether the node is stopping, in which case the file is abandoned without notification. */
@@ -25,6 +28,7 @@ export async function writeSnapshot(snapshot: SnapshotToWrite): Promise<void> {
       for (const piece of pieces) {
         if (isStopped()) return await writer.abort();
         await writer.write(piece);
+        await snapshot.job?.turn();
       }
       onWritten({ index, term, file: await writer.finish() });
     } catch (error) {

@@ -1,4 +1,5 @@
 /** Defines the background jobs of a node, which background-queue.ts runs (docs/internals/overload.md). */
+import type { Paced } from '../paced.js';
 
 export type JobPriority = 'redundancy' | 'upkeep' | 'bulk' | 'periodic';
 
@@ -19,6 +20,7 @@ export const JOB_PRIORITIES = {
   recount: 'bulk',
   'periodic-scrub': 'periodic',
   recompression: 'periodic',
+  'degraded-expiry': 'periodic',
   statistics: 'periodic',
 } as const satisfies Record<string, JobPriority>;
 
@@ -81,6 +83,9 @@ export interface JobReport {
  */
 export const MAX_REMOTE_MS = 5;
 
+/** The segments that one step examines, if it reads only their metadata. */
+export const SEGMENTS_PER_STEP = 1_024;
+
 /** Runs an async function as a job. The code after each `await job.turn()` is one step. */
 export class AsyncJob {
   progress: JobProgress | undefined;
@@ -94,10 +99,19 @@ export class AsyncJob {
     this.handle = scheduler.background.add({ name, step: () => this.step(), progress: () => this.progress });
   }
 
-  turn(): Promise<void> {
+  /** @param done Is added to the progress. */
+  turn(done = 0): Promise<void> {
+    this.progress &&= { ...this.progress, done: this.progress.done + done };
     if (this.hasEnded) return Promise.resolve();
     this.handle.wake();
     return new Promise((resolve) => this.waiting.push(resolve));
+  }
+
+  /** Runs paced work, which continues in a new step wherever it yields. */
+  async inSteps<Result>(work: Paced<Result>): Promise<Result> {
+    let next = work.next();
+    for (; next.done !== true; next = work.next()) await this.turn();
+    return next.value;
   }
 
   /** Awaits work that involves other nodes or threads, and counts the wait. */

@@ -8,6 +8,7 @@ import {
   notServingReasons,
   describeMemoryLimits,
   DISK_SPACE_HINT,
+  jobLines,
   recoveryLines,
   saturationLines,
   diskProblems,
@@ -92,6 +93,7 @@ export function statusTable(report: ClusterReport, maxColumns = Infinity, showsL
       .filter((line) => line !== '')
       .join('\n'),
     lines.join('\n'),
+    jobLines(nodes).join('\n'),
     summary(report),
     describeCompression(report),
     describeVersion(report),

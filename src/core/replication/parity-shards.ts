@@ -251,6 +251,19 @@ export class ParityShards {
     return found.sort((a, b) => a.number - b.number || a.position - b.position);
   }
 
+  owedAt(number: number): MissingSegment[] {
+    return [...(this.missingByStripe.get(number) ?? [])].map(([position, checksum]) => ({
+      position,
+      number,
+      checksum,
+    }));
+  }
+
+  /** Yields the stripes that owe segments. The iterator follows later changes. */
+  incompleteStripes(): Iterable<number> {
+    return this.missingByStripe.keys();
+  }
+
   has(position: number, number: number, checksum: number): boolean {
     return this.stripes.get(number)?.checksums.get(position) === checksum;
   }

@@ -10,8 +10,8 @@ import type { KeyCountObserver } from './segments/values.js';
 
 export class KeyRecount implements KeyCountObserver {
   private readonly store: SegmentStore;
-  /** The counts cover all lower tags. */
-  private nextTag = FIRST_TAG;
+  /** The counts cover all lower tags. Read-only for other classes. */
+  nextTag = FIRST_TAG;
   private keys = 0;
   private otherDbKeys = NO_OTHER_DB_KEYS;
 

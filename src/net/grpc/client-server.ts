@@ -397,7 +397,8 @@ function writeClusterReport(report: ClusterReport): StatusResponse {
 
 function writeNodeReport(report: NodeReport): NodeStatusResponse {
   const snapshots = report.snapshots.map((snapshot) => ({ ...snapshot }));
-  return { ...report, bytesFor: { ...report.bytesFor }, ecc: report.ecc && writeEcc(report.ecc), snapshots };
+  const jobs = [...(report.jobs ?? [])];
+  return { ...report, bytesFor: { ...report.bytesFor }, ecc: report.ecc && writeEcc(report.ecc), snapshots, jobs };
 }
 
 function writeEcc(ecc: EccNodeReport): EccStatus {

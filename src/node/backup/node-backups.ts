@@ -4,6 +4,8 @@ import { join, resolve } from 'node:path';
 import { DcacheError, reasonOf } from '../../base/errors.js';
 import { errorFields, type Logger } from '../../base/log.js';
 import { OmissionReport } from '../../base/omission-report.js';
+import { AsyncJob } from '../../base/scheduling/jobs.js';
+import { eventLoopScheduler } from '../../base/scheduling/scheduler.js';
 import { hasCode, syncDir } from '../../platform/disk/folders.js';
 import { requireSpace } from '../../platform/disk/spool-file.js';
 import { type Backups, DUMP_FILE, type SaveStatus } from '../../redis/backup/backups.js';
@@ -58,6 +60,7 @@ export class NodeBackups implements Backups {
       report: () => report().finally(check),
       onProgress: check,
     });
+    const job = new AsyncJob('backup', eventLoopScheduler);
     try {
       let [omissions, keys] = [new OmissionReport(), 0];
       await use(async function* () {
@@ -65,6 +68,7 @@ export class NodeBackups implements Backups {
         for await (const chunk of writeRdb(capture, 'redis7', omissions, () => keys++)) {
           check();
           yield chunk;
+          await job.turn();
         }
       });
       logger.info({ keys, moment: capture.moment }, 'a backup is complete');
@@ -73,6 +77,7 @@ export class NodeBackups implements Backups {
       if (groupsWithLoss.length > 0)
         logger.warn({}, `groups that lost data before this backup: ${groupsWithLoss.join(', ')}`);
     } finally {
+      job.end();
       await capture.close();
     }
   }

@@ -3,8 +3,8 @@ import type { DataPlane } from '../../actors/data/data-plane.js';
 import { errorFields, type Logger } from '../../base/log.js';
 import type { Counter } from '../../base/metrics.js';
 import type { Paced } from '../../base/paced.js';
-import { clientWork, eventLoopScheduler } from '../../base/scheduling/scheduler.js';
-import { advanceTallies } from '../../core/store/segments/expiring-keys.js';
+import { backgroundWork, clientWork, eventLoopScheduler } from '../../base/scheduling/scheduler.js';
+import { tallyExpiring } from '../../core/store/segments/expiring-keys.js';
 import { LargestValues } from '../../core/store/segments/largest-values.js';
 import type { MetricsRecorder } from '../../platform/metrics/recorder.js';
 import { ownResidentBytes } from '../../platform/system/resident-memory.js';
@@ -32,6 +32,8 @@ export class ActivityWatch {
   private readonly evicted = new EvictedKeys();
   private readonly largestPass: BackgroundPass;
   private readonly tallyPass: BackgroundPass;
+  /** The time of the background jobs as of the last sample. */
+  private jobMs = new Map(backgroundWork.jobMs);
   private readonly expirations: Counter;
   private readonly raftEvictions: Counter;
   private samples: readonly ActivitySample[] = [];
@@ -145,6 +147,9 @@ export class ActivityWatch {
     };
     this.activity.totals.peakBytes = Math.max(this.activity.totals.peakBytes, bytes);
     this.tallyPass.maybeStart();
+    for (const [type, ms] of backgroundWork.jobMs)
+      this.metrics.counter('backgroundTime', { type }).add((ms - (this.jobMs.get(type) ?? 0)) / 1000);
+    this.jobMs = new Map(backgroundWork.jobMs);
     this.samples = downsample([...this.samples, sample], endMs);
     if (++this.taken % HOT_KEY_SPANS === 0)
       for (const keys of [this.activity.busyKeys, this.activity.spanningKeys]) keys.rotate(MAX_HOT_KEYS);
@@ -153,8 +158,9 @@ export class ActivityWatch {
   /** Keeps the counts of expiring keys current, so that INFO finds little left to do. */
   private *tally(): Paced<void> {
     for (const store of this.plane.stores) {
+      const pass = tallyExpiring(store);
       do yield;
-      while (this.plane.stores.includes(store) && !advanceTallies(store));
+      while (this.plane.stores.includes(store) && pass.next().done !== true);
     }
   }
 

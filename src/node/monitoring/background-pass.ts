@@ -1,48 +1,41 @@
-/** Repeats a long read-only job on demand, in time slices, and with a bounded share of the CPU time. */
+/** Repeats a long read-only pass on demand, as a background job. */
 import type { Paced } from '../../base/paced.js';
-import { clientWork } from '../../base/scheduling/scheduler.js';
-import { inSlices } from '../../base/scheduling/slices.js';
-
-const REST_MS = 4;
-/** After a pass, the next one waits for this multiple of its CPU time. */
-const PAUSE_FACTOR = 50;
+import { TURN_MS } from '../../base/scheduling/background-queue.js';
+import type { JobHandle, JobState } from '../../base/scheduling/jobs.js';
+import { backgroundWork } from '../../base/scheduling/scheduler.js';
 
 export class BackgroundPass {
   private readonly begin: () => Paced<void>;
   private readonly onFailed: (error: unknown) => void;
-  /** Infinity while a pass is running. */
-  private nextAtMs = 0;
-  private isStopped = false;
-  private timer: NodeJS.Timeout | undefined;
+  private readonly job: JobHandle = backgroundWork.add({ name: 'statistics', step: () => this.step() });
+  private pass: Paced<void> | undefined;
 
   constructor(begin: () => Paced<void>, onFailed: (error: unknown) => void) {
     this.begin = begin;
     this.onFailed = onFailed;
   }
 
-  /** Starts a pass if one is due, and runs its first slice. */
+  /** Starts a pass unless one is running. Its first turn runs at once, so that a small store is reported as it is. */
   maybeStart(): void {
-    if (this.isStopped || performance.now() < this.nextAtMs) return;
-    this.nextAtMs = Infinity;
-    let spentMs = -performance.now();
-    const rest = async (): Promise<void> => {
-      spentMs += performance.now();
-      await new Promise((resolve) => (this.timer = setTimeout(resolve, REST_MS).unref()));
-      spentMs -= performance.now();
-    };
-    const policy = {
-      get isDue(): boolean {
-        return !clientWork.hasTime();
-      },
-      pause: rest,
-    };
-    void inSlices(this.begin(), policy)
-      .catch(this.onFailed)
-      .then(() => (this.nextAtMs = performance.now() + PAUSE_FACTOR * (spentMs + performance.now())));
+    if (this.pass !== undefined) return;
+    this.pass = this.begin();
+    const startMs = performance.now();
+    while (this.pass !== undefined && performance.now() - startMs < TURN_MS) this.step();
+    this.job.chargeElapsed(performance.now() - startMs);
+    if (this.pass !== undefined) this.job.wake();
   }
 
   stop(): void {
-    this.isStopped = true;
-    clearTimeout(this.timer);
+    this.job.end();
+  }
+
+  private step(): JobState {
+    try {
+      if (this.pass?.next().done === false) return 'busy';
+    } catch (error) {
+      this.onFailed(error);
+    }
+    this.pass = undefined;
+    return 'idle';
   }
 }

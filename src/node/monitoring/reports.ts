@@ -4,6 +4,7 @@ import type { SnapshotSending } from '../../actors/control/snapshots/snapshot-tr
 import type { DataPlane, EccMemory, EccReport } from '../../actors/data/data-plane.js';
 import type { RpcServer } from '../../actors/rpc-server.js';
 import type { ActorRef } from '../../actors/runtime/actor.js';
+import { backgroundWork } from '../../base/scheduling/scheduler.js';
 import type { MapReport } from '../../core/cluster/map/map-report.js';
 import { isAdditionalWorker } from '../../core/cluster/membership/machines.js';
 import type { Member } from '../../core/cluster/membership/members.js';
@@ -129,6 +130,7 @@ export class Reports {
       packingMs: Math.round(totals.ms),
       compression: plane.compression.stats.report,
       saturation: this.deps.activity.saturation.report,
+      jobs: backgroundWork.report,
       answerMs: 0,
       leastAnswerMs: 0,
       uptimeMs: Math.round(performance.now() - this.startedAtMs),
@@ -278,6 +280,7 @@ function downReport(member: ListedNode, mode: string): Omit<NodeReport, 'startCo
     ecc: undefined,
     supervised: false,
     snapshots: [],
+    jobs: [],
   };
 }
 

@@ -119,7 +119,7 @@ export class ValueFolder implements ValueDisk {
   }
 
   /** Writes the image of a group under its temporary name. If it rejects, no disk space stays in use. */
-  writeImage(group: number, pieces: Iterable<Uint8Array>, onWritten?: (bytes: number) => void): Promise<void> {
+  writeImage(group: number, pieces: Iterable<Uint8Array>, onWritten?: (bytes: number) => unknown): Promise<void> {
     return this.enqueue(group, async () => {
       await this.make();
       const file = await open(this.tempPath(group), 'w', 0o600);
@@ -128,7 +128,7 @@ export class ValueFolder implements ValueDisk {
         for (const batch of batchesOf(pieces)) {
           await writeAll(file, batch, written);
           written += batch.length;
-          onWritten?.(batch.length);
+          await onWritten?.(batch.length);
           if (written - flushed < UNFLUSHED_BYTES) continue;
           await file.datasync();
           flushed = written;

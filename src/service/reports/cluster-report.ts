@@ -2,6 +2,7 @@
  * Defines the reports on a cluster and its nodes, as used by `dcache cluster status` and other callers of the Cluster
  * service.
  */
+import type { JobReport } from '../../base/scheduling/jobs.js';
 import type { NodeLatency } from '../../core/cluster/health/node-health.js';
 import type { MapReport } from '../../core/cluster/map/map-report.js';
 import type { Transfer } from '../../core/recovery/recovery-progress.js';
@@ -89,6 +90,8 @@ export interface NodeReport {
   readonly workerOf?: string | undefined;
   /** The snapshots that the node is sending to followers. */
   readonly snapshots: readonly SnapshotReport[];
+  /** The unfinished background jobs. There are none if the node or the queried node is older than release 0.9.0. */
+  readonly jobs?: readonly JobReport[];
 }
 
 export type LatencyReport = Omit<NodeLatency, 'nodeId'>;

@@ -18,10 +18,12 @@ import { ALWAYS, NO_EXPIRY } from '../../../src/core/store/requests.js';
 import type { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
 import { newCompressor, recompressionFor } from '../../support/compression.js';
 import { newestStore } from '../../support/newest-formats.js';
+import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const VALUE = bytes('{"cookie":{"originalMaxAge":86400000,"httpOnly":true,"path":"/","sameSite":"lax"}}');
 
+let scheduler: VirtualScheduler;
 let compressor: ValueCompressor;
 let store: SegmentKvStore;
 let writes: CompressedWrites;
@@ -30,6 +32,7 @@ let dictionaries: Dictionaries;
 let proposed: DictionaryCommand[];
 
 beforeEach(() => {
+  scheduler = new VirtualScheduler();
   compressor = newCompressor();
   store = newestStore({ compressor });
   const rules = { isOn: true, exceptPrefixes: [bytes('csrf:')] };
@@ -37,6 +40,7 @@ beforeEach(() => {
   dictionaries = NO_DICTIONARIES;
   proposed = [];
   recompression = new LoggedRecompression({
+    scheduler,
     newRecompression: () =>
       recompressionFor(compressor, { isImmediate: false, isWantedFor: (key) => writes.isWantedFor(key) }),
     store: () => store.segmentStore,
@@ -45,8 +49,12 @@ beforeEach(() => {
   });
 });
 
-let nowMs = 0;
-const next = (): readonly LoggedWrite[] | undefined => recompression.next((nowMs += 1_000));
+/** A pass begins in one call, and advances once its job has had a step. */
+async function next(): Promise<readonly LoggedWrite[] | undefined> {
+  const logged = recompression.next(scheduler.nowMs());
+  await scheduler.advance(1_000);
+  return logged ?? recompression.next(scheduler.nowMs());
+}
 
 function open(number: number): void {
   dictionaries = applyDictionaryCommand(dictionaries, {
@@ -65,9 +73,9 @@ function put(key: string): void {
 }
 
 /** Runs until there is nothing more to log, and returns the logged keys. */
-function rewriteAll(): readonly string[] {
+async function rewriteAll(): Promise<readonly string[]> {
   const keys: string[] = [];
-  for (let logged = next(); logged !== undefined && logged.length > 0; logged = next()) {
+  for (let logged = await next(); logged !== undefined && logged.length > 0; logged = await next()) {
     for (const write of logged) {
       store.apply(write);
       if (write.type === 'rewrite') keys.push(new TextDecoder().decode(write.key));
@@ -76,33 +84,34 @@ function rewriteAll(): readonly string[] {
   return keys;
 }
 
-test('values that predate the dictionary are compressed, except for excluded keys', () => {
-  expect(rewriteAll()).toEqual([]);
+test('values that predate the dictionary are compressed, except for excluded keys', async () => {
+  expect(await rewriteAll()).toEqual([]);
   put('a');
   put('csrf:1');
   open(1);
-  expect(rewriteAll()).toEqual(['a']);
+  expect(await rewriteAll()).toEqual(['a']);
 });
 
-test('a dictionary is dropped once all values are compressed with the next one', () => {
+test('a dictionary is dropped once all values are compressed with the next one', async () => {
   open(1);
   put('a');
-  expect(rewriteAll()).toEqual([]);
+  expect(await rewriteAll()).toEqual([]);
   open(2);
-  expect(rewriteAll()).toEqual(['a']);
+  expect(await rewriteAll()).toEqual(['a']);
   expect(proposed).toEqual([]);
-  for (let iterations = 0; iterations < 3 && proposed.length === 0; iterations++) expect(rewriteAll()).toEqual([]);
+  for (let iterations = 0; iterations < 3 && proposed.length === 0; iterations++)
+    expect(await rewriteAll()).toEqual([]);
   expect(proposed).toEqual([{ type: 'drop-dictionary', number: 1 }]);
 });
 
-test('dropping a dictionary logs an entry that marks when the drop is applied', () => {
+test('dropping a dictionary logs an entry that marks when the drop is applied', async () => {
   open(1);
   put('a');
   open(2);
-  rewriteAll();
-  let logged = next();
-  while (proposed.length === 0) logged = next();
+  await rewriteAll();
+  let logged = await next();
+  while (proposed.length === 0) logged = await next();
   expect(logged).toEqual([]);
   dictionaries = applyDictionaryCommand(dictionaries, { type: 'drop-dictionary', number: 1 });
-  expect(next()).toBeUndefined();
+  expect(await next()).toBeUndefined();
 });

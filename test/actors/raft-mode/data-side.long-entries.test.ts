@@ -23,7 +23,6 @@ import { CLUSTER, member } from '../../core/cluster/some-members.js';
 import { scripted, replyOf } from '../../redis/scripts/empty-cache.js';
 import { MemorySnapshotFiles } from '../../support/memory-snapshot-files.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
-import { waitFor } from '../../support/wait-for.js';
 import { firstEntryOf } from './first-entry.js';
 
 const JOBS = 5_000;
@@ -89,6 +88,7 @@ beforeEach(async () => {
   });
   router.nextIteration = (task) => void iterations.push(task);
   side = new DataSide({
+    scheduler,
     router,
     stateMachine,
     files: new MemorySnapshotFiles(),
@@ -220,7 +220,7 @@ test('a snapshot is taken after it', async () => {
   await commit();
   side.onEvents([{ type: 'snapshot-due' }]);
   runAllIterations();
-  await waitFor('the snapshot is written', () => snapshotIndex !== undefined);
+  await scheduler.advance(1_000);
   expect(snapshotIndex).toBe(log.length);
 });
 

@@ -7,6 +7,7 @@ import { StateMachine } from '../../../src/actors/raft-mode/state-machine.js';
 import type { WrittenSnapshot, SnapshotFile } from '../../../src/actors/snapshots/snapshot-files.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
+import { eventLoopScheduler } from '../../../src/base/scheduling/scheduler.js';
 import type { Entry } from '../../../src/core/raft/types.js';
 import { encodeWriteBatch } from '../../../src/core/store/log/write-batch.js';
 import { NO_LIMIT } from '../../../src/core/store/reclaim/memory-limiter.js';
@@ -41,6 +42,7 @@ class Fixture {
       submit: () => undefined,
     });
     this.side = new DataSide({
+      scheduler: eventLoopScheduler,
       router,
       stateMachine: this.stateMachine,
       files,

@@ -97,6 +97,7 @@ beforeEach(() => {
     metrics: NULL_METRICS,
   });
   const recompression = new LoggedRecompression({
+    scheduler,
     dictionaries: () => NO_DICTIONARIES,
     propose: () => undefined,
     newRecompression: () => recompressionFor(newCompressor()),

@@ -4,6 +4,7 @@ import { WINDOW_REQUESTS } from '../../../src/actors/data/request-window.js';
 import { fromLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { LIMITS } from '../../../src/base/limits.js';
+import type { JobHandle, JobState } from '../../../src/base/scheduling/jobs.js';
 import type { KvReply } from '../../../src/core/store/replies.js';
 import type { KvRequest } from '../../../src/core/store/requests.js';
 import { askOnce } from '../../support/callers.js';
@@ -52,7 +53,41 @@ function countForwards(sim: Director): () => number {
   return () => count;
 }
 
+function startEndlessJob(node: SimNode): JobHandle {
+  const { dataThread } = processOf(node);
+  const step = (): JobState => {
+    dataThread.compute(1);
+    return 'busy';
+  };
+  const job = dataThread.background.add({ name: 'maintenance', step });
+  job.wake();
+  return job;
+}
+
 export const OVERLOAD_SCENARIOS: Record<string, Scenario> = {
+  'a node resyncs beside clients and endless background jobs': [
+    faultFreeEcc({}),
+    async (sim) => {
+      const { nodes, time } = sim.world;
+      for (const key of [A, B]) await sim.fill(key);
+      const learner = sim.primary(B);
+      await sim.failOver(B);
+      const jobs = nodes.flatMap((node) => (node === learner ? [] : startEndlessJob(node)));
+      const replica = sim.parityHolder(sim.parityHolder(0) === learner ? 1 : 0);
+      const threads = [sim.primary(A), replica].map((node) => processOf(node).dataThread);
+      const startMs = time.nowMs;
+      const write = (): Promise<unknown> => sim.ask(sim.primary(A), setOf(A, '1')).then(() => sim.pass(20));
+      while (time.nowMs < startMs + 4_000) await write();
+      for (const { cpuMs } of threads)
+        sim.expect('I142: jobs leave half of the time to clients', cpuMs < 0.52 * (time.nowMs - startMs));
+      sim.startAll();
+      const isInSync = (): boolean =>
+        sim.ecc.map.groups.every(({ inSync, holders }) => inSync.length === holders.length);
+      await sim.until('I142: a resync does not starve', () => write().then(isInSync));
+      for (const job of jobs) job.end();
+    },
+  ],
+
   ...inBothModes({
     async 'a flood outlasts every timeout'(sim) {
       const { primary, entry } = slowDown(sim);

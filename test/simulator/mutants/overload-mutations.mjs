@@ -3,6 +3,30 @@
 /** @type {readonly import('./mutations.mjs').Mutation[]} */
 export const OVERLOAD_MUTATIONS = [
   {
+    name: 'jobs-never-rest',
+    breaks: 'I142: jobs leave half of the time to clients',
+    scenario: 'a node resyncs beside clients and endless background jobs',
+    file: 'src/base/scheduling/background-queue.ts',
+    find: 'if (share < 1) this',
+    put: 'if (share < 0) this',
+  },
+  {
+    name: 'replication-is-no-client-work',
+    breaks: 'I142: jobs leave half of the time to clients',
+    scenario: 'a node resyncs beside clients and endless background jobs',
+    file: 'src/actors/shard-store.ts',
+    find: 'message.entries.length > 0',
+    put: 'message.entries.length < 0',
+  },
+  {
+    name: 'upkeep-starves-resyncs',
+    breaks: 'I142: a resync does not starve',
+    scenario: 'a node resyncs beside clients and endless background jobs',
+    file: 'src/base/scheduling/background-queue.ts',
+    find: 'upkeep: { weight: 4,',
+    put: 'upkeep: { weight: Infinity,',
+  },
+  {
     name: 'requests-ignore-the-budget',
     breaks: 'I87: other clients are served during a flood',
     scenario: 'a flood outlasts every timeout in ecc mode',

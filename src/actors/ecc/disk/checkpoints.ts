@@ -11,6 +11,7 @@
 import { DcacheError, reasonOf } from '../../../base/errors.js';
 import type { ClusterId } from '../../../base/ids.js';
 import type { Logger } from '../../../base/log.js';
+import { AsyncJob } from '../../../base/scheduling/jobs.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
 import { type ClusterHealth, isSuspect } from '../../../core/cluster/health/node-health.js';
 import { type Group, type GroupMember, shardPositionOf } from '../../../core/cluster/map/cluster-map.js';
@@ -65,6 +66,8 @@ export interface CheckpointsDeps extends DiskDeps {
   /** Returns whether the map has decided on the image that the node started with, if there was one. */
   isDecided(group: number): boolean;
   heldBytes(): number;
+  /** Returns about the size of that group's image. */
+  bytesOf(group: number): number;
   replica(group: number): Pick<Replica, 'liveHoldings' | 'state' | 'isInSync'> | undefined;
   /** Called when something has happened that the group may be waiting for. */
   onProgress(group: number): void;
@@ -85,7 +88,8 @@ export class Checkpoints {
   private wasStopping = false;
   private nextFile = 1;
   private cuts = 0;
-  private isWriting = false;
+  /** Set while an image is being written. */
+  private job: AsyncJob | undefined;
   /** No attempt is made before this time. */
   private retryAtMs = -Infinity;
   private cancelCheck: (() => void) | undefined;
@@ -266,7 +270,7 @@ export class Checkpoints {
     }
     const enrollment = deps.isUpToDate() ? deps.enrollment() : undefined;
     if (enrollment !== undefined) journal.dropEarlierIncarnations(enrollment.mapIndex);
-    if (!this.isWriting && deps.scheduler.nowMs() >= this.retryAtMs) this.cutNext(journal, groups);
+    if (this.job === undefined && deps.scheduler.nowMs() >= this.retryAtMs) this.cutNext(journal, groups);
     journal.trim(Math.min(...groups.map(({ firstFile, next }) => firstFile ?? next?.file ?? Infinity)));
     this.cancelCheck?.();
     const isQuiescing = groups.some(needsQuiesce);
@@ -279,6 +283,7 @@ export class Checkpoints {
     if (this.state !== 'open') this.journal?.stop();
     this.wasStopping ||= this.state === 'ending';
     this.state = 'stopped';
+    this.job?.end();
     this.cancelCheck?.();
   }
 
@@ -390,7 +395,8 @@ export class Checkpoints {
     const recorded = journal.markBase({ type: 'cut', group: id, name }, id, group.m);
     const next: NextImage = { cut, file, recorded, indexes, state: 'writing' };
     group.next = next;
-    this.isWriting = true;
+    const job = (this.job = new AsyncJob('checkpoint', deps.scheduler));
+    job.progress = { done: 0, total: deps.bytesOf(id) };
     const onWritten = (): void => {
       next.state = 'written';
     };
@@ -398,11 +404,13 @@ export class Checkpoints {
       .writeImage(
         id,
         takeWhile(cut.pieces, () => group.next === next),
+        (bytes) => job.turn(bytes),
       )
       .then(onWritten, (error: unknown) => this.onImageFailed(group, next, error))
       .then(() => {
         cut.end();
-        this.isWriting = false;
+        job.end();
+        this.job = undefined;
         this.step();
       });
   }

@@ -18,8 +18,9 @@ export interface ValueDisk {
   /**
    * Writes a new image next to the group's current one, which is kept.
    * @param pieces Each piece is borrowed for the event-loop iteration in which it is taken.
+   * @param onWritten Is awaited after each write, before more pieces are taken.
    */
-  writeImage(group: number, pieces: Iterable<Uint8Array>): Promise<void>;
+  writeImage(group: number, pieces: Iterable<Uint8Array>, onWritten?: (bytes: number) => Promise<void>): Promise<void>;
   /** Makes the most recently written image the group's current image. */
   nameImage(group: number): Promise<void>;
   removeImage(group: number): Promise<void>;

@@ -5,7 +5,7 @@
  */
 import { assertNever } from '../../../base/assert.js';
 import { errorFields, type Logger } from '../../../base/log.js';
-import type { JobHandle } from '../../../base/scheduling/jobs.js';
+import { type JobHandle, type JobState, MAX_REMOTE_MS } from '../../../base/scheduling/jobs.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
 import type { PrimaryPartition } from '../../../core/replication/replica.js';
 import {
@@ -64,7 +64,7 @@ export class PartitionMaintenance {
   constructor(deps: PartitionMaintenanceDeps) {
     this.deps = deps;
     this.primary = deps.primary;
-    this.recompression = new PrimaryRecompression(deps);
+    this.recompression = new PrimaryRecompression({ ...deps, mayChange: () => this.mayChange });
     this.remote = new RemoteMaintenance({ ...deps, mayChange: () => this.mayChange });
     this.job = deps.scheduler.background.add({ name: 'maintenance', step: () => (this.step() ? 'busy' : 'idle') });
   }
@@ -72,6 +72,11 @@ export class PartitionMaintenance {
   /** Schedules one step, and further ones while urgent work remains. Call it often. */
   wake(): void {
     this.job.wake();
+  }
+
+  /** The other jobs become idle by themselves. */
+  stop(): void {
+    this.recompression.job.end();
   }
 
   /** Whether background work may change the partition now. */
@@ -198,8 +203,6 @@ export class PartitionMaintenance {
 
 /** The budget of one step on a segment, which takes a few milliseconds. */
 const SEGMENT_WORK_BYTES = 512 * 1024;
-/** The rate, in bytes per millisecond, at which segments are rebuilt to remove expired values. */
-const EXPIRY_BYTES_PER_MS = 256;
 /**
  * A segment that could not be rebuilt, or that yielded nothing, is retried after this delay or once other work has
  * succeeded.
@@ -224,26 +227,28 @@ interface RemoteMaintenanceDeps {
  * found damaged. Cleaning, expiry and eviction name the segment that they need next. Segments are rebuilt one at a time
  * and used in the event-loop iteration in which they arrive, since they may be dropped again right afterwards.
  *
- * No client reads expired values, so their segments are fetched at a rate at which the rebuild cost is negligible. When
+ * No client reads expired values, so their segments are fetched by a job of the lowest priority. When
  * memory is short (`relieve`), any segment that frees memory is fetched as fast as possible.
  */
 class RemoteMaintenance {
   private readonly deps: RemoteMaintenanceDeps;
+  private readonly cleaning: JobHandle;
+  private readonly expiry: JobHandle;
   private isFetching = false;
-  /** The time of the next expiry pass, on the scheduler's clock. */
-  private nextExpiryMs = 0;
   /** The recent unsuccessful attempts, keyed by `nameOf`. */
   private readonly failedAttempts = new Set<string>();
   private backoffUntilMs = 0;
 
   constructor(deps: RemoteMaintenanceDeps) {
     this.deps = deps;
+    this.cleaning = deps.scheduler.background.add({ name: 'maintenance', step: () => this.clean() });
+    this.expiry = deps.scheduler.background.add({ name: 'degraded-expiry', step: () => this.expire() });
   }
 
   /** Must be called frequently. */
   step(): void {
-    if (this.isFetching || !this.deps.mayChange()) return;
-    if (!this.clean()) this.expire();
+    if (this.isFetching || this.deps.primary.store.partition.table.droppedCount === 0) return;
+    this.cleaning.wake();
   }
 
   /** Frees memory under memory pressure. Returns false if fetching a segment would gain nothing. */
@@ -277,35 +282,37 @@ class RemoteMaintenance {
     this.backoffUntilMs = this.deps.scheduler.nowMs() + RETRY_MS;
   }
 
-  private clean(): boolean {
-    const { primary, scheduler } = this.deps;
-    const { cleaner } = primary.store;
+  private clean(): JobState {
+    if (this.isFetching || !this.deps.mayChange()) return 'idle';
+    const { cleaner } = this.deps.primary.store;
     const number = cleaner.segmentToFetch;
-    if (number === 0) return false;
-    this.fetch(
-      number,
-      () => void cleaner.empty(number),
-      () => scheduler.nextIteration(() => this.step()),
-    );
-    return true;
+    if (number === 0) this.expiry.wake();
+    else this.fetchFor(this.cleaning, number, () => void cleaner.empty(number));
+    return 'idle';
   }
 
-  private expire(): void {
-    const { primary, scheduler, clock } = this.deps;
-    const nowMs = scheduler.nowMs();
-    if (nowMs < this.nextExpiryMs) return;
-    const { expirer, partition } = primary.store;
-    const number = expirer.segmentToFetch(primary.store.clockAt(clock.timeMs()), () => true);
-    if (number === 0) return;
-    this.nextExpiryMs = nowMs + partition.table.get(number).sizeBytes / EXPIRY_BYTES_PER_MS;
-    this.fetch(number, () => this.tick());
+  private expire(): JobState {
+    if (this.isFetching || !this.deps.mayChange()) return 'idle';
+    const { store } = this.deps.primary;
+    const number = store.expirer.segmentToFetch(store.clockAt(this.deps.clock.timeMs()), () => true);
+    if (number !== 0) this.fetchFor(this.expiry, number, () => this.tick());
+    return 'idle';
+  }
+
+  private fetchFor(job: JobHandle, number: number, work: () => void): void {
+    const { scheduler } = this.deps;
+    const startMs = scheduler.nowMs();
+    this.fetch(number, work, () => {
+      job.chargeElapsed(Math.min(MAX_REMOTE_MS, scheduler.nowMs() - startMs));
+      if (job === this.cleaning) job.wake();
+    });
   }
 
   private tick(): void {
     this.deps.primary.store.tick(this.deps.clock.timeMs(), SEGMENT_WORK_BYTES);
   }
 
-  private fetch(number: number, work: () => void, resume: () => void = () => undefined, name?: string): void {
+  private fetch(number: number, work: () => void, resume: () => void, name?: string): void {
     const { rebuilder, position, logger } = this.deps;
     this.isFetching = true;
     rebuilder.rebuild(position, [number]).then(

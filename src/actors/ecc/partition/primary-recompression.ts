@@ -9,6 +9,7 @@ import type { Recompression } from '../../../core/store/compression/recompressio
 import type { Rewrite } from '../../../core/store/compression/record-compression.js';
 import { applyRewrite, costOfRewrite } from '../../../core/store/compression/rewrite.js';
 import { costOfBuckets } from '../../../core/store/write-cost.js';
+import { RecompressionJob } from '../../compression/recompression-job.js';
 
 /** A rewrite that has not been granted its memory within this time is given up. */
 const GRANT_TIMEOUT_MS = 1_000;
@@ -19,12 +20,14 @@ export interface PrimaryRecompressionDeps {
   readonly scheduler: Scheduler;
   /** Returns whether a transaction holds the key. Its cost was computed for the present form of the value. */
   isLocked(key: Uint8Array): boolean;
+  mayChange(): boolean;
   change(work: () => void): unknown;
   /** Called when there is something to send. */
   onChanged(): void;
 }
 
 export class PrimaryRecompression {
+  readonly job: RecompressionJob;
   private readonly deps: PrimaryRecompressionDeps;
   /** The planned rewrites, the next one last. */
   private planned: Rewrite[] = [];
@@ -37,6 +40,7 @@ export class PrimaryRecompression {
 
   constructor(deps: PrimaryRecompressionDeps) {
     this.deps = deps;
+    this.job = new RecompressionJob(deps.recompression, deps.scheduler, () => deps.mayChange() && this.step());
   }
 
   /**
@@ -55,7 +59,7 @@ export class PrimaryRecompression {
     primary.store.values.compression = recompression;
     if (this.planned.length === 0) {
       const { clearedBelow } = recompression;
-      this.planned = recompression.step(primary.store, nowMs, primary.memory.hasHeadroom ? Infinity : 0).toReversed();
+      this.planned = this.job.plan(primary.store, nowMs, primary.memory.hasHeadroom ? Infinity : 0).toReversed();
       if (recompression.clearedBelow !== clearedBelow) this.scannedIndex = primary.lastIndex;
     }
     if (this.planned.length > 0) this.deps.change(() => this.applyPlanned(nowMs));

@@ -12,11 +12,13 @@ import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { Logger } from '../../../base/log.js';
 import type { Metrics } from '../../../base/metrics.js';
+import { type JobHandle, MAX_REMOTE_MS } from '../../../base/scheduling/jobs.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
 import type { MigrationState } from '../../../core/cluster/leases/heartbeat.js';
 import type { Migration, PartitionName } from '../../../core/cluster/map/cluster-map.js';
 import { movedKeysNote } from '../../../core/replication/moved-keys.js';
 import { isTransactionNote, MOVED_KEYS_NOTE, type Note, completionsChange } from '../../../core/replication/notes.js';
+import { progressAt } from '../../../core/store/index/hash-index.js';
 import { type KeyTotals, NO_KEYS, readTotals, sumOfTotals } from '../../../core/store/migration/key-totals.js';
 import { type ExportOptions, RecordExport } from '../../../core/store/migration/record-export.js';
 import type { RebuildProgress } from '../../recovery/background-rebuild.js';
@@ -29,8 +31,6 @@ const READY_ROUNDS = 1;
 const UNREADY_ROUNDS = 4;
 /** Writes wait for the copy only while its rounds are acknowledged within this time. */
 const MAX_THROTTLING_ROUND_MS = 100;
-/** While clients are active, the traversal pauses for this multiple of each round's duration. */
-const YIELD_RATIO = 2;
 /** The pause between rounds that only follow the changes, which lets those to one key coalesce. */
 const FOLLOW_MS = 10;
 const POLL_MS = 1;
@@ -68,6 +68,7 @@ interface Stream {
 export class MigrationSource {
   private readonly deps: MigrationSourceDeps;
   private readonly streams: readonly Stream[];
+  private readonly job: JobHandle;
   private records: RecordExport | undefined;
   private stage: 'copying' | 'closing' | 'draining' | 'noting' | 'fenced' = 'copying';
   private step = 0;
@@ -86,6 +87,14 @@ export class MigrationSource {
   constructor(deps: MigrationSourceDeps) {
     this.deps = deps;
     this.streams = deps.targets.map((target) => ({ target, serial: 0, totals: NO_KEYS, isDurable: false }));
+    this.job = deps.scheduler.background.add({
+      name: 'reshape',
+      step: () => {
+        this.takeStep();
+        return 'throttled';
+      },
+      progress: () => this.records && progressAt(this.records.nextTag),
+    });
   }
 
   get state(): MigrationState {
@@ -129,6 +138,7 @@ export class MigrationSource {
   /** Leaves a fence in place, because the switch may still follow. */
   stop(): void {
     this.isClosed = true;
+    this.job.end();
     this.cancelTimer?.();
   }
 
@@ -144,9 +154,17 @@ export class MigrationSource {
     if (this.sentAtMs !== undefined || this.isClosed || this.hasFailed) return;
     this.cancelTimer?.();
     this.cancelTimer = this.deps.scheduler.after(delayMs, () => {
-      this.advance();
-      this.deps.onProgress();
+      // Clients wait for a fence and may wait for the catching up, so only the traversal is background work.
+      if (this.stage === 'copying' && (this.records?.backlogBytes ?? Infinity) === Infinity) this.job.wake();
+      else this.takeStep();
     });
+  }
+
+  private takeStep(): void {
+    if (this.sentAtMs !== undefined) return;
+    this.cancelTimer?.();
+    this.advance();
+    this.deps.onProgress();
   }
 
   private advance(): void {
@@ -233,11 +251,10 @@ export class MigrationSource {
     this.requestsBefore = service.requests;
     if (this.stage !== 'copying') return this.schedule(bytes > 0 ? 0 : POLL_MS);
     const backlogBytes = this.records?.backlogBytes ?? 0;
-    // The traversal leaves most of the time to clients. Catching up does not, or it might never end.
-    const yieldMs =
-      backlogBytes === Infinity && hasClients ? YIELD_RATIO * Math.min(tookMs, MAX_THROTTLING_ROUND_MS) : 0;
+    // Imports from other sources count as client work on this node, so the queue cannot tell that a cluster is idle.
+    if (backlogBytes === Infinity && hasClients) this.job.chargeElapsed(Math.min(tookMs, MAX_REMOTE_MS));
     const paceMs = backlogBytes === Infinity ? (1_000 * bytes) / bytesPerSecond - tookMs : 0;
-    this.schedule(backlogBytes < roundBytes ? FOLLOW_MS : Math.max(yieldMs, paceMs));
+    this.schedule(backlogBytes < roundBytes ? FOLLOW_MS : Math.max(0, paceMs));
   }
 
   /** Repeats the batch until it is answered. The target applies it only once. */
@@ -266,6 +283,7 @@ export class MigrationSource {
   /** No fence is reported from now on, so the partition may serve again at once. */
   private fail(reason: string): void {
     this.hasFailed = true;
+    this.job.end();
     this.deps.logger.warn({ reason }, 'a slot migration starts again');
     this.deps.service.primary.observe(undefined);
     this.liftFence();

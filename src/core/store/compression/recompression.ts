@@ -20,13 +20,11 @@ import { DeferredRecords } from './deferred-records.js';
 import { isCandidate, RewritePlanner } from './plan-rewrites.js';
 import type { BlockCompression, RecordCompression, Rewrite } from './record-compression.js';
 
-/** The pace of a pass, which takes up to 3% of a core. */
-const VISITS_PER_MS = 8;
-const BYTES_PER_MS = 1024;
+/** The work of one step of a pass, which takes a millisecond or two. */
+const STEP_VISITS = 512;
+const STEP_BYTES = 64 * 1024;
 /** Verifying this many bytes of a record costs as much as finding it. */
 const BYTES_PER_VISIT = 2048;
-/** A step makes up for at most this much time, which amounts to a pause of a few milliseconds. */
-const MAX_STEP_MS = 250;
 /** A step takes a quarter of the due records, within these bounds, so that it keeps up with any rate of writes. */
 const MIN_DEFERRED_BYTES = 64 * 1024;
 const MAX_DEFERRED_BYTES = 1024 * 1024;
@@ -67,7 +65,6 @@ export class Recompression implements RecordCompression {
   private readonly deferred = new DeferredRecords();
   private readonly record = new RecordView();
   private pass: Pass | undefined;
-  private passStepAtMs = -Infinity;
   /** The dictionary with which a pass has last tried the uncompressed records. */
   private triedNumber = 0;
   private cleared = 0;
@@ -87,6 +84,11 @@ export class Recompression implements RecordCompression {
   /** Whether `step` should be called again as soon as its rewrites are applied. */
   get isUrgent(): boolean {
     return this.deferred.isUrgent;
+  }
+
+  /** The position of the pass, or undefined if none is running. */
+  get passTag(): number | undefined {
+    return this.pass?.nextTag;
   }
 
   isWantedFor(key: Uint8Array): boolean {
@@ -113,15 +115,21 @@ export class Recompression implements RecordCompression {
   /**
    * Plans the next rewrites. Call it often, but only after the previous ones have been applied or given up.
    * @param headroomBytes How much they may grow the data.
+   * @param advancesPass Whether a pass may take a step, or only begin.
    */
-  step(store: SegmentStore, nowMs: number, headroomBytes = store.limiter.headroomBytes): readonly Rewrite[] {
+  step(
+    store: SegmentStore,
+    nowMs: number,
+    headroomBytes = store.limiter.headroomBytes,
+    advancesPass = true,
+  ): readonly Rewrite[] {
     const { deferred } = this;
     const pass = this.currentPass(this.floorFor(store, headroomBytes > 0), nowMs);
     if (pass === undefined && deferred.isEmpty) return NO_REWRITES;
     const planner = new RewritePlanner(store, this, headroomBytes);
     deferred.advance(nowMs, !store.limiter.isLimited || store.limiter.hasHeadroom);
     this.planDeferred(store, planner);
-    if (pass !== undefined) this.continuePass(store, pass, planner, nowMs);
+    if (pass !== undefined && advancesPass) this.continuePass(store, pass, planner, nowMs);
     return planner.rewrites;
   }
 
@@ -172,11 +180,8 @@ export class Recompression implements RecordCompression {
 
   private continuePass(store: SegmentStore, pass: Pass, planner: RewritePlanner, nowMs: number): void {
     const { index } = store.partition;
-    const elapsedMs = Math.min(nowMs - this.passStepAtMs, MAX_STEP_MS);
-    if (elapsedMs < 1) return;
-    this.passStepAtMs = nowMs;
-    const maxVisits = Math.min(elapsedMs * VISITS_PER_MS, this.deps.maxVisits ?? Infinity);
-    const maxBytes = planner.triedBytes + elapsedMs * BYTES_PER_MS;
+    const maxVisits = this.deps.maxVisits ?? STEP_VISITS;
+    const maxBytes = planner.triedBytes + STEP_BYTES;
     const cursor = new IndexCursor();
     let visits = 0;
     for (let more = index.seek(cursor, pass.nextTag); more; more = index.advance(cursor)) {

@@ -63,8 +63,8 @@ export class RecordExport implements RecordObserver {
   private readonly store: SegmentStore;
   private readonly options: ExportOptions;
   private readonly clockOffsetMs: number;
-  /** The traversal has visited all lower tags. It is Infinity at the end. */
-  private nextTag = FIRST_TAG;
+  /** The traversal has visited all lower tags. It is Infinity at the end. Read-only for other classes. */
+  nextTag = FIRST_TAG;
   /** The large values that the traversal has found, which are sent before it continues. */
   private found: (ValueSize & { readonly name: string })[] = [];
   /** The large values that have been begun, by their run in this store. */

@@ -22,7 +22,7 @@ export class LargestValues {
   *pass(stores: () => readonly SegmentStore[]): Paced<void> {
     this.largest(stores());
     for (const store of stores()) {
-      for (const segment of Array.from(store.partition.table.all())) {
+      for (const segment of store.partition.table.all()) {
         if (!stores().includes(store)) break;
         this.examine(store, segment);
         if (this.candidates.size > 2 * MAX_VALUES) this.largest(stores());

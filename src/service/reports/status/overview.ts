@@ -5,6 +5,7 @@
  */
 import { formatLine } from '../../../base/bytes.js';
 import { sanitizeText } from '../../../base/sanitize-text.js';
+import type { JobReport } from '../../../base/scheduling/jobs.js';
 import type { MapReport } from '../../../core/cluster/map/map-report.js';
 import { recoveryState } from '../../../core/recovery/recovery-state.js';
 import { type ClusterEvent, mergeEvents } from '../activity/cluster-events.js';
@@ -39,6 +40,8 @@ export interface Overview {
   /** The problems, worst first, with the commands that address them. */
   readonly findings: readonly Finding[];
   readonly recovery: readonly string[];
+  /** The unfinished background jobs of all nodes. */
+  readonly jobs: readonly (JobReport & { readonly nodeId: string })[];
   /** The running reshape, if any. */
   readonly reshape?: { readonly text: string; readonly percent: number } | undefined;
   readonly now: DataPoint;
@@ -190,6 +193,7 @@ export function overviewOf(
       toDo: finding.toDo.map((sentence) => whole(sentence)),
     })),
     recovery: [...recoveryLines(report.nodes), ...describeUnassigned(report)].map((line) => whole(line)),
+    jobs: report.nodes.flatMap(({ nodeId, jobs = [] }) => jobs.map((job) => ({ nodeId, ...job }))),
     reshape: report.map?.reshape && {
       text: whole(describeReshape(report) ?? ''),
       percent: reshapePercent(report.map.reshape),

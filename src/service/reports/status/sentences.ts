@@ -71,6 +71,17 @@ export function recoveryLines(nodes: readonly NodeReport[]): readonly string[] {
   return [...resyncing, ...pausedLines];
 }
 
+/** Returns one line for each node that has background jobs. */
+export function jobLines(nodes: readonly NodeReport[]): readonly string[] {
+  return nodes.flatMap(({ nodeId, jobs = [] }) => {
+    const parts = jobs.map(({ name, state, progress }) => {
+      const percent = progress === undefined ? '' : ` ${Math.floor(100 * progress)}%`;
+      return `${name}${percent} (${state})`;
+    });
+    return parts.length === 0 ? [] : `background jobs of ${nodeId}: ${parts.join(', ')}`;
+  });
+}
+
 /** Returns one line for each saturated node. */
 export function saturationLines(nodes: readonly NodeReport[]): readonly string[] {
   return nodes.flatMap(({ nodeId, saturation }) => {

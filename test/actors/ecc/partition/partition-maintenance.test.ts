@@ -46,6 +46,7 @@ test('remote segments that cleaning needs are rebuilt one at a time', async () =
   expect(liveBytes / table.writtenBytes).toBeLessThan(0.6);
   served.service.maintenance.step();
   served.service.maintenance.step();
+  await served.scheduler.settle();
   for (let done = 0; done < served.rebuilds.length; done++) {
     expect(served.rebuilds).toHaveLength(done + 1);
     const { numbers, resolve } = served.rebuilds[done] ?? { numbers: [], resolve: () => undefined };

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { Prng } from '../../../../src/base/prng.js';
 import { DATABASES, keyIn } from '../../../../src/core/store/databases.js';
-import { countExpiring } from '../../../../src/core/store/segments/expiring-keys.js';
+import { countExpiring, STEP_SEGMENTS, tallyExpiring } from '../../../../src/core/store/segments/expiring-keys.js';
 import { bytes, patterned, smallStore } from '../store-fixture.js';
 
 test('the counts follow overwrites, deletes and cleaning in each database', () => {
@@ -17,4 +17,17 @@ test('the counts follow overwrites, deletes and cleaning in each database', () =
     else model[database]?.delete(name);
     if (version % 37 === 0) expect(countExpiring(store)).toEqual(model.map(({ size }) => size));
   }
+});
+
+test('a partition with many segments is counted in steps, and extrapolated in between', () => {
+  const store = smallStore();
+  const value = patterned(400, 1);
+  const keyOf = (i: number): Uint8Array => bytes(`${1_000_000 + i}`);
+  let keys = 0;
+  while (store.partition.table.count <= STEP_SEGMENTS) store.set(keyOf(keys), value, ++keys, 0, 1e12);
+  expect(countExpiring(store)[0]).toBeCloseTo(keys, -3);
+  expect([...tallyExpiring(store)].length).toBeGreaterThan(1);
+  expect(countExpiring(store)[0]).toBe(keys);
+  for (let i = 0; i < 100; i++) store.set(keyOf(keys), value, ++keys, 0, 1e12);
+  expect(countExpiring(store)[0]).toBe(keys);
 });

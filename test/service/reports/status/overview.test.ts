@@ -1,5 +1,6 @@
 /** Tests the cluster overview that the web dashboard and `dcache top` show. */
 import { describe, expect, test } from 'vitest';
+import { statusTable } from '../../../../src/cli/tables/status-table.js';
 import { LATENCY_BUCKETS } from '../../../../src/service/reports/activity/activity.js';
 import type { ActivitySample, NodeActivity } from '../../../../src/service/reports/activity/node-activity.js';
 import { downtimes } from '../../../../src/service/reports/status/findings.js';
@@ -90,6 +91,17 @@ describe('an overview', () => {
     const report = clusterOf(MAP, { 2: { saturation: { share: 0.984, command: 'zadd', commandShare: 0.9 } } });
     const text = 'n2 is saturated: requests queue 98% of the time, and "zadd" is 90% of its client work.';
     expect(overviewOf(report, ALL, NOW_MS)).toMatchObject({ health: 'HEALTHY', findings: [{ text }] });
+  });
+
+  test('lists background jobs, as the status does, and stays healthy', () => {
+    const jobs = [
+      { name: 'rebuild', priority: 'redundancy', state: 'busy' },
+      { name: 'scrub', priority: 'bulk', state: 'throttled', progress: 0.999 },
+    ];
+    const report = clusterOf(MAP, { 2: { jobs } });
+    const listed = jobs.map((job) => ({ nodeId: 'n2', ...job }));
+    expect(overviewOf(report, ALL, NOW_MS)).toMatchObject({ health: 'HEALTHY', findings: [], jobs: listed });
+    expect(statusTable(report)).toContain('\nbackground jobs of n2: rebuild (busy), scrub 99% (throttled)\n');
   });
 
   test('reports a node that is down, with its start command', () => {

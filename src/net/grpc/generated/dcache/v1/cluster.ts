@@ -171,12 +171,27 @@ export interface NodeStatusResponse {
    * most that data can take. Absent without a limit, and if the node or the queried node runs a release before 0.9.0.
    */
   writableBytes?: number | undefined;
-  capacityBytes?: number | undefined;
+  capacityBytes?:
+    | number
+    | undefined;
+  /** The unfinished background jobs. Empty if the node or the queried node runs a release before 0.9.0. */
+  jobs: JobReport[];
 }
 
 export interface NodeStatusResponse_BytesForEntry {
   key: string;
   value: number;
+}
+
+/** The background jobs of one name on a node. */
+export interface JobReport {
+  name: string;
+  /** One of redundancy, upkeep, bulk and periodic. */
+  priority: string;
+  /** "busy" if the job needs only time, or "throttled" if it waits for a peer, the disk, memory or --recovery-rate. */
+  state: string;
+  /** The completed share from 0 to 1. Absent if the amount of work is unknown. */
+  progress?: number | undefined;
 }
 
 /** The latencies of a node in the last second. A field is absent if it was not measured. */
@@ -1345,6 +1360,7 @@ function createBaseNodeStatusResponse(): NodeStatusResponse {
     recentRestarts: undefined,
     writableBytes: undefined,
     capacityBytes: undefined,
+    jobs: [],
   };
 }
 
@@ -1490,6 +1506,9 @@ export const NodeStatusResponse: MessageFns<NodeStatusResponse> = {
     }
     if (message.capacityBytes !== undefined) {
       writer.uint32(568).uint64(message.capacityBytes);
+    }
+    for (const v of message.jobs) {
+      JobReport.encode(v!, writer.uint32(602).fork()).join();
     }
     return writer;
   },
@@ -1886,6 +1905,14 @@ export const NodeStatusResponse: MessageFns<NodeStatusResponse> = {
             message.capacityBytes = longToNumber(reader.uint64());
             continue;
           }
+          case 75: {
+            if (tag !== 602) {
+              break;
+            }
+
+            message.jobs.push(JobReport.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1941,6 +1968,85 @@ export const NodeStatusResponse_BytesForEntry: MessageFns<NodeStatusResponse_Byt
             }
 
             message.value = longToNumber(reader.uint64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseJobReport(): JobReport {
+  return { name: "", priority: "", state: "", progress: undefined };
+}
+
+export const JobReport: MessageFns<JobReport> = {
+  encode(message: JobReport, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.priority !== "") {
+      writer.uint32(18).string(message.priority);
+    }
+    if (message.state !== "") {
+      writer.uint32(26).string(message.state);
+    }
+    if (message.progress !== undefined) {
+      writer.uint32(33).double(message.progress);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): JobReport {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseJobReport();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.priority = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.state = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 33) {
+              break;
+            }
+
+            message.progress = reader.double();
             continue;
           }
         }
