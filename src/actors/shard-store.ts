@@ -343,7 +343,8 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
         const group = groups.groups.get(message.group);
         // The sender's map differs from this node's.
         if (group === undefined) deps.metrics.counter('misdirected', {}).add();
-        else if (isForLearner(message)) groups.resync.receive(group.onMessage.bind(group, from, message, nowMs));
+        else if (isForLearner(message))
+          groups.resync.receive(message, group.onMessage.bind(group, from, message, nowMs));
         else group.onMessage(from, message, nowMs);
       }
     } catch (error) {

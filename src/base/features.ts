@@ -164,6 +164,8 @@ export const FEATURE_VERSIONS = {
   storedGrowth: 14,
   /** The map lists the nodes that are saving or loading their values (I144). */
   plannedRestarts: 14,
+  /** A returning node replays a backlog (I140), and streams are verified by a running digest (I141). */
+  backlogReplay: 14,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

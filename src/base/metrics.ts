@@ -223,7 +223,7 @@ export const METRICS = {
   transferBytes: {
     type: 'counter',
     name: 'dcache_transfer_bytes_total',
-    help: 'Bytes of sealed segments provided to learners: sent over the network, or kept by the learner and not sent.',
+    help: 'Bytes provided to learners: sent over the network, as segments or from a backlog, or kept by the learner and not sent.',
     labels: ['as'],
     values: ['bytes', 'kept'],
   },

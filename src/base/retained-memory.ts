@@ -29,6 +29,7 @@ export const RETAINED_ITEMS = [
   'tracked_primary_keys',
   'near_cache_holds',
   'rebuilt_segments',
+  'backlogs',
   'buffer_pool',
   'slow_log',
 ] as const;

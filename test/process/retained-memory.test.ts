@@ -82,7 +82,13 @@ const SHARED_KEYS = times(100, () => names(200, 16));
 const FILLERS: Record<
   Exclude<
     RetainedItem,
-    'write_fences' | 'rebuilt_segments' | 'buffer_pool' | 'subscriber_counts' | 'wait_queues' | 'connections'
+    | 'write_fences'
+    | 'rebuilt_segments'
+    | 'backlogs'
+    | 'buffer_pool'
+    | 'subscriber_counts'
+    | 'wait_queues'
+    | 'connections'
   >,
   Filler
 > = {

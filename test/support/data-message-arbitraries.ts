@@ -169,11 +169,24 @@ export const DATA_MESSAGES: {
     checksum,
     bytes: block,
   }),
-  'transfer-verify': fc.record({
-    type: type('transfer-verify'),
+  'transfer-verify': fc.record(
+    { type: type('transfer-verify'), ...partition, joinIndex: number, index: number, digest: number },
+    { requiredKeys: ['type', 'group', 'position', 'joinIndex', 'index'] },
+  ),
+  'transfer-offer': fc.record({
+    type: type('transfer-offer'),
+    ...partition,
+    joinIndex: number,
+    epoch: number,
+    appliedIndex: number,
+  }),
+  'transfer-resume': fc.record({
+    type: type('transfer-resume'),
     ...partition,
     joinIndex: number,
     index: number,
+    epoch: number,
+    timeMs: number,
   }),
   'shard-request': fc.record({
     type: type('shard-request'),

@@ -7,6 +7,7 @@ import { assert } from '../../base/assert.js';
 import { featuresOf } from '../../base/features.js';
 import type { NodeId } from '../../base/ids.js';
 import { LIMITS } from '../../base/limits.js';
+import type { JobHandle, JobState } from '../../base/scheduling/jobs.js';
 import { appended, NO_ITEMS } from '../../base/short-lists.js';
 import type { SlotRange } from '../../base/slots.js';
 import {
@@ -51,6 +52,7 @@ export class LocalGroup implements GroupPort {
   private idleReport: ReturnType<Replica['report']> | undefined;
   private readonly confirmation: ReadConfirmation | undefined;
   private readonly useReports: UseReports;
+  private readonly passesJob: JobHandle;
   private readonly deps: GroupDeps;
   private group: Group;
   /** The slots of each partition, or undefined for one that has none. */
@@ -79,6 +81,7 @@ export class LocalGroup implements GroupPort {
     this.deps = deps;
     const replica = (this.replica = newReplica(this));
     this.recovery = new Recovery(group, replica, { primary: (position) => this.services[position]?.primary }, deps);
+    this.passesJob = scheduler.background.add({ name: 'resync-compare', step: () => this.stepPasses() });
     const asking = { self: spec.self, k: spec.k, scheduler, send: links.send.bind(links) };
     this.confirmation = deps.confirmsReads ? new ReadConfirmation(group, asking) : undefined;
     const isStuck = (): boolean => deps.isDiskStuck();
@@ -138,6 +141,7 @@ export class LocalGroup implements GroupPort {
     this.isFlushing = true;
     this.replica.flush(nowMs);
     this.isFlushing = false;
+    if (this.replica.hasPasses) this.passesJob.wake();
     if (this.useReports.isSending) this.useReports.step(nowMs);
     const { rolesChanged, committed, needed } = this;
     this.rolesChanged = false;
@@ -150,6 +154,15 @@ export class LocalGroup implements GroupPort {
       for (const service of this.primaryServices()) if (service.isWaiting) service.onProgress();
     }
     return rolesChanged;
+  }
+
+  private stepPasses(): JobState {
+    const { replica, deps } = this;
+    if (deps.steps.stopped) return 'done';
+    replica.stepPasses();
+    if (replica.hasPasses) return 'busy';
+    deps.steps.later(this);
+    return 'idle';
   }
 
   // ------------------------------------------------------------------ GroupPort
@@ -176,6 +189,11 @@ export class LocalGroup implements GroupPort {
   onSegmentNeeded(position: number, number: number): void {
     this.needed.push([position, number]);
     if (!this.isFlushing) this.deps.steps.later(this);
+  }
+
+  onReplayed(sentBytes: number, keptBytes: number): void {
+    this.deps.metrics.counter('transferBytes', { as: 'bytes' }).add(sentBytes);
+    this.deps.metrics.counter('transferBytes', { as: 'kept' }).add(keptBytes);
   }
 
   onRolesChanged(): void {
@@ -309,6 +327,7 @@ export class LocalGroup implements GroupPort {
 
   maintenance(): void {
     this.recovery.maintenance();
+    this.replica.trimBacklogs();
     for (const [position, holds] of this.holds) {
       const primary = this.services[position]?.primary;
       if (holds.isEmpty || primary?.serving !== true) continue;
@@ -329,11 +348,13 @@ export class LocalGroup implements GroupPort {
       if (service !== undefined) this.recovery.adoptFolded(position);
     });
     this.recovery.trimCache();
+    this.replica.trimBacklogs();
   }
 
   close(): void {
     this.confirmation?.stop();
     this.recovery.stop();
+    this.passesJob.end();
     this.replica.close();
   }
 

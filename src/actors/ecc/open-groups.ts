@@ -63,6 +63,7 @@ export function openGroups(deps: ShardStoreDeps, parts: StoreParts, clusterId: C
   const pace = new TransferPace({ bytesPerSecond: deps.recoveryRate, backlogBytes });
   const near = nearRules(deps.driftPercent ?? DEFAULT_ECC_TIMINGS.driftPercent, memoryRules);
   const scheduler = guardedScheduler(deps.scheduler, (task) => parts.guarded(task));
+  const supportsReplay = (): boolean => featuresOf(appliedVersion(router.currentView)).backlogReplay;
   const groups = new LocalGroups({
     ...deps,
     restoredImages,
@@ -75,7 +76,7 @@ export function openGroups(deps: ShardStoreDeps, parts: StoreParts, clusterId: C
     historyOf: (group) => parts.historyOf(group),
     onStaleDisk: (group) => parts.onStaleDisk(group),
     onReportDue: () => parts.report(),
-    spec: { self, clusterId, memory, compressor: compression.compressor, pace },
+    spec: { self, clusterId, memory, compressor: compression.compressor, pace, supportsReplay },
     compress: (write) => compression.writes.of(write),
     newRecompression: () => compression.newRecompression(true),
     diskProblem: () => checkpoints?.refusal,
@@ -107,6 +108,7 @@ export function openGroups(deps: ShardStoreDeps, parts: StoreParts, clusterId: C
   const { retained } = deps.workingMemory;
   retained.observe('near_cache_holds', () => near.usage);
   retained.observe('rebuilt_segments', () => memory.cacheUsage);
+  retained.observe('backlogs', () => memory.backlogUsage);
   observeCompletions(retained, () => groups.completions);
   return { groups, memory };
 }

@@ -2,12 +2,13 @@
  * Runs both ends of a node's resync streams as background jobs (I143). A primary cuts segments only in steps of the
  * first job. A learner must install a segment when it arrives, because the log continues behind it. Its job therefore
  * sends the acknowledgements, and is charged for each installation then, so the senders' windows pass its pace on.
+ * The same holds for the Appends of a backlog, for whose replies no commit waits.
  */
 import { Fifo } from '../../base/fifo.js';
 import type { NodeId } from '../../base/ids.js';
 import type { JobHandle, JobProgress, JobState } from '../../base/scheduling/jobs.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
-import type { DataMessage } from '../../core/replication/messages.js';
+import type { AppendReply, DataMessage, TransferAck } from '../../core/replication/messages.js';
 import type { Replica } from '../../core/replication/replica.js';
 import type { TransferPace } from '../../core/replication/resync/transfer-pace.js';
 import type { DataLinks } from './ports.js';
@@ -23,7 +24,8 @@ export interface ResyncJobsDeps {
 
 interface HeldAck {
   readonly to: NodeId;
-  readonly message: DataMessage;
+  readonly message: TransferAck | AppendReply;
+  readonly serial: number;
   costMs: number;
 }
 
@@ -34,6 +36,10 @@ export class ResyncJobs {
   /** The senders' windows bound their number. */
   private readonly acks = new Fifo<HeldAck>();
   private newestAck: HeldAck | undefined;
+  private isReplaying = false;
+  private serial = 0;
+  /** By partition, the serial up to which held replies are obsolete, because a newer one has overtaken them. */
+  private readonly overtaken = new Map<string, number>();
 
   constructor(deps: ResyncJobsDeps) {
     const { background } = deps.scheduler;
@@ -50,8 +56,11 @@ export class ResyncJobs {
   /** Sends any message of a group. */
   send(to: NodeId, message: DataMessage): void {
     const { links, pace } = this.deps;
-    if (message.type === 'transfer-taken') {
-      this.acks.push((this.newestAck = { to, message, costMs: 0 }));
+    if (message.type === 'append-reply' && !this.isReplaying) {
+      if (message.joinIndex > 0 && this.acks.length > 0) this.overtaken.set(nameOf(message), this.serial);
+      links.send(to, message);
+    } else if (message.type === 'transfer-taken' || message.type === 'append-reply') {
+      this.acks.push((this.newestAck = { to, message, serial: ++this.serial, costMs: 0 }));
       this.receiver.wake();
     } else if (message.type === 'transfer-segment' && !pace.isInStep) {
       // It has waited for a commit.
@@ -60,9 +69,11 @@ export class ResyncJobs {
   }
 
   /** Runs `handle`, which handles a message for which `isForLearner` holds. */
-  receive(handle: () => void): void {
+  receive({ type }: Pick<DataMessage, 'type'>, handle: () => void): void {
     const before = this.newestAck;
+    this.isReplaying = type === 'append';
     const costMs = this.timed(handle);
+    this.isReplaying = false;
     if (this.newestAck !== undefined && this.newestAck !== before) this.newestAck.costMs = costMs;
     else this.receiver.chargeElapsed(costMs);
   }
@@ -91,10 +102,13 @@ export class ResyncJobs {
   private acknowledge(): JobState {
     const ack = this.acks.shift();
     if (ack !== undefined) {
-      this.deps.links.send(ack.to, ack.message);
+      const { to, message, serial } = ack;
+      const isObsolete = message.type === 'append-reply' && serial <= (this.overtaken.get(nameOf(message)) ?? 0);
+      if (!isObsolete) this.deps.links.send(to, message);
       this.receiver.charge(ack.costMs);
     }
     if (this.acks.length > 0) return 'busy';
+    this.overtaken.clear();
     return this.deps.replicas().every(({ isInSync }) => isInSync) ? 'idle' : 'throttled';
   }
 
@@ -118,10 +132,16 @@ export class ResyncJobs {
   }
 }
 
+function nameOf({ group, position }: AppendReply): string {
+  return `${group}/${position}`;
+}
+
 /** Returns whether a message lets a learner catch up. Entries that are not committed yet are the clients' work. */
 export function isForLearner(message: DataMessage): boolean {
   const { type } = message;
   if (type === 'append')
     return message.joinIndex > 0 && (message.entries.at(-1)?.index ?? Infinity) <= message.commitIndex;
-  return type.startsWith('transfer-') && type !== 'transfer-taken' && type !== 'transfer-kept';
+  return (
+    type.startsWith('transfer-') && type !== 'transfer-taken' && type !== 'transfer-kept' && type !== 'transfer-offer'
+  );
 }

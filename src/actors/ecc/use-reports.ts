@@ -9,6 +9,8 @@ import type { SegmentTable } from '../../core/store/segments/segment-table.js';
 
 /** The size of one report, and the most that one step sends to a member. */
 const REPORT_BYTES = 128 * 1024;
+/** A segment counts for at least this much, because its recipient has to sort it into the eviction order. */
+const MIN_SEGMENT_BYTES = 128;
 /** The rate for each member. The counts take at most 1/128 of the data, so it covers 2 GiB per second. */
 const BYTES_PER_MS = 16 * 1024;
 
@@ -57,7 +59,7 @@ export class UseReports {
         if (segment === undefined) continue;
         const use = useOf(table, segment, pass.withCounts);
         segments.push(use);
-        bytes += useBytes([use]);
+        bytes += Math.max(MIN_SEGMENT_BYTES, useBytes([use]));
       }
       const report: UseReport = { type: 'use-report', group: this.deps.group, position, segments };
       if (segments.length > 0) for (const recipient of pass.recipients) this.deps.send(recipient, report);

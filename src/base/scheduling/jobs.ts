@@ -7,6 +7,7 @@ export type JobPriority = 'redundancy' | 'upkeep' | 'bulk' | 'periodic';
 export const JOB_PRIORITIES = {
   'resync-send': 'redundancy',
   'resync-receive': 'redundancy',
+  'resync-compare': 'redundancy',
   rebuild: 'redundancy',
   repair: 'redundancy',
   'loss-sweep': 'redundancy',

@@ -59,6 +59,7 @@ export class GroupReplica {
   get isIdle(): boolean {
     return (
       this.roles.joinIndex === 0 &&
+      !this.hasPasses &&
       this.releasedEpoch !== this.epoch &&
       this.roles.primaries.every(({ isIdle }) => isIdle)
     );
@@ -178,6 +179,7 @@ export class GroupReplica {
     this.roles.sums.begin();
     this.take(from, message, nowMs);
     this.roles.sums.end();
+    this.roles.trimBacklogs();
   }
 
   private take(from: GroupMember, message: PartitionMessage, nowMs: number): void {
@@ -203,11 +205,17 @@ export class GroupReplica {
         else this.replyNotYet(from, message);
         return;
       case 'transfer-released':
-        if (!this.isInSync) this.roles.reusableShards?.onReleased(message);
+        if (!this.isInSync) this.roles.retained.reusableShards?.onReleased(message);
         return;
       case 'transfer-begin':
         if (holding.role === 'receiver') holding.receiver.onTransferBegin(from, message);
+        return this.roles.markAbsences();
+      case 'transfer-offer':
+        if (holding.role === 'primary') holding.primary.onTransferOffer(from, message, nowMs);
         return;
+      case 'transfer-resume':
+        if (holding.role === 'receiver') holding.receiver.onTransferResume(from, message);
+        return this.roles.markAbsences();
       case 'transfer-segment':
         if (holding.role === 'receiver') holding.receiver.onTransferSegment(from, message);
         return;
@@ -238,6 +246,23 @@ export class GroupReplica {
     this.roles.sums.begin();
     for (const primary of this.roles.primaries) primary.flush(nowMs);
     this.roles.sums.end();
+    this.roles.trimBacklogs();
+  }
+
+  /** Whether passes over the segments are waiting for `stepPasses` (I141). */
+  get hasPasses(): boolean {
+    return !this.roles.passes.isEmpty;
+  }
+
+  stepPasses(): void {
+    this.roles.sums.begin();
+    this.roles.passes.step();
+    this.roles.sums.end();
+  }
+
+  /** Gives up backlogs whose memory the node needs. */
+  trimBacklogs(): void {
+    this.roles.trimBacklogs();
   }
 
   // ------------------------------------------------------------------ corrupt shards
@@ -327,7 +352,8 @@ export class GroupReplica {
   shardsOf(stripe: number): Shards {
     const data: DataShard[] = [];
     for (let position = 0; position < this.deps.k; position++) {
-      const segment = this.state(position)?.store.table.maybe(stripe);
+      const store = this.state(position)?.store ?? this.roles.retained.storeAt(position);
+      const segment = store?.table.maybe(stripe);
       if (segment === undefined || segment.state === 'open' || !segment.isRaw) continue;
       const { checksum, length } = segment;
       data.push({ position, checksum, bytes: segment.bytes.subarray(0, length) });

@@ -4,8 +4,8 @@
  *
  * I11: a role that holds data is assumed only by a node that has the data (a replica, a complete learner, or the
  * successor of either, I29), or when the group starts empty. A primary is never a learner. A node that is out of the
- * group, or restarts its resync, keeps bytes that need not be sent again (reusable-segments.ts) and its last state
- * (retained-copy.ts), but none of that is known to be current.
+ * group, or restarts its resync, keeps its last state and its bytes (retained-copy.ts), but none of that
+ * is known to be current.
  */
 import { assert, assertNever } from '../../base/assert.js';
 import type { RetainedReport } from '../cluster/leases/heartbeat.js';
@@ -25,7 +25,6 @@ import type { ValueCompressor } from '../compression/value-compressor.js';
 import type { ErasureCodec } from '../erasure/erasure-codec.js';
 import type { KeyHash } from '../store/index/key-hash.js';
 import { STANDARD_LAYOUT, type SegmentLayout } from '../store/segments/layout.js';
-import type { PartitionStore } from '../store/segments/partition-store.js';
 import { cleanableParityBytes } from './cleanable-parity.js';
 import type { FoldQueue } from './fold-queue.js';
 import { type GroupHoldings, heldPositions, type LiveHoldings, type PartitionImage } from './group-image.js';
@@ -36,13 +35,16 @@ import type { NodeMemory } from './memory/node-memory.js';
 import type { DataShard, GroupPort } from './messages.js';
 import { ParityFolds } from './parity-folds.js';
 import { ParityShards } from './parity-shards.js';
-import { applierTo, applyThrough, imageOfState, type PartitionState } from './partition-state.js';
+import { imageOfState, type PartitionState } from './partition-state.js';
 import { Primary, type PartitionConfiguration } from './primary.js';
 import { Receiver, type ReceiverConfiguration } from './receiver.js';
 import { RecordedStore } from './recorded-store.js';
 import { MemorySumsCache } from './resync/memory-sums-cache.js';
+import { MissingStripes } from './resync/missing-stripes.js';
+import { appliedPoint } from './resync/replay.js';
 import type { ResyncNeed } from './resync/resync-space.js';
-import { type ReusableSegments, ReusableShards, SegmentCandidates } from './resync/reusable-segments.js';
+import { SegmentCandidates } from './resync/reusable-segments.js';
+import { SegmentPasses } from './resync/segment-passes.js';
 import { TransferPace } from './resync/transfer-pace.js';
 import { RetainedCopy } from './retained-copy.js';
 
@@ -65,6 +67,10 @@ export interface GroupRolesDeps {
   readonly compressor?: ValueCompressor;
   /** The transfer rate limiter shared by all groups of this node. Unlimited by default. */
   readonly pace?: TransferPace;
+  /** Returns whether the cluster version has the feature `backlogReplay`. */
+  readonly supportsReplay: () => boolean;
+  /** Tests lower it, so that passes over few segments take several steps. */
+  readonly segmentsPerStep?: number | undefined;
   /** The data that an earlier incarnation left for this shard position. Ownership of its memory is taken over. */
   readonly inherited?: GroupHoldings | undefined;
   /** Undefined if the node never has a journal. */
@@ -83,15 +89,13 @@ export class GroupRoles {
   /** The holdings by data position. Read-only for other classes. */
   readonly holdings: (Holding | undefined)[];
   private readonly folds: readonly (ParityFolds | undefined)[];
-  /** The parity shards, if this node has a parity position. */
-  readonly reusableShards: ReusableShards | undefined;
-  /** At a data position, the reusable segments of that partition. */
-  private readonly candidates: SegmentCandidates;
+  readonly passes: SegmentPasses;
+  private readonly missing: MissingStripes;
   /** At a data position, the segments that were being released when a parity holder was removed (I64 d). */
   readonly released = new SegmentCandidates();
   /** The predecessor's partition images, kept until this incarnation has taken up its roles. */
   private inherited: readonly PartitionImage[] = [];
-  readonly retained = new RetainedCopy();
+  readonly retained: RetainedCopy;
   /** The Raft index of this node's current join attempt, or 0 if there is none. Read-only for other classes. */
   joinIndex = 0;
   /** The partitions for which this attempt uses the retained state. */
@@ -116,12 +120,15 @@ export class GroupRoles {
       shardPosition >= k && m > 0
         ? new ParityShards(codec, shardPosition - k, layout, memory.pool, deferral)
         : undefined;
-    this.reusableShards = this.parity && new ReusableShards(this.parity, k);
+    this.missing = new MissingStripes(layout, (number) => this.parity?.hasShard(number) === true);
+    if (this.parity !== undefined) this.parity.onShard = (number, change) => this.missing.onShard(number, change);
+    this.passes = new SegmentPasses(parts.segmentsPerStep);
     this.holdings = Array.from({ length: k }, () => undefined);
     this.folds = Array.from({ length: k }, (_, position) =>
       this.parity === undefined ? undefined : new ParityFolds(this.parity, position),
     );
-    this.candidates = inherited?.retained ?? new SegmentCandidates();
+    const candidates = inherited?.retained ?? new SegmentCandidates();
+    this.retained = new RetainedCopy({ k, parity: this.parity, folds: this.folds, candidates, passes: this.passes });
     if (inherited !== undefined) this.inherit(inherited);
     memory.join(this);
     this.take(group);
@@ -141,8 +148,7 @@ export class GroupRoles {
 
   get resyncNeed(): ResyncNeed | undefined {
     if (this.joinIndex === 0) return undefined;
-    const { layout = STANDARD_LAYOUT } = this.deps;
-    return resyncNeedOf(this.receivers(), this.parity, layout);
+    return resyncNeedOf(this.receivers(), this.parity, this.missing.bytes);
   }
 
   get isInSync(): boolean {
@@ -151,7 +157,8 @@ export class GroupRoles {
 
   /** The memory retained for the current or next resync attempt, excluding parity shards. */
   get candidateBytes(): number {
-    return this.candidates.heldBytes;
+    const store = this.retained.storeAt(this.shardPosition);
+    return Math.max(this.retained.candidates.heldBytes, store?.table.raw.heldBytes ?? 0);
   }
 
   get retainedReport(): readonly RetainedReport[] {
@@ -164,7 +171,7 @@ export class GroupRoles {
 
   /** Returns a segment from before this node left the group, if it still has the raw bytes. They are borrowed. */
   retainedShard(stripe: number): DataShard | undefined {
-    const retained = this.candidates.find(stripe);
+    const retained = this.retained.candidates.find(stripe);
     return retained && { position: this.shardPosition, ...retained };
   }
 
@@ -205,20 +212,56 @@ export class GroupRoles {
     if (hasRestartedEmpty || isOutOrRejoining) this.releaseRoles();
     // The state belongs to what was lost, in any role, or can no longer be used.
     const isObsolete = hasRestartedEmpty || shardPosition < 0;
-    if (isObsolete) this.discardRetained();
+    if (isObsolete) this.retained.discard();
     // The group continues without these states. Checksums still tell which shards are of use (I61 c).
     if (hasLost) this.retained.dropStates();
-    if (joinIndex > 0 && joinIndex !== this.joinIndex) this.reusableShards?.begin();
+    if (joinIndex > 0 && joinIndex !== this.joinIndex && (orphans.length > 0 || !this.mayReplay)) {
+      this.giveUpReplay();
+      this.retained.reusableShards?.begin();
+    }
     this.joinIndex = joinIndex;
     this.orphans = orphans;
+    // This comes first too, because the new configuration may commit entries that a removed member lacks.
+    this.markAbsences();
     for (let position = 0; position < k; position++) this.assumeRole(position);
+    this.markAbsences();
     this.primaries = this.holdings.flatMap((holding) => (holding?.role === 'primary' ? [holding.primary] : []));
     // The listed segments have been adopted, and the others are useless.
-    if (this.isInSync) {
-      this.candidates.clear();
-      this.retained.clear();
-    }
+    if (this.isInSync) this.retained.clear();
     this.deps.port.onRolesChanged();
+  }
+
+  /** Tells each partition's backlog which of its other holders are out of sync. */
+  markAbsences(): void {
+    const { self, k, supportsReplay } = this.deps;
+    const { holders, inSync } = this.group;
+    const present = [self, ...inSync].map(({ nodeId }) => nodeId);
+    for (let position = 0; position < k && supportsReplay(); position++) {
+      const state = this.state(position);
+      const absent = holders.filter((holder, at) => (at === position || at >= k) && !present.includes(holder));
+      state?.log.backlog.setAbsent(absent, appliedPoint(state));
+    }
+  }
+
+  /** Gives up backlogs for as long as the node lacks the memory for them. */
+  trimBacklogs(): void {
+    if (this.group.inSync.length === this.group.holders.length) return;
+    for (const holding of this.holdings) {
+      const backlog = stateOf(holding)?.log.backlog;
+      while (backlog !== undefined && backlog.heldBytes > 0 && !this.deps.memory.hasBacklogSpace) {
+        backlog.giveUpOldest();
+        this.sums.invalidate();
+      }
+    }
+  }
+
+  private get mayReplay(): boolean {
+    return this.deps.supportsReplay() && this.retained.mayReplay;
+  }
+
+  private giveUpReplay(): void {
+    this.retained.giveUpReplay();
+    this.parity?.clearMissing();
   }
 
   private retainReleased(next: Group): void {
@@ -229,14 +272,14 @@ export class GroupRoles {
     const { length } = membersOf(next, k, shardPosition);
     if (length > m || roleIn(next, k, shardPosition, self) !== 'primary') this.released.clear();
     else if (store !== undefined && length < membersOf(group, k, shardPosition).length)
-      this.released.keep(store, 'releasing');
+      for (const segment of store.table.inState('releasing')) this.released.keep(segment);
   }
 
   /** Frees the memory that this node, while out of the group, retains only to avoid a transfer. */
   freeRetained(): void {
     this.released.clear();
     this.retained.dropReplaced();
-    if (!this.isInSync && !this.hasDeparted && this.joinIndex === 0 && !this.isRetainedNeeded) this.discardRetained();
+    if (!this.isInSync && !this.hasDeparted && this.joinIndex === 0 && !this.isRetainedNeeded) this.retained.discard();
   }
 
   /** Whether the group depends on what this node has retained, or would after one more failure (I60). */
@@ -248,19 +291,24 @@ export class GroupRoles {
   private tryDiscardRetained(position: number): boolean {
     this.retained.dropReplaced();
     if (this.isRetainedNeeded) return false;
-    this.retainedAt(position).discard();
+    this.passes.finish();
+    this.retained.segmentsAt(position).discard();
     return true;
   }
 
   /** Relinquishes all roles and hands over their state. Called when the process exits and acknowledges nothing more. */
   exportImages(): GroupHoldings {
     if ([...this.receivers()].some(({ isComplete }) => !isComplete)) this.releaseRoles();
-    const partitions = this.holdings.flatMap((_, position) => this.detach(position) ?? []);
+    const held = this.holdings.flatMap((_, position) => this.detach(position) ?? []);
+    if (held.length === 0 && !this.mayReplay) this.giveUpReplay();
+    this.passes.finish();
+    const partitions = held.length > 0 ? held : this.retained.detachStates();
     this.primaries = [];
     const { id: group, logStarts } = this.group;
-    const incarnations = partitions.length > 0 ? [this.deps.self.incarnation] : [];
+    const incarnations = held.length > 0 ? [this.deps.self.incarnation] : [];
     const parity = this.parity?.detach() ?? { shards: [], owed: [] };
-    const { shardPosition, hasDeparted, candidates: retained } = this;
+    const { shardPosition, hasDeparted } = this;
+    const retained = this.retained.candidates;
     return { group, shardPosition, logStarts, incarnations, hasDeparted, partitions, parity, retained };
   }
 
@@ -282,8 +330,11 @@ export class GroupRoles {
   /** Turns the primary's state into that of a replica. */
   private resign(position: number, { primary, state }: Extract<Holding, { role: 'primary' }>): void {
     primary.resign();
+    const folds = this.folds[position];
+    if (folds === undefined) return;
+    folds.foldMissingRaw(state.store);
     // The raw bytes that an acting primary kept beside its parity shard were a cache.
-    this.folds[position]?.dropSealedBytes(state.store);
+    this.passes.add(state.store.dropSealedBytes());
   }
 
   /** Closes the roles when this node holds neither a shard position nor any data of the group. */
@@ -332,6 +383,8 @@ export class GroupRoles {
   }
 
   private becomePrimary(position: number, receiver: Receiver | undefined): void {
+    // The pass of an earlier resignation must not drop segments that this primary has yet to fold.
+    if (this.parity !== undefined) this.passes.finish();
     // A learner that becomes primary is briefly a replica.
     receiver?.onConfiguration({ ...this.receiverConfiguration(position), joinIndex: 0 });
     const state = receiver === undefined ? this.firstState(position) : receiver.state;
@@ -346,6 +399,8 @@ export class GroupRoles {
         memory: this.deps.memory,
         sums: this.sums,
         pace: this.deps.pace ?? new TransferPace(),
+        passes: this.passes,
+        supportsReplay: this.deps.supportsReplay,
         journal: this.deps.journal,
         port: this.deps.port,
       },
@@ -364,7 +419,10 @@ export class GroupRoles {
       {
         name: { group: this.group.id, position },
         folds,
-        retained: this.retainedAt(position),
+        retained: this.retained.segmentsAt(position),
+        offered: this.retained.offer(position),
+        missing: this.missing,
+        passes: this.passes,
         tryDiscardRetained: () => this.tryDiscardRetained(position),
         newStore: () => {
           this.retained.onReplacing(position);
@@ -382,19 +440,8 @@ export class GroupRoles {
     this.holdings[position] = { role: 'receiver', receiver };
   }
 
-  /** Returns the retained state if the partition is orphaned. Its segment list stands in for that of a primary (I12). */
   private orphanState(position: number): PartitionState | undefined {
-    const { retained, candidates } = this;
-    const state = this.orphans.includes(position) ? retained.lend(position) : undefined;
-    if (state === undefined) return undefined;
-    const folds = this.folds[position];
-    if (folds === undefined)
-      retained.reconcile(position, (segment) => candidates.tryRestoreBytes(state.store, segment));
-    else
-      this.retainedAt(position).onList(state.store.sealedListings(), () =>
-        retained.reconcile(position, ({ number, checksum }) => folds.has(number, checksum)),
-      );
-    return state;
+    return this.orphans.includes(position) ? this.retained.lendOrphan(position) : undefined;
   }
 
   private partitionConfiguration(position: number): PartitionConfiguration {
@@ -404,7 +451,6 @@ export class GroupRoles {
       epoch: group.epoch,
       replicas: membersOf(group, k, position).filter((member) => !sameMember(member, self)),
       learners: learnersOf(group, k, position),
-      holder: group.holders[position] ?? self.nodeId,
       versionFloor: group.versionFloor,
       undone: group.undone,
       hasFormerMembers: group.former !== undefined,
@@ -420,7 +466,7 @@ export class GroupRoles {
   private inherit({ partitions, parity }: GroupHoldings): void {
     this.parity?.attach(parity);
     if (this.isInSync) this.inherited = partitions;
-    else for (const image of partitions) this.retain(image.position, stateOfImage(this.deps, image));
+    else for (const image of partitions) this.retained.keep(image.position, stateOfImage(this.deps, image));
     this.retained.hasShards = !this.isInSync;
   }
 
@@ -432,21 +478,14 @@ export class GroupRoles {
     return state;
   }
 
-  private retainedAt(position: number): ReusableSegments {
-    return this.reusableShards?.at(position) ?? this.candidates;
-  }
-
   /** Releases every role, but keeps the bytes and the complete states. */
   private releaseRoles(): void {
+    // A pass must not outlive the receiver for which it compares segments.
+    if (this.joinIndex > 0) this.passes.finish();
     this.joinIndex = 0;
     for (let position = 0; position < this.deps.k; position++) this.drop(position);
-    this.parity?.clearMissing();
-  }
-
-  private discardRetained(): void {
-    this.retained.clear();
-    this.candidates.clear();
-    this.parity?.clear();
+    this.missing.clear();
+    if (!this.retained.mayReplay) this.giveUpReplay();
   }
 
   private drop(position: number): void {
@@ -457,31 +496,6 @@ export class GroupRoles {
     const state = this.state(position);
     this.holdings[position] = undefined;
     if (state === undefined) return;
-    if (this.retained.tryReclaim(position)) this.retainBytesOf(state.store);
-    else if (holding.role === 'primary' || holding.receiver.isSettled) this.retain(position, state);
-    else {
-      this.retainBytesOf(state.store);
-      state.store.clear();
-    }
-  }
-
-  /** Applies the rest of the log, which may have been acknowledged, and keeps the segments from before and after that. */
-  private retain(position: number, before: PartitionState): void {
-    const {
-      store,
-      header,
-      log: { lastIndex, lastEpoch },
-    } = before;
-    const state = { ...before };
-    this.retainBytesOf(store);
-    applyThrough(state, lastIndex, applierTo(store, this.folds[position], new Set()));
-    this.retainBytesOf(store);
-    const log = newLog(this.deps, lastIndex, lastEpoch);
-    log.durableIndex = lastIndex;
-    this.retained.keep(position, { ...state, log }, Math.max(0, header.timeMs - header.clockOffsetMs));
-  }
-
-  private retainBytesOf(store: PartitionStore): void {
-    if (this.parity === undefined) this.candidates.keep(store);
+    this.retained.onRoleReleased(position, state, holding.role === 'primary' || holding.receiver.isSettled);
   }
 }

@@ -1,6 +1,4 @@
 /** Describes what a node holds of a group's partitions, without changing it: its memory, its needs and its images. */
-import type { SegmentLayout } from '../store/segments/layout.js';
-import { segmentCharge } from '../store/segments/segment.js';
 import type { LiveHoldings, PartitionImage } from './group-image.js';
 import type { ParityShards } from './parity-shards.js';
 import { imageOfState, type PartitionState } from './partition-state.js';
@@ -27,6 +25,7 @@ export function countMemory(holdings: Holdings, parity: ParityShards | undefined
   let reservedBytes = 0;
   let transientBytes = 0;
   let liveBytes = 0;
+  let backlogBytes = 0;
   for (const holding of holdings) {
     if (holding === undefined) continue;
     const state = stateOf(holding);
@@ -36,6 +35,7 @@ export function countMemory(holdings: Holdings, parity: ParityShards | undefined
     heldBytes += index.heldBytes + table.overheadBytes + state.log.heldBytes;
     reservedBytes += table.openGrowthBytes;
     transientBytes += state.log.heldBytes;
+    backlogBytes += state.log.backlog.heldBytes;
     liveBytes = Math.max(liveBytes, table.liveBytes);
     if (holding.role === 'primary') {
       heldBytes += holding.primary.frameBytes;
@@ -45,25 +45,22 @@ export function countMemory(holdings: Holdings, parity: ParityShards | undefined
       transientBytes += holding.receiver.reservedBytes;
     }
   }
-  return { heldBytes, reservedBytes, transientBytes, liveBytes };
+  return { heldBytes, reservedBytes, transientBytes, backlogBytes, liveBytes };
 }
 
 /** Returns the memory that a learner needs, or undefined if it awaits no segment. */
 export function resyncNeedOf(
   receivers: Iterable<Receiver>,
   parity: ParityShards | undefined,
-  layout: SegmentLayout,
+  awaitedBytes: number,
 ): ResyncNeed | undefined {
-  const stripes = new Set<number>();
   let longest: { readonly receiver: Receiver; readonly segments: number } | undefined;
   for (const receiver of receivers) {
-    const missing = receiver.missingSegments();
-    const segments = missing.length + (receiver.state?.store.table.count ?? 0);
-    if (missing.length > 0 && segments > (longest?.segments ?? 0)) longest = { receiver, segments };
-    for (const number of missing) if (parity?.hasShard(number) !== true) stripes.add(number);
+    const { missingCount } = receiver;
+    const segments = missingCount + (receiver.state?.store.table.count ?? 0);
+    if (missingCount > 0 && segments > (longest?.segments ?? 0)) longest = { receiver, segments };
   }
   if (longest === undefined) return undefined;
-  const awaitedBytes = [...stripes].reduce((sum, number) => sum + segmentCharge(layout.sizeBytes(number)), 0);
   const heldBytes = parity?.heldBytes ?? longest.receiver.state?.store.table.chargedBytes ?? 0;
   return { awaitedBytes, finalBytes: heldBytes + awaitedBytes, longest: longest.receiver };
 }

@@ -87,6 +87,30 @@ export interface AppendReply extends PartitionName {
   readonly flushedIndex?: number | undefined;
 }
 
+/** Identifies an entry. The time in its header tells histories apart whose epochs a restored Raft log has reused. */
+export interface LogPoint {
+  readonly index: number;
+  readonly epoch: number;
+  readonly timeMs: number;
+}
+
+/**
+ * I140: replaces the reply to the opening Append if the learner wants to continue from its retained state. It promises
+ * the epoch like that reply, and needs cluster version 14.
+ */
+export interface TransferOffer extends PartitionName {
+  readonly type: 'transfer-offer';
+  readonly epoch: number;
+  readonly joinIndex: number;
+  readonly appliedIndex: number;
+}
+
+/** The start of a stream in answer to an offer. The entries after this committed one follow as Appends. */
+export interface TransferResume extends PartitionName, LogPoint {
+  readonly type: 'transfer-resume';
+  readonly joinIndex: number;
+}
+
 /** A sealed segment that the learner will be sent or already has. */
 export interface SegmentListing {
   readonly number: number;
@@ -161,8 +185,8 @@ export interface TransferAck extends PartitionName {
   /** The index of the TransferVerify being answered, or 0 when acknowledging a segment. */
   readonly index: number;
   /**
-   * In the reply to a TransferVerify, the digest of all installed sealed segments (digestOfListings). 0 when
-   * acknowledging a segment.
+   * In the reply to a TransferVerify, the digest of all installed sealed segments. It is 0
+   * when acknowledging a segment.
    */
   readonly digest: number;
 }
@@ -174,6 +198,8 @@ export interface TransferVerify extends PartitionName {
   readonly type: 'transfer-verify';
   readonly joinIndex: number;
   readonly index: number;
+  /** The primary's running digest, from cluster version 14 on. Without it, the reply has `digestOfListings`. */
+  readonly digest?: number | undefined;
 }
 
 /**
@@ -282,6 +308,8 @@ export type DataMessage =
   | Append
   | AppendReply
   | TransferBegin
+  | TransferOffer
+  | TransferResume
   | TransferRetained
   | TransferSegment
   | TransferMetadata
@@ -303,6 +331,8 @@ export function isKept(message: DataMessage): boolean {
       return true;
     case 'append':
     case 'append-reply':
+    case 'transfer-offer':
+    case 'transfer-resume':
     case 'transfer-kept':
     case 'transfer-segment':
     case 'transfer-taken':
@@ -330,6 +360,8 @@ export interface GroupPort {
   onCommitted(position: number, index: number): void;
   /** A primary needs the bytes of a sealed segment that is only in parity shards, to send it to a learner. */
   onSegmentNeeded(position: number, number: number): void;
+  /** Called on the primary when a learner has caught up from the backlog. */
+  onReplayed(sentBytes: number, keptBytes: number): void;
   /** Called when a message matched no role of this node, because its sender has a different map. */
   onMisdirected(): void;
   /**

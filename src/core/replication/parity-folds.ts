@@ -117,6 +117,11 @@ export class ParityFolds {
     return this.shards.listings(this.position);
   }
 
+  /** The running digest of those segments. */
+  get digest(): number {
+    return this.shards.digestOf(this.position);
+  }
+
   /** Folds in the owed segments whose bytes are local. */
   foldMissingRaw(store: PartitionStore): void {
     for (const { position, number, checksum } of this.shards.owed()) {
@@ -124,15 +129,6 @@ export class ParityFolds {
       if (position !== this.position || segment?.checksum !== checksum || !segment.isRaw) continue;
       this.shards.refold(position, number, segment.bytes.subarray(0, segment.length), checksum);
     }
-  }
-
-  /**
-   * Folds in the owed segments that are local, and then drops the bytes of all sealed segments, which are folded or
-   * owed.
-   */
-  dropSealedBytes(store: PartitionStore): void {
-    this.foldMissingRaw(store);
-    for (const { number } of store.sealedListings()) if (store.table.get(number).isRaw) store.dropBytes(number);
   }
 }
 

@@ -16,9 +16,10 @@
  */
 import { assert } from '../../base/assert.js';
 import { LazyCopy } from '../../base/lazy-copy.js';
+import type { Paced } from '../../base/paced.js';
 import { NO_POSITIONS, type PositionSet, withPosition } from '../erasure/erasure-code.js';
 import type { ErasureCodec } from '../erasure/erasure-codec.js';
-import { avalanche, hashBytes } from '../store/segments/byte-hash.js';
+import { avalanche, digestTerm, hashBytes } from '../store/segments/byte-hash.js';
 import type { SegmentLayout } from '../store/segments/layout.js';
 import { type Block, clearBlock, type SlabPool } from '../store/segments/slab-pool.js';
 import { applyChange, type ChangeResult, type FoldType, paddedTo } from './fold-job.js';
@@ -72,6 +73,8 @@ const STRIPE_OBJECT_BYTES = 512;
 const CHANGED = 'the bytes of a segment are those that were sealed';
 
 export class ParityShards {
+  /** Called when the shard of a stripe has been created (1) or dropped (-1). */
+  onShard: (number: number, change: 1 | -1) => void = () => undefined;
   private readonly codec: ErasureCodec;
   /** The parity index, 0..m-1. */
   readonly parityIndex: number;
@@ -81,8 +84,10 @@ export class ParityShards {
   private readonly stripes = new Map<number, ParityStripe>();
   /** The checksums of the segments still to be folded in, by stripe number and data position. No inner map is empty. */
   private readonly missingByStripe = new Map<number, Map<number, number>>();
-  /** The stripes that have deferred changes. */
+  /** The stripes with deferred changes. */
   private readonly lagging = new Set<number>();
+  /** The running digest of the folded segments, by data position. */
+  private readonly digests: Int32Array;
   /** Its parts are stripe numbers. */
   lazyCopy: LazyCopy | undefined = undefined;
   private shardBytes = 0;
@@ -104,6 +109,7 @@ export class ParityShards {
   ) {
     assert(parityIndex >= 0 && parityIndex < codec.code.m, 'a parity index is one of the code');
     this.codec = codec;
+    this.digests = new Int32Array(codec.code.k);
     this.parityIndex = parityIndex;
     this.layout = layout;
     this.pool = pool;
@@ -157,7 +163,7 @@ export class ParityShards {
     const { change } = deferred;
     assert(this.isEmptyAt(change.position, number), 'a segment is folded into an empty position');
     const stripe = this.stripes.get(number) ?? this.addStripe(number);
-    stripe.checksums.set(change.position, change.checksum);
+    this.record(number, stripe, change.position, change.checksum);
     this.defer(number, stripe, deferred);
   }
 
@@ -189,7 +195,7 @@ export class ParityShards {
     assert(stripe?.checksums.get(position) === checksum, 'only a recorded segment is unfolded');
     const segment = paddedTo(this.layout.sizeBytes(number), bytes);
     assert(hashBytes(segment, bytes.length, 0) === checksum, CHANGED);
-    stripe.checksums.delete(position);
+    this.record(number, stripe, position, undefined);
     if (stripe.checksums.size === 0) this.dropStripe(number, stripe);
     else this.xorInto(position, segment, stripe.block, 'unfold');
   }
@@ -307,6 +313,17 @@ export class ParityShards {
     return { words: block.words, sizeBytes: block.bytes.length, positions, checksums, checksum };
   }
 
+  /** Returns the running digest of `listings`, which is comparable with `SegmentTable.sealedDigest`. */
+  digestOf(position: number): number {
+    return this.digests[position] ?? 0;
+  }
+
+  /** Returns whether any segment is owed, once all deferred changes are applied. */
+  owesAny(): boolean {
+    this.catchUpAll();
+    return this.missingByStripe.size > 0;
+  }
+
   /** The segments of a data position that are folded in, in order of number. */
   listings(position: number): SegmentListing[] {
     const found: SegmentListing[] = [];
@@ -326,13 +343,19 @@ export class ParityShards {
     this.missingByStripe.clear();
   }
 
-  /** Drops every shard that contains a segment rejected by `isKept`. */
-  retainOnly(isKept: (position: number, listing: SegmentListing) => boolean): void {
+  /** Drops every shard that contains a segment rejected by `isKept`. Returns the remaining numbers of each position. */
+  *retainOnly(isKept: (position: number, listing: SegmentListing) => boolean): Paced<readonly number[][]> {
     this.catchUpAll();
-    for (const [number, stripe] of [...this.stripes]) {
+    const kept = Array.from(this.digests, (): number[] => []);
+    for (let number = 1; number <= this.highest; number++) {
+      const stripe = this.stripes.get(number);
+      if (stripe === undefined) continue;
       const isWhole = [...stripe.checksums].every(([position, checksum]) => isKept(position, { number, checksum }));
       if (!isWhole) this.dropStripe(number, stripe);
+      else for (const position of stripe.checksums.keys()) kept[position]?.push(number);
+      yield;
     }
+    return kept;
   }
 
   /** Returns all shards and owed segments. The shards are borrowed. */
@@ -359,6 +382,7 @@ export class ParityShards {
   detach(): DetachedShards {
     const all = this.all();
     this.stripes.clear();
+    this.digests.fill(0);
     this.missingByStripe.clear();
     this.shardBytes = this.highest = 0;
     return all;
@@ -367,8 +391,8 @@ export class ParityShards {
   /** Reverses `detach`. This instance must be empty. */
   attach({ shards, owed }: DetachedShards): void {
     for (const { number, block, contributions } of shards) {
-      const { checksums } = this.putStripe(number, block);
-      for (const each of contributions) checksums.set(each.position, each.checksum);
+      const stripe = this.putStripe(number, block);
+      for (const each of contributions) this.record(number, stripe, each.position, each.checksum);
     }
     for (const { position, number, checksum } of owed) this.markMissing(position, number, checksum);
   }
@@ -407,9 +431,17 @@ export class ParityShards {
 
   private foldIn(position: number, number: number, segment: Uint8Array, checksum: number): void {
     this.lazyCopy?.before(number);
-    const { block, checksums } = this.stripes.get(number) ?? this.addStripe(number);
-    this.xorInto(position, segment, block);
-    checksums.set(position, checksum);
+    const stripe = this.stripes.get(number) ?? this.addStripe(number);
+    this.xorInto(position, segment, stripe.block);
+    this.record(number, stripe, position, checksum);
+  }
+
+  /** Records which segment of a position the shard contains, if any. */
+  private record(number: number, { checksums }: ParityStripe, position: number, checksum: number | undefined): void {
+    const changed = checksum ?? checksums.get(position);
+    if (changed !== undefined) this.digests[position]! ^= digestTerm(number, changed);
+    if (checksum === undefined) checksums.delete(position);
+    else checksums.set(position, checksum);
   }
 
   /** Folds the segment in or out, which is the same operation. */
@@ -432,7 +464,7 @@ export class ParityShards {
     if (stripe.backlog?.deferred.some(({ change }) => change.position === position) === true) return false;
     if (!this.admitsDeferral(number)) return false;
     const { bytes, unpin } = this.queue.share(segment, stripe.block.bytes.length);
-    stripe.checksums.delete(position);
+    this.record(number, stripe, position, undefined);
     this.defer(number, stripe, {
       change: { type: 'unfold', position, bytes, length: segment.length, checksum },
       unpin,
@@ -483,7 +515,7 @@ export class ParityShards {
       if (isIntact) continue;
       if (change.type === 'unfold') hasResidue = true;
       else {
-        checksums.delete(change.position);
+        this.record(number, stripe, change.position, undefined);
         this.markMissing(change.position, number, change.checksum);
       }
     }
@@ -507,16 +539,19 @@ export class ParityShards {
     this.stripes.set(number, stripe);
     this.shardBytes += block.bytes.length;
     this.highest = Math.max(this.highest, number);
+    this.onShard(number, 1);
     return stripe;
   }
 
-  private dropStripe(number: number, { block, backlog }: ParityStripe): void {
+  private dropStripe(number: number, { block, backlog, checksums }: ParityStripe): void {
     this.lazyCopy?.before(number);
     if (backlog !== undefined) this.queue.remove(backlog);
     this.shardBytes -= block.bytes.length;
     this.pool.free(block);
     this.stripes.delete(number);
     this.lagging.delete(number);
+    for (const [position, checksum] of checksums) this.digests[position]! ^= digestTerm(number, checksum);
+    this.onShard(number, -1);
     while (this.highest > 0 && !this.stripes.has(this.highest)) this.highest--;
   }
 }

@@ -8,6 +8,7 @@ import { assert } from '../../base/assert.js';
 import { type BufferPool, withoutRecycling } from '../../base/buffer-pool.js';
 import { LOG_ENTRY_BYTES } from './codecs/entry-codec.js';
 import type { LogEntry } from './messages.js';
+import { Backlog } from './resync/backlog.js';
 
 /**
  * The number of dropped slots kept at the front before the array is copied, so that dropping stays cheap however long
@@ -28,6 +29,8 @@ export interface LogJournal {
 }
 
 export class PartitionLog {
+  /** The dropped entries that absent holders need. */
+  readonly backlog = new Backlog();
   /** Undefined if the entries are kept only in memory. */
   journal: LogJournal | undefined;
   /**
@@ -50,7 +53,7 @@ export class PartitionLog {
   private baseEpoch: number;
   /** The pool from which entries are allocated and to which dropped ones return, so readers only borrow their bytes. */
   readonly buffers: BufferPool;
-  private readonly costOf: ((bytes: Uint8Array) => number) | undefined;
+  readonly costOf: ((bytes: Uint8Array) => number) | undefined;
 
   /**
    * Creates an empty log after the entry at `index`, which was appended in `epoch`. With both 0, the log starts from
@@ -83,9 +86,9 @@ export class PartitionLog {
     return this.bytesBetween(this.base, this.lastIndex);
   }
 
-  /** The memory of the retained entries, including their objects. */
+  /** The memory of the retained entries, including their objects and the backlog. */
   get heldBytes(): number {
-    return this.bytes + (this.entries.length - this.dropped) * LOG_ENTRY_BYTES;
+    return this.bytes + (this.entries.length - this.dropped) * LOG_ENTRY_BYTES + this.backlog.heldBytes;
   }
 
   /**
@@ -174,6 +177,7 @@ export class PartitionLog {
     const end = Math.min(index, this.lastIndex);
     while (this.base < end) {
       const entry = this.entries[this.dropped];
+      if (entry !== undefined) this.backlog.onDropped(entry, this.baseEpoch);
       this.baseEpoch = entry?.epoch ?? 0;
       if (entry !== undefined) this.buffers.release(entry.bytes);
       this.baseEnd = this.ends[this.dropped] ?? this.baseEnd;

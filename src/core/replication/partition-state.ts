@@ -7,11 +7,19 @@
  */
 import { assert } from '../../base/assert.js';
 import { copyBytes } from '../../base/bytes.js';
+import { hashWords } from '../store/segments/byte-hash.js';
 import { type Location, segmentOf } from '../store/segments/layout.js';
 import type { PartitionStore } from '../store/segments/partition-store.js';
 import { RecordRefs } from '../store/segments/record.js';
 import type { Head } from '../store/segments/segment.js';
-import { type EntryHeader, type EntryVisitor, LOG_ENTRY_BYTES, visitEntry, VisitLists } from './codecs/entry-codec.js';
+import {
+  decodeHeader,
+  type EntryHeader,
+  type EntryVisitor,
+  LOG_ENTRY_BYTES,
+  visitEntry,
+  VisitLists,
+} from './codecs/entry-codec.js';
 import type { PartitionImage } from './group-image.js';
 import { type Notes, completionsChange, type NoteChange } from './notes.js';
 import type { ParityFolds } from './parity-folds.js';
@@ -28,11 +36,26 @@ export interface PartitionState {
   readonly notes: Notes;
 }
 
+type SegmentNumbers = Pick<Set<number>, 'size' | 'has' | 'delete'>;
+
 /** Advances appliedIndex over the entry with this header. */
 export function advance(state: PartitionState, header: EntryHeader): void {
   if (header.notes !== undefined) for (const change of header.notes) state.notes.apply(change);
   state.header = header;
   state.appliedIndex++;
+}
+
+/**
+ * Returns a digest of a store in constant time, which is equal on all members at the same index.
+ * @param sealedDigest A parity holder passes that of the segments which it has folded.
+ */
+export function runningDigest({ table, index }: PartitionStore, sealedDigest = table.sealedDigest): number {
+  return hashWords(Int32Array.of(sealedDigest, table.opened, table.liveBytes, index.size), 0) >>> 1;
+}
+
+/** Returns the header of the last entry, whether or not it is applied. */
+export function lastHeader({ log, appliedIndex, header }: PartitionState): EntryHeader {
+  return log.lastIndex > appliedIndex ? decodeHeader(log.get(log.lastIndex).bytes) : header;
 }
 
 /**
@@ -64,7 +87,11 @@ export function imageOfState(position: number, state: PartitionState): Partition
  * @param folds Set for a parity holder.
  * @param awaited The segments that a learner has not received yet. A released segment is removed from it.
  */
-export function applierTo(store: PartitionStore, folds: ParityFolds | undefined, awaited: Set<number>): EntryApplier {
+export function applierTo(
+  store: PartitionStore,
+  folds: ParityFolds | undefined,
+  awaited: SegmentNumbers,
+): EntryApplier {
   return new EntryApplier(store, {
     awaited,
     defersFold: (number) => folds?.admitsDeferral(number) === true,
@@ -100,7 +127,7 @@ export function unappliedCost({ log, appliedIndex }: PartitionState): number {
 
 export interface ApplyHooks {
   /** The numbers of the sealed segments that have not arrived yet. Empty on a replica. */
-  readonly awaited: ReadonlySet<number>;
+  readonly awaited: Omit<SegmentNumbers, 'delete'>;
   /** Returns whether the segment that is about to be sealed will be verified and folded later (I111). */
   defersFold?(number: number): boolean;
   /** Called when the segment has been sealed and its bytes are local. Unless it is deferred, they have been verified. */

@@ -60,8 +60,19 @@ export class AppendSender {
     if (stream.isStartSent && !peer.isFollowing) return this.sendLog(peer, epoch, commitIndex, nowMs);
     this.sendFrames(peer, nowMs);
     if (!stream.isStartSent) return;
-    this.sendLog(peer, epoch, Math.min(appliedIndex, stream.commitLimit), nowMs);
+    this.sendBacklog(peer, epoch, stream.releasedIndex, nowMs);
+    // A learner that is still in the backlog has no use for news of later commits.
+    this.sendLog(peer, epoch, Math.min(appliedIndex, stream.commitLimit, stream.releasedIndex), nowMs);
     this.sendFrames(peer, nowMs);
+  }
+
+  /** Sends the entries up to `lastIndex` that the log has dropped. All of them are committed. */
+  private sendBacklog(peer: PeerProgress, epoch: number, lastIndex: number, nowMs: number): void {
+    while (peer.isFollowing) {
+      const entries = this.state.log.backlog.slice(peer.next, lastIndex);
+      if (entries.length === 0) return;
+      this.send(peer, epoch, peer.next - 1, entries, peer.next - 1 + entries.length, nowMs);
+    }
   }
 
   private sendFrames(peer: PeerProgress, nowMs: number): void {
@@ -73,6 +84,7 @@ export class AppendSender {
     const { log } = this.state;
     while (
       peer.isFollowing &&
+      peer.next >= log.firstIndex &&
       peer.next <= log.lastIndex &&
       log.bytesBetween(peer.held, peer.next - 1) < LIMITS.maxPartitionInflightBytes
     ) {
@@ -111,7 +123,8 @@ export class AppendSender {
     nowMs: number,
   ): void {
     const { joinIndex, askedBytes } = peer;
-    const prevEpoch = prevIndex === 0 ? 0 : (this.state.log.epochAt(prevIndex) ?? 0);
+    const { log } = this.state;
+    const prevEpoch = prevIndex === 0 ? 0 : (log.epochAt(prevIndex) ?? log.backlog.epochAt(prevIndex) ?? 0);
     if (peer.hasJournal) peer.reportedDurable = this.state.log.durableIndex;
     this.port.send(peer.member.nodeId, {
       type: 'append',

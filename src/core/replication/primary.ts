@@ -15,15 +15,8 @@
  */
 import { assert } from '../../base/assert.js';
 import { ByteWriter } from '../../base/byte-writer.js';
-import type { NodeId } from '../../base/ids.js';
 import { LIMITS } from '../../base/limits.js';
-import {
-  type GroupMember,
-  type JoiningMember,
-  type PartitionName,
-  sameMember,
-  UNDONE_VERSIONS,
-} from '../cluster/map/cluster-map.js';
+import { type GroupMember, type JoiningMember, sameMember, UNDONE_VERSIONS } from '../cluster/map/cluster-map.js';
 import type { Declaration } from '../cluster/map/map-commands.js';
 import { type CompletionTable, writeChange } from '../store/completions/completion-table.js';
 import { encodeReply, isApplied } from '../store/completions/completions.js';
@@ -36,7 +29,7 @@ import { decodeHeader, encodeHeader, type EntryHeader } from './codecs/entry-cod
 import type { GroupJournal } from './group-journal.js';
 import type { NodeMemory } from './memory/node-memory.js';
 import { PrimaryMemory, ReleaseQueue } from './memory/primary-memory.js';
-import type { AppendReply, GroupPort, TransferRetained, TransferAck } from './messages.js';
+import type { AppendReply, TransferOffer, TransferRetained, TransferAck } from './messages.js';
 import { movedKeysIn } from './moved-keys.js';
 import {
   MOVED_KEYS_NOTE,
@@ -47,19 +40,11 @@ import {
   type NoteChange,
 } from './notes.js';
 import type { ParityFolds } from './parity-folds.js';
-import {
-  advance,
-  applierTo,
-  applyThrough,
-  type PartitionState,
-  unappliedCost,
-  withAllNotes,
-} from './partition-state.js';
+import { advance, applierTo, applyThrough, lastHeader, unappliedCost, withAllNotes } from './partition-state.js';
 import { AppendSender, PeerProgress } from './peers.js';
 import type { RecordedStore } from './recorded-store.js';
-import { Learners } from './resync/learners.js';
+import { Learners, type LearnersDeps } from './resync/learners.js';
 import type { MemorySumsCache } from './resync/memory-sums-cache.js';
-import type { TransferPace } from './resync/transfer-pace.js';
 import type { LearnerProgress } from './resync/transfer-stream.js';
 
 /** I66 e: the first Append of a new group may have to wait for a link between processes that have just started. */
@@ -77,8 +62,6 @@ export interface PartitionConfiguration {
   /** All members except the primary itself. */
   readonly replicas: readonly GroupMember[];
   readonly learners: readonly JoiningMember[];
-  /** The holder of the data position, which is the partition's primary when it is in sync. */
-  readonly holder: NodeId;
   /** The bound above which no index is assigned. */
   readonly versionFloor: number;
   /** See `Group.undone`. Defaults to 0. */
@@ -89,9 +72,7 @@ export interface PartitionConfiguration {
   readonly movedBelow?: number;
 }
 
-export interface PrimaryDeps {
-  readonly name: PartitionName;
-  readonly state: PartitionState;
+export interface PrimaryDeps extends LearnersDeps {
   /** Set at a parity position, where an acting primary folds committed segments like any other parity holder. */
   readonly folds: ParityFolds | undefined;
   /** Returns whether this node is also primary of that other position of the group. */
@@ -102,9 +83,7 @@ export interface PrimaryDeps {
   readonly memory: NodeMemory;
   /** The group's cached memory sums. */
   readonly sums: MemorySumsCache;
-  readonly pace: TransferPace;
   readonly journal?: Pick<GroupJournal, 'quiescingSinceMs'> | undefined;
-  readonly port: GroupPort;
 }
 
 export class Primary {
@@ -130,12 +109,12 @@ export class Primary {
   private isFenced = false;
 
   constructor(deps: PrimaryDeps, configuration: PartitionConfiguration) {
-    const { state, name, folds, isPrimaryOf, pace, port } = deps;
+    const { state, name, folds, isPrimaryOf, port } = deps;
     this.deps = deps;
     this.configuration = configuration;
     this.epoch = configuration.epoch;
     this.inheritedIndex = state.log.lastIndex;
-    this.learners = new Learners(name, state, pace, port);
+    this.learners = new Learners(deps);
     this.sender = new AppendSender(name, state, this.learners, port);
     this.releases = new ReleaseQueue(state.store);
     this.memory = new PrimaryMemory({
@@ -479,6 +458,7 @@ export class Primary {
         if (reply.index > this.deps.state.log.lastIndex) return;
         peer.applied = Math.max(peer.applied, reply.appliedIndex);
         peer.onMatched(reply.index, nowMs, reply.flushedIndex);
+        if (reply.joinIndex > 0) this.learners.streamOf(peer)?.onMatched(reply.index, nowMs);
         peer.grant.onReply(this.deps.state.log, reply, this.memory.mayGrantsShrink);
         peer.pressure = reply.pressure;
         peer.hasHeadroom = reply.lacksHeadroom !== true;
@@ -501,6 +481,10 @@ export class Primary {
   /** Called when the journal has flushed more of the log, or is no longer waited for. */
   onFlushed(): void {
     this.maybeCommit();
+  }
+
+  onTransferOffer(from: GroupMember, offer: TransferOffer, nowMs: number): void {
+    this.learners.onOffer(from, offer, nowMs);
   }
 
   onTransferRetained(from: GroupMember, retained: TransferRetained, nowMs: number): void {
@@ -529,7 +513,7 @@ export class Primary {
     const { newest, learners, sender } = this;
     const { memory, state } = this.deps;
     if (newest !== undefined) {
-      const header = (): EntryHeader => withAllNotes(newest.header(), newest.notes, this.uncommittedCompletions());
+      const header = (): EntryHeader => withAllNotes(lastHeader(state), newest.notes, this.uncommittedCompletions());
       learners.cut(this.delaysResync ? undefined : header, memory.hasCacheSpace('ahead'), nowMs);
     }
     for (const peer of learners.open()) sender.sendTo(peer, this.epoch, nowMs);

@@ -8,12 +8,15 @@
  * segments that it already has (TransferRetained) once that is decided; until then it acknowledges entries but applies
  * none.
  *
+ * A learner that can offer a retained state continues from it instead, and receives only entries (I140).
+ *
  * I5: an acknowledgement names the index up to which that particular Append was matched. Accepting an Append promises
  * its epoch: as soon as the local map has an epoch, Appends of earlier epochs are refused.
  */
 import { assert } from '../../base/assert.js';
 import type { NodeId } from '../../base/ids.js';
 import { LIMITS } from '../../base/limits.js';
+import type { Paced } from '../../base/paced.js';
 import { sameMember, type GroupMember, type PartitionName } from '../cluster/map/cluster-map.js';
 import type { PartitionStore } from '../store/segments/partition-store.js';
 import { segmentCharge } from '../store/segments/segment.js';
@@ -28,6 +31,7 @@ import type {
   GroupPort,
   TransferBegin,
   TransferMetadata,
+  TransferResume,
   TransferSegment,
   TransferAck,
   TransferVerify,
@@ -35,8 +39,20 @@ import type {
 import { Notes } from './notes.js';
 import type { ParityFolds } from './parity-folds.js';
 import type { PartitionLog } from './partition-log.js';
-import { applierTo, applyThrough, type EntryApplier, type PartitionState, unappliedCost } from './partition-state.js';
+import {
+  applierTo,
+  applyThrough,
+  type EntryApplier,
+  type PartitionState,
+  runningDigest,
+  unappliedCost,
+} from './partition-state.js';
+import { AwaitedSegments } from './resync/awaited-segments.js';
+import type { MissingStripes } from './resync/missing-stripes.js';
+import { mayResumeAt } from './resync/replay.js';
 import type { ReusableSegments } from './resync/reusable-segments.js';
+import type { SegmentPasses } from './resync/segment-passes.js';
+import type { OfferedState } from './retained-copy.js';
 
 export interface ReceiverDeps {
   readonly name: PartitionName;
@@ -44,6 +60,10 @@ export interface ReceiverDeps {
   readonly folds: ParityFolds | undefined;
   /** The segments that a learner has retained from before. */
   readonly retained: ReusableSegments;
+  /** Set for a learner that offers to continue from its retained state. */
+  readonly offered: OfferedState | undefined;
+  readonly missing: MissingStripes;
+  readonly passes: SegmentPasses;
   /** Gives up `kept`, unless the group may depend on it (I60). Returns whether it has. */
   readonly tryDiscardRetained: () => boolean;
   /** Creates an empty store for a new stream. */
@@ -67,12 +87,13 @@ export interface ReceiverConfiguration {
  *   waiting     for a primary
  *   promised    its opening Append is accepted, so the stream may begin at any moment
  *   undecided   the stream has begun; nothing is applied until it is known which old segments it keeps
+ *   replaying   instead of that, it continues from its retained state, until it has caught up
  *   taking      segments and entries, until it is promoted and follows
  *
  * From any phase it may become `broken`, if it has missed something that will not be resent and must rejoin, or
  * `short`, if it runs out of memory.
  */
-type ReceiverPhase = 'following' | 'waiting' | 'promised' | 'undecided' | 'taking' | 'broken' | 'short';
+type ReceiverPhase = 'following' | 'waiting' | 'promised' | 'undecided' | 'replaying' | 'taking' | 'broken' | 'short';
 
 export class Receiver {
   private readonly deps: ReceiverDeps;
@@ -82,12 +103,14 @@ export class Receiver {
   private current: PartitionState | undefined;
   /** Applies entries to the store of `current`. */
   private applier: EntryApplier | undefined;
-  /** The segments listed at the start of the stream that are neither received nor released yet. Empty on a replica. */
-  private readonly awaited = new Set<number>();
+  /** Empty on a replica. */
+  private readonly awaited: AwaitedSegments;
+  /** Whether `awaited` is all that the state lacks. A learner does not know that while it is undecided or replaying. */
+  private knowsAwaited: boolean;
+  /** The index up to which a replaying learner's log is known to be that of its primary. */
+  private confirmedIndex = 0;
   /** The reply to the primary's segment list; undefined once the primary is known to have received it. */
   private retainedNumbers: readonly number[] | undefined;
-  /** The awaited segments whose bytes this node has retained, so that they need no further memory. */
-  private reused: ReadonlySet<number> = new Set();
   /** The pressure in the last reply. */
   private reportedPressure: Pressure = 'none';
   private reportedLackOfHeadroom = false;
@@ -113,6 +136,8 @@ export class Receiver {
     this.deps = deps;
     this.configuration = configuration;
     this.current = state;
+    this.awaited = new AwaitedSegments(deps.missing);
+    this.knowsAwaited = state !== undefined;
     this.phase = state === undefined ? 'waiting' : 'following';
     this.grant = new MemoryGrant(deps.memory);
   }
@@ -133,7 +158,7 @@ export class Receiver {
 
   /** Whether it has all data up to the end of its log, as a replica does, or a learner that may have been declared. */
   get isComplete(): boolean {
-    return this.current !== undefined && this.awaited.size === 0;
+    return this.knowsAwaited && this.awaited.size === 0;
   }
 
   /** Whether its state changes only through its log. */
@@ -151,9 +176,9 @@ export class Receiver {
     return this.phase === 'short';
   }
 
-  /** Returns the numbers of the segments whose bytes the stream has yet to deliver. */
-  missingSegments(): readonly number[] {
-    return this.phase === 'taking' ? [...this.awaited].filter((number) => !this.reused.has(number)) : [];
+  /** The number of segments whose bytes the stream has yet to deliver. */
+  get missingCount(): number {
+    return this.phase === 'taking' ? this.awaited.missingCount : 0;
   }
 
   get joinIndex(): number {
@@ -197,12 +222,7 @@ export class Receiver {
     if (append.epoch < epoch) return this.reply(from, append, 'stale', 0);
     if (primary === undefined || !sameMember(from, primary) || this.isBroken) return;
     const { current } = this;
-    if (current === undefined) {
-      // Only the opening Append comes before the beginning of the stream.
-      this.phase = 'promised';
-      this.reply(from, append, append.prevIndex === 0 ? 'matched' : 'gap', 0);
-      return;
-    }
+    if (current === undefined) return this.onOpening(from, append);
     if (!isMatched(current, append)) {
       if (this.joinIndex > 0) this.abortTransfer();
       else if (Math.min(append.prevIndex, append.commitIndex) > current.log.lastIndex)
@@ -210,6 +230,7 @@ export class Receiver {
       this.reply(from, append, 'gap', current.appliedIndex);
       return;
     }
+    if (this.phase === 'replaying' && !this.admitReplayed(current.log, append)) return this.rejectReplay();
     appendEntries(current.log, append, current.appliedIndex);
     const matched = append.prevIndex + append.entries.length;
     if (append.grantReturn !== undefined) this.grant.onReturn(current.log, matched, append.grantReturn);
@@ -223,6 +244,25 @@ export class Receiver {
     this.reportedFlushed = -1;
     this.requestedBytes = Math.max(this.requestedBytes, append.askedBytes);
     if (log.ackableIndex >= matched) this.acknowledge(from, matched);
+  }
+
+  /** Only the opening Append comes before the beginning of the stream. */
+  private onOpening(from: GroupMember, append: Append): void {
+    const { name, offered, port } = this.deps;
+    const { epoch, joinIndex, prevIndex } = append;
+    this.phase = 'promised';
+    if (offered === undefined || prevIndex > 0) return this.reply(from, append, prevIndex === 0 ? 'matched' : 'gap', 0);
+    port.send(from.nodeId, { type: 'transfer-offer', ...name, epoch, joinIndex, appliedIndex: offered.appliedIndex });
+  }
+
+  /** No grant covers a backlog. If it does not fit, a stream of segments can make space (resync-space.ts). */
+  private admitReplayed(log: PartitionLog, { prevIndex, entries }: Append): boolean {
+    const { memory } = this.deps;
+    const cost = entries.reduce((sum, { bytes }) => sum + (log.costOf?.(bytes) ?? 0), 0);
+    memory.maybeExtendLimit(cost);
+    if (entries.length > 0 && !memory.hasSpace(cost - this.grant.outstanding(log))) return false;
+    this.confirmedIndex = Math.max(this.confirmedIndex, prevIndex + entries.length);
+    return true;
   }
 
   /** Called when the journal has flushed more of the log or the group, or is no longer waited for. */
@@ -258,9 +298,17 @@ export class Receiver {
     const log = this.deps.newLog(begin.index, begin.indexEpoch);
     const header = decodeHeader(begin.header);
     this.current = { store, log, appliedIndex: begin.index, header, notes: new Notes(header.notes) };
-    for (const { number } of begin.sealed) this.awaited.add(number);
     this.phase = 'undecided';
-    this.deps.retained.onList(begin.sealed, (numbers) => this.onDecided(from, numbers));
+    this.deps.passes.add(this.deps.retained.onList(begin.sealed, (numbers) => this.onDecided(from, begin, numbers)));
+  }
+
+  onTransferResume(from: GroupMember, resume: TransferResume): void {
+    if (!this.isCurrentStream(from, resume.joinIndex)) return;
+    if (this.current !== undefined) return this.abortTransfer();
+    this.current = this.deps.offered?.tryTake((state) => mayResumeAt(state, resume));
+    if (this.current === undefined) return this.rejectReplay();
+    this.confirmedIndex = resume.index;
+    this.phase = 'replaying';
   }
 
   onTransferSegment(from: GroupMember, { joinIndex, index, image }: TransferSegment): void {
@@ -277,15 +325,26 @@ export class Receiver {
     this.install(from, joinIndex, index, facts.number, 0, (store) => this.deps.retained.restore(store, message));
   }
 
-  onTransferVerify(from: GroupMember, { joinIndex, index }: TransferVerify): void {
+  onTransferVerify(from: GroupMember, verify: TransferVerify): void {
+    const { joinIndex, index } = verify;
     if (!this.isCurrentStream(from, joinIndex)) return;
     // The primary repeats the request.
     if (this.phase === 'undecided') return;
     const { current } = this;
     if (!isInOrder(current, index)) return this.abortTransfer();
+    // Appends of an earlier epoch have been refused, and the log's own entries must not stand in for them.
+    if (this.phase === 'replaying' && index > this.confirmedIndex) return this.abortTransfer();
     this.applyThrough(current, index);
+    const digest = this.digest(current.store, verify);
+    if (this.phase === 'replaying') {
+      if (digest !== verify.digest) return this.rejectReplay();
+      // I140 d: the rest was never committed.
+      current.log.truncateFrom(this.confirmedIndex + 1);
+      this.phase = 'taking';
+      this.knowsAwaited = true;
+    }
     if (this.retainedNumbers !== undefined) this.sendRetained(from, this.retainedNumbers);
-    const answer = this.ackFor({ joinIndex, number: 0, index });
+    const answer = this.ackFor({ joinIndex, number: 0, index, digest });
     this.withheld =
       this.isComplete && this.deps.journal?.mayComplete === false ? { to: from.nodeId, answer } : undefined;
     if (this.withheld === undefined) this.deps.port.send(from.nodeId, answer);
@@ -295,6 +354,12 @@ export class Receiver {
 
   private abortTransfer(phase: 'broken' | 'short' = 'broken'): void {
     if (!this.isBroken) this.phase = phase;
+  }
+
+  /** Makes the next attempt compare segments. */
+  private rejectReplay(): void {
+    this.deps.offered?.reject();
+    this.abortTransfer();
   }
 
   /**
@@ -322,7 +387,7 @@ export class Receiver {
     if (!memory.hasSpace(bytes)) return this.abortTransfer('short');
     if (!this.awaited.delete(number) || !restore(current.store)) return this.abortTransfer();
     this.maybeReportPressure();
-    this.deps.port.send(from.nodeId, this.ackFor({ joinIndex, number, index: 0 }));
+    this.deps.port.send(from.nodeId, this.ackFor({ joinIndex, number, index: 0, digest: 0 }));
   }
 
   /** Bounds the growth of the log while applying is suspended. */
@@ -331,12 +396,13 @@ export class Receiver {
     if (log.bytes > LIMITS.maxUndecidedLogBytes && !this.deps.tryDiscardRetained()) this.abortTransfer();
   }
 
-  private onDecided(primary: GroupMember, numbers: readonly number[]): void {
+  private *onDecided(primary: GroupMember, { sealed }: TransferBegin, numbers: readonly number[]): Paced<void> {
+    yield* this.awaited.fill(sealed, numbers);
     const { current } = this;
     if (this.phase !== 'undecided' || current === undefined) return;
     this.phase = 'taking';
     this.retainedNumbers = numbers;
-    this.reused = new Set(numbers);
+    this.knowsAwaited = true;
     this.applyThrough(current, this.reportedCommit);
     this.deps.memory.resync.onNeedChanged();
     this.maybeReportPressure();
@@ -364,15 +430,15 @@ export class Receiver {
     state.log.dropThrough(state.appliedIndex);
   }
 
-  private ackFor(ackFor: Pick<TransferAck, 'joinIndex' | 'number' | 'index'>): TransferAck {
-    const digest = ackFor.number === 0 ? this.digest() : 0;
-    return { type: 'transfer-taken', ...this.deps.name, ...ackFor, digest };
+  private ackFor(fields: Pick<TransferAck, 'joinIndex' | 'number' | 'index' | 'digest'>): TransferAck {
+    return { type: 'transfer-taken', ...this.deps.name, ...fields };
   }
 
-  /** Computes the digest over all sealed segments received. With many segments, that costs more than installing one. */
-  private digest(): number {
+  /** Returns the digest of the sealed segments, in the form that the request asks for. */
+  private digest(store: PartitionStore, verify: TransferVerify): number {
     const { folds } = this.deps;
-    return digestOfListings(folds?.listings() ?? this.current?.store.sealedListings() ?? []);
+    if (verify.digest !== undefined) return runningDigest(store, folds?.digest);
+    return this.isComplete ? digestOfListings(folds?.listings() ?? store.sealedListings()) : 0;
   }
 
   private acknowledge(primary: GroupMember, index: number): void {

@@ -136,6 +136,8 @@ export interface ReplicaSpec {
   readonly compressor: ValueCompressor;
   /** The rate limiter for transfers to learners. */
   readonly pace: TransferPace;
+  /** Returns whether the cluster version has the feature `backlogReplay`. */
+  readonly supportsReplay: () => boolean;
   /** Specific to one replica: the data that an earlier incarnation left for its shard position. */
   readonly inherited?: GroupHoldings | undefined;
   /** Specific to one replica: its group's journal. */

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { ResyncJobs } from '../../../src/actors/ecc/resync-jobs.js';
 import type { NodeId } from '../../../src/base/ids.js';
+import type { AppendReply, DataMessage } from '../../../src/core/replication/messages.js';
 import { TransferPace } from '../../../src/core/replication/resync/transfer-pace.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 
@@ -30,11 +31,11 @@ async function durationMs(end: 'primary' | 'learner', hasClients: boolean): Prom
     work();
     jobs.send(PEER, { type: 'transfer-taken', group: 0, position: 0, joinIndex: 1, number, index: 1, digest: 0 });
   };
-  const links = { send: () => scheduler.nextIteration(() => jobs.receive(install)) };
+  const links = { send: () => scheduler.nextIteration(() => jobs.receive({ type: 'transfer-segment' }, install)) };
   const jobs: ResyncJobs = new ResyncJobs({ scheduler, pace, links, replicas: () => [], stepGroups });
   if (hasClients) scheduler.background.onClientWork();
   if (end === 'primary') stepGroups();
-  else jobs.receive(install);
+  else jobs.receive({ type: 'transfer-segment' }, install);
   await scheduler.advance(10_000);
   expect([number, scheduler.background.report]).toEqual([SEGMENTS, []]);
   return endMs;
@@ -43,4 +44,30 @@ async function durationMs(end: 'primary' | 'learner', hasClients: boolean): Prom
 test.each(['primary', 'learner'] as const)('a %s slows a stream down only if it has clients', async (end) => {
   expect(await durationMs(end, false)).toBe(SEGMENTS);
   expect(await durationMs(end, true)).toBeGreaterThan(2 * SEGMENTS);
+});
+
+test('the reply to an Append from a backlog waits for a step, and never follows a newer reply', async () => {
+  const scheduler = new VirtualScheduler();
+  const sent: DataMessage[] = [];
+  const links = { send: (_: NodeId, message: DataMessage) => void sent.push(message) };
+  const jobs = new ResyncJobs({
+    scheduler,
+    pace: new TransferPace(),
+    links,
+    replicas: () => [],
+    stepGroups: () => undefined,
+  });
+  const fields = { type: 'append-reply', status: 'matched', group: 0, epoch: 1, joinIndex: 1, freeBytes: 0 } as const;
+  const reply = (position: number, index: number): AppendReply => ({
+    ...fields,
+    position,
+    index,
+    appliedIndex: index,
+    pressure: 'none',
+  });
+  for (const position of [0, 1]) jobs.receive({ type: 'append' }, () => jobs.send(PEER, reply(position, 5)));
+  jobs.send(PEER, reply(0, 6));
+  expect(sent).toEqual([reply(0, 6)]);
+  await scheduler.advance(100);
+  expect(sent).toEqual([reply(0, 6), reply(1, 5)]);
 });

@@ -13,6 +13,7 @@ import type { PartitionState } from '../../../src/core/replication/partition-sta
 import { Primary } from '../../../src/core/replication/primary.js';
 import { RecordedStore } from '../../../src/core/replication/recorded-store.js';
 import { MemorySumsCache } from '../../../src/core/replication/resync/memory-sums-cache.js';
+import { SegmentPasses } from '../../../src/core/replication/resync/segment-passes.js';
 import { TransferPace } from '../../../src/core/replication/resync/transfer-pace.js';
 import { SipKeyHash } from '../../../src/core/store/index/key-hash.js';
 import { STANDARD_LAYOUT } from '../../../src/core/store/segments/layout.js';
@@ -20,7 +21,6 @@ import { PartitionStore } from '../../../src/core/store/segments/partition-store
 import { unlimitedMemory } from '../../support/unlimited-memory.js';
 import { recordingPort } from './recording-port.js';
 
-const HOLDER = 'a' as NodeId;
 const REPLICA = { nodeId: 'b' as NodeId, incarnation: 1 as Incarnation };
 const KEY = new TextEncoder().encode('fruit');
 const VALUE = new TextEncoder().encode('cherry');
@@ -51,9 +51,11 @@ export function runDelayedAck(): void {
       memory,
       sums: new MemorySumsCache(() => ({ heldBytes: 0, reservedBytes: 0 })),
       pace: new TransferPace(),
+      passes: new SegmentPasses(),
+      supportsReplay: () => true,
       port: recordingPort([]),
     },
-    { epoch: EPOCH, replicas: [REPLICA], learners: [], holder: HOLDER, versionFloor: 1_000_000 },
+    { epoch: EPOCH, replicas: [REPLICA], learners: [], versionFloor: 1_000_000 },
   );
   const acknowledge = (epoch: number, index: number): void => {
     const reply: AppendReply = {

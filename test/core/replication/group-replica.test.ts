@@ -40,6 +40,7 @@ describe('a group under random interleavings', () => {
         // The removed members returned with their data.
         expect(totals.keptRaw).toBeGreaterThan(0);
         expect(totals.keptFolded).toBeGreaterThan(0);
+        expect(totals.replays).toBeGreaterThan(0);
       }
     });
   }
@@ -57,6 +58,7 @@ test('the opening Append of an epoch is refused until the map has reached that e
       hash: new SipKeyHash(seedOfCluster('0'.repeat(32))),
       codec: new ErasureCodec(erasureCode(2, 1), loopKernel),
       memory: unlimitedMemory(),
+      supportsReplay: () => true,
     },
     groupOf(map),
   );

@@ -45,13 +45,15 @@ export class GroupSimulation {
   private steps = 0;
   private writes = 0;
   private flushes = 0;
+  private replays = 0;
 
-  constructor(seed: number, k: number, m: number) {
+  constructor(seed: number, k: number, m: number, hasBacklogSpace = true) {
     const prng = new Prng(seed);
     const codec = new ErasureCodec(erasureCode(k, m), loopKernel);
     this.k = k;
     this.prng = prng;
     const nodes = new GroupNodes({ k, m, codec, prng, memorySeed: seed });
+    nodes.hasBacklogSpace = hasBacklogSpace;
     const links = new GroupLinks({
       nodes: nodes.all,
       prng,
@@ -97,6 +99,7 @@ export class GroupSimulation {
     return {
       writes: this.writes,
       flushes: this.flushes,
+      replays: this.replays,
       committed: this.acknowledged.acknowledged,
       resets: this.links.resets,
       rebuilds: this.rebuilds.rebuilt,
@@ -241,6 +244,7 @@ export class GroupSimulation {
   }
 
   private flush(node: GroupNode): void {
+    node.replica?.stepPasses();
     node.replica?.flush(this.nowMs);
     this.execute(node);
   }
@@ -278,6 +282,9 @@ export class GroupSimulation {
           break;
         case 'segment-needed':
           this.rebuilds.rebuild(node, effect.position, effect.number);
+          break;
+        case 'replayed':
+          this.replays++;
           break;
         case 'lacks-committed':
           throw new Error(`${node.nodeId} lacks what is committed`);

@@ -11,6 +11,7 @@ import type { PartitionState } from '../../../src/core/replication/partition-sta
 import { Primary } from '../../../src/core/replication/primary.js';
 import { RecordedStore } from '../../../src/core/replication/recorded-store.js';
 import { MemorySumsCache } from '../../../src/core/replication/resync/memory-sums-cache.js';
+import { SegmentPasses } from '../../../src/core/replication/resync/segment-passes.js';
 import { TransferPace } from '../../../src/core/replication/resync/transfer-pace.js';
 import { SipKeyHash } from '../../../src/core/store/index/key-hash.js';
 import { STANDARD_LAYOUT } from '../../../src/core/store/segments/layout.js';
@@ -24,7 +25,6 @@ const member = (name: string, generation = 1): GroupMember => ({
   incarnation: generation as Incarnation,
 });
 const [b, c] = [member('b'), member('c')];
-const HOLDER = 'a' as NodeId;
 const KEY = new TextEncoder().encode('fruit');
 const VALUE = new TextEncoder().encode('cherry');
 const NOW = 1_000;
@@ -52,9 +52,11 @@ beforeEach(() => {
       memory: unlimitedMemory(),
       sums: new MemorySumsCache(() => ({ heldBytes: 0, reservedBytes: 0 })),
       pace: new TransferPace(),
+      passes: new SegmentPasses(),
+      supportsReplay: () => true,
       port: recordingPort(effects),
     },
-    { epoch: 2, replicas: [b, c], learners: [], holder: HOLDER, versionFloor: 1_000_000 },
+    { epoch: 2, replicas: [b, c], learners: [], versionFloor: 1_000_000 },
   );
 });
 
@@ -163,7 +165,7 @@ describe('a change', () => {
   test('is committed by the remaining members when one leaves', () => {
     const index = set();
     reply(b, index);
-    primary.onConfiguration({ epoch: 3, replicas: [b], learners: [], holder: HOLDER, versionFloor: 1_000_000 });
+    primary.onConfiguration({ epoch: 3, replicas: [b], learners: [], versionFloor: 1_000_000 });
     expect(primary.commitIndex).toBe(0);
     reply(b, index, { epoch: 3 });
     expect(primary.commitIndex).toBe(index);
@@ -187,7 +189,7 @@ test('a primary that has stepped down serves again only in a newer epoch', () =>
   reply(c, 0);
   primary.letGo(2);
   expect(primary.serving).toBe(false);
-  primary.onConfiguration({ epoch: 3, replicas: [b, c], learners: [], holder: HOLDER, versionFloor: 1_000_000 });
+  primary.onConfiguration({ epoch: 3, replicas: [b, c], learners: [], versionFloor: 1_000_000 });
   expect(primary.serving).toBe(true);
 });
 
@@ -195,7 +197,7 @@ test('a primary near the end of its index range refuses writes', () => {
   reply(b, 0);
   reply(c, 0);
   expect(primary.isFull).toBe(false);
-  primary.onConfiguration({ epoch: 2, replicas: [b, c], learners: [], holder: HOLDER, versionFloor: 10 });
+  primary.onConfiguration({ epoch: 2, replicas: [b, c], learners: [], versionFloor: 10 });
   expect(primary.isFull).toBe(true);
 });
 

@@ -17,7 +17,7 @@ export function someImage(): GroupImage {
   const { partition } = store;
   partition.dropBytes(1);
   const retained = new SegmentCandidates();
-  retained.keep(partition);
+  for (const segment of partition.table.all()) retained.keep(segment);
   const block = partition.pool.allocate(SMALL_LAYOUT.sizeBytes(1));
   block.bytes.fill(7);
   const entries = [{ index: 201, epoch: 4, bytes: Uint8Array.of(1, 2, 3) }];

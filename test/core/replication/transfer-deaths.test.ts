@@ -21,16 +21,25 @@ interface Scenario {
   readonly m: number;
   readonly learner: number;
   readonly primary: number;
+  /** Whether the other members have memory for a backlog. */
+  readonly replays: boolean;
 }
 
-const ONE_DOWN: readonly Scenario[] = [
+function inBothWays(scenarios: readonly Omit<Scenario, 'replays'>[]): readonly Scenario[] {
+  return scenarios.flatMap((scenario) => [
+    { ...scenario, replays: false },
+    { ...scenario, what: `replaying ${scenario.what}`, replays: true },
+  ]);
+}
+
+const ONE_DOWN = inBothWays([
   { what: 'data holder', k: 2, m: 1, learner: 0, primary: 2 },
   { what: 'parity holder', k: 2, m: 1, learner: 2, primary: 0 },
-];
-const TOLERATES_ONE_MORE: readonly Scenario[] = [
+]);
+const TOLERATES_ONE_MORE = inBothWays([
   { what: 'data holder', k: 3, m: 2, learner: 0, primary: 3 },
   { what: 'parity holder', k: 3, m: 2, learner: 3, primary: 0 },
-];
+]);
 
 type Fault = (world: GroupSimulation, scenario: Scenario) => void;
 
@@ -47,13 +56,13 @@ const PRIMARY_CRASHES: readonly (readonly [string, Fault])[] = [
 ];
 
 /** Creates a group whose learner has missed some writes, kept its memory, and may return now. */
-function rejoining({ k, m, learner }: Scenario): GroupSimulation {
-  const world = new GroupSimulation(SEED, k, m);
+function rejoining({ k, m, learner, replays }: Scenario): GroupSimulation {
+  const world = new GroupSimulation(SEED, k, m, replays);
   world.settle();
   world.writeSome(INITIAL_WRITES);
   world.settle();
   expect(world.faults.detach(learner)).toBe(true);
-  world.writeSome(MISSED_WRITES);
+  world.writeSome(replays ? 3 * MISSED_WRITES : MISSED_WRITES);
   return world;
 }
 
@@ -93,8 +102,9 @@ function runEach(scenario: Scenario, fault: Fault, stride: number): readonly Gro
 
 describe.each(ONE_DOWN)('a $what that returns with its memory', (scenario) => {
   it('is sent only the data that it lacks', () => {
-    const { sent, keptRaw, keptFolded, sentAgain } = play(scenario, () => undefined, -1).world.counts;
-    expect(keptRaw + keptFolded).toBeGreaterThan(sent);
+    const { sent, keptRaw, keptFolded, sentAgain, replays } = play(scenario, () => undefined, -1).world.counts;
+    if (scenario.replays) expect([sent + keptRaw + keptFolded, replays > 0]).toEqual([0, true]);
+    else expect(keptRaw + keptFolded).toBeGreaterThan(sent);
     expect(sentAgain).toBe(0);
   });
 
@@ -130,7 +140,7 @@ describe.each(ONE_DOWN)('a $what that has been declared complete and dies before
 
 describe('a primary in whose sealed segments bits have flipped', () => {
   it.each(['comes back empty', 'comes back with its memory'])('sends none of it to a parity holder that %s', (what) => {
-    const world = new GroupSimulation(SEED, 3, 2);
+    const world = new GroupSimulation(SEED, 3, 2, false);
     world.settle();
     world.writeSome(2 * INITIAL_WRITES);
     world.settle();

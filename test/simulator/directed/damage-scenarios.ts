@@ -49,26 +49,29 @@ export const DAMAGE_SCENARIOS: Record<string, Scenario> = {
     },
   ],
 
-  'a learner stops before it has used the segments that it kept': async (sim) => {
-    await fillAll(sim);
-    sim.ecc.folders.hasFaultyStops = false;
-    const node = holder(sim, 0);
-    const stop = (): Promise<void> => new Promise((resolve) => node.stop(resolve));
-    await stop();
-    await sim.until('the node is removed', () => inSyncMember(groupOf(sim), node.host) === undefined);
-    await set(sim, A, 'new');
-    sim.stallReplication(A, [node]);
-    node.start();
-    await sim.until('the node learns', () => groupOf(sim).joining.length > 0);
-    await sim.pass();
-    await stop();
-    sim.ecc.net.heal();
-    node.start();
-    const kept = sim.plane(node).proc.restoredImages['images'].get(0)?.retained.all() ?? [];
-    sim.expect('its image has the segments', kept.length > 0);
-    await sim.untilHealthy();
-    await expectValues(sim, 'I12: kept segments are those of the primary', ['new', 'old', 'old']);
-  },
+  'a learner stops before it has used the segments that it kept': [
+    faultFreeEcc({ comparesSegments: true }),
+    async (sim) => {
+      await fillAll(sim);
+      sim.ecc.folders.hasFaultyStops = false;
+      const node = holder(sim, 0);
+      const stop = (): Promise<void> => new Promise((resolve) => node.stop(resolve));
+      await stop();
+      await sim.until('the node is removed', () => inSyncMember(groupOf(sim), node.host) === undefined);
+      await set(sim, A, 'new');
+      sim.stallReplication(A, [node]);
+      node.start();
+      await sim.until('the node learns', () => groupOf(sim).joining.length > 0);
+      await sim.pass();
+      await stop();
+      sim.ecc.net.heal();
+      node.start();
+      const kept = sim.plane(node).proc.restoredImages['images'].get(0)?.retained.all() ?? [];
+      sim.expect('its image has the segments', kept.length > 0);
+      await sim.untilHealthy();
+      await expectValues(sim, 'I12: kept segments are those of the primary', ['new', 'old', 'old']);
+    },
+  ],
 
   'a bit flips in a segment that a worker is to fold': [
     faultFreeEcc({ defersFolds: true }),

@@ -20,6 +20,7 @@ import { OPTIMISTIC_SCENARIOS } from './optimistic-scenarios.js';
 import { OVERLOAD_SCENARIOS } from './overload-scenarios.js';
 import { RAFT_SCENARIOS } from './raft-scenarios.js';
 import { RANGE_SCENARIOS } from './range-scenarios.js';
+import { REPLAY_SCENARIOS } from './replay-scenarios.js';
 import { REPLICATION_SCENARIOS } from './replication-scenarios.js';
 import { RESERVATION_SCENARIOS } from './reservation-scenarios.js';
 import { RESHAPE_FAULT_SCENARIOS } from './reshape-fault-scenarios.js';
@@ -49,6 +50,7 @@ export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
     ...OVERLOAD_SCENARIOS,
     ...RANGE_SCENARIOS,
     ...RAFT_SCENARIOS,
+    ...REPLAY_SCENARIOS,
     ...REPLICATION_SCENARIOS,
     ...RETAINED_SCENARIOS,
     ...SAVED_COPY_SCENARIOS,

@@ -185,8 +185,10 @@ export class EccSimPlane implements SimPlane {
       }),
       newReplica: (group, { clusterId, ...spec }, port) => {
         const hash = new SipKeyHash(seedOfCluster(clusterId));
+        const { layout, maxKeyBytes, segmentsPerStep } = ecc;
+        const supportsReplay = (): boolean => ecc.comparesSegments !== true && spec.supportsReplay();
         const replica = new GroupReplica(
-          { ...spec, port, hash, layout: ecc.layout, maxKeyBytes: ecc.maxKeyBytes },
+          { ...spec, port, hash, layout, maxKeyBytes, segmentsPerStep, supportsReplay },
           group,
         );
         this.proc.replicas.set(group.id, replica);

@@ -19,6 +19,7 @@ import { OVERLOAD_MUTATIONS } from './overload-mutations.mjs';
 import { RANGE_MUTATIONS } from './range-mutations.mjs';
 import { TRANSACTION_MUTATIONS } from './transaction-mutations.mjs';
 import { RETAINED_MUTATIONS } from './retained-mutations.mjs';
+import { REPLAY_MUTATIONS } from './replay-mutations.mjs';
 import { RESERVATION_MUTATIONS } from './reservation-mutations.mjs';
 import { RESHAPE_MUTATIONS } from './reshape-mutations.mjs';
 import { SETTING_MUTATIONS } from './setting-mutations.mjs';
@@ -240,8 +241,8 @@ export const ECC_MUTATIONS = [
     name: 'folded-twice',
     breaks: 'I8: a segment is folded into an empty position only',
     file: 'src/core/replication/parity-shards.ts',
-    find: 'checksums.set(position, checksum);',
-    put: 'checksums.set(position, checksum); if (checksum % 3 === 0) this.codec.fold(position, segment, this.parityIndex, block.bytes);',
+    find: 'this.record(number, stripe, position, checksum);',
+    put: 'this.record(number, stripe, position, checksum); if (checksum % 3 === 0) this.codec.fold(position, segment, this.parityIndex, stripe.block.bytes);',
   },
   {
     name: 'segment-taken-out-of-order',
@@ -375,8 +376,8 @@ export const ECC_MUTATIONS = [
     name: 'fold-of-another-position',
     breaks: 'I8: a segment is folded as of its own position',
     file: 'src/core/replication/parity-shards.ts',
-    find: 'this.xorInto(position, segment, block);',
-    put: 'this.xorInto(checksum % 5 === 0 ? 0 : position, segment, block);',
+    find: 'this.xorInto(position, segment, stripe.block);',
+    put: 'this.xorInto(checksum % 5 === 0 ? 0 : position, segment, stripe.block);',
   },
   {
     name: 'expiry-without-a-command',
@@ -578,6 +579,7 @@ export const ECC_MUTATIONS = [
   ...RESERVATION_MUTATIONS,
   ...BACKUP_MUTATIONS,
   ...RETAINED_MUTATIONS,
+  ...REPLAY_MUTATIONS,
   ...SETTING_MUTATIONS,
   ...FOLD_MUTATIONS,
   ...GRANT_MUTATIONS,

@@ -5,7 +5,7 @@ export const RETAINED_MUTATIONS = [
   {
     name: 'resync-drops-retained-state',
     breaks: 'I60: only memory pressure takes a state that is being replaced',
-    scenario: 'a primary crashes during the resync',
+    scenario: 'a primary crashes during the resync, without a backlog',
     file: 'src/core/replication/group-roles.ts',
     find: '!this.deps.memory.hasSpareMemory(this.retained.overheadBytes)',
     put: 'true',
@@ -149,9 +149,9 @@ export const RETAINED_MUTATIONS = [
   {
     name: 'released-segments-forgotten',
     breaks: 'I64 d: releases in flight do not cost retained shards',
-    scenario: 'writes are in flight when their group loses its redundancy',
+    scenario: 'writes are in flight when their group loses its redundancy, without a backlog',
     file: 'src/core/replication/group-roles.ts',
-    find: "this.released.keep(store, 'releasing')",
+    find: 'this.released.keep(segment)',
     put: 'void 0',
   },
 ];

@@ -309,8 +309,8 @@ export const TRANSACTION_MUTATIONS = [
     breaks: 'I43: a transfer has the intents',
     scenario: 'a learner takes over an intent',
     file: 'src/core/replication/primary.ts',
-    find: 'withAllNotes(newest.header(), newest.notes, this.uncommittedCompletions())',
-    put: 'newest.header()',
+    find: 'withAllNotes(lastHeader(state), newest.notes, this.uncommittedCompletions())',
+    put: 'lastHeader(state)',
   },
   {
     name: 'image-without-notes',

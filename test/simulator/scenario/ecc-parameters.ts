@@ -74,6 +74,10 @@ export interface EccParameters {
   readonly maxRebuildMs: number;
   /** Whether folds and unfolds go to a worker (I111). */
   readonly defersFolds?: boolean;
+  /** Makes returning nodes compare their segments, as after a long absence, instead of replaying a backlog (I140). */
+  readonly comparesSegments?: boolean;
+  /** The size of a step of the passes over segments (I141). */
+  readonly segmentsPerStep?: number;
   /** The bytes per second that a node sends to learners. */
   readonly recoveryRate: number;
   /**
@@ -183,6 +187,8 @@ export function drawEccParameters(draw: Draw): Parameters {
       },
       maxRebuildMs: draw.one('rebuild time', 0.1, 2, 30),
       defersFolds: draw.percent('deferred folds', 25),
+      comparesSegments: draw.percent('compared segments', 25),
+      segmentsPerStep: draw.one('segments per step', 512, 2),
       recoveryRate: draw.one('recovery rate', Infinity, Infinity, 300_000),
       loss,
       lossFollowsPause,

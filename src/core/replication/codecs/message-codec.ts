@@ -59,11 +59,15 @@ const KINDS = {
   'range-request': 29,
   'range-reply': 30,
   'use-report': 45,
+  'transfer-offer': 46,
+  'transfer-resume': 47,
 } as const satisfies Readonly<Record<DataMessage['type'], number>>;
 /** A prefix that adds the durable or flushed index to the following message. */
 const WITH_DISK = 26;
 /** The kind of a TransferMetadata that is followed by its line sums. */
 const METADATA_WITH_SUMS = 31;
+/** The kind of a TransferVerify that is followed by a digest. */
+const VERIFY_WITH_DIGEST = 48;
 const TYPES = new Map(
   (Object.keys(KINDS) as readonly DataMessage['type'][]).map((type) => [KINDS[type] as number, type]),
 );
@@ -99,6 +103,8 @@ export function dataMessageBytes(message: DataMessage): number {
     case 'range-reply':
       return FIXED_BYTES + message.terms.byteLength;
     case 'append-reply':
+    case 'transfer-offer':
+    case 'transfer-resume':
     case 'transfer-taken':
     case 'transfer-verify':
     case 'shard-request':
@@ -109,12 +115,18 @@ export function dataMessageBytes(message: DataMessage): number {
   }
 }
 
+function kindOf(message: DataMessage): number {
+  if (message.type === 'transfer-facts' && message.lineSums !== undefined) return METADATA_WITH_SUMS;
+  if (message.type === 'transfer-verify' && message.digest !== undefined) return VERIFY_WITH_DIGEST;
+  return KINDS[message.type];
+}
+
 /** Writes a message, copying all its bytes. */
 export function writeDataMessage(writer: ByteWriter, message: DataMessage): void {
   const { type } = message;
   const onDisk = type === 'append' ? message.durableIndex : type === 'append-reply' ? message.flushedIndex : undefined;
   if (onDisk !== undefined) writer.uint8(WITH_DISK).varint(onDisk);
-  writer.uint8(type === 'transfer-facts' && message.lineSums !== undefined ? METADATA_WITH_SUMS : KINDS[type]);
+  writer.uint8(kindOf(message));
   switch (message.type) {
     case 'append':
       return writeAppend(writer, message);
@@ -143,6 +155,14 @@ export function writeDataMessage(writer: ByteWriter, message: DataMessage): void
       return;
     case 'transfer-verify':
       writePartition(writer, message).varint(message.joinIndex).varint(message.index);
+      if (message.digest !== undefined) writer.varint(message.digest);
+      return;
+    case 'transfer-offer':
+      writePartition(writer, message).varint(message.joinIndex).varint(message.epoch).varint(message.appliedIndex);
+      return;
+    case 'transfer-resume':
+      writePartition(writer, message).varint(message.joinIndex);
+      writer.varint(message.index).varint(message.epoch).varint(message.timeMs);
       return;
     case 'shard-request':
       writer.varint(message.group).varint(message.requestId).varint(message.stripe);
@@ -172,7 +192,7 @@ export function readDataMessage(reader: ByteReader): DataMessage {
     const facts = readMetadata(reader);
     return { ...facts, lineSums: readLineSums(reader, facts.length) };
   }
-  const type = TYPES.get(kind);
+  const type = kind === VERIFY_WITH_DIGEST ? 'transfer-verify' : TYPES.get(kind);
   switch (type) {
     case undefined:
       throw new MalformedBytes('data message of unknown kind');
@@ -208,7 +228,16 @@ export function readDataMessage(reader: ByteReader): DataMessage {
     case 'transfer-verify': {
       const name = readPartition(reader);
       const joinIndex = reader.varint();
-      return { type, ...name, joinIndex, index: reader.varint() };
+      const verify = { type, ...name, joinIndex, index: reader.varint() };
+      return kind === VERIFY_WITH_DIGEST ? { ...verify, digest: reader.varint() } : verify;
+    }
+    case 'transfer-offer': {
+      const stream = { ...readPartition(reader), joinIndex: reader.varint() };
+      return { type, ...stream, epoch: reader.varint(), appliedIndex: reader.varint() };
+    }
+    case 'transfer-resume': {
+      const stream = { ...readPartition(reader), joinIndex: reader.varint() };
+      return { type, ...stream, index: reader.varint(), epoch: reader.varint(), timeMs: reader.varint() };
     }
     case 'shard-request': {
       const group = reader.varint();

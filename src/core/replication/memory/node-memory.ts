@@ -79,9 +79,9 @@ const DESCENT_UNITS = 4;
 /**
  * The share of the slack that cached segments leave free: `new` ones that are rebuilt for the cache, `kept` ones that
  * are in it, those that are rebuilt `ahead` of a learner's stream, and those that are then `awaited` by it. The gaps
- * keep one kind from displacing the next as soon as it is rebuilt.
+ * keep one kind from displacing the next as soon as it is rebuilt. A `backlog` outlasts the cache, because it saves more.
  */
-const FREE_SLACK_SHARES = { new: 7 / 8, cached: 5 / 8, ahead: 3 / 8, awaited: 1 / 8 } as const;
+const FREE_SLACK_SHARES = { new: 7 / 8, cached: 5 / 8, backlog: 4 / 8, ahead: 3 / 8, awaited: 1 / 8 } as const;
 
 interface MemoryBudget {
   readonly reserveBytes: number;
@@ -353,6 +353,18 @@ export class NodeMemory {
   hasCacheSpace(kind: keyof typeof FREE_SLACK_SHARES, bytes = 0): boolean {
     if (this.isDescending && kind !== 'awaited') return false;
     return this.spareBytes - bytes >= Math.max(this.slackBytes * FREE_SLACK_SHARES[kind], this.demandBytes);
+  }
+
+  /** The memory of the entries that are kept for absent holders (I140). */
+  get backlogUsage(): Usage {
+    let bytes = 0;
+    for (const { sums } of this.users) bytes += (sums.cached ?? sums.now).backlogBytes ?? 0;
+    return { bytes, limitBytes: Math.max(LIMITS.minBacklogBytes, this.pool.regionBytes * LIMITS.backlogShare) };
+  }
+
+  get hasBacklogSpace(): boolean {
+    const { bytes, limitBytes } = this.backlogUsage;
+    return bytes <= limitBytes && this.hasCacheSpace('backlog');
   }
 
   /** The memory of all parity shards. */

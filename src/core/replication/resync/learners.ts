@@ -10,9 +10,11 @@
 import { LIMITS } from '../../../base/limits.js';
 import { type GroupMember, type JoiningMember, type PartitionName, sameMember } from '../../cluster/map/cluster-map.js';
 import type { EntryHeader } from '../codecs/entry-codec.js';
-import type { GroupPort, TransferRetained, TransferAck } from '../messages.js';
+import type { GroupPort, TransferOffer, TransferRetained, TransferAck } from '../messages.js';
 import type { PartitionState } from '../partition-state.js';
 import { PeerProgress } from '../peers.js';
+import { planResume } from './replay.js';
+import type { SegmentPasses } from './segment-passes.js';
 import type { TransferPace } from './transfer-pace.js';
 import { type LearnerProgress, TransferStream } from './transfer-stream.js';
 
@@ -22,6 +24,8 @@ interface Learner {
   counted: boolean;
   /** The epoch in which the learner was last declared complete, or 0 if never. */
   declaredEpoch: number;
+  /** The applied index of the state that the learner has offered to continue from, if any. */
+  offeredIndex?: number;
 }
 
 /** The part of the partition's configuration that concerns learners. */
@@ -30,21 +34,25 @@ interface Joining {
   readonly epoch: number;
 }
 
+export interface LearnersDeps {
+  readonly name: PartitionName;
+  readonly state: PartitionState;
+  readonly pace: TransferPace;
+  readonly passes: SegmentPasses;
+  /** Returns whether the cluster version has the feature `backlogReplay`. */
+  readonly supportsReplay: () => boolean;
+  readonly port: GroupPort;
+}
+
 export class Learners {
   /** Whether there are no learners. Read-only for other classes. */
   isEmpty = true;
-  private readonly name: PartitionName;
-  private readonly state: PartitionState;
-  private readonly pace: TransferPace;
-  private readonly port: GroupPort;
+  private readonly deps: LearnersDeps;
   private readonly learners = new Map<string, Learner>();
   private epoch = 0;
 
-  constructor(name: PartitionName, state: PartitionState, pace: TransferPace, port: GroupPort) {
-    this.name = name;
-    this.state = state;
-    this.pace = pace;
-    this.port = port;
+  constructor(deps: LearnersDeps) {
+    this.deps = deps;
   }
 
   /** Sets the current learners and epoch. */
@@ -61,7 +69,12 @@ export class Learners {
       if (known === undefined) {
         this.learners.set(member.nodeId, {
           progress: new PeerProgress(member, member.joinIndex, 0),
-          stream: new TransferStream(this.name, member.joinIndex, this.pace.flowTo(member.nodeId)),
+          stream: new TransferStream(
+            this.deps.name,
+            member.joinIndex,
+            this.deps.pace.flowTo(member.nodeId),
+            this.deps.supportsReplay(),
+          ),
           counted: false,
           declaredEpoch: 0,
         });
@@ -105,7 +118,9 @@ export class Learners {
   }
 
   get isAnyWaiting(): boolean {
-    return [...this.learners.values()].some(({ stream }) => !stream.hasStarted && !stream.isBroken);
+    return [...this.learners.values()].some(
+      ({ stream, offeredIndex }) => !stream.hasStarted && !stream.isBroken && offeredIndex === undefined,
+    );
   }
 
   progressOf(peer: GroupMember, joinIndex: number): PeerProgress | undefined {
@@ -137,32 +152,55 @@ export class Learners {
     else learner.progress.reopen();
   }
 
+  onOffer(from: GroupMember, { joinIndex, epoch, appliedIndex }: TransferOffer, nowMs: number): void {
+    const learner = this.find(from, joinIndex);
+    if (learner === undefined || epoch !== this.epoch || learner.stream.hasStarted) return;
+    learner.offeredIndex = appliedIndex;
+    learner.progress.onMatched(0, nowMs);
+  }
+
   onRetained(from: GroupMember, retained: TransferRetained, nowMs: number): void {
     this.find(from, retained.joinIndex)?.stream.onRetained(retained, nowMs);
   }
 
   onAcknowledged(from: GroupMember, ack: TransferAck, nowMs: number): void {
-    this.find(from, ack.joinIndex)?.stream.onAcknowledged(ack, nowMs);
+    const stream = this.find(from, ack.joinIndex)?.stream;
+    if (stream === undefined || stream.isComplete) return;
+    stream.onAcknowledged(ack, nowMs);
+    if (!stream.isReplay || !stream.isComplete) return;
+    const { doneBytes, keptBytes } = stream.progress;
+    this.deps.port.onReplayed(doneBytes - keptBytes, keptBytes);
   }
 
   /**
    * Starts the streams that have been accepted, and cuts the next segments.
-   * @param header Undefined while no stream may start.
+   * @param header Undefined while no stream of segments may start.
    * @param rebuildsAhead See TransferStream.cut.
    */
   cut(header: (() => EntryHeader) | undefined, rebuildsAhead: boolean, nowMs: number): void {
-    const { store, log } = this.state;
-    for (const { progress, stream } of this.learners.values()) {
+    const { store, log } = this.deps.state;
+    for (const learner of this.learners.values()) {
+      const { progress, stream } = learner;
       if (stream.isBroken) continue;
-      if (!stream.hasStarted && progress.hasPromised && header !== undefined) {
-        stream.begin(store, log, this.epoch, header());
-        progress.beginAt(log.lastIndex);
-      }
+      if (!stream.hasStarted && progress.hasPromised) this.maybeStart(learner, header);
       // The learner waits for evictions, without which the remaining segments would not fit (resync-space.ts).
       stream.isPaused = progress.pressure !== 'none';
       for (const number of stream.cut(store, log.lastIndex, rebuildsAhead, nowMs)) {
-        this.port.onSegmentNeeded(this.name.position, number);
+        this.deps.port.onSegmentNeeded(this.deps.name.position, number);
       }
+    }
+  }
+
+  private maybeStart({ progress, stream, offeredIndex }: Learner, header: (() => EntryHeader) | undefined): void {
+    const { state, passes } = this.deps;
+    const { store, log } = state;
+    if (offeredIndex !== undefined) {
+      const point = planResume(state, offeredIndex);
+      stream.resume(store, log, point);
+      progress.beginAt(point.index);
+    } else if (header !== undefined) {
+      passes.add(stream.begin(store, log, this.epoch, header()));
+      progress.beginAt(log.lastIndex);
     }
   }
 
@@ -170,7 +208,7 @@ export class Learners {
   *progress(): IterableIterator<LearnerProgress> {
     for (const { progress, stream } of this.learners.values()) {
       const { nodeId, incarnation } = progress.member;
-      if (stream.hasStarted) yield { ...this.name, nodeId, incarnation, ...stream.progress };
+      if (stream.hasStarted) yield { ...this.deps.name, nodeId, incarnation, ...stream.progress };
     }
   }
 
@@ -195,9 +233,9 @@ export class Learners {
       const { progress, stream } = learner;
       if (!stream.isComplete || !progress.hasPromised || stream.lastCutIndex > commitIndex) continue;
       // Under load the learner would never catch up, so commits wait for it once its lag is small.
-      const lagBytes = this.state.log.bytesBetween(progress.matched, commitIndex);
+      const lagBytes = this.deps.state.log.bytesBetween(progress.matched, commitIndex);
       if (lagBytes <= LIMITS.maxPartitionAppendBytes) learner.counted = true;
-      const isCaughtUp = progress.matched >= commitIndex && progress.flushed >= this.state.log.durableIndex;
+      const isCaughtUp = progress.matched >= commitIndex && progress.flushed >= this.deps.state.log.durableIndex;
       if (learner.counted && isCaughtUp) learner.declaredEpoch = this.epoch;
     }
   }
@@ -215,14 +253,17 @@ export class Learners {
   }
 
   /**
-   * Returns the first entry that any stream still needs. It aborts streams that retain more than `maxBytes` of the log.
+   * Returns the first entry that any stream still needs of the log. It aborts streams that retain more than `maxBytes`
+   * of it, and those whose next entry the backlog has given up.
    */
   neededFrom(maxBytes: number): number {
+    const { log } = this.deps.state;
     let needed = Infinity;
     for (const { progress, stream } of this.learners.values()) {
       if (!stream.hasStarted) continue;
-      if (this.state.log.bytesBetween(progress.held, this.state.log.lastIndex) > maxBytes) this.break(progress);
-      else needed = Math.min(needed, progress.held + 1);
+      const isLost = progress.held + 1 < log.firstIndex && log.backlog.chunkAfter(progress.held) === undefined;
+      if (isLost || log.bytesBetween(progress.held, log.lastIndex) > maxBytes) this.break(progress);
+      else if (stream.releasedIndex === Infinity) needed = Math.min(needed, progress.held + 1);
     }
     return needed;
   }

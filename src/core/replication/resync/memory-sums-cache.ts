@@ -12,6 +12,8 @@ export interface MemorySums {
   readonly reservedBytes: number;
   /** The part of both that is freed without reclamation: log entries, and what only a resync needs. */
   readonly transientBytes?: number;
+  /** The part of that which is in backlogs. */
+  readonly backlogBytes?: number;
   /** The live records of the partition. For parity it is those of the largest one, whose length the shards have. */
   readonly liveBytes?: number;
 }

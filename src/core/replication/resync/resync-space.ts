@@ -49,7 +49,7 @@ export class ResyncSpace {
   /** Raises a limit that the operator has not chosen, which must never cost data. Returns whether it has. */
   tryRaiseLimit: () => boolean = () => false;
   private readonly deps: ResyncSpaceDeps;
-  /** Cached, because it takes time in proportion to the awaited segments. */
+  /** Cached, because it visits all groups. */
   private plan: Plan | undefined;
   private lowest: { readonly deficitBytes: number; readonly sinceMs: number } | undefined;
   private isStalled = false;

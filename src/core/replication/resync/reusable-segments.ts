@@ -7,21 +7,26 @@
  * A sealed segment never changes, so the same checksum means the same bytes, regardless of which node sealed them and
  * of whether that was ever committed.
  */
+import { finished, type Paced } from '../../../base/paced.js';
 import { hashBytes } from '../../store/segments/byte-hash.js';
-import { PAGE_BYTES } from '../../store/segments/layout.js';
+import { MAX_SEGMENTS, PAGE_BYTES } from '../../store/segments/layout.js';
 import type { PartitionStore } from '../../store/segments/partition-store.js';
+import type { Segment } from '../../store/segments/segment.js';
 import type { SlabPool } from '../../store/segments/slab-pool.js';
 import type { SegmentListing, TransferMetadata, TransferReleased } from '../messages.js';
 import type { ParityShards } from '../parity-shards.js';
+
+/** Receives the numbers of the listed segments that are present locally, in ascending order. */
+export type Decide = (numbers: readonly number[]) => Paced<void>;
 
 export interface ReusableSegments {
   readonly form: 'raw' | 'folded';
   /**
    * Receives the primary's list of sealed segments at the start of a stream. `decide` is called once with those that
-   * are present locally, either immediately or when the lists of the group's other partitions have arrived. All other
+   * are present locally, in this pass or in that of the last list of the group's other partitions. All other
    * retained data is dropped.
    */
-  onList(listed: readonly SegmentListing[], decide: (numbers: readonly number[]) => void): void;
+  onList(listed: readonly SegmentListing[], decide: Decide): Paced<void>;
   /**
    * Gives up retained data. Before the decision, when waiting is too costly, it decides immediately and keeps nothing.
    * After the decision, when memory is short, it drops what it can without losing what has been installed.
@@ -36,7 +41,7 @@ export interface ReusableSegments {
 
 interface ReceivedList {
   readonly listed: ReadonlyMap<number, number>;
-  readonly decide: (numbers: readonly number[]) => void;
+  readonly decide: Decide;
 }
 
 /**
@@ -45,7 +50,7 @@ interface ReceivedList {
  * sealed on its primary. Nothing is therefore decided or applied until all k lists of this attempt have arrived. All
  * other shards are then dropped.
  *
- * GroupRoles owns it, and each receiver gets a view for its partition.
+ * RetainedCopy owns it, and each receiver gets a view for its partition.
  */
 export class ReusableShards {
   private readonly shards: ParityShards;
@@ -82,24 +87,25 @@ export class ReusableShards {
       this.shards.unfold(position, number, bytes, checksum);
   }
 
-  private onList(
-    position: number,
-    listed: readonly SegmentListing[],
-    decide: (numbers: readonly number[]) => void,
-  ): void {
-    if (!this.undecided) return decide([]);
-    this.receivedLists.set(position, {
-      listed: new Map(listed.map(({ number, checksum }) => [number, checksum])),
-      decide,
-    });
-    if (this.receivedLists.size === this.k) this.decide();
+  private *onList(position: number, listed: readonly SegmentListing[], decide: Decide): Paced<void> {
+    if (!this.undecided) return yield* decide([]);
+    const checksums = new Map<number, number>();
+    this.receivedLists.set(position, { listed: checksums, decide });
+    for (const { number, checksum } of listed) {
+      checksums.set(number, checksum);
+      yield;
+    }
+    if (this.receivedLists.size === this.k) yield* this.decide();
   }
 
-  private decide(): void {
+  private *decide(): Paced<void> {
     const { receivedLists, shards } = this;
     this.undecided = false;
-    shards.retainOnly((position, { number, checksum }) => receivedLists.get(position)?.listed.get(number) === checksum);
-    for (const [position, { decide }] of receivedLists) decide(shards.listings(position).map(({ number }) => number));
+    const kept = yield* shards.retainOnly(
+      (position, { number, checksum }) => receivedLists.get(position)?.listed.get(number) === checksum,
+    );
+    for (const [position, { decide }] of receivedLists) yield* decide(kept[position] ?? []);
+    receivedLists.clear();
   }
 
   /**
@@ -110,7 +116,7 @@ export class ReusableShards {
     if (!this.undecided) return;
     this.undecided = false;
     this.shards.clear();
-    for (const { decide } of this.receivedLists.values()) decide([]);
+    for (const { decide } of this.receivedLists.values()) finished(decide([]));
   }
 
   private restore(
@@ -138,7 +144,7 @@ interface Candidate extends RetainedSegment {
 
 /**
  * The raw sealed segments that a data holder has retained from before it left its group, or from an aborted resync.
- * Their memory is pinned in the pool, where it is accounted for. GroupRoles owns this object.
+ * Their memory is pinned in the pool, where it is accounted for. RetainedCopy owns this object.
  *
  * Retained bytes are verified against their checksum before use. The serial and length, which arrive with the other
  * facts, must match too. A reused number would thus need the same checksum by accident, at the same position in the
@@ -156,16 +162,21 @@ export class SegmentCandidates implements ReusableSegments {
     return this.bytesTotal;
   }
 
-  /** Retains the sealed raw segments of a store that is about to be discarded, or only those in one state. */
-  keep(store: PartitionStore, only?: 'releasing'): void {
+  /** Retains the sealed raw segments of a store that is about to be discarded. */
+  *keepAll(store: PartitionStore): Paced<void> {
     for (const segment of store.table.all()) {
-      const { number, state, isRaw, serial, checksum, length, heldBytes } = segment;
-      if (state === 'open' || state !== (only ?? state) || !isRaw || length === 0 || this.refused.has(number)) continue;
-      this.drop(number);
-      const bytes = segment.bytes.subarray(0, length);
-      this.candidates.set(number, { number, serial, checksum, bytes, heldBytes, unpin: segment.pin() });
-      this.bytesTotal += heldBytes;
+      this.keep(segment);
+      yield;
     }
+  }
+
+  keep(segment: Segment): void {
+    const { number, state, isRaw, serial, checksum, length, heldBytes } = segment;
+    if (state === 'open' || !isRaw || length === 0 || this.refused.has(number)) return;
+    this.drop(number);
+    const bytes = segment.bytes.subarray(0, length);
+    this.candidates.set(number, { number, serial, checksum, bytes, heldBytes, unpin: segment.pin() });
+    this.bytesTotal += heldBytes;
   }
 
   /** Retains a copy of a segment that was read from disk. */
@@ -192,12 +203,21 @@ export class SegmentCandidates implements ReusableSegments {
     return candidate && { checksum: candidate.checksum, bytes: candidate.bytes };
   }
 
-  onList(listed: readonly SegmentListing[], decide: (numbers: readonly number[]) => void): void {
-    const checksums = new Map(listed.map(({ number, checksum }) => [number, checksum]));
-    for (const [number, { checksum }] of [...this.candidates]) {
-      if (checksums.get(number) !== checksum) this.drop(number);
+  *onList(listed: readonly SegmentListing[], decide: Decide): Paced<void> {
+    const kept: number[] = [];
+    const isKept = new Uint8Array(MAX_SEGMENTS + 1);
+    for (const { number, checksum } of listed) {
+      if (this.candidates.get(number)?.checksum === checksum) {
+        kept.push(number);
+        isKept[number] = 1;
+      }
+      yield;
     }
-    decide([...this.candidates.keys()].sort((a, b) => a - b));
+    for (const number of this.candidates.keys()) {
+      if (isKept[number] === 0) this.drop(number);
+      yield;
+    }
+    yield* decide(kept);
   }
 
   discard(): void {

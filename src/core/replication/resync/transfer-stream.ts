@@ -5,11 +5,14 @@
  * with their bytes. A stream is never resumed. If any part may have been lost, the learner rejoins under a new
  * joinIndex and gets a new stream, in which the segments that it has installed count as retained.
  *
+ * If the learner has offered its retained state, the stream replays the backlog instead of segments (replay.ts).
+ *
  * A frame is cut from the newest state, at the last index, and is held until that index is committed. It is sent after
  * all entries up to its index and before any Append with a larger commit index. The learner can therefore apply its log
  * exactly to that index and then install the frame.
  */
 import { LIMITS } from '../../../base/limits.js';
+import type { Paced } from '../../../base/paced.js';
 import type { GroupMember, PartitionName } from '../../cluster/map/cluster-map.js';
 import type { PartitionStore } from '../../store/segments/partition-store.js';
 import type { Segment } from '../../store/segments/segment.js';
@@ -17,7 +20,9 @@ import { copyOfSegment, metadataOf, imageOf, type SegmentImage } from '../../sto
 import { encodeHeader, type EntryHeader } from '../codecs/entry-codec.js';
 import { digestOfListings } from '../codecs/transfer-codec.js';
 import type {
+  LogPoint,
   TransferBegin,
+  TransferResume,
   TransferMetadata,
   TransferRetained,
   TransferSegment,
@@ -25,10 +30,13 @@ import type {
   TransferVerify,
 } from '../messages.js';
 import type { PartitionLog } from '../partition-log.js';
+import { runningDigest } from '../partition-state.js';
 import type { QueuedSegment } from './link-queue.js';
+import { BacklogReplay } from './replay.js';
 import type { StreamFlow } from './transfer-pace.js';
+import { UnsentSegments } from './unsent-segments.js';
 
-export type TransferMessage = TransferBegin | TransferSegment | TransferMetadata | TransferVerify;
+export type TransferMessage = TransferBegin | TransferResume | TransferSegment | TransferMetadata | TransferVerify;
 
 /**
  * The delay after which a silent learner is probed. Its replies use another connection and may be lost while this one
@@ -37,12 +45,6 @@ export type TransferMessage = TransferBegin | TransferSegment | TransferMetadata
 const PROBE_MS = 200;
 /** The number of segments without local bytes whose rebuild is requested at a time. */
 const REBUILDS_AHEAD = 8;
-
-interface ListedSegment {
-  readonly number: number;
-  readonly serial: number;
-  readonly length: number;
-}
 
 interface Cut {
   /** Undefined while the cut waits for its index to be committed. */
@@ -60,20 +62,18 @@ export class TransferStream {
   /** While it is set, no segment is cut whose bytes the learner lacks. */
   isPaused = false;
   private readonly name: PartitionName;
-  private state: 'opening' | 'sending' | 'verifying' | 'complete' | 'broken' = 'opening';
+  private state: 'opening' | 'listing' | 'sending' | 'verifying' | 'complete' | 'broken' = 'opening';
   /** The frames that are cut but not sent, in ascending index order; at most maxTransferSegments + 1. */
   private held: TransferMessage[] = [];
-  /**
-   * The segments that were sealed when the stream began and are not cut yet. A number may be reused meanwhile, but a
-   * serial is not.
-   */
-  private remaining: ListedSegment[] = [];
-  /** The segments that the learner already has. Undefined until it has reported them; nothing is cut before then. */
-  private retained: { readonly form: TransferRetained['form']; readonly numbers: ReadonlySet<number> } | undefined;
+  private remaining = new UnsentSegments([]);
+  /** The form of the segments that the learner already has. Nothing is cut before it has reported them. */
+  private keptForm: TransferRetained['form'] | undefined;
+  private replay: BacklogReplay | undefined;
+  /** Whether both ends compare running digests, as from cluster version 14 on. */
+  private hasRunningDigest: boolean;
   /** The segments that are cut but not yet confirmed by the learner, by number. Their bytes stay pinned until then. */
   private readonly unacknowledged = new Map<number, Cut>();
   private readonly flow: StreamFlow;
-  private totalBytes = 0;
   private doneBytes = 0;
   private keptBytes = 0;
   /**
@@ -93,7 +93,8 @@ export class TransferStream {
   private activeAtMs = -Infinity;
 
   /** @param flow The stream's flow, which it releases when it breaks. */
-  constructor(name: PartitionName, joinIndex: number, flow: StreamFlow) {
+  constructor(name: PartitionName, joinIndex: number, flow: StreamFlow, hasRunningDigest: boolean) {
+    this.hasRunningDigest = hasRunningDigest;
     this.name = name;
     this.joinIndex = joinIndex;
     this.flow = flow;
@@ -110,7 +111,17 @@ export class TransferStream {
 
   /** Whether the start of the stream has been sent, so that Appends may follow. */
   get isStartSent(): boolean {
-    return this.hasStarted && this.held[0]?.type !== 'transfer-begin';
+    return this.hasStarted && !isStart(this.held[0]);
+  }
+
+  /** Whether the learner continues from its retained state. */
+  get isReplay(): boolean {
+    return this.replay !== undefined;
+  }
+
+  /** The index up to which entries may be sent. It is finite only while the backlog is being replayed. */
+  get releasedIndex(): number {
+    return this.replay?.releasedIndex ?? Infinity;
   }
 
   /** The bytes of the unsent copies of open segments. Sealed segments are pinned in place instead. */
@@ -136,8 +147,9 @@ export class TransferStream {
   }
 
   get progress(): StreamProgress {
-    const { totalBytes, doneBytes, keptBytes } = this;
-    return { totalBytes, doneBytes, keptBytes };
+    const { remaining, replay, doneBytes, keptBytes } = this;
+    if (replay === undefined) return { totalBytes: remaining.totalBytes, doneBytes, keptBytes };
+    return { totalBytes: keptBytes + replay.totalBytes, doneBytes: keptBytes + replay.doneBytes, keptBytes };
   }
 
   /** The largest commit index that the learner may be sent before the next frame has gone out. */
@@ -150,7 +162,8 @@ export class TransferStream {
     this.state = 'broken';
     this.flow.end();
     this.held = [];
-    this.remaining = [];
+    this.remaining = new UnsentSegments([]);
+    this.replay?.abort();
     for (const { unpin, sent } of this.unacknowledged.values()) {
       unpin();
       if (sent !== undefined) this.flow.link.remove(sent);
@@ -159,15 +172,13 @@ export class TransferStream {
     this.verification = undefined;
   }
 
-  /** Cuts the start of the stream from the newest state, once the learner has accepted the stream. */
-  begin(store: PartitionStore, log: PartitionLog, epoch: number, header: EntryHeader): void {
-    const sealed = store.sealedListings();
-    this.remaining = sealed.map(({ number }) => {
-      const { serial, length } = store.table.get(number);
-      this.totalBytes += length;
-      return { number, serial, length };
-    });
-    this.hold({
+  /**
+   * Cuts the start of the stream from the newest state, once the learner has accepted the stream. It is sent when the
+   * returned pass has listed the sealed segments.
+   */
+  begin(store: PartitionStore, log: PartitionLog, epoch: number, header: EntryHeader): Paced<void> {
+    this.remaining = new UnsentSegments(store.table.sealedByNumber());
+    const begin: TransferBegin = {
       type: 'transfer-begin',
       ...this.name,
       epoch,
@@ -176,11 +187,34 @@ export class TransferStream {
       indexEpoch: log.lastEpoch,
       header: encodeHeader(header),
       opened: store.table.opened,
-      sealed,
+      sealed: [],
       open: openImages(store),
       headless: store.headless.list(),
-    });
+    };
+    this.hold(begin);
+    this.state = 'listing';
+    return this.list(begin);
+  }
+
+  private *list(begin: TransferBegin): Paced<void> {
+    const sealed = yield* this.remaining.list();
+    if (this.state !== 'listing') return;
+    this.held = [{ ...begin, sealed }];
     this.state = 'sending';
+  }
+
+  /** Starts the stream after an entry that the learner may have. */
+  resume(store: PartitionStore, log: PartitionLog, point: LogPoint): void {
+    this.hold({ type: 'transfer-resume', ...this.name, joinIndex: this.joinIndex, ...point });
+    this.replay = new BacklogReplay(log, this.flow, point.index);
+    this.keptBytes = Math.max(0, store.table.writtenBytes - this.replay.totalBytes);
+    this.hasRunningDigest = true;
+    this.state = 'sending';
+  }
+
+  /** Called when the learner has acknowledged the log up to `index`. */
+  onMatched(index: number, nowMs: number): void {
+    this.replay?.onMatched(index, nowMs);
   }
 
   /**
@@ -191,13 +225,18 @@ export class TransferStream {
   cut(store: PartitionStore, lastIndex: number, rebuildsAhead: boolean, nowMs: number): readonly number[] {
     const isSilent = nowMs - this.activeAtMs >= PROBE_MS;
     if (this.state !== 'sending' && this.state !== 'verifying') return [];
+    if (this.replay?.isDone === false) {
+      if (this.isStartSent) this.replay.release(nowMs);
+      return [];
+    }
     if (this.verification !== undefined && (!isSilent || this.held.length > 0)) return [];
     const missing = this.verification === undefined ? this.cutSegments(store, lastIndex, rebuildsAhead, nowMs) : [];
     if (this.held.length > 0) return missing;
-    const hasMoreToSend = this.retained !== undefined && this.remaining.length > 0;
+    const isDecided = this.keptForm !== undefined || this.isReplay;
+    const hasMoreToSend = isDecided && this.remaining.count > 0;
     // The stream is idle while its next segment is being rebuilt or paced.
     if (hasMoreToSend && this.unacknowledged.size === 0 && this.verification === undefined) return missing;
-    const isAllAcknowledged = this.retained !== undefined && this.remaining.length + this.unacknowledged.size === 0;
+    const isAllAcknowledged = isDecided && this.remaining.count + this.unacknowledged.size === 0;
     // Commits wait for a complete learner, and would then wait behind the segments of other streams.
     if (isAllAcknowledged && this.state === 'sending' && this.flow.link.isCongested(nowMs)) return missing;
     if (isAllAcknowledged) this.state = 'verifying';
@@ -211,6 +250,7 @@ export class TransferStream {
    */
   takeReady(commitIndex: number, next: number, nowMs: number): readonly TransferMessage[] {
     const ready: TransferMessage[] = [];
+    if (this.state === 'listing') return ready;
     while (this.held[0] !== undefined && this.held[0].index <= commitIndex && this.isBehind(this.held[0], next)) {
       ready.push(...this.held.splice(0, 1));
     }
@@ -225,12 +265,9 @@ export class TransferStream {
    */
   onRetained({ form, numbers }: TransferRetained, nowMs: number): void {
     this.activeAtMs = nowMs;
-    if (this.state !== 'sending' || this.retained !== undefined) return;
-    const known = new Set(numbers);
-    this.retained = { form, numbers: known };
-    // The metadata of kept segments is small and frees memory at the learner, so it is sent first.
-    const isKept = ({ number }: ListedSegment): boolean => known.has(number);
-    this.remaining = [...this.remaining.filter(isKept), ...this.remaining.filter((listed) => !isKept(listed))];
+    if (this.state !== 'sending' || this.keptForm !== undefined) return;
+    this.keptForm = form;
+    this.remaining.setKept(numbers);
     // The query was only a keepalive.
     this.verification = undefined;
   }
@@ -257,47 +294,33 @@ export class TransferStream {
     rebuildsAhead: boolean,
     nowMs: number,
   ): readonly number[] {
-    const { retained } = this;
-    if (retained === undefined) return [];
-    let at = 0;
-    try {
-      for (; at < this.remaining.length && this.unacknowledged.size < LIMITS.maxTransferSegments; at++) {
-        const listed = this.remaining[at];
-        const segment = listed && this.listedSegment(store, listed);
-        if (listed === undefined) return [];
-        const retainedAs = retained.numbers.has(listed.number) ? retained.form : undefined;
-        if (segment === undefined) this.doneBytes += listed.length;
-        else if (this.isPaused && retainedAs === undefined) return [];
-        else if (!this.flow.mayCut(nowMs) || !this.flow.link.hasSpace(nowMs)) break;
-        // The metadata of a segment that is raw at the learner needs no bytes here. That of a folded one includes the
-        // tags of its keys.
-        else if (!segment.isRaw && retainedAs !== 'raw') return this.nextMissing(store, at);
-        // A corrupt segment must not reach the learner, which would refuse it repeatedly.
-        else if (retainedAs !== 'raw' && !store.isIntact(segment)) return this.nextMissing(store, at);
-        else this.cutOne(store, segment, lastIndex, retainedAs, nowMs);
-      }
-      return rebuildsAhead ? this.nextMissing(store, at) : [];
-    } finally {
-      this.remaining.splice(0, at);
+    if (this.keptForm === undefined) return [];
+    for (const { segment, isKept } of this.remaining.upcoming()) {
+      const retainedAs = isKept ? this.keptForm : undefined;
+      if (this.unacknowledged.size >= LIMITS.maxTransferSegments) break;
+      if (!isStillSealed(store, segment)) this.doneBytes += segment.length;
+      else if (this.isPaused && retainedAs === undefined) return [];
+      else if (!this.flow.mayCut(nowMs) || !this.flow.link.hasSpace(nowMs)) break;
+      // The metadata of a segment that is raw at the learner needs no bytes here. That of a folded one includes the
+      // tags of its keys.
+      else if (!segment.isRaw && retainedAs !== 'raw') return this.nextMissing(store);
+      // A corrupt segment must not reach the learner, which would refuse it repeatedly.
+      else if (retainedAs !== 'raw' && !store.isIntact(segment)) return this.nextMissing(store);
+      else this.cutOne(store, segment, lastIndex, retainedAs, nowMs);
+      this.remaining.remove(segment);
     }
+    return rebuildsAhead ? this.nextMissing(store) : [];
   }
 
-  /**
-   * Returns undefined if the segment was released since the stream began, even if its number was reused. The learner
-   * finds that out from the log.
-   */
-  private listedSegment(store: PartitionStore, { number, serial }: ListedSegment): Segment | undefined {
-    const segment = store.table.maybe(number);
-    return segment?.state === 'sealed' && segment.serial === serial ? segment : undefined;
-  }
-
-  private nextMissing(store: PartitionStore, from: number): readonly number[] {
-    const next = this.remaining.slice(from, from + REBUILDS_AHEAD);
-    const isNeeded = ({ number }: ListedSegment): boolean =>
-      this.retained?.form !== 'raw' || !this.retained.numbers.has(number);
-    return next
-      .filter((listed) => isNeeded(listed) && this.listedSegment(store, listed)?.isRaw === false)
-      .map(({ number }) => number);
+  private nextMissing(store: PartitionStore): readonly number[] {
+    const missing: number[] = [];
+    let left = REBUILDS_AHEAD;
+    for (const { segment, isKept } of this.remaining.upcoming()) {
+      const isNeeded = !isKept || this.keptForm !== 'raw';
+      if (isNeeded && !segment.isRaw && isStillSealed(store, segment)) missing.push(segment.number);
+      if (--left === 0) break;
+    }
+    return missing;
   }
 
   /** @param retainedAs The form in which the learner already has the segment's bytes. */
@@ -338,7 +361,7 @@ export class TransferStream {
   }
 
   private onSent(message: TransferMessage, nowMs: number): void {
-    if (message.type === 'transfer-verify') return;
+    if (message.type === 'transfer-verify' || message.type === 'transfer-resume') return;
     if (message.type === 'transfer-begin') return this.flow.link.extendDeadline(openBytes(message), nowMs);
     const { number } = message.type === 'transfer-segment' ? message.image : message.facts;
     const cut = this.unacknowledged.get(number);
@@ -360,8 +383,10 @@ export class TransferStream {
   private ask(store: PartitionStore, index: number, nowMs: number): void {
     this.activeAtMs = nowMs;
     this.asked++;
-    this.verification = { index, digest: digestOfListings(store.sealedListings()) };
-    this.hold({ type: 'transfer-verify', ...this.name, joinIndex: this.joinIndex, index });
+    const digest = this.hasRunningDigest ? runningDigest(store) : undefined;
+    const isProbe = this.state !== 'verifying';
+    this.verification = { index, digest: digest ?? (isProbe ? 0 : digestOfListings(store.sealedListings())) };
+    this.hold({ type: 'transfer-verify', ...this.name, joinIndex: this.joinIndex, index, digest });
   }
 
   private hold(frame: TransferMessage): void {
@@ -371,8 +396,17 @@ export class TransferStream {
 
   /** The opening frame needs no preceding entries. Every other frame needs the entries up to its cut. */
   private isBehind(frame: TransferMessage, next: number): boolean {
-    return frame.type === 'transfer-begin' || frame.index < next;
+    return isStart(frame) || frame.index < next;
   }
+}
+
+function isStart(frame: TransferMessage | undefined): boolean {
+  return frame?.type === 'transfer-begin' || frame?.type === 'transfer-resume';
+}
+
+/** It is false if the segment was released since the stream began. The learner finds that out from the log. */
+function isStillSealed({ table }: PartitionStore, segment: Segment): boolean {
+  return table.maybe(segment.number) === segment && segment.state === 'sealed';
 }
 
 function openBytes({ open }: TransferBegin): number {
@@ -380,7 +414,7 @@ function openBytes({ open }: TransferBegin): number {
 }
 
 export function openImages(store: PartitionStore): readonly SegmentImage[] {
-  return store.table.allOpen().map(copyOfSegment);
+  return store.table.inState('open').map(copyOfSegment);
 }
 
 /** The progress of a learner's stream, in bytes of the sealed segments that its primary listed. */

@@ -67,3 +67,8 @@ export function avalanche(value: number): number {
   hash = Math.imul(hash ^ (hash >>> 13), PRIME_3);
   return hash ^ (hash >>> 16);
 }
+
+/** Returns a sealed segment's term in a running digest, which is the XOR of the terms of a set of segments. */
+export function digestTerm(number: number, checksum: number): number {
+  return avalanche(checksum ^ avalanche(number)) >>> 2;
+}

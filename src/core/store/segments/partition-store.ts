@@ -9,6 +9,7 @@
  */
 import { assert } from '../../../base/assert.js';
 import { EMPTY_BYTES, setBytes } from '../../../base/bytes.js';
+import type { Paced } from '../../../base/paced.js';
 import { ValueCompressor } from '../../compression/value-compressor.js';
 import { RecordContents } from '../compression/record-contents.js';
 import { sweepDueMs } from '../collections/hash-head.js';
@@ -288,7 +289,7 @@ export class PartitionStore implements LocationCommands {
 
   /** Returns the numbers of the segments whose release has started, in ascending order. */
   releasingNumbers(): number[] {
-    return [...this.table.all()].filter(({ state }) => state === 'releasing').map(({ number }) => number);
+    return this.table.inState('releasing').map(({ number }) => number);
   }
 
   /** Returns the sealed segments that hold something, in order of number. */
@@ -300,6 +301,15 @@ export class PartitionStore implements LocationCommands {
   /** Drops the raw bytes of a sealed segment that has been folded. Its records stay in the index. */
   dropBytes(number: number): void {
     this.table.dropBytes(number);
+  }
+
+  /** Drops the raw bytes of all sealed segments, and yields after each segment. */
+  *dropSealedBytes(): Paced<void> {
+    for (const { number, state, heldBytes } of this.table.all()) {
+      if (!this.table.hasSealedBytes) return;
+      if (state === 'sealed' && heldBytes > 0) this.dropBytes(number);
+      yield;
+    }
   }
 
   /**
@@ -368,7 +378,7 @@ export class PartitionStore implements LocationCommands {
   adoptSeal(number: number, checksum: number): void {
     this.dropBytes(number);
     const segment = this.table.get(number);
-    segment.checksum = checksum;
+    this.table.setChecksum(segment, checksum);
     this.table.setLineSums(segment, undefined);
   }
 

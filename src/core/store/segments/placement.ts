@@ -33,7 +33,7 @@ export class Placement {
 
   /** Continues with the open segments that another Placement has left in the store. */
   adopt(): void {
-    const open = [...this.store.table.all()].filter((segment) => segment.state === 'open');
+    const open = this.store.table.inState('open');
     assert(open.length <= 2, 'a store has at most one open segment per head');
     const [first, second] = open;
     // A segment from another replica does not record its purpose, so either assignment works.

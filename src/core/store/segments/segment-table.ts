@@ -5,7 +5,7 @@
 import { assert } from '../../../base/assert.js';
 import type { LazyCopy } from '../../../base/lazy-copy.js';
 import { GhostQueue } from '../reclaim/ghost-queue.js';
-import { hashBytes } from './byte-hash.js';
+import { digestTerm, hashBytes } from './byte-hash.js';
 import { type Location, offsetOf, PAGE_BYTES, type SegmentLayout, segmentOf, SPAN_BYTES } from './layout.js';
 import { lineSumsOf } from './line-sums.js';
 import { SealedQueues } from './sealed-queues.js';
@@ -60,6 +60,8 @@ export class SegmentTable {
   readonly soonest = new SegmentSearch(this.segments, (each) => -each.soonestExpiryMs);
   /** The sums of these fields over the segments whose bytes are local. Read-only for other classes. */
   readonly raw = { heldBytes: 0, length: 0, liveBytes: 0 };
+  /** The running digest of the sealed segments. Read-only for other classes. */
+  sealedDigest = 0;
   private liveTotal = 0;
   /** No number of the largest size is free below this one. */
   private usedBelow = 1;
@@ -72,6 +74,7 @@ export class SegmentTable {
   /** The number of segments of the largest size. */
   private largestCount = 0;
   private readonly openSegments = new Set<Segment>();
+  private readonly releasingSegments = new Set<Segment>();
   /** The time at which the first segment from another replica arrived. */
   private restoredAt: number | undefined;
 
@@ -120,6 +123,11 @@ export class SegmentTable {
   /** The number of segments whose raw bytes are not local. */
   get droppedCount(): number {
     return this.droppedTotal;
+  }
+
+  /** Whether the raw bytes of any sealed segment are local. */
+  get hasSealedBytes(): boolean {
+    return this.droppedTotal + this.openSegments.size + this.releasingSegments.size < this.segmentCount;
   }
 
   /** The number of segments in use. */
@@ -174,9 +182,16 @@ export class SegmentTable {
     for (const segment of this.segments) if (segment !== undefined) yield segment;
   }
 
-  /** Returns the open segments, in order of number. */
-  allOpen(): Segment[] {
-    return [...this.openSegments].sort((a, b) => a.number - b.number);
+  /** Returns the few segments in this state, in order of number. */
+  inState(state: 'open' | 'releasing'): Segment[] {
+    return [...(state === 'open' ? this.openSegments : this.releasingSegments)].sort((a, b) => a.number - b.number);
+  }
+
+  /** Returns the sealed segments by number. It copies one array, and visits no segment. */
+  sealedByNumber(): (Segment | undefined)[] {
+    const sealed = this.segments.slice();
+    for (const { number } of [...this.openSegments, ...this.releasingSegments]) sealed[number] = undefined;
+    return sealed;
   }
 
   /** One more than the largest number ever used. */
@@ -288,7 +303,11 @@ export class SegmentTable {
     });
     this.openSegments.delete(segment);
     segment.stripe = stripe;
-    segment.checksum = checksum ?? hashBytes(segment.bytes, segment.length, 0);
+    this.setChecksum(segment, checksum ?? hashBytes(segment.bytes, segment.length, 0));
+  }
+
+  setChecksum(segment: Segment, checksum: number): void {
+    this.recharge(segment, () => (segment.checksum = checksum));
   }
 
   /** Computes the line sums of a sealed segment from bytes that have just been verified. */
@@ -395,17 +414,19 @@ export class SegmentTable {
 
   /** Releases all segments and resets the table. */
   clear(): void {
-    for (const segment of this.all()) {
+    const visitsAll = this.hasSealedBytes || this.lazyCopy !== undefined;
+    for (const segment of visitsAll ? this.all() : [...this.openSegments, ...this.releasingSegments]) {
       this.lazyCopy?.before(segment.number);
       segment.dropBytes();
     }
     this.segments.length = 1;
     this.usedBelow = 1;
     this.openSegments.clear();
+    this.releasingSegments.clear();
     this.sealed = new SealedQueues();
     this.restoredAt = undefined;
     this.ghosts.fit(0, 0);
-    this.bitTotal = this.segmentCount = this.largestCount = 0;
+    this.bitTotal = this.segmentCount = this.largestCount = this.sealedDigest = 0;
     this.raw.heldBytes = this.raw.length = this.raw.liveBytes = 0;
     this.liveTotal = this.chargedTotal = this.writtenTotal = this.openCount = this.droppedTotal = 0;
   }
@@ -524,6 +545,8 @@ export class SegmentTable {
     const { raw } = this;
     // A plain product could be -0, which would turn the totals into floating-point numbers.
     this.bitTotal += Math.imul(sign, segment.bitBytes);
+    if (segment.state === 'sealed') this.sealedDigest ^= digestTerm(segment.number, segment.checksum);
+    if (segment.state === 'releasing') this.releasingSegments[sign > 0 ? 'add' : 'delete'](segment);
     if (!segment.isRaw) return;
     raw.heldBytes += Math.imul(sign, segment.heldBytes);
     raw.length += Math.imul(sign, segment.length);

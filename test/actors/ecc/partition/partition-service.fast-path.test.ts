@@ -18,6 +18,7 @@ import type { PartitionState } from '../../../../src/core/replication/partition-
 import { Primary } from '../../../../src/core/replication/primary.js';
 import { RecordedStore } from '../../../../src/core/replication/recorded-store.js';
 import { MemorySumsCache } from '../../../../src/core/replication/resync/memory-sums-cache.js';
+import { SegmentPasses } from '../../../../src/core/replication/resync/segment-passes.js';
 import { TransferPace } from '../../../../src/core/replication/resync/transfer-pace.js';
 import { SipKeyHash } from '../../../../src/core/store/index/key-hash.js';
 import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../../src/core/store/requests.js';
@@ -64,11 +65,13 @@ class Led {
         isPrimaryOf: () => false,
         memory: unlimitedMemory(),
         pace: new TransferPace(),
+        passes: new SegmentPasses(),
+        supportsReplay: () => true,
         port: recordingPort(this.effects),
         newStore: () => new RecordedStore(state, { compressor }),
         sums: new MemorySumsCache(() => ({ heldBytes: 0, reservedBytes: 0 })),
       },
-      { epoch: 1, replicas: [REPLICA], learners: [], holder: 'a' as NodeId, versionFloor: 1_000_000 },
+      { epoch: 1, replicas: [REPLICA], learners: [], versionFloor: 1_000_000 },
     ));
     const scheduler = new VirtualScheduler();
     const ignore = (): undefined => undefined;

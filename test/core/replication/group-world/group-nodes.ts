@@ -20,6 +20,7 @@ export const LAYOUT = new SegmentLayout([{ count: 0xffff, bytes: 4096 }]);
 const MAX_KEY_BYTES = 100;
 /** While memory is unreliable, one in this many checks finds none free. */
 const LOW_MEMORY_ONE_IN = 10;
+const NO_BACKLOG_SPACE_ONE_IN = 200;
 
 export interface GroupNode {
   readonly nodeId: NodeId;
@@ -47,6 +48,7 @@ export class GroupNodes {
   readonly all: readonly GroupNode[];
   /** Whether memory is occasionally low for a moment. */
   isMemoryUnreliable = false;
+  hasBacklogSpace = true;
   private readonly deps: GroupNodesDeps;
   private readonly memoryPrng: Prng;
   /** The number of the newest incarnation of any node. */
@@ -108,12 +110,16 @@ export class GroupNodes {
     const { k, m, codec } = this.deps;
     const hash = new SipKeyHash({ low: 1, high: 2 });
     const parts = { self, k, m, hash, codec, memory: this.newMemory(), layout: LAYOUT, maxKeyBytes: MAX_KEY_BYTES };
-    return new GroupReplica({ ...parts, port: recordingPort(effects) }, group);
+    const resync = { supportsReplay: () => true, segmentsPerStep: this.memoryPrng.pick([8, 512]) };
+    return new GroupReplica({ ...parts, ...resync, port: recordingPort(effects) }, group);
   }
 
   private newMemory(): NodeMemory {
     const memory = unlimitedMemory();
     memory.hasSpace = () => !this.isMemoryUnreliable || this.memoryPrng.below(LOW_MEMORY_ONE_IN) > 0;
+    memory.hasCacheSpace = (kind) =>
+      kind !== 'backlog' ||
+      (this.hasBacklogSpace && (!this.isMemoryUnreliable || this.memoryPrng.below(NO_BACKLOG_SPACE_ONE_IN) > 0));
     return memory;
   }
 }

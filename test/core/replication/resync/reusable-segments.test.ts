@@ -1,4 +1,5 @@
 import { beforeEach, describe, expect, it } from 'vitest';
+import { finished } from '../../../../src/base/paced.js';
 import { erasureCode } from '../../../../src/core/erasure/erasure-code.js';
 import { ErasureCodec } from '../../../../src/core/erasure/erasure-codec.js';
 import { loopKernel } from '../../../../src/core/erasure/xor-kernel.js';
@@ -31,9 +32,22 @@ function metadataMessage(store: PartitionStore, number: number, form: 'raw' | 'f
   return { type: 'transfer-facts', group: 0, position: 0, joinIndex: 1, index: 1, facts, length, records };
 }
 
+function list(
+  kept: Pick<SegmentCandidates, 'onList'>,
+  listed: readonly SegmentListing[],
+  decide: (numbers: readonly number[]) => unknown,
+): void {
+  finished(
+    kept.onList(listed, function* (numbers) {
+      decide(numbers);
+      yield;
+    }),
+  );
+}
+
 function decidedBy(kept: Pick<SegmentCandidates, 'onList'>, listed: readonly SegmentListing[]): readonly number[] {
   let decided: readonly number[] = [-1];
-  kept.onList(listed, (numbers) => (decided = numbers));
+  list(kept, listed, (numbers) => (decided = numbers));
   return decided;
 }
 
@@ -54,7 +68,7 @@ describe('raw segments that a data holder has kept', () => {
     listed = before.sealedListings();
     expect(listed.length).toBeGreaterThan(1);
     candidates = new SegmentCandidates();
-    candidates.keep(before);
+    finished(candidates.keepAll(before));
   });
 
   it('become the segments of another store, with the records that are live by then', () => {
@@ -86,7 +100,7 @@ describe('raw segments that a data holder has kept', () => {
     before.table.get(number).bytes[40] = 99;
     decidedBy(candidates, listed);
     expect(candidates.restore(emptyPartition(), message)).toBe(false);
-    candidates.keep(before);
+    finished(candidates.keepAll(before));
     expect(decidedBy(candidates, listed)).not.toContain(number);
   });
 
@@ -129,17 +143,18 @@ describe('shards that a parity holder has kept', () => {
 
   it('are accepted or discarded only when all lists have arrived', () => {
     const decided: string[] = [];
-    kept.at(0).onList(listOf(0), (numbers) => decided.push(`0: ${numbers.length}`));
+    list(kept.at(0), listOf(0), (numbers) => decided.push(`0: ${numbers.length}`));
     expect(decided).toEqual([]);
-    kept.at(1).onList(listOf(1), (numbers) => decided.push(`1: ${numbers.length}`));
+    list(kept.at(1), listOf(1), (numbers) => decided.push(`1: ${numbers.length}`));
     expect(decided).toEqual([`0: ${listOf(0).length}`, `1: ${listOf(1).length}`]);
   });
 
   it('are kept completely or not at all', () => {
     const released = firstOf(listOf(1)).number;
     const decided: (readonly number[])[] = [];
-    kept.at(0).onList(listOf(0), (numbers) => decided.push(numbers));
-    kept.at(1).onList(
+    list(kept.at(0), listOf(0), (numbers) => decided.push(numbers));
+    list(
+      kept.at(1),
       listOf(1).filter(({ number }) => number !== released),
       (numbers) => decided.push(numbers),
     );
@@ -150,16 +165,16 @@ describe('shards that a parity holder has kept', () => {
 
   it('are discarded when waiting for the other lists times out', () => {
     let decided: readonly number[] | undefined;
-    kept.at(0).onList(listOf(0), (numbers) => (decided = numbers));
+    list(kept.at(0), listOf(0), (numbers) => (decided = numbers));
     kept.at(0).discard();
     expect(decided).toEqual([]);
     expect(shards.heldBytes).toBe(0);
-    kept.at(1).onList(listOf(1), (numbers) => (decided = [...numbers, -1]));
+    list(kept.at(1), listOf(1), (numbers) => (decided = [...numbers, -1]));
     expect(decided).toEqual([-1]);
   });
 
   it('stay when memory gets low after the decision, since they also hold later contributions', () => {
-    for (const position of [0, 1]) kept.at(position).onList(listOf(position), () => undefined);
+    for (const position of [0, 1]) list(kept.at(position), listOf(position), () => undefined);
     const taken = new Uint8Array(8);
     const [number, checksum] = [1 + Math.max(...listOf(1).map((listing) => listing.number)), hashBytes(taken, 8, 0)];
     shards.fold(1, number, taken, checksum);
@@ -170,7 +185,7 @@ describe('shards that a parity holder has kept', () => {
 
   it('need no keys: the tags and locations of live records describe the segment', () => {
     const primary = stores[0] ?? emptyPartition();
-    for (const position of [0, 1]) kept.at(position).onList(listOf(position), () => undefined);
+    for (const position of [0, 1]) list(kept.at(position), listOf(position), () => undefined);
     const folded = emptyPartition();
     for (const { number } of listOf(0)) {
       expect(kept.at(0).restore(folded, metadataMessage(primary, number, 'folded'))).toBe(true);
@@ -189,7 +204,7 @@ describe('shards that a parity holder has kept', () => {
 
   it('refuse metadata whose records differ from the live ones', () => {
     const primary = stores[0] ?? emptyPartition();
-    for (const position of [0, 1]) kept.at(position).onList(listOf(position), () => undefined);
+    for (const position of [0, 1]) list(kept.at(position), listOf(position), () => undefined);
     const message = metadataMessage(primary, firstOf(listOf(0)).number, 'folded');
     const short = { ...message, records: message.records.slice(2) };
     expect(kept.at(0).restore(emptyPartition(), short)).toBe(false);

@@ -1,5 +1,6 @@
 /** Tests which missing segments a transfer stream has rebuilt while other segments are in flight to the learner. */
 import { expect, test } from 'vitest';
+import { finished } from '../../../../src/base/paced.js';
 import { EMPTY_HEADER } from '../../../../src/core/replication/codecs/entry-codec.js';
 import type { TransferAck } from '../../../../src/core/replication/messages.js';
 import { PartitionLog } from '../../../../src/core/replication/partition-log.js';
@@ -56,8 +57,8 @@ function startStream(): StartedStream {
     store.set(Buffer.from(`key ${i}`), Buffer.alloc(1_000, i), i + 1, 1);
   }
   const flow = new Flow();
-  const stream = new TransferStream({ group: 0, position: 0 }, JOIN_INDEX, flow);
-  stream.begin(partition, new PartitionLog(0, 0), 1, EMPTY_HEADER);
+  const stream = new TransferStream({ group: 0, position: 0 }, JOIN_INDEX, flow, true);
+  finished(stream.begin(partition, new PartitionLog(0, 0), 1, EMPTY_HEADER));
   expect(types(stream, NOW_MS)).toEqual(['transfer-begin']);
   stream.onRetained({ ...NAME, type: 'transfer-kept', joinIndex: JOIN_INDEX, form: 'raw', numbers: [] }, NOW_MS);
   return { store: partition, stream, flow, sealed: partition.sealedListings().map(({ number }) => number) };

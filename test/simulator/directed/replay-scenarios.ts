@@ -1,0 +1,221 @@
+/** Forces the cases in which a returning node continues from its retained state (docs/internals/recovery.md, I140). */
+import { assert } from '../../../src/base/assert.js';
+import { fromLatin1 } from '../../../src/base/bytes.js';
+import type { DataMessage } from '../../../src/core/replication/messages.js';
+import type { PartitionState } from '../../../src/core/replication/partition-state.js';
+import type { Replica } from '../../../src/core/replication/replica.js';
+import { faultFreeEcc } from './calm-parameters.js';
+import { A, B, C, type Director, type Scenario } from './director.js';
+import { RETAINED_SCENARIOS } from './retained-scenarios.js';
+import { expectValues, fillAll, holder, P, pauseUntilRemoved, Q, set } from './retained-steps.js';
+
+function replicaAt(sim: Director, position: number): Replica {
+  const replica = sim.plane(holder(sim, position)).proc.replicas.get(0);
+  assert(replica !== undefined, 'the holder has a replica');
+  return replica;
+}
+
+/** Returns the holder's state of the partition of A. */
+function stateAt(sim: Director, position: number): PartitionState {
+  const state = replicaAt(sim, position).state(0);
+  assert(state !== undefined, 'the holder has a state');
+  return state;
+}
+
+/** Shows a holder's messages of group 0 to `mayPass`, which may drop them. */
+function intercept(sim: Director, position: number, mayPass: (message: DataMessage) => boolean): void {
+  const replica = replicaAt(sim, position);
+  const deliver = replica.onMessage.bind(replica);
+  replica.onMessage = (from, message, nowMs) => {
+    if (mayPass(message)) deliver(from, message, nowMs);
+  };
+}
+
+async function expectRejoin(sim: Director, how: 'replays' | 'compares', resume: () => void): Promise<void> {
+  let hasCompared = false;
+  for (const position of [0, 1, 2, P, Q].filter((each) => holder(sim, each).proc !== undefined))
+    intercept(sim, position, ({ type }) => {
+      hasCompared ||= type === 'transfer-kept';
+      return true;
+    });
+  resume();
+  await sim.untilHealthy();
+  sim.expect(`I140: the returning node ${how}`, hasCompared ? 'compares' : 'replays', how);
+}
+
+/** Seals and releases segments in all three partitions. */
+async function overwriteAll(sim: Director): Promise<void> {
+  for (let round = 0; round < 3; round++) await fillAll(sim);
+  for (const key of [A, B, C]) await set(sim, key, 'new');
+}
+
+/** Removes the primary of A while it has logged a write that no replica has. */
+async function deposeWithUncommitted(sim: Director): Promise<() => void> {
+  await fillAll(sim);
+  const state = stateAt(sim, 0);
+  const { lastIndex, lastEpoch } = state.log;
+  for (const position of [P, Q])
+    intercept(
+      sim,
+      position,
+      (message) => message.type !== 'append' || message.position > 0 || message.epoch > lastEpoch,
+    );
+  // The write has no client, because a router would send it again to the next primary.
+  const [primary, key] = [replicaAt(sim, 0).primary(0), fromLatin1(A)];
+  primary?.change(() => {
+    const { store } = primary;
+    store.set(key, fromLatin1('uncommitted'), primary.nextVersion(store.partition.keyTag(key)), store.clockMs);
+  });
+  replicaAt(sim, 0).flush(sim.world.time.nowMs);
+  await sim.pass();
+  sim.expect(
+    'the write is logged but not committed',
+    state.appliedIndex <= lastIndex && state.log.lastIndex > lastIndex,
+  );
+  return pauseUntilRemoved(sim, 0);
+}
+
+/** Repeats a scenario with returning nodes that compare their segments. */
+function withoutBacklog(name: string): Record<string, Scenario> {
+  const scenario = RETAINED_SCENARIOS[name];
+  assert(typeof scenario === 'object' && scenario[0].ecc !== undefined, 'the scenario has parameters');
+  const parameters = { ...scenario[0], ecc: { ...scenario[0].ecc, comparesSegments: true } };
+  return { [`${name}, without a backlog`]: [parameters, scenario[1]] };
+}
+
+const ALL_NEW = ['new', 'new', 'new'];
+
+export const REPLAY_SCENARIOS: Record<string, Scenario> = {
+  ...withoutBacklog('a primary crashes during the resync'),
+  ...withoutBacklog('an index survives with the parity of a removed node'),
+  ...withoutBacklog('writes are in flight when their group loses its redundancy'),
+
+  'a data holder and a parity holder return one after the other': async (sim) => {
+    await fillAll(sim);
+    const resumeData = await pauseUntilRemoved(sim, 0);
+    await overwriteAll(sim);
+    const resumeParity = await pauseUntilRemoved(sim, sim.primary(A) === holder(sim, P) ? Q : P);
+    await overwriteAll(sim);
+    resumeData();
+    await sim.until('the data holder serves again', () => sim.primary(A) === holder(sim, 0));
+    await expectRejoin(sim, 'replays', resumeParity);
+    await expectValues(sim, 'nothing is lost', ALL_NEW);
+    sim.expect('I140: a backlog ends with the absence', stateAt(sim, 0).log.backlog.heldBytes, 0);
+  },
+
+  'the last replica is removed while a write waits for it': async (sim) => {
+    await fillAll(sim);
+    const resumeFirst = await pauseUntilRemoved(sim, P);
+    for (const position of [0, 1, 2]) replicaAt(sim, position).state(position)?.log.backlog.giveUpOldest();
+    const { epoch } = replicaAt(sim, Q);
+    intercept(sim, Q, (message) => message.type !== 'append' || message.epoch > epoch);
+    const { store } = stateAt(sim, Q);
+    void set(sim, A, 'new');
+    (await pauseUntilRemoved(sim, Q))();
+    await sim.pass();
+    await sim.until('the replica returns', () => replicaAt(sim, Q).epoch > epoch && replicaAt(sim, Q).isInSync);
+    sim.expect('I140: the backlog begins before that write', stateAt(sim, Q).store === store);
+    resumeFirst();
+  },
+
+  'nodes restart from their images after writes': async (sim) => {
+    await fillAll(sim);
+    for (const node of [holder(sim, 0), holder(sim, P)]) {
+      await sim.plane(node).leave();
+      // These writes end its time as a former member before it saves.
+      await overwriteAll(sim);
+      await new Promise<void>((resolve) => node.stop(resolve));
+      await overwriteAll(sim);
+      await expectRejoin(sim, 'replays', () => node.start());
+    }
+    await expectValues(sim, 'nothing is lost', ALL_NEW);
+  },
+
+  'a former primary returns with an uncommitted write': async (sim) => {
+    const resume = await deposeWithUncommitted(sim);
+    const { epoch } = replicaAt(sim, 0);
+    const { log, appliedIndex } = stateAt(sim, 0);
+    await expectRejoin(sim, 'replays', resume);
+    sim.expect('I140 d: the uncommitted entry is gone', log.lastIndex === appliedIndex || log.lastEpoch > epoch);
+    await expectValues(sim, 'I140 d: the uncommitted write is gone', ['old', 'old', 'old']);
+  },
+
+  'a former primary has another entry where the backlog begins': async (sim) => {
+    const resume = await deposeWithUncommitted(sim);
+    for (const position of [P, Q]) stateAt(sim, position).log.backlog.giveUpOldest();
+    // A value of the same size gives the same digest.
+    await set(sim, A, 'overwritten');
+    await sim.pass();
+    await expectRejoin(sim, 'compares', resume);
+    await expectValues(sim, 'I140 b: the committed write stays', ['overwritten', 'old', 'old']);
+  },
+
+  'a replaying former primary misses the entry that replaces its own': async (sim) => {
+    const resume = await deposeWithUncommitted(sim);
+    let phase: 'opening' | 'dropping' | 'done' = 'opening';
+    const { appliedIndex } = stateAt(sim, 0);
+    let isWritten = false;
+    intercept(sim, 0, (message) => {
+      if (phase === 'opening' && message.type === 'transfer-resume') {
+        phase = 'dropping';
+        void set(sim, A, 'overwritten').then(() => (isWritten = true));
+        return true;
+      }
+      if (isWritten && message.type === 'transfer-verify') phase = 'done';
+      const hasEntries = message.type === 'append' && (message.entries.length > 0 || message.prevIndex > appliedIndex);
+      return phase !== 'dropping' || !(hasEntries || message.type === 'transfer-verify');
+    });
+    await expectRejoin(sim, 'replays', resume);
+    await expectValues(sim, 'I140 d: the committed write stays', ['overwritten', 'old', 'old']);
+  },
+
+  'a retained state is from another history with the same epochs': async (sim) => {
+    await fillAll(sim);
+    await sim.pass();
+    const resume = await pauseUntilRemoved(sim, 0);
+    const state = stateAt(sim, 0);
+    state.header = { ...state.header, timeMs: state.header.timeMs - 60_000 };
+    await expectRejoin(sim, 'compares', resume);
+  },
+
+  'a retained state has lost an index entry': async (sim) => {
+    await fillAll(sim);
+    await sim.pass();
+    const resume = await pauseUntilRemoved(sim, P);
+    const { store } = stateAt(sim, P);
+    const [record] = store.recordsIn(new Set([1]));
+    assert(record !== undefined, 'the first segment has a record');
+    store.index.remove(record.tag, record.location);
+    await expectRejoin(sim, 'compares', resume);
+  },
+
+  'a retained data holder lacks a segment': async (sim) => {
+    await fillAll(sim);
+    const resume = await pauseUntilRemoved(sim, 0);
+    stateAt(sim, 0).store.dropBytes(1);
+    await expectRejoin(sim, 'compares', resume);
+  },
+
+  'one backlog is given up during a replay': [
+    faultFreeEcc({ recoveryRate: 20_000, segmentsPerStep: 2 }),
+    async (sim) => {
+      await fillAll(sim);
+      const resume = await pauseUntilRemoved(sim, P);
+      await overwriteAll(sim);
+      intercept(sim, P, (message) => {
+        if (
+          message.type === 'append' &&
+          message.joinIndex > 0 &&
+          message.position === 0 &&
+          message.entries.length > 0
+        ) {
+          stateAt(sim, 0).log.backlog.giveUpOldest();
+          replicaAt(sim, 0).onStoreChanged();
+        }
+        return true;
+      });
+      await expectRejoin(sim, 'compares', resume);
+      await expectValues(sim, 'nothing is lost', ALL_NEW);
+    },
+  ],
+};
