@@ -222,11 +222,13 @@ export class Journal {
     const [oldest = Infinity] = this.files.keys();
     if (this.isTrimming || this.state !== 'open' || oldest >= Math.min(first, this.newestFile - 1)) return;
     this.isTrimming = true;
+    // An image that is cut during the removal needs the files from the current one on.
+    const end = Math.min(first, this.newestFile);
     this.deps.disk.removeJournal(oldest).then(
       () => {
         this.files.delete(oldest);
         this.isTrimming = false;
-        this.trim(first);
+        this.trim(end);
       },
       (error: unknown) => {
         this.isTrimming = false;

@@ -45,3 +45,37 @@ test('flushes follow each other immediately for a single writer, and on a machin
 test('with many writers on an overloaded machine, a flush waits a millisecond for more', async () => {
   expect([await pauseMs(5, 1), await pauseMs(5, 20)]).toEqual([1, 1]);
 });
+
+test('a trim while no group needs the journal spares the files that are begun during it', async () => {
+  const scheduler = new VirtualScheduler();
+  const disk = new MemoryDisk(new ValueFiles(), (task) => scheduler.after(1, task));
+  const removed: number[] = [];
+  disk.removeJournal = (file) =>
+    new Promise((resolve) => scheduler.after(1_000, () => resolve(void removed.push(file))));
+  const parts = { incarnation: 1 as Incarnation, m: 1, disk, rules: { ...DISK_RULES, fileBytes: 1 }, scheduler };
+  const journal = new Journal(
+    {
+      ...parts,
+      reportsFlushes: () => true,
+      onFlushed: () => undefined,
+      onFailure: () => expect.fail('the disk works'),
+    },
+    'always',
+    1,
+  );
+  const log = new PartitionLog(0, 0);
+  const writeFiles = async (): Promise<number> => {
+    for (let i = 0; i < 4; i++) {
+      log.push({ index: log.lastIndex + 1, epoch: 1, bytes: Uint8Array.of(1) });
+      await scheduler.advance(20);
+    }
+    return journal.file;
+  };
+  journal.attach(0, 0, log);
+  journal.open();
+  const needed = await writeFiles();
+  journal.trim(Infinity);
+  await writeFiles();
+  await scheduler.advance(60_000);
+  expect(removed.at(-1)).toBe(needed - 1);
+});
