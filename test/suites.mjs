@@ -20,6 +20,7 @@ const MEDIUM = [
   'client/surroundings',
   'core/cluster/lease-simulation',
   'core/erasure/erasure-codec',
+  'core/replication/codecs/image-writer',
   'core/replication/group-replica',
   'core/store/collections/lazy-free',
   'core/store/compression/recompression',

@@ -59,7 +59,9 @@ export class PrimaryRecompression {
     primary.store.values.compression = recompression;
     if (this.planned.length === 0) {
       const { clearedBelow } = recompression;
-      this.planned = this.job.plan(primary.store, nowMs, primary.memory.hasHeadroom ? Infinity : 0).toReversed();
+      // This caches the memory sums, so it precedes `store`, which invalidates them: planning may add line sums.
+      const headroomBytes = primary.memory.hasHeadroom ? Infinity : 0;
+      this.planned = this.job.plan(primary.store, nowMs, headroomBytes).toReversed();
       if (recompression.clearedBelow !== clearedBelow) this.scannedIndex = primary.lastIndex;
     }
     if (this.planned.length > 0) this.deps.change(() => this.applyPlanned(nowMs));
