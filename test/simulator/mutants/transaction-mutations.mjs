@@ -310,7 +310,7 @@ export const TRANSACTION_MUTATIONS = [
     scenario: 'a learner takes over an intent',
     file: 'src/core/replication/primary.ts',
     find: 'withAllNotes(lastHeader(state), newest.notes, this.uncommittedCompletions())',
-    put: 'lastHeader(state)',
+    put: 'newest.header()',
   },
   {
     name: 'image-without-notes',
