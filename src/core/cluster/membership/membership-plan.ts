@@ -103,10 +103,17 @@ export function planPromotion(members: Electorate, observed: MembershipObservati
 function lowersTolerance(observed: MembershipObservation, voters: readonly number[]): boolean {
   const isActive = (id: number): boolean =>
     observed.progress.find(({ raftId }) => raftId === id)?.recentlyActive !== false;
-  const isLowerWith = (isUp: (id: number) => boolean): boolean =>
-    isLower(toleranceOfVoters(observed, voters, isUp), toleranceOfVoters(observed, observed.voters, isUp));
+  const isLowerWith = (seen: MembershipObservation, isUp?: (id: number) => boolean): boolean =>
+    isLower(toleranceOfVoters(seen, voters, isUp), toleranceOfVoters(seen, observed.voters, isUp));
+  if (isLowerWith(observed, isActive)) return true;
   // A successor of a dead voter adds a vote, whatever its zone.
-  return isLowerWith(isActive) || (voters.length > observed.voters.length && isLowerWith(() => true));
+  if (voters.length <= observed.voters.length) return false;
+  // A voter whose handshake a new leader has not seen may share the zone of a promoted one.
+  const { locationOf } = observed;
+  const guesses = voters
+    .filter((id) => !observed.voters.includes(id))
+    .map((added) => ({ ...observed, locationOf: (id: number) => locationOf(id) ?? locationOf(added) }));
+  return [observed, ...guesses].some((seen) => isLowerWith(seen));
 }
 
 /**

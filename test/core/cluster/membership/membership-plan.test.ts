@@ -195,6 +195,13 @@ describe('votes across zones', () => {
     expect(planPromotion(five, inZones('aabab'))?.changes).toEqual([{ type: 'add-voter', id: 5 }]);
   });
 
+  test('do not grow into a zone that a voter whose handshake is unknown may share', () => {
+    const { locationOf } = inZones('abcc');
+    expect(
+      planPromotion(four, observed({ locationOf: (id) => (id === 3 ? undefined : locationOf(id)) })),
+    ).toBeUndefined();
+  });
+
   test('stay in the zone of a silent voter if it has a learner', () => {
     const progress = [caughtUp(3, { recentlyActive: false, silentMs: 9 }), caughtUp(4), caughtUp(5)];
     expect(planDemotion(five, inZones('abcac', { progress }), 9)?.changes[0]).toEqual({ type: 'add-voter', id: 5 });
