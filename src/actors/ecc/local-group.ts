@@ -192,6 +192,10 @@ export class LocalGroup implements GroupPort {
   }
 
   onReplayed(sentBytes: number, keptBytes: number): void {
+    this.deps.logger.info(
+      { group: this.id, sentBytes, keptBytes },
+      'a learner has replayed the backlog of a partition',
+    );
     this.deps.metrics.counter('transferBytes', { as: 'bytes' }).add(sentBytes);
     this.deps.metrics.counter('transferBytes', { as: 'kept' }).add(keptBytes);
   }
