@@ -503,8 +503,6 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
     this.lease.check();
     if (this.router.requestsInFlight > 0) this.ticks.onTraffic();
     this.groups?.tick();
-    // During a resync, a stream may break or complete at any time, and the Raft leader is waiting for that report.
-    if (this.hasLearner) this.report();
   }
 
   /** Runs the maintenance that can wait for a few ticks: expiry, cleaning and releasing what is no longer needed. */

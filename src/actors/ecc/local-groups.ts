@@ -100,7 +100,10 @@ export class LocalGroups {
       pace: deps.spec.pace,
       links: deps.links,
       replicas: () => [...this.replicas()],
-      stepGroups: () => this.stepNow(this.map.groups.flatMap(({ id, joining }) => (joining.length > 0 ? id : []))),
+      stepGroups: () => {
+        for (const { id, joining } of this.map.groups)
+          if (joining.length > 0 && !deps.spec.pace.isStepUsed) this.stepNow([id]);
+      },
     });
     this.steps = new GroupSteps({
       scheduler,

@@ -18,7 +18,7 @@ export interface ResyncJobsDeps {
   readonly pace: TransferPace;
   readonly links: Pick<DataLinks, 'send'>;
   replicas(): readonly Pick<Replica, 'transfers' | 'isInSync'>[];
-  /** Steps the groups that have learners. */
+  /** Steps the groups that have learners, until the pace's step is used. */
   stepGroups(): void;
 }
 

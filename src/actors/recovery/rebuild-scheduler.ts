@@ -17,6 +17,9 @@ import type { NodeMemory } from '../../core/replication/memory/node-memory.js';
  */
 const MAX_IN_FLIGHT = { urgent: 16, background: 4 } as const satisfies Record<RebuildPriority, number>;
 
+/** The part of a rebuild's cost that is charged at its start, or one turn would start as many as are allowed. */
+const ADVANCE_MS = 1;
+
 /** A rebuild is urgent if a request or memory reclamation is waiting for it. */
 export type RebuildPriority = 'urgent' | 'background';
 
@@ -109,6 +112,7 @@ export class RebuildScheduler {
     if (next !== undefined) {
       const startMs = this.scheduler.nowMs();
       this.inFlight++;
+      this.job.charge(ADVANCE_MS);
       next.onEnded = () => this.charge(startMs);
       this.begin(next);
       this.beginNext();
@@ -118,7 +122,8 @@ export class RebuildScheduler {
 
   private charge(startMs: number): void {
     const nowMs = this.scheduler.nowMs();
-    this.job.chargeElapsed(Math.min(MAX_REMOTE_MS, nowMs - Math.max(startMs, this.chargedUntilMs)));
+    const waitedMs = Math.min(MAX_REMOTE_MS, nowMs - Math.max(startMs, this.chargedUntilMs));
+    this.job.chargeElapsed(Math.max(0, waitedMs - ADVANCE_MS));
     this.chargedUntilMs = nowMs;
     if (--this.inFlight === 0) this.job.wake();
   }

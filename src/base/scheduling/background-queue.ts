@@ -19,6 +19,8 @@ import {
 import type { WorkQueueDeps } from './work-queue.js';
 
 export const TURN_MS = 3;
+/** A turn also ends once it has earned this much rest, so that a small share is not taken in bursts. */
+const TURN_REST_MS = 20;
 /** A step counts for at least this long, which also bounds a turn on a virtual clock. */
 const MIN_STEP_MS = 0.05;
 /** A thread is serving for this long after any client work. */
@@ -27,12 +29,13 @@ const SERVING_MS = 1_000;
 export const MAX_REST_MS = 200;
 /** Timers cannot measure a shorter rest, so it is added to the next one. */
 const MIN_REST_MS = 1;
-const MIN_SHARE = 0.1;
+const MIN_SHARE = 0.03;
+const INITIAL_SHARE = 0.1;
 const MAX_SHARE = 0.5;
-/** A rest that ends this late multiplies the share by SHARE_DECREASE, and any other adds SHARE_INCREASE. */
+/** A rest that ends this late multiplies the share by SHARE_DECREASE, and any other by SHARE_INCREASE. */
 const LATE_MS = 2;
-const SHARE_DECREASE = 0.85;
-const SHARE_INCREASE = 0.02;
+const SHARE_DECREASE = 0.8;
+const SHARE_INCREASE = 1.15;
 
 interface PriorityRules {
   readonly weight: number;
@@ -47,7 +50,7 @@ const RULES: Readonly<Record<JobPriority, PriorityRules>> = {
   // These two must keep up with the clients' writes.
   upkeep: { weight: 4, minShare: 1 / 3 },
   bulk: { weight: 1, minShare: 1 / 4 },
-  periodic: { weight: 1, minShare: MIN_SHARE, maxShare: 0.05 },
+  periodic: { weight: 1, minShare: INITIAL_SHARE, maxShare: 0.05 },
 };
 
 export interface BackgroundQueueDeps extends WorkQueueDeps {
@@ -83,7 +86,7 @@ export class BackgroundQueue implements BackgroundWork {
   /** The jobs whose last step reported more work. */
   private readonly unfinished = new Set<Entry>();
   private virtualMs = 0;
-  private share = MIN_SHARE;
+  private share = INITIAL_SHARE;
   private hasClientWork = false;
   private servesUntilMs = -Infinity;
   private restsUntilMs = -Infinity;
@@ -175,7 +178,7 @@ export class BackgroundQueue implements BackgroundWork {
 
   private onRested(dueMs: number): void {
     this.timer = undefined;
-    const share = this.deps.nowMs() - dueMs >= LATE_MS ? this.share * SHARE_DECREASE : this.share + SHARE_INCREASE;
+    const share = this.deps.nowMs() - dueMs >= LATE_MS ? this.share * SHARE_DECREASE : this.share * SHARE_INCREASE;
     this.share = Math.min(MAX_SHARE, Math.max(MIN_SHARE, share));
     this.scheduleTurn();
   }
@@ -203,7 +206,8 @@ export class BackgroundQueue implements BackgroundWork {
 
   private stepNext(): void {
     const startMs = this.deps.nowMs();
-    const [entry] = (this.turnMs < TURN_MS ? this.nextLane(startMs)?.ready : undefined) ?? [];
+    const hasTime = this.turnMs === 0 || (this.turnMs < TURN_MS && this.restsUntilMs - startMs < TURN_REST_MS);
+    const [entry] = (hasTime ? this.nextLane(startMs)?.ready : undefined) ?? [];
     if (entry === undefined) {
       this.phase = 'waiting';
       return this.schedule();

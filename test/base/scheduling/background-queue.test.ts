@@ -54,11 +54,13 @@ test('beside clients, all jobs together get half of the time, and all of it once
   expect(await sharesOf(['rebuild'], false)).toEqual([1]);
 });
 
-test('the share falls to a tenth under contention, and recovers afterwards', async () => {
+test('the share falls to 3% under contention, and recovers afterwards', async () => {
   await sharesOf(['rebuild'], true);
   scheduler.lateMs = 3;
-  expect((await sharesOf(['rebuild'], true))[0]).toBeCloseTo(0.1, 1);
+  await sharesOf(['rebuild'], true);
+  expect((await sharesOf(['rebuild'], true))[0]).toBeCloseTo(0.03, 2);
   scheduler.lateMs = 0;
+  await sharesOf(['rebuild'], true);
   expect((await sharesOf(['rebuild'], true))[0]).toBeCloseTo(0.5, 1);
 });
 

@@ -19,8 +19,8 @@ import { LinkQueue } from './link-queue.js';
 
 /** No more segments are cut for a peer while this many bytes are queued for its socket. */
 const MAX_BACKLOG_BYTES = 1024 * 1024;
-/** The bytes cut per step for all learners together. Verifying, framing and queueing them takes about a millisecond. */
-const STEP_BYTES = 512 * 1024;
+/** A step cuts this much for all learners together, or one segment of the largest size, in about a millisecond. */
+const STEP_BYTES = 192 * 1024;
 /** A smaller segment counts as this much of a step, for the cost of its message. */
 const MIN_CUT_BYTES = 16 * 1024;
 
@@ -65,11 +65,15 @@ export class TransferPace {
     return this.stepBytes !== undefined;
   }
 
+  get isStepUsed(): boolean {
+    return (this.stepBytes ?? 0) <= 0;
+  }
+
   /** Lets the streams that `poll` polls cut a few segments. Returns whether they have used the whole step. */
   step(poll: () => void): boolean {
     this.stepBytes = STEP_BYTES;
     poll();
-    const isUsed = this.stepBytes <= 0;
+    const isUsed = this.isStepUsed;
     this.stepBytes = undefined;
     return isUsed;
   }
@@ -104,7 +108,7 @@ export class TransferPace {
   }
 
   private hasStep(): boolean {
-    if (this.onStepDue === undefined || (this.stepBytes ?? 0) > 0) return true;
+    if (this.onStepDue === undefined || !this.isStepUsed) return true;
     this.onStepDue();
     return false;
   }

@@ -49,7 +49,7 @@ describe('transfer pacing', () => {
   it.each([
     ['sent', SEGMENT_BYTES],
     ['kept', 100],
-  ])('cuts two %s segments per step for all learners together, and none between steps', (_, linkBytes) => {
+  ])('cuts one %s segment per step for all learners together, and none between steps', (_, linkBytes) => {
     const pace = new TransferPace();
     let [cut, isDue] = [0, false];
     pace.onStepDue = () => (isDue = true);
@@ -67,7 +67,7 @@ describe('transfer pacing', () => {
     expect(pace.step(poll)).toBe(true);
     expect(pace.step(() => undefined)).toBe(false);
     poll();
-    expect(cut).toBe(2);
+    expect(cut).toBe(1);
   });
 
   it('sends nothing on a congested link', () => {
