@@ -6,7 +6,7 @@
  */
 import { Fifo } from '../../base/fifo.js';
 import type { NodeId } from '../../base/ids.js';
-import type { JobHandle, JobProgress, JobState } from '../../base/scheduling/jobs.js';
+import { type JobHandle, type JobProgress, type JobState, MAX_REMOTE_MS } from '../../base/scheduling/jobs.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import type { AppendReply, DataMessage, TransferAck } from '../../core/replication/messages.js';
 import type { Replica } from '../../core/replication/replica.js';
@@ -35,6 +35,8 @@ export class ResyncJobs {
   private readonly receiver: JobHandle;
   /** The senders' windows bound their number. */
   private readonly acks = new Fifo<HeldAck>();
+  /** The last join whose promotion has been charged, by group. */
+  private readonly chargedJoins = new Map<number, number>();
   private newestAck: HeldAck | undefined;
   private isReplaying = false;
   private serial = 0;
@@ -105,11 +107,19 @@ export class ResyncJobs {
       const { to, message, serial } = ack;
       const isObsolete = message.type === 'append-reply' && serial <= (this.overtaken.get(nameOf(message)) ?? 0);
       if (!isObsolete) this.deps.links.send(to, message);
-      this.receiver.charge(ack.costMs);
+      this.receiver.charge(ack.costMs + this.takePromotionMs(ack.message));
     }
     if (this.acks.length > 0) return 'busy';
     this.overtaken.clear();
     return this.deps.replicas().every(({ isInSync }) => isInSync) ? 'idle' : 'throttled';
+  }
+
+  /** A verification leads to a promotion. After a short absence, all groups would otherwise be handed over at once. */
+  private takePromotionMs(message: HeldAck['message']): number {
+    const { group, joinIndex } = message;
+    if (message.type !== 'transfer-taken' || message.number > 0 || this.chargedJoins.get(group) === joinIndex) return 0;
+    this.chargedJoins.set(group, joinIndex);
+    return MAX_REMOTE_MS;
   }
 
   private get sentBytes(): JobProgress {

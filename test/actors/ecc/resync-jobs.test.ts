@@ -71,3 +71,21 @@ test('the reply to an Append from a backlog waits for a step, and never follows 
   await scheduler.advance(100);
   expect(sent).toEqual([reply(0, 6), reply(1, 5)]);
 });
+
+test('beside clients, a learner answers the verifications of its groups one after another', async () => {
+  const scheduler = new VirtualScheduler();
+  const sentAtMs = new Set<number>();
+  const links = { send: () => void sentAtMs.add(scheduler.nowMs()) };
+  const jobs = new ResyncJobs({
+    scheduler,
+    pace: new TransferPace(),
+    links,
+    replicas: () => [],
+    stepGroups: () => undefined,
+  });
+  scheduler.background.onClientWork();
+  for (let group = 0; group < 5; group++)
+    jobs.send(PEER, { type: 'transfer-taken', group, position: 0, joinIndex: 1, number: 0, index: 1, digest: 0 });
+  await scheduler.advance(1_000);
+  expect(sentAtMs.size).toBe(5);
+});
