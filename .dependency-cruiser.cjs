@@ -6,7 +6,7 @@ const core = ['raft', 'erasure', 'compression', 'store', 'types', 'cluster', 're
   (name) => `core/${name}`,
 );
 /** These reach the world only through injected interfaces, so that the simulator can run them. */
-const inner = [...core, 'service/reports', 'service', 'service/compat', 'actors'];
+const inner = [...core, 'service/reports', 'service', 'service/legacy', 'actors'];
 const platform = ['platform/system', 'platform/metrics', 'platform/threads', 'platform/disk'];
 const links = ['net/security', 'net/link', 'net/protocols'];
 const outer = [...platform, ...links, 'net/grpc', 'net/http', 'redis'];
@@ -25,8 +25,8 @@ const mayImport = {
   'core/recovery': ['core/cluster', 'core/store', 'core/erasure'],
   'service/reports': core,
   service: [...core, 'service/reports'],
-  'service/compat': [...core, 'service'],
-  actors: [...core, 'service/reports', 'service', 'service/compat'],
+  'service/legacy': [...core, 'service'],
+  actors: [...core, 'service/reports', 'service', 'service/legacy'],
   ...Object.fromEntries(platform.map((name) => [name, inner])),
   'platform/threads': [...inner, 'platform/system'],
   'net/security': inner,
@@ -40,7 +40,9 @@ const mayImport = {
   bench: [...forClients, 'service/reports', 'net/http', 'client'],
   node: [...inner, ...outer],
   web: ['service/reports', 'service', 'bench'],
-  cli: [...inner, ...outer, 'node', 'client', 'bench'],
+  admin: [...forClients, 'service/reports', 'client'],
+  transfer: [...inner, ...outer, 'node', 'client', 'admin'],
+  cli: [...inner, ...outer, 'node', 'client', 'bench', 'admin', 'transfer'],
 };
 
 /** The folders of src/redis/. Each may import only those before it, types included. */
@@ -141,6 +143,16 @@ module.exports = {
       comment: 'The shard store uses the recovery actor, which declares what it needs in RecoveryDeps.',
       from: { path: '^src/actors/recovery' },
       to: { path: '^src/actors/ecc/' },
+    },
+    {
+      name: 'client-does-not-load-the-server',
+      severity: 'error',
+      comment: 'This follows indirect imports too. It reads the compiled code, which has no imports of types.',
+      from: { path: '^dist/client/client\\.js$' },
+      to: {
+        path: '^dist/(actors|node|redis|core/(raft|replication|recovery|erasure|types|store/operations))/',
+        reachable: true,
+      },
     },
     { name: 'not-to-unresolvable', severity: 'error', from: {}, to: { couldNotResolve: true } },
     { name: 'src-does-not-import-test', severity: 'error', from: { path: '^src/' }, to: { path: '^test/' } },

@@ -71,7 +71,7 @@ export const LONG = [
   'actors/ecc/remote-cleaning',
   'bench/report/screenshots',
   'bin/developer-programs',
-  'cli/transfer/restore/restore',
+  'transfer/restore/restore',
   'core/replication/transfer-deaths',
   'core/replication/write-deaths',
   'deploy/recipes',

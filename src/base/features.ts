@@ -5,7 +5,7 @@
 
 /** The cluster version that enables each feature. A number never changes once its version has been released. */
 export const FEATURE_VERSIONS = {
-  /** Heartbeats are encoded as protobuf, and no longer by compat/heartbeat-codec.ts. */
+  /** Heartbeats are encoded as protobuf, and no longer by legacy/heartbeat-codec.ts. */
   protobufHeartbeats: 2,
   /** Keys may be changed together in a transaction. */
   transactions: 2,

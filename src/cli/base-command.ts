@@ -1,14 +1,9 @@
 /** Provides what all commands share: flags, environment variables, JSON output and the connection to a cluster. */
 import { Command, Flags, type Interfaces } from '@oclif/core';
-import { durationMs } from '../base/amounts.js';
-import { DcacheError } from '../base/errors.js';
-import { DcacheClient } from '../client/client.js';
-import { bufferCodec } from '../client/codec.js';
 import { defaultEndpoints } from '../core/cluster/default-layout.js';
 import { isUsageError, usageError } from './failure.js';
-import { credentialsOf, credentialFlags, type CredentialFlags } from './flags/credentials.js';
+import { credentialFlags } from './flags/credentials.js';
 import { withConnectionFlags } from './hints/connection-hints.js';
-import { portHint } from './hints/port-hint.js';
 
 /** oclif's type for parsed flags or arguments. */
 type Outcome = Interfaces.OutputFlags<Interfaces.FlagInput>;
@@ -87,53 +82,3 @@ export function timeoutFlag(byDefault: string): Interfaces.OptionFlag<string> {
   });
 }
 
-/** The parsed values of the connection flags. */
-export interface Connection extends CredentialFlags {
-  readonly endpoints: string;
-  readonly timeout: string;
-}
-
-export function splitEndpoints(text: string): string[] {
-  return text
-    .split(',')
-    .map((part) => part.trim())
-    .filter((part) => part !== '');
-}
-
-/** Runs `work` with a client that is always closed afterwards. */
-export async function withClient<T>(flags: Connection, work: (client: DcacheClient<Buffer>) => Promise<T>): Promise<T> {
-  const client = new DcacheClient({
-    codec: bufferCodec,
-    ...credentialsOf(flags),
-    endpoints: splitEndpoints(flags.endpoints),
-    timeoutMs: parseDuration('timeout', flags.timeout),
-  });
-  try {
-    return await work(client);
-  } catch (error) {
-    const hint =
-      error instanceof DcacheError && error.code === 'UNREACHABLE' ? portHint(splitEndpoints(flags.endpoints)) : '';
-    throw hint === ''
-      ? error
-      : new DcacheError('UNREACHABLE', `no node is reachable at ${flags.endpoints}${hint}`, { cause: error });
-  } finally {
-    await client.close();
-  }
-}
-
-/** Parses a duration such as 500ms, 5s or 1.5h into ms. Throws INVALID_ARGUMENT, naming the flag. */
-export function parseDuration(flag: string, text: string): number {
-  return parseTime(`--${flag}`, text);
-}
-
-/** Parses a duration like `parseDuration`, for a value that is not a flag. */
-export function parseTime(what: string, text: string): number {
-  const ms = durationMs(text);
-  if (ms === undefined) {
-    throw new DcacheError(
-      'INVALID_ARGUMENT',
-      `${what} is "${text}"; it must be a number with a unit: ms, s, m, h or d, like 500ms or 5s`,
-    );
-  }
-  return ms;
-}

@@ -5,6 +5,7 @@ import { Config, run, settings } from '@oclif/core';
 import { fileURLToPath } from 'node:url';
 import { watchTerminal } from '../platform/system/terminal.js';
 import { reportFailure } from './failure.js';
+import { HELP_ALL, hideTuningFlags } from './flags/tuning-flags.js';
 import { normalizeArgv } from './flags/typed-arguments.js';
 import { noSuchCommand } from './hints/command-suggestions.js';
 import { outputWritten, watchOutput } from './output/output.js';
@@ -29,6 +30,7 @@ export async function main(argv: string[], rootUrl: string): Promise<void> {
     );
     const isHelp = normalizedArgv.includes('--help') && !normalizedArgv.includes('--');
     if (isHelp) hideFlagEnvVars(config);
+    if (isHelp && !argv.includes(HELP_ALL)) hideTuningFlags(config.commands);
     await run(normalizedArgv, config);
     if (isHelp) process.stdout.write(ENV_HELP);
     await outputWritten();

@@ -7,7 +7,7 @@
 import { Backoff } from '../base/backoff.js';
 import { toLatin1 } from '../base/bytes.js';
 import { DcacheError, UnsafeAddress } from '../base/errors.js';
-import { checkRequest } from '../core/store/operations/commands.js';
+import { checkRequest } from '../core/store/check-request.js';
 import type { KvReply } from '../core/store/replies.js';
 import { type KvRequest, mayChange } from '../core/store/requests.js';
 import { UnresponsiveAddress } from '../net/grpc/channel.js';

@@ -4,7 +4,7 @@ import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { openCapture } from '../../src/cli/transfer/backup/open-capture.js';
+import { openCapture } from '../../src/transfer/backup/open-capture.js';
 import { openCaptureLink } from '../../src/net/grpc/capture-client.js';
 import { PLAIN } from '../../src/net/security/dialer.js';
 import { writeRdb } from '../../src/redis/rdb/write-rdb.js';

@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { OPEN } from '../../src/bench/cluster/link-flow.js';
 import { LinkProxies } from '../../src/bench/cluster/link-proxies.js';
 import { SpawnedCluster } from '../../src/bench/cluster/spawned-cluster.js';
-import { ReportSource } from '../../src/cli/report-source.js';
+import { ReportSource } from '../../src/admin/report-source.js';
 import { fetchClusterReport } from '../../src/net/grpc/cluster-client.js';
 import { healthOf } from '../../src/service/reports/status/health.js';
 import { SHAPES } from '../redis-clients/redis-cluster.js';

@@ -1,7 +1,7 @@
 /** Kills real nodes, and takes a backup, in the middle of a transaction of 50 MB. The tests of a mode share a cluster. */
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { openCapture } from '../../src/cli/transfer/backup/open-capture.js';
+import { openCapture } from '../../src/transfer/backup/open-capture.js';
 import { SHAPES } from '../redis-clients/redis-cluster.js';
 import { stringsIn } from '../support/memory-spool.js';
 import { isRedundant, ProcessCluster } from '../support/process-cluster.js';

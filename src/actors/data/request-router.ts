@@ -14,7 +14,7 @@ import { withWriteId, isRecordRequest } from '../../core/store/completions/compl
 import type { Caller, KvReply } from '../../core/store/replies.js';
 import type { KvRequest } from '../../core/store/requests.js';
 import { isMessage, mayHaveEffect } from '../../core/store/scripts.js';
-import { ForwardOrder } from './forward-order.js';
+import { ForwardOrder } from './legacy/forward-order.js';
 import { type PendingRequest, PendingRequests, onBehalfOf, pendingOf } from './pending-request.js';
 import { RequestRetries, retryWindowOf } from './request-retries.js';
 import { PEER_WINDOW_BYTES, RequestWindow } from './request-window.js';

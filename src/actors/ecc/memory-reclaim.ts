@@ -11,7 +11,7 @@ import {
   type ReclaimVerdict,
   runPlan,
 } from '../../core/replication/memory/reclaim-planner.js';
-import { LAST_RANK } from '../../core/store/reclaim/persistent-segments.js';
+import { LAST_RANK } from '../../core/store/reclaim/exempt-segments.js';
 import type { PartitionMaintenance } from './partition/partition-maintenance.js';
 
 type Partition = Pick<PartitionMaintenance, 'primary' | 'history' | 'mayChange' | 'reclaim'>;

@@ -12,7 +12,7 @@ import { EMPTY_REGISTRY, type Registry, writeRegistry } from '../../core/cluster
 import type { NumberedDictionary, ValueCompressor } from '../../core/compression/value-compressor.js';
 import type { SegmentStore } from '../../core/store/segments/segment-store.js';
 import { CutSegments, type CutSegment } from '../../core/store/snapshot/cut-segments.js';
-import { PlainSegments } from '../../core/store/snapshot/plain-segments.js';
+import { PlainSegments } from '../../core/store/legacy/plain-segments.js';
 import type { PartitionCut } from '../../core/store/snapshot/spooled-partition.js';
 import {
   CAPTURE_STEPS,

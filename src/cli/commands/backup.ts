@@ -6,8 +6,8 @@ import { DcacheError } from '../../base/errors.js';
 import { RDB_FORMATS, writeRdb } from '../../redis/rdb/write-rdb.js';
 import { BaseCommand, connectionFlags } from '../base-command.js';
 import { OutputFile } from '../output/output-file.js';
-import { startProgress } from '../output/progress.js';
-import { openCapture } from '../transfer/backup/open-capture.js';
+import { startProgress } from '../../admin/progress.js';
+import { openCapture } from '../../transfer/backup/open-capture.js';
 
 /** Reading the nodes and writing the file each take this part of the progress bar. */
 const PHASE_WEIGHT = 500;

@@ -1,6 +1,8 @@
 import { Flags } from '@oclif/core';
 import { once } from 'node:events';
 import { get, type IncomingMessage } from 'node:http';
+import { parseDuration, splitEndpoints } from '../../admin/connection.js';
+import { credentialsOf } from '../../admin/credentials.js';
 import { parseAddress } from '../../base/address.js';
 import { DcacheError, EXIT_NEGATIVE, UnsafeAddress } from '../../base/errors.js';
 import { DEFAULT_ENDPOINT_COUNT } from '../../core/cluster/default-layout.js';
@@ -9,14 +11,13 @@ import { clientDialer, pemOf, type ClientCredentials } from '../../net/security/
 import type { Dialer } from '../../net/security/dialer.js';
 import { resolveDataDir } from '../../node/config/data-dir.js';
 import { readMachineLimits } from '../../platform/system/machine-limits.js';
-import { BaseCommand, connectionFlags, parseDuration, splitEndpoints } from '../base-command.js';
+import { BaseCommand, connectionFlags } from '../base-command.js';
 import { checkAddons } from '../doctor/addon-checks.js';
 import { checkOwnCertificate, fetchCertificate } from '../doctor/certificate-checks.js';
 import { checkCluster, type ClusterProbe } from '../doctor/cluster-checks.js';
 import { formatFindings } from '../doctor/finding.js';
 import { findInstallation } from '../doctor/installation.js';
 import { checkDataDir, checkLimits, checkNode, checkPorts } from '../doctor/machine-checks.js';
-import { credentialsOf } from '../flags/credentials.js';
 
 export default class Doctor extends BaseCommand {
   static override summary = 'Diagnose problems with nodes and clients, and suggest fixes';

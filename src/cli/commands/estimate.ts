@@ -4,14 +4,14 @@ import { BaseCommand, connectionFlags } from '../base-command.js';
 import { codeFlags, compressionFlags, nodeOptions, shapeFlags } from '../flags/node-flags.js';
 import { masterNameFlag, openRedis } from '../flags/redis-flags.js';
 import { scratchOf, tempDirFlag } from '../flags/temp-dir-flag.js';
-import { startProgress } from '../output/progress.js';
-import { estimate, USUAL_SHAPES } from '../transfer/estimate/estimate.js';
-import { estimateLines } from '../transfer/estimate/estimate-lines.js';
-import { sampleFiles } from '../transfer/estimate/file-sample.js';
-import type { DataSample } from '../transfer/estimate/sample.js';
-import { sampleServer } from '../transfer/estimate/server-sample.js';
-import { isUrl } from '../transfer/redis-source/address.js';
-import { openRedisInput, sizeOf } from '../transfer/restore/redis-files.js';
+import { startProgress } from '../../admin/progress.js';
+import { estimate, USUAL_SHAPES } from '../../transfer/estimate/estimate.js';
+import { estimateLines } from '../tables/estimate-lines.js';
+import { sampleFiles } from '../../transfer/estimate/file-sample.js';
+import type { DataSample } from '../../transfer/estimate/sample.js';
+import { sampleServer } from '../../transfer/estimate/server-sample.js';
+import { isUrl } from '../../transfer/redis-source/address.js';
+import { openRedisInput, sizeOf } from '../../transfer/restore/redis-files.js';
 
 type EstimateFlags = Interfaces.InferredFlags<typeof Estimate.flags>;
 

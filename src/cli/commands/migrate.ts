@@ -6,17 +6,17 @@ import { BaseCommand, connectionFlags } from '../base-command.js';
 import { allowFlag } from '../flags/allow-flag.js';
 import { masterNameFlag, openRedis } from '../flags/redis-flags.js';
 import { scratchOf } from '../flags/temp-dir-flag.js';
-import { type Progress, startProgress } from '../output/progress.js';
-import { fetchReport } from '../report-source.js';
-import { openCapture } from '../transfer/backup/open-capture.js';
-import { checkLines, DEFAULT_DESTINATION, destinationOf, SourceCheck } from '../transfer/migrate/check.js';
-import { copyFromRedis } from '../transfer/migrate/from-redis.js';
-import { Target } from '../transfer/migrate/target.js';
-import { clearRedis, copyToRedis } from '../transfer/migrate/to-redis.js';
-import { verdictLines, Verifier } from '../transfer/migrate/verify.js';
-import { isUrl, REDIS_ADDRESS_FORM } from '../transfer/redis-source/address.js';
-import type { RedisSource } from '../transfer/redis-source/redis-source.js';
-import { watchEvictions } from '../transfer/restore/evictions.js';
+import { startProgress, type Progress } from '../../admin/progress.js';
+import { fetchReport } from '../../admin/report-source.js';
+import { openCapture } from '../../transfer/backup/open-capture.js';
+import { checkLines, DEFAULT_DESTINATION, destinationOf, SourceCheck } from '../../transfer/migrate/check.js';
+import { copyFromRedis } from '../../transfer/migrate/from-redis.js';
+import { Target } from '../../transfer/migrate/target.js';
+import { clearRedis, copyToRedis } from '../../transfer/migrate/to-redis.js';
+import { verdictLines, Verifier } from '../../transfer/migrate/verify.js';
+import { isUrl, REDIS_ADDRESS_FORM } from '../../transfer/redis-source/address.js';
+import type { RedisSource } from '../../transfer/redis-source/redis-source.js';
+import { watchEvictions } from '../../transfer/restore/evictions.js';
 
 type MigrateFlags = Interfaces.InferredFlags<typeof Migrate.flags>;
 

@@ -4,10 +4,10 @@ import { counted, OmissionReport } from '../../base/omission-report.js';
 import { BaseCommand, connectionFlags } from '../base-command.js';
 import { allowFlag } from '../flags/allow-flag.js';
 import { scratchOf, tempDirFlag } from '../flags/temp-dir-flag.js';
-import { isUrl } from '../transfer/redis-source/address.js';
-import { watchEvictions } from '../transfer/restore/evictions.js';
-import { openRedisInput } from '../transfer/restore/redis-files.js';
-import { restoreFiles } from '../transfer/restore/restore-files.js';
+import { isUrl } from '../../transfer/redis-source/address.js';
+import { watchEvictions } from '../../transfer/restore/evictions.js';
+import { openRedisInput } from '../../transfer/restore/redis-files.js';
+import { restoreFiles } from '../../transfer/restore/restore-files.js';
 
 export default class Restore extends BaseCommand {
   static override summary = 'Restore a backup, or an RDB or AOF file of Redis';

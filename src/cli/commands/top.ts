@@ -4,10 +4,10 @@ import { handleInterrupt } from '../../platform/system/stop-signals.js';
 import { GLOSSARY } from '../../service/reports/status/glossary.js';
 import { RECENT_MS, overviewOf, type Overview } from '../../service/reports/status/overview.js';
 import { BaseCommand, connectionFlags } from '../base-command.js';
-import { callCluster } from '../call-cluster.js';
+import { callCluster } from '../../admin/call-cluster.js';
 import { withConnectionFlags } from '../hints/connection-hints.js';
 import { isStdoutClosed, terminalWidth } from '../output/output.js';
-import { reportSource, type ReportSource } from '../report-source.js';
+import { reportSource, type ReportSource } from '../../admin/report-source.js';
 import { COLUMNS, overviewTables } from '../tables/overview-tables.js';
 
 const PERIOD_MS = 2_000;

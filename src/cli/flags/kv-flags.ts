@@ -1,10 +1,12 @@
 /** Defines the flags and arguments that several kv commands share, and converts them for the client. */
 import { Args, Flags } from '@oclif/core';
+import { type Connection, parseDuration } from '../../admin/connection.js';
+import { withClient } from '../../admin/with-client.js';
 import { DcacheError } from '../../base/errors.js';
 import type { DcacheClient } from '../../client/client.js';
 import { selectDatabase } from '../../client/databases.js';
 import { DATABASES } from '../../core/store/databases.js';
-import { type Connection, connectionFlags, parseDuration, withClient } from '../base-command.js';
+import { connectionFlags } from '../base-command.js';
 
 export const DB_RANGE = { min: 0, max: DATABASES - 1, helpValue: 'NUMBER' };
 

@@ -5,19 +5,22 @@
 import { Flags } from '@oclif/core';
 import type { NodeOptions } from '../../node/config/node-options.js';
 import { flagOf, SETTING_NAMES, settingOf, type SettingName } from '../../node/config/settings.js';
+import { TUNING_GROUP } from './tuning-flags.js';
 
 /** Returns the help text and the environment variable of a setting. */
 function helpOf(name: SettingName): {
   readonly description: string;
   readonly env: string;
   readonly helpValue?: string;
+  readonly helpGroup?: string;
 } {
-  const { description, helpValue, default: defaultValue, onlyIn } = settingOf(name);
+  const { description, helpValue, default: defaultValue, onlyIn, isTuning } = settingOf(name);
   const mode = onlyIn === undefined ? '' : `${onlyIn} mode: `;
   return {
     description: `${mode}${description}${defaultValue === undefined ? '' : ` [default: ${defaultValue}]`}`,
     env: `DCACHE_${flagOf(name).toUpperCase().replaceAll('-', '_')}`,
     ...(helpValue === undefined ? {} : { helpValue }),
+    ...(isTuning && { helpGroup: TUNING_GROUP }),
   };
 }
 
@@ -89,7 +92,7 @@ const SHARED_SETTINGS = SETTING_NAMES.filter(
 
 /** The flags that `cluster start` passes on to every node. The nodes read the variables themselves. */
 export const sharedNodeFlags: object = Object.fromEntries(
-  SHARED_SETTINGS.map((name) => [flagOf(name), { ...flagFor(name), env: undefined, helpGroup: 'NODE' }]),
+  SHARED_SETTINGS.map((name) => [flagOf(name), { helpGroup: 'NODE', ...flagFor(name), env: undefined }]),
 );
 
 /** Returns the arguments of `node start` for those of `sharedNodeFlags` that were given. */

@@ -1,8 +1,8 @@
 /** Connects to the Redis that a command's address, flags and environment variables name. */
 import { Flags } from '@oclif/core';
-import { parseDuration } from '../base-command.js';
-import { parseRedisAddress } from '../transfer/redis-source/address.js';
-import { RedisSource } from '../transfer/redis-source/redis-source.js';
+import { parseDuration } from '../../admin/connection.js';
+import { parseRedisAddress } from '../../transfer/redis-source/address.js';
+import { RedisSource } from '../../transfer/redis-source/redis-source.js';
 
 export const masterNameFlag = {
   'master-name': Flags.string({

@@ -2,6 +2,7 @@
  * Normalises the common ways to request help or the version, and flags placed before the command, into the form that
  * oclif accepts.
  */
+import { HELP_ALL } from './tuning-flags.js';
 
 /** The flags that all or most commands accept, and whether each takes a value. */
 const GLOBAL_FLAGS: ReadonlyMap<string, boolean> = new Map([
@@ -27,5 +28,5 @@ export function normalizeArgv(argv: readonly string[], topics: readonly string[]
   if (['version', '-v', '-V'].includes(first) && second === undefined) return ['--version'];
   if (first === 'help') words = [...words.slice(1), '--help'];
   else if (second === 'help' && topics.includes(first)) words = [first, ...words.slice(2), '--help'];
-  return [...words.map((word) => (word === '-h' ? '--help' : word)), ...flags, ...trailing];
+  return [...words.map((word) => (word === '-h' || word === HELP_ALL ? '--help' : word)), ...flags, ...trailing];
 }

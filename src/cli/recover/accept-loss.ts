@@ -4,6 +4,7 @@
  */
 import { createInterface } from 'node:readline/promises';
 import { setTimeout as delay } from 'node:timers/promises';
+import type { Connection } from '../../admin/connection.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import type { GroupLossReport } from '../../core/cluster/loss/loss-report.js';
 import { countPartitions, type MapReport } from '../../core/cluster/map/map-report.js';
@@ -13,10 +14,9 @@ import { acceptLosses, fetchLosses } from '../../net/grpc/cluster-client.js';
 import type { ClusterReport } from '../../service/reports/cluster-report.js';
 import { explain, emptyRestartSteps } from '../../service/reports/status/explanation.js';
 import { summary } from '../../service/reports/status/sentences.js';
-import type { Connection } from '../base-command.js';
-import { callCluster } from '../call-cluster.js';
+import { callCluster } from '../../admin/call-cluster.js';
 import { startCommand } from '../hints/start-command.js';
-import { fetchReport } from '../report-source.js';
+import { fetchReport } from '../../admin/report-source.js';
 import { plainTable } from '../tables/tables.js';
 import { describeCopies, preparingNodes, rolledBack, splitByReadiness } from './older-copies.js';
 

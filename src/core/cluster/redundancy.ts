@@ -29,7 +29,7 @@ export interface ReportedCluster {
  * Returns whether all nodes have caught up, there is a leader, and in ecc mode every data holder is the primary of its
  * own partition.
  *
- * @param index In raft mode, the index to reach, as for isBack.
+ * @param index In raft mode, the index to reach, as for `hasRejoined`.
  */
 export function isFullyRedundant(cluster: ReportedCluster | undefined, index = 0): boolean {
   if (cluster === undefined) return false;

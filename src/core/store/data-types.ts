@@ -1,7 +1,7 @@
 /**
  * This module lists the data types. Each higher layer has a `PerType` table for what the store may not import, so a new
  * row does not compile until it has an RDB codec (redis/rdb/codecs.ts), and a dump form, a digest and a size estimate
- * (cli/transfer/types/).
+ * (transfer/types/).
  */
 import type { Feature } from '../../base/features.js';
 import { MalformedBytes } from '../../base/byte-reader.js';

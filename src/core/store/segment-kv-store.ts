@@ -29,7 +29,7 @@ import { ReadMarks } from './log/read-marks.js';
 import { Uploads } from './log/uploads.js';
 import { tracksReads } from './reclaim/eviction-policy.js';
 import { FORMAT_RULES, formatLevelOf, formatRulesOf, type MemoryRules, sameRules } from './reclaim/memory-limiter.js';
-import { resetAges } from './reclaim/orders/frozen.js';
+import { resetAges } from './legacy/eviction-orders.js';
 import { ownKeysOf } from './reclaim/own-keys.js';
 import { removeKeys } from './remove-keys.js';
 import type { ReadReply, Rejection, WriteReply } from './replies.js';

@@ -14,7 +14,7 @@ import { DcacheError, reasonOf, UnsafeAddress } from '../../base/errors.js';
 import { clearTimeout, nowMs, setTimeout } from '../../platform/system/real-timers.js';
 import { PLAIN, type Dialer } from '../security/dialer.js';
 import { targetOf } from './address-resolver.js';
-import { WINDOW_BYTES, widenStreamWindows } from './session/session-server.js';
+import { WINDOW_BYTES, widenStreamWindows } from './flow-control.js';
 
 /** The keepalive times in ms. A node that is silent for the keepalive time plus the timeout is considered dead. */
 const KEEPALIVE_MS = 2_000;

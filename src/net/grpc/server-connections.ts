@@ -21,7 +21,7 @@ import { AcceptedSockets } from '../link/accepted-sockets.js';
 import { MAGIC } from '../link/frame.js';
 import { listenError } from '../link/listen.js';
 import { OPEN_PORT, type OnConnection, type PortGuard } from '../security/port-guard.js';
-import { widenConnectionWindows } from './session/session-server.js';
+import { widenConnectionWindows } from './flow-control.js';
 
 /** How long idle connections may take to exchange GOAWAY, and then to close. */
 const GOAWAY_MS = 200;

@@ -23,6 +23,8 @@ export interface Setting {
   readonly onlyIn?: 'ecc';
   /** Whether its values are case-insensitive, such as ECC or Info. */
   readonly anyCase?: true;
+  /** Whether it tunes a protocol. Few users need that, so only --help-all lists it. */
+  readonly isTuning?: true;
 }
 
 /** All settings, in help order, keyed by their field names in the configuration file. */
@@ -161,11 +163,17 @@ export const SETTINGS = {
    */
   tickMs: {
     kind: 'whole number',
+    isTuning: true,
     description: 'unit of --heartbeat-ticks and --election-ticks in ms',
     default: 50,
   },
-  heartbeatTicks: { kind: 'whole number', description: 'ticks between Raft heartbeats', default: 2 },
-  electionTicks: { kind: 'whole number', description: 'ticks without a leader before an election', default: 6 },
+  heartbeatTicks: { kind: 'whole number', isTuning: true, description: 'ticks between Raft heartbeats', default: 2 },
+  electionTicks: {
+    kind: 'whole number',
+    isTuning: true,
+    description: 'ticks without a leader before an election',
+    default: 6,
+  },
   /** A main thread that has not run for this long is considered hung. */
   hangMs: {
     kind: 'whole number',
@@ -175,6 +183,7 @@ export const SETTINGS = {
   /** In ecc mode, the interval between a node's heartbeats. */
   heartbeatMs: {
     kind: 'whole number',
+    isTuning: true,
     description: 'interval between the heartbeats of a node',
     default: DEFAULT_ECC_TIMINGS.heartbeatMs,
     onlyIn: 'ecc',
@@ -182,12 +191,14 @@ export const SETTINGS = {
   /** In ecc mode, how long a node may serve after a heartbeat. */
   leaseMs: {
     kind: 'whole number',
+    isTuning: true,
     description: 'lease duration: how long a node may serve after a heartbeat',
     default: DEFAULT_ECC_TIMINGS.leaseMs,
     onlyIn: 'ecc',
   },
   driftPercent: {
     kind: 'whole number',
+    isTuning: true,
     description: 'maximum clock rate drift between nodes',
     default: DEFAULT_ECC_TIMINGS.driftPercent,
     onlyIn: 'ecc',
@@ -210,6 +221,7 @@ export const SETTINGS = {
    */
   rebuildDelay: {
     kind: 'text',
+    isTuning: true,
     description: 'rebuild the segments of a node in the background once it has been down for this long, or off',
     helpValue: 'TIME|off',
     default: '30s',
@@ -275,12 +287,14 @@ export const SETTINGS = {
   /** A snapshot is taken when the log has grown by this much. */
   snapshotBytes: {
     kind: 'whole number',
+    isTuning: true,
     description: 'take a snapshot when the log has grown by this many bytes (in ecc mode by 8 MiB at most)',
     default: 64 * 1024 * 1024,
   },
   /** The number of log entries retained before a snapshot's index. */
   keptEntries: {
     kind: 'whole number',
+    isTuning: true,
     description: 'log entries kept after a snapshot, for lagging followers',
     default: 1_000,
   },

@@ -76,7 +76,7 @@ export abstract class CommandRequest extends OrderedRequest {
     this.escalate(command, args ?? [], outcome);
   }
 
-  /** I120 b. If the value is in a pooled buffer, the parser has put nothing else there. */
+  /** If the value is in a pooled buffer, the parser has put nothing else there (I120 b). */
   private maybeRecycle(value: Uint8Array, outcome: Outcome): void {
     if (!(outcome instanceof DcacheError) && this.wasSoleAttempt)
       this.client.node.service.memory.buffers.release(value);

@@ -33,7 +33,7 @@ interface Tracked {
   /** The clients that have read the key. Those that have stopped tracking stay until the next sweep. */
   readonly readers: Set<InvalidationQueue>;
   /** Undefined once the key's primary has acknowledged the tracking request. */
-  known: Promise<void> | undefined;
+  pendingAck: Promise<void> | undefined;
 }
 
 /** The backoff before prefixes are resent to a node that has not accepted them. */
@@ -104,10 +104,10 @@ export class TrackedKeys {
     const queue = this.trackers.get(tracker);
     if (queue === undefined) return undefined;
     if (this.bytes >= LIMITS.maxTrackedBytes) this.dropOldest();
-    const { readers, known } = this.keys.get(key) ?? this.begin(key);
+    const { readers, pendingAck } = this.keys.get(key) ?? this.begin(key);
     if (!readers.has(queue)) this.countPair(queue, 1);
     readers.add(queue);
-    return known;
+    return pendingAck;
   }
 
   /** The estimated size of the table. */
@@ -157,11 +157,11 @@ export class TrackedKeys {
     if (this.keys.size >= LIMITS.maxTrackedKeys) this.dropOldest();
     const bytes = fromLatin1(key);
     const address = primaryOfKey(this.topology, bytes);
-    const known = this.announceToPrimary(address, { type: 'track', names: [bytes] }).then((isKnown) => {
-      tracked.known = undefined;
+    const pendingAck = this.announceToPrimary(address, { type: 'track', names: [bytes] }).then((isKnown) => {
+      tracked.pendingAck = undefined;
       if (!isKnown) this.invalidate([key]);
     });
-    const tracked: Tracked = { address, readers: new Set(), known };
+    const tracked: Tracked = { address, readers: new Set(), pendingAck };
     this.keyBytes += KEY_BYTES + key.length;
     this.keys.set(key, tracked);
     return tracked;

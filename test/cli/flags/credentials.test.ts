@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { credentialsOf } from '../../../src/cli/flags/credentials.js';
+import { credentialsOf } from '../../../src/admin/credentials.js';
 import { runLocalCluster } from '../../../src/cli/nodes/local-cluster.js';
 
 let folder: string;

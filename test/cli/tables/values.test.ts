@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { parseDuration, splitEndpoints } from '../../../src/cli/base-command.js';
+import { parseDuration, splitEndpoints } from '../../../src/admin/connection.js';
 import { readValue } from '../../../src/cli/flags/read-value.js';
 import { formatLine, formatValue, parseKeyArgument } from '../../../src/base/bytes.js';
 import { readableTtl } from '../../../src/cli/tables/values.js';

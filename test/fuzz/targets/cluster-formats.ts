@@ -1,6 +1,9 @@
 /** Fuzz targets for the messages between control threads, and for the cluster state in the Raft log and snapshots. */
 import fc from 'fast-check';
-import { decodeControlMessage, encodeControlMessage } from '../../../src/actors/control/control-message-codec.js';
+import {
+  decodeControlMessage,
+  encodeControlMessage,
+} from '../../../src/actors/control/legacy/control-message-codec.js';
 import { decodeDescription, encodeDescription } from '../../../src/actors/control/snapshots/snapshot-description.js';
 import { snapshotName } from '../../../src/actors/snapshots/snapshot-files.js';
 import type { DictionaryCommand } from '../../../src/core/cluster/dictionaries/dictionaries.js';

@@ -198,7 +198,7 @@ export const EXACTLY_ONCE_MUTATIONS = [
     name: 'refused-writes-are-pipelined',
     breaks: 'I98: forwarded writes keep their order',
     scenario: 'a part of a forwarded pipeline is refused in raft mode',
-    file: 'src/actors/data/forward-order.ts',
+    file: 'src/actors/data/legacy/forward-order.ts',
     find: 'queue.hasFailure ||= !isAnswered;',
     put: '',
   },

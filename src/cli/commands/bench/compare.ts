@@ -1,10 +1,11 @@
 import { Flags } from '@oclif/core';
+import { parseDuration } from '../../../admin/connection.js';
 import { DcacheError } from '../../../base/errors.js';
 import { resolveShape } from '../../../bench/cluster/shape.js';
 import { parseSystems, SYSTEMS, type SystemName } from '../../../bench/compare/systems.js';
 import { MIN_ROUNDS } from '../../../bench/measure/statistics.js';
 import type { CompareReport } from '../../../bench/report/compare-report.js';
-import { BaseCommand, parseDuration } from '../../base-command.js';
+import { BaseCommand } from '../../base-command.js';
 import {
   clientsFlag,
   DEFAULT_CLIENTS,
@@ -15,7 +16,7 @@ import {
 } from '../../flags/bench-flags.js';
 import { compareTables } from '../../tables/compare-table.js';
 import { codeFlags } from '../../flags/node-flags.js';
-import { startProgress } from '../../output/progress.js';
+import { startProgress } from '../../../admin/progress.js';
 import { checkOutput, replaceFiles } from '../../output/output-file.js';
 
 const MIN_ROUND_MS = 100;

@@ -1,16 +1,17 @@
 import { Flags } from '@oclif/core';
+import { parseDuration, splitEndpoints } from '../../../admin/connection.js';
+import { credentialsOf } from '../../../admin/credentials.js';
 import { DcacheError } from '../../../base/errors.js';
 import { resolveShape, type ClusterShape } from '../../../bench/cluster/shape.js';
 import type { RunReport } from '../../../bench/report/run-report.js';
 import type { RunPlan } from '../../../bench/run/run-benchmark.js';
 import { describeStep, planFaults, type FaultStep } from '../../../bench/workload/fault-schedule.js';
 import type { ClientCredentials } from '../../../net/security/client-dialer.js';
-import { BaseCommand, connectionFlags, parseDuration, splitEndpoints } from '../../base-command.js';
+import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { clientsFlag, loadOf, workloadFlags, workloadOf } from '../../flags/bench-flags.js';
-import { credentialsOf } from '../../flags/credentials.js';
 import { codeFlags } from '../../flags/node-flags.js';
 import { checkOutput, replaceFiles } from '../../output/output-file.js';
-import { progressFactory, type Progress } from '../../output/progress.js';
+import { progressFactory, type Progress } from '../../../admin/progress.js';
 import { runTables } from '../../tables/bench-tables.js';
 
 const DEFAULT_WINDOW_MS = 1_000;

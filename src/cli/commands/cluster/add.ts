@@ -9,9 +9,9 @@ import type { ClusterReport } from '../../../service/reports/cluster-report.js';
 import { forecastAddition } from '../../../service/reports/status/layout-change.js';
 import { hostPlaceholderNote } from '../../../service/reports/status/start-command.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
-import { callCluster } from '../../call-cluster.js';
+import { callCluster } from '../../../admin/call-cluster.js';
 import { joinCommand } from '../../hints/start-command.js';
-import { fetchReport } from '../../report-source.js';
+import { fetchReport } from '../../../admin/report-source.js';
 import { layoutTable } from '../../tables/layout-table.js';
 
 export default class ClusterAdd extends BaseCommand {

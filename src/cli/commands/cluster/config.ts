@@ -1,11 +1,12 @@
 import { Args, Flags } from '@oclif/core';
+import type { Connection } from '../../../admin/connection.js';
 import { asDcacheError, DcacheError } from '../../../base/errors.js';
 import { changeSettings } from '../../../net/grpc/cluster-client.js';
 import { LIVE_SETTINGS } from '../../../service/live-settings.js';
 import { summarizeSettings } from '../../../service/reports/status/settings.js';
-import { BaseCommand, type Connection, connectionFlags } from '../../base-command.js';
-import { callCluster } from '../../call-cluster.js';
-import { fetchCaughtUpReport } from '../../report-source.js';
+import { BaseCommand, connectionFlags } from '../../base-command.js';
+import { callCluster } from '../../../admin/call-cluster.js';
+import { fetchCaughtUpReport } from '../../../admin/report-source.js';
 
 const NAME_WIDTH = Math.max(...LIVE_SETTINGS.map(({ length }) => length));
 

@@ -1,5 +1,5 @@
 import { BaseCommand, connectionFlags } from '../../base-command.js';
-import { fetchReport } from '../../report-source.js';
+import { fetchReport } from '../../../admin/report-source.js';
 import { mapTable } from '../../tables/map-table.js';
 
 export default class ClusterMap extends BaseCommand {

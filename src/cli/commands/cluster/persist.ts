@@ -6,8 +6,8 @@ import { setPersist } from '../../../net/grpc/cluster-client.js';
 import type { ClusterReport } from '../../../service/reports/cluster-report.js';
 import { diskProblems } from '../../../service/reports/status/sentences.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
-import { callCluster } from '../../call-cluster.js';
-import { fetchReport } from '../../report-source.js';
+import { callCluster } from '../../../admin/call-cluster.js';
+import { fetchReport } from '../../../admin/report-source.js';
 
 const MEANINGS: Readonly<Record<string, string>> = {
   stop: 'nodes write their values to disk at shutdown and load them at startup',

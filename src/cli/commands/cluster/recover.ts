@@ -1,4 +1,5 @@
 import { Flags } from '@oclif/core';
+import { parseDuration, type Connection } from '../../../admin/connection.js';
 import { formatDuration } from '../../../base/amounts.js';
 import { EXIT_DATA, EXIT_OK, EXIT_UNAVAILABLE } from '../../../base/errors.js';
 import { removedHolders } from '../../../core/cluster/redundancy.js';
@@ -8,8 +9,8 @@ import type { ClusterReport } from '../../../service/reports/cluster-report.js';
 import { describeExplanation } from '../../../service/reports/status/explanation.js';
 import { describeEvent, type RecoveryEvent } from '../../../service/reports/status/recovery-events.js';
 import { summary } from '../../../service/reports/status/sentences.js';
-import { BaseCommand, connectionFlags, parseDuration, type Connection } from '../../base-command.js';
-import { callCluster } from '../../call-cluster.js';
+import { BaseCommand, connectionFlags } from '../../base-command.js';
+import { callCluster } from '../../../admin/call-cluster.js';
 import { NegativeAnswer } from '../../failure.js';
 import { withConnectionFlags } from '../../hints/connection-hints.js';
 import { joinCommand } from '../../hints/start-command.js';
@@ -17,7 +18,7 @@ import { acceptDataLoss, type AcceptLossDeps, confirmWithOperator } from '../../
 import { RecoveryScreen } from '../../recover/recovery-screen.js';
 import { type RecoveryWatch, type Verdict } from '../../recover/recovery-watch.js';
 import { watchRecovery } from '../../recover/watch-recovery.js';
-import { reportSource, type ReportSource } from '../../report-source.js';
+import { reportSource, type ReportSource } from '../../../admin/report-source.js';
 
 const EXIT_CODES: Readonly<Record<Verdict, number>> = {
   whole: EXIT_OK,

@@ -1,4 +1,5 @@
 import { Args, Flags } from '@oclif/core';
+import type { Connection } from '../../../admin/connection.js';
 import { DcacheError } from '../../../base/errors.js';
 import { removeNode } from '../../../net/grpc/cluster-client.js';
 import type { ClusterReport } from '../../../service/reports/cluster-report.js';
@@ -11,9 +12,9 @@ import {
   positionsLeft,
   recipientsOf,
 } from '../../../service/reports/status/node-positions.js';
-import { BaseCommand, connectionFlags, type Connection } from '../../base-command.js';
-import { callCluster } from '../../call-cluster.js';
-import { reportSource, type ReportSource } from '../../report-source.js';
+import { BaseCommand, connectionFlags } from '../../base-command.js';
+import { callCluster } from '../../../admin/call-cluster.js';
+import { reportSource, type ReportSource } from '../../../admin/report-source.js';
 import { layoutTable } from '../../tables/layout-table.js';
 
 export default class ClusterRemove extends BaseCommand {

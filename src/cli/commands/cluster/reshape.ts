@@ -1,4 +1,5 @@
 import { Flags } from '@oclif/core';
+import type { Connection } from '../../../admin/connection.js';
 import { formatDuration } from '../../../base/amounts.js';
 import { DcacheError } from '../../../base/errors.js';
 import type { ShapeReport } from '../../../core/cluster/map/map-report.js';
@@ -7,15 +8,15 @@ import { reshape } from '../../../net/grpc/cluster-client.js';
 import { pause } from '../../../platform/system/pause.js';
 import { cleanUpOnExit } from '../../../platform/system/stop-signals.js';
 import { describeShape } from '../../../service/reports/status/reshape-status.js';
-import { BaseCommand, type Connection, connectionFlags } from '../../base-command.js';
-import { callCluster } from '../../call-cluster.js';
+import { BaseCommand, connectionFlags } from '../../base-command.js';
+import { callCluster } from '../../../admin/call-cluster.js';
 import { NegativeAnswer } from '../../failure.js';
 import { withConnectionFlags } from '../../hints/connection-hints.js';
 import { startBars } from '../../output/progress-bars.js';
 import { confirmWithOperator } from '../../recover/accept-loss.js';
-import { reportSource, type ReportSource } from '../../report-source.js';
+import { reportSource, type ReportSource } from '../../../admin/report-source.js';
 import { followReshape, isTransient, type ReshapeProgress } from '../../reshape/follow-reshape.js';
-import { Retries } from '../../retries.js';
+import { Retries } from '../../../transfer/retries.js';
 import { reshapeTable } from '../../tables/reshape-table.js';
 
 const POLL_MS = 500;

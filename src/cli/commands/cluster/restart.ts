@@ -1,10 +1,11 @@
 import { Flags } from '@oclif/core';
+import { parseDuration } from '../../../admin/connection.js';
+import { dialerOf } from '../../../admin/credentials.js';
 import { assertNever } from '../../../base/assert.js';
-import { BaseCommand, connectionFlags, parseDuration } from '../../base-command.js';
-import { dialerOf } from '../../flags/credentials.js';
+import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { withConnectionFlags } from '../../hints/connection-hints.js';
-import { progressFactory, SILENT, type Progress } from '../../output/progress.js';
-import { reportSource } from '../../report-source.js';
+import { progressFactory, SILENT, type Progress } from '../../../admin/progress.js';
+import { reportSource } from '../../../admin/report-source.js';
 import { defaultWaitMs, restartOne, restartOrder, type RestartEvent } from '../../nodes/rolling-restart.js';
 import { formatDuration } from '../../../base/amounts.js';
 

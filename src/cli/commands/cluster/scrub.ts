@@ -1,12 +1,12 @@
+import { dialerOf } from '../../../admin/credentials.js';
 import { asDcacheError, EXIT_DATA, EXIT_UNAVAILABLE } from '../../../base/errors.js';
 import { hasRejoined } from '../../../core/cluster/redundancy.js';
 import { scrubNode } from '../../../net/grpc/scrub-client.js';
 import type { NodeReport } from '../../../service/reports/cluster-report.js';
 import type { ScrubProgress } from '../../../service/scrub-run.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
-import { dialerOf } from '../../flags/credentials.js';
-import { startProgress } from '../../output/progress.js';
-import { fetchReport } from '../../report-source.js';
+import { startProgress } from '../../../admin/progress.js';
+import { fetchReport } from '../../../admin/report-source.js';
 import { scrubTable, totalOf, verdictOf, type ScrubbedNode } from '../../tables/scrub-table.js';
 
 /** The total of the progress bar. */

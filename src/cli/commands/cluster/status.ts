@@ -8,7 +8,7 @@ import { layoutSummaryOf } from '../../../service/reports/status/layout.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { withConnectionFlags } from '../../hints/connection-hints.js';
 import { isStdoutClosed, terminalWidth } from '../../output/output.js';
-import { reportSource, type ReportSource } from '../../report-source.js';
+import { reportSource, type ReportSource } from '../../../admin/report-source.js';
 import { statusTable } from '../../tables/status-table.js';
 
 const CHECK_CODES = { HEALTHY: EXIT_OK, DEGRADED: EXIT_NEGATIVE, UNAVAILABLE: EXIT_UNAVAILABLE } as const;

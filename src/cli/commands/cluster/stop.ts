@@ -1,8 +1,8 @@
 import { DcacheError } from '../../../base/errors.js';
 import { stopCluster } from '../../../net/grpc/cluster-client.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
-import { callCluster } from '../../call-cluster.js';
-import { fetchReport } from '../../report-source.js';
+import { callCluster } from '../../../admin/call-cluster.js';
+import { fetchReport } from '../../../admin/report-source.js';
 
 export default class ClusterStop extends BaseCommand {
   static override summary = 'Stop all nodes together, so that they restart with their values';

@@ -1,15 +1,16 @@
 import { Flags } from '@oclif/core';
+import { withClient } from '../../../admin/with-client.js';
 import { parseKeyArgument } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { countDatabases, scanDatabases } from '../../../client/databases.js';
 import type { ItemOrHash } from '../../../client/hashes.js';
-import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
+import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { DB_RANGE, patternHint, prefixArg } from '../../flags/kv-flags.js';
 import { isStdoutClosed, writeStdout } from '../../output/output.js';
 import { OutputFile } from '../../output/output-file.js';
-import { startProgress } from '../../output/progress.js';
-import { writeJsonLine } from '../../transfer/records/record.js';
-import { dumpMarks } from '../../transfer/records/trailer.js';
+import { startProgress } from '../../../admin/progress.js';
+import { writeJsonLine } from '../../../transfer/records/record.js';
+import { dumpMarks } from '../../../transfer/records/trailer.js';
 
 /** Buffered lines are written once they reach this many characters. */
 const WRITE_CHARACTERS = 64 * 1024;

@@ -5,7 +5,7 @@ import { keyIn, markOf } from '../../../core/store/databases.js';
 import { BaseCommand } from '../../base-command.js';
 import { databaseFlags, patternHint, prefixArg, withDatabase } from '../../flags/kv-flags.js';
 import { isStdoutClosed } from '../../output/output.js';
-import { formatCollection, TRANSFER_TYPES } from '../../transfer/types/table.js';
+import { formatCollection, TRANSFER_TYPES } from '../../../transfer/types/table.js';
 
 export default class KvScan extends BaseCommand {
   static override summary = 'List keys, with --values also their values';

@@ -1,6 +1,6 @@
 import { listUsers } from '../../../net/grpc/cluster-client.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
-import { callCluster } from '../../call-cluster.js';
+import { callCluster } from '../../../admin/call-cluster.js';
 import { NO_USERS_YET, formatChannels, formatPrefixes, userTable } from '../../users/user-tables.js';
 
 export default class UserList extends BaseCommand {

@@ -1,7 +1,7 @@
 import { Args } from '@oclif/core';
 import { listUsers, removeUser } from '../../../net/grpc/cluster-client.js';
 import { BaseCommand } from '../../base-command.js';
-import { callCluster } from '../../call-cluster.js';
+import { callCluster } from '../../../admin/call-cluster.js';
 import { userChangeFlags } from '../../users/change-flags.js';
 import { anonymousAccessNote } from '../../users/user-tables.js';
 

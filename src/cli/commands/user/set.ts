@@ -6,7 +6,7 @@ import { ROLES } from '../../../core/cluster/users/users.js';
 import { listUsers, setUser } from '../../../net/grpc/cluster-client.js';
 import type { UserReport, UserSetting } from '../../../service/cluster-admin.js';
 import { BaseCommand } from '../../base-command.js';
-import { callCluster } from '../../call-cluster.js';
+import { callCluster } from '../../../admin/call-cluster.js';
 import { userChangeFlags } from '../../users/change-flags.js';
 import { readPasswordFile, promptPassword } from '../../users/new-password.js';
 import { previewUserChange } from '../../users/preview-change.js';

@@ -65,7 +65,7 @@ export function compareNodes(reports: Reports, machineOf: MachineOf): ReadonlyMa
       median([...reports].flatMap(([peer, other]) => (machineOf(peer) === machine ? [] : (measure(other) ?? []))));
     const peerCpuMs = ofPeers((peer) => peer.cpuMs);
     const peerFlushMs = ofPeers((peer) => peer.flushMs);
-    // I91 e.
+    // The control threads of the peers are late if CPUs are short everywhere, which explains a delay (I91 e).
     const peerLagMs = ofPeers((peer) => Math.max(peer.lagMs, peer.controlLagMs));
 
     const jitterMs = byPeer.map(unexplainedJitterMs).sort((a, b) => b - a)[MIN_LINKS - 1];
@@ -114,19 +114,19 @@ function outlierOf(
   return latencyMs > PEER_FACTOR * usualMs ? { cause, latencyMs, usualMs } : undefined;
 }
 
-/** I91 a. */
+/** Returns whether the node's own load explains its event-loop delay (I91 a). */
 function isBusy({ lagMs, controlLagMs, cpuMs }: HealthReport, peerCpuMs = 0): boolean {
   // A long step of the main thread does not stop the control thread.
   const hasLongSteps = controlLagMs < lagMs / 2 && (cpuMs - peerCpuMs) * EXPLAINED_FACTOR >= lagMs;
   return hasLongSteps || cpuMs >= Math.max(BUSY_CPU_MS, BUSY_PEER_SHARE * peerCpuMs);
 }
 
-/** I91 d. */
+/** Returns whether the node's own traffic may explain slow round trips (I91 d). */
 function mayFillLinks({ lagMs, cpuMs }: HealthReport, peerCpuMs = 0): boolean {
   return lagMs > FLOORS_MS.lag || cpuMs >= Math.max(BUSY_CPU_MS, HOT_PEER_SHARE * peerCpuMs);
 }
 
-/** I91 b. */
+/** Returns a link's round-trip time, or 0 if a late control thread explains it (I91 b). */
 function unexplainedDelayMs({ minMs, controlLagMs }: Link): number {
   return minMs > controlLagMs * (controlLagMs > CONTROL_STALL_MS ? EXPLAINED_FACTOR : 1) ? minMs : 0;
 }

@@ -88,7 +88,7 @@ export interface RetainedPartition extends Pick<SavedLog, 'position' | 'lastInde
  * - `copying`: much is still to be sent, or the fence is not complete.
  * - `batch`: a staged batch is running, which a switch would abort, or large values keep changing.
  * - `ready`: a fence would be short.
- * - `fenced`: see I71 b.
+ * - `fenced`: the source serves nothing, and all its writes are answered (I71 b).
  */
 export const MIGRATION_STATES = ['failed', 'memory', 'disk', 'capture', 'copying', 'batch', 'ready', 'fenced'] as const;
 export type MigrationState = (typeof MIGRATION_STATES)[number];

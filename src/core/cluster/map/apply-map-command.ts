@@ -360,7 +360,7 @@ function withoutSalvage({ isSalvaging: _before, ...group }: Group): Group {
   return group;
 }
 
-/** Returns the learners that the command rolls back to, or undefined if I62 does not allow them. */
+/** Returns the learners that the command rolls back to, or undefined if that rollback is not allowed (I62). */
 function restoredBy(
   group: Group,
   { survivors, rollBack }: CommandOf<'accept-loss'>,

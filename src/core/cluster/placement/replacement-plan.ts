@@ -10,7 +10,7 @@
  */
 import { featuresOf } from '../../../base/features.js';
 import type { NodeId } from '../../../base/ids.js';
-import { replacementByLayout } from '../compat/seat-replacement.js';
+import { replacementByLayout } from '../legacy/seat-replacement.js';
 import type { ClusterMap, Group } from '../map/cluster-map.js';
 import type { MapCommand } from '../map/map-commands.js';
 import { isRemoved, type Observations } from '../map/observations.js';

@@ -178,7 +178,7 @@ function switchSlots(map: ReshapingMap, { target: id, step }: CommandOf<'switch-
   });
 }
 
-/** I72 d. The higher epoch keeps the IDs of transactions and the tokens of locks and misses unique for each slot. */
+/** The higher epoch keeps the IDs of transactions and the tokens of locks and misses unique for each slot (I72 d). */
 function asOwner(target: Group, sources: readonly Group[]): Group {
   const stepsOf = ({ undone = 0, versionFloor }: Group): number => undone + Math.ceil(versionFloor / UNDONE_VERSIONS);
   return {

@@ -50,7 +50,7 @@ export class CompletionTable {
   /** No unacknowledged record that was added in this tick or later has been dropped. */
   private completeFromTick = -Infinity;
 
-  /** I85. */
+  /** For how long no record has been dropped. An older write without a record is never executed again (I85). */
   get completeForMs(): number {
     return Math.max(0, this.tick - this.completeFromTick) * TICK_MS;
   }
@@ -59,7 +59,7 @@ export class CompletionTable {
     return this.fences.size;
   }
 
-  /** I84. */
+  /** Returns whether the write has been resolved, and so may no longer take effect (I84). */
   isFenced({ stream, sequence }: WriteId): boolean {
     return this.fences.size > 0 && sequence <= (this.fences.get(stream)?.sequence ?? -1);
   }
@@ -163,7 +163,7 @@ export class CompletionTable {
     if (this.bytes > LIMITS.maxCompletionBytes) this.shrinkTo(SHRUNK_SHARE * LIMITS.maxCompletionBytes);
   }
 
-  /** I85 a. */
+  /** Drops idle streams, and above the limit also large replies and the longest-idle streams (I85 a). */
   shrinkTo(maxBytes: number): void {
     this.dropIdle(LIMITS.maxInDoubtMs);
     const oldestFirst = [...this.streams].sort(([, a], [, b]) => a.lastTick - b.lastTick);

@@ -2,7 +2,6 @@
 import { concatBytes, EMPTY_BYTES } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
 import { rejected, type Rejection, type WriteReply } from '../replies.js';
-import { checkKey, checkValueBytes, checkInteger } from '../request-checks.js';
 import { insertedBy, insertedBytesOf } from '../segments/splice-content.js';
 import type { RequestOf, ValueKeys, ValueWriteCommand } from './command.js';
 
@@ -11,11 +10,6 @@ const KIND = { append: 5, overwrite: 13, splice: 41, filter: 42 } as const;
 export const append = {
   kinds: [KIND.append],
   writes: 'value',
-  check({ key, value }) {
-    checkKey(key);
-    checkValueBytes(value.length);
-  },
-  requiresVersion2: () => false,
   writtenBytes: ({ value }, before) => before + value.length,
   replyBytes: () => 0,
   decide(keys, request) {
@@ -38,16 +32,6 @@ export const append = {
 export const overwrite = {
   kinds: [KIND.overwrite, KIND.splice, KIND.filter],
   writes: 'value',
-  check({ key, offset, value }) {
-    checkKey(key);
-    checkInteger('the offset', offset, 0, Number.MAX_SAFE_INTEGER);
-    // Only a patch can make a string long.
-    checkValueBytes(
-      offset + value.length,
-      value.length > LIMITS.largeValueBytes ? LIMITS.maxValueBytes : LIMITS.maxStringBytes,
-    );
-  },
-  requiresVersion2: () => true,
   writtenBytes(request, before) {
     const { offset, value, removedBytes = value.length } = request;
     return Math.min(Math.max(before - removedBytes, offset) + insertedBytesOf(request), LIMITS.maxValueBytes);

@@ -1,18 +1,13 @@
 /** This module implements changes to a hash, such as HSET. */
 import { EMPTY_BYTES, fromLatin1 } from '../../../base/bytes.js';
-import { invalid, DcacheError } from '../../../base/errors.js';
-import { LIMITS } from '../../../base/limits.js';
-import { atomicLimitOf } from '../atomic-limit.js';
 import { largeBytesFor, stepsFor } from '../collections/bucket-sizes.js';
 import type { CollectionDraft } from '../collections/collection-draft.js';
 import { type Field, fieldBytes } from '../collections/fields.js';
 import { decodeChange, encodeChange } from '../collections/hash-codec.js';
 import { type PreparedEdit, prepareEdit } from '../collections/hash-edits.js';
 import type { StoredCollection } from '../collections/stored-collection.js';
-import { encodeInteger, isInt64, parseDecimal } from '../number-values.js';
+import { encodeInteger } from '../number-values.js';
 import type { Rejection } from '../replies.js';
-import { checkKey } from '../request-checks.js';
-import { requestBytes } from '../request-sizes.js';
 import type { HashChange } from '../requests.js';
 import type { SegmentStore } from '../segments/segment-store.js';
 import type { HexRule, KeyWriteCommand, RequestOf } from './command.js';
@@ -30,23 +25,6 @@ const REMOVED_BYTES = 512;
 export const changeHash = {
   kinds: [KIND],
   writes: 'fields',
-  check(request) {
-    const { key, change } = request;
-    checkKey(key);
-    if (change.type === 'edit' || change.type === 'rename' || change.type === 'sweep')
-      throw invalid(`a change of the kind ${change.type} is internal, and not available to clients`);
-    if (change.type === 'increment' && !isInt64(change.delta)) throw invalid('the increment must fit 64 bits');
-    if (change.type === 'add' && parseDecimal(change.delta) === undefined) {
-      throw invalid(`the number to add is "${change.delta.slice(0, 40)}"; it must be a decimal number, like 0.5 or -2`);
-    }
-    const bytes = requestBytes(request);
-    if (bytes <= LIMITS.maxTransactionBytes) return;
-    const max = atomicLimitOf([request]);
-    if (bytes <= max) return;
-    const message = `the change of a hash has ${bytes} bytes, at most ${max} are allowed`;
-    throw new DcacheError('VALUE_TOO_LARGE', `${message}; nothing was changed`);
-  },
-  requiresVersion2: () => true,
   writtenBytes: ({ change }) =>
     (change.type === 'edit' ? change.fields.map(fieldBytes) : changedBytes(change)).reduce(
       (sum, bytes) => sum + bytes,

@@ -27,19 +27,7 @@ export interface HexRule {
 }
 
 // These are methods, whose parameters are bivariant, so that one table can hold all commands.
-export interface Command<Request extends KvRequest> {
-  /**
-   * Validates the request. Throws INVALID_ARGUMENT, KEY_TOO_LARGE or VALUE_TOO_LARGE, naming the field and the limit.
-   */
-  check(request: Request): void;
-  /**
-   * Returns whether release 0.1.0 does not support the request. Such a request is not sent before the cluster has
-   * version 2.
-   */
-  requiresVersion2(request: Request): boolean;
-}
-
-export interface LoggedCommand<Request extends KvRequest> extends Command<Request> {
+export interface LoggedCommand<Request extends KvRequest> {
   /**
    * The first bytes of the command's log encodings. They are stored on disk, and must never be changed or reassigned.
    * write-batch.ts uses 7 to 9, 18 and 31 to 34.
@@ -77,7 +65,7 @@ export interface WriteCommand<Request extends KeyWrite> extends LoggedCommand<Re
   decide(keys: StoreKeys, request: Request): WriteReply;
 }
 
-export interface ReadCommand<Request extends ReadRequest> extends Command<Request> {
+export interface ReadCommand<Request extends ReadRequest> {
   /**
    * Executes the read. The caller owns everything in the reply.
    * @param nowMs The time from which the remaining TTL is computed. The store's clock decides which keys exist.

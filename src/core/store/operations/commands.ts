@@ -1,48 +1,20 @@
 /**
- * This module lists all commands and dispatches the operations that they share. key-commands.ts lists those that may be
+ * This module lists all writes and dispatches the operations that they share. key-commands.ts lists those that may be
  * part of a transaction.
  */
 import { type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import type { ByteWriter } from '../../../base/byte-writer.js';
 import type { WriteReply } from '../replies.js';
-import type { KeyWrite, KvRequest, WriteRequest } from '../requests.js';
-import {
-  byKind,
-  type Command,
-  type StoreKeys,
-  type LoggedCommand,
-  type RequestOf,
-  type WriteCommand,
-} from './command.js';
-import { get, inspect } from './get.js';
+import type { KeyWrite, WriteRequest } from '../requests.js';
+import { byKind, type StoreKeys, type LoggedCommand, type RequestOf, type WriteCommand } from './command.js';
 import { KEY_WRITES } from './key-commands.js';
-import { count, flush, scan } from './scan.js';
+import { flush } from './flush.js';
 import { set } from './set.js';
 import { transaction } from './transaction.js';
 
 const DECIDED: { readonly [Type in KeyWrite['type']]: WriteCommand<RequestOf<Type>> } = { ...KEY_WRITES, transaction };
 const WRITES: { readonly [Type in WriteRequest['type']]: LoggedCommand<RequestOf<Type>> } = { ...DECIDED, flush };
-const COMMANDS: { readonly [Type in KvRequest['type']]: Command<RequestOf<Type>> } = {
-  ...WRITES,
-  get,
-  inspect,
-  scan,
-  count,
-};
 const WRITE_OF_KIND = byKind<WriteRequest>(Object.values(WRITES));
-
-/**
- * Validates a request. Throws INVALID_ARGUMENT, KEY_TOO_LARGE or VALUE_TOO_LARGE, naming the field and the limit. Call
- * it once, where a request enters a node or leaves a client; the request is trusted afterwards.
- */
-export function checkRequest(request: KvRequest): void {
-  commandOf(request).check(request);
-}
-
-/** Returns whether the request must not be sent before the cluster has version 2 (compat/old-request-emulation.ts). */
-export function requiresVersion2(request: KvRequest): boolean {
-  return commandOf(request).requiresVersion2(request);
-}
 
 /** Executes a write. Throws a DcacheError if there is no memory for it, or the key is too long for the store. */
 export function decideWrite(keys: StoreKeys, write: KeyWrite): WriteReply {
@@ -63,8 +35,4 @@ export function decodeWrite(reader: ByteReader): WriteRequest {
   const command = WRITE_OF_KIND.get(kind);
   if (command === undefined) throw new MalformedBytes(`write of unknown kind ${kind}`);
   return command.decode(reader, kind);
-}
-
-function commandOf(request: KvRequest): Command<KvRequest> {
-  return COMMANDS[request.type];
 }

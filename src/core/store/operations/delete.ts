@@ -1,6 +1,5 @@
-import { checkKey } from '../request-checks.js';
 import type { ValueWriteCommand } from './command.js';
-import { checkCondition, conditionHolds, decodeCondition, encodeCondition } from './write-options.js';
+import { conditionHolds, decodeCondition, encodeCondition } from './write-options.js';
 
 /** The log kinds. `take` is a delete that returns the value. */
 const KIND = { delete: 2, take: 10 } as const;
@@ -8,11 +7,6 @@ const KIND = { delete: 2, take: 10 } as const;
 export const deletion = {
   kinds: [KIND.delete, KIND.take],
   writes: 'nothing',
-  check({ key, condition }) {
-    checkKey(key);
-    checkCondition(condition);
-  },
-  requiresVersion2: ({ returnOld }) => returnOld === true,
   writtenBytes: () => 0,
   replyBytes: ({ returnOld }, before) => (returnOld === true ? before : 0),
   decide(keys, { key, condition, returnOld }) {

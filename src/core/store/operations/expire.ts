@@ -1,27 +1,17 @@
 import { MalformedBytes } from '../../../base/byte-reader.js';
-import { checkKey } from '../request-checks.js';
+import { requiresVersion2 } from '../legacy/requires-version-2.js';
 import { LIFETIME_CONDITIONS } from '../requests.js';
-import type { ValueWriteCommand, RequestOf } from './command.js';
-import { checkLifetime, decodeLifetime, encodeLifetime, expiryOf, mayExpireAt, storedExpiry } from './write-options.js';
-
-type Expire = RequestOf<'expire'>;
+import type { ValueWriteCommand } from './command.js';
+import { decodeLifetime, encodeLifetime, expiryOf, mayExpireAt, storedExpiry } from './write-options.js';
 
 /** The log kinds. `expireIf` is the encoding that release 0.1.0 cannot read. */
 const KIND = { expire: 3, expireIf: 11 } as const;
 /** The maximum number of bytes that a TTL change rewrites. For a larger value, only the head is rewritten. */
 const MOVED_BYTES = 32 * 1024;
 
-const requiresVersion2 = ({ lifetime, conditions, returnValue }: Expire): boolean =>
-  lifetime.type === 'until' || conditions !== undefined || returnValue === true;
-
 export const expire = {
   kinds: [KIND.expire, KIND.expireIf],
   writes: 'lifetime',
-  check({ key, lifetime }) {
-    checkKey(key);
-    checkLifetime(lifetime);
-  },
-  requiresVersion2,
   writtenBytes: (_, before) => Math.min(before, MOVED_BYTES),
   replyBytes: ({ returnValue }, before) => (returnValue === true ? before : 0),
   /** A change to the TTL alone keeps the version, because the value has not changed. */

@@ -3,7 +3,6 @@
  * appear in the log only as parts of transactions.
  */
 import { LIMITS } from '../../../base/limits.js';
-import { SCAN_END } from '../collections/buckets.js';
 import { BucketMissing } from '../collections/collection-draft.js';
 import { unexpired } from '../collections/field-expiry.js';
 import { encodeAny, encodePage, encodeSample, encodeValues, lengthOf } from '../collections/hash-answers.js';
@@ -11,7 +10,7 @@ import { decodeFieldQuery, encodeFieldQuery } from '../collections/hash-codec.js
 import type { StoredCollection } from '../collections/stored-collection.js';
 import { documentNumber, documentOf } from '../data-types.js';
 import { type ReadReply, rejected, wrongType } from '../replies.js';
-import { checkKey, checkInteger, tooLongToRead } from '../request-checks.js';
+import { tooLongToRead } from '../request-checks.js';
 import { borrowsValue, type ByteRange, type FieldQuery } from '../requests.js';
 import type { KeyReadCommand } from './command.js';
 import { timeLeftMs, wallExpiry } from './write-options.js';
@@ -20,8 +19,6 @@ const KIND = { get: 15, inspect: 16, 'get-hash': 20, 'inspect-as-use': 40 } as c
 /** This flag shares a byte with the number of a document's kind. */
 const HAS_RANGE = 1;
 const DOCUMENT_SHIFT = 1;
-/** The largest offset into a value, from either end. */
-const MAX_OFFSET = Number.MAX_SAFE_INTEGER;
 const NOT_FOUND: ReadReply = {
   type: 'inspect',
   found: false,
@@ -34,18 +31,6 @@ const NOT_FOUND: ReadReply = {
 export const get = {
   kinds: [KIND.get, KIND['get-hash']],
   writes: 'nothing',
-  check({ key, range, hash }) {
-    checkKey(key);
-    if (hash?.type === 'page') {
-      checkInteger('the start position of a page', hash.from, 0, SCAN_END);
-      checkInteger('the page limit', hash.limit, 1, LIMITS.maxScanPage);
-    }
-    if (hash?.type === 'some') checkInteger('the position of fields', hash.at, 0, SCAN_END - 1);
-    if (range === undefined) return;
-    checkInteger('the first byte of the range', range.first, -MAX_OFFSET, MAX_OFFSET);
-    checkInteger('the last byte of the range', range.last, -MAX_OFFSET, MAX_OFFSET);
-  },
-  requiresVersion2: ({ range, hash }) => range !== undefined || hash !== undefined,
   writtenBytes: () => 0,
   replyBytes({ range, hash }, before) {
     // The size of single fields does not follow from that of the collection.
@@ -119,10 +104,6 @@ export const get = {
 export const inspect = {
   kinds: [KIND.inspect, KIND['inspect-as-use']],
   writes: 'nothing',
-  check({ key }) {
-    checkKey(key);
-  },
-  requiresVersion2: () => false,
   writtenBytes: () => 0,
   replyBytes: () => 0,
   decide(keys, { key, opens, isUse, isNoTouch }, nowMs) {

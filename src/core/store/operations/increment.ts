@@ -1,6 +1,5 @@
 /** This module implements arithmetic: `increment` for 64-bit integers, and `add` for decimal fractions. */
 import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
-import { invalid } from '../../../base/errors.js';
 import {
   decodeInteger,
   encodeInteger,
@@ -11,7 +10,6 @@ import {
   parseDecimal,
 } from '../number-values.js';
 import { rejected, type Rejection } from '../replies.js';
-import { checkKey } from '../request-checks.js';
 import type { StoredEntry } from '../segments/stored-entry.js';
 import type { HexRule, ValueWriteCommand } from './command.js';
 
@@ -30,11 +28,6 @@ const NOT_A_DECIMAL = 'the value is not a decimal number; set the key to one fir
 export const increment = {
   kinds: [KIND.increment],
   writes: 'value',
-  check({ key, delta }) {
-    checkKey(key);
-    if (!isInt64(delta)) throw invalid('the increment must fit 64 bits');
-  },
-  requiresVersion2: () => false,
   writtenBytes: () => INTEGER_BYTES,
   replyBytes: () => 0,
   decide(keys, { key, delta }) {
@@ -52,12 +45,6 @@ export const increment = {
 export const add = {
   kinds: [KIND.add],
   writes: 'value',
-  check({ key, delta }) {
-    checkKey(key);
-    if (parseDecimal(delta) !== undefined) return;
-    throw invalid(`the number to add is "${delta.slice(0, 40)}"; it must be a decimal number, like 0.5 or -2`);
-  },
-  requiresVersion2: () => true,
   writtenBytes: ({ delta }, before) => before + delta.length + DECIMAL_BYTES,
   replyBytes: () => 0,
   decide(keys, { key, delta }) {

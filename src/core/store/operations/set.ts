@@ -1,10 +1,7 @@
 import { originalLength } from '../compression/blocks.js';
-import { checkKey, checkValueBytes } from '../request-checks.js';
 import type { FragmentRun } from '../segments/values.js';
 import type { ValueWriteCommand } from './command.js';
 import {
-  checkCondition,
-  checkLifetime,
   conditionHolds,
   decodeCondition,
   decodeLifetime,
@@ -24,13 +21,6 @@ const DOCUMENT_SHIFT = 2;
 export const set = {
   kinds: [KIND.set, KIND.packed],
   writes: 'value',
-  check({ key, value, condition, lifetime }) {
-    checkKey(key);
-    checkValueBytes(value.length);
-    checkCondition(condition);
-    checkLifetime(lifetime);
-  },
-  requiresVersion2: ({ lifetime, isCompressed }) => lifetime.type === 'until' || isCompressed === true,
   writtenBytes: ({ value, isCompressed }) => (isCompressed === true ? originalLength(value) : value.length),
   replyBytes: ({ returnOld }, before) => (returnOld ? before : 0),
   /** @param run The value, if it has been written in fragments. */

@@ -5,14 +5,11 @@
 import { assert } from '../../../base/assert.js';
 import { type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import { bytesEqual, EMPTY_BYTES, toLatin1 } from '../../../base/bytes.js';
-import { invalid, DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
-import { atomicLimit, atomicLimitOf } from '../atomic-limit.js';
+import { atomicLimitOf } from '../atomic-limit.js';
 import { rejected, type Rejection } from '../replies.js';
-import { checkKey, checkInteger } from '../request-checks.js';
 import { requestBytes } from '../request-sizes.js';
 import type { KeyRequest, SeenKey } from '../requests.js';
-import { isLongScript, isMessage, isStaged } from '../scripts.js';
 import { isHead, RECORD_VALUE, recordBytes } from '../segments/record.js';
 import type { SegmentStore } from '../segments/segment-store.js';
 import type { RequestOf, StoreKeys, WriteCommand } from './command.js';
@@ -33,27 +30,6 @@ const MAX_UNPRICED_FIELDS = 4096;
 
 export const transaction = {
   kinds: [KIND, KIND_AT_INDEX, KIND_WITH_RESERVE],
-  check(request) {
-    const { unchanged, requests } = request;
-    const parts = unchanged.length + requests.length;
-    if (parts === 0 || parts > LIMITS.maxTransactionRequests)
-      throw invalid(`the transaction has ${parts} parts; it must have 1 to ${LIMITS.maxTransactionRequests}`);
-    for (const { key, version, expiresAtMs } of unchanged) {
-      checkKey(key);
-      checkInteger('the watched version of a key', version, 0, Number.MAX_SAFE_INTEGER);
-      checkInteger('the watched expiry time of a key', expiresAtMs ?? 0, 0, Number.MAX_SAFE_INTEGER);
-    }
-    for (const part of requests) keyCommandOf(part).check(part);
-    const bytes = requestBytes(request);
-    if (bytes <= LIMITS.maxTransactionBytes || isStaged(request)) return;
-    // The sender of a program has checked its arguments (redis/fallback/program-retries.ts).
-    const max =
-      isLongScript(request) || isMessage(request) ? atomicLimit(LIMITS.maxFieldBytes) : atomicLimitOf(requests);
-    if (bytes <= max) return;
-    const message = `the transaction has ${bytes} bytes, at most ${max} are allowed`;
-    throw new DcacheError('VALUE_TOO_LARGE', `${message}; nothing was changed`);
-  },
-  requiresVersion2: () => true,
   /** Either refuses the whole transaction or executes it to the end. */
   decide(keys, { unchanged, requests: all, mayUseReserve }) {
     const requests = withoutLastDeletes(all);

@@ -2,10 +2,8 @@
 import { assertNever } from '../../../base/assert.js';
 import { type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import type { ByteWriter } from '../../../base/byte-writer.js';
-import { LIMITS } from '../../../base/limits.js';
 import { earliestExpiry, type ExpiryPause } from '../log/expiry-pause.js';
 import type { LogTime } from '../log/log-clock.js';
-import { checkInteger } from '../request-checks.js';
 import { ALWAYS, type Condition, NO_EXPIRY, type Lifetime, type LifetimeCondition } from '../requests.js';
 import { MAX_48_BITS } from '../segments/record.js';
 
@@ -17,12 +15,6 @@ export interface CurrentValue {
 }
 
 const KIND = { forever: 0, keep: 1, ttl: 2, until: 3 } as const;
-
-export function checkLifetime(lifetime: Lifetime): void {
-  if (lifetime.type === 'ttl') checkInteger('the TTL in ms', lifetime.ttlMs, 1, LIMITS.maxTtlMs);
-  if (lifetime.type === 'until')
-    checkInteger('the expiry time in ms since 1970', lifetime.atMs, 0, Number.MAX_SAFE_INTEGER);
-}
 
 /** The store's clock, and the pause that holds it back, if any. */
 type StoreTime = LogTime & { readonly expiryPause?: ExpiryPause | undefined };
@@ -120,11 +112,6 @@ export function decodeLifetime(reader: ByteReader): Lifetime {
 }
 
 const CONDITION_KIND = { always: 0, absent: 1, present: 2, version: 3 } as const;
-
-export function checkCondition(condition: Condition): void {
-  if (condition.type === 'version')
-    checkInteger('the version of a condition', condition.version, 1, Number.MAX_SAFE_INTEGER);
-}
 
 /** @param before The key's state, or undefined if it does not exist. */
 export function conditionHolds(condition: Condition, before: CurrentValue | undefined): boolean {

@@ -33,11 +33,11 @@ import type { Cleaner } from './cleaner.js';
 import { tracksReads } from './eviction-policy.js';
 import type { PartialDeletes } from './expirer.js';
 import type { MemoryLimiter } from './memory-limiter.js';
-import { ClockOrder, SAMPLED_RECENCY } from './orders/frozen.js';
+import { ClockOrder, SAMPLED_RECENCY } from '../legacy/eviction-orders.js';
 import { S3FifoOrder } from './orders/s3-fifo.js';
 import type { SegmentOrder } from './orders/segment-order.js';
 import { SoonestExpiryOrder } from './orders/soonest-expiry.js';
-import { type Exemption, PersistentSegments } from './persistent-segments.js';
+import { type Exemption, ExemptSegments } from './exempt-segments.js';
 import { VictimSegments } from './victim-segments.js';
 
 /** The most bytes of records that cannot be evicted yet which one call moves. */
@@ -85,7 +85,7 @@ interface Spared {
 }
 
 export class Evictor {
-  readonly persistent: PersistentSegments;
+  readonly exempt: ExemptSegments;
   readonly s3Fifo: S3FifoOrder;
   /** The bytes of all records that were moved instead of evicted. Read-only for other classes. */
   sparedBytes = 0;
@@ -110,14 +110,14 @@ export class Evictor {
 
   constructor({ partition, commands, limiter, placement, cleaner, values, partialDeletes }: EvictorDeps) {
     this.store = partition;
-    this.persistent = new PersistentSegments(partition.table);
+    this.exempt = new ExemptSegments(partition.table);
     this.commands = commands;
     this.limiter = limiter;
     this.placement = placement;
     this.cleaner = cleaner;
     this.values = values;
     this.partialDeletes = partialDeletes;
-    this.victims = new VictimSegments(partition, limiter, this.persistent);
+    this.victims = new VictimSegments(partition, limiter, this.exempt);
     this.s3Fifo = new S3FifoOrder(partition, {
       bytes: () => (limiter.policy === 'lru' ? partition.table.liveBytes : values.expiringBytes),
       coldest: this.victims.coldest,
@@ -153,9 +153,9 @@ export class Evictor {
 
   /** Forgets what was found under other rules. */
   adoptRules(): void {
-    if (this.order !== this.s3Fifo || this.persistent.exemption === this.exemption) return;
-    this.persistent.exemption = this.exemption;
-    this.persistent.restore([]);
+    if (this.order !== this.s3Fifo || this.exempt.exemption === this.exemption) return;
+    this.exempt.exemption = this.exemption;
+    this.exempt.restore([]);
     this.segmentSerial = 0;
   }
 
@@ -307,8 +307,8 @@ export class Evictor {
       const offset = this.offset;
       if (offset >= segment.length) {
         this.segmentSerial = 0;
-        if (this.isKeyProtected !== undefined && this.persistent.has(segment)) return 'protected';
-        this.persistent.add(segment);
+        if (this.isKeyProtected !== undefined && this.exempt.has(segment)) return 'protected';
+        this.exempt.add(segment);
         // With its exact expiry time, the segment leaves the queue of those that have a TTL.
         if (exemption === 'persistent' && this.store.isIntact(segment)) this.ttl.soonestIn(segment);
         return 'exempt';
@@ -330,10 +330,10 @@ export class Evictor {
         continue;
       }
       if (exemption === 'persistent' && this.mayLackTtl(view)) continue;
-      const isLastResort = this.persistent.has(segment);
+      const isLastResort = this.exempt.has(segment);
       const hasBudget = spared.touched < spared.maxTouched;
       if (exemption === 'collections' && !isLastResort && this.isPersistentCollection(view)) {
-        const mayMove = hasBudget && this.persistent.takeMove(view.sizeBytes);
+        const mayMove = hasBudget && this.exempt.takeMove(view.sizeBytes);
         if (mayMove && this.spare(segment, offset, view)) spared.touched += view.sizeBytes;
         continue;
       }
@@ -352,7 +352,7 @@ export class Evictor {
         const bytes = this.evict(segment, offset, view);
         // This is a bucket of a collection whose head has been deleted.
         if (segment.isLive(offset)) this.offset = offset;
-        if (!isLastResort && order === this.s3Fifo) this.persistent.onOtherEvicted(bytes);
+        if (!isLastResort && order === this.s3Fifo) this.exempt.onOtherEvicted(bytes);
         order.onEvicted?.(bytes);
         return bytes;
       } else if (exemption === 'persistent' && view.kind === RECORD_HEAD) {
@@ -373,7 +373,7 @@ export class Evictor {
   private begin(segment: Segment): void {
     this.segmentNumber = segment.number;
     this.segmentSerial = segment.serial;
-    this.persistent.startedAt = this.store.table.opened;
+    this.exempt.openedAtStart = this.store.table.opened;
     this.offset = 0;
   }
 
@@ -406,7 +406,7 @@ export class Evictor {
     if (this.segmentSerial === 0) return undefined;
     const segment = this.store.table.maybe(this.segmentNumber);
     if (segment?.serial !== this.segmentSerial || !segment.isCleanable) return undefined;
-    return this.persistent.has(segment) && this.persistent.startedAt !== this.store.table.opened ? undefined : segment;
+    return this.exempt.has(segment) && this.exempt.openedAtStart !== this.store.table.opened ? undefined : segment;
   }
 
   /**

@@ -50,7 +50,7 @@ export interface MemoryRules {
   /** Whether data may grow into the slack (I78 e). It is not logged: a Raft leader logs `limitWithSlack` instead. */
   readonly usesSlack?: boolean;
   /**
-   * With `lru`, multi-record values stay while they are in use (orders/frozen.ts). This is a flag because replicas must
+   * With `lru`, multi-record values stay while they are in use (legacy/eviction-orders.ts). This is a flag because replicas must
    * decide alike, and those of release 0.2.0 lack the behaviour.
    */
   readonly keepsLarge?: true;

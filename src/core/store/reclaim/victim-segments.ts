@@ -13,17 +13,17 @@ import type { SegmentFilter } from '../segments/sealed-queues.js';
 import type { Segment } from '../segments/segment.js';
 import type { MemoryLimiter } from './memory-limiter.js';
 import type { SegmentOrder } from './orders/segment-order.js';
-import { LAST_RANK, type PersistentSegments } from './persistent-segments.js';
+import { LAST_RANK, type ExemptSegments } from './exempt-segments.js';
 
 export class VictimSegments {
   private readonly store: PartitionStore;
   private readonly limiter: MemoryLimiter;
   private readonly isEligible: SegmentFilter;
 
-  constructor(store: PartitionStore, limiter: MemoryLimiter, persistent: PersistentSegments) {
+  constructor(store: PartitionStore, limiter: MemoryLimiter, exempt: ExemptSegments) {
     this.store = store;
     this.limiter = limiter;
-    this.isEligible = (segment) => !persistent.has(segment);
+    this.isEligible = (segment) => !exempt.has(segment);
   }
 
   /** Returns the accepted segment with the lowest rank, among those that the policy may evict from. */

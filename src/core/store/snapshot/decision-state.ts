@@ -35,7 +35,7 @@ export function decisionStateOf(store: SegmentStore): readonly number[] {
     ...store.evictor.position,
     ...store.values.otherDbKeys,
     ...(store.limiter.supportsCollections
-      ? [NEXT_LIST, ...store.values.lazyFree.position, NEXT_LIST, ...store.evictor.persistent.position]
+      ? [NEXT_LIST, ...store.values.lazyFree.position, NEXT_LIST, ...store.evictor.exempt.state]
       : []),
     ...(store.limiter.followsUse ? [USE_LIST, ...useStateOf(store)] : []),
     ...(store.limiter.hasSmallRecords ? [LEVEL_BASE - formatLevelOf(store.limiter)] : []),
@@ -52,13 +52,13 @@ export function restoreDecisionState(store: SegmentStore, all: readonly number[]
   store.limiter.keepsLarge = policy === KEEPS_LARGE;
   store.limiter.restore(maxBytes, POLICIES[policy] ?? 'noeviction', descent);
   store.placement.restore(write, move);
-  const [lazyFreeAt, persistentAt] = [state.indexOf(NEXT_LIST), state.lastIndexOf(NEXT_LIST)];
+  const [lazyFreeAt, exemptAt] = [state.indexOf(NEXT_LIST), state.lastIndexOf(NEXT_LIST)];
   store.values.restore(expiringBytes, largeValues, keyCount, state.slice(21, lazyFreeAt < 0 ? undefined : lazyFreeAt));
   const level = Math.max(Number(lazyFreeAt >= 0), LEVEL_BASE - (state.at(-1) ?? 0));
   for (const rule of FORMAT_RULES.slice(0, level)) store.limiter[rule] = true;
   if (lazyFreeAt >= 0) {
-    store.values.lazyFree.restore(state.slice(lazyFreeAt + 1, persistentAt));
-    store.evictor.persistent.restore(state.slice(persistentAt + 1, store.limiter.hasSmallRecords ? -1 : undefined));
+    store.values.lazyFree.restore(state.slice(lazyFreeAt + 1, exemptAt));
+    store.evictor.exempt.restore(state.slice(exemptAt + 1, store.limiter.hasSmallRecords ? -1 : undefined));
   }
   store.cleaner.restore(state.slice(9, 13));
   store.expirer.restore(state.slice(13, 17));
@@ -73,7 +73,7 @@ function useStateOf({ limiter, values, evictor, partition: { table } }: SegmentS
     values.use.lastTag,
     table.clock.openings,
     evictor.s3Fifo.debtBytes,
-    evictor.persistent.movableBytes,
+    evictor.exempt.movableBytes,
     ...[...table.all()].map(({ isProtected, usedAt }) => (isProtected ? -usedAt : usedAt)),
   ];
 }
@@ -87,8 +87,8 @@ function restoreUseState(
   values.use.lastTag = lastTag;
   table.clock.openings = openings;
   evictor.s3Fifo.debtBytes = debtBytes;
-  evictor.persistent.movableBytes = movableBytes;
-  evictor.persistent.exemption = evictor.exemption;
+  evictor.exempt.movableBytes = movableBytes;
+  evictor.exempt.exemption = evictor.exemption;
   for (const [i, segment] of [...table.all()].entries()) {
     const time = times[i] ?? openings;
     table.setAge(segment, time < 0 ? 'move' : 'write', Math.abs(time));

@@ -6,7 +6,7 @@
  */
 import type { Client, ClientWritableStream } from '@grpc/grpc-js';
 import { isHeartbeatMessage, type ControlMessage } from '../../../actors/control/control-message.js';
-import { encodeControlMessage } from '../../../actors/control/control-message-codec.js';
+import { encodeControlMessage } from '../../../actors/control/legacy/control-message-codec.js';
 import { HELLO_TIMEOUT_MS, type PeerAddress } from '../../../actors/control/ports.js';
 import { parseAddress } from '../../../base/address.js';
 import type { BackoffRange } from '../../../base/backoff.js';

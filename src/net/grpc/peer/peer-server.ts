@@ -3,7 +3,7 @@
  */
 import type { Socket } from 'node:net';
 import type { sendUnaryData, Server, ServerReadableStream, ServerUnaryCall } from '@grpc/grpc-js';
-import { decodeControlMessage } from '../../../actors/control/control-message-codec.js';
+import { decodeControlMessage } from '../../../actors/control/legacy/control-message-codec.js';
 import type { PeerHandler } from '../../../actors/control/ports.js';
 import { MalformedBytes } from '../../../base/byte-reader.js';
 import { asDcacheError, DcacheError } from '../../../base/errors.js';

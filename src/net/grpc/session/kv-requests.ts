@@ -12,7 +12,7 @@ import {
 } from '../../../core/store/collections/hash-codec.js';
 import { withWriteId } from '../../../core/store/completions/completions.js';
 import { decodeWriteId, encodeWriteId } from '../../../core/store/completions/write-ids.js';
-import { requiresVersion2 } from '../../../core/store/operations/commands.js';
+import { requiresVersion2 } from '../../../core/store/legacy/requires-version-2.js';
 import {
   ALWAYS,
   NO_EXPIRY,

@@ -2,14 +2,12 @@
  * Implements the server end of a Session stream: it reads batches of requests and writes batches of replies, in any
  * order. Replies that become ready in the same event-loop iteration are sent together. While the client is not reading
  * replies, no requests are started. The topology is sent first, and again whenever it changes. Large values travel in
- * pieces (session-uploads.ts, session-replies.ts), so small ones do not wait for them.
+ * pieces (pieces/uploads.ts, session-replies.ts), so small ones do not wait for them.
  *
  * A stopping node announces that in its last message, after the replies to everything that it accepted. The client
  * therefore knows the outcome of every request, including those still in transit, which are never processed.
  */
-import { EventEmitter } from 'node:events';
-import type { Http2Session } from 'node:http2';
-import type { Server, ServerDuplexStream } from '@grpc/grpc-js';
+import type { ServerDuplexStream } from '@grpc/grpc-js';
 import type { DataPeer } from '../../../actors/ecc/ports.js';
 import { requestTimeout, type RpcServer } from '../../../actors/rpc-server.js';
 import { asDcacheError, DcacheError } from '../../../base/errors.js';
@@ -338,39 +336,6 @@ export class SessionServer {
     this.uploads.dropAll();
     this.replies.close();
     this.unsubscribeTopology();
-  }
-}
-
-/**
- * The flow-control window. With HTTP/2's default of 64 KiB, a window update would be needed every few batches of
- * replies.
- */
-export const WINDOW_BYTES = 1024 * 1024;
-
-const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null;
-
-/**
- * Widens the flow-control window of each stream. Call it before the server is bound.
- *
- * grpc-js honours `grpc-node.flow_control_window` only on the client side (grpc-node, pull request 3058), so a server
- * accepts 64 KiB per round trip: half a minute for 64 MiB on a busy machine. Until that changes, the option is written
- * where its server reads its HTTP/2 settings. Those fields are private. If a later version moves them, everything still
- * works with HTTP/2's default window.
- */
-export function widenStreamWindows(server: Server): void {
-  const options: unknown = Reflect.get(server, 'commonServerOptions');
-  if (!isObject(options)) return;
-  const settings: unknown = Reflect.get(options, 'settings');
-  Reflect.set(options, 'settings', { ...(isObject(settings) ? settings : {}), initialWindowSize: WINDOW_BYTES });
-}
-
-/** Widens the flow-control window of each connection, which all its streams share. Call it when the server is bound. */
-export function widenConnectionWindows(server: Server): void {
-  const listeners: unknown = Reflect.get(server, 'http2Servers');
-  if (!(listeners instanceof Map)) return;
-  for (const listener of listeners.keys()) {
-    if (!(listener instanceof EventEmitter)) continue;
-    listener.on('session', (session: Http2Session) => session.setLocalWindowSize(WINDOW_BYTES));
   }
 }
 

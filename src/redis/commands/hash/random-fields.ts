@@ -21,7 +21,7 @@ const MAX_SAMPLES = 64;
 const REPLY_BYTES = 16;
 
 /** A command that runs again must make the same choices, so they come from its context. */
-export const below = ({ random }: CommandContext, count: number): number => Math.floor(random() * count);
+export const randomBelow = ({ random }: CommandContext, count: number): number => Math.floor(random() * count);
 
 /** Limits a reply of random elements, which may repeat without end. */
 export const maxRandomBytes = ({ canBeStaged }: CommandContext): number =>
@@ -41,7 +41,7 @@ export function* distinctRandomFields(
   if (fieldCount === 0 || valueBytes <= LIMITS.maxTransactionBytes) return yield* randomFields(context, key, of, count);
   const wanted = Math.min(count, fieldCount);
   const picked = new LargeMap<Field>();
-  let [from, wraps] = [below(context, SCAN_END), 0];
+  let [from, wraps] = [randomBelow(context, SCAN_END), 0];
   do {
     const limit = Math.min(Math.max(1, wanted - picked.size), LIMITS.maxScanPage);
     const { next, fields } = decodePage(
@@ -75,7 +75,7 @@ export function* randomFields(
     const drawn = new Map<string | number, Field>();
     let unfetched: DcacheError | undefined;
     for (let draw = 0, missed = 0; drawn.size + missed < wanted && draw < wanted * MAX_SAMPLES; draw++) {
-      const at = below(context, SCAN_END);
+      const at = randomBelow(context, SCAN_END);
       const share = context.random();
       try {
         const { value } = context.keyspace.ask({ type: 'get', key, hash: { type: 'some', at, of } });
@@ -127,7 +127,7 @@ function* sample<Item>(
 ): Paced<readonly Field[]> {
   const picked: Field[] = [];
   for (let bytes = 0; picked.length < Math.abs(count);) {
-    const index = below(context, items.length);
+    const index = randomBelow(context, items.length);
     const item = items[index];
     if (item === undefined) break;
     const field = fieldOf(item);

@@ -4,7 +4,7 @@ import { eachFieldIn } from '../../../core/store/collections/fields.js';
 import { decodeAny, type AnyValue } from '../../../core/store/collections/hash-answers.js';
 import { databaseOf, keyIn, nameOf } from '../../../core/store/databases.js';
 import { ALWAYS, type KeyRequest, type Lifetime, replacement } from '../../../core/store/requests.js';
-import { UPGRADE_REQUIRED } from '../../../service/compat/old-request-emulation.js';
+import { UPGRADE_REQUIRED } from '../../../service/legacy/old-request-emulation.js';
 import type { RedisClient } from '../../client/redis-client.js';
 import {
   arg,

@@ -35,7 +35,7 @@ import { doubleText, parseDouble } from '../../resp/doubles.js';
 import type { Reply } from '../../resp/replies.js';
 import { type CommandContext, type Handler, notifyRemoval, replyOf } from '../../spec/handler.js';
 import { elementCountHandler, fieldValues } from '../hash/field-reads.js';
-import { below, maxRandomBytes } from '../hash/random-fields.js';
+import { randomBelow, maxRandomBytes } from '../hash/random-fields.js';
 import { scanHandler } from '../hash/scan-fields.js';
 
 const READ: readonly CommandFlag[] = ['readonly', 'fast'];
@@ -242,7 +242,7 @@ export function* popFromAnySortedSet(context: CommandContext, args: readonly Buf
 function* random(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const query = args.length === 1 ? undefined : randomCount(args, 'withscores');
   const set = SortedSet.open(context.keyspace, arg(args, 0));
-  if (query === undefined) return set.at(below(context, set.count))?.member ?? null;
+  if (query === undefined) return set.at(randomBelow(context, set.count))?.member ?? null;
   const { count, withValues } = query;
   const ranks = count < 0 ? randomRanks(context, set.count, -count) : distinctRanks(context, set.count, count);
   const found = yield* membersAt(set, ranks, count < 0 ? maxRandomBytes(context) : Infinity);
@@ -253,7 +253,7 @@ function* random(context: CommandContext, args: readonly Buffer[]): Paced<Reply>
 function* distinctRanks(context: CommandContext, of: number, count: number): Iterable<number> {
   const chosen = new LargeMap<true>();
   for (let last = Math.max(0, of - count); last < of; last++) {
-    const drawn = below(context, last + 1);
+    const drawn = randomBelow(context, last + 1);
     const rank = chosen.has(`${drawn}`) ? last : drawn;
     chosen.set(`${rank}`, true);
     yield rank;
@@ -261,7 +261,7 @@ function* distinctRanks(context: CommandContext, of: number, count: number): Ite
 }
 
 function* randomRanks(context: CommandContext, of: number, count: number): Iterable<number> {
-  for (let left = of === 0 ? 0 : count; left > 0; left--) yield below(context, of);
+  for (let left = of === 0 ? 0 : count; left > 0; left--) yield randomBelow(context, of);
 }
 
 /** The overhead of a member in a reply, in addition to its own bytes. */

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { LIMITS } from '../../../../src/base/limits.js';
-import { checkRequest } from '../../../../src/core/store/operations/commands.js';
+import { checkRequest } from '../../../../src/core/store/check-request.js';
 import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../../src/core/store/requests.js';
 import { someRequest } from '../../../support/request-arbitraries.js';
 

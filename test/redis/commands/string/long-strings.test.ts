@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { EMPTY_BYTES, toLatin1 } from '../../../../src/base/bytes.js';
 import { LIMITS } from '../../../../src/base/limits.js';
-import { writeLongString } from '../../../../src/cli/transfer/records/long-strings.js';
+import { writeLongString } from '../../../../src/transfer/records/long-strings.js';
 import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../../src/core/store/requests.js';
 import { isTooLargeResult } from '../../../../src/redis/program/program.js';
 import type { Ask } from '../../../../src/service/ask.js';

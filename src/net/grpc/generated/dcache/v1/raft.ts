@@ -84,7 +84,7 @@ export interface RaftMessages {
   /** Raft messages, encoded by src/core/raft/message-codec.ts, which documents the format. */
   messages: Uint8Array[];
   /**
-   * In ecc mode, node heartbeats and their replies, encoded by src/core/cluster/compat/heartbeat-codec.ts. Used up to
+   * In ecc mode, node heartbeats and their replies, encoded by src/core/cluster/legacy/heartbeat-codec.ts. Used up to
    * cluster version 1.
    */
   control: Uint8Array[];

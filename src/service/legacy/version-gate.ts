@@ -1,0 +1,164 @@
+/**
+ * This module handles the requests that some node of the cluster does not support yet. Such a request is emulated or
+ * simplified if that is possible. Otherwise it waits briefly for the cluster version to rise, and is then refused.
+ */
+import { asDcacheError, DcacheError } from '../../base/errors.js';
+import { type Feature, type Features } from '../../base/features.js';
+import { LIMITS } from '../../base/limits.js';
+import { releaseOnAllNodes } from '../../core/cluster/cluster-version.js';
+import { requiresVersion2 } from '../../core/store/legacy/requires-version-2.js';
+import type { Caller } from '../../core/store/replies.js';
+import { isOversized, requestBytes } from '../../core/store/request-sizes.js';
+import {
+  isCollectionRequest,
+  isHashRequest,
+  type KvRequest,
+  setsFieldExpiry,
+  isDocumentRequest,
+} from '../../core/store/requests.js';
+import { isScripted } from '../../core/store/scripts.js';
+import type { AuthContext } from '../access.js';
+import type { Ask, KvAnswer } from '../ask.js';
+import { emulateWithOldRequests } from './old-request-emulation.js';
+
+/** How long to wait for the cluster version to rise. A new cluster reaches the newest version sooner than this. */
+const UPGRADE_WAIT_MS = 2_000;
+const POLL_MS = 100;
+
+export const LARGE_ELEMENTS_UNSUPPORTED = `elements above 1 MiB need ${releaseOnAllNodes('largeElements')}`;
+
+export interface VersionGateDeps {
+  readonly features: () => Features;
+  /** Returns whether the request is invalid or not authorized, in which case the caller has been sent the error. */
+  readonly rejectIfInvalid: (authContext: AuthContext, request: KvRequest, caller: Caller<KvAnswer>) => boolean;
+}
+
+export class VersionGate {
+  /** Whether the cluster supports every request type. Versions only rise, so callers skip `isTooNew` once it is true. */
+  isOpen = false;
+  private readonly deps: VersionGateDeps;
+
+  constructor(deps: VersionGateDeps) {
+    this.deps = deps;
+  }
+
+  /** Returns whether the request must go through `divert`, and updates `isOpen`. */
+  isTooNew(request: KvRequest): boolean {
+    const features = this.deps.features();
+    this.isOpen = features.keyUse;
+    if (!features.keyUse && reportsUse(request)) return true;
+    if (!features.longStrings && needsLongString(request)) return true;
+    if (!features.largeElements && isOversized(request)) return true;
+    return missingFeature(request, features) !== undefined || (!features.extendedRequests && requiresVersion2(request));
+  }
+
+  /**
+   * Handles a request for which `isTooNew` holds.
+   * @param again Resubmits the request.
+   * @param ask Executes each of the equivalent requests of the first release.
+   */
+  divert(
+    authContext: AuthContext,
+    request: KvRequest,
+    caller: Caller<KvAnswer>,
+    again: (known: KvRequest) => void,
+    ask: Ask,
+  ): void {
+    if (!this.deps.features().keyUse && reportsUse(request)) return again(withoutUse(request));
+    const missing = missingFeature(request, this.deps.features());
+    if (missing === undefined && needsLongString(request)) {
+      const needed = releaseOnAllNodes('longStrings');
+      return caller.onFailure(
+        new DcacheError('VALUE_TOO_LARGE', `a string of more than ${LIMITS.maxValueBytes} bytes needs ${needed}`),
+      );
+    }
+    if (missing === undefined && isOversized(request)) {
+      const message = `the request has ${requestBytes(request)} bytes, at most ${LIMITS.maxTransactionBytes} are allowed`;
+      return caller.onFailure(
+        new DcacheError('VALUE_TOO_LARGE', `${message}, and ${LARGE_ELEMENTS_UNSUPPORTED}; nothing was changed`),
+      );
+    }
+    if (missing === undefined) return this.emulate(authContext, request, caller, ask);
+    const known = withoutHashes(request);
+    if (known !== undefined) return again(known);
+    this.onceEnabled(missing, (isEnabled) => {
+      if (isEnabled) return again(request);
+      caller.onFailure(
+        missingFeatureError(
+          missing,
+          isScripted(request) ? 'scripts' : missing === 'valkey9Commands' ? 'field TTLs' : undefined,
+        ),
+      );
+    });
+  }
+
+  /** Calls `then` once the cluster has the feature, or after a short timeout. */
+  onceEnabled(feature: Feature, then: (isEnabled: boolean) => void): void {
+    const startedAtMs = performance.now();
+    const check = (): void => {
+      const isEnabled = this.deps.features()[feature];
+      if (isEnabled || performance.now() - startedAtMs >= UPGRADE_WAIT_MS) then(isEnabled);
+      else setTimeout(check, POLL_MS);
+    };
+    check();
+  }
+
+  private emulate(authContext: AuthContext, request: KvRequest, caller: Caller<KvAnswer>, ask: Ask): void {
+    if (this.deps.rejectIfInvalid(authContext, request, caller)) return;
+    emulateWithOldRequests(ask, request, Date.now).then(
+      (answer) => caller.onReply(answer),
+      (error: unknown) => caller.onFailure(asDcacheError(error)),
+    );
+  }
+}
+
+/** @param what The plural noun for what was asked. */
+export function missingFeatureError(
+  feature: Feature,
+  what: string = feature === 'json' ? 'JSON documents' : feature,
+): DcacheError {
+  const needed = `${what} need ${releaseOnAllNodes(feature)}`;
+  return new DcacheError('INVALID_ARGUMENT', `${needed}: dcache cluster status lists the older nodes`);
+}
+
+/** Returns the refusal of a Redis command that needs a feature. */
+export function missingCommandError(feature: Feature, name: string): DcacheError {
+  return missingFeatureError(feature, feature === 'valkey9Commands' ? `${name.toUpperCase()} commands` : undefined);
+}
+
+/** Returns whether a script or transaction must refuse a command with this feature, because older nodes lack its name. */
+export function isUnknownCommand(needs: Feature | undefined, features: Features): needs is 'valkey9Commands' | 'json' {
+  return (needs === 'valkey9Commands' || needs === 'json') && !features[needs];
+}
+
+/** Returns the feature that the request needs and the cluster lacks, among those that cannot be emulated. */
+function missingFeature(request: KvRequest, features: Features): Feature | undefined {
+  if (!features.json && isDocumentRequest(request)) return 'json';
+  if (!features.valkey9Commands && setsFieldExpiry(request)) return 'valkey9Commands';
+  if (!features.expiringCounts && request.type === 'count' && request.onlyExpiring) return 'expiringCounts';
+  if (!features.collections && isCollectionRequest(request)) return 'collections';
+  if (!features.hashes && isHashRequest(request)) return 'hashes';
+  return !features.scripts && isScripted(request) ? 'scripts' : undefined;
+}
+
+/** Returns the equivalent request for a cluster that does not support hashes yet, or undefined if there is none. */
+function withoutHashes(request: KvRequest): KvRequest | undefined {
+  if (request.type !== 'scan') return undefined;
+  const { withHashes: _none, ...known } = request;
+  return known;
+}
+
+function reportsUse(request: KvRequest): boolean {
+  if (request.type === 'transaction') return request.requests.some(reportsUse);
+  return request.type === 'inspect' && request.isUse === true;
+}
+
+function withoutUse<Request extends KvRequest>(request: Request): Request {
+  if (request.type === 'transaction') return { ...request, requests: request.requests.map(withoutUse) };
+  return request.type === 'inspect' ? { ...request, isUse: undefined } : request;
+}
+
+function needsLongString(request: KvRequest): boolean {
+  if (request.type === 'transaction') return request.requests.some(needsLongString);
+  return request.type === 'overwrite' && request.offset + request.value.length > LIMITS.maxValueBytes;
+}

@@ -1,0 +1,168 @@
+/**
+ * Computes the memory of a new cluster that has just been loaded with some data. Pure.
+ *
+ * In ecc mode the data is placed as the cluster map would place it. A partition's records are on its primary, and its
+ * index, segment metadata and open segment also on the m parity holders. Each of those has as much parity as the
+ * group's largest partition has data, so a large key or hash tag costs more than the same bytes spread evenly.
+ */
+import { formatBytes } from '../../base/amounts.js';
+import { partitionNumber } from '../../base/slots.js';
+import type { Code } from '../../core/cluster/code-layout.js';
+import { defaultGroups, defaultNode, GROUPS_PER_NODE } from '../../core/cluster/default-layout.js';
+import { reserveBytes } from '../../core/replication/memory/memory-reserve.js';
+import { MAX_STORE_BYTES, STANDARD_LAYOUT } from '../../core/store/segments/layout.js';
+import { segmentCharge } from '../../core/store/segments/segment.js';
+import { MIN_MAX_MEMORY_BYTES, RAFT_LIMIT_REASON } from '../../node/config/config.js';
+import { minMemoryBytes } from '../../node/config/ecc-config.js';
+import type { DataSize, Stored } from './measure.js';
+
+const MIB = 1024 ** 2;
+/** The resident memory of a node beyond its store, at rest. Measurements range from 65 to 100 MiB. */
+export const PROCESS_BYTES = 80 * MIB;
+/** An index entry has 8 bytes, and the buckets are about three quarters full. */
+const INDEX_BYTES_PER_RECORD = 10.5;
+/** Segments take this multiple of their records, because of the gaps at their ends and a few dead records. */
+const SEGMENT_SLACK = 1.01;
+/** A segment's live bits, objects and line sums, as a share of its size. */
+const METADATA_SHARE = segmentCharge(STANDARD_LAYOUT.largestBytes) / STANDARD_LAYOUT.largestBytes - 1 + 1 / 256;
+/** An open segment is half full on average. */
+const OPEN_SHARE = 1 / 2;
+/** The share of the memory limit that the data may fill. Overwrites and cleaning need the rest. */
+const USABLE_SHARE = 0.8;
+/** Clients write about this much uncompressed, in the few seconds until the first dictionary is trained. */
+const UNTRAINED_BYTES = 128 * MIB;
+/** A partition refuses to grow into the last sixteenth of its address space. */
+const MAX_PARTITION_BYTES = (MAX_STORE_BYTES * 15) / 16;
+
+export interface Shape {
+  readonly nodes: number;
+  /** The erasure code, or undefined in raft mode. */
+  readonly code: Code | undefined;
+}
+
+export interface ClusterMemory {
+  readonly toleratedFailures: number;
+  /** What counts towards the memory limits of all nodes: records, parity, indexes and metadata. */
+  readonly dataBytes: number;
+  /** The resident memory of all nodes, and that of the fullest. */
+  readonly totalBytes: number;
+  readonly nodeBytes: number;
+  /** The `--max-memory` that holds the data and leaves room for overwrites, in whole MiB. */
+  readonly maxMemoryBytes: number;
+  /** Why the cluster cannot hold the data with any memory limit. */
+  readonly problem: string | undefined;
+}
+
+export type Placed = Pick<DataSize, 'bytes' | 'records' | 'bySlot' | 'uncompressedBytes'>;
+
+interface Placement extends Pick<ClusterMemory, 'toleratedFailures' | 'maxMemoryBytes' | 'problem'> {
+  readonly bytesByNode: readonly number[];
+}
+
+export function memoryOn({ nodes, code }: Shape, data: Placed): ClusterMemory {
+  const place = (bytes: number): Placement =>
+    code === undefined ? inRaft(nodes, { ...data, bytes }) : inEcc(nodes, code, { ...data, bytes });
+  const { bytesByNode, toleratedFailures } = place(data.bytes);
+  const { maxMemoryBytes, problem } = place(Math.min(data.uncompressedBytes, data.bytes + UNTRAINED_BYTES));
+  const dataBytes = Math.ceil(bytesByNode.reduce((sum, bytes) => sum + bytes, 0));
+  return {
+    toleratedFailures,
+    problem,
+    dataBytes,
+    totalBytes: dataBytes + nodes * PROCESS_BYTES,
+    nodeBytes: Math.ceil(Math.max(...bytesByNode)) + PROCESS_BYTES,
+    maxMemoryBytes: Math.ceil(maxMemoryBytes / MIB) * MIB,
+  };
+}
+
+/** Returns what every member of a partition holds, whether or not it has the sealed segments. */
+function memberBytes({ bytes, records }: Stored, openShare: number): number {
+  const openBytes = Math.min(bytes, openShare * STANDARD_LAYOUT.sizeAtBytes(bytes));
+  return records * INDEX_BYTES_PER_RECORD + bytes * METADATA_SHARE + openBytes;
+}
+
+/** Returns the memory of a node that has all records of a store. */
+function fullCopyBytes(data: Stored, openShare = OPEN_SHARE): number {
+  return data.bytes * SEGMENT_SLACK + memberBytes(data, openShare);
+}
+
+function inRaft(nodes: number, data: Placed): Placement {
+  const bytes = fullCopyBytes(data);
+  const maxMemoryBytes = Math.max(MIN_MAX_MEMORY_BYTES, bytes / USABLE_SHARE);
+  return {
+    toleratedFailures: Math.floor((nodes - 1) / 2),
+    bytesByNode: Array.from({ length: nodes }, () => bytes),
+    maxMemoryBytes,
+    problem:
+      maxMemoryBytes > MAX_STORE_BYTES
+        ? `a node would need a limit above ${formatBytes(MAX_STORE_BYTES)}: ${RAFT_LIMIT_REASON}`
+        : undefined,
+  };
+}
+
+/** @param groups The holders of each group's positions, in the order of the groups' slots. */
+export function bytesByHolder(
+  groups: readonly (readonly string[])[],
+  k: number,
+  data: Placed,
+  openShare = OPEN_SHARE,
+): ReadonlyMap<string, number> {
+  const bytesByNode = new Map<string, number>();
+  const partitions = partitionsOf(data, groups.length * k);
+  for (const [group, holders] of groups.entries()) {
+    const own = partitions.slice(group * k, (group + 1) * k);
+    const parityBytes = Math.max(...own.map(({ bytes }) => bytes)) * SEGMENT_SLACK;
+    const parityHolderBytes = own.reduce((sum, partition) => sum + memberBytes(partition, openShare), parityBytes);
+    for (const [position, node] of holders.entries()) {
+      const partition = own[position];
+      const bytes = partition ? fullCopyBytes(partition, openShare) : parityHolderBytes;
+      bytesByNode.set(node, (bytesByNode.get(node) ?? 0) + bytes);
+    }
+  }
+  return bytesByNode;
+}
+
+function inEcc(nodes: number, { k, m }: Code, data: Placed): Placement {
+  const nodeIds = Array.from({ length: nodes }, (_, i) => defaultNode(i + 1).nodeId);
+  const groups = defaultGroups(nodeIds, k, m, GROUPS_PER_NODE * nodes);
+  const bytesByNode = bytesByHolder(groups, k, data);
+  const usableBytes = Math.max(...bytesByNode.values()) / USABLE_SHARE;
+  const shardCounts = { data: GROUPS_PER_NODE * k, parity: GROUPS_PER_NODE * m };
+  const reserve = (limitBytes: number): number =>
+    reserveBytes(limitBytes, { k, m, layout: STANDARD_LAYOUT, shardCounts });
+  const largestBytes = Math.max(...partitionsOf(data, groups.length * k).map(({ bytes }) => bytes));
+  return {
+    toleratedFailures: m,
+    bytesByNode: [...bytesByNode.values()],
+    // The reserve grows with the limit that includes it.
+    maxMemoryBytes: Math.max(minMemoryBytes({ k, m }), usableBytes + reserve(usableBytes + reserve(usableBytes))),
+    problem:
+      largestBytes > MAX_PARTITION_BYTES
+        ? `one partition would have ${formatBytes(largestBytes)}, and is full at ${formatBytes(MAX_PARTITION_BYTES)}: ` +
+          'use more nodes, or split the largest key, hash tag or database above 7'
+        : undefined,
+  };
+}
+
+function partitionsOf({ bytes, records, bySlot }: Placed, count: number): readonly Stored[] {
+  const placed = [...bySlot.values()];
+  const even = {
+    bytes:
+      Math.max(
+        0,
+        placed.reduce((rest, slot) => rest - slot.bytes, bytes),
+      ) / count,
+    records:
+      Math.max(
+        0,
+        placed.reduce((rest, slot) => rest - slot.records, records),
+      ) / count,
+  };
+  const partitions = Array.from({ length: count }, () => even);
+  for (const [slot, stored] of bySlot) {
+    const number = partitionNumber(slot, count);
+    const before = partitions[number] ?? even;
+    partitions[number] = { bytes: before.bytes + stored.bytes, records: before.records + stored.records };
+  }
+  return partitions;
+}

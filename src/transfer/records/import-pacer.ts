@@ -1,0 +1,178 @@
+/**
+ * Keeps an import from outrunning compression in a cluster that has a memory limit (I78). It has a dictionary trained
+ * before much is written, and bounds the bytes that the nodes have stored uncompressed and will compress later.
+ */
+import { DICTIONARY_TIMINGS } from '../../actors/compression/dictionary-trainer.js';
+import type { Connection } from '../../admin/connection.js';
+import { DcacheError } from '../../base/errors.js';
+import { featuresOf } from '../../base/features.js';
+import { LIMITS } from '../../base/limits.js';
+import { looksCompressible } from '../../core/compression/compressibility.js';
+import { type Field, fieldBytes } from '../../core/store/collections/fields.js';
+import { requestBytes } from '../../core/store/request-sizes.js';
+import { awaitCompression, trainDictionary } from '../../net/grpc/cluster-client.js';
+import type { Dialer } from '../../net/security/dialer.js';
+import type { Ask } from '../../service/ask.js';
+import type { ClusterReport } from '../../service/reports/cluster-report.js';
+import { callCluster } from '../../admin/call-cluster.js';
+import { fetchCaughtUpReport } from '../../admin/report-source.js';
+import { Retries } from '../retries.js';
+import { valuesToTrainOn } from '../estimate/measure.js';
+import {
+  type DataSample,
+  PART_BYTES,
+  partOfFields,
+  partOfString,
+  type SampledKey,
+  type ValuePart,
+} from '../estimate/sample.js';
+import type { KvRecord } from './record.js';
+import { isTransient } from './record-writer.js';
+
+const { minStoredBytes } = DICTIONARY_TIMINGS;
+/** An input that cannot be sampled ahead is trained on again whenever it has grown by this factor. */
+const RETRAINING_FACTOR = 8;
+/** The share of the smallest memory limit that may await compression. */
+const WINDOW_SHARE = 1 / 32;
+const MIN_WINDOW_BYTES = 512 * 1024;
+/** This covers a failover. */
+const MAX_WAIT_MS = 30_000;
+
+function compresses({ nodes }: ClusterReport): boolean {
+  // Earlier releases do not report the setting.
+  return nodes.some(({ up, settings }) => up && settings?.values.compression !== 'off');
+}
+
+export class ImportPacer {
+  private readonly connection: Connection;
+  /** The smallest memory limit, or Infinity if the import need not or cannot be paced. */
+  private limitBytes: number;
+  private readonly inFlight = new Set<Promise<unknown>>();
+  private draining: Promise<void> | undefined;
+  private windowBytes = 0;
+  private inputBytes = 0;
+  private trainAtBytes = minStoredBytes;
+
+  private constructor(connection: Connection, cluster: ClusterReport) {
+    const running = cluster.nodes.filter(({ up }) => up);
+    // The given nodes may fail during the import.
+    const endpoints = [connection.endpoints, ...running.map(({ clientAddress }) => clientAddress)].join(',');
+    this.connection = { ...connection, endpoints };
+    const isPaced = featuresOf(cluster.clusterVersion).clusterTraining && compresses(cluster);
+    this.limitBytes = isPaced ? Math.min(...running.map(({ capBytes }) => capBytes || Infinity)) : Infinity;
+  }
+
+  static async open(connection: Connection): Promise<ImportPacer> {
+    const pacer = new ImportPacer(connection, await fetchCaughtUpReport(connection));
+    try {
+      if (pacer.isActive) await pacer.drain();
+    } catch (error) {
+      if (!(error instanceof DcacheError && error.code === 'NOT_ALLOWED')) throw error;
+      process.stderr.write('Without the role admin, the data may need memory for its uncompressed size.\n');
+      pacer.limitBytes = Infinity;
+    }
+    return pacer;
+  }
+
+  get isActive(): boolean {
+    return this.limitBytes < Infinity;
+  }
+
+  /** The bytes that may await compression. */
+  get maxWindowBytes(): number {
+    return Math.max(MIN_WINDOW_BYTES, WINDOW_SHARE * this.limitBytes);
+  }
+
+  /** Trains on a sample of the whole input, before any of it is written. */
+  async beforeInput(keys: DataSample['keys']): Promise<void> {
+    const bytes = keys.reduce((sum, { item, weight }) => sum + weight * item.scale * item.bytes.length, 0);
+    if (this.isActive && bytes >= minStoredBytes)
+      await this.train(
+        keys.map(({ item }) => item),
+        bytes,
+      );
+  }
+
+  /** Trains on these records and the stored values, if that is due. */
+  async beforeRecords(records: readonly KvRecord[]): Promise<void> {
+    if (!this.isActive) return;
+    const compressible = records.filter(
+      ({ key, value, fields, large }) =>
+        isStorable(key) && ((fields ?? large) !== undefined || looksCompressible(value)),
+    );
+    const bytes = compressible.reduce((sum, record) => sum + bytesOf(record), 0);
+    this.inputBytes += bytes;
+    if (this.inputBytes < this.trainAtBytes) return;
+    await this.train(
+      compressible.map((record) => ({ key: record.key, hasExpiry: false, ...partOfRecord(record) })),
+      this.inputBytes,
+    );
+  }
+
+  /** Paces replayed commands. Their values are known only once they are stored. */
+  async afterCommands(bytes: number): Promise<void> {
+    if (!this.isActive) return;
+    if ((this.inputBytes += bytes) >= this.trainAtBytes) await this.train(undefined, this.inputBytes);
+    if ((this.windowBytes += bytes) >= this.maxWindowBytes) await this.drain();
+  }
+
+  /** Returns a function like `ask` that waits while the window is full. */
+  paced(ask: Ask): Ask {
+    if (!this.isActive) return ask;
+    return async (request) => {
+      // A short string is compressed before it is stored.
+      if (request.type === 'set' && request.value.length <= LIMITS.maxCompressedBytes) return ask(request);
+      while (this.windowBytes >= this.maxWindowBytes) await this.drain();
+      this.windowBytes += requestBytes(request);
+      const answer = ask(request);
+      this.inFlight.add(answer);
+      return answer.finally(() => this.inFlight.delete(answer));
+    };
+  }
+
+  private drain(): Promise<void> {
+    return (this.draining ??= Promise.allSettled(this.inFlight)
+      .then(() => this.call((address, dialer) => awaitCompression(address, false, MAX_WAIT_MS, dialer)))
+      .finally(() => {
+        this.windowBytes = 0;
+        this.draining = undefined;
+      }));
+  }
+
+  /** @param coveredBytes How much of the input the trial stands for. */
+  private async train(keys: readonly SampledKey[] | undefined, coveredBytes: number): Promise<void> {
+    this.trainAtBytes = RETRAINING_FACTOR * coveredBytes;
+    const values = keys && (await valuesToTrainOn(keys));
+    if (values?.length === 0) return;
+    await this.call((address, dialer) => trainDictionary(address, { isImport: true, values: values ?? [] }, dialer));
+  }
+
+  private call(ask: (address: string, dialer: Dialer) => Promise<void>): Promise<void> {
+    return new Retries(MAX_WAIT_MS, isTransient).run(() =>
+      callCluster(this.connection, (address, _, dialer) => ask(address, dialer)),
+    );
+  }
+}
+
+/** The write of any other key reports the problem. */
+const isStorable = ({ length }: Uint8Array): boolean => length > 0 && length <= LIMITS.maxKeyBytes;
+
+/** The size of a large collection is unknown until it has been read. */
+function bytesOf({ value, fields = [], large }: KvRecord): number {
+  if (large !== undefined) return 'length' in large ? large.length : minStoredBytes;
+  return fields.reduce((sum, field) => sum + fieldBytes(field), value.length);
+}
+
+function partOfRecord({ value, fields, large, of = 'hash' }: KvRecord): ValuePart {
+  if (large !== undefined && 'length' in large) return partOfString(large);
+  const all = large?.fields() ?? fields;
+  if (all === undefined) return partOfString({ length: value.length, parts: () => [value] });
+  const head: Field[] = [];
+  let bytes = 0;
+  for (const field of all) {
+    if (field === undefined) continue;
+    head.push(field);
+    if ((bytes += fieldBytes(field)) >= PART_BYTES) break;
+  }
+  return partOfFields(of, head, 1);
+}

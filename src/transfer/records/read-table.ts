@@ -1,0 +1,169 @@
+/** Reads records from the rows of a table. */
+import type { Omission } from '../../base/omission-report.js';
+import type { Field } from '../../core/store/collections/fields.js';
+import { CsvReader, type Row } from './csv-reader.js';
+import { tableRows } from './drawn-table.js';
+import { locate, RecordError, type OnNote } from './fields.js';
+import { type Fields, type KvRecord, recordOf, recordOfJson, withFields } from './record.js';
+import type { Header } from './table-header.js';
+
+/** @param name The file name, for messages. */
+export async function* readTable(
+  name: string,
+  header: Header,
+  pieces: AsyncIterable<string>,
+  onNote: OnNote,
+): AsyncGenerator<KvRecord, void, undefined> {
+  const ignored = header.names.filter((column, i) => header.columns[i] === undefined && column !== '');
+  if (ignored.length > 0) onNote(`columns that are not loaded: ${ignored.join(', ')}`, 'metadata', true);
+  const ambiguities = new Ambiguities(header);
+  const hashes = header.columns.includes('field') ? new HashAssembler() : undefined;
+  for await (const row of rowsOf(name, header, pieces)) {
+    const record = locate(name, row.line, () => {
+      const cells = cellsOf(row, header);
+      if (!ambiguities.mayLoad(row, cells)) return undefined;
+      if (cells.json !== undefined) return recordOfJson(cells, new Set());
+      return hashes === undefined ? recordOf(cells) : hashes.add(cells);
+    });
+    if (record !== undefined) yield record;
+  }
+  const last = locate(name, header.line, () => hashes?.end());
+  if (last !== undefined) yield last;
+  ambiguities.onNote(onNote);
+}
+
+async function* rowsOf(name: string, header: Header, pieces: AsyncIterable<string>): AsyncGenerator<Row> {
+  if (header.isTextTable) {
+    const { line, isFramed, columns } = header;
+    yield* tableRows(name, pieces, { line, isFramed, keyColumn: columns.indexOf('key') });
+    return;
+  }
+  const reader = new CsvReader(header.delimiter, header.isPadded);
+  const isDataRow = ({ line, fields }: Row): boolean =>
+    line > header.line && fields.some((field) => field.trim() !== '');
+  for await (const text of pieces) {
+    const rows = reader.read(text);
+    for (;;) {
+      const row = locate(name, 0, () => rows.next());
+      if (row.done === true) break;
+      if (isDataRow(row.value)) yield row.value;
+    }
+  }
+  const last = locate(name, 0, () => reader.end());
+  // Old programs end a file with Ctrl-Z.
+  if (last !== undefined && isDataRow(last) && last.fields.join() !== '\x1a') yield last;
+}
+
+type Cells = Fields & { field?: string; json?: string };
+
+/** Maps a row's fields to their columns. Throws RecordError. */
+function cellsOf({ fields }: Row, { columns, names }: Header): Cells {
+  const isExtra = (field: string, i: number): boolean => (names[i] ?? '') === '' && field.trim() !== '';
+  if (fields.length < columns.length || fields.some(isExtra)) {
+    const advice = 'a value that contains a delimiter or a line break must be quoted';
+    throw new RecordError(`it has ${fields.length} fields, the first row has ${columns.length}; ${advice}`);
+  }
+  const cells: Cells = {};
+  for (const [i, column] of columns.entries()) if (column !== undefined) cells[column] = fields[i] ?? '';
+  for (const name of ['key', 'value'] as const) {
+    // In a table with both columns, one of them is empty in each row.
+    if (cells[name] === undefined || cells[`${name}Base64`] === undefined) continue;
+    if (cells[`${name}Base64`] === '') delete cells[`${name}Base64`];
+    else if (cells[name] === '') delete cells[name];
+  }
+  for (const name of ['ttl', 'ttlMs', 'ttlSeconds', 'endsAtMs'] as const) if (isNull(cells[name])) delete cells[name];
+  return cells;
+}
+
+/** Returns whether a cell is a database export's notation for NULL. */
+function isNull(cell: unknown): boolean {
+  return cell === '\\N' || cell === 'NULL';
+}
+
+interface Ambiguity {
+  readonly what: string;
+  readonly advice?: string;
+  readonly omission?: Omission;
+}
+
+const NO_VALUE: Ambiguity = { what: 'rows without a value (NULL in a database export) were skipped', omission: 'type' };
+const LITERAL_NULL: Ambiguity = { what: 'the value NULL was loaded as the literal text' };
+const BLANKS: Ambiguity = {
+  what: 'whitespace around cells was kept',
+  advice: '; it is trimmed only if the header row has some too',
+};
+const ESCAPES: Ambiguity = {
+  what: '\\n, \\t and \\\\ in values were loaded literally',
+  advice: '; if they stand for line breaks and tabs, export the table as CSV',
+};
+
+/** Counts values that may have been misinterpreted, and reports them after everything is loaded. */
+class Ambiguities {
+  private readonly header: Header;
+  private readonly found = new Map<Ambiguity, { count: number; readonly line: number }>();
+
+  constructor(header: Header) {
+    this.header = header;
+  }
+
+  /** Returns whether the row has a value. */
+  mayLoad({ line, hasBlanks }: Row, { key, value, json }: Cells): boolean {
+    if ((value ?? json) === '\\N') {
+      this.count(NO_VALUE, line);
+      return false;
+    }
+    if (value === 'NULL') this.count(LITERAL_NULL, line);
+    if (hasBlanks && [key, value].some((cell) => typeof cell === 'string' && cell !== cell.trim())) {
+      this.count(BLANKS, line);
+    }
+    if (this.header.delimiter === '\t' && typeof value === 'string' && /\\[nt\\]/.test(value))
+      this.count(ESCAPES, line);
+    return true;
+  }
+
+  onNote(onNote: OnNote): void {
+    for (const [{ what, advice = '', omission }, { count, line }] of this.found) {
+      onNote(
+        `${what} (${count === 1 ? `line ${line}` : `${count} rows, from line ${line} on`})${advice}`,
+        omission,
+        true,
+      );
+    }
+  }
+
+  private count(ambiguity: Ambiguity, line: number): void {
+    const known = this.found.get(ambiguity);
+    if (known === undefined) this.found.set(ambiguity, { count: 1, line });
+    else known.count++;
+  }
+}
+
+/** Assembles hashes from tables with one row per field, in which the rows of a hash are consecutive. */
+class HashAssembler {
+  private record: KvRecord | undefined;
+  private fields: Field[] = [];
+  private readonly completed = new Set<string>();
+
+  /** Returns the hash that ends before this row, if any. Throws RecordError. */
+  add({ field = '', ...cells }: Cells): KvRecord | undefined {
+    const row = recordOf(cells);
+    const added = { name: Buffer.from(field), value: row.value };
+    if (this.record?.key.equals(row.key) === true) {
+      this.fields.push(added);
+      return undefined;
+    }
+    const completed = this.end();
+    if (completed !== undefined) this.completed.add(completed.key.toString('latin1'));
+    if (this.completed.has(row.key.toString('latin1'))) {
+      throw new RecordError('the fields of this key are not in consecutive rows; sort the table by key');
+    }
+    this.record = { ...row, value: Buffer.of() };
+    this.fields = [added];
+    return completed;
+  }
+
+  /** Returns the last hash. Throws RecordError. */
+  end(): KvRecord | undefined {
+    return this.record === undefined ? undefined : withFields(this.record, this.fields);
+  }
+}

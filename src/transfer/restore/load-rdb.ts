@@ -1,0 +1,173 @@
+/** Loads an RDB file into a cluster, for `restore`, `kv load` and the snapshot of a migration. */
+import type { Connection } from '../../admin/connection.js';
+import { withClient } from '../../admin/with-client.js';
+import { asBuffer } from '../../base/bytes.js';
+import { DcacheError } from '../../base/errors.js';
+import { type Features, featuresOf } from '../../base/features.js';
+import { counted, type OmissionReport } from '../../base/omission-report.js';
+import type { Paced } from '../../base/paced.js';
+import { inSlices } from '../../base/scheduling/slices.js';
+import { countDatabases } from '../../client/databases.js';
+import { requestsOf } from '../../client/hashes.js';
+import { fieldBytes } from '../../core/store/collections/fields.js';
+import { ALL_DATABASES, DATABASES, keyIn } from '../../core/store/databases.js';
+import type { EncodedValue } from '../../redis/rdb/encoded-value.js';
+import { type RdbKey, RdbReader } from '../../redis/rdb/read-rdb.js';
+import type { ScratchSpace } from '../../redis/scratch/scratch.js';
+import { fetchCaughtUpReport } from '../../admin/report-source.js';
+import type { MapExpiry } from '../migrate/legacy/rewrite-expiry.js';
+import { Replayer } from '../migrate/replayer.js';
+import { contentOf } from '../records/encoded-records.js';
+import type { ImportPacer } from '../records/import-pacer.js';
+import { BATCH_BYTES, BATCH_RECORDS } from '../records/read-records.js';
+import { type KvRecord, type RecordBatch, withRelativeExpiry } from '../records/record.js';
+import type { WriterOptions } from '../records/record-writer.js';
+import { setRecords } from '../records/set-records.js';
+
+export interface LoadOptions extends WriterOptions {
+  readonly connection: Connection;
+  readonly leftOut: OmissionReport;
+  readonly pacer: ImportPacer;
+  readonly scratch: ScratchSpace;
+  /** Loads only this database, into database 0. */
+  readonly onlyDatabase?: number | undefined;
+  /** Applied to the expiry times of keys and fields before they are compared with the clock. */
+  readonly mapExpiry?: MapExpiry | undefined;
+  readonly onProgress: (bytes: number, keys: number) => void;
+}
+
+export interface Loaded {
+  readonly loaded: number;
+  readonly expired: number;
+  /** The sources of the function libraries. */
+  readonly libraries: readonly Buffer[];
+  readonly aux: ReadonlyMap<string, Buffer>;
+  /** The bytes that were read beyond the checksum. */
+  readonly rest: Buffer;
+}
+
+export type TargetMode = 'empty' | 'merge' | 'replace';
+
+/** Returns the number of keys in all databases. */
+export async function countKeys(connection: Connection): Promise<number> {
+  return (await withClient(connection, countDatabases)).reduce((sum, count) => sum + count, 0);
+}
+
+/** Checks that the cluster has no keys, or deletes them in all databases. Function libraries stay. */
+export async function prepareTarget(connection: Connection, mode: TargetMode): Promise<void> {
+  if (mode === 'merge') return;
+  if (mode === 'replace') {
+    await withClient(connection, (client) => requestsOf(client).ask({ type: 'flush', database: ALL_DATABASES }));
+    return;
+  }
+  const keys = await countKeys(connection);
+  if (keys === 0) return;
+  throw new DcacheError(
+    'INVALID_ARGUMENT',
+    `the cluster has ${counted(keys, 'key', 'keys')}; pass --merge to overwrite only keys of the same name, or --replace to delete all keys first`,
+  );
+}
+
+/** Loads keys and function libraries. Stops after the checksum, and leaves `input` open. */
+export async function loadRdb(input: AsyncIterator<Buffer>, options: LoadOptions): Promise<Loaded> {
+  const { connection, leftOut, onProgress } = options;
+  const features = featuresOf((await fetchCaughtUpReport(connection)).clusterVersion);
+  const reader = new RdbReader(features.consumerIndexes, options.scratch, features.largeElements);
+  const libraries: Buffer[] = [];
+  async function* batches(): AsyncGenerator<RecordBatch> {
+    let records: KvRecord[] = [];
+    let bytes = 0;
+    for await (const entry of reader.read(input)) {
+      if (entry.type === 'library') libraries.push(entry.code);
+      if (entry.type === 'metadata') leftOut.add('metadata', entry.name, entry.description);
+      if (entry.type !== 'key') continue;
+      const record = await inSlices(recordOf(entry, features, options));
+      if (record === undefined || typeof entry.value === 'string') continue;
+      const { key, value, fields = [], large } = record;
+      bytes += fields.reduce((sum, field) => sum + fieldBytes(field), key.length + value.length);
+      if (large !== undefined) bytes += 'length' in large ? large.length : entry.value.encodedBytes;
+      records.push(features.extendedRequests ? record : withRelativeExpiry(record));
+      const isBorrowed = large !== undefined && !entry.value.isInMemory;
+      if (records.length < BATCH_RECORDS && bytes < BATCH_BYTES && !isBorrowed) continue;
+      yield { records, position: reader.offset };
+      [records, bytes] = [[], 0];
+      // The reader may move on only once the value is written, which is when the next batch is taken.
+      if (isBorrowed) yield { records: [], position: reader.offset };
+    }
+    yield { records, position: reader.offset };
+  }
+  const counts = await withClient(connection, (client) =>
+    setRecords(
+      client,
+      batches(),
+      {
+        update: (bytes, _, keys) => onProgress(bytes, keys),
+        stop: () => undefined,
+      },
+      options,
+    ),
+  );
+  await loadLibraries(libraries, options);
+  return { ...counts, libraries, aux: reader.aux, rest: reader.rest };
+}
+
+export async function loadLibraries(
+  codes: readonly Buffer[],
+  { connection, leftOut }: Pick<LoadOptions, 'connection' | 'leftOut'>,
+): Promise<void> {
+  if (codes.length === 0) return;
+  const command = ['FUNCTION', 'LOAD', 'REPLACE'].map((word) => Buffer.from(word));
+  let replayer: Replayer | undefined;
+  try {
+    replayer = await Replayer.open(connection, leftOut);
+    await replayer.apply(codes.map((code) => ({ args: [...command, code], endOffset: 0 })));
+  } catch (error) {
+    if (!(error instanceof DcacheError && (error.code === 'UNREACHABLE' || error.code === 'NOT_ALLOWED'))) throw error;
+    // The `kv load` of release 0.3.0 needed neither the Redis port nor this permission.
+    for (const code of codes)
+      leftOut.addTolerated('function', Buffer.from(/name=(\S+)/.exec(String(code))?.[1] ?? ''), error.message);
+  } finally {
+    replayer?.close();
+  }
+}
+
+/**
+ * Returns the key in the store's form, with its value. Returns undefined if the cluster has no place for it, whatever
+ * its size, and reports that unless `onlyDatabase` excludes it.
+ */
+export function storableOf(
+  entry: RdbKey,
+  features: Features,
+  { leftOut, onlyDatabase }: Pick<LoadOptions, 'leftOut' | 'onlyDatabase'>,
+): { readonly key: Buffer; readonly value: EncodedValue } | undefined {
+  const { name, value } = entry;
+  if (onlyDatabase !== undefined && entry.database !== onlyDatabase) return undefined;
+  const database = onlyDatabase === undefined ? entry.database : 0;
+  if (database >= (features.databases ? DATABASES : 1))
+    return void leftOut.add('database', name, `the cluster has no database ${database}`);
+  if (value === 'array') return void leftOut.add('type', name, 'dcache has no arrays');
+  if (value === 'ReJSON-RL') return void leftOut.add('type', name, 'dcache reads documents only in encodings 2 to 4');
+  if (typeof value === 'string') return void leftOut.addTolerated('type', name, `it has the module type ${value}`);
+  if (name.length === 0) return void leftOut.addRefused(name, 'the key is empty');
+  return { key: asBuffer(keyIn(database, name)), value };
+}
+
+/** Returns undefined for a key that is not loaded, and reports it unless `onlyDatabase` excludes it. */
+export function* recordOf(
+  entry: RdbKey,
+  features: Features,
+  options: Pick<LoadOptions, 'leftOut' | 'mapExpiry' | 'onlyDatabase'>,
+): Paced<KvRecord | undefined> {
+  const { leftOut, mapExpiry } = options;
+  const { name, expiresAtMs } = entry;
+  const storable = storableOf(entry, features, options);
+  if (storable === undefined) return undefined;
+  const { key, value } = storable;
+  const mapFieldExpiry = mapExpiry && ((atMs: number): number => mapExpiry(atMs, true));
+  const content = yield* contentOf(value, { key, name, features, leftOut, mapFieldExpiry });
+  if (content === undefined) return undefined;
+  if (entry.hasModuleMetadata) leftOut.add('metadata', name, "a module's metadata is dropped");
+
+  const expiry = expiresAtMs === undefined ? undefined : { endsAtMs: mapExpiry?.(expiresAtMs, false) ?? expiresAtMs };
+  return { key, ttlMs: undefined, ...content, ...expiry };
+}

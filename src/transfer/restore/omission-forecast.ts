@@ -1,0 +1,55 @@
+/** Finds out what an import would leave out or change, before `--replace` deletes the cluster's keys. */
+import type { Features } from '../../base/features.js';
+import { type Omission, OmissionReport } from '../../base/omission-report.js';
+import { finished } from '../../base/paced.js';
+import { DATABASES } from '../../core/store/databases.js';
+import { COMMANDS } from '../../redis/commands/command-table.js';
+import type { ReplayCommand } from '../../redis/rdb/read-commands.js';
+import type { RdbEntry } from '../../redis/rdb/read-rdb.js';
+import { isFraming, isNoOp, toClientCommand, wordAt } from '../migrate/log-forms.js';
+import { WriterRules } from '../migrate/server-rules.js';
+import { recordOf } from './load-rdb.js';
+
+/** It cannot foresee the commands and functions that fail only when they run. */
+export class OmissionForecast {
+  readonly leftOut = new OmissionReport();
+  readonly rules = new WriterRules(this.leftOut);
+  private readonly features: Features;
+  private database = 0;
+
+  constructor(features: Features) {
+    this.features = features;
+  }
+
+  /** Throws if the entry would be loaded, and is corrupt. */
+  onEntry(entry: RdbEntry): void {
+    const { leftOut } = this;
+    if (entry.type === 'metadata') leftOut.add('metadata', entry.name, entry.description);
+    if (entry.type !== 'key') return;
+    const isDecoded = finished(recordOf(entry, this.features, { leftOut }))?.large === undefined;
+    if (isDecoded || typeof entry.value === 'string') return;
+    entry.value.validate();
+    for (const change of entry.value.changes) leftOut.add('metadata', entry.name, change);
+  }
+
+  onCommand(command: ReplayCommand): void {
+    const { args } = command;
+    const [name, key] = [wordAt(toClientCommand(args), 0), args[1] ?? Buffer.alloc(0)];
+    if (name === 'select') this.database = Number(wordAt(args, 1));
+    if (isFraming(args) || isNoOp(args)) return;
+    if (this.database >= DATABASES) this.leftOut.add('database', key, `a write to database ${this.database}`);
+    else if (COMMANDS.has(name)) this.rules.translate(command);
+    else this.leftOut.add('command', key, `dcache has no command ${name.toUpperCase()}`);
+  }
+}
+
+/** Ends an import before it deletes the cluster's keys, if it would leave out something that is not allowed. */
+export function refuseOmissions(foreseen: OmissionReport, allowed: readonly Omission[]): void {
+  try {
+    foreseen.check(allowed, false, { loaded: 0 });
+  } catch (error) {
+    const lines = ['Nothing was deleted or loaded, because the result would be incomplete:', ...foreseen.lines()];
+    process.stderr.write(`${lines.join('\n')}\n`);
+    throw error;
+  }
+}

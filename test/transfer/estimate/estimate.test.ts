@@ -1,0 +1,169 @@
+/** Estimates RDB files and AOFs that are built here. test/process/estimate.test.ts has those of real servers. */
+import { describe, expect, test } from 'vitest';
+import { SILENT } from '../../../src/admin/progress.js';
+import { type Estimate, estimate, USUAL_SHAPES } from '../../../src/transfer/estimate/estimate.js';
+import { estimateLines } from '../../../src/cli/tables/estimate-lines.js';
+import { sampleFiles } from '../../../src/transfer/estimate/file-sample.js';
+import { measure } from '../../../src/transfer/estimate/measure.js';
+import { type DataSample, PART_BYTES, partOfFields } from '../../../src/transfer/estimate/sample.js';
+import { encodeFields } from '../../../src/core/store/collections/fields.js';
+import { lengthBytes } from '../../../src/redis/rdb/dump-strings.js';
+import { TYPE } from '../../../src/redis/rdb/rdb-types.js';
+import { RdbReader } from '../../../src/redis/rdb/read-rdb.js';
+import { IN_MEMORY } from '../../../src/redis/scratch/scratch.js';
+import { ENTRIES, inChunks, rdbOf } from '../../redis/rdb/rdb-samples.js';
+import { noise } from '../../support/noise.js';
+
+const ON = { isOn: true, exceptPrefixes: [] };
+const OFF = { isOn: false, exceptPrefixes: [] };
+const GIB = 1024 ** 3;
+
+const length = (count: number): string => Buffer.from(lengthBytes(count)).toString('latin1');
+const string = (text: string): string => length(text.length) + text;
+const aux = (name: string, value: number): string => `\xfa${string(name)}${string(String(value))}`;
+const set = (key: string, value: string): string => `\0${string(key)}${string(value)}`;
+const random = (seed: number, bytes: number): string => noise(seed, bytes).toString('latin1');
+const times = (count: number, make: (i: number) => string): string[] =>
+  Array.from({ length: count }, (_, i) => make(i));
+const collection = (type: number, key: string, elements: readonly string[]): string =>
+  `${String.fromCharCode(type)}${string(key)}${length(elements.length)}${elements.join('')}`;
+const session = (i: number): string =>
+  `{"cookie":{"originalMaxAge":86400000,"httpOnly":true,"path":"/","sameSite":"lax"},"user":${i * 7_919}}`.repeat(4);
+
+function expiring(atMs: number, entry: string): string {
+  const time = Buffer.alloc(8);
+  time.writeBigInt64LE(BigInt(atMs));
+  return `\xfc${time.toString('latin1')}${entry}`;
+}
+
+function sampleOf(entries: readonly string[], commands = ''): Promise<DataSample> {
+  const content = Buffer.concat([rdbOf(entries), Buffer.from(commands)]);
+  const head = content.toString('latin1', 0, 512);
+  const file = { name: 'input', head, size: content.length, open: () => inChunks(content, 1 << 18) };
+  return sampleFiles({ name: 'input', isRedisSource: true, files: [file] }, IN_MEMORY, SILENT);
+}
+
+const textOf = (result: Estimate, { leftOut }: DataSample): string => estimateLines(result, leftOut).join('\n');
+
+test.each([
+  ['hash', TYPE.hash, (i: number) => string(`field${i}`) + string(random(i, 40))],
+  ['set', TYPE.set, (i: number) => string(random(i, 30))],
+  ['list', TYPE.list, (i: number) => string(random(i, 50))],
+  ['zset', TYPE.zset, (i: number) => string(random(i, 16)) + string(String(i))],
+] as const)('the part of a large %s predicts the size of the whole', async (type, code, element) => {
+  const entries = [collection(code, 'key', times(12_000, element))];
+  const sample = await sampleOf(entries);
+  expect(sample.keys[0]?.item.scale).toBeGreaterThan(3);
+  for await (const entry of new RdbReader(true, IN_MEMORY, true).read(
+    inChunks(rdbOf(entries), 1 << 20)[Symbol.asyncIterator](),
+  )) {
+    if (entry.type !== 'key' || typeof entry.value === 'string') expect.unreachable();
+    const bytes = encodeFields([...entry.value.fields()].filter((field) => field !== undefined));
+    const item = { key: entry.name, type, bytes, scale: 1, hasExpiry: false };
+    const whole = await measure({ keys: [{ item, weight: 1 }], unsampledBytes: 0 }, OFF);
+    expect((await measure(sample, OFF)).bytes / whole.bytes).toBeCloseTo(1, 1);
+  }
+  expect.assertions(2);
+});
+
+test('a large element is cut, and counts in full', () => {
+  const { bytes, scale } = partOfFields('hash', [{ name: noise(1, 5), value: noise(2, 2e6) }], 0.5);
+  expect(bytes.length).toBeLessThan(PART_BYTES + 20);
+  expect((bytes.length * scale) / 4e6).toBeCloseTo(1);
+});
+
+test('a huge key counts once among more keys than are sampled, and is placed in its slot', async () => {
+  const value = random(1, 100);
+  const sample = await sampleOf([...times(40_000, (i) => set(`key:${i}`, value)), set('huge', random(2, 8e6))]);
+  expect(sample.keys.length).toBeLessThan(30_000);
+  expect(sample.counts).toEqual(new Map([['string', 40_001]]));
+  const { bytes, bySlot } = await measure(sample, OFF);
+  expect(bytes / (8e6 + 40_000 * 124)).toBeCloseTo(1, 1);
+  expect(Math.max(...[...bySlot.values()].map((slot) => slot.bytes)) / 8e6).toBeCloseTo(1, 1);
+});
+
+describe('compression', () => {
+  const sessions = (prefix: string): string[] => times(1_600, (i) => set(`${prefix}${i}`, session(i)));
+
+  test('shrinks similar values, except those with an excluded prefix', async () => {
+    const sample = await sampleOf([...sessions('a:'), ...sessions('b:')]);
+    const shareWith = async (rules: Parameters<typeof measure>[1]): Promise<number> => {
+      const { bytes, uncompressedBytes } = await measure(sample, rules);
+      return bytes / uncompressedBytes;
+    };
+    const share = await shareWith(ON);
+    expect(share).toBeLessThan(0.3);
+    expect(await shareWith({ ...ON, exceptPrefixes: [Buffer.from('b:')] })).toBeCloseTo((1 + share) / 2, 1);
+    expect(await shareWith(OFF)).toBe(1);
+  });
+
+  test('shrinks the compressible half of a large string', async () => {
+    const half = times(3_000, session).join('');
+    const sample = await sampleOf([...sessions('a:'), ...sessions('b:'), set('large', half + random(1, half.length))]);
+    const { bySlot } = await measure(sample, ON);
+    const share = Math.max(...[...bySlot.values()].map(({ bytes }) => bytes)) / (2 * half.length);
+    expect(share).toSatisfy((each: number) => each > 0.5 && each < 0.62);
+  });
+});
+
+test('expiry is judged as of the save, and what dcache cannot hold is named', async () => {
+  const sample = await sampleOf([
+    aux('ctime', 1_000),
+    expiring(999_000, set('before', 'v')),
+    expiring(1_001_000, set('since', 'v')),
+    set('k'.repeat(70_000), 'v'),
+    ENTRIES.module,
+    ENTRIES.stream,
+    `\xfe\x10${set('far', 'v')}`,
+  ]);
+  const result = await estimate(sample, USUAL_SHAPES, ON);
+  expect(result).toMatchObject({ keys: 2, expiredKeys: 1, keysExpiredSinceSave: 1, sourceBytes: null });
+  expect(result.shapes.map(({ verdict }) => verdict)).toEqual(['unknown', 'unknown', 'unknown', 'unknown']);
+  const text = textOf(result, sample);
+  for (const part of [
+    'no used-mem',
+    'MBbloom--',
+    'the key has 70000 bytes',
+    'no database 16',
+    '1 key has expired since',
+  ])
+    expect(text).toContain(part);
+});
+
+test('the commands of an AOF are reported, or refused if they are all that it has', async () => {
+  const [mark, command] = ['\xfa\x08aof-base\xc0\x01', '*2\r\n$4\r\nINCR\r\n$1\r\nn\r\n'];
+  expect((await sampleOf([mark, set('k', 'v')], command)).notes[0]).toContain('without the 1 command (5 B) after it');
+  await expect(sampleOf([mark], command)).rejects.toThrow('run BGREWRITEAOF');
+});
+
+describe('the verdict', () => {
+  async function textFor(entry: string, weight: number, redisBytes: number): Promise<string> {
+    const one = await sampleOf([entry]);
+    const sample = { ...one, redisBytes, keys: one.keys.map(({ item }) => ({ item, weight })) };
+    return textOf(await estimate(sample, USUAL_SHAPES, ON), sample);
+  }
+  const kib = set('key', random(1, 1024));
+
+  test('names the shapes that win, and those that the data does not fit', async () => {
+    const text = await textFor(kib, 20e6, 25 * GIB);
+    expect(text).toContain('would save memory with RS(2,1) on 3 nodes, RS(3,2) on 5 nodes and RS(8,2) on 10 nodes.');
+    expect(text).toContain('The data would NOT fit raft on 3 nodes');
+  });
+
+  test('blames the processes for a small data set', async () => {
+    expect(await textFor(kib, 10_000, 14e6)).toMatch(
+      /NOT save memory with RS\(2,1\) on 3 nodes, .*: the data set is too small/,
+    );
+  });
+
+  test('blames sorted sets where they are the cause', async () => {
+    const zset = collection(
+      TYPE.zset,
+      'key',
+      times(100, (i) => string(random(i, 16)) + string(String(i))),
+    );
+    expect(await textFor(zset, 1e6, 2 * GIB)).toMatch(
+      /NOT save memory with RS\(2,1\).*: most of the data is sorted sets/,
+    );
+  });
+});
