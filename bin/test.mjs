@@ -81,7 +81,13 @@ const STATIC_STEPS = {
   },
   architecture: async () => {
     await build();
-    await check('dependency-cruiser/bin/dependency-cruise.mjs', 'src', 'dist/client/client.js', '--config', '.dependency-cruiser.cjs');
+    await check(
+      'dependency-cruiser/bin/dependency-cruise.mjs',
+      'src',
+      'dist/client/client.js',
+      '--config',
+      '.dependency-cruiser.cjs',
+    );
   },
   format: (all) =>
     checkFiles(all, {

@@ -81,4 +81,3 @@ export function timeoutFlag(byDefault: string): Interfaces.OptionFlag<string> {
     helpValue: 'TIME',
   });
 }
-

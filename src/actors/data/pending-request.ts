@@ -51,7 +51,7 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
   request = PLACEHOLDER_REQUEST as Request;
   /** Between acceptance and settlement, only `enter` changes it. */
   stage: RequestStage = 'new';
-  /** Whether its change has a position in a log. Later changes may follow it there, so only I86 retries it. */
+  /** Whether its change has a position in a log. Later changes may follow it, so a retry must keep their order (I86). */
   hasLogPosition = false;
   /** See `Caller` for this field and the next. */
   clientNumber = 0;

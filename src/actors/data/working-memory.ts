@@ -259,7 +259,7 @@ export class WorkingMemory {
     return this.sum((account) => Number(account.hasWaiters)) > 0;
   }
 
-  /** I68 a. */
+  /** Returns whether the claim may grow. The largest claim of each stage is not counted (I68 a). */
   private fits(claim: Claim, bytes: number, share: number = STAGE_SHARE): boolean {
     const account = this.accountOf(claim);
     const addedBytes = Math.min(bytes, account.largestBytes) - claim.bytes;
@@ -306,7 +306,7 @@ export class WorkingMemory {
     });
   }
 
-  /** I68 f. */
+  /** Parks the claims of stalled clients while others wait for their memory (I68 f). */
   private check(account: StageAccount): void {
     for (const claim of account.waiters) {
       claim.delayMs += CHECK_MS;

@@ -227,7 +227,7 @@ export class WritesInDoubt {
     this.count('applied');
   }
 
-  /** I83 d. Never rejects. */
+  /** Continues a flush where its last recorded step ended (I83 d). Never rejects. */
   private async resumeFlush(pending: PendingRequest, rest: KvRequest, removed: number): Promise<void> {
     this.onSettled(pending);
     const outcome = await this.deps.send(rest, pending.timeoutMs, pending).catch(asDcacheError);

@@ -30,7 +30,7 @@ export function interceptWrite(
   return undefined;
 }
 
-/** I83 b. */
+/** Records the reply of a write, as every replica does when it applies it (I83 b). */
 export function recordWrite(
   { completions: table }: KvStore,
   completions: readonly Completion[],

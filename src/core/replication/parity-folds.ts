@@ -37,8 +37,8 @@ export class ParityFolds {
   }
 
   /** Counts the fold of a segment that is being sealed, and returns whether to use `foldLater` for it. */
-  admitsDeferral(number: number): boolean {
-    return this.shards.admitsDeferral(number);
+  requestDeferral(number: number): boolean {
+    return this.shards.requestDeferral(number);
   }
 
   /** Defers the fold of a sealed segment, with its verification and its line sums. Its bytes may then be dropped. */

@@ -153,11 +153,11 @@ export class ParityShards {
   }
 
   /** Counts a change to the shard of stripe `number`, and returns whether it may be deferred. */
-  admitsDeferral(number: number): boolean {
+  requestDeferral(number: number): boolean {
     return this.deferral?.queue.admit(this.layout.sizeBytes(number)) === true;
   }
 
-  /** Records a fold for which `admitsDeferral` holds. The segment becomes owed if it turns out to be corrupt. */
+  /** Records a fold that `requestDeferral` has allowed. The segment becomes owed if it turns out to be corrupt. */
   foldLater(number: number, deferred: DeferredChange): void {
     this.lazyCopy?.before(number);
     const { change } = deferred;
@@ -462,7 +462,7 @@ export class ParityShards {
     // The last segment frees the shard, and a segment whose fold is deferred may yet turn out to be owed.
     if (stripe?.checksums.get(position) !== checksum || stripe.checksums.size === 1) return false;
     if (stripe.backlog?.deferred.some(({ change }) => change.position === position) === true) return false;
-    if (!this.admitsDeferral(number)) return false;
+    if (!this.requestDeferral(number)) return false;
     const { bytes, unpin } = this.queue.share(segment, stripe.block.bytes.length);
     this.record(number, stripe, position, undefined);
     this.defer(number, stripe, {

@@ -94,7 +94,7 @@ export function applierTo(
 ): EntryApplier {
   return new EntryApplier(store, {
     awaited,
-    defersFold: (number) => folds?.admitsDeferral(number) === true,
+    defersFold: (number) => folds?.requestDeferral(number) === true,
     onSealed: (number, isDeferred) => {
       if (folds === undefined) return;
       if (isDeferred) folds.foldLater(store, number);

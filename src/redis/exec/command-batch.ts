@@ -156,7 +156,7 @@ class CallBatch implements Batch {
     return mayWait ? this.whenRoom(() => this.send(ask)) : this.send(ask);
   }
 
-  /** I68 h. */
+  /** Delays the work while the connection has too many unread replies (I68 h). */
   private whenRoom(work: () => Promise<void>): Promise<void> {
     const { client } = this;
     return client.connection.isFull ? client.inTurn(() => Promise.resolve()).then(work) : work();

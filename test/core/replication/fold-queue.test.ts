@@ -52,7 +52,7 @@ class Holder {
   }
 
   fold(position: number, number: number, segment: Uint8Array, checksum = sumOf(segment)): void {
-    if (!this.shards.admitsDeferral(number)) return this.shards.fold(position, number, segment, checksum);
+    if (!this.shards.requestDeferral(number)) return this.shards.fold(position, number, segment, checksum);
     const { bytes, unpin } = this.queue.share(segment, SIZE);
     this.shards.foldLater(number, {
       change: { type: 'fold', position, bytes, length: segment.length, checksum },

@@ -112,7 +112,7 @@ export class HealthDriver {
     return suspects?.map(({ nodeId }) => this.raftIdOf(nodeId)) ?? [];
   }
 
-  /** Applies I92 to the current state, and returns the nodes that must be out of their groups. */
+  /** Returns the nodes that must be out of their groups, which never takes a group's last redundancy (I92). */
   exclusions(): readonly HealthRecord[] {
     const { ledger } = this;
     if (ledger === undefined) return [];

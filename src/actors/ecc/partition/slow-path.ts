@@ -372,7 +372,7 @@ export class SlowPath {
     return true;
   }
 
-  /** I80 a. */
+  /** Eviction skips locked keys, and those that a waiting write needs (I80 a). */
   readonly isKeyProtected = (key: Uint8Array): boolean =>
     this.locks.blocks(key, false) ||
     (this.neededKeys.size > 0 && this.neededKeys.get(toLatin1(key))?.settled === false);

@@ -205,7 +205,10 @@ export class MigrationSource {
     this.schedule(backlogBytes > 0 || this.stage !== 'copying' ? POLL_MS : FOLLOW_MS);
   }
 
-  /** I74 b and I85 c. The target also adopts the time, so that no hash field that has expired here reappears. */
+  /**
+   * The target gets the commit records (I74 b) and the completion records (I85 c). It also adopts the time, so that no
+   * hash field that has expired here reappears.
+   */
   private writeNotes({ batches }: RecordExport): void {
     const { primary, timeMs } = this.deps.service;
     if (this.notes === undefined) {

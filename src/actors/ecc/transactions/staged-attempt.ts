@@ -37,7 +37,7 @@ const MIN_SAVED_SHARE = 1 / 4;
 
 export interface StagedAttemptDeps extends AttemptDeps {
   readonly local: BatchReads;
-  /** Home's store, if memory is limited and all nodes support I80. Its settings stand for those of the others. */
+  /** Home's store, if memory is limited and all nodes spare a request's keys (I80). Its settings stand for all. */
   readonly limitedStore: SegmentStore | undefined;
   readonly sizes: StepSizes;
   readonly gate: TransactionGate;
@@ -179,7 +179,7 @@ export class StagedAttempt extends Attempt<StagedAttemptDeps> implements KeySour
   /** Its messages are small, except for a read that names one large member. */
   protected override checkSize(): void {}
 
-  /** I80 b. */
+  /** Refuses a batch that a node could not hold even after evicting everything else (I80 b). */
   private async checkCapacity(): Promise<void> {
     const { id, routes, limitedStore } = this.deps;
     if (limitedStore === undefined || limitedStore.limiter.policy === 'noeviction') return;

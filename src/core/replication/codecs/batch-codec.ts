@@ -32,7 +32,7 @@ const WITH_DISK = 2;
 /** Marks a reply from a node with a memory limit, whose memory grant is finite. */
 const LIMITED = 4;
 const NO_HEADROOM = 8;
-/** Marks the fields of I110: serial and keptBytes in an Append, and returnSerial and surplusBytes in a reply. */
+/** Marks grant returns (I110): serial and keptBytes in an Append, returnSerial and surplusBytes in a reply. */
 const WITH_RETURN = 16;
 
 /** @param joinsPartitions Whether every node of the cluster can read `appends` and `answers`. */

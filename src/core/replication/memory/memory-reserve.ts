@@ -165,9 +165,9 @@ export function mostPlaces(limitBytes: number, shape: NodeShape): number {
  */
 export function isSufficient(limitBytes: number, shape: NodeShape): boolean {
   const reserve = reserveBytes(limitBytes, shape);
-  const reserved = standingBytes(limitBytes, shape);
+  const standing = standingBytes(limitBytes, shape);
   return (
-    limitBytes >= Math.max(MIN_RESERVES * reserve, reserve + slackBytes(limitBytes, shape) + reserved + REGION_BYTES)
+    limitBytes >= Math.max(MIN_RESERVES * reserve, reserve + slackBytes(limitBytes, shape) + standing + REGION_BYTES)
   );
 }
 
