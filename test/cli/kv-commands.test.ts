@@ -274,7 +274,7 @@ test('a pattern is not a prefix, which is pointed out if nothing is found', asyn
 });
 
 test.each([
-  ['estimate redis://127.0.0.1:6400 --eviction lru', 'estimate'],
+  ['estimate redis://127.0.0.1:6400 --policy lru', 'estimate'],
   ['--timeout soon kv get fruit --bogus', 'kv get'],
 ])('the usage error of "%s" suggests the help of %s', async (line, command) => {
   expect((await dcache(line.split(' '))).err).toMatch(new RegExp(`\nSee: \\S*dcache ${command} --.*help\n$`));

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { parse } from 'yaml';
 import { openRedis } from '../../src/cli/flags/redis-flags.js';
 import { SILENT } from '../../src/admin/progress.js';
 import type { Estimate } from '../../src/transfer/estimate/estimate.js';
@@ -82,6 +83,29 @@ describe('dcache estimate', needsServer(PROGRAM), () => {
     );
   });
 
+  test('plans for zones and rates, as flags and as Helm values', async () => {
+    const args = [dump, ...'--zones 3 --eviction allkeys-lfu --reads 30000 --value-size 1kb'.split(' ')];
+    const { plan, valkey, sourceBytes } = await estimate([...args, '--valkey-headroom', '50']);
+    expect(plan).toMatchObject({ machinesByZone: [2, 2, 2], survivesZone: true, choice: 'valkey' });
+    expect(valkey.map(({ purchaseBytes }) => purchaseBytes / Number(sourceBytes))).toEqual([4, 6]);
+    const { stdout } = await runInProcess(['estimate', ...args, '--compression', 'off', '--helm']);
+    expect(stdout).toMatch(/--k 4 --m 2 --workers 2 --max-memory \d+mb --eviction lru --compression off/);
+    expect(stdout).toContain('Valkey is the better choice');
+    expect(parse(stdout, { version: '1.1' })).toEqual(plan.helmValues);
+  });
+
+  test('takes the rates from a busy server, without its own reads', async () => {
+    const { client, port } = await startServer('--dbfilename', 'busy.rdb');
+    const done = new AbortController();
+    const write = async (): Promise<void> => {
+      while (!done.signal.aborted) await client.set('key', 'value');
+    };
+    const estimating = estimate([`redis://127.0.0.1:${port}`]).finally(() => done.abort());
+    const [{ plan }] = await Promise.all([estimating, write()]);
+    expect(plan.workload).toMatchObject({ valueBytes: 5, rates: { reads: 0 } });
+    expect(plan.workload?.rates.writes).toBeGreaterThan(0);
+  });
+
   test('samples a read-only replica, and dumps none of its large keys', async () => {
     const { client, port } = await startServer(
       '--replicaof',
@@ -151,6 +175,12 @@ describe('dcache estimate', needsServer(PROGRAM), () => {
     [[dump, '--k', '3'], 'together with --m'],
     [[dump, '--k', '3', '--m', '2', '--nodes', '4'], 'needs 5 nodes'],
     [[dump, '--compression', 'zstd'], 'on or off'],
+    [[dump, '--eviction', 'fifo'], 'must be one of'],
+    [[dump, '--persist', 'often'], 'everysec'],
+    [[dump, '--value-size', 'big'], 'a size like 2kb'],
+    [[dump, '--workers', '20'], 'at most 12'],
+    [[dump, '--workers', '2', '--mode', 'raft'], 'needs ecc mode'],
+    [[dump, '--reads', '9000000', '--helm'], 'no Helm values'],
   ])('explains the mistake in %j', async (args, message) => {
     const { exitCode, stderr } = await runInProcess(['estimate', ...args]);
     expect(stderr).toContain(message);

@@ -2,15 +2,16 @@
 import { amount, formatBytes } from '../../base/amounts.js';
 import { counted, type OmissionReport } from '../../base/omission-report.js';
 import { PEAK_OVERHEAD_BYTES } from '../../node/memory/memory-limit.js';
+import { purchaseLines } from './purchase-lines.js';
 import { narrowTable } from './tables.js';
-import type { Estimate, ShapeEstimate } from '../../transfer/estimate/estimate.js';
+import type { Estimate, ShapeEstimate, ValkeyEstimate } from '../../transfer/estimate/estimate.js';
 
-const HEAD = ['Cluster', 'Failures', 'Total', 'Per node', '--max-memory', 'Redis', 'Ratio'];
+const HEAD = ['Cluster', 'Failures', 'In use', '--max-memory', 'Per machine', 'To buy', 'Ratio'];
 const MIB = 1024 ** 2;
 const CONJUNCTION = new Intl.ListFormat('en-GB');
 
 export function estimateLines(estimate: Estimate, leftOut: OmissionReport): readonly string[] {
-  const { shapes, processBytesPerNode, expiredKeys, keysExpiredSinceSave, sourceBytes } = estimate;
+  const { shapes, valkey, valkeyHeadroomPercent, expiredKeys, keysExpiredSinceSave, sourceBytes } = estimate;
   const omissions = leftOut.lines();
   const notes = [...estimate.notes];
   if (expiredKeys > 0)
@@ -22,13 +23,13 @@ export function estimateLines(estimate: Estimate, leftOut: OmissionReport): read
   return [
     ...dataLines(estimate),
     '',
-    narrowTable(HEAD, shapes.map(rowOf)),
+    narrowTable(HEAD, [...shapes.map(rowOf), ...valkey.map(valkeyRowOf)]),
     '',
+    `A dcache machine has --max-memory, which allows for overwrites, ${PEAK_OVERHEAD_BYTES / MIB} MiB per worker, and 10% free.`,
+    `A Valkey machine has ${valkeyHeadroomPercent}% free. The ratio compares the memory to buy for as many failures.`,
     ...verdictLines(estimate),
     '',
-    'Redis is counted with one replica for each tolerated failure. The figures are for freshly loaded data,',
-    `with ${processBytesPerNode / MIB} MiB per process. Overwrites add up to a fifth, which --max-memory allows for.`,
-    `Give each node ${PEAK_OVERHEAD_BYTES / MIB} MiB beyond --max-memory.`,
+    ...purchaseLines(estimate),
     ...notes.map((note) => `note: ${note}`),
     ...(omissions.length === 0
       ? []
@@ -61,15 +62,36 @@ function nameOf({ nodes, k, m }: ShapeEstimate): string {
 }
 
 function rowOf(shape: ShapeEstimate): readonly string[] {
-  const { toleratedFailures, totalBytes, nodeBytes, maxMemoryBytes, redisBytes, ratio, problem } = shape;
+  const {
+    toleratedFailures,
+    totalBytes,
+    maxMemoryBytes,
+    machineBytes,
+    purchaseBytes,
+    purchaseRatio: ratio,
+    problem,
+  } = shape;
   return [
     nameOf(shape).replace(' on ', ', '),
     String(toleratedFailures),
     formatBytes(totalBytes),
-    formatBytes(nodeBytes),
     problem === null ? `${maxMemoryBytes / MIB}mb` : 'too large',
-    redisBytes === null ? 'unknown' : formatBytes(redisBytes),
+    formatBytes(machineBytes),
+    formatBytes(purchaseBytes),
     ratio === null ? '-' : ratio < 10 ? ratio.toFixed(2) : '>10',
+  ];
+}
+
+function valkeyRowOf({ replicas, totalBytes, machineBytes, purchaseBytes }: ValkeyEstimate): readonly string[] {
+  const name = `Valkey, ${counted(replicas, 'replica', 'replicas')}`;
+  return [
+    name,
+    String(replicas),
+    formatBytes(totalBytes),
+    '-',
+    formatBytes(machineBytes),
+    formatBytes(purchaseBytes),
+    '-',
   ];
 }
 
@@ -88,7 +110,7 @@ function verdictLines(estimate: Estimate): readonly string[] {
 
 /** Returns the words before and after the shape's name. */
 function sentenceAround(shape: ShapeEstimate, estimate: Estimate): readonly [string, string] | undefined {
-  switch (shape.verdict) {
+  switch (shape.purchaseVerdict) {
     case 'smaller':
       return ['dcache would save memory with ', '.'];
     case 'similar':

@@ -35,6 +35,11 @@ export function derivedLimitBytes({ limitBytes, nodes }: Cgroup): number {
   return roundToMib(Math.max(ownBytes * USABLE_SHARE - PEAK_OVERHEAD_BYTES, ownBytes * SMALL_SHARE));
 }
 
+/** Returns the memory of a machine or container whose workers share this limit. It inverts `derivedLimitBytes`. */
+export function machineBytesFor(maxBytes: number, workers = 1): number {
+  return roundToMib((maxBytes + workers * PEAK_OVERHEAD_BYTES) / USABLE_SHARE);
+}
+
 /** Returns whether nodes that are filled to `maxBytes` risk being OOM-killed in their cgroup. */
 export function mayExceed({ limitBytes, nodes }: Cgroup, maxBytes: number): boolean {
   return nodes * (maxBytes + PEAK_OVERHEAD_BYTES) > limitBytes;

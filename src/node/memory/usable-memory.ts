@@ -59,7 +59,8 @@ function expectedPositions(map: ClusterMap, nodeId: NodeId): number {
   return Math.max(data + parity, Math.ceil(holders.length / new Set([...holders, nodeId]).size));
 }
 
-function heapBoundOf(heapLimitBytes: number, { k, m }: ClusterMap): number {
+/** Returns the most data for whose metadata a JavaScript heap of this size has room. */
+export function heapBoundOf(heapLimitBytes: number, { k, m }: Pick<ClusterMap, 'k' | 'm'>): number {
   // A parity holder has the shard and the metadata of the k segments in it.
   const segmentsPerShard = (k + m * (k + 1)) / (k + m);
   const shards = (heapLimitBytes * SEGMENT_HEAP_SHARE) / (HEAP_BYTES_PER_SEGMENT * segmentsPerShard);

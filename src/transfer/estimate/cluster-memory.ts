@@ -9,12 +9,15 @@ import { formatBytes } from '../../base/amounts.js';
 import { partitionNumber } from '../../base/slots.js';
 import type { Code } from '../../core/cluster/code-layout.js';
 import { defaultGroups, defaultNode, GROUPS_PER_NODE } from '../../core/cluster/default-layout.js';
-import { reserveBytes } from '../../core/replication/memory/memory-reserve.js';
+import { reserveBytes, slackBytes } from '../../core/replication/memory/memory-reserve.js';
+import type { EvictionPolicy } from '../../core/store/reclaim/eviction-policy.js';
 import { MAX_STORE_BYTES, STANDARD_LAYOUT } from '../../core/store/segments/layout.js';
 import { segmentCharge } from '../../core/store/segments/segment.js';
 import { MIN_MAX_MEMORY_BYTES, RAFT_LIMIT_REASON } from '../../node/config/config.js';
 import { minMemoryBytes } from '../../node/config/ecc-config.js';
+import { machineBytesFor } from '../../node/memory/memory-limit.js';
 import type { DataSize, Stored } from './measure.js';
+import { zoneSkew } from './zones.js';
 
 const MIB = 1024 ** 2;
 /** The resident memory of a node beyond its store, at rest. Measurements range from 65 to 100 MiB. */
@@ -35,9 +38,13 @@ const UNTRAINED_BYTES = 128 * MIB;
 const MAX_PARTITION_BYTES = (MAX_STORE_BYTES * 15) / 16;
 
 export interface Shape {
+  /** The number of machines. */
   readonly nodes: number;
   /** The erasure code, or undefined in raft mode. */
   readonly code: Code | undefined;
+  readonly workers?: number | undefined;
+  readonly zones?: number | undefined;
+  readonly eviction?: EvictionPolicy | undefined;
 }
 
 export interface ClusterMemory {
@@ -49,6 +56,8 @@ export interface ClusterMemory {
   readonly nodeBytes: number;
   /** The `--max-memory` that holds the data and leaves room for overwrites, in whole MiB. */
   readonly maxMemoryBytes: number;
+  /** The memory to buy for each machine, with all headroom. */
+  readonly machineBytes: number;
   /** Why the cluster cannot hold the data with any memory limit. */
   readonly problem: string | undefined;
 }
@@ -59,19 +68,23 @@ interface Placement extends Pick<ClusterMemory, 'toleratedFailures' | 'maxMemory
   readonly bytesByNode: readonly number[];
 }
 
-export function memoryOn({ nodes, code }: Shape, data: Placed): ClusterMemory {
+export function memoryOn(shape: Shape, data: Placed): ClusterMemory {
+  const { nodes, code, workers = 1 } = shape;
   const place = (bytes: number): Placement =>
-    code === undefined ? inRaft(nodes, { ...data, bytes }) : inEcc(nodes, code, { ...data, bytes });
+    code === undefined ? inRaft(nodes, { ...data, bytes }) : inEcc(shape, code, { ...data, bytes });
   const { bytesByNode, toleratedFailures } = place(data.bytes);
   const { maxMemoryBytes, problem } = place(Math.min(data.uncompressedBytes, data.bytes + UNTRAINED_BYTES));
+  const limitBytes = workers * Math.ceil(maxMemoryBytes / MIB) * MIB;
+  const skew = code === undefined ? 1 : zoneSkew(nodes, code, shape.zones ?? 1);
   const dataBytes = Math.ceil(bytesByNode.reduce((sum, bytes) => sum + bytes, 0));
   return {
     toleratedFailures,
     problem,
     dataBytes,
-    totalBytes: dataBytes + nodes * PROCESS_BYTES,
-    nodeBytes: Math.ceil(Math.max(...bytesByNode)) + PROCESS_BYTES,
-    maxMemoryBytes: Math.ceil(maxMemoryBytes / MIB) * MIB,
+    totalBytes: dataBytes + nodes * workers * PROCESS_BYTES,
+    nodeBytes: Math.ceil(skew * Math.max(...bytesByNode)) + PROCESS_BYTES,
+    maxMemoryBytes: limitBytes,
+    machineBytes: machineBytesFor(limitBytes, workers),
   };
 }
 
@@ -122,20 +135,23 @@ export function bytesByHolder(
   return bytesByNode;
 }
 
-function inEcc(nodes: number, { k, m }: Code, data: Placed): Placement {
+function inEcc({ nodes: machines, workers = 1, zones = 1, eviction }: Shape, { k, m }: Code, data: Placed): Placement {
+  const nodes = machines * workers;
   const nodeIds = Array.from({ length: nodes }, (_, i) => defaultNode(i + 1).nodeId);
   const groups = defaultGroups(nodeIds, k, m, GROUPS_PER_NODE * nodes);
   const bytesByNode = bytesByHolder(groups, k, data);
-  const usableBytes = Math.max(...bytesByNode.values()) / USABLE_SHARE;
+  const usableBytes = (zoneSkew(machines, { k, m }, zones) * Math.max(...bytesByNode.values())) / USABLE_SHARE;
   const shardCounts = { data: GROUPS_PER_NODE * k, parity: GROUPS_PER_NODE * m };
-  const reserve = (limitBytes: number): number =>
-    reserveBytes(limitBytes, { k, m, layout: STANDARD_LAYOUT, shardCounts });
+  const node = { k, m, layout: STANDARD_LAYOUT, shardCounts };
+  // The reserve grows with the limit that includes it.
+  const limitBytes = usableBytes + reserveBytes(usableBytes + reserveBytes(usableBytes, node), node);
+  // `USABLE_SHARE` allows for the usual slack, and the policy may need less or more.
+  const extraSlackBytes = slackBytes(limitBytes, node, eviction) - slackBytes(limitBytes, node);
   const largestBytes = Math.max(...partitionsOf(data, groups.length * k).map(({ bytes }) => bytes));
   return {
     toleratedFailures: m,
     bytesByNode: [...bytesByNode.values()],
-    // The reserve grows with the limit that includes it.
-    maxMemoryBytes: Math.max(minMemoryBytes({ k, m }), usableBytes + reserve(usableBytes + reserve(usableBytes))),
+    maxMemoryBytes: Math.max(minMemoryBytes({ k, m }), limitBytes + extraSlackBytes),
     problem:
       largestBytes > MAX_PARTITION_BYTES
         ? `one partition would have ${formatBytes(largestBytes)}, and is full at ${formatBytes(MAX_PARTITION_BYTES)}: ` +

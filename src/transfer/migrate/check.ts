@@ -5,7 +5,8 @@ import { LIMITS } from '../../base/limits.js';
 import type { Progress } from '../../admin/progress.js';
 import { asDocument } from '../../core/store/data-types.js';
 import { DATABASES } from '../../core/store/databases.js';
-import { PEAK_OVERHEAD_BYTES } from '../../node/memory/memory-limit.js';
+import { policyNamed } from '../../core/store/reclaim/eviction-policy.js';
+import { machineBytesFor } from '../../node/memory/memory-limit.js';
 import { COMMANDS } from '../../redis/commands/command-table.js';
 import { LIBRARY_PREFIX } from '../../redis/program/library.js';
 import { unsupportedReason } from '../../redis/spec/unsupported-commands.js';
@@ -49,6 +50,7 @@ export function destinationOf({ nodes, map }: ClusterReport): Destination {
     nodes: Math.max(nodes.length, ecc === undefined ? 0 : ecc.k + ecc.m),
     code: ecc && { k: ecc.k, m: ecc.m },
     limitBytes: Math.min(...nodes.map(({ capBytes }) => capBytes || Infinity)),
+    eviction: policyNamed(nodes.find(({ settings }) => settings)?.settings?.values['maxmemory-policy'] ?? ''),
     compresses: nodes.some(({ settings }) => settings?.values['compression'] === 'on'),
   };
 }
@@ -162,7 +164,7 @@ export function checkLines(result: CheckResult, destination: Destination): reado
       ? ['No dcache cluster is reachable, so the estimate is for the default one.']
       : []),
     `On ${layout} they take about ${formatBytes(result.estimatedBytes)} in all, ${compresses ? 'with' : 'without'} compression.`,
-    `Each node needs a memory limit of at least ${formatBytes(result.maxMemoryBytesPerNode)}, and ${formatBytes(PEAK_OVERHEAD_BYTES)} beyond it.`,
+    `Each node needs a memory limit of at least ${formatBytes(result.maxMemoryBytesPerNode)}, and ${formatBytes(machineBytesFor(result.maxMemoryBytesPerNode))} of its machine.`,
     ...result.notes.map((note) => `note: ${note}`),
     ...result.problems.map((problem) => `problem: ${problem}`),
     ...(result.problems.length === 0 ? ['No problems were found.'] : []),

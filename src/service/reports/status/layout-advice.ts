@@ -13,7 +13,7 @@ import { hasZones, layoutOf, type LayoutSummary, layoutSummaryOf, usableBytesOf 
 /** A code that tolerates no more failures is suggested only if it saves this share of the memory. */
 const MIN_SAVING = 0.1;
 /** Wider codes save little more memory, and read more shards for each one that they rebuild. */
-const MAX_WISE_WIDTH = 10;
+export const MAX_WISE_WIDTH = 10;
 /** With fewer shard positions per node than this, the nodes cannot have similar shares. */
 const MIN_POSITIONS_PER_NODE = 3;
 
