@@ -36,6 +36,7 @@ const BESIDE = {
   'README.md': 'deploy/executable.md',
   'dcache.service': 'deploy/dcache.service',
   LICENSE: 'LICENSE',
+  'CHANGELOG.md': 'CHANGELOG.md',
   docs: 'docs',
   deploy: 'deploy',
   proto: 'proto',
