@@ -113,7 +113,7 @@ async function compareCode(code: ErasureCode, kernel: XorKernel): Promise<Row[]>
 /** Measures the microseconds per segment for which this thread's event loop is busy. */
 async function mainThreadCosts(kernel: XorKernel) {
   const code = erasureCode(3, 2);
-  const workerFile = new URL('../threads/codec-pool/worker.js', import.meta.url);
+  const workerFile = new URL('../platform/threads/codec-pool/worker.js', import.meta.url);
   const pool = new CodecPool({ codec: new ErasureCodec(code, kernel), threads: 1, metrics: NULL_METRICS, workerFile });
   const costs = [];
   for (const batch of BATCHES) {
