@@ -43,7 +43,7 @@ const VALKEY: CpuCosts = { read: [21, 27, 84, 792], write: [58, 94, 430, 6_833],
 const MEASURED_COPIES = 3;
 /** A server's statistics do not say how many keys an MGET or MSET has. This many were measured. */
 export const BATCH_KEYS = 10;
-const COMPRESSED_READ_FACTOR: BySize = [1.1, 1.1, 1.7, 1.7];
+const COMPRESSED_READ_FACTOR: BySize = [1.1, 1.1, 1.9, 1.9];
 const COMPRESSED_WRITE_FACTOR = 1.4;
 /** The store leaves values as they are unless they shrink to this share. */
 const COMPRESSED_SHARE = 0.9;
