@@ -106,8 +106,10 @@ export class ResyncJobs {
     if (ack !== undefined) {
       const { to, message, serial } = ack;
       const isObsolete = message.type === 'append-reply' && serial <= (this.overtaken.get(nameOf(message)) ?? 0);
-      if (!isObsolete) this.deps.links.send(to, message);
-      this.receiver.charge(ack.costMs + this.takePromotionMs(ack.message));
+      // Its Append was the clients' work, or has waited long enough for a probe.
+      if (isObsolete) return 'busy';
+      this.deps.links.send(to, message);
+      this.receiver.charge(ack.costMs + this.takePromotionMs(message));
     }
     if (this.acks.length > 0) return 'busy';
     this.overtaken.clear();

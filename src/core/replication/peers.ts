@@ -60,6 +60,8 @@ export class AppendSender {
     if (stream.isStartSent && !peer.isFollowing) return this.sendLog(peer, epoch, commitIndex, nowMs);
     this.sendFrames(peer, nowMs);
     if (!stream.isStartSent) return;
+    // The learner paces its replies to the backlog, but answers an empty Append at once.
+    if (peer.next <= stream.unpacedIndex) peer.needsAppend = true;
     this.sendBacklog(peer, epoch, stream.releasedIndex, nowMs);
     // A learner that is still in the backlog has no use for news of later commits.
     this.sendLog(peer, epoch, Math.min(appliedIndex, stream.commitLimit, stream.releasedIndex), nowMs);

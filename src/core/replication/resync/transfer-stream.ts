@@ -124,6 +124,11 @@ export class TransferStream {
     return this.replay?.releasedIndex ?? Infinity;
   }
 
+  /** See `BacklogReplay`. */
+  get unpacedIndex(): number {
+    return this.replay?.unpacedIndex ?? 0;
+  }
+
   /** The bytes of the unsent copies of open segments. Sealed segments are pinned in place instead. */
   get heldBytes(): number {
     return this.held[0]?.type === 'transfer-begin' ? openBytes(this.held[0]) : 0;
