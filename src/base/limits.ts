@@ -235,8 +235,7 @@ export const LIMITS = {
    * restarts its resync.
    */
   maxLearnerLogBytes: 64 * MIB,
-  /** A node's backlogs for absent holders may take this share of its data, or `minBacklogBytes` if that is more. */
-  backlogShare: 1 / 16,
+  /** The memory that a node's backlogs for absent holders may take, however little data it has. */
   minBacklogBytes: 32 * MIB,
   /**
    * Limits the entries that one store change may produce: the largest value, the value that it replaces, and cleaning.

@@ -66,6 +66,8 @@ export type Pressure = (typeof PRESSURES)[number];
 /** The largest fraction of the memory limit that the log retained for one learner may take. */
 const LEARNER_LOG_SHARE = 1 / 16;
 const LEARNER_SLACK_SHARE = 5 / 8;
+/** The share of a node's data that its backlogs may take, if that exceeds `LIMITS.minBacklogBytes`. */
+const BACKLOG_SHARE = 1 / 16;
 /** A full node asks the groups with at least this fraction of the largest group's parity memory to free memory. */
 const RECLAIM_SHARE = 1 / 2;
 /** A node asks other nodes for help if it keeps unused values for less than this fraction of the time that they do. */
@@ -131,6 +133,8 @@ export class NodeMemory {
   readonly resync: ResyncSpace = new ResyncSpace({
     needs: () => (this.mayEvict ? this.users.flatMap(({ resyncNeed }) => resyncNeed ?? []) : []),
     deficitFor: (bytes) => this.resyncDeficitFor(bytes),
+    windowBytes: () => this.shape.k * LIMITS.maxTransferBytes,
+    reclaimFor: (bytes) => this.recordDemand(bytes + this.slackBytes),
     memory: this,
   });
   private shape: NodeShape;
@@ -359,7 +363,7 @@ export class NodeMemory {
   get backlogUsage(): Usage {
     let bytes = 0;
     for (const { sums } of this.users) bytes += (sums.cached ?? sums.now).backlogBytes ?? 0;
-    return { bytes, limitBytes: Math.max(LIMITS.minBacklogBytes, this.pool.regionBytes * LIMITS.backlogShare) };
+    return { bytes, limitBytes: Math.max(LIMITS.minBacklogBytes, this.pool.regionBytes * BACKLOG_SHARE) };
   }
 
   get hasBacklogSpace(): boolean {

@@ -7,7 +7,10 @@
  * reports `full` to the primaries of its largest shard positions, which evict, and `relieving` to the others. Both
  * pause their streams. If the deficit stops falling, the streams continue, and the resync backs off when memory runs
  * out (recovery/resync-backoff.ts). So does a node whose limit is far too low, which is a mistake that must not empty
- * the cache, and one that only adds a few positions to its others, which should shrink instead.
+ * the cache.
+ *
+ * A node that only adds a few positions to its others shrinks those instead. It pauses the streams until it has freed
+ * the memory for what they can have in flight.
  *
  * It is pure: time is an argument.
  */
@@ -26,6 +29,10 @@ export interface ResyncSpaceDeps {
   readonly needs: () => readonly ResyncNeed[];
   /** Returns how much must be evicted so that another `bytes` fit. */
   readonly deficitFor: (bytes: number) => number;
+  /** Returns the most that all primaries together send ahead of the acknowledgements. */
+  readonly windowBytes: () => number;
+  /** Has this node reclaim memory until another `bytes` fit. */
+  readonly reclaimFor: (bytes: number) => void;
   readonly memory: { readonly limitBytes: number; readonly heldBytes: number };
 }
 
@@ -41,6 +48,8 @@ const MAX_DEFICIT_LIMITS = 1.5;
 interface Plan {
   readonly deficitBytes: number;
   readonly evicting: ReadonlySet<object>;
+  /** The memory that this node frees itself. */
+  readonly ownBytes?: number;
 }
 
 const NO_EVICTION: Plan = { deficitBytes: 0, evicting: new Set() };
@@ -71,7 +80,7 @@ export class ResyncSpace {
 
   /** The deficit for which primaries evict, or 0. */
   get evictingBytes(): number {
-    return this.isWaiting && this.isConfirmed ? this.current.deficitBytes : 0;
+    return this.isWaiting && this.isConfirmed && this.current.evicting.size > 0 ? this.current.deficitBytes : 0;
   }
 
   /** Returns the pressure that an incomplete partition reports to its primary. */
@@ -92,12 +101,13 @@ export class ResyncSpace {
   /** Call it several times a second. */
   reevaluate(nowMs: number): void {
     this.plan = undefined;
-    const { deficitBytes } = this.current;
+    const { deficitBytes, ownBytes } = this.current;
     if (deficitBytes === 0) this.lowest = undefined;
     else if (deficitBytes < (this.lowest?.deficitBytes ?? Infinity)) this.lowest = { deficitBytes, sinceMs: nowMs };
     this.deficitSinceMs = deficitBytes === 0 ? undefined : (this.deficitSinceMs ?? nowMs);
     this.isConfirmed = nowMs - (this.deficitSinceMs ?? nowMs) >= CONFIRM_MS;
     this.isStalled = this.lowest !== undefined && nowMs - this.lowest.sinceMs >= MAX_WAIT_MS;
+    if (ownBytes !== undefined && this.isWaiting && this.isConfirmed) this.deps.reclaimFor(ownBytes);
   }
 
   private get current(): Plan {
@@ -109,8 +119,12 @@ export class ResyncSpace {
     const { memory } = this.deps;
     this.isInfeasible &&= needs.length > 0;
     const isAdding = !this.isReturning && needs.reduce((sum, need) => sum + need.finalBytes, 0) < memory.heldBytes / 2;
-    if (needs.length === 0 || isAdding) return NO_EVICTION;
+    if (needs.length === 0) return NO_EVICTION;
     const awaitedBytes = needs.reduce((sum, need) => sum + need.awaitedBytes, 0);
+    if (isAdding) {
+      const ownBytes = Math.min(awaitedBytes, this.deps.windowBytes());
+      return { ...NO_EVICTION, deficitBytes: this.deps.deficitFor(ownBytes), ownBytes };
+    }
     let deficitBytes = this.deps.deficitFor(awaitedBytes);
     while (deficitBytes > 0 && this.tryRaiseLimit()) deficitBytes = this.deps.deficitFor(awaitedBytes);
     this.isInfeasible ||= deficitBytes > MAX_DEFICIT_LIMITS * memory.limitBytes;

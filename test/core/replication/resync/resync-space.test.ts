@@ -1,0 +1,19 @@
+import { expect, test } from 'vitest';
+import { ResyncSpace } from '../../../../src/core/replication/resync/resync-space.js';
+
+test('a node that adds a position pauses its stream, and frees the memory for a window itself', () => {
+  const partition = {};
+  let freeBytes = 10;
+  const space = new ResyncSpace({
+    needs: () => [{ awaitedBytes: 300, finalBytes: 300, longest: partition }],
+    deficitFor: (bytes) => Math.max(0, bytes - freeBytes),
+    windowBytes: () => 50,
+    reclaimFor: (bytes) => (freeBytes = bytes),
+    memory: { limitBytes: 1_000, heldBytes: 990 },
+  });
+  const states = [0, 100, 200].map((nowMs) => {
+    space.reevaluate(nowMs);
+    return `${space.pressureOf(partition)} ${freeBytes}`;
+  });
+  expect(states).toEqual(['relieving 10', 'relieving 50', 'none 50']);
+});
