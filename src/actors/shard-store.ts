@@ -337,14 +337,14 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
       for (const message of messages) {
         if (this.stopped) return;
         if (!isRoutine(message)) ticks.wake();
-        if (message.type === 'append' ? message.entries.length > 0 : message.type === 'range-request')
+        const isResync = 'joinIndex' in message && message.joinIndex > 0 && isForLearner(message);
+        if (message.type === 'append' ? message.entries.length > 0 && !isResync : message.type === 'range-request')
           deps.scheduler.background.onClientWork();
         if (groups === undefined) continue;
         const group = groups.groups.get(message.group);
         // The sender's map differs from this node's.
         if (group === undefined) deps.metrics.counter('misdirected', {}).add();
-        else if (isForLearner(message))
-          groups.resync.receive(message, group.onMessage.bind(group, from, message, nowMs));
+        else if (isResync) groups.resync.receive(message, group.onMessage.bind(group, from, message, nowMs));
         else group.onMessage(from, message, nowMs);
       }
     } catch (error) {

@@ -141,7 +141,7 @@ export class LocalGroup implements GroupPort {
     this.isFlushing = true;
     this.replica.flush(nowMs);
     this.isFlushing = false;
-    if (this.replica.hasPasses) this.passesJob.wake();
+    if (!this.replica.passes.isEmpty) this.passesJob.wake();
     if (this.useReports.isSending) this.useReports.step(nowMs);
     const { rolesChanged, committed, needed } = this;
     this.rolesChanged = false;
@@ -160,7 +160,7 @@ export class LocalGroup implements GroupPort {
     const { replica, deps } = this;
     if (deps.steps.stopped) return 'done';
     replica.stepPasses();
-    if (replica.hasPasses) return 'busy';
+    if (!replica.passes.isEmpty) return 'busy';
     deps.steps.later(this);
     return 'idle';
   }

@@ -111,7 +111,7 @@ export function guardedScheduler(scheduler: Scheduler, guard: (task: () => void)
             return state;
           },
         }),
-      onClientWork: () => background.onClientWork(),
+      onClientWork: background.onClientWork.bind(background),
     },
     soon: (task) => scheduler.soon(guarded(task)),
     nextIteration: (task) => scheduler.nextIteration(guarded(task)),

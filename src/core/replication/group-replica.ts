@@ -24,6 +24,8 @@ type PartitionMessage = Exclude<DataMessage, RecoveryMessage>;
 type Shards = Pick<ShardReply, 'data' | 'parity'>;
 
 export class GroupReplica {
+  /** The passes over the segments that wait for `stepPasses` (I141). */
+  readonly passes: { readonly isEmpty: boolean };
   private readonly deps: GroupRolesDeps;
   private group: Group;
   private readonly roles: GroupRoles;
@@ -39,6 +41,7 @@ export class GroupReplica {
     this.deps = parts;
     this.group = group;
     this.roles = new GroupRoles({ ...parts, inherited }, group);
+    this.passes = this.roles.passes;
   }
 
   /** The parity shards, if this node has a parity position. */
@@ -59,7 +62,7 @@ export class GroupReplica {
   get isIdle(): boolean {
     return (
       this.roles.joinIndex === 0 &&
-      !this.hasPasses &&
+      this.passes.isEmpty &&
       this.releasedEpoch !== this.epoch &&
       this.roles.primaries.every(({ isIdle }) => isIdle)
     );
@@ -179,7 +182,7 @@ export class GroupReplica {
     this.roles.sums.begin();
     this.take(from, message, nowMs);
     this.roles.sums.end();
-    this.roles.trimBacklogs();
+    if (this.roles.hasAbsences) this.roles.trimBacklogs();
   }
 
   private take(from: GroupMember, message: PartitionMessage, nowMs: number): void {
@@ -246,12 +249,7 @@ export class GroupReplica {
     this.roles.sums.begin();
     for (const primary of this.roles.primaries) primary.flush(nowMs);
     this.roles.sums.end();
-    this.roles.trimBacklogs();
-  }
-
-  /** Whether passes over the segments are waiting for `stepPasses` (I141). */
-  get hasPasses(): boolean {
-    return !this.roles.passes.isEmpty;
+    if (this.roles.hasAbsences) this.roles.trimBacklogs();
   }
 
   stepPasses(): void {
@@ -262,7 +260,7 @@ export class GroupReplica {
 
   /** Gives up backlogs whose memory the node needs. */
   trimBacklogs(): void {
-    this.roles.trimBacklogs();
+    if (this.roles.hasAbsences) this.roles.trimBacklogs();
   }
 
   // ------------------------------------------------------------------ corrupt shards

@@ -84,6 +84,8 @@ export class GroupRoles {
   readonly sums = new MemorySumsCache(() => countMemory(this.holdings, this.parity, this.retained));
   /** The primaries among the holdings. */
   primaries: readonly Primary[] = [];
+  /** Whether a holder is out of sync, so that there may be backlogs. Read-only for other classes. */
+  hasAbsences = false;
   private readonly deps: GroupRolesDeps;
   private group: Group;
   /** The holdings by data position. Read-only for other classes. */
@@ -235,6 +237,7 @@ export class GroupRoles {
   markAbsences(): void {
     const { self, k, supportsReplay } = this.deps;
     const { holders, inSync } = this.group;
+    this.hasAbsences = inSync.length < holders.length;
     const present = [self, ...inSync].map(({ nodeId }) => nodeId);
     for (let position = 0; position < k && supportsReplay(); position++) {
       const state = this.state(position);
@@ -245,7 +248,6 @@ export class GroupRoles {
 
   /** Gives up backlogs for as long as the node lacks the memory for them. */
   trimBacklogs(): void {
-    if (this.group.inSync.length === this.group.holders.length) return;
     for (const holding of this.holdings) {
       const backlog = stateOf(holding)?.log.backlog;
       while (backlog !== undefined && backlog.heldBytes > 0 && !this.deps.memory.hasBacklogSpace) {

@@ -177,7 +177,7 @@ export class PartitionLog {
     const end = Math.min(index, this.lastIndex);
     while (this.base < end) {
       const entry = this.entries[this.dropped];
-      if (entry !== undefined) this.backlog.onDropped(entry, this.baseEpoch);
+      if (entry !== undefined && this.backlog.start !== undefined) this.backlog.onDropped(entry, this.baseEpoch);
       this.baseEpoch = entry?.epoch ?? 0;
       if (entry !== undefined) this.buffers.release(entry.bytes);
       this.baseEnd = this.ends[this.dropped] ?? this.baseEnd;

@@ -119,11 +119,10 @@ const CHECKS: { readonly [Type in keyof RequestsByType]: (request: RequestsByTyp
  * Validates a request. Throws INVALID_ARGUMENT, KEY_TOO_LARGE or VALUE_TOO_LARGE, naming the field and the limit. Call
  * it once, where a request enters a node or leaves a client; the request is trusted afterwards.
  */
-export function checkRequest(request: KvRequest): void {
-  checkAs(request.type, request);
-}
-
-function checkAs<Type extends keyof RequestsByType>(type: Type, request: RequestsByType[Type]): void {
+export function checkRequest<Type extends keyof RequestsByType>(
+  request: RequestsByType[Type] & { readonly type: Type },
+): void {
+  const type: Type = request.type;
   CHECKS[type](request);
 }
 

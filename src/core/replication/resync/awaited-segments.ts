@@ -4,6 +4,8 @@ import type { SegmentListing } from '../messages.js';
 import type { MissingStripes } from './missing-stripes.js';
 
 export class AwaitedSegments {
+  /** Read-only for other classes. */
+  size = 0;
   /** The number of those whose bytes the stream has yet to deliver. Read-only for other classes. */
   missingCount = 0;
   private readonly stripes: MissingStripes;
@@ -12,10 +14,6 @@ export class AwaitedSegments {
 
   constructor(stripes: MissingStripes) {
     this.stripes = stripes;
-  }
-
-  get size(): number {
-    return this.isKept.size;
   }
 
   /** @param kept The numbers of those listed segments whose bytes this node has. */
@@ -31,6 +29,7 @@ export class AwaitedSegments {
       }
       yield;
     }
+    this.size = this.isKept.size;
   }
 
   has(number: number): boolean {
@@ -39,7 +38,9 @@ export class AwaitedSegments {
 
   delete(number: number): boolean {
     if (this.isKept.get(number) === false) this.countMissing(number, -1);
-    return this.isKept.delete(number);
+    const wasAwaited = this.isKept.delete(number);
+    this.size = this.isKept.size;
+    return wasAwaited;
   }
 
   private countMissing(number: number, change: 1 | -1): void {

@@ -8,16 +8,14 @@ import type { Paced } from '../../../base/paced.js';
 import { SEGMENTS_PER_STEP } from '../../../base/scheduling/jobs.js';
 
 export class SegmentPasses {
+  /** Read-only for other classes. */
+  isEmpty = true;
   private readonly segmentsPerStep: number;
   private readonly passes = new Fifo<Paced<void>>();
   private isRunning = false;
 
   constructor(segmentsPerStep = SEGMENTS_PER_STEP) {
     this.segmentsPerStep = segmentsPerStep;
-  }
-
-  get isEmpty(): boolean {
-    return this.passes.length === 0;
   }
 
   add(pass: Paced<void>): void {
@@ -40,5 +38,6 @@ export class SegmentPasses {
     for (let left = segments; left > 0 && this.passes.first !== undefined; left--)
       if (this.passes.first.next().done === true) this.passes.shift();
     this.isRunning = false;
+    this.isEmpty = this.passes.length === 0;
   }
 }

@@ -131,7 +131,7 @@ export class HashIndex {
 
   /** Adds an entry, which must not exist yet. */
   insert(tag: number, location: number): void {
-    this.beforeChange(tag);
+    if (this.lazyCopy !== undefined) this.beforeChange(tag);
     let bucket = this.bucketOf(tag);
     if (bucket.isFull) {
       this.makeSpace(bucket);
@@ -144,7 +144,7 @@ export class HashIndex {
 
   /** Removes an entry, which must exist. */
   remove(tag: number, location: number): void {
-    this.beforeChange(tag);
+    if (this.lazyCopy !== undefined) this.beforeChange(tag);
     const bucket = this.bucketOf(tag);
     const slot = bucket.slotOf(tag, location);
     assert(slot >= 0, 'a removed record is in the index');
@@ -155,7 +155,7 @@ export class HashIndex {
 
   /** Changes the location of an existing entry. */
   replace(tag: number, from: number, to: number): void {
-    this.beforeChange(tag);
+    if (this.lazyCopy !== undefined) this.beforeChange(tag);
     const bucket = this.bucketOf(tag);
     const slot = bucket.slotOf(tag, from);
     assert(slot >= 0, 'a moved record is in the index');
