@@ -3,6 +3,7 @@
  */
 import { Config, run, settings } from '@oclif/core';
 import { fileURLToPath } from 'node:url';
+import { installKernels } from '../platform/system/kernels.js';
 import { watchTerminal } from '../platform/system/terminal.js';
 import { reportFailure } from './failure.js';
 import { HELP_ALL, hideTuningFlags } from './flags/tuning-flags.js';
@@ -22,6 +23,7 @@ const ENV_HELP = 'Flags can be set as environment variables: --ttl as DCACHE_TTL
 export async function main(argv: string[], rootUrl: string): Promise<void> {
   watchOutput();
   watchTerminal();
+  installKernels();
   try {
     const config = await loadConfig(rootUrl);
     const normalizedArgv = normalizeArgv(

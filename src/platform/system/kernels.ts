@@ -3,6 +3,7 @@ import { createRequire } from 'node:module';
 import type * as Crc32 from '@node-rs/crc32';
 import type * as Xxhash from '@node-rs/xxhash';
 import { KERNELS, MIN_KERNEL_BYTES } from '../../base/kernels.js';
+import { compileCrc64Kernel } from './crc64-kernel.js';
 import { compileSimdKernels } from './simd-kernels.js';
 
 /**
@@ -17,6 +18,7 @@ export function installKernels(loadAfterBytes = LOAD_AFTER_BYTES): void {
   const load = createRequire(import.meta.url);
   KERNELS.xxh32 = onDemand(loadAfterBytes, () => (load('@node-rs/xxhash') as typeof Xxhash).xxh32);
   KERNELS.crc32 = onDemand(loadAfterBytes, () => (load('@node-rs/crc32') as typeof Crc32).crc32);
+  KERNELS.crc64 = onDemand(loadAfterBytes, compileCrc64Kernel);
   KERNELS.simd = onDemand(loadAfterBytes, compileSimdKernels);
 }
 
