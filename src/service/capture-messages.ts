@@ -39,6 +39,8 @@ export interface CaptureReply {
   readonly cut: NodeCut | undefined;
   /** The result of `read`, which is empty at the end. It is borrowed until the next step. */
   readonly segments: Uint8Array;
+  /** How many bytes before `segments` in their buffer a transport may overwrite, to add a header without a copy. */
+  readonly headroomBytes?: number;
 }
 
 export function interrupted(reason: string): DcacheError {

@@ -58,6 +58,8 @@ const GATE_PAUSES = 5;
 /** A collector that waits for staged batches asks again within this time. */
 const DEFER_BATCHES_MS = 2_000;
 const BATCH_BYTES = 480 * 1024;
+/** It is a multiple of the alignment of segments within a batch. */
+const HEADROOM_BYTES = 8;
 const MAX_CONCURRENT_REBUILDS = 4;
 
 /** Makes the collector wait at `open`, where it pauses no writes. */
@@ -153,7 +155,7 @@ class NodeCapture {
     else if (step === 'settle') await this.settle();
     else if (step === 'cut') await this.cut();
     else if (step === 'resume') reply = { ...DONE, cut: await this.resume() };
-    else reply = { ...DONE, segments: await this.read() };
+    else reply = { ...DONE, segments: await this.read(), headroomBytes: HEADROOM_BYTES };
     this.check();
     this.expected = step === 'read' ? step : CAPTURE_STEPS[CAPTURE_STEPS.indexOf(step) + 1];
     return reply;
@@ -256,14 +258,15 @@ class NodeCapture {
   private async read(): Promise<Uint8Array> {
     const { segments, batch } = this;
     this.expectCollector();
-    await this.job.turn(batch.length);
+    await this.job.turn(Math.max(0, batch.length - HEADROOM_BYTES));
     this.check();
     const rebuilds = segments.missing(MAX_CONCURRENT_REBUILDS).flatMap((cut) => this.rebuild(cut) ?? []);
     await Promise.all(rebuilds);
     batch.clear();
-    segments.moveTo(batch, BATCH_BYTES * (rebuilds.length > 0 ? 2 : 1), this.conversions);
-    if (batch.length === 0 && segments.missing(1).length > 0) throw interrupted('a segment can no longer be rebuilt');
-    return batch.written();
+    segments.moveTo(batch.skip(HEADROOM_BYTES), BATCH_BYTES * (rebuilds.length > 0 ? 2 : 1), this.conversions);
+    const bytes = batch.written().subarray(HEADROOM_BYTES);
+    if (bytes.length === 0 && segments.missing(1).length > 0) throw interrupted('a segment can no longer be rebuilt');
+    return bytes;
   }
 
   /** A store is within a change, so paused writes must not resume from here. */

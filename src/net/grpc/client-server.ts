@@ -34,6 +34,7 @@ import { ClientLinks } from '../protocols/forwarding/client-links.js';
 import type { PubSub } from '../protocols/pubsub/pubsub.js';
 import { authContextWith } from '../security/basic-login.js';
 import { OPEN_PORT, type PortGuard } from '../security/port-guard.js';
+import { encodeCaptureReply } from './capture-reply.js';
 import { createGrpcServer } from './channel.js';
 import {
   type AcceptLossRequest,
@@ -184,7 +185,9 @@ export class ClientServer {
           }),
         );
 
-    this.server.addService(serviceDefinition(ClusterDefinition), {
+    const methods = serviceDefinition(ClusterDefinition);
+    methods.capture.responseSerialize = encodeCaptureReply;
+    this.server.addService(methods, {
       status: cluster('status', 'read', async () => writeClusterReport(await admin.clusterReport())),
       nodeStatus: cluster('node-status', 'read', async () => writeNodeReport(await admin.nodeReport())),
       activity: cluster('activity', 'read', async ({ withinMs }: ActivityRequest, authContext) => ({

@@ -27,6 +27,12 @@ export function hashBytes(bytes: Uint8Array, length: number, seed: number): numb
   return hashWords(new Int32Array(bytes.buffer, bytes.byteOffset, length >>> 2), seed);
 }
 
+/** Works like `hashBytes` at any offset in the buffer. Only the portable code needs an aligned copy. */
+export function hashUnaligned(bytes: Uint8Array): number {
+  const kernel = KERNELS.xxh32(bytes.length);
+  return kernel === undefined ? hashWords(new Int32Array(new Uint8Array(bytes).buffer), 0) : kernel(bytes, 0) | 0;
+}
+
 export function hashWords(words: Int32Array, seed: number): number {
   const count = words.length;
   const stripesEnd = count & ~3;

@@ -6,11 +6,12 @@
  *
  *   batch := (partition number live-bytes(varints) checksum(4 bytes) length bitmap length padding records)*
  */
+import { assert } from '../../../base/assert.js';
 import { ByteReader } from '../../../base/byte-reader.js';
 import type { ByteWriter } from '../../../base/byte-writer.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
-import { hashBytes } from '../segments/byte-hash.js';
+import { hashBytes, hashUnaligned } from '../segments/byte-hash.js';
 import { UNIT_BYTES } from '../segments/layout.js';
 import type { PartitionStore } from '../segments/partition-store.js';
 import type { Segment } from '../segments/segment.js';
@@ -36,6 +37,12 @@ type Uncopied = Omit<CutSegment, 'bytes'> & { readonly store: PartitionStore };
 
 export class CutSegments {
   private readonly inStores = new Map<Segment, Uncopied>();
+  /**
+   * The keys of `inStores` in the order of sending are `upcoming`, and then those of `unseen`. A new iterator for each
+   * segment would pass all deleted entries again, which takes quadratic time.
+   */
+  private upcoming: Segment[] = [];
+  private unseen: Iterator<Segment, undefined> | undefined;
   private readonly copies: CutSegment[] = [];
   /** By how much the copies may still grow. */
   private spareBytes: number = LIMITS.captureCopyBytes;
@@ -50,6 +57,7 @@ export class CutSegments {
 
   /** Cuts a store between two changes, and returns the size of its segments. */
   add(partition: number, store: PartitionStore): number {
+    assert(this.unseen === undefined, 'all stores are cut before a segment is sent');
     let sizeBytes = 0;
     for (const segment of store.table.all()) {
       const { number, liveBytes, checksum, length } = segment;
@@ -111,26 +119,33 @@ export class CutSegments {
       this.spareBytes += copy.bytes.length;
       return copy;
     }
-    const [first] = this.inStores;
-    if (first?.[0].isRaw !== true) return undefined;
-    this.remove(first[0]);
-    return withBytes(...first);
+    const [segment] = this.peek(1);
+    const cut = segment && this.inStores.get(segment);
+    if (cut === undefined || segment?.isRaw !== true) return undefined;
+    this.remove(segment);
+    return withBytes(segment, cut);
+  }
+
+  /** Returns the next `count` segments in stores. No store may be added afterwards. */
+  private peek(count: number): readonly Segment[] {
+    this.unseen ??= this.inStores.keys();
+    this.upcoming = this.upcoming.filter((segment) => this.inStores.has(segment));
+    while (this.upcoming.length < count) {
+      const { value } = this.unseen.next();
+      if (value === undefined) break;
+      this.upcoming.push(value);
+    }
+    return this.upcoming.slice(0, count);
   }
 
   /** Returns those of the next `count` segments that must be rebuilt before they can be sent. */
   missing(count: number): readonly Pick<CutSegment, 'partition' | 'number'>[] {
-    const missing: Uncopied[] = [];
-    let seen = 0;
-    for (const [{ isRaw }, cut] of this.inStores) {
-      if (seen++ === count) break;
-      if (!isRaw) missing.push(cut);
-    }
-    return missing;
+    return this.peek(count).flatMap((segment) => (segment.isRaw ? [] : (this.inStores.get(segment) ?? [])));
   }
 
   release(): void {
     for (const segment of this.inStores.keys()) this.remove(segment);
-    this.copies.length = 0;
+    this.copies.length = this.upcoming.length = 0;
     this.converted = undefined;
   }
 
@@ -163,7 +178,6 @@ function encodeSegment(batch: ByteWriter, { partition, number, liveBytes, checks
 
 /**
  * Returns the verified segments of a batch, as views of it.
- * @param batch It must be aligned to words.
  * @throws DcacheError CHECKSUM_MISMATCH
  */
 export function decodeSegments(batch: Uint8Array): readonly CutSegment[] {
@@ -173,7 +187,7 @@ export function decodeSegments(batch: Uint8Array): readonly CutSegment[] {
     const [checksum, live, length] = [reader.int32(), reader.lengthAndBytes(), reader.varint()];
     reader.align(UNIT_BYTES);
     const segment = { partition, number, liveBytes, checksum, live, bytes: reader.raw(length) };
-    if (hashBytes(segment.bytes, length, 0) !== checksum) throw damagedSegment(segment);
+    if (length % UNIT_BYTES !== 0 || hashUnaligned(segment.bytes) !== checksum) throw damagedSegment(segment);
     segments.push(segment);
   }
   return segments;
