@@ -21,6 +21,7 @@ const entries = () => [
   ...filesUnder('dist/cli/hooks', (path) => path.endsWith('.js')),
   'dist/node/control-thread.js',
   'dist/node/log-thread.js',
+  'dist/node/backup/conversion-thread.js',
   'dist/platform/threads/codec-pool/worker.js',
   'dist/platform/threads/dictionary-trainer/worker.js',
 ];

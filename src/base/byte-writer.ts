@@ -3,6 +3,8 @@ import { copyInto, MEMCPY_BYTES, setBytes } from './bytes.js';
 const NO_CAPACITY = new Uint8Array(0);
 const MAX_KEPT_BYTES = 64 * 1024;
 const LARGE_BYTES = 1024 * 1024;
+/** Up to this length, a loop copies faster than a view and a call into the engine. */
+const SHORT_RANGE_BYTES = 32;
 
 /** Lends uninitialized buffers (base/buffer-pool.ts). */
 interface Lender {
@@ -118,6 +120,22 @@ export class ByteWriter {
     else setBytes(this.bytes, value, this.length);
     this.length += value.length;
     return this;
+  }
+
+  /** Works like `raw` for a part of `source`, and needs no view if that is short. */
+  range(source: Uint8Array, from: number, count: number): this {
+    if (count > SHORT_RANGE_BYTES) return this.raw(source.subarray(from, from + count));
+    if (this.length + count > this.bytes.length) this.grow(count);
+    const { bytes, length } = this;
+    for (let i = 0; i < count; i++) bytes[length + i] = source[from + i]!;
+    this.length += count;
+    return this;
+  }
+
+  /** Works like `skip`, and returns the reserved bytes, which are borrowed until the next call. */
+  take(count: number): Uint8Array<ArrayBuffer> {
+    this.skip(count);
+    return this.bytes.subarray(this.length - count, this.length);
   }
 
   /** Returns the written bytes in an exactly sized buffer that the caller owns. The writer is empty afterwards. */

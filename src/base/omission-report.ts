@@ -41,13 +41,22 @@ const PLURALS: ReadonlyMap<string, string> = new Map([
 ]);
 
 interface RefusedKey {
-  readonly key: Buffer;
+  readonly key: Uint8Array;
   readonly reason: string;
 }
 
 interface Tally {
   count: number;
   readonly named: RefusedKey[];
+}
+
+/** The contents of a report, as plain data that can be sent to another thread. */
+export interface OmissionTotals {
+  readonly byType: ReadonlyMap<string, number>;
+  readonly named: readonly RefusedKey[];
+  readonly refused: number;
+  readonly tallies: ReadonlyMap<Omission, Tally>;
+  readonly kinds: ReadonlyMap<Omission, boolean>;
 }
 
 export class OmissionReport {
@@ -92,7 +101,16 @@ export class OmissionReport {
     this.kinds.set(kind, isTolerated && (this.kinds.get(kind) ?? true));
   }
 
+  get totals(): OmissionTotals {
+    const { byType, named, refused, tallies, kinds } = this;
+    return { byType, named, refused, tallies, kinds };
+  }
+
   addAll(other: OmissionReport): void {
+    this.addTotals(other.totals);
+  }
+
+  addTotals(other: OmissionTotals): void {
     for (const [kind, isTolerated] of other.kinds) this.mark(kind, isTolerated);
     for (const [type, count] of other.byType) this.byType.set(type, (this.byType.get(type) ?? 0) + count);
     this.refused += other.refused;

@@ -11,7 +11,12 @@ import { LIMITS } from '../base/limits.js';
 import { readRegistry, type Registry } from '../core/cluster/membership/registry.js';
 import type { NumberedDictionary } from '../core/compression/value-compressor.js';
 import { decodeSegments } from '../core/store/snapshot/cut-segments.js';
-import { type SpooledCut, type SpooledSegment, surveySegment } from '../core/store/snapshot/spooled-partition.js';
+import {
+  encodeDirectoryEntry,
+  type PartitionCut,
+  type SpooledCut,
+  surveySegment,
+} from '../core/store/snapshot/spooled-partition.js';
 import {
   type CaptureReply,
   type CaptureRequest,
@@ -26,7 +31,6 @@ export interface Spool {
   reset(bytes: number): Promise<void>;
   /** Resolves with the position of the bytes. Calls may overlap. */
   append(bytes: Uint8Array): Promise<number>;
-  read(target: Uint8Array, at: number): Promise<void>;
   readSync(target: Uint8Array, at: number): void;
   close(): Promise<void>;
 }
@@ -103,7 +107,7 @@ export async function collectCapture(deps: CollectorDeps): Promise<Collected> {
   }
 }
 
-type GrowingCut = SpooledCut & { readonly segments: Map<number, SpooledSegment> };
+type GrowingCut = PartitionCut & { readonly directory: ByteWriter };
 
 class Attempt {
   /** Whether all nodes have accepted the capture. */
@@ -136,7 +140,7 @@ class Attempt {
     if (moment === 'partition' && this.pauseMs < LIMITS.maxCapturePauseMs)
       throw interrupted('a partition changed before all others were cut');
     const partitions = cuts
-      .flatMap((cut) => cut.partitions.map((each): GrowingCut => ({ ...each, segments: new Map() })))
+      .flatMap((cut) => cut.partitions.map((each): GrowingCut => ({ ...each, directory: new ByteWriter() })))
       .sort((a, b) => a.partition - b.partition);
     const numbering = cuts[0]?.numbering;
     if (cuts.some((cut) => cut.numbering?.version !== numbering?.version))
@@ -154,7 +158,8 @@ class Attempt {
       .map((cut) => readRegistry(new ByteReader(cut.registry)))
       .reduce((a, b) => (a.revision > b.revision ? a : b));
     const dictionaries = cuts.flatMap((cut) => cut.dictionaries);
-    return { plan, moment, keyCount: this.keyCount, partitions, dictionaries, registry };
+    const spooled = partitions.map((cut) => ({ ...cut, directory: cut.directory.finish() }));
+    return { plan, moment, keyCount: this.keyCount, partitions: spooled, dictionaries, registry };
   }
 
   /** A node that misses the message releases the capture by its timer. */
@@ -172,22 +177,21 @@ class Attempt {
   }
 
   private async pull(link: CaptureLink, partitions: readonly GrowingCut[], totalBytes: number): Promise<void> {
-    const aligned = new ByteWriter();
     while (!this.isReleased) {
-      aligned.clear();
-      const batch = aligned.raw((await this.send(link, 'read')).segments).written();
+      const batch = (await this.send(link, 'read')).segments;
       if (batch.length === 0) return;
-      const at = await this.deps.spool.append(batch);
+      const at = (await this.deps.spool.append(batch)) - batch.byteOffset;
       for (const segment of decodeSegments(batch)) {
         const { partition, number, live, bytes } = segment;
         const cut = partitions[partition];
-        assert(cut !== undefined && !cut.segments.has(number), 'a segment belongs to a cut, and arrives once');
+        assert(cut !== undefined, 'a segment belongs to a cut');
         const { keys, hasNumbered } = surveySegment(cut, segment);
         const recordsAt = at + bytes.byteOffset;
-        cut.segments.set(number, {
+        encodeDirectoryEntry(cut.directory, number, {
           liveAt: at + live.byteOffset,
           recordsAt,
           end: recordsAt + bytes.length,
+          hasKeys: keys > 0,
           hasNumbered,
         });
         this.keyCount += keys;

@@ -27,6 +27,7 @@ describe('bundle/', () => {
     for (const file of [
       'bundle/node/control-thread.js',
       'bundle/node/log-thread.js',
+      'bundle/node/backup/conversion-thread.js',
       'bundle/platform/threads/codec-pool/worker.js',
     ]) {
       expect([file, existsSync(join(ROOT, file))]).toEqual([file, true]);

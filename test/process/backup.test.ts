@@ -7,7 +7,8 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { openCapture } from '../../src/transfer/backup/open-capture.js';
 import { openCaptureLink } from '../../src/net/grpc/capture-client.js';
 import { PLAIN } from '../../src/net/security/dialer.js';
-import { writeRdb } from '../../src/redis/rdb/write-rdb.js';
+import { OmissionReport } from '../../src/base/omission-report.js';
+import { convertCapture } from '../../src/node/backup/convert-capture.js';
 import { tempKeyInSlot } from '../../src/redis/requests/temporary-key.js';
 import { SWAP_LABEL } from '../../src/service/whole-collections.js';
 import { needsServer, NEWER_SERVERS } from '../redis-clients/newer-servers.js';
@@ -85,7 +86,8 @@ describe.each(SHAPES)('in %s', (_, shape) => {
       for (let round = 1; round <= 5; round++) {
         await cluster.until('transfers continue', () => transfers > 10 * round);
         const captured = await capture();
-        const balances = Object.values(await stringsIn(captured).finally(() => captured.close()));
+        const balances = Object.values(stringsIn(captured));
+        await captured.close();
         expect(balances.length).toBeGreaterThan(1);
         expect(balances.reduce((sum, balance) => sum + Number(balance), 0)).toBe(0);
       }
@@ -218,7 +220,13 @@ describe.each(SHAPES)('in %s', (_, shape) => {
       const victim = cluster.node(await cluster.leader());
       const captured = await capture(() => victim.signal('SIGKILL'));
       const chunks: Buffer[] = [];
-      for await (const chunk of writeRdb(captured, 'redis7')) chunks.push(Buffer.from(chunk));
+      const options = {
+        format: 'redis7',
+        omissions: new OmissionReport(),
+        onKeys: () => undefined,
+        threads: 3,
+      } as const;
+      for await (const chunk of convertCapture(captured, options)) chunks.push(Buffer.from(chunk));
       await captured.close();
       writeFileSync(join(cluster.folder, 'degraded.rdb'), Buffer.concat(chunks));
       expect(captured.keyCount).toBe(67);

@@ -5,6 +5,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { connect } from 'node:net';
+import { count, countChecksums, totals } from './byte-counters.mjs';
 import { encode, startCluster } from './costs-cluster.mjs';
 
 const KIB = 1024;
@@ -16,24 +17,7 @@ const WARM_UP = { rounds: 2, requests: 12 };
 const MEASURED = { rounds: 5, requests: 15 };
 const MEDIAN = 0.5;
 
-const totals = { allocated: 0, copied: 0, checksummed: 0, sent: 0 };
-
-/** Adds the result of `bytesOf` for each call to a total. */
-function count(total, owner, name, bytesOf) {
-  const original = owner[name];
-  owner[name] = function (...args) {
-    const result = original.apply(this, args);
-    totals[total] += bytesOf(args[0], result);
-    return result;
-  };
-}
-
-// The nodes are loaded later, because they keep references to these functions.
-count('copied', Uint8Array.prototype, 'set', (source) => source.length);
-count('copied', Uint8Array.prototype, 'slice', (_, copy) => copy.length);
-count('copied', Buffer.prototype, 'fill', (source) => source.length ?? 0);
-count('copied', Buffer.prototype, 'copy', (_, bytes) => bytes);
-count('copied', Buffer, 'concat', (_, whole) => whole.length);
+Object.assign(totals, { allocated: 0, sent: 0 });
 
 /** Returns a function that sends a request and awaits a reply of a known length, without allocating a buffer. */
 function openClient(port) {
@@ -79,11 +63,8 @@ async function measure(kib, quantile, send) {
 
 const dist = new URL('../../dist', import.meta.url).href;
 const { socket, tags } = await startCluster(process.argv[2], dist);
-(await import(`${dist}/platform/system/kernels.js`)).installKernels(0);
-const { KERNELS } = await import(`${dist}/base/kernels.js`);
+await countChecksums(dist);
 const { Link } = await import(`${dist}/net/link/link.js`);
-// Every long checksum first asks for a kernel for its size.
-for (const name of Object.keys(KERNELS)) count('checksummed', KERNELS, name, (bytes) => bytes);
 count('sent', Link.prototype, 'send', (frame) => frame.length);
 const ask = openClient(socket.remotePort);
 const costs = {};

@@ -14,7 +14,7 @@ const PATIENT = {
   linkTimeoutMs: 60_000,
 };
 
-/** Returns the Redis and Redis Cluster ports of the first node. */
+/** Returns the Redis, Redis Cluster and client ports of the first node. */
 async function startNodes(folder, dist) {
   const { startNode } = await import(`${dist}/node/start-node.js`);
   const { freePorts } = await import(`${dist}/bench/cluster/free-ports.js`);
@@ -40,15 +40,14 @@ export async function ask(socket, ...words) {
   return String(await once(socket, 'data'));
 }
 
-/** Returns a connection to the first node, and the hash tags of a `local` and a `forwarded` key. */
+/** Returns a connection to the first node, its client port's address, and the hash tags of a `local` and a `forwarded` key. */
 export async function startCluster(folder, dist) {
-  const [socket, clusterSocket] = (await startNodes(folder, dist))
-    .slice(0, 2)
-    .map((port) => connect({ port, host: '127.0.0.1', noDelay: true }));
+  const ports = await startNodes(folder, dist);
+  const [socket, clusterSocket] = ports.slice(0, 2).map((port) => connect({ port, host: '127.0.0.1', noDelay: true }));
   // This command needs the newest cluster version.
   while ((await ask(socket, 'HTTL', 'key', 'FIELDS', '1', 'field')).startsWith('-')) await sleep(50);
   const tags = {};
   for (let i = 0; tags.local === undefined || tags.forwarded === undefined; i++)
     tags[(await ask(clusterSocket, 'GET', `{${i}}`)).startsWith('-MOVED') ? 'forwarded' : 'local'] ??= `{${i}}`;
-  return { socket, tags };
+  return { socket, endpoint: `127.0.0.1:${ports[2]}`, tags };
 }

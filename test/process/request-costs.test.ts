@@ -37,11 +37,30 @@ const BYTE_BOUNDS = {
   'forwarded SET of 2048 KiB': { allocated: 0.75, copied: 27, checksummed: 21, sent: 3.5 },
 };
 
+/**
+ * Bytes per byte of the values, for nodes and collector together, and for a thread of the conversion
+ * (docs/internals/backup.md#passes-over-the-bytes). `views` counts typed arrays per key instead.
+ */
+const BACKUP_BOUNDS = {
+  200: {
+    collection: { copied: 4.1, checksummed: 2.4, spooled: 1.2 },
+    conversion: { copied: 3.4, checksummed: 1.2, read: 1.2, views: 1.2 },
+  },
+  4_096: {
+    collection: { copied: 3.8, checksummed: 2.2, spooled: 1.1 },
+    conversion: { copied: 3.3, checksummed: 1.1, read: 1.1, views: 2.2 },
+  },
+  262_144: {
+    collection: { copied: 3.9, checksummed: 2.2, spooled: 1.1 },
+    conversion: { copied: 3.3, checksummed: 1.1, read: 3.1 },
+  },
+};
+
 type Costs = Record<string, Record<string, number>>;
 
-async function costsFrom(program: string, execArgv: string[]): Promise<Costs> {
+async function costsFrom(program: string, execArgv: string[], ...args: string[]): Promise<Costs> {
   const cwd = mkdtempSync(join(tmpdir(), 'dcache-costs-'));
-  const child = new Child('nodes', [join(import.meta.dirname, program), cwd], { cwd, execArgv });
+  const child = new Child('nodes', [join(import.meta.dirname, program), cwd, ...args], { cwd, execArgv });
   onTestFinished(async () => {
     if (child.running) child.signal('SIGKILL');
     await child.exited;
@@ -75,3 +94,19 @@ test('large values stay within their bounds per byte', { timeout: 300_000 }, asy
     }
   }
 });
+
+test.each(Object.entries(BACKUP_BOUNDS))(
+  'a backup of values of %s bytes stays within its bounds',
+  { timeout: 300_000 },
+  async (valueBytes, stages) => {
+    const costs = await costsFrom('backup-costs.mjs', [], valueBytes);
+    for (const [stage, bounds] of Object.entries(stages)) {
+      for (const [name, bound] of Object.entries(bounds)) {
+        const count = costs[stage]?.[name];
+        expect.soft(count, `${name} in the ${stage}`).toBeLessThanOrEqual(bound);
+        if (name !== 'views')
+          expect.soft(count, `${name} in the ${stage}: repair the counter`).toBeGreaterThanOrEqual(1);
+      }
+    }
+  },
+);

@@ -84,7 +84,8 @@ describe.each(SHAPES)('in %s', (_, shape) => {
       { endpoints: cluster.endpoints.join(','), timeout: '10s' },
       { onProgress: () => undefined },
     );
-    const values = await stringsIn(captured).finally(() => captured.close());
+    const values = stringsIn(captured);
+    await captured.close();
     expect([previous, [generation]]).toContainEqual([...new Set(KEYS.map((key) => Number(values[key]?.[0])))]);
     expect(await written).toBe(true);
   });

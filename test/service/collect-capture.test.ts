@@ -1,60 +1,12 @@
 import { expect, test } from 'vitest';
-import { Captures } from '../../src/actors/snapshots/capture.js';
 import { fromLatin1 } from '../../src/base/bytes.js';
 import { OmissionReport } from '../../src/base/omission-report.js';
-import { eventLoopScheduler } from '../../src/base/scheduling/scheduler.js';
 import { slotOf } from '../../src/base/slots.js';
 import { recordsUnder } from '../../src/core/store/collections/bucket-records.js';
-import { seedOfCluster, SipKeyHash } from '../../src/core/store/index/key-hash.js';
-import { SegmentStore } from '../../src/core/store/segments/segment-store.js';
-import { SpooledCapture } from '../../src/redis/backup/spooled-capture.js';
 import type { CaptureStep } from '../../src/service/capture-messages.js';
-import { collectCapture } from '../../src/service/collect-capture.js';
-import { newCompressor, openDictionary, ZSTANDARD } from '../support/compression.js';
-import { memorySpool, stringsIn } from '../support/memory-spool.js';
-import { withNewestFormats } from '../support/newest-formats.js';
-import { seededRandom } from '../support/seeds.js';
-
-const NOW_MS = 5_000;
-
-class OneNode {
-  /** Concurrent collectors must draw different numbers. */
-  private readonly random = seededRandom();
-  readonly compressor = newCompressor();
-  readonly store = withNewestFormats(
-    new SegmentStore({ hash: new SipKeyHash(seedOfCluster('c')), compressor: this.compressor }),
-  );
-  readonly captures = new Captures({
-    scheduler: eventLoopScheduler,
-    compressor: this.compressor,
-    registry: () => undefined,
-    partitions: () => Promise.resolve([{ number: 0, settled: () => ({ store: this.store, timeMs: NOW_MS }) }]),
-  });
-  version = 1;
-
-  set(key: string, value: string, expiresAtMs = 0): void {
-    this.store.set(fromLatin1(key), Buffer.from(value), this.version++, 0, expiresAtMs);
-  }
-
-  async capture(before?: (step: CaptureStep) => unknown): Promise<SpooledCapture> {
-    const spool = memorySpool();
-    const collected = await collectCapture({
-      spool,
-      plan: () => Promise.resolve({ clusterId: 'c', partitionCount: 1, addresses: ['n1'], groupsWithLoss: [] }),
-      connect: () => ({
-        send: (request) => {
-          before?.(request.step);
-          return this.captures.step(request);
-        },
-        close: () => undefined,
-      }),
-      sleep: () => new Promise((resolve) => setImmediate(resolve)),
-      random: this.random,
-      onProgress: () => undefined,
-    });
-    return new SpooledCapture(collected, spool, ZSTANDARD);
-  }
-}
+import { openDictionary } from '../support/compression.js';
+import { stringsIn } from '../support/memory-spool.js';
+import { NOW_MS, OneNode } from '../support/one-node-capture.js';
 
 test('flushed and expired keys are omitted, and expiry times are in wall-clock time', async () => {
   const node = new OneNode();
@@ -64,15 +16,15 @@ test('flushed and expired keys are omitted, and expiry times are in wall-clock t
   node.set('kept', 'x', 9_000);
   node.store.clockOffsetMs = 2_000;
   const capture = await node.capture();
-  expect(await stringsIn(capture)).toEqual({ kept: 'x' });
-  for await (const { expiresAtMs } of capture.keys()) expect(expiresAtMs).toBe(7_000);
+  expect(stringsIn(capture)).toEqual({ kept: 'x' });
+  for (const { expiresAtMs } of capture.keys()) expect(expiresAtMs).toBe(7_000);
 });
 
 test('a capture during a large overwrite has the old value', async () => {
   const node = new OneNode();
   node.set('k', 'a'.repeat(600_000));
   node.store.addToRun(node.store.beginRun(fromLatin1('k'), 600_000, 0), new Uint8Array(400_000));
-  expect(await stringsIn(await node.capture())).toEqual({ k: 'a'.repeat(600_000) });
+  expect(stringsIn(await node.capture())).toEqual({ k: 'a'.repeat(600_000) });
 });
 
 test('a partly evicted value is skipped and reported', async () => {
@@ -84,7 +36,7 @@ test('a partly evicted value is skipped and reported', async () => {
   const records = recordsUnder(partition, partition.found);
   values.removeFragment(records.tagOf(1), records.find(1), partition.found.sizeBytes, 'evict');
   const omissions = new OmissionReport();
-  expect(await (await node.capture()).keys(omissions).next()).toMatchObject({ done: true });
+  expect((await node.capture()).keys(omissions).next()).toMatchObject({ done: true });
   expect(omissions.toJSON()).toMatchObject({ omissions: [{ kind: 'leftover', count: 1, named: [{ key: 'k' }] }] });
 });
 
@@ -102,7 +54,7 @@ test('a compressed value outlives its dictionary', async () => {
     true,
   );
   const capture = await node.capture((step) => step === 'resume' && node.compressor.retainOnly(new Set()));
-  expect(await stringsIn(capture)).toEqual({ k: text });
+  expect(stringsIn(capture)).toEqual({ k: text });
 });
 
 test('a capture holds no memory of the store, and fails when its copies exceed their budget', async () => {
@@ -169,7 +121,5 @@ test('a collector of release 0.4.0 gets the records of the cut uncompressed, and
     for (const [key] of entries.slice(0, 400)) store.delete(fromLatin1(key), 0);
     compressor.retainOnly(new Set());
   });
-  expect(await stringsIn(capture)).toEqual(
-    Object.fromEntries(entries.filter(([key]) => slotOf(fromLatin1(key)) >= 4_000)),
-  );
+  expect(stringsIn(capture)).toEqual(Object.fromEntries(entries.filter(([key]) => slotOf(fromLatin1(key)) >= 4_000)));
 });

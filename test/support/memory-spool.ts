@@ -11,16 +11,15 @@ export function memorySpool(): Spool {
   return {
     reset: () => Promise.resolve(all.clear()),
     append: (bytes) => Promise.resolve(all.raw(bytes).length - bytes.length),
-    read: (target, at) => Promise.resolve(readSync(target, at)),
     readSync,
     close: () => Promise.resolve(),
   };
 }
 
 /** Returns the values of a capture that has only strings, by name. */
-export async function stringsIn(capture: Capture): Promise<Record<string, string>> {
+export function stringsIn(capture: Capture): Record<string, string> {
   const strings: Record<string, string> = {};
-  for await (const key of capture.keys()) {
+  for (const key of capture.keys()) {
     const encoded = Buffer.concat([...key.encode('redis7')]);
     strings[toLatin1(key.name)] = toLatin1(new DumpReader(encoded.subarray(1), Infinity).string());
   }

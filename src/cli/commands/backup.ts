@@ -3,14 +3,12 @@ import { allowFlag } from '../flags/allow-flag.js';
 import { Args, Flags } from '@oclif/core';
 import { formatBytes } from '../../base/amounts.js';
 import { DcacheError } from '../../base/errors.js';
-import { RDB_FORMATS, writeRdb } from '../../redis/rdb/write-rdb.js';
+import { RDB_FORMATS } from '../../redis/rdb/write-rdb.js';
+import { convertCapture } from '../../node/backup/convert-capture.js';
 import { BaseCommand, connectionFlags } from '../base-command.js';
 import { OutputFile } from '../output/output-file.js';
-import { startProgress } from '../../admin/progress.js';
+import { type Progress, progressFactory } from '../../admin/progress.js';
 import { openCapture } from '../../transfer/backup/open-capture.js';
-
-/** Reading the nodes and writing the file each take this part of the progress bar. */
-const PHASE_WEIGHT = 500;
 
 const CONSISTENCY_LABELS = {
   cluster: 'the whole cluster at one moment',
@@ -59,25 +57,26 @@ export default class Backup extends BaseCommand {
         throw new DcacheError('INVALID_ARGUMENT', 'the backup and --json cannot share stdout; specify a file');
       if (file.isStdout && process.stdout.isTTY)
         throw new DcacheError('INVALID_ARGUMENT', 'a backup is binary; redirect stdout, or specify a file');
-      const progress = await startProgress(2 * PHASE_WEIGHT, !this.jsonEnabled());
+      const startBar = await progressFactory(!this.jsonEnabled());
       const omissions = new OmissionReport();
       let [bytes, keys] = [0, 0];
       let capture;
+      let progress: Progress | undefined;
       try {
         capture = await openCapture(flags, {
           tempDir: flags['temp-dir'] ?? file.tempDir,
-          onProgress: (done, total) => progress.update((PHASE_WEIGHT * done) / total, `${formatBytes(done)} read`),
+          onProgress: (done, total) =>
+            (progress ??= startBar(total, 'bytes')).update(done, `step 1 of 2: ${formatBytes(done)} read`),
         });
-        for await (const chunk of writeRdb(capture, format, omissions, () => keys++)) {
+        progress?.stop();
+        progress = startBar(capture.keyCount, 'keys');
+        for await (const chunk of convertCapture(capture, { format, omissions, onKeys: (count) => (keys += count) })) {
           file.write(chunk);
           bytes += chunk.length;
-          progress.update(
-            PHASE_WEIGHT + (PHASE_WEIGHT * keys) / Math.max(1, capture.keyCount),
-            `${formatBytes(bytes)} written`,
-          );
+          progress.update(keys, `step 2 of 2: ${formatBytes(bytes)} written`);
         }
       } finally {
-        progress.stop();
+        progress?.stop();
         await capture?.close();
       }
       file.commit();

@@ -106,7 +106,7 @@ export class ValueCompressor {
    * Decompresses the value in `bytes` from `start` to `end` into memory that the caller owns. For a short-lived value,
    * pass a `slab` to allocate from. Throws UndecodableValue on invalid input, and allocates at most 64 KiB for it.
    */
-  decompress(bytes: Uint8Array, start: number, end: number, slab?: ByteSlab): Uint8Array<ArrayBuffer> {
+  decompress(bytes: Uint8Array, start: number, end: number, slab?: Pick<ByteSlab, 'take'>): Uint8Array<ArrayBuffer> {
     const dictionary = this.dictionaryAt(bytes, start);
     const length = uncompressedLength(bytes, start);
     return this.decompressWith(dictionary, bytes, start, end, slab?.take(length) ?? new Uint8Array(length));

@@ -9,7 +9,7 @@ import { eventLoopScheduler } from '../../base/scheduling/scheduler.js';
 import { hasCode, syncDir } from '../../platform/disk/folders.js';
 import { requireSpace } from '../../platform/disk/spool-file.js';
 import { type Backups, DUMP_FILE, type SaveStatus } from '../../redis/backup/backups.js';
-import { writeRdb } from '../../redis/rdb/write-rdb.js';
+import { convertCapture } from './convert-capture.js';
 import { takeCapture, type TakeCaptureDeps } from './take-capture.js';
 
 /** The file is flushed in steps, because one large flush would delay those of the log on the same disk. */
@@ -65,7 +65,13 @@ export class NodeBackups implements Backups {
       let [omissions, keys] = [new OmissionReport(), 0];
       await use(async function* () {
         [omissions, keys] = [new OmissionReport(), 0];
-        for await (const chunk of writeRdb(capture, 'redis7', omissions, () => keys++)) {
+        const onKeys = (count: number): void => void (keys += count);
+        for await (const chunk of convertCapture(capture, {
+          format: 'redis7',
+          omissions,
+          onKeys,
+          isBackground: true,
+        })) {
           check();
           yield chunk;
           await job.turn();

@@ -26,7 +26,12 @@ export interface TakeCaptureDeps {
 }
 
 /** The caller must close the capture. Rejects with a DcacheError. */
-export async function takeCapture({ dialer, tempDir, report, onProgress }: TakeCaptureDeps): Promise<SpooledCapture> {
+export async function takeCapture({
+  dialer,
+  tempDir,
+  report,
+  onProgress,
+}: TakeCaptureDeps): Promise<SpooledCapture<SpoolFile>> {
   const spool = await SpoolFile.open(tempDir);
   try {
     const collected = await collectCapture({

@@ -18,6 +18,25 @@ export async function requireSpace(folder: string, bytes: number): Promise<void>
     throw new DcacheError('DISK_FULL', `it needs ${formatBytes(needed)}, and ${formatBytes(free)} are free`);
 }
 
+/** Lets any thread of the process read a spool. */
+export interface SharedSpool {
+  readonly folder: string;
+  readonly fd: number;
+}
+
+/** @throws DcacheError DISK_FULL */
+export function readSpool({ folder, fd }: SharedSpool, target: Uint8Array, at: number): void {
+  try {
+    for (let done = 0; done < target.length;) {
+      const count = readSync(fd, target, done, target.length - done, at + done);
+      if (count === 0) throw new Error('it is truncated');
+      done += count;
+    }
+  } catch (error) {
+    throw spoolError(folder, error);
+  }
+}
+
 /** All methods fail with DISK_FULL. */
 export class SpoolFile implements Spool {
   private readonly folder: string;
@@ -54,21 +73,13 @@ export class SpoolFile implements Spool {
     return at;
   }
 
-  async read(target: Uint8Array, at: number): Promise<void> {
-    const { bytesRead } = await this.file.read(target, 0, target.length, at).catch(this.fail);
-    this.readSync(target.subarray(bytesRead), at + bytesRead);
+  readSync(target: Uint8Array, at: number): void {
+    readSpool(this.shared, target, at);
   }
 
-  readSync(target: Uint8Array, at: number): void {
-    try {
-      for (let done = 0; done < target.length;) {
-        const count = readSync(this.file.fd, target, done, target.length - done, at + done);
-        if (count === 0) throw new Error('it is truncated');
-        done += count;
-      }
-    } catch (error) {
-      this.fail(error);
-    }
+  /** It is valid until `close`. */
+  get shared(): SharedSpool {
+    return { folder: this.folder, fd: this.file.fd };
   }
 
   close(): Promise<void> {

@@ -55,6 +55,23 @@ export const THIS_THREAD: V8Control = {
   nowMs: () => performance.now(),
 };
 
+/** With this growth, a command's heap of about 12 MiB has space for the 32 MiB of dead buffers at which V8 scavenges. */
+const STREAMING_GROWTH_PERCENT = 500;
+
+/**
+ * Runs the part of a command that receives much data in short-lived buffers. V8 counts them towards the old generation, and
+ * would mark all of it for every 10 MiB. A node must not call it, because its HeapLimits own the flag.
+ */
+export async function whileStreaming<Result>(work: () => Promise<Result>, v8 = THIS_THREAD): Promise<Result> {
+  v8.setFlag(`--heap-growing-percent=${STREAMING_GROWTH_PERCENT}`);
+  try {
+    return await work();
+  } finally {
+    // With the default, threads that start later can use V8's precompiled code again.
+    v8.setFlag('--heap-growing-percent=0');
+  }
+}
+
 /** Create it after all threads have loaded their code: with any flag changed, V8 refuses precompiled and cached code. */
 export class HeapLimits {
   private readonly v8: V8Control;

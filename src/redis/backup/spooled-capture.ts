@@ -1,133 +1,61 @@
-/** Reads the keys of a collected capture from its spool, one partition at a time (docs/internals/backup.md). */
-import { toLatin1 } from '../../base/bytes.js';
+/** Holds a collected capture and its spool, and divides it among the threads that convert it (docs/internals/backup.md). */
 import { OmissionReport } from '../../base/omission-report.js';
-import { ValueCompressor } from '../../core/compression/value-compressor.js';
 import type { Zstandard } from '../../core/compression/zstandard.js';
-import { RecordContents } from '../../core/store/compression/record-contents.js';
-import { databaseOf, nameOf, displayName } from '../../core/store/databases.js';
-import { seedOfCluster, SipKeyHash } from '../../core/store/index/key-hash.js';
-import { type SegmentLayout, STANDARD_LAYOUT } from '../../core/store/segments/layout.js';
-import { isHead, RECORD_HEAD, RECORD_VALUE, type RecordView } from '../../core/store/segments/record.js';
-import {
-  isKeyAt,
-  LiveRecords,
-  SpooledPartition,
-  type SpooledSegment,
-} from '../../core/store/snapshot/spooled-partition.js';
+import type { SegmentLayout } from '../../core/store/segments/layout.js';
+import { isKeyAt } from '../../core/store/snapshot/spooled-partition.js';
 import type { Collected, Spool } from '../../service/collect-capture.js';
-import { isPartialCopy } from '../../service/whole-collections.js';
 import { librarySourcesOf } from '../program/library.js';
-import { writeValue } from '../rdb/codecs.js';
-import type { BackLengths } from '../rdb/packed-lists.js';
-import { RdbWriter } from '../rdb/rdb-writer.js';
-import type { CapturedKey, RdbFormat, RdbSource } from '../rdb/write-rdb.js';
-import { ENCODINGS, type ValueSource, sourceOf } from '../rdb/write-values.js';
-import { isComplete, largeString, SpooledCollection } from './spooled-values.js';
-import { documentOf } from '../../core/store/data-types.js';
+import type { Capture, CapturedKey } from '../rdb/write-rdb.js';
+import { type CaptureShare, keyAt, SpooledKeys, type SpooledKeysDeps } from './spooled-keys.js';
 
-export class SpooledCapture implements RdbSource {
+export class SpooledCapture<Storage extends Spool = Spool> implements Capture {
   readonly moment: Collected['moment'];
   readonly atMs: number;
   readonly keyCount: number;
   readonly libraries: readonly string[];
   readonly groupsWithLoss: readonly number[];
+  /** The size of all segments. */
+  readonly sizeBytes: number;
+  readonly spool: Storage;
   private readonly collected: Collected;
-  private readonly spool: Spool;
-  private readonly layout: SegmentLayout;
-  private readonly contents: RecordContents;
+  private readonly deps: SpooledKeysDeps;
 
   /** Takes ownership of the spool. */
-  constructor(collected: Collected, spool: Spool, zstandard: Zstandard, layout = STANDARD_LAYOUT) {
+  constructor(collected: Collected, spool: Storage, zstandard: Zstandard, layout?: SegmentLayout) {
     this.collected = collected;
     this.spool = spool;
-    this.layout = layout;
+    this.deps = { spool, zstandard, layout };
     this.moment = collected.moment;
     this.atMs = Math.max(...collected.partitions.map(({ timeMs, clockOffsetMs }) => timeMs - clockOffsetMs));
     this.keyCount = collected.keyCount;
     this.libraries = librarySourcesOf(collected.registry.entries);
     this.groupsWithLoss = collected.plan.groupsWithLoss;
-    const compressor = new ValueCompressor(zstandard);
-    compressor.take(collected.dictionaries, 0);
-    this.contents = new RecordContents(compressor);
+    this.sizeBytes = collected.partitions.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
   }
 
-  async *keys(omissions = new OmissionReport()): AsyncGenerator<CapturedKey> {
-    for await (const batch of this.batches(omissions)) for (const key of batch) if (key !== undefined) yield key;
-  }
-
-  async *batches(omissions: OmissionReport): AsyncGenerator<Iterable<CapturedKey | undefined>> {
-    const { collected, spool, layout, contents } = this;
-    const hash = new SipKeyHash(seedOfCluster(collected.plan.clusterId));
-    for (const cut of collected.partitions) {
-      const partition = new SpooledPartition(cut, { hash, layout, contents, spool });
-      for (const [number, segment] of cut.segments)
-        if (segment.hasNumbered) partition.indexSegment(number, await this.read(segment));
-      for (const segment of cut.segments.values()) yield this.keysIn(partition, await this.read(segment), omissions);
+  *keys(omissions = new OmissionReport()): Generator<CapturedKey, void> {
+    for (const [partition, records] of new SpooledKeys(this.share(0, 1), this.deps).segments()) {
+      while (records.next()) {
+        const key = isKeyAt(partition.cut, records.record) ? keyAt(partition, records.record, omissions) : undefined;
+        if (key !== undefined) yield key;
+      }
     }
+  }
+
+  /** Returns one of `count` shares of equal size, which together have each key once. They may divide a partition. */
+  share(index: number, count: number): CaptureShare {
+    const { plan, dictionaries, partitions } = this.collected;
+    const shareBytes = Math.ceil(this.sizeBytes / count);
+    let from = index * shareBytes;
+    const ranges = partitions.flatMap((cut) => {
+      const range = { cut, from, to: from + shareBytes };
+      from -= cut.sizeBytes;
+      return range.from < cut.sizeBytes && range.to > 0 ? [range] : [];
+    });
+    return { clusterId: plan.clusterId, dictionaries, ranges };
   }
 
   close(): Promise<void> {
     return this.spool.close();
-  }
-
-  private async read({ liveAt, recordsAt, end }: SpooledSegment): Promise<LiveRecords> {
-    const bytes = new Uint8Array(end - liveAt);
-    await this.spool.read(bytes, liveAt);
-    return new LiveRecords({ live: bytes, bytes: bytes.subarray(recordsAt - liveAt) });
-  }
-
-  private *keysIn(
-    partition: SpooledPartition,
-    records: LiveRecords,
-    omissions: OmissionReport,
-  ): Generator<CapturedKey | undefined, void, undefined> {
-    const { cut } = partition;
-    const { record } = records;
-    while (records.next()) {
-      if (!isKeyAt(cut, record)) continue;
-      const key = record.key();
-      const expiresAtMs = record.expiresAtMs === 0 ? null : record.expiresAtMs - cut.clockOffsetMs;
-      const value = this.valueOf(partition, record);
-      const isCollection = value instanceof SpooledCollection;
-      if (isCollection && expiresAtMs !== null && isPartialCopy(toLatin1(key)))
-        omissions.addTolerated('leftover', displayName(key), 'it is a temporary key of an unfinished command');
-      else if (isHead(record.kind) && !(yield* isComplete(partition, record)))
-        omissions.addTolerated('leftover', displayName(key), 'it is partly evicted or lost, and counts as missing');
-      else if (!isCollection || !value.hasExpiringFields || value.fields().next().done !== true)
-        yield new SpooledKey(key, expiresAtMs, value);
-    }
-  }
-
-  private valueOf(partition: SpooledPartition, record: RecordView): ValueSource {
-    if (record.kind !== RECORD_VALUE && record.kind !== RECORD_HEAD) return new SpooledCollection(partition, record);
-    const type = documentOf(record.number);
-    if (record.kind === RECORD_HEAD) return { ...largeString(partition, record), ...(type && { type }) };
-    return type === undefined ? this.contents.of(record) : sourceOf(type, this.contents.of(record));
-  }
-}
-
-class SpooledKey implements CapturedKey {
-  readonly database: number;
-  readonly name: Uint8Array;
-  readonly expiresAtMs: number | null;
-  readonly value: ValueSource;
-
-  constructor(key: Uint8Array, expiresAtMs: number | null, value: ValueSource) {
-    this.database = databaseOf(key);
-    this.name = nameOf(key);
-    this.expiresAtMs = expiresAtMs;
-    this.value = value;
-  }
-
-  *encode(format: RdbFormat, form?: BackLengths): Generator<Uint8Array> {
-    const out = new RdbWriter(64);
-    for (const _ of writeValue(out, this.value, { ...ENCODINGS[format], ...form }))
-      if (out.length > 0) yield out.finishView();
-    if (out.length > 0) yield out.finishView();
-  }
-
-  *expiringFields(): Generator<readonly [name: Uint8Array, atMs: number]> {
-    if (!(this.value instanceof SpooledCollection) || !this.value.hasExpiringFields) return;
-    for (const { name, expiresAtMs } of this.value.fields()) if (expiresAtMs !== undefined) yield [name, expiresAtMs];
   }
 }

@@ -1,7 +1,6 @@
 /** Reads the values of a spooled partition, one fragment or bucket at a time. */
 import { assert, InvariantViolation } from '../../base/assert.js';
 import { concatBytes, fromLatin1 } from '../../base/bytes.js';
-import type { Paced } from '../../base/paced.js';
 import { type Collection, collectionOf } from '../../core/store/collection.js';
 import { recordsUnder } from '../../core/store/collections/bucket-records.js';
 import { bucketAt, bucketCount } from '../../core/store/collections/bucket-tables.js';
@@ -18,15 +17,16 @@ import { SortedSet } from '../../core/types/sorted-set.js';
 import type { CollectionSource, StringSource } from '../rdb/write-values.js';
 
 const RANGE_BYTES = 256 * 1024;
-const RECORDS_PER_PIECE = 64;
 
 /** Returns whether all records under a head exist. Eviction or a loss may have removed some, which deletes the key. */
-export function* isComplete(partition: SpooledPartition, head: RecordView): Paced<boolean> {
+export function isComplete(partition: SpooledPartition, head: RecordView): boolean {
   const records = recordsUnder(partition, head);
   const hash = head.kind === RECORD_HEAD ? undefined : new StoredCollection(partition, head.key(), head);
   for (let index = 0; index < records.count; index++) {
-    if (hash?.hasLost(bucketAt(hash, index)) ?? records.find(index) === 0) return false;
-    if ((index + 1) % RECORDS_PER_PIECE === 0) yield;
+    const isLost =
+      hash?.hasLost(bucketAt(hash, index)) ??
+      !partition.hasFragment(records.origin, records.tagOf(index), records.run, index);
+    if (isLost) return false;
   }
   return true;
 }

@@ -8,9 +8,8 @@
  *   field-expiry := aux "dcache-field-expiry" string of (name(string) time(8 bytes))*
  */
 import { fromLatin1 } from '../../base/bytes.js';
-import { OmissionReport } from '../../base/omission-report.js';
+import type { OmissionReport } from '../../base/omission-report.js';
 import type { Paced } from '../../base/paced.js';
-import { yieldIfDue } from '../../base/scheduling/slices.js';
 import { keyIn, displayName } from '../../core/store/databases.js';
 import { writeValue } from './codecs.js';
 import { Crc64 } from './crc64.js';
@@ -24,7 +23,7 @@ import { type CollectionSource, type Encoding, ENCODINGS, type ValueSource } fro
 export const RDB_FORMATS = ['redis7', 'redis7.4', 'redis8.8', 'valkey9', 'valkey9.1'] as const;
 export type RdbFormat = (typeof RDB_FORMATS)[number];
 
-/** The methods of a key may be called until the next key is read. */
+/** A key's bytes and methods are valid until the next key is read. */
 export interface CapturedKey {
   readonly database: number;
   readonly name: Uint8Array;
@@ -38,20 +37,21 @@ export interface CapturedKey {
 export interface Capture {
   /** Whether the whole cluster was captured at one moment, or each partition at its own. */
   readonly moment: 'cluster' | 'partition';
+  /** The time of the last cut, in ms since 1970. */
+  readonly atMs: number;
   /** An upper bound: it includes hashes whose fields have all expired, and unfinished or incomplete values. */
   readonly keyCount: number;
   /** The sources of the function libraries, in Latin-1. */
   readonly libraries: readonly string[];
   /** @param omissions Receives the keys that are skipped. */
-  keys(omissions?: OmissionReport): AsyncIterable<CapturedKey>;
+  keys(omissions?: OmissionReport): Iterable<CapturedKey>;
   close(): Promise<void>;
 }
 
-export interface RdbSource extends Capture {
-  /** The time of the last cut, in ms since 1970. */
-  readonly atMs: number;
-  /** Works like `keys`, without a promise for each key. Undefined marks a pause. */
-  batches(omissions: OmissionReport): AsyncIterable<Iterable<CapturedKey | undefined>>;
+/** Some bytes of the keys of a file, with their own checksum. */
+export interface RdbPart {
+  readonly bytes: Uint8Array;
+  readonly checksum: bigint;
 }
 
 const MAGIC: Readonly<Record<RdbFormat, string>> = {
@@ -61,53 +61,68 @@ const MAGIC: Readonly<Record<RdbFormat, string>> = {
   valkey9: 'VALKEY080',
   'valkey9.1': 'VALKEY080',
 };
-const CHUNK_BYTES = 128 * 1024;
+const FIELD_EXPIRY_BYTES = 128 * 1024;
 
-/** Yields the file in time slices. Each chunk is borrowed until the next is requested. */
+/** Yields the file around its keys. Each chunk is borrowed until the next is requested. */
 export async function* writeRdb(
-  capture: RdbSource,
+  capture: Capture,
   format: RdbFormat,
-  omissions = new OmissionReport(),
-  onKey: () => unknown = () => undefined,
+  keys: AsyncIterable<RdbPart>,
 ): AsyncGenerator<Uint8Array> {
   const out = new RdbWriter().raw(fromLatin1(MAGIC[format]));
   writeAux(out, 'ctime', fromLatin1(String(Math.floor(capture.atMs / 1000))));
   writeAux(out, 'dcache-moment', fromLatin1(capture.moment));
   for (const code of capture.libraries) out.uint8(LIBRARY_OPCODE).string(fromLatin1(code));
   const checksum = new Crc64();
-  for await (const batch of capture.batches(omissions)) {
-    for (const _ of writeKeys(out, batch, format, omissions, onKey)) {
-      if (out.length >= CHUNK_BYTES) {
-        checksum.add(out.written());
-        yield out.written();
-        out.clear();
-      }
-      await yieldIfDue();
-    }
+  checksum.add(out.written());
+  yield out.finishView();
+  for await (const part of keys) {
+    checksum.addChecksum(part.checksum, part.bytes.length);
+    yield part.bytes;
   }
   checksum.add(out.uint8(OPCODE.end).written());
   yield out.int64(checksum.value).written();
 }
 
-function* writeKeys(
-  out: RdbWriter,
-  keys: Iterable<CapturedKey | undefined>,
-  format: RdbFormat,
-  omissions: OmissionReport,
-  onKey: () => unknown,
-): Paced<void> {
-  let selected: number | undefined;
-  let unportableItems = 0;
-  const encoding: Encoding = { ...ENCODINGS[format], onUnportable: () => void unportableItems++ };
-  for (const key of keys) {
-    if (key === undefined) {
-      yield;
-      continue;
-    }
+/** Writes the keys of a file. */
+export class KeyWriter {
+  readonly out = new RdbWriter();
+  /** The number of keys that end in `out`. */
+  keys = 0;
+  private readonly format: RdbFormat;
+  private readonly omissions: OmissionReport;
+  private readonly encoding: Encoding;
+  /** The selected database, or -1. */
+  private database = -1;
+  private unportableItems = 0;
+
+  constructor(format: RdbFormat, omissions: OmissionReport) {
+    this.format = format;
+    this.omissions = omissions;
+    this.encoding = { ...ENCODINGS[format], onUnportable: () => void this.unportableItems++ };
+  }
+
+  /** @param isInterleaved Whether the keys of another writer may come next in the file. */
+  clear(isInterleaved: boolean): void {
+    this.out.clear();
+    this.keys = 0;
+    if (isInterleaved) this.database = -1;
+  }
+
+  select(database: number): void {
+    if (database !== this.database) this.out.uint8(OPCODE.selectDatabase).count((this.database = database));
+  }
+
+  beginValue(expiresAtMs: number | null): void {
+    if (expiresAtMs !== null) this.out.uint8(OPCODE.expiryMs).time(expiresAtMs);
+  }
+
+  /** The caller may clear the output at every pause. */
+  *write(key: CapturedKey): Paced<void> {
+    const { out, omissions, encoding } = this;
     const { database, name, expiresAtMs, value } = key;
-    if (database !== selected) out.uint8(OPCODE.selectDatabase).count((selected = database));
-    const isSmall = value instanceof Uint8Array;
-    if (!isSmall && format === 'redis7') {
+    this.select(database);
+    if (!(value instanceof Uint8Array) && this.format === 'redis7') {
       if (value.of === 'hash' && value.count === undefined && (yield* writeFieldExpiry(out, value)))
         omissions.addTolerated('field-expiry', shown(key), 'only dcache restores its field TTLs (see --rdb-format)');
       if (value.of === 'stream' && value.byName !== undefined && (yield* needsActiveTimes(value.byName)))
@@ -117,17 +132,16 @@ function* writeKeys(
           "its consumers' `inactive` time is saved as their `idle` time (see --rdb-format)",
         );
     }
-    if (expiresAtMs !== null) out.uint8(OPCODE.expiryMs).time(expiresAtMs);
+    this.beginValue(expiresAtMs);
     yield* writeValue(out, value, encoding, name);
-    if (unportableItems > 0 && encoding.hasShortBackLengths !== true)
+    if (this.unportableItems > 0 && encoding.hasShortBackLengths !== true)
       omissions.addTolerated(
         'type',
         shown(key),
         'it is saved, but crashes Redis 8.8 and Valkey 9.1 (see --rdb-format)',
       );
-    unportableItems = 0;
-    onKey();
-    if (out.isPauseDue(name.length + (isSmall ? value.length : 0))) yield;
+    this.unportableItems = 0;
+    this.keys++;
   }
 }
 
@@ -139,7 +153,7 @@ function* writeFieldExpiry(out: RdbWriter, hash: CollectionSource): Paced<boolea
   let hasAny = false;
   for (const { name, value, expiresAtMs } of hash.fields()) {
     if (expiresAtMs !== undefined) {
-      if (times.length >= CHUNK_BYTES) writeAux(out, FIELD_EXPIRY_AUX, times.finishView());
+      if (times.length >= FIELD_EXPIRY_BYTES) writeAux(out, FIELD_EXPIRY_AUX, times.finishView());
       times.string(name).time(expiresAtMs);
       hasAny = true;
     }

@@ -3,6 +3,8 @@ import { tmpdir } from 'node:os';
 import type { Connection } from '../../admin/connection.js';
 import { dialerOf } from '../../admin/credentials.js';
 import { takeCapture } from '../../node/backup/take-capture.js';
+import type { SpoolFile } from '../../platform/disk/spool-file.js';
+import { whileStreaming } from '../../platform/system/heap-limits.js';
 import type { SpooledCapture } from '../../redis/backup/spooled-capture.js';
 import { reportSource } from '../../admin/report-source.js';
 
@@ -16,7 +18,9 @@ export interface CaptureOptions {
 export function openCapture(
   connection: Connection,
   { tempDir = tmpdir(), onProgress }: CaptureOptions,
-): Promise<SpooledCapture> {
+): Promise<SpooledCapture<SpoolFile>> {
   const source = reportSource(connection);
-  return takeCapture({ dialer: dialerOf(connection), tempDir, report: () => source.fetch(), onProgress });
+  return whileStreaming(() =>
+    takeCapture({ dialer: dialerOf(connection), tempDir, report: () => source.fetch(), onProgress }),
+  );
 }

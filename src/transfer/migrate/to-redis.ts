@@ -54,7 +54,7 @@ export async function copyToRedis(
   const format = formatFor(await redis.connectionFor().info('server'));
   const batch: Restore[] = [];
   let [bytes, written] = [0, 0];
-  for await (const captured of capture.keys(omissions)) {
+  for (const captured of capture.keys(omissions)) {
     if (only !== undefined && captured.database !== 0) continue;
     const key = Buffer.from(captured.name);
     let unportableItems = 0;

@@ -42,7 +42,7 @@ export async function backUp(sim: Director, before?: (request: CaptureRequest) =
   });
   return {
     moment: collected.moment,
-    values: await stringsIn(new SpooledCapture(collected, spool, ZSTANDARD, ECC.layout)),
+    values: stringsIn(new SpooledCapture(collected, spool, ZSTANDARD, ECC.layout)),
   };
 }
 

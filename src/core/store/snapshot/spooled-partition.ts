@@ -3,6 +3,9 @@
  * because keys are read in the order of their segments.
  */
 import { assert } from '../../../base/assert.js';
+import { ByteReader } from '../../../base/byte-reader.js';
+import { ByteWriter } from '../../../base/byte-writer.js';
+import { LIMITS } from '../../../base/limits.js';
 import type { RecordContents } from '../compression/record-contents.js';
 import { HashIndex } from '../index/hash-index.js';
 import type { KeyHash } from '../index/key-hash.js';
@@ -26,12 +29,36 @@ export interface SpooledSegment {
   readonly liveAt: number;
   readonly recordsAt: number;
   readonly end: number;
+  readonly hasKeys: boolean;
   readonly hasNumbered: boolean;
 }
 
 export interface SpooledCut extends PartitionCut {
-  /** The segments by number. */
-  readonly segments: ReadonlyMap<number, SpooledSegment>;
+  /** The encoded positions of its segments. As objects, those of a large cache would be slow to send to a thread. */
+  readonly directory: Uint8Array;
+}
+
+export function encodeDirectoryEntry(directory: ByteWriter, number: number, segment: SpooledSegment): void {
+  const { liveAt, recordsAt, end, hasKeys, hasNumbered } = segment;
+  directory
+    .varint(number)
+    .varint(liveAt)
+    .varint(recordsAt - liveAt)
+    .varint(end - recordsAt);
+  directory.uint8(Number(hasKeys)).uint8(Number(hasNumbered));
+}
+
+/** Returns the segments by number, in the order of the spool. */
+function decodeDirectory(directory: Uint8Array): ReadonlyMap<number, SpooledSegment> {
+  const segments = new Map<number, SpooledSegment>();
+  for (const reader = new ByteReader(directory); reader.remaining > 0;) {
+    const [number, liveAt] = [reader.varint(), reader.varint()];
+    const recordsAt = liveAt + reader.varint();
+    const end = recordsAt + reader.varint();
+    assert(!segments.has(number), 'a segment arrives once');
+    segments.set(number, { liveAt, recordsAt, end, hasKeys: reader.uint8() > 0, hasNumbered: reader.uint8() > 0 });
+  }
+  return segments;
 }
 
 /** Iterates over the live records of a segment. */
@@ -76,6 +103,8 @@ export function surveySegment(cut: PartitionCut, segment: CutSegment): { keys: n
 
 /** Most buckets fit in this many bytes, so they take one read. */
 const FIRST_READ_BYTES = 4096;
+/** The longest header of a record (segments/record.ts). */
+const MAX_HEADER_BYTES = 25;
 
 export interface SpooledPartitionDeps {
   readonly hash: KeyHash;
@@ -97,7 +126,9 @@ export class SpooledPartition implements RecordSource {
   readonly isVerified = (): boolean => true;
   readonly isReadable = this.isVerified;
   private readonly spool: SpooledPartitionDeps['spool'];
-  private readonly scratch = new Uint8Array(FIRST_READ_BYTES);
+  private readonly segments: ReadonlyMap<number, SpooledSegment>;
+  private readonly scratch = new Uint8Array(FIRST_READ_BYTES + LIMITS.maxKeyBytes);
+  private isIndexed = false;
 
   constructor(cut: SpooledCut, { hash, layout, contents, spool }: SpooledPartitionDeps) {
     this.cut = cut;
@@ -105,14 +136,35 @@ export class SpooledPartition implements RecordSource {
     this.table = { layout };
     this.contents = contents;
     this.spool = spool;
+    this.segments = decodeDirectory(cut.directory);
   }
 
-  indexSegment(number: number, records: LiveRecords): void {
-    const { record } = records;
-    while (records.next()) {
-      if (!isNumbered(record.kind)) continue;
-      const tag = this.hash.fragmentTag(this.keyTag(record.key()), record.version, record.number);
-      this.index.insert(tag, locationAt(number, records.offset));
+  /**
+   * Yields the segments that have keys and begin in this range of the partition's `sizeBytes`. Each is borrowed until the
+   * next is requested.
+   */
+  *segmentsWithKeys(from: number, to: number): Generator<LiveRecords, void> {
+    const buffer = new ByteWriter();
+    let at = 0;
+    for (const segment of this.segments.values()) {
+      if (segment.hasKeys && at >= from && at < to) yield this.readSegment(segment, buffer);
+      at += segment.end - segment.recordsAt;
+    }
+  }
+
+  /** Call it before the first lookup. A partition without large values never needs its index. */
+  requireIndex(): void {
+    if (this.isIndexed) return;
+    this.isIndexed = true;
+    const buffer = new ByteWriter();
+    for (const [number, segment] of this.segments) {
+      if (!segment.hasNumbered) continue;
+      for (const records = this.readSegment(segment, buffer); records.next();) {
+        const { kind, bytes, keyStart, keyEnd, version } = records.record;
+        if (!isNumbered(kind)) continue;
+        const tag = this.hash.fragmentTag(this.hash.keyTag(bytes, keyStart, keyEnd), version, records.record.number);
+        this.index.insert(tag, locationAt(number, records.offset));
+      }
     }
   }
 
@@ -121,24 +173,48 @@ export class SpooledPartition implements RecordSource {
   }
 
   findFragment(key: Uint8Array, keyTag: number, version: number, number: number): Location {
-    const tag = this.hash.fragmentTag(keyTag, version, number);
-    for (let location = this.index.first(tag); location !== 0; location = this.index.next(tag)) {
-      this.read(location);
-      if (this.found.isPartOf(key, version, number)) return location;
+    const { found, scratch, spool } = this;
+    const firstBytes = Math.max(FIRST_READ_BYTES, MAX_HEADER_BYTES + key.length);
+    const location = this.locate(key, this.hash.fragmentTag(keyTag, version, number), version, number, firstBytes);
+    if (location === 0) return 0;
+    const bytes = new Uint8Array(found.sizeBytes);
+    bytes.set(scratch.subarray(0, Math.min(firstBytes, bytes.length)));
+    if (bytes.length > firstBytes)
+      spool.readSync(bytes.subarray(firstBytes), this.segmentAt(location).recordsAt + offsetOf(location) + firstBytes);
+    found.read(bytes, 0);
+    return location;
+  }
+
+  /** Works like `findFragment`, but reads no value, so that `found` is unusable afterwards. */
+  hasFragment(key: Uint8Array, tag: number, version: number, number: number): boolean {
+    return this.locate(key, tag, version, number, MAX_HEADER_BYTES + key.length) !== 0;
+  }
+
+  /** Leaves the first `firstBytes` of the record in `scratch`, and describes them in `found`. */
+  private locate(key: Uint8Array, tag: number, version: number, number: number, firstBytes: number): Location {
+    assert(this.isIndexed, 'a partition is indexed before a lookup');
+    const { found, scratch, index } = this;
+    for (let location = index.first(tag); location !== 0; location = index.next(tag)) {
+      const { recordsAt, end } = this.segmentAt(location);
+      const at = recordsAt + offsetOf(location);
+      this.spool.readSync(scratch.subarray(0, Math.min(firstBytes, end - at)), at);
+      found.read(scratch, 0);
+      if (found.isPartOf(key, version, number)) return location;
     }
     return 0;
   }
 
-  private read(location: Location): void {
-    const { found, scratch, spool } = this;
-    const segment = this.cut.segments.get(segmentOf(location));
+  private segmentAt(location: Location): SpooledSegment {
+    const segment = this.segments.get(segmentOf(location));
     assert(segment !== undefined, 'an indexed segment is in the spool');
-    const at = segment.recordsAt + offsetOf(location);
-    spool.readSync(scratch.subarray(0, segment.end - at), at);
-    found.read(scratch, 0);
-    const bytes = new Uint8Array(found.sizeBytes);
-    if (bytes.length > scratch.length) spool.readSync(bytes, at);
-    else bytes.set(scratch.subarray(0, bytes.length));
-    found.read(bytes, 0);
+    return segment;
+  }
+
+  /** Each call returns new views, by which RecordContents tells segments apart. */
+  private readSegment({ liveAt, recordsAt, end }: SpooledSegment, buffer: ByteWriter): LiveRecords {
+    buffer.clear();
+    const bytes = buffer.take(end - liveAt);
+    this.spool.readSync(bytes, liveAt);
+    return new LiveRecords({ live: bytes, bytes: bytes.subarray(recordsAt - liveAt) });
   }
 }

@@ -1,0 +1,2 @@
+/** A conversion thread that exits within its job. */
+export default () => process.exit(7);
