@@ -227,9 +227,8 @@ function decompressChunk(input: Uint8Array, output: Uint8Array, start: number): 
     if (control < 32) {
       const count = control + 1;
       if (from + count > input.length || to + count > output.length) throw badFormat();
-      output.set(input.subarray(from, from + count), to);
-      from += count;
-      to += count;
+      // A view would cost more than copying these few bytes.
+      for (const stop = to + count; to < stop;) output[to++] = input[from++] ?? 0;
       continue;
     }
     const long = control >> 5 === 7 ? (input[from++] ?? 0) : 0;

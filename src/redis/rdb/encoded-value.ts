@@ -1,6 +1,6 @@
 /** Represents a value of an RDB file that is decoded only while it is used, so that it may exceed the memory. */
 import { assert } from '../../base/assert.js';
-import { bytesEqual } from '../../base/bytes.js';
+import { asBuffer, bytesEqual } from '../../base/bytes.js';
 import type { Collection } from '../../core/store/collection.js';
 import type { Field } from '../../core/store/collections/fields.js';
 import { type DataType, isCollection } from '../../core/store/data-types.js';
@@ -34,18 +34,19 @@ export class EncodedValue {
   readonly dataType: DataType;
   /** Undefined unless the value is a collection. */
   readonly of: Collection | undefined;
-  /** What the store's form cannot keep. It is complete once the value has been decoded. */
-  readonly changes = new Set<string>();
   private readonly deps: EncodedValueDeps;
-  private readonly options: DecodeOptions;
+  private foundChanges: Set<string> | undefined;
 
   constructor(deps: EncodedValueDeps) {
     this.deps = deps;
     this.dataType = dataTypeOf(deps.type, deps.body);
     this.of = isCollection(this.dataType) ? this.dataType : undefined;
     if (deps.fieldExpiry !== undefined && this.of !== 'hash') throw badFormat();
-    const { indexesGroups, shortensSeparators, scratch } = deps;
-    this.options = { indexesGroups, shortensSeparators, scratch, onChange: (change) => this.changes.add(change) };
+  }
+
+  /** What the store's form cannot keep. It is complete once the value has been decoded. */
+  get changes(): Set<string> {
+    return (this.foundChanges ??= new Set());
   }
 
   get encodedBytes(): number {
@@ -68,6 +69,16 @@ export class EncodedValue {
     } catch (error) {
       throw this.deps.explain(error);
     }
+  }
+
+  /** Returns a whole string, as a view of the input unless it is encoded. */
+  bytes(): Buffer {
+    try {
+      if (this.dataType === 'string') return asBuffer(this.open().string());
+    } catch (error) {
+      throw this.deps.explain(error);
+    }
+    return Buffer.concat([...this.parts()]);
   }
 
   /** Yields the bytes of a string. */
@@ -105,11 +116,16 @@ export class EncodedValue {
   validate(): void {
     const { type, explain } = this.deps;
     try {
-      if (this.of === undefined) for (const _ of this.parts());
+      if (this.of === undefined) for (const _ of this.openString().parts);
       else for (const _ of this.codec.validate?.(type, this.open(), this.options) ?? this.fields());
     } catch (error) {
       throw explain(error);
     }
+  }
+
+  private get options(): DecodeOptions {
+    const { indexesGroups, shortensSeparators, scratch } = this.deps;
+    return { indexesGroups, shortensSeparators, scratch, onChange: (change) => this.changes.add(change) };
   }
 
   private get codec(): CollectionCodec {

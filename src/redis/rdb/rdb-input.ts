@@ -13,6 +13,10 @@ export type Parse<Result = void> = Generator<undefined, Result, undefined>;
 
 const COMPRESSED = 0xc3;
 
+/** Returns a copy. */
+const decodeString = (encoded: Buffer): Buffer =>
+  Buffer.from(new DumpReader(encoded, LIMITS.maxRdbEntryBytes).string());
+
 export class RdbInput {
   /** The file offset of the next byte to read. */
   offset = 0;
@@ -119,8 +123,47 @@ export class RdbInput {
     for (let left = count; left > 0; left--) yield* this.length();
   }
 
+  /**
+   * The fast path for an entry that is a byte and two strings, and has arrived in full. It returns a copy of the first
+   * string, and the second like `value`. For any other entry it returns undefined, and does not move.
+   */
+  tryPair(opcode: number): readonly [name: Buffer, value: Buffer] | undefined {
+    const { offset } = this;
+    if (offset === this.end || this.peek() !== opcode) return undefined;
+    this.offset++;
+    const valueOffset = this.trySkipString() ? this.offset : undefined;
+    this.maxStringBytes = 0;
+    if (valueOffset === undefined || !this.trySkipString()) return void (this.offset = offset);
+    this.close();
+    return [
+      decodeString(this.buffer.subarray(offset + 1 - this.base, valueOffset - this.base)),
+      this.since(valueOffset),
+    ];
+  }
+
+  /** Returns false, and does not move, unless the next string has arrived in full. */
+  private trySkipString(): boolean {
+    const { buffer, base, end } = this;
+    let at = this.offset - base;
+    const first = buffer[at] ?? 0;
+    let storedBytes = INTEGER_BYTES.get(first);
+    let length = 0;
+    if (storedBytes !== undefined || first === COMPRESSED) at++;
+    for (let lengths = storedBytes !== undefined ? 0 : first === COMPRESSED ? 2 : 1; lengths > 0; lengths--) {
+      if (base + at + lengthWidth(buffer[at] ?? 0) > end) return false;
+      ({ length, next: at } = readLength(buffer, at));
+      storedBytes ??= length;
+    }
+    const target = base + at + (storedBytes ?? 0);
+    if (target > end) return false;
+    this.offset = target;
+    this.maxStringBytes = Math.max(this.maxStringBytes, length);
+    return true;
+  }
+
   *skipStrings(count: number): Parse {
     for (let left = count; left > 0; left--) {
+      if (this.trySkipString()) continue;
       while (this.offset === this.end) yield;
       const first = this.peek();
       const bytes = lengthWidth(first) === 1 ? first : INTEGER_BYTES.get(first);
@@ -139,7 +182,7 @@ export class RdbInput {
   *string(): Parse<Buffer> {
     const { offset } = this;
     yield* this.skipStrings(1);
-    return Buffer.from(new DumpReader(this.since(offset), LIMITS.maxRdbEntryBytes).string());
+    return decodeString(this.since(offset));
   }
 
   private peek(): number {

@@ -23,6 +23,7 @@ import { moduleNameOf, REDIS_VALUES, skipModuleItems, VALKEY_VALUES } from './sk
 export const RDB_MAGIC = /^(?:REDIS(\d{4})|VALKEY(\d{3}))/;
 const MAGIC_BYTES = 9;
 const FIRST_VERSION_WITH_CHECKSUM = 5;
+const MAX_BATCH_ENTRIES = 1_024;
 
 export interface RdbKey {
   readonly type: 'key';
@@ -39,6 +40,11 @@ export type RdbEntry =
   | { readonly type: 'library'; readonly code: Buffer }
   /** Server state that dcache has no equivalent of. */
   | { readonly type: 'metadata'; readonly name: Buffer; readonly description: string };
+
+/** Returns whether the entry's value is valid only until the reader moves on. */
+export function isBorrowed(entry: RdbEntry): boolean {
+  return entry.type === 'key' && typeof entry.value !== 'string' && !entry.value.isInMemory;
+}
 
 /** What opcodes have announced about the next key. */
 interface KeyPrefix {
@@ -77,24 +83,32 @@ export class RdbReader {
     return this.input.unread;
   }
 
-  /**
-   * Yields the entries, whose values are not validated yet. It stops after the checksum, and leaves `chunks` open.
-   * @throws DcacheError DATA_CORRUPT or CHECKSUM_MISMATCH
-   */
+  /** Works like `readBatches`, one entry at a time. */
   async *read(chunks: AsyncIterator<Buffer>): AsyncGenerator<RdbEntry, void, undefined> {
+    for await (const entries of this.readBatches(chunks)) yield* entries;
+  }
+
+  /**
+   * Yields the entries of each chunk, whose values are not validated yet. A value that is not in memory ends its batch.
+   * It stops after the checksum, and leaves `chunks` open.
+   * @throws DcacheError DATA_CORRUPT or CHECKSUM_MISMATCH, after yielding the entries before the damage.
+   */
+  async *readBatches(chunks: AsyncIterator<Buffer>): AsyncGenerator<readonly RdbEntry[], void, undefined> {
+    const entries: RdbEntry[] = [];
     try {
       for (const entry of this.parse()) {
-        if (entry !== undefined) {
-          yield entry;
-          continue;
-        }
+        if (entry !== undefined && entries.push(entry) < MAX_BATCH_ENTRIES && !isBorrowed(entry)) continue;
+        if (entries.length > 0) yield entries.splice(0);
+        if (entry !== undefined) continue;
         // The chunks of a large value may all be at hand.
         await yieldIfDue();
         const chunk = await chunks.next();
         if (chunk.done === true) throw this.corrupt('is truncated');
         this.input.push(chunk.value);
       }
+      if (entries.length > 0) yield entries.splice(0);
     } catch (error) {
+      if (entries.length > 0) yield entries;
       throw withContext(error, this.input.entryOffset, this.name);
     } finally {
       this.input.close();
@@ -119,10 +133,14 @@ export class RdbReader {
     for (;;) {
       input.entryOffset = input.offset;
       this.name = undefined;
-      const opcode = yield* input.byte();
-      if (opcode === OPCODE.end) break;
-      const entry = yield* this.readEntry(opcode);
-      if (entry !== undefined) yield entry;
+      const pair = input.tryPair(TYPE.string);
+      if (pair !== undefined) yield this.keyOf(TYPE.string, (this.name = pair[0]), pair[1]);
+      else {
+        const opcode = yield* input.byte();
+        if (opcode === OPCODE.end) break;
+        const entry = yield* this.readEntry(opcode);
+        if (entry !== undefined) yield entry;
+      }
       if (this.name === undefined) continue;
       this.prefix.fieldExpiry?.close();
       this.prefix = {};
@@ -210,20 +228,23 @@ export class RdbReader {
   }
 
   private *readKey(type: number): Parse<RdbKey | undefined> {
-    const { input, database } = this;
+    const { input } = this;
     const obsolete = OBSOLETE_ENCODINGS.get(type);
     if (obsolete !== undefined) throw this.corrupt(`cannot be loaded, because it has ${obsolete}`);
     const skip = (this.isValkey ? VALKEY_VALUES : REDIS_VALUES).get(type);
     if (skip === undefined)
       throw this.corrupt(`is damaged or too new (${this.magic}): it has the unknown type ${type}`);
-    const { expiresAtMs, fieldExpiry, hasModuleMetadata = false } = this.prefix;
     const name = (this.name = yield* input.string());
     const body = yield* input.value(skip);
     // Some versions of Redis could save a collection without elements, and all skip it when they load.
-    if (type !== TYPE.string && body.length === 1) return undefined;
+    return type !== TYPE.string && body.length === 1 ? undefined : this.keyOf(type, name, body);
+  }
+
+  private keyOf(type: number, name: Buffer, body: Buffer | Scratch): RdbKey {
+    const { expiresAtMs, fieldExpiry, hasModuleMetadata = false } = this.prefix;
     return {
       type: 'key',
-      database,
+      database: this.database,
       name,
       expiresAtMs,
       value: this.valueOf(type, body, fieldExpiry),

@@ -46,12 +46,12 @@ export function* contentOf(value: EncodedValue, options: ContentOptions): Paced<
     const max = mayBeLong ? LIMITS.maxStringBytes : LIMITS.maxValueBytes;
     if (length > max) return refuse('the value', length, max);
     if (length > EAGER_DECODE_BYTES) return { value: NO_VALUE, large: { length, parts: () => value.parts() } };
-    return { value: Buffer.concat([...value.parts()]) };
+    return { value: value.bytes() };
   }
   if (value.dataType === 'json') {
     if (!features.json) return void leftOut.add('type', name, `JSON documents need ${releaseOnAllNodes('json')}`);
     if (value.length > LIMITS.maxValueBytes) return refuse('the document', value.length, LIMITS.maxValueBytes);
-    const text = yield* importJson(Buffer.concat([...value.parts()]));
+    const text = yield* importJson(value.bytes());
     if (typeof text === 'string') return void leftOut.addRefused(name, `the document is invalid: ${text}`);
     return { value: Buffer.from(text.buffer, text.byteOffset, text.length), as: 'json' };
   }
