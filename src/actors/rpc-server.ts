@@ -421,6 +421,8 @@ export class RpcServer {
       if (
         request.type === 'transaction' &&
         request.script === undefined &&
+        // An older primary would not check the partition of a bulk set.
+        !(request.isBulk === true && this.features.bulkSets) &&
         !this.areColocated([...request.unchanged, ...request.requests].map(({ key }) => key))
       ) {
         throw new DcacheError('INVALID_ARGUMENT', NOT_COLOCATED);

@@ -166,6 +166,8 @@ export const FEATURE_VERSIONS = {
   plannedRestarts: 14,
   /** A returning node replays a backlog (I140), and streams are verified by a running digest (I141). */
   backlogReplay: 14,
+  /** An import may set many strings of one partition in one request (I78 f). */
+  bulkSets: 14,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

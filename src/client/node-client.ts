@@ -8,7 +8,7 @@ import type { DcacheError } from '../base/errors.js';
 import { STREAM_NUMBERS, type WriteAttempt, type WriteId, WriteIds } from '../core/store/completions/write-ids.js';
 import type { Caller, KvReply } from '../core/store/replies.js';
 import { largeValueOf, requestBytes } from '../core/store/request-sizes.js';
-import type { KvRequest } from '../core/store/requests.js';
+import { isBulkSet, type KvRequest } from '../core/store/requests.js';
 import type { ClusterPin } from '../net/grpc/cluster-pin.js';
 import type { Health } from '../net/grpc/session/idle-probe.js';
 import { SessionClient } from '../net/grpc/session/session-client.js';
@@ -24,7 +24,9 @@ import type { Topology } from '../service/topology.js';
 /** A link has no backpressure, so requests beyond these limits use the Session, which has. */
 const MAX_PER_LINK = 1_024;
 const MAX_LINK_BYTES = 4 * 1024 * 1024;
-/** A link is opened once an application has sent this many bursts of requests within IDLE_TIMEOUT_MS. */
+/** An import bounds its bulk sets itself, and in raft mode sends them all to one node. */
+const MAX_BULK_LINK_BYTES = 2 * MAX_LINK_BYTES;
+/** A link is opened once an application has sent this many bursts of requests within IDLE_TIMEOUT_MS, or a bulk set. */
 const MIN_BURSTS = 8;
 /** Overlapping requests that are closer together than this count as one burst. */
 const BURST_MS = 5;
@@ -188,12 +190,13 @@ export class NodeClient {
     const call = { request, timeoutMs, startedAtMs, signal, resolve, reject };
     const link = this.usableLink(startedAtMs);
     if (link === undefined) {
-      this.maybeOpenLink(startedAtMs);
+      this.maybeOpenLink(startedAtMs, isBulkSet(request));
       return this.sendViaSession(call);
     }
     const needsNegotiation = request.writeId !== undefined && !this.acceptsIdOf(request);
     const canUseLink = !needsNegotiation && signal === undefined && (isSmall(request) || link.canTransfer(request));
-    const hasSpace = link.inProgress < MAX_PER_LINK && this.linkBytes < MAX_LINK_BYTES;
+    const hasSpace =
+      link.inProgress < MAX_PER_LINK && this.linkBytes < (isBulkSet(request) ? MAX_BULK_LINK_BYTES : MAX_LINK_BYTES);
     if (canUseLink && hasSpace) this.sendViaLink(link, call);
     else this.sendViaSession(call);
   }
@@ -247,12 +250,12 @@ export class NodeClient {
     if ((this.link?.inProgress ?? 0) === 0) this.linkUsedAt = Date.now();
   }
 
-  private maybeOpenLink(atMs: number): void {
+  private maybeOpenLink(atMs: number, isBulk: boolean): void {
     if (this.link !== undefined || !this.session.acceptsLinks) return;
-    if (this.session.pending > 0 && atMs - this.bursts.lastMs < BURST_MS) return;
+    if (!isBulk && this.session.pending > 0 && atMs - this.bursts.lastMs < BURST_MS) return;
     if (atMs - this.bursts.firstMs > IDLE_TIMEOUT_MS) this.bursts = { count: 0, firstMs: atMs, lastMs: atMs };
     this.bursts.lastMs = atMs;
-    if (++this.bursts.count < MIN_BURSTS || atMs < this.pausedUntilMs || this.pin.id === '') return;
+    if ((++this.bursts.count < MIN_BURSTS && !isBulk) || atMs < this.pausedUntilMs || this.pin.id === '') return;
     this.linkUsedAt = Date.now();
     const link = dialClientLink(this.address, {
       clusterId: this.pin.id,

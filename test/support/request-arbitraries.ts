@@ -146,6 +146,9 @@ const someTransaction: fc.Arbitrary<WriteRequest> = fc
   })
   .map((parts) => ({ type: 'transaction', key: parts.requests[0]?.key ?? new Uint8Array(1), ...parts }));
 
+/** Its flag is never logged. */
+const someBulk = someTransaction.map((transaction) => ({ ...transaction, isBulk: true }) as WriteRequest);
+
 /** This is sent only between nodes, and never logged. */
 const someScripted: fc.Arbitrary<WriteRequest> = fc
   .tuple(someTransaction, fc.record({ program: fc.uint8Array({ maxLength: 9 }), readsOnly: fc.boolean() }))
@@ -207,6 +210,7 @@ export const someRequest: fc.Arbitrary<KvRequest> = fc.oneof(
   { weight: 4, arbitrary: someRead },
   someGetOrSetRequest,
   someScripted,
+  someBulk,
   someDocumentRequest,
 );
 

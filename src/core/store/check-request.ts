@@ -93,6 +93,11 @@ const CHECKS: { readonly [Type in keyof RequestsByType]: (request: RequestsByTyp
       checkInteger('the watched expiry time of a key', expiresAtMs ?? 0, 0, Number.MAX_SAFE_INTEGER);
     }
     for (const part of requests) checkRequest(part);
+    if (
+      request.isBulk === true &&
+      (unchanged.length > 0 || request.script !== undefined || !requests.every(isBulkPart))
+    )
+      throw invalid(`a bulk set consists of unconditional sets of strings of up to ${LIMITS.maxCompressedBytes} bytes`);
     const bytes = requestBytes(request);
     if (bytes <= LIMITS.maxTransactionBytes || isStaged(request)) return;
     // The sender of a program has checked its arguments (redis/fallback/program-retries.ts).
@@ -124,6 +129,13 @@ export function checkRequest<Type extends keyof RequestsByType>(
 ): void {
   const type: Type = request.type;
   CHECKS[type](request);
+}
+
+/** Returns whether a request may be part of a bulk set. Each such value is one record, and is compressed at once. */
+export function isBulkPart(request: KvRequest): boolean {
+  if (request.type !== 'set' || request.value.length > LIMITS.maxCompressedBytes) return false;
+  const { as, condition, returnOld, lifetime } = request;
+  return as === undefined && condition.type === 'always' && !returnOld && lifetime.type !== 'keep';
 }
 
 function checkLifetime(lifetime: Lifetime): void {

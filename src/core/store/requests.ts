@@ -195,6 +195,11 @@ export type WriteRequest =
        */
       readonly script?: Script;
       /**
+       * Makes it a *bulk set*, which consists of plain sets of strings. Their keys need to share only a partition, which
+       * its primary checks. The flag never appears in logs.
+       */
+      readonly isBulk?: true;
+      /**
        * In the log of raft mode, the transaction does nothing unless it is the first write of the entry with this
        * index. Only long scripts use it.
        */
@@ -303,7 +308,8 @@ export type KeyWrite = Exclude<WriteRequest, { readonly type: 'flush' }>;
 /** A request that can be part of a transaction. */
 export type KeyRequest = Exclude<Extract<KvRequest, { readonly key: Uint8Array }>, { readonly type: 'transaction' }>;
 
-type SetRequest = Extract<WriteRequest, { readonly type: 'set' }>;
+export type SetRequest = Extract<WriteRequest, { readonly type: 'set' }>;
+type Transaction = Extract<WriteRequest, { readonly type: 'transaction' }>;
 export type GetRequest = Extract<ReadRequest, { readonly type: 'get' }>;
 
 /**
@@ -359,6 +365,10 @@ export function mayChange(request: KvRequest): boolean {
   if (request.type !== 'transaction') return isWrite(request);
   const { script, requests } = request;
   return script === undefined ? requests.some(isWrite) : !script.readsOnly;
+}
+
+export function isBulkSet(request: KvRequest): request is Transaction & { readonly isBulk: true } {
+  return request.type === 'transaction' && request.isBulk === true;
 }
 
 /** Returns whether the request concerns a hash, which only newer nodes support. */

@@ -92,7 +92,7 @@ export class PartitionScripts {
     return true;
   }
 
-  private isOwn(key: Uint8Array): boolean {
+  isOwn(key: Uint8Array): boolean {
     const { routes, partition } = this.deps.transactions;
     return routes.numberOf(key) === partition;
   }

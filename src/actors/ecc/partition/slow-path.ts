@@ -13,7 +13,7 @@ import { FENCED, isApplied, isRecordRequest } from '../../../core/store/completi
 import { costOfPatches, patchRefusal } from '../../../core/store/operations/patch-cost.js';
 import { ownKeysOf } from '../../../core/store/reclaim/own-keys.js';
 import type { KvReply } from '../../../core/store/replies.js';
-import { isWrite, type KeyWrite, type KvRequest, mayChange } from '../../../core/store/requests.js';
+import { isBulkSet, isWrite, type KeyWrite, type KvRequest, mayChange } from '../../../core/store/requests.js';
 import { pageNeeds } from '../../../core/store/scan/page-needs.js';
 import type { ScanRequest } from '../../../core/store/scan/scan-page.js';
 import { isMessage, isScripted, type ScriptedTransaction } from '../../../core/store/scripts.js';
@@ -177,6 +177,9 @@ export class SlowPath {
       );
     if (isFenced(this.deps, pending)) return pending.done(FENCED);
     if (isScripted(original) && this.tryTransaction(pending, original)) return;
+    // I78 f: a reshape may have divided its keys since it was sent, or while it waited.
+    if (isBulkSet(request) && !request.requests.every(({ key }) => this.scripts.isOwn(key)))
+      return pending.failed(new DcacheError('INVALID_ARGUMENT', 'the keys of a bulk set must be in one partition'));
     if (this.locks.maybeDefer(pending, request)) return;
     if (this.reservations.maybeDefer(pending)) return;
     switch (request.type) {
@@ -253,7 +256,7 @@ export class SlowPath {
       const large = fullSet ?? (this.uploads.isLarge(request) ? request : undefined);
       if (large !== undefined && primary.delaysLargeWrite(large.key)) return this.parkForRetry(pending);
       const write = large === undefined ? request : this.uploads.restOf(pending, large);
-      const spareVersions = request.type === 'transaction' ? spareVersionsFor(request.requests) : 0;
+      const spareVersions = request.type === 'transaction' && !request.isBulk ? spareVersionsFor(request.requests) : 0;
       if (!this.tryAdmit(pending, write, nowMs, spareVersions * EMPTY_ENTRY_BYTES)) return;
       const run = large && this.uploads.completeRunOf(pending, large);
       if (large !== undefined && run === undefined) return this.uploads.resume(pending, large);

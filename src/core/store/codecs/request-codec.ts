@@ -49,6 +49,8 @@ const GET_PART = 18;
 const GET_HASH = 23;
 /** The kind of an inspect with `isUse`. */
 const INSPECT_AS_USE = 33;
+/** The kind of a transaction with `isBulk`, from cluster version 14 on. */
+const BULK_SET = 34;
 /**
  * Prefixes of a request. The first marks a get that records a miss; the second carries, as text, the miss that a set
  * depends on.
@@ -108,7 +110,8 @@ export function writeRequest(writer: ByteWriter, request: KvRequest): void {
     writer.uint8(GET_HASH).lengthAndBytes(request.key);
     return encodeFieldQuery(writer, request.hash);
   }
-  writer.uint8(request.type === 'inspect' && request.isUse === true ? INSPECT_AS_USE : REQUEST[request.type]);
+  if (request.type === 'transaction' && request.isBulk === true) writer.uint8(BULK_SET);
+  else writer.uint8(request.type === 'inspect' && request.isUse === true ? INSPECT_AS_USE : REQUEST[request.type]);
   switch (request.type) {
     case 'get':
     case 'inspect':
@@ -283,6 +286,8 @@ function readFields(reader: ByteReader): KvRequest {
     }
     case REQUEST.transaction:
       return readTransaction(reader);
+    case BULK_SET:
+      return { isBulk: true, ...readTransaction(reader) };
     case REQUEST.scan: {
       const bits = flags(reader, WITH_VALUES + ONE_PARTITION + WITH_HASHES);
       const prefix = reader.lengthAndBytes();
@@ -347,7 +352,8 @@ function readTransaction(reader: ByteReader): Extract<KvRequest, { readonly type
   const requests: KeyRequest[] = [];
   for (let left = reader.varint(); left > 0; left--) {
     // This is checked first, because deeply nested transactions would overflow the stack.
-    const isNested = reader.peek() === REQUEST.transaction || reader.peek() === SCRIPTED;
+    const kind = reader.peek();
+    const isNested = kind === REQUEST.transaction || kind === SCRIPTED || kind === BULK_SET;
     const part = isNested ? undefined : readFields(reader);
     if (part === undefined || !('key' in part) || part.type === 'transaction')
       throw new MalformedBytes('a transaction is made of requests for keys');

@@ -31,7 +31,12 @@ const MAX_UNPRICED_FIELDS = 4096;
 export const transaction = {
   kinds: [KIND, KIND_AT_INDEX, KIND_WITH_RESERVE],
   /** Either refuses the whole transaction or executes it to the end. */
-  decide(keys, { unchanged, requests: all, mayUseReserve }) {
+  decide(keys, { unchanged, requests: all, mayUseReserve, isBulk }) {
+    // `checkRequest` has bounded what a bulk set writes, and the primary has admitted it.
+    if (isBulk === true && !keys.logsRequests && !keys.segments.limiter.isLimited) {
+      const replies = keys.segments.allocator.withReservation(() => all.map((set) => keys.part(set)));
+      return { type: 'transaction', replies };
+    }
     const requests = withoutLastDeletes(all);
     const bytesOf = (key: Uint8Array): number | undefined =>
       keys.find(key) === undefined ? undefined : keys.segments.entry.valueBytes;

@@ -193,7 +193,7 @@ function readLifetimeCondition(wire: WireLifetimeCondition): LifetimeCondition {
   return condition;
 }
 
-function readTransaction({ unchanged, requests, script }: TransactionRequest): KvRequest {
+function readTransaction({ unchanged, requests, script, bulk }: TransactionRequest): KvRequest {
   const parts = requests.map(({ request, valueBytes, writeId }) => {
     if (valueBytes > 0 || (writeId?.length ?? 0) > 0)
       throw invalid('the requests of a transaction take neither value_bytes nor write_id');
@@ -206,7 +206,14 @@ function readTransaction({ unchanged, requests, script }: TransactionRequest): K
     return { key, version, expiresAtMs: endsAtMs === 0 ? null : endsAtMs };
   });
   const key = (parts[0] ?? seen[0])?.key ?? EMPTY_BYTES;
-  return { type: 'transaction', key, unchanged: seen, requests: parts, ...(script === undefined ? {} : { script }) };
+  return {
+    type: 'transaction',
+    key,
+    unchanged: seen,
+    requests: parts,
+    ...(script && { script }),
+    ...(bulk === true && { isBulk: true }),
+  };
 }
 
 /** Converts a condition. `false` is refused, because it could mean the opposite condition or none. */
@@ -289,7 +296,7 @@ function writeFields(request: KvRequest): WireRequest {
       const requests = request.requests.map((part) => {
         return { id: 0, timeoutMs: 0, forwarded: false, request: writeRequest(part), valueBytes: 0 };
       });
-      return { $case: 'transaction', value: { unchanged, requests, script: request.script } };
+      return { $case: 'transaction', value: { unchanged, requests, script: request.script, bulk: request.isBulk } };
     }
     case 'scan': {
       const { prefix, cursor, limit, withValues, withHashes, withFieldExpiry, withDocuments, partition } = request;

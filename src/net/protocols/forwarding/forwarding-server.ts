@@ -5,7 +5,7 @@
 import { PendingRequest } from '../../../actors/data/pending-request.js';
 import { type RpcServer, requestTimeout } from '../../../actors/rpc-server.js';
 import type { BufferPool } from '../../../base/buffer-pool.js';
-import { copyBytes } from '../../../base/bytes.js';
+import { copyBuffers, copyBytes } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { errorFields, type Logger } from '../../../base/log.js';
@@ -14,7 +14,7 @@ import { UndecodableValue } from '../../../core/compression/undecodable-value.js
 import type { Answer } from '../../../core/store/codecs/answer-codec.js';
 import type { PinnedValue } from '../../../core/store/replies.js';
 import { requestBytes } from '../../../core/store/request-sizes.js';
-import { type KvRequest, withDescribe, withPin, withStream } from '../../../core/store/requests.js';
+import { isBulkSet, type KvRequest, withDescribe, withPin, withStream } from '../../../core/store/requests.js';
 import type { AuthContext } from '../../../service/access.js';
 import type { KvAnswer } from '../../../service/ask.js';
 import { emptyFrame, type Frame, unexpectedFrame } from '../../link/frame.js';
@@ -161,6 +161,9 @@ class ResponderLink implements LinkProtocol {
             requests.length === 1 && this.link.tryTakeOver(payload) ? request.value : this.buffers.copy(request.value);
           // A key may outlive its request, as in the slow log.
           request = { ...request, key: copyBytes(request.key), value: pooled };
+        } else if (isBulkSet(request) && requests.length === 1 && this.link.tryTakeOver(payload)) {
+          pooled = payload;
+          request = withOwnKeys(request);
         } else isKept = true;
         // Another node has many clients, which take their turns at each partition.
         if (forwards || this.intake.mayStart()) this.serve(id, timeoutMs, request, pooled);
@@ -208,7 +211,7 @@ class ResponderLink implements LinkProtocol {
     });
   }
 
-  /** @param pooled The request's value, if its buffer holds nothing else. */
+  /** @param pooled The request's value or values, if their buffer holds nothing else that is in use. */
   private serve(id: number, timeoutMs: number, request: KvRequest, pooled: Uint8Array | undefined): void {
     if ((request.type !== 'get' || request.hash !== undefined) && !isSmall(request)) return this.add(id, BY_SESSION);
     const { authContext, forwards } = this.requester;
@@ -282,6 +285,12 @@ class ResponderLink implements LinkProtocol {
       return;
     this.link.closeWith(CLOSING);
   }
+}
+
+/** Copies the keys of a bulk set out of its frame (I120 b). */
+function withOwnKeys(bulk: Extract<KvRequest, { readonly type: 'transaction' }>): KvRequest {
+  const keys = copyBuffers(bulk.requests.map(({ key }) => key));
+  return { ...bulk, key: copyBytes(bulk.key), requests: bulk.requests.map((set, i) => ({ ...set, key: keys[i]! })) };
 }
 
 /** A request that arrived over a link, where it is identified by its id. */

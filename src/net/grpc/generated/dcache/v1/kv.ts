@@ -259,7 +259,14 @@ export interface TransactionRequest {
    * Used between nodes. The script runs where the transaction is executed and decides the actual requests; `requests`
    * then only names the keys that it may use.
    */
-  script: Script | undefined;
+  script:
+    | Script
+    | undefined;
+  /**
+   * Used by imports, from cluster version 14 on. `requests` are unconditional sets of strings of up to 16 KiB, whose keys
+   * need to share only a partition instead of a hash slot.
+   */
+  bulk?: boolean | undefined;
 }
 
 /** A script from a client of the Redis port. */
@@ -2120,7 +2127,7 @@ export const OverwriteResponse: MessageFns<OverwriteResponse> = {
 };
 
 function createBaseTransactionRequest(): TransactionRequest {
-  return { unchanged: [], requests: [], script: undefined };
+  return { unchanged: [], requests: [], script: undefined, bulk: undefined };
 }
 
 export const TransactionRequest: MessageFns<TransactionRequest> = {
@@ -2133,6 +2140,9 @@ export const TransactionRequest: MessageFns<TransactionRequest> = {
     }
     if (message.script !== undefined) {
       Script.encode(message.script, writer.uint32(26).fork()).join();
+    }
+    if (message.bulk !== undefined) {
+      writer.uint32(32).bool(message.bulk);
     }
     return writer;
   },
@@ -2172,6 +2182,14 @@ export const TransactionRequest: MessageFns<TransactionRequest> = {
             }
 
             message.script = Script.decode(reader, reader.uint32());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.bulk = reader.bool();
             continue;
           }
         }
