@@ -2,6 +2,7 @@
 import { LIMITS } from '../base/limits.js';
 import type { Collection } from '../core/store/collection.js';
 import { fieldsIn, type Field } from '../core/store/collections/fields.js';
+import type { KeyWrite } from '../core/store/requests.js';
 import type { Ask } from '../service/ask.js';
 import { readInPages } from '../service/whole-collections.js';
 import type { DcacheClient } from './client.js';
@@ -41,8 +42,23 @@ export async function* scanWithHashes(client: DcacheClient<Buffer>, options: Sca
   }
 }
 
-/** Returns a function that sends any request through the client, and the timeout of those requests. */
-export function requestsOf(client: DcacheClient<Buffer>): { readonly ask: Ask; readonly timeoutMs: number } {
+export interface ClientRequests {
+  /** Sends any request through the client. */
+  readonly ask: Ask;
+  readonly timeoutMs: number;
+  /** Returns whether a node of cluster version 13 or later has told the client its topology. */
+  readonly knowsLogs: () => boolean;
+  /** Returns a number that distinguishes the logs to which writes go, as far as the client knows. */
+  readonly logOf: (write: KeyWrite) => number;
+}
+
+export function requestsOf(client: DcacheClient<Buffer>): ClientRequests {
   const requester = client['requester'];
-  return { ask: (request) => requester.execute(request), timeoutMs: requester.timeoutMs };
+  const { connections, timeoutMs } = requester;
+  return {
+    ask: (request) => requester.execute(request),
+    timeoutMs,
+    knowsLogs: () => connections.canBatch,
+    logOf: (write) => connections.logOf(write),
+  };
 }

@@ -56,6 +56,15 @@ const BACKUP_BOUNDS = {
   },
 };
 
+/**
+ * A restore, with the command and the nodes together. Requests and log entries are per 1,000 keys, and the others per byte
+ * of the values. `sent` includes the command's requests, except for the first few, which use sessions.
+ */
+const IMPORT_BOUNDS = {
+  '4096 bytes': { requests: 28, entries: 35, copied: 20, checksummed: 11, sent: 2.1 },
+  '200 bytes': { requests: 7, entries: 10, copied: 23, checksummed: 12, sent: 2.4 },
+};
+
 type Costs = Record<string, Record<string, number>>;
 
 async function costsFrom(program: string, execArgv: string[], ...args: string[]): Promise<Costs> {
@@ -110,3 +119,16 @@ test.each(Object.entries(BACKUP_BOUNDS))(
     }
   },
 );
+
+test('an import stays within its bounds per key and per byte', { timeout: 300_000 }, async () => {
+  const costs = await costsFrom('import-costs.mjs', []);
+  for (const [values, bounds] of Object.entries(IMPORT_BOUNDS)) {
+    for (const [name, bound] of Object.entries(bounds)) {
+      const count = costs[values]?.[name];
+      expect.soft(count, `${name} for values of ${values}`).toBeLessThanOrEqual(bound);
+      expect
+        .soft(count, `${name} for values of ${values}: lower the bound, or repair the counter`)
+        .toBeGreaterThanOrEqual(bound / 3);
+    }
+  }
+});

@@ -143,7 +143,7 @@ async function checkSource(source: RedisSource, { connection, allowed }: ImportO
 async function scan(source: RedisSource, { connection, follows, tempDir }: ImportOptions): Promise<Imported> {
   const { leftOut } = source;
   const pacer = await ImportPacer.open(connection);
-  const progress = await startProgress(source.count(), true);
+  const progress = await startProgress(source.count(), true, 'keys');
   const { loaded } = await withClient(connection, (client) =>
     setRecords(client, source.batches(scratchIn(tempDir)), progress, { pacer }),
   );

@@ -1,7 +1,7 @@
 /** Shows the state of a migration on stderr: in one line on a terminal, and otherwise as a log. */
 import { formatBytes } from '../../base/amounts.js';
 import type { OmissionReport } from '../../base/omission-report.js';
-import { progressLine } from '../../admin/progress.js';
+import { progressLine, RateEstimate } from '../../admin/progress.js';
 import type { Status } from './replication.js';
 
 const REDRAW_MS = 200;
@@ -10,18 +10,21 @@ const CLEAR_LINE = '\r\x1b[K';
 
 export class StatusView {
   private readonly totalKeys: number | undefined;
+  private readonly rate: RateEstimate | undefined;
   private shown = { phase: '', atMs: 0 };
   private wasInSync = false;
   private shownOmissions = '';
 
   constructor(totalKeys: number | undefined) {
     this.totalKeys = totalKeys;
+    this.rate = totalKeys === undefined ? undefined : new RateEstimate(totalKeys, 'keys');
   }
 
   show(status: Status, leftOut: OmissionReport): void {
     const { isTTY, columns } = process.stderr;
     const { phase } = status;
     const atMs = performance.now();
+    const rate = status.phase === 'loading' ? this.rate?.update(status.keys, atMs) : undefined;
     if (phase === this.shown.phase && atMs - this.shown.atMs < (isTTY ? REDRAW_MS : LOG_MS)) return;
     this.shown = { phase, atMs };
     if (phase === 'in sync') this.showOmissions(leftOut);
@@ -30,7 +33,7 @@ export class StatusView {
       this.note(`Ready for the cut-over${caveat}: stop the writers, press Ctrl-C here, and then switch the clients.`);
     }
     if (phase === 'in sync' || phase === 'loading') this.wasInSync = phase === 'in sync';
-    let text = textOf(status);
+    let text = rate ? `${textOf(status)}, ${rate}` : textOf(status);
     const maxWidth = columns || 80;
     if (isTTY && status.phase === 'loading' && this.totalKeys)
       text = progressLine(undefined, { progress: Math.min(1, status.keys / this.totalKeys), maxWidth }, { note: text });

@@ -1,6 +1,7 @@
 /**
  * Keeps an import from outrunning compression in a cluster that has a memory limit (I78). It has a dictionary trained
  * before much is written, and bounds the bytes that the nodes have stored uncompressed and will compress later.
+ * Without a limit it only has the first dictionary trained, because compressing a value later costs more than its import.
  */
 import { DICTIONARY_TIMINGS } from '../../actors/compression/dictionary-trainer.js';
 import type { Connection } from '../../admin/connection.js';
@@ -26,15 +27,20 @@ import {
   type SampledKey,
   type ValuePart,
 } from '../estimate/sample.js';
+import { MAX_BULK_BYTES } from './bulk-sets.js';
 import type { KvRecord } from './record.js';
 import { isTransient } from './record-writer.js';
 
 const { minStoredBytes } = DICTIONARY_TIMINGS;
 /** An input that cannot be sampled ahead is trained on again whenever it has grown by this factor. */
 const RETRAINING_FACTOR = 8;
+/** Without a memory limit, a smaller input is not worth waiting for a trial. */
+const MIN_UNPACED_TRAINING_BYTES = 4 * 1024 * 1024;
 /** The share of the smallest memory limit that may await compression. */
 const WINDOW_SHARE = 1 / 32;
 const MIN_WINDOW_BYTES = 512 * 1024;
+/** A bulk set is admitted as a whole, so it takes at most this share of the smallest memory limit. */
+const BULK_SHARE = 1 / 1024;
 /** This covers a failover. */
 const MAX_WAIT_MS = 30_000;
 
@@ -44,6 +50,8 @@ function compresses({ nodes }: ClusterReport): boolean {
 }
 
 export class ImportPacer {
+  /** The size of a bulk set, or 0 if some node does not support them. */
+  readonly maxBulkBytes: number;
   private readonly connection: Connection;
   /** The smallest memory limit, or Infinity if the import need not or cannot be paced. */
   private limitBytes: number;
@@ -51,15 +59,20 @@ export class ImportPacer {
   private draining: Promise<void> | undefined;
   private windowBytes = 0;
   private inputBytes = 0;
-  private trainAtBytes = minStoredBytes;
+  /** Infinity if there is no further training. */
+  private trainAtBytes: number;
 
   private constructor(connection: Connection, cluster: ClusterReport) {
     const running = cluster.nodes.filter(({ up }) => up);
     // The given nodes may fail during the import.
     const endpoints = [connection.endpoints, ...running.map(({ clientAddress }) => clientAddress)].join(',');
     this.connection = { ...connection, endpoints };
-    const isPaced = featuresOf(cluster.clusterVersion).clusterTraining && compresses(cluster);
-    this.limitBytes = isPaced ? Math.min(...running.map(({ capBytes }) => capBytes || Infinity)) : Infinity;
+    const { clusterTraining, bulkSets } = featuresOf(cluster.clusterVersion);
+    const limitBytes = Math.min(...running.map(({ capBytes }) => capBytes || Infinity));
+    const mayTrain = clusterTraining && compresses(cluster);
+    this.limitBytes = mayTrain ? limitBytes : Infinity;
+    this.trainAtBytes = !mayTrain ? Infinity : this.isActive ? minStoredBytes : MIN_UNPACED_TRAINING_BYTES;
+    this.maxBulkBytes = bulkSets ? Math.min(MAX_BULK_BYTES, BULK_SHARE * limitBytes) : 0;
   }
 
   static async open(connection: Connection): Promise<ImportPacer> {
@@ -67,9 +80,9 @@ export class ImportPacer {
     try {
       if (pacer.isActive) await pacer.drain();
     } catch (error) {
-      if (!(error instanceof DcacheError && error.code === 'NOT_ALLOWED')) throw error;
+      if (!isDenied(error)) throw error;
       process.stderr.write('Without the role admin, the data may need memory for its uncompressed size.\n');
-      pacer.limitBytes = Infinity;
+      pacer.limitBytes = pacer.trainAtBytes = Infinity;
     }
     return pacer;
   }
@@ -95,7 +108,7 @@ export class ImportPacer {
 
   /** Trains on these records and the stored values, if that is due. */
   async beforeRecords(records: readonly KvRecord[]): Promise<void> {
-    if (!this.isActive) return;
+    if (this.trainAtBytes === Infinity) return;
     const compressible = records.filter(
       ({ key, value, fields, large }) =>
         isStorable(key) && ((fields ?? large) !== undefined || looksCompressible(value)),
@@ -106,7 +119,10 @@ export class ImportPacer {
     await this.train(
       compressible.map((record) => ({ key: record.key, hasExpiry: false, ...partOfRecord(record) })),
       this.inputBytes,
-    );
+    ).catch((error: unknown) => {
+      // Without a limit, a user who may not train loses only time: the nodes soon do it themselves.
+      if (this.isActive || !isDenied(error)) throw error;
+    });
   }
 
   /** Paces replayed commands. Their values are known only once they are stored. */
@@ -141,7 +157,7 @@ export class ImportPacer {
 
   /** @param coveredBytes How much of the input the trial stands for. */
   private async train(keys: readonly SampledKey[] | undefined, coveredBytes: number): Promise<void> {
-    this.trainAtBytes = RETRAINING_FACTOR * coveredBytes;
+    this.trainAtBytes = this.isActive ? RETRAINING_FACTOR * coveredBytes : Infinity;
     const values = keys && (await valuesToTrainOn(keys));
     if (values?.length === 0) return;
     await this.call((address, dialer) => trainDictionary(address, { isImport: true, values: values ?? [] }, dialer));
@@ -153,6 +169,8 @@ export class ImportPacer {
     );
   }
 }
+
+const isDenied = (error: unknown): boolean => error instanceof DcacheError && error.code === 'NOT_ALLOWED';
 
 /** The write of any other key reports the problem. */
 const isStorable = ({ length }: Uint8Array): boolean => length > 0 && length <= LIMITS.maxKeyBytes;

@@ -13,7 +13,7 @@ import { textOf, withHead } from './source-text.js';
 import { findHeader } from './table-header.js';
 
 /** A batch is limited to this many records and this many bytes. */
-export const BATCH_RECORDS = 1_000;
+export const BATCH_RECORDS = 4_000;
 export const BATCH_BYTES = 4 * 1024 * 1024;
 /** Duplicate detection stops after this many keys, because it would take longer than reading them. */
 const MAX_COMPARED = 100_000;

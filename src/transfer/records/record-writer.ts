@@ -1,19 +1,22 @@
 /**
  * Writes the records of an import. A record replaces its key, so it can be written again after an unknown outcome, and
- * the import survives a failover. The client batches the requests of concurrent writes, and a string or a small
- * collection is one request.
+ * the import survives a failover. Short strings are written in bulk sets. Any other string, or a small
+ * collection, is one request.
  */
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { DcacheClient } from '../../client/client.js';
-import { requestsOf } from '../../client/hashes.js';
+import { type ClientRequests, requestsOf } from '../../client/hashes.js';
+import { forEachKey, MAX_CONCURRENCY } from '../../client/multi-key.js';
+import { isBulkPart } from '../../core/store/check-request.js';
 import type { Field } from '../../core/store/collections/fields.js';
-import { ALWAYS, NO_EXPIRY, type Lifetime, replacement } from '../../core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type Lifetime, replacement, type SetRequest } from '../../core/store/requests.js';
 import { STANDARD_LAYOUT } from '../../core/store/segments/layout.js';
 import { longestPatchedKey } from '../../core/store/segments/patches.js';
 import { clampExpiry } from '../../redis/definition/command.js';
 import type { Ask } from '../../service/ask.js';
 import { Retries } from '../retries.js';
+import { type BulkSet, BulkSets } from './bulk-sets.js';
 import { writeLongString } from './long-strings.js';
 import { markPartial, PartialKeyError, unmarkPartial } from './partial-keys.js';
 import type { KvRecord, LargeCollection, LargeString } from './record.js';
@@ -39,14 +42,22 @@ export interface WriterOptions {
   /** Whether to write what has expired by the local clock, for a cluster whose expiry is paused. */
   readonly keepsExpired?: boolean | undefined;
   /** See `ImportPacer`. */
-  readonly pacer?: { paced(ask: Ask): Ask } | undefined;
+  readonly pacer?: { paced(ask: Ask): Ask; readonly maxBulkBytes: number } | undefined;
   /** A longer string is written in parts, which are compressed meanwhile. */
   readonly maxSetBytes?: number | undefined;
   /** Whether the data is known to fit, so that a refusal only means that cleaning or compression lags. */
   readonly isKnownToFit?: boolean | undefined;
 }
 
+/** The numbers of keys that were set, and that had expired. */
+export interface WriteCounts {
+  loaded: number;
+  expired: number;
+}
+
 export class RecordWriter {
+  private readonly requests: ClientRequests;
+  private readonly maxBulkBytes: number;
   private readonly maxSetBytes: number;
   private readonly ask: Ask;
   private readonly retries: Retries;
@@ -57,7 +68,8 @@ export class RecordWriter {
     client: DcacheClient<Buffer>,
     { ttlMs, keepsExpired = false, pacer, maxSetBytes = Infinity, isKnownToFit = false }: WriterOptions = {},
   ) {
-    const { ask, timeoutMs } = requestsOf(client);
+    const { ask, timeoutMs } = (this.requests = requestsOf(client));
+    this.maxBulkBytes = pacer?.maxBulkBytes ?? 0;
     const paced = pacer?.paced(ask) ?? ask;
     const whileFull = new Retries(2 * timeoutMs, (error) => asDcacheError(error).code === 'STORE_FULL');
     this.ask = isKnownToFit ? (request) => whileFull.run(() => paced(request)) : paced;
@@ -69,6 +81,36 @@ export class RecordWriter {
     );
     this.ttlMs = ttlMs;
     this.keepsExpired = keepsExpired;
+  }
+
+  /** Writes records with distinct keys, and adds each to `counts`. It settles only when no write is in flight. */
+  async writeAll(records: readonly KvRecord[], counts: WriteCounts): Promise<void> {
+    const [first] = records;
+    // The first reply tells the client the partitions.
+    const startsAlone = this.maxBulkBytes > 0 && records.length > MAX_CONCURRENCY && !this.requests.knowsLogs();
+    if (first !== undefined && startsAlone) await this.writeEach([first], counts);
+    const bulks = new BulkSets(this.maxBulkBytes);
+    const singles: KvRecord[] = [];
+    const nowMs = this.keepsExpired ? 0 : Date.now();
+    const usesBulks = this.maxBulkBytes > 0 && this.requests.knowsLogs();
+    for (const record of startsAlone ? records.slice(1) : records) {
+      const set = usesBulks ? this.bulkPartOf(record, nowMs) : undefined;
+      if (set === undefined) singles.push(record);
+      else bulks.add(this.requests.logOf(set), record, set);
+    }
+    const outcomes = await Promise.allSettled(
+      bulks.all.map(async (bulk) => {
+        const unwritten = await this.writeBulk(bulk);
+        counts.loaded += bulk.records.length - unwritten.length;
+        singles.push(...unwritten);
+      }),
+    );
+    const failure = outcomes.find((outcome) => outcome.status === 'rejected');
+    if (failure !== undefined) {
+      for (const { large } of singles) if (large !== undefined && 'close' in large) large.close?.();
+      throw failure.reason;
+    }
+    await this.writeEach(singles, counts);
   }
 
   /** Returns false, and writes nothing, if the key or all its fields have expired. */
@@ -86,6 +128,34 @@ export class RecordWriter {
 
   async delete(key: Uint8Array): Promise<void> {
     await this.retries.run(() => this.ask({ type: 'delete', key, condition: ALWAYS }));
+  }
+
+  private async writeEach(records: readonly KvRecord[], counts: WriteCounts): Promise<void> {
+    await forEachKey(records, async (record) => ((await this.write(record)) ? counts.loaded++ : counts.expired++));
+  }
+
+  private bulkPartOf(record: KvRecord, nowMs: number): SetRequest | undefined {
+    const { key, value, fields, large, as, endsAtMs = Infinity } = record;
+    if ((fields ?? large) !== undefined || endsAtMs <= nowMs) return undefined;
+    const set = replacement(key, value, this.lifetimeOf(record), as);
+    return isBulkPart(set) ? set : undefined;
+  }
+
+  /**
+   * Returns the records that must be written one by one, because of a refusal. That finds the key at fault, fills the
+   * last of the memory, and follows a reshape.
+   */
+  private async writeBulk(bulk: BulkSet): Promise<readonly KvRecord[]> {
+    const { records } = bulk;
+    if (records.length === 1) return records;
+    try {
+      const answer = await this.retries.run(() => this.requests.ask(bulk.toRequest()));
+      const replies = answer.type === 'transaction' ? answer.replies : null;
+      return records.filter((_, i) => replies?.[i]?.type !== 'set');
+    } catch (error) {
+      if (isTransient(error) || asDcacheError(error).outcome !== 'not-done') throw error;
+      return records;
+    }
   }
 
   private lifetimeOf({ endsAtMs, ttlMs = this.ttlMs }: KvRecord): Lifetime {

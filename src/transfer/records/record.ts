@@ -58,6 +58,8 @@ export interface RecordBatch {
   readonly records: readonly KvRecord[];
   /** The read position in the source after these records, in the unit of the source's total. */
   readonly position: number;
+  /** Whether the source may be read further only once these records are written. */
+  readonly isBorrowed?: boolean;
 }
 
 export type Fields = Partial<Record<FieldName, unknown>>;

@@ -12,7 +12,7 @@ import { requestsOf } from '../../client/hashes.js';
 import { fieldBytes } from '../../core/store/collections/fields.js';
 import { ALL_DATABASES, DATABASES, keyIn } from '../../core/store/databases.js';
 import type { EncodedValue } from '../../redis/rdb/encoded-value.js';
-import { type RdbKey, RdbReader } from '../../redis/rdb/read-rdb.js';
+import { isBorrowed, type RdbKey, RdbReader } from '../../redis/rdb/read-rdb.js';
 import type { ScratchSpace } from '../../redis/scratch/scratch.js';
 import { fetchCaughtUpReport } from '../../admin/report-source.js';
 import type { MapExpiry } from '../migrate/legacy/rewrite-expiry.js';
@@ -77,22 +77,31 @@ export async function loadRdb(input: AsyncIterator<Buffer>, options: LoadOptions
   async function* batches(): AsyncGenerator<RecordBatch> {
     let records: KvRecord[] = [];
     let bytes = 0;
-    for await (const entry of reader.read(input)) {
-      if (entry.type === 'library') libraries.push(entry.code);
-      if (entry.type === 'metadata') leftOut.add('metadata', entry.name, entry.description);
-      if (entry.type !== 'key') continue;
-      const record = await inSlices(recordOf(entry, features, options));
-      if (record === undefined || typeof entry.value === 'string') continue;
-      const { key, value, fields = [], large } = record;
-      bytes += fields.reduce((sum, field) => sum + fieldBytes(field), key.length + value.length);
-      if (large !== undefined) bytes += 'length' in large ? large.length : entry.value.encodedBytes;
-      records.push(features.extendedRequests ? record : withRelativeExpiry(record));
-      const isBorrowed = large !== undefined && !entry.value.isInMemory;
-      if (records.length < BATCH_RECORDS && bytes < BATCH_BYTES && !isBorrowed) continue;
-      yield { records, position: reader.offset };
-      [records, bytes] = [[], 0];
-      // The reader may move on only once the value is written, which is when the next batch is taken.
-      if (isBorrowed) yield { records: [], position: reader.offset };
+    let start = 0;
+    for await (const entries of reader.readBatches(input)) {
+      const position = reader.offset;
+      for (const entry of entries) {
+        if (entry.type === 'library') libraries.push(entry.code);
+        if (entry.type === 'metadata') leftOut.add('metadata', entry.name, entry.description);
+        if (entry.type !== 'key') continue;
+        const decoding = recordOf(entry, features, options);
+        const first = decoding.next();
+        // Most keys are decoded in one step, which is not worth a promise.
+        const record = first.done === true ? first.value : await inSlices(decoding);
+        if (record === undefined || typeof entry.value === 'string') continue;
+        const { key, value, fields, large } = record;
+        bytes += key.length + value.length + (fields?.reduce((sum, field) => sum + fieldBytes(field), 0) ?? 0);
+        if (large !== undefined) bytes += 'length' in large ? large.length : entry.value.encodedBytes;
+        records.push(features.extendedRequests ? record : withRelativeExpiry(record));
+        const isLent = large !== undefined && isBorrowed(entry);
+        if (records.length < BATCH_RECORDS && bytes < BATCH_BYTES && !isLent) continue;
+        yield { records, position, isBorrowed: isLent };
+        [records, bytes, start] = [[], 0, position];
+      }
+      // A record is a view of its chunk, so the keys that were skipped take memory too.
+      if (position - start < 2 * BATCH_BYTES) continue;
+      yield { records, position };
+      [records, bytes, start] = [[], 0, position];
     }
     yield { records, position: reader.offset };
   }
@@ -168,6 +177,6 @@ export function* recordOf(
   if (content === undefined) return undefined;
   if (entry.hasModuleMetadata) leftOut.add('metadata', name, "a module's metadata is dropped");
 
-  const expiry = expiresAtMs === undefined ? undefined : { endsAtMs: mapExpiry?.(expiresAtMs, false) ?? expiresAtMs };
-  return { key, ttlMs: undefined, ...content, ...expiry };
+  if (expiresAtMs === undefined) return { key, ttlMs: undefined, ...content };
+  return { key, ttlMs: undefined, endsAtMs: mapExpiry?.(expiresAtMs, false) ?? expiresAtMs, ...content };
 }

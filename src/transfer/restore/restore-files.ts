@@ -133,12 +133,16 @@ async function restoreInto(
 const readRdb =
   (
     scratch: ScratchSpace,
-    onEntry: (entry: RdbEntry, position: number) => void,
+    onEntry: (entry: RdbEntry) => void,
+    onPosition: (position: number) => void,
     rules?: WriterRules,
   ): Visitor['onRdb'] =>
   async (chunks, position) => {
     const reader = new RdbReader(true, scratch, true);
-    for await (const entry of reader.read(chunks)) onEntry(entry, position + reader.offset);
+    for await (const entries of reader.readBatches(chunks)) {
+      for (const entry of entries) onEntry(entry);
+      onPosition(position + reader.offset);
+    }
     rules?.identify(reader.aux);
     return reader.rest;
   };
@@ -151,18 +155,18 @@ async function validate(
   forecast: OmissionForecast | undefined,
 ): Promise<{ readonly databaseCommand: string | undefined; readonly commandBytes: number }> {
   let commandBytes = 0;
-  const progress = await startProgress(sizeOf(files), showsProgress);
+  const progress = await startProgress(sizeOf(files), showsProgress, 'bytes');
   let found: string | undefined;
   try {
     await visitFiles(files, {
       onRdb: readRdb(
         scratch,
-        (entry, position) => {
+        (entry) => {
           if (forecast !== undefined) forecast.onEntry(entry);
           else if (entry.type === 'key' && typeof entry.value !== 'string') entry.value.validate();
           if (entry.type === 'key') keys?.add(entry, Date.now());
-          progress.update(position, 'validating');
         },
+        (position) => progress.update(position, 'validating'),
         forecast?.rules,
       ),
       onCommands: (commands, position) => {
@@ -186,12 +190,15 @@ async function validate(
 }
 
 async function readParts({ files }: Input, options: PacedOptions, add: (part: SampledKey) => void): Promise<void> {
-  const progress = await startProgress(sizeOf(files), options.showsProgress);
+  const progress = await startProgress(sizeOf(files), options.showsProgress, 'bytes');
   await visitFiles(files, {
-    onRdb: readRdb(options.scratch, (entry, position) => {
-      if (entry.type === 'key') for (const part of allPartsOf(entry, options.pacer.maxWindowBytes)) add(part);
-      progress.update(position, 'measuring');
-    }),
+    onRdb: readRdb(
+      options.scratch,
+      (entry) => {
+        if (entry.type === 'key') for (const part of allPartsOf(entry, options.pacer.maxWindowBytes)) add(part);
+      },
+      (position) => progress.update(position, 'measuring'),
+    ),
     onCommands: () => undefined,
     onTruncated: () => undefined,
   }).finally(() => progress.stop());
@@ -204,7 +211,11 @@ function deleteNamedKeys({ files }: Input, { connection, scratch }: RestoreOptio
     let isInTransaction = false;
     let keys: Uint8Array[] = [];
     return visitFiles(files, {
-      onRdb: readRdb(scratch, () => undefined),
+      onRdb: readRdb(
+        scratch,
+        () => undefined,
+        () => undefined,
+      ),
       onCommands: async (commands) => {
         // The keys of a transaction wait for its EXEC, which a truncated file may lack.
         let complete = 0;
@@ -251,7 +262,7 @@ async function load(
   const rules = new WriterRules(leftOut);
   const replayer = target && Replayer.forFile(target, leftOut, expiry?.shift, rules);
   const ofFile = new FileLibraries();
-  const progress = await startProgress(sizeOf(files), showsProgress);
+  const progress = await startProgress(sizeOf(files), showsProgress, 'bytes');
   try {
     await visitFiles(files, {
       onRdb: async (chunks, position) => {

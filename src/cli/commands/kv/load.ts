@@ -11,7 +11,7 @@ import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { allowFlag } from '../../flags/allow-flag.js';
 import { DB_RANGE, ttlFlag, ttlOf } from '../../flags/kv-flags.js';
 import { scratchOf, tempDirFlag } from '../../flags/temp-dir-flag.js';
-import { startProgress } from '../../../admin/progress.js';
+import { type ProgressUnit, startProgress } from '../../../admin/progress.js';
 import { fetchCaughtUpReport, fetchReport } from '../../../admin/report-source.js';
 import { FORMATS, type RecordFormat, type OnNote } from '../../../transfer/records/fields.js';
 import { ImportPacer } from '../../../transfer/records/import-pacer.js';
@@ -95,9 +95,13 @@ export default class KvLoad extends BaseCommand {
       sum.expired += expired;
       sum.commands += commands;
     };
-    const load = async (batches: AsyncIterable<RecordBatch>, total: number | undefined): Promise<void> => {
+    const load = async (
+      batches: AsyncIterable<RecordBatch>,
+      total: number | undefined,
+      unit: ProgressUnit,
+    ): Promise<void> => {
       const pacer = await ImportPacer.open(flags);
-      const progress = await startProgress(total, showsProgress);
+      const progress = await startProgress(total, showsProgress, unit);
       const moved = flags.db === undefined ? batches : intoDatabase(flags.db, batches);
       add(await withClient(flags, (client) => setRecords(client, supported(moved, flags), progress, { ttlMs, pacer })));
     };
@@ -132,7 +136,8 @@ export default class KvLoad extends BaseCommand {
           throw new DcacheError('INVALID_ARGUMENT', 'the keys of RDB and AOF files keep their databases; omit --db');
         isRedisSource ||= input.isRedisSource;
         if (input.isRedisSource) add(await restoreFiles(input, options));
-        else await load(batchesOf(input.files, { format: flags.format, encoding }, onNote), sizeOf(input.files));
+        else
+          await load(batchesOf(input.files, { format: flags.format, encoding }, onNote), sizeOf(input.files), 'bytes');
       }
       return finish(leftOut, isRedisSource);
     }
@@ -142,7 +147,7 @@ export default class KvLoad extends BaseCommand {
     const address = parseRedisAddress(url, process.env.REDISCLI_AUTH);
     const source = await openRedisSource(address, flags);
     try {
-      await load(source.batches(scratchOf(flags)), source.count());
+      await load(source.batches(scratchOf(flags)), source.count(), 'keys');
       await loadLibraries([...(await source.primaries.libraries()).values()], {
         connection: flags,
         leftOut: source.leftOut,

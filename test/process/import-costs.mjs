@@ -1,0 +1,55 @@
+/**
+ * Restores files into three ecc nodes on the same thread, and prints as JSON what the command and the nodes do together.
+ *
+ *     node import-costs.mjs DATA-FOLDER
+ */
+import { randomBytes } from 'node:crypto';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { count, countChecksums, totals } from './byte-counters.mjs';
+import { startCluster } from './costs-cluster.mjs';
+
+const FILES = [
+  { valueBytes: 4096, keys: 20_000 },
+  { valueBytes: 200, keys: 60_000 },
+];
+
+const [folder, dist] = [process.argv[2], new URL('../../dist', import.meta.url).href];
+const { endpoint } = await startCluster(folder, dist);
+await countChecksums(dist);
+const { OmissionReport } = await import(`${dist}/base/omission-report.js`);
+const { Requester } = await import(`${dist}/client/requester.js`);
+const { EntryWriter } = await import(`${dist}/core/replication/codecs/entry-codec.js`);
+const { Link } = await import(`${dist}/net/link/link.js`);
+const { RdbWriter } = await import(`${dist}/redis/rdb/rdb-writer.js`);
+const { IN_MEMORY } = await import(`${dist}/redis/scratch/scratch.js`);
+const { openRedisInput } = await import(`${dist}/transfer/restore/redis-files.js`);
+const { restoreFiles } = await import(`${dist}/transfer/restore/restore-files.js`);
+Object.assign(totals, { requests: 0, entries: 0, sent: 0 });
+count('sent', Link.prototype, 'send', (frame) => frame.length);
+count('requests', Requester.prototype, 'execute', () => 1);
+count('entries', EntryWriter.prototype, 'finish', () => 1);
+
+const costs = {};
+for (const { valueBytes, keys } of FILES) {
+  const out = new RdbWriter();
+  for (let i = 0; i < keys; i++) out.begin(0, Buffer.from(`${valueBytes}:${i}`)).string(randomBytes(valueBytes));
+  const path = join(folder, 'input.rdb');
+  writeFileSync(path, Buffer.concat([Buffer.from('REDIS0009'), out.written(), Buffer.of(0xff), Buffer.alloc(8)]));
+  for (const name of Object.keys(totals)) totals[name] = 0;
+  const { loaded } = await restoreFiles(await openRedisInput(path), {
+    connection: { endpoints: endpoint, timeout: '60s' },
+    mode: 'merge',
+    leftOut: new OmissionReport(),
+    allowed: [],
+    showsProgress: false,
+    scratch: IN_MEMORY,
+  });
+  if (loaded !== keys) throw new Error(`${loaded} of ${keys} keys were loaded`);
+  const per = (unit, ...names) => Object.fromEntries(names.map((name) => [name, totals[name] / unit]));
+  costs[`${valueBytes} bytes`] = {
+    ...per(keys / 1_000, 'requests', 'entries'),
+    ...per(keys * valueBytes, 'copied', 'checksummed', 'sent'),
+  };
+}
+process.stdout.write(JSON.stringify(costs), () => process.exit(0));
