@@ -285,7 +285,13 @@ test('no write is lost or repeated when the node in use is killed, and a renewal
   await until('the key has arrived', async () => (await dcache.del('session')) === 1);
   await send(source, 'EXPIRE session 5000');
   for (let round = 0; round < 2_000; round++) {
-    if (round === 1_000) scenario.node('n1').signal('SIGKILL');
+    if (round === 1_000) {
+      // Each node has its own connection, and that of n1 must have writes in flight when it breaks.
+      await until('the writes have arrived', async () => (await dcache.get('counter49')) === '20');
+      scenario.node('n1').signal('SIGSTOP');
+      await send(source, ['MULTI', ...Array.from({ length: 50 }, (_, i) => `INCR counter${i}`), 'EXEC'].join(';'));
+    }
+    if (round === 1_500) scenario.node('n1').signal('SIGKILL');
     await send(source, `INCR counter${round % 50}; RPUSH queue${round % 7} ${round}`);
   }
   expect((await cutOver(child, source)).repaired).toBeGreaterThan(1);

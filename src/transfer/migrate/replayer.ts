@@ -1,11 +1,14 @@
 /**
- * Applies the commands of an AOF or a replication stream to the cluster, in order and at most once each. A transaction
- * is applied only when all of it has arrived, but not atomically, so that it may have any size.
+ * Applies the commands of an AOF or a replication stream to the cluster, at most once each, and in order for each key.
+ * A transaction is applied only when all of it has arrived, but not atomically, so that it may have any size.
+ *
+ * One pipeline is in flight at a time. It is divided among the primaries of its keys, unless one of its writes has keys
+ * of several, or may use keys that it does not name.
  */
 import type { Connection } from '../../admin/connection.js';
 import { DcacheError } from '../../base/errors.js';
 import type { OmissionReport } from '../../base/omission-report.js';
-import { DATABASES } from '../../core/store/databases.js';
+import { DATABASES, keyIn } from '../../core/store/databases.js';
 import { COMMANDS } from '../../redis/commands/command-table.js';
 import { hasArity } from '../../redis/definition/command.js';
 import type { ReplayCommand } from '../../redis/rdb/read-commands.js';
@@ -14,7 +17,7 @@ import type { RedisCall } from '../redis-source/connection.js';
 import { type MapExpiry, rewriteExpiry } from './legacy/rewrite-expiry.js';
 import { isNoOp, toClientCommand, wordAt } from './log-forms.js';
 import type { WriterRules } from './server-rules.js';
-import { isTransient, Target } from './target.js';
+import { ANY_NODE, isTransient, Target } from './target.js';
 
 /** A key, in the source's numbering of databases. */
 export interface SourceKey {
@@ -43,6 +46,8 @@ export interface ReplayerDeps {
 
 /** These commands have no keys, and may be repeated. */
 const IDEMPOTENT: ReadonlySet<string> = new Set(['flushall', 'flushdb', 'function', 'script']);
+/** These commands may use keys that they do not name. */
+const UNDECLARED_KEYS: ReadonlySet<string> = new Set(['eval', 'evalsha', 'fcall', 'sort']);
 const PIPELINED_WRITES = 1_000;
 
 export class Replayer {
@@ -135,7 +140,35 @@ export class Replayer {
 
   private async send(writes: readonly Write[]): Promise<void> {
     if (writes.length === 0) return;
-    const { target, onReply, shift } = this.deps;
+    const replies = new Map<Write, unknown>();
+    const outcomes = await Promise.allSettled(
+      [...this.divide(writes)].map(async ([nodeId, part]) => {
+        for (const [i, reply] of (await this.sendTo(nodeId, part)).entries()) replies.set(part[i]!, reply);
+      }),
+    );
+    for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
+    for (const write of writes) this.deps.onReply(write, replies.get(write));
+  }
+
+  /** Returns the writes for each node. No key occurs in the writes of two nodes. */
+  private divide(writes: readonly Write[]): ReadonlyMap<string, readonly Write[]> {
+    const parts = new Map<string, Write[]>();
+    for (const write of writes) {
+      const [nodeId, ...others] = (keysOf(write) ?? []).map(({ database, key }) =>
+        this.deps.target.nodeOf(keyIn(this.targetOf(database) ?? 0, key)),
+      );
+      if (nodeId === undefined || others.some((other) => other !== nodeId) || UNDECLARED_KEYS.has(write.name))
+        return new Map([[ANY_NODE, writes]]);
+      const part = parts.get(nodeId);
+      if (part === undefined) parts.set(nodeId, [write]);
+      else part.push(write);
+    }
+    return parts;
+  }
+
+  /** Returns the reply to each write. */
+  private async sendTo(nodeId: string, writes: readonly Write[]): Promise<readonly unknown[]> {
+    const { target, shift } = this.deps;
     const nowMs = Date.now();
     const redisCalls: RedisCall[] = [];
     const targets = writes.map(({ database, args }, i) => {
@@ -143,12 +176,12 @@ export class Replayer {
       const form = toClientCommand(args);
       return redisCalls.push(redisCallOf(shift === undefined ? form : rewriteExpiry(form, nowMs, shift))) - 1;
     });
-    const replies = await target.send(redisCalls);
+    const replies = await target.send(redisCalls, nodeId);
     const unselected = replies.find((reply, i) => redisCalls[i]?.[0] === 'select' && reply instanceof Error);
     // Unless the connection broke, the commands behind it have run in the wrong database.
     if (unselected instanceof Error && !(unselected instanceof DcacheError))
       throw new DcacheError('OUTCOME_UNKNOWN', `SELECT failed (${unselected.message}); start again with --replace`);
-    for (const [i, write] of writes.entries()) onReply(write, replies[targets[i] ?? 0]);
+    return targets.map((at) => replies[at]);
   }
 }
 

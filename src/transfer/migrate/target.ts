@@ -1,8 +1,14 @@
-/** Connects to the Redis port of any node of the cluster, and to another one when that node fails. */
+/**
+ * Connects to the Redis ports of the cluster. Every node forwards what it does not own, so a connection that is meant for
+ * a node that has failed goes to another one.
+ */
 import { type Connection, parseDuration } from '../../admin/connection.js';
 import { credentialsOf } from '../../admin/credentials.js';
 import { parseAddress } from '../../base/address.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
+import { slotOf } from '../../base/slots.js';
+import { evenSlotTable } from '../../core/cluster/map/slot-table.js';
+import type { NodeReport } from '../../service/reports/cluster-report.js';
 import { tlsOptions } from '../../net/security/client-dialer.js';
 import { isClusterFailureText } from '../../redis/definition/error-replies.js';
 import { reportSource, type ReportSource } from '../../admin/report-source.js';
@@ -12,6 +18,7 @@ import { type Serial, serial } from './serial.js';
 
 /** How long the cluster may be unavailable, which covers a failover. */
 const MAX_WAIT_MS = 60_000;
+export const ANY_NODE = '';
 
 /** Returns whether a reply reports a failure of the cluster, rather than a problem with the command. */
 export function isTransient(reply: unknown): reply is Error {
@@ -24,7 +31,11 @@ export class Target {
   readonly exclusively: Serial = serial();
   private readonly flags: Connection;
   private readonly reports: ReportSource;
-  private connection: RedisConnection | undefined;
+  /** By the ID of the node that each is meant for. */
+  private readonly connections = new Map<string, RedisConnection>();
+  /** The primary of each partition when the last connection was opened. There are none in raft mode. */
+  private primaries: readonly string[] = [];
+  private slots = evenSlotTable(1);
 
   private constructor(flags: Connection) {
     this.flags = flags;
@@ -33,18 +44,25 @@ export class Target {
 
   static async open(flags: Connection): Promise<Target> {
     const target = new Target(flags);
-    target.connection = await target.connect();
+    target.connections.set(ANY_NODE, await target.connect(ANY_NODE));
     return target;
+  }
+
+  /** Returns the node that probably needs no forwarding for a key in the store's form. Only `send` changes the result. */
+  nodeOf(key: Uint8Array): string {
+    return this.primaries[this.slots.indexOf(slotOf(key))] ?? ANY_NODE;
   }
 
   /**
    * Sends commands at most once, and returns their replies. If the connection breaks, each reply is that error.
+   * Calls for different nodes may overlap.
    * @throws DcacheError if the cluster is full or denies a command, since all later ones would fail too.
    */
-  async send(redisCalls: readonly RedisCall[]): Promise<unknown[]> {
+  async send(redisCalls: readonly RedisCall[], nodeId = ANY_NODE): Promise<unknown[]> {
     // The node may have closed an idle connection (the setting `timeout`), or failed since the last call.
-    if (this.connection?.isClosed === true) this.close();
-    const connection = (this.connection ??= await retrying(() => this.connect()));
+    if (this.connections.get(nodeId)?.isClosed === true) this.disconnect(nodeId);
+    const connection = this.connections.get(nodeId) ?? (await retrying(() => this.connect(nodeId)));
+    this.connections.set(nodeId, connection);
     let replies: unknown[];
     try {
       replies = await connection.sendAll(redisCalls);
@@ -53,7 +71,7 @@ export class Target {
       replies = redisCalls.map(() => error);
     }
     // The node may be cut off from the others.
-    if (replies.some(isTransient)) this.close();
+    if (replies.some(isTransient)) this.disconnect(nodeId);
     for (const reply of replies) {
       if (!(reply instanceof Error)) continue;
       if (reply.message.startsWith('OOM')) throw new DcacheError('STORE_FULL', reply.message);
@@ -73,14 +91,22 @@ export class Target {
   }
 
   close(): void {
-    this.connection?.close();
-    this.connection = undefined;
+    for (const nodeId of this.connections.keys()) this.disconnect(nodeId);
   }
 
-  private async connect(): Promise<RedisConnection> {
-    const { nodes, clusterId } = await this.reports.fetch();
+  private disconnect(nodeId: string): void {
+    this.connections.get(nodeId)?.close();
+    this.connections.delete(nodeId);
+  }
+
+  private async connect(preferred: string): Promise<RedisConnection> {
+    const { nodes, clusterId, map } = await this.reports.fetch();
+    const positions = map?.groups.flatMap((group) => group.positions) ?? [];
+    this.primaries = positions.filter(({ role }) => role === 'data').map(({ primary }) => primary);
+    this.slots = evenSlotTable(Math.max(1, this.primaries.length));
+    const isPreferred = ({ nodeId }: NodeReport): boolean => nodeId === preferred;
     let problem = 'it is closed on all running nodes';
-    for (const { up, redisAddress } of nodes) {
+    for (const { up, redisAddress } of [...nodes.filter(isPreferred), ...nodes.filter((node) => !isPreferred(node))]) {
       const address = up ? parseAddress(redisAddress) : undefined;
       if (address === undefined) continue;
       let connection: RedisConnection | undefined;

@@ -13,6 +13,8 @@ import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test, vi } fro
 import { toLatin1 } from '../../../src/base/bytes.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { startRedisServers } from '../../../src/bench/rivals/redis.js';
+import { requestsOf } from '../../../src/client/hashes.js';
+import { type KeyRequest, NO_EXPIRY, replacement } from '../../../src/core/store/requests.js';
 import { RecordWriter } from '../../../src/transfer/records/record-writer.js';
 import { encodeLibraries } from '../../../src/redis/rdb/dump-functions.js';
 import { TYPE } from '../../../src/redis/rdb/rdb-types.js';
@@ -393,10 +395,48 @@ test('keys that are evicted meanwhile are counted and named, and fail unless tha
   expect(await expectExit(0, ['kv', 'load', '-', '--strict', '--allow', 'eviction'], input())).toContain('(eviction)');
 });
 
+test('a bulk set may span the slots of one partition, and has no effect if it spans partitions', async () => {
+  await withClient({ endpoints: cluster.endpoints.join(','), timeout: '10s' }, async (client) => {
+    const { ask, logOf } = requestsOf(client);
+    const bulkOf = (requests: readonly KeyRequest[]): Promise<unknown> =>
+      ask({ type: 'transaction', key: requests[0]!.key, unchanged: [], requests, isBulk: true });
+    const sets = Array.from({ length: 200 }, (_, i) =>
+      replacement(Buffer.from(`${i}`), Buffer.of(), NO_EXPIRY, undefined),
+    );
+    await expect(bulkOf(sets)).rejects.toThrow('must be in one partition');
+    await expect(bulkOf([{ type: 'inspect', key: Buffer.of(1) }])).rejects.toThrow('consists of unconditional sets');
+    expect(await target.dbsize()).toBe(0);
+    const together = sets.filter((set) => logOf(set) === logOf(sets[0]!));
+    await bulkOf(together);
+    expect(await target.dbsize()).toBe(together.length);
+  });
+});
+
+test('strings replace keys of any type, and the last of a repeated key wins', async () => {
+  await run(target, ['hset 9000 f v', 'set 9001 old ex 5000']);
+  const lines = Array.from({ length: 30_000 }, (_, i) => `{"key":"${i % 10_000}","value":"${i}"}\n`);
+  await expectExit(0, ['kv', 'load', '-'], lines.join(''));
+  const keys = Array.from({ length: 10_000 }, (_, i) => `${i}`);
+  expect(await target.mget(keys)).toEqual(keys.map((key) => `${20_000 + Number(key)}`));
+  expect(await target.ttl('9001')).toBe(-1);
+});
+
+test('replayed commands keep their order for each key, also around those with keys of several nodes', async () => {
+  const lines = Array.from({ length: 3_000 }, (_, i) => `rpush list${i % 30} ${i}`);
+  const moves = Array.from({ length: 30 }, (_, i) => `rename list${i} moved${i}`);
+  await expectExit(0, ['restore', fileOf(aofOf(...lines, ...moves, ...lines))]);
+  for (let i = 0; i < 30; i++) {
+    const elements = Array.from({ length: 100 }, (_, n) => `${30 * n + i}`);
+    expect(await run(target, [`lrange moved${i} 0 -1`, `lrange list${i} 0 -1`])).toEqual([elements, elements]);
+  }
+});
+
 test('a restore survives a node failure', async () => {
-  const keys = 10_000;
-  const sets = Array.from({ length: keys }, (_, i) => `\x02\x05${keys + i}\x01\x01m`);
-  const restoring = expectExit(0, ['restore', fileOf(rdbOf(sets))]);
+  const keys = 40_000;
+  const entries = Array.from({ length: keys }, (_, i) =>
+    i % 4 === 0 ? `\x02\x05${keys + i}\x01\x01m` : `\0\x05${keys + i}\x01v`,
+  );
+  const restoring = expectExit(0, ['restore', fileOf(rdbOf(entries))]);
   await expect.poll(() => target.dbsize(), POLL_OFTEN).toBeGreaterThan(0);
   cluster.node('n3').signal('SIGKILL');
   await restoring;
@@ -407,7 +447,7 @@ test('commands are replayed on a new connection after the node has closed an idl
   const replayed = await Target.open({ endpoints: cluster.endpoints.join(','), timeout: '10s' });
   onTestFinished(() => replayed.close());
   await replayed.send([['quit']]);
-  await cluster.until('the connection is closed', () => replayed['connection']?.isClosed);
+  await cluster.until('the connection is closed', () => replayed['connections'].get('')?.isClosed);
   expect(await replayed.send([['incr', 'n']])).toEqual([1]);
 });
 
