@@ -168,6 +168,10 @@ export const FEATURE_VERSIONS = {
   backlogReplay: 14,
   /** An import may set many strings of one partition in one request (I78 f). */
   bulkSets: 14,
+  /** A release omits the records that its entry has moved (I146). */
+  sparseReleases: 14,
+  /** A flush removes all records with one command (I23), and their segments are released without bytes (I147). */
+  clearedRecords: 14,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

@@ -116,6 +116,14 @@ export const DATA_MESSAGES: {
     index: number,
     image: image('sealed'),
   }),
+  'discard-request': fc.record({ type: type('discard-request'), ...partition, epoch: number, firstStripe: number }),
+  'discard-reply': fc.record({
+    type: type('discard-reply'),
+    ...partition,
+    epoch: number,
+    firstStripe: number,
+    segments: fc.array(fc.record({ number: segmentNumber, checksum })),
+  }),
   'use-report': fc.record({
     type: type('use-report'),
     ...partition,

@@ -15,7 +15,7 @@ export const NEWEST_RULES: MemoryRules = { ...NO_LIMIT, ...NEWEST_FORMATS };
 
 export function withNewestFormats(store: SegmentStore): SegmentStore {
   Object.assign(store.limiter, NEWEST_FORMATS);
-  store.partition.logsRenewals = true;
+  store.partition.logsRenewals = store.partition.logsSparseReleases = true;
   store.evictor.adoptRules();
   return store;
 }

@@ -176,7 +176,11 @@ export class LossSweep {
     for (const [segment, failure] of this.failedSegments) {
       if (failure.position !== position) continue;
       if (!isMissing(table, segment)) this.failedSegments.delete(segment);
-      else if (!suspects.has(segment)) suspects.set(segment, group.lossGeneration > failure.lossGeneration);
+      else if (!suspects.has(segment)) {
+        // No key is lost with an empty segment, whose shards some holders may have dropped (I147 f).
+        const isHarmless = segment.liveBytes === 0 && group.isSalvaging !== true;
+        suspects.set(segment, isHarmless || group.lossGeneration > failure.lossGeneration);
+      }
     }
     return suspects;
   }

@@ -12,6 +12,10 @@ export interface GroupJournal {
   onLog(position: number, log: PartitionLog, isInherited: boolean): void;
   /** Called when the node discards its state of the group. */
   onRoleReleased(): void;
+  /** Called when the parity shards of these stripes have been dropped (I147). */
+  onDiscarded(stripes: readonly number[]): void;
+  /** Whether no restart from the disk would bring such a shard back. */
+  readonly areDiscardsFlushed: boolean;
   /**
    * Whether a fully resynced learner may report completion, because its disk has the data too or guarantees nothing.
    */

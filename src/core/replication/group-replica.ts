@@ -228,6 +228,13 @@ export class GroupReplica {
       case 'transfer-verify':
         if (holding.role === 'receiver') holding.receiver.onTransferVerify(from, message);
         return;
+      case 'discard-request': {
+        const segments = this.roles.discardShards(message.position, message.firstStripe);
+        return this.deps.port.send(from.nodeId, { ...message, type: 'discard-reply', segments });
+      }
+      case 'discard-reply':
+        if (holding.role === 'primary') holding.primary.discards.onReply(from, message);
+        return;
       case 'use-report': {
         // The map that makes this node the primary may have overtaken the report.
         const table = this.roles.state(message.position)?.store.table;

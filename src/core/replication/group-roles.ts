@@ -26,13 +26,14 @@ import type { ErasureCodec } from '../erasure/erasure-codec.js';
 import type { KeyHash } from '../store/index/key-hash.js';
 import { STANDARD_LAYOUT, type SegmentLayout } from '../store/segments/layout.js';
 import { cleanableParityBytes } from './cleanable-parity.js';
+import { discardShards } from './discard/flushed-shards.js';
 import type { FoldQueue } from './fold-queue.js';
 import { type GroupHoldings, heldPositions, type LiveHoldings, type PartitionImage } from './group-image.js';
 import type { GroupJournal } from './group-journal.js';
 import { countMemory, type Holding, liveImages, resyncNeedOf, stateOf } from './holdings.js';
 import { emptyState, newLog, newStore, stateOfImage } from './initial-state.js';
 import type { NodeMemory } from './memory/node-memory.js';
-import type { DataShard, GroupPort } from './messages.js';
+import type { DataShard, GroupPort, SegmentListing } from './messages.js';
 import { ParityFolds } from './parity-folds.js';
 import { ParityShards } from './parity-shards.js';
 import { imageOfState, type PartitionState } from './partition-state.js';
@@ -193,6 +194,18 @@ export class GroupRoles {
       const state = this.state(position);
       if (state !== undefined) this.folds[position]?.foldMissingRaw(state.store);
     }
+  }
+
+  /** Answers a primary's request to drop the flushed shards of a range (I147). */
+  discardShards(position: number, firstStripe: number): readonly SegmentListing[] {
+    const { parity } = this;
+    if (parity === undefined || !this.isInSync) return [];
+    this.sums.invalidate();
+    return discardShards(
+      { parity, states: this.holdings.map(stateOf), journal: this.deps.journal },
+      position,
+      firstStripe,
+    );
   }
 
   /** Assumes and relinquishes roles according to the group's current map. */
@@ -397,6 +410,7 @@ export class GroupRoles {
         state,
         folds: this.folds[position],
         isPrimaryOf: (other) => this.holdings[other]?.role === 'primary',
+        discardOwnShards: (firstStripe) => this.discardShards(position, firstStripe),
         newStore: () => new RecordedStore(state, this.deps),
         memory: this.deps.memory,
         sums: this.sums,
@@ -466,7 +480,7 @@ export class GroupRoles {
   }
 
   private inherit({ partitions, parity }: GroupHoldings): void {
-    this.parity?.attach(parity);
+    this.parity?.attach(parity, partitions);
     if (this.isInSync) this.inherited = partitions;
     else for (const image of partitions) this.retained.keep(image.position, stateOfImage(this.deps, image));
     this.retained.hasShards = !this.isInSync;

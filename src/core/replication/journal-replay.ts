@@ -117,6 +117,8 @@ export class JournalReplay {
         return this.coveredGroup(record.group)?.append(record.position, record.entry);
       case 'durable':
         return this.coveredGroup(record.group)?.apply(record.position, record.index);
+      case 'discard':
+        return this.coveredGroup(record.group)?.discard(record.stripes);
       case 'begin':
         return this.begin(file, this.emptyImage(record.head));
       case 'cut': {
@@ -194,7 +196,7 @@ class ReplayedGroup {
     this.image = image;
     this.parity =
       shardPosition < k ? undefined : new ParityShards(deps.codecOf(k, m), shardPosition - k, deps.layout, deps.pool);
-    this.parity?.attach(image.parity);
+    this.parity?.attach(image.parity, image.partitions);
     for (const { position, store, appliedIndex, appliedEpoch, header, entries } of image.partitions) {
       const log = new PartitionLog(appliedIndex, appliedEpoch);
       log.append(entries);
@@ -226,6 +228,10 @@ class ReplayedGroup {
     }
     applyThrough(partition.state, index, partition.applier);
     partition.state.log.dropThrough(index);
+  }
+
+  discard(stripes: readonly number[]): void {
+    for (const stripe of stripes) this.parity?.discard(stripe);
   }
 
   /** @param incarnations Undefined if the journal does not cover the group. */

@@ -298,6 +298,19 @@ export interface UseReport extends PartitionName {
   readonly segments: readonly SegmentUse[];
 }
 
+/** Asks a parity holder to drop the flushed shards of a range of stripes (I147). It needs cluster version 14. */
+export interface DiscardRequest extends PartitionName {
+  readonly type: 'discard-request';
+  readonly epoch: number;
+  readonly firstStripe: number;
+}
+
+export interface DiscardReply extends Omit<DiscardRequest, 'type'> {
+  readonly type: 'discard-reply';
+  /** The partition's segments in that range that the holder will never need for unfolding. */
+  readonly segments: readonly SegmentListing[];
+}
+
 /**
  * Messages whose bytes are borrowed at both ends. The sending side copies them before anything else runs, and the
  * receiver consumes what it needs before it returns. They make up most of the traffic during a resync.
@@ -317,6 +330,8 @@ export type DataMessage =
   | TransferVerify
   | TransferReleased
   | UseReport
+  | DiscardRequest
+  | DiscardReply
   | RecoveryMessage;
 
 export function isBulk(message: DataMessage): message is BulkMessage {
@@ -339,6 +354,8 @@ export function isKept(message: DataMessage): boolean {
     case 'transfer-verify':
     case 'transfer-released':
     case 'use-report':
+    case 'discard-request':
+    case 'discard-reply':
     case 'shard-request':
     case 'shard-reply':
     case 'shard-suspect':

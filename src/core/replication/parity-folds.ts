@@ -104,12 +104,18 @@ export class ParityFolds {
       seal: (number) => this.fold(store, number),
       release: (number, checksum, content) => this.unfold(number, content, checksum),
       lose: (number, checksum) => this.forgetLost(number, checksum),
+      discard: (number, checksum) => this.forgetLost(number, checksum),
     });
   }
 
   /** Gives up a lost segment, whose bytes no node has any more. See `ParityShards.forget`. */
   forgetLost(number: number, checksum: number): void {
     this.shards.forget(this.position, number, checksum);
+  }
+
+  /** Returns whether this holder has dropped the shard that had the segment (I147). */
+  isDiscarded(number: number): boolean {
+    return this.shards.discarded.checksumOf(this.position, number) !== undefined;
   }
 
   /** Returns this position's folded segments, excluding owed ones. */

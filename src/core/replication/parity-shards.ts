@@ -21,7 +21,9 @@ import { NO_POSITIONS, type PositionSet, withPosition } from '../erasure/erasure
 import type { ErasureCodec } from '../erasure/erasure-codec.js';
 import { avalanche, digestTerm, hashBytes } from '../store/segments/byte-hash.js';
 import type { SegmentLayout } from '../store/segments/layout.js';
+import type { PartitionStore } from '../store/segments/partition-store.js';
 import { type Block, clearBlock, type SlabPool } from '../store/segments/slab-pool.js';
+import { DiscardedSegments } from './discard/discarded-segments.js';
 import { applyChange, type ChangeResult, type FoldType, paddedTo } from './fold-job.js';
 import type { DeferredChange, FoldQueue, ShardBacklog } from './fold-queue.js';
 import type { Contribution, SegmentListing } from './messages.js';
@@ -75,6 +77,8 @@ const CHANGED = 'the bytes of a segment are those that were sealed';
 export class ParityShards {
   /** Called when the shard of a stripe has been created (1) or dropped (-1). */
   onShard: (number: number, change: 1 | -1) => void = () => undefined;
+  /** Read-only for other classes. */
+  readonly discarded: DiscardedSegments;
   private readonly codec: ErasureCodec;
   /** The parity index, 0..m-1. */
   readonly parityIndex: number;
@@ -110,6 +114,7 @@ export class ParityShards {
     assert(parityIndex >= 0 && parityIndex < codec.code.m, 'a parity index is one of the code');
     this.codec = codec;
     this.digests = new Int32Array(codec.code.k);
+    this.discarded = new DiscardedSegments(codec.code.k);
     this.parityIndex = parityIndex;
     this.layout = layout;
     this.pool = pool;
@@ -184,6 +189,7 @@ export class ParityShards {
    * to be owed. `bytes` are only read.
    */
   unfold(position: number, number: number, bytes: Uint8Array, checksum: number): void {
+    if (this.discarded.delete(position, number, checksum)) return;
     this.lazyCopy?.before(number);
     if (this.tryUnfoldLater(position, number, bytes, checksum)) return;
     this.catchUp(number);
@@ -221,6 +227,19 @@ export class ParityShards {
   }
 
   /**
+   * Drops the shard of a stripe that has only empty segments, which are then neither recorded nor owed (I147). Returns
+   * whether it had any.
+   */
+  discard(number: number): boolean {
+    const stripe = this.stripes.get(number);
+    const segments = [...(stripe?.checksums ?? []), ...(this.missingByStripe.get(number) ?? [])];
+    for (const [position, checksum] of segments) this.discarded.add(position, number, checksum);
+    if (stripe !== undefined) this.dropStripe(number, stripe);
+    this.missingByStripe.delete(number);
+    return segments.length > 0;
+  }
+
+  /**
    * Folds in an owed segment. Returns false and changes nothing if it is not owed, or if `bytes`, which are only read,
    * differ from what was sealed.
    */
@@ -239,6 +258,7 @@ export class ParityShards {
    * the shard is reset, since the segment cannot be unfolded.
    */
   forget(position: number, number: number, checksum: number): void {
+    this.discarded.delete(position, number, checksum);
     if (this.has(position, number, checksum)) this.reset(number);
     if (this.isMissing(position, number, checksum)) this.settle(position, number);
   }
@@ -318,10 +338,10 @@ export class ParityShards {
     return this.digests[position] ?? 0;
   }
 
-  /** Returns whether any segment is owed, once all deferred changes are applied. */
+  /** Returns whether any segment is owed or discarded, once all deferred changes are applied. */
   owesAny(): boolean {
     this.catchUpAll();
-    return this.missingByStripe.size > 0;
+    return this.missingByStripe.size > 0 || !this.discarded.isEmpty;
   }
 
   /** The segments of a data position that are folded in, in order of number. */
@@ -341,6 +361,7 @@ export class ParityShards {
   clearMissing(): void {
     this.catchUpAll();
     this.missingByStripe.clear();
+    this.discarded.clear();
   }
 
   /** Drops every shard that contains a segment rejected by `isKept`. Returns the remaining numbers of each position. */
@@ -366,7 +387,7 @@ export class ParityShards {
       block,
       contributions: this.contributions(number),
     }));
-    return { shards, owed: this.owed() };
+    return { shards, owed: [...this.owed(), ...this.discarded.all()] };
   }
 
   /** Starts to pass the current shards to `take`, each before it next changes. They are borrowed. */
@@ -384,22 +405,28 @@ export class ParityShards {
     this.stripes.clear();
     this.digests.fill(0);
     this.missingByStripe.clear();
+    this.discarded.clear();
     this.shardBytes = this.highest = 0;
     return all;
   }
 
-  /** Reverses `detach`. This instance must be empty. */
-  attach({ shards, owed }: DetachedShards): void {
+  /** Reverses `detach`. This instance must be empty. Owed segments that are empty in `partitions` count as discarded. */
+  attach({ shards, owed }: DetachedShards, partitions: readonly { position: number; store: PartitionStore }[]): void {
     for (const { number, block, contributions } of shards) {
       const stripe = this.putStripe(number, block);
       for (const each of contributions) this.record(number, stripe, each.position, each.checksum);
     }
-    for (const { position, number, checksum } of owed) this.markMissing(position, number, checksum);
+    for (const { position, number, checksum } of owed) {
+      const table = partitions.find((each) => each.position === position)?.store.table;
+      if (table?.maybe(number)?.liveBytes === 0) this.discarded.add(position, number, checksum);
+      else this.markMissing(position, number, checksum);
+    }
   }
 
   /** Drops all shards and owed segments. */
   clear(): void {
     this.missingByStripe.clear();
+    this.discarded.clear();
     for (const [number, stripe] of this.stripes) this.dropStripe(number, stripe);
   }
 

@@ -8,6 +8,7 @@
 import { assert } from '../../base/assert.js';
 import { copyBytes } from '../../base/bytes.js';
 import { hashWords } from '../store/segments/byte-hash.js';
+import { clearRecords } from '../store/segments/clear-records.js';
 import { type Location, segmentOf } from '../store/segments/layout.js';
 import type { PartitionStore } from '../store/segments/partition-store.js';
 import { RecordRefs } from '../store/segments/record.js';
@@ -86,11 +87,13 @@ export function imageOfState(position: number, state: PartitionState): Partition
  * (I8, I111) and drops its bytes.
  * @param folds Set for a parity holder.
  * @param awaited The segments that a learner has not received yet. A released segment is removed from it.
+ * @param onShardReset Called when a discarded segment was still folded here, so that its stripe has lost its shard.
  */
 export function applierTo(
   store: PartitionStore,
   folds: ParityFolds | undefined,
   awaited: SegmentNumbers,
+  onShardReset?: () => void,
 ): EntryApplier {
   return new EntryApplier(store, {
     awaited,
@@ -106,10 +109,15 @@ export function applierTo(
     onAwaitedReleased: (number, content, checksum) => {
       awaited.delete(number);
       if (folds?.has(number, checksum) === true) folds.unfold(number, content, checksum);
+      // It is owed if its shard has been reset since the learner kept it.
+      else folds?.forgetLost(number, checksum);
     },
     onLost: (number, checksum) => {
       awaited.delete(number);
       folds?.forgetLost(number, checksum);
+    },
+    onDiscarding: (number, checksum) => {
+      if (folds?.has(number, checksum) === true) onShardReset?.();
     },
   });
 }
@@ -146,6 +154,8 @@ export interface ApplyHooks {
    * segment will not arrive.
    */
   onLost(number: number, checksum: number): void;
+  /** Called before a segment is released without its bytes, which then counts as lost. */
+  onDiscarding?(number: number, checksum: number): void;
 }
 
 /**
@@ -226,6 +236,19 @@ export class EntryApplier implements EntryVisitor {
 
   lose(number: number, checksum: number, _liveBytes: number, records: RecordRefs): void {
     if (!this.hooks.awaited.has(number)) this.applyLoss(number, checksum, records);
+    this.hooks.onLost(number, checksum);
+  }
+
+  clear(index: number): void {
+    clearRecords(this.store, index);
+  }
+
+  discard(number: number, checksum: number): void {
+    this.hooks.onDiscarding?.(number, checksum);
+    if (!this.hooks.awaited.has(number)) {
+      assert(this.store.table.get(number).checksum === checksum, 'a member discards the same segment as the primary');
+      this.store.release(number);
+    }
     this.hooks.onLost(number, checksum);
   }
 

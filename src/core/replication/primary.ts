@@ -14,7 +14,6 @@
  * GroupReplica owns it. It knows nothing of the lease, which the code that replies to clients checks (actors/ecc).
  */
 import { assert } from '../../base/assert.js';
-import { ByteWriter } from '../../base/byte-writer.js';
 import { LIMITS } from '../../base/limits.js';
 import { type GroupMember, type JoiningMember, sameMember, UNDONE_VERSIONS } from '../cluster/map/cluster-map.js';
 import type { Declaration } from '../cluster/map/map-commands.js';
@@ -26,19 +25,13 @@ import type { KvReply } from '../store/replies.js';
 import type { RecordObserver } from '../store/segments/location-commands.js';
 import type { SegmentStore } from '../store/segments/segment-store.js';
 import { decodeHeader, encodeHeader, type EntryHeader } from './codecs/entry-codec.js';
+import { Discards, type DiscardsDeps } from './discard/discards.js';
 import type { GroupJournal } from './group-journal.js';
 import type { NodeMemory } from './memory/node-memory.js';
 import { PrimaryMemory, ReleaseQueue } from './memory/primary-memory.js';
 import type { AppendReply, TransferOffer, TransferRetained, TransferAck } from './messages.js';
 import { movedKeysIn } from './moved-keys.js';
-import {
-  MOVED_KEYS_NOTE,
-  type Note,
-  type Notes,
-  COMPLETIONS_NOTE,
-  completionsChange,
-  type NoteChange,
-} from './notes.js';
+import { MOVED_KEYS_NOTE, type Note, type Notes, COMPLETIONS_NOTE, type NoteChange } from './notes.js';
 import type { ParityFolds } from './parity-folds.js';
 import { advance, applierTo, applyThrough, lastHeader, unappliedCost, withAllNotes } from './partition-state.js';
 import { AppendSender, PeerProgress } from './peers.js';
@@ -72,7 +65,7 @@ export interface PartitionConfiguration {
   readonly movedBelow?: number;
 }
 
-export interface PrimaryDeps extends LearnersDeps {
+export interface PrimaryDeps extends LearnersDeps, Pick<DiscardsDeps, 'discardOwnShards'> {
   /** Set at a parity position, where an acting primary folds committed segments like any other parity holder. */
   readonly folds: ParityFolds | undefined;
   /** Returns whether this node is also primary of that other position of the group. */
@@ -96,6 +89,7 @@ export class Primary {
   private readonly sender: AppendSender;
   private readonly releases: ReleaseQueue;
   readonly memory: PrimaryMemory;
+  readonly discards: Discards;
   private readonly changes = new NewestChanges();
   /** The last log index when this node became primary. */
   private readonly inheritedIndex: number;
@@ -117,7 +111,15 @@ export class Primary {
     this.learners = new Learners(deps);
     this.sender = new AppendSender(name, state, this.learners, port);
     this.releases = new ReleaseQueue(state.store);
+    this.discards = new Discards({
+      ...deps,
+      store: state.store,
+      holders: () =>
+        this.configuration.hasFormerMembers === true || this.learners.isAnyFinishing ? undefined : this.configuration,
+      release: (numbers) => void this.change(() => numbers.forEach((number) => this.newest?.recorder.discard(number))),
+    });
     this.memory = new PrimaryMemory({
+      awaitsDiscards: () => this.discards.isPending,
       memory: deps.memory,
       state,
       releases: this.releases,
@@ -279,19 +281,23 @@ export class Primary {
   }
 
   /**
-   * Deletes all keys with a separate entry that consists only of a header. It covers the keys whose value has a lower
-   * version than that of its index. The reply must wait for `index`.
+   * Deletes all keys with a separate entry (I23). The reply must wait for `index`.
+   * @param mayClear Whether all members know the command that removes the records too. Otherwise the entry is only a
+   *   header, which covers the keys whose value has a lower version than that of its index.
    */
-  removeAllKeys(id?: WriteId): { readonly removed: number; readonly index: number } {
+  removeAllKeys(mayClear: boolean, id?: WriteId): { readonly removed: number; readonly index: number } {
     assert(this.serving && this.newest !== undefined, 'only a primary that serves changes its partition');
     const { newest } = this;
     this.deps.sums.begin();
     this.append(newest.recorder.takeEntry());
     const index = this.deps.state.log.lastIndex + 1;
     newest.recorder.observer?.onAllChanged('the keys were flushed');
-    const removed = newest.segments.flush(this.versionAt(index));
-    const record = id && writeChange(new ByteWriter(), id, encodeReply({ type: 'flush', removed }), 0).written();
-    this.append([encodeHeader({ ...newest.header(), notes: record && [completionsChange(record)] })]);
+    // The buckets that a staged batch has written for another database have no head yet.
+    const clears = mayClear && newest.notes.batchBytes === 0;
+    const removed = clears ? newest.clear(index) : newest.segments.flush(this.versionAt(index));
+    if (id !== undefined) writeChange(newest.recorder.completions, id, encodeReply({ type: 'flush', removed }), 0);
+    this.append(newest.recorder.openBytes > 0 ? newest.recorder.takeEntry() : [encodeHeader(newest.header())]);
+    if (clears) this.discards.onCleared();
     this.changes.addAll(index);
     this.maybeCommit();
     this.deps.sums.end();
@@ -606,6 +612,7 @@ export class Primary {
         const { bytes } = state.log.get(state.appliedIndex + 1);
         folds?.onCommitted(state.store, bytes);
         advance(state, decodeHeader(bytes));
+        this.newest.onCommitted(state.appliedIndex);
       }
     }
     port.onCommitted(name.position, index);

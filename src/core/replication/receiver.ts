@@ -335,6 +335,7 @@ export class Receiver {
     // Appends of an earlier epoch have been refused, and the log's own entries must not stand in for them.
     if (this.phase === 'replaying' && index > this.confirmedIndex) return this.abortTransfer();
     this.applyThrough(current, index);
+    if (this.isBroken) return;
     const digest = this.digest(current.store, verify);
     if (this.phase === 'replaying') {
       if (digest !== verify.digest) return this.rejectReplay();
@@ -380,6 +381,7 @@ export class Receiver {
       return this.abortTransfer();
     // The cut is committed, or it would not have been sent.
     this.applyThrough(current, index);
+    if (this.isBroken) return;
     const { memory } = this.deps;
     // Retained copies are dropped to free memory.
     if (!memory.hasSpace(bytes)) this.deps.tryDiscardRetained();
@@ -422,12 +424,17 @@ export class Receiver {
   }
 
   private applyThrough(state: PartitionState, index: number): void {
-    this.applier ??= applierTo(state.store, this.deps.folds, this.awaited);
+    this.applier ??= applierTo(state.store, this.deps.folds, this.awaited, () => this.onShardReset());
     const segments = this.awaited.size + state.store.table.count;
     applyThrough(state, index, this.applier);
     if (this.joinIndex > 0 && this.awaited.size + state.store.table.count < segments)
       this.deps.memory.resync.onNeedChanged();
     state.log.dropThrough(state.appliedIndex);
+  }
+
+  /** I147 e: a learner was not asked about the discard, and must not be promoted without the shard. */
+  private onShardReset(): void {
+    if (this.joinIndex > 0) this.rejectReplay();
   }
 
   private ackFor(fields: Pick<TransferAck, 'joinIndex' | 'number' | 'index' | 'digest'>): TransferAck {

@@ -8,25 +8,24 @@ import type { BufferPool } from '../../base/buffer-pool.js';
 import { ByteWriter } from '../../base/byte-writer.js';
 import { LIMITS } from '../../base/limits.js';
 import { ValueCompressor } from '../compression/value-compressor.js';
-import { decodeHeadValue } from '../store/segments/fragments.js';
+import { clearRecords } from '../store/segments/clear-records.js';
 import { type Location, offsetOf, segmentOf, STANDARD_LAYOUT } from '../store/segments/layout.js';
 import type { LocationCommands, RecordObserver, RemoveReason } from '../store/segments/location-commands.js';
 import type { PartitionStore } from '../store/segments/partition-store.js';
-import { isNumbered, RECORD_FRAGMENT, RECORD_HEAD, RecordRefs, RecordView } from '../store/segments/record.js';
-import { type Head, segmentCharge } from '../store/segments/segment.js';
+import { isNumbered, RECORD_HEAD, RecordRefs, RecordView } from '../store/segments/record.js';
+import { type Head, HEADS, segmentCharge } from '../store/segments/segment.js';
 import { SegmentStore } from '../store/segments/segment-store.js';
 import {
   encodeHeader,
   type EntryHeader,
-  type EntryVisitor,
   EntryWriter,
   headerOf,
   INDEX_ENTRY_BYTES,
   LOG_ENTRY_BYTES,
-  visitEntry,
 } from './codecs/entry-codec.js';
 import { changeBytes, changeCost, type NoteChange, type Notes, completionsChange } from './notes.js';
 import type { PartitionState } from './partition-state.js';
+import { undoEntry } from './undo-entry.js';
 
 interface RecordedStoreOptions {
   readonly maxKeyBytes?: number | undefined;
@@ -39,6 +38,8 @@ export class RecordedStore {
   readonly recorder: EntryRecorder;
   /** The notes after the newest entry. Those of `state` follow only when an entry commits, so they need no rollback. */
   readonly notes: Notes;
+  /** The functions that roll back the uncommitted clears, by the index of their entries. */
+  private readonly clears = new Map<number, () => void>();
 
   /**
    * @param state It must be applied to the end of its log.
@@ -84,6 +85,17 @@ export class RecordedStore {
     }
   }
 
+  /** Removes all keys with their records, in the entry at `index`. Returns their number. */
+  clear(index: number): number {
+    for (const head of HEADS) this.segments.placement.seal(head);
+    this.clears.set(index, this.recorder.clear(index));
+    return this.segments.flush(0);
+  }
+
+  onCommitted(index: number): void {
+    if (this.clears.size > 0) this.clears.delete(index);
+  }
+
   /**
    * Rolls back all entries after the commit index, newest first. All changes must already be in entries. The segment
    * store must not be used afterwards.
@@ -91,7 +103,8 @@ export class RecordedStore {
   rollBack(): void {
     this.state.notes.dropFork();
     const { log, store, appliedIndex } = this.state;
-    for (let index = log.lastIndex; index > appliedIndex; index--) undoEntry(store, log.get(index).bytes);
+    for (let index = log.lastIndex; index > appliedIndex; index--)
+      undoEntry(store, log.get(index).bytes, this.clears.get(index));
   }
 }
 
@@ -298,7 +311,12 @@ export class EntryRecorder implements LocationCommands {
     this.makeSpace(segment.length);
     this.store.beginRelease(number);
     this.releasedNumbers = appended(this.releasedNumbers, number);
-    this.writer.release(number, segment.checksum, segment.bytes.subarray(0, segment.length));
+    this.writer.release(
+      number,
+      segment.checksum,
+      segment.bytes.subarray(0, segment.length),
+      this.store.logsSparseReleases,
+    );
   }
 
   lose(number: number, records: RecordRefs): void {
@@ -309,6 +327,21 @@ export class EntryRecorder implements LocationCommands {
     this.releasedNumbers = appended(this.releasedNumbers, number);
     this.writer.lose(number, checksum, liveBytes, records);
     for (let i = 0; i < records.count; i++) this.changedTags = appended(this.changedTags, records.tag(i));
+  }
+
+  /** Returns the function that rolls the command back, which its entry does not allow. */
+  clear(index: number): () => void {
+    this.writer.clear(index);
+    return clearRecords(this.store, index);
+  }
+
+  discard(number: number): void {
+    const { checksum, isRaw } = this.store.table.get(number);
+    this.makeSpace(0);
+    if (isRaw) this.store.beginRelease(number);
+    else this.store.table.beginLoss(number);
+    this.releasedNumbers = appended(this.releasedNumbers, number);
+    this.writer.discard(number, checksum);
   }
 
   /**
@@ -337,120 +370,4 @@ export class EntryRecorder implements LocationCommands {
   private get awaitsRecord(): boolean {
     return this.recordedKey !== undefined && this.changedTags.includes(this.store.keyTag(this.recordedKey));
   }
-}
-
-interface Ref {
-  readonly tag: number;
-  readonly location: Location;
-  readonly sizeBytes: number;
-}
-
-/**
- * Rolls back an entry, restoring the store byte for byte. It is used when an acting primary becomes a replica after
- * applying entries that were never committed. Entries must be rolled back in reverse order.
- *
- * A segment sealed by an uncommitted entry is not folded, and one released by it is not freed, so all needed bytes are
- * in the store or in the entry.
- * @throws MalformedBytes before anything has changed.
- */
-export function undoEntry(store: PartitionStore, bytes: Uint8Array): void {
-  const inverses: (() => void)[] = [];
-  visitEntry(bytes, new Inverter(store, inverses));
-  for (const inverse of inverses.reverse()) inverse();
-  store.nothingDueBeforeMs = 0;
-}
-
-/** Collects the inverse of each command. */
-class Inverter implements EntryVisitor {
-  private readonly store: PartitionStore;
-  private readonly inverses: (() => void)[];
-
-  constructor(store: PartitionStore, inverses: (() => void)[]) {
-    this.store = store;
-    this.inverses = inverses;
-  }
-
-  open(segment: number): void {
-    this.inverses.push(() => this.store.table.undoOpen(segment));
-  }
-
-  put(to: Location, tag: number, supersedes: RecordRefs, record: Uint8Array, adopted: RecordRefs): void {
-    const superseded = listOf(supersedes);
-    const fragments = listOf(adopted);
-    const view = new RecordView();
-    view.read(record, 0);
-    const version = view.kind === RECORD_HEAD ? decodeHeadValue(view).version : 0;
-    this.inverses.push(() => {
-      this.store.index.remove(tag, to);
-      for (const ref of superseded) this.revive(ref);
-      for (const fragment of fragments) this.store.headless.add({ ...fragment, version });
-      if (view.kind === RECORD_FRAGMENT) this.store.headless.remove(to);
-      this.rollBack(to, view.sizeBytes);
-    });
-  }
-
-  move(to: Location, from: Location, tag: number, record: Uint8Array): void {
-    const sizeBytes = record.length;
-    this.inverses.push(() => {
-      this.store.index.replace(tag, to, from);
-      this.store.table.setLive(from, sizeBytes);
-      this.markPossiblyDue(from);
-      this.store.headless.moved(to, from);
-      this.rollBack(to, sizeBytes);
-    });
-  }
-
-  remove(records: RecordRefs, _reason: string, fragmentsOf: number): void {
-    const superseded = listOf(records);
-    this.inverses.push(() => {
-      for (const ref of superseded) {
-        this.revive(ref);
-        if (fragmentsOf > 0) this.store.headless.add({ ...ref, version: fragmentsOf });
-      }
-    });
-  }
-
-  seal(segment: number): void {
-    this.inverses.push(() => this.store.table.undoSeal(segment));
-  }
-
-  release(segment: number): void {
-    this.inverses.push(() => this.store.table.undoRelease(segment));
-  }
-
-  lose(segment: number, _checksum: number, liveBytes: number, records: RecordRefs): void {
-    const lost = listOf(records);
-    this.inverses.push(() => {
-      this.store.table.undoLoss(segment, liveBytes);
-      for (const { tag, location } of lost) this.store.index.insert(tag, location);
-    });
-  }
-
-  /** Undoes the write of the record at `to`, which is the last of its segment. */
-  private rollBack(to: Location, sizeBytes: number): void {
-    const { table } = this.store;
-    table.setDead(to, sizeBytes);
-    assert(table.get(segmentOf(to)).length === offsetOf(to) + sizeBytes, 'records are undone in reverse order');
-    this.store.rewind(segmentOf(to), offsetOf(to));
-  }
-
-  private revive({ tag, location, sizeBytes }: Ref): void {
-    this.store.index.insert(tag, location);
-    this.store.table.setLive(location, sizeBytes);
-    this.markPossiblyDue(location);
-  }
-
-  /** The record's expiry is unknown here, but a segment's soonest expiry is allowed to be too early. */
-  private markPossiblyDue(location: Location): void {
-    const { table } = this.store;
-    table.setSoonestExpiry(table.get(segmentOf(location)), 0);
-  }
-}
-
-function listOf(refs: RecordRefs): Ref[] {
-  return Array.from({ length: refs.count }, (_, i) => ({
-    tag: refs.tag(i),
-    location: refs.location(i),
-    sizeBytes: refs.sizeBytes(i),
-  }));
 }

@@ -46,10 +46,11 @@ export interface PrimaryPartition extends Pick<Primary, 'recorded' | 'completion
    */
   change<Result>(work: () => Result, isOneStep?: boolean): { readonly result: Result; readonly index: number };
   /**
-   * Deletes all keys with a single entry, however many there are. Maintenance removes their records later. The reply
-   * must wait for `index`. Call it only while serving.
+   * Deletes all keys with a single entry, however many there are. The reply must wait for `index`. Call it only while
+   * serving.
+   * @param mayClear Whether the cluster version has the feature `clearedRecords`.
    */
-  removeAllKeys(id?: WriteId): { readonly removed: number; readonly index: number };
+  removeAllKeys(mayClear: boolean, id?: WriteId): { readonly removed: number; readonly index: number };
   /** Logs only the store's time and clock offset. Call it only while serving. */
   logTime(): void;
   /** Returns the version for a new value of a key with this tag, which exceeds all of the key's earlier versions. */
@@ -70,6 +71,7 @@ export interface PrimaryPartition extends Pick<Primary, 'recorded' | 'completion
   delaysLargeWrite(key: Uint8Array): boolean;
   setFenced(isFenced: boolean): void;
   readonly memory: PartitionMemory;
+  readonly discards: Pick<Primary['discards'], 'isPending' | 'step'>;
 }
 
 /** The memory available to a partition's writes across all of its members (memory/primary-memory.ts). */

@@ -47,6 +47,7 @@ export function runDelayedAck(): void {
       state,
       folds: undefined,
       isPrimaryOf: () => false,
+      discardOwnShards: () => [],
       newStore: () => new RecordedStore(state),
       memory,
       sums: new MemorySumsCache(() => ({ heldBytes: 0, reservedBytes: 0 })),

@@ -41,6 +41,7 @@ describe('a group under random interleavings', () => {
         expect(totals.keptRaw).toBeGreaterThan(0);
         expect(totals.keptFolded).toBeGreaterThan(0);
         expect(totals.replays).toBeGreaterThan(0);
+        expect(totals.discards).toBeGreaterThan(0);
       }
     });
   }

@@ -46,6 +46,7 @@ export class GroupSimulation {
   private writes = 0;
   private flushes = 0;
   private replays = 0;
+  private discards = 0;
 
   constructor(seed: number, k: number, m: number, hasBacklogSpace = true) {
     const prng = new Prng(seed);
@@ -61,6 +62,7 @@ export class GroupSimulation {
       steps: () => this.steps,
       onReported: (node) => this.execute(node),
       onDelivered: (from, to, message) => {
+        if (message.type === 'discard-reply') this.discards += message.segments.length;
         if (to.self !== undefined) this.segments.onDelivered(to.self, message);
         this.execute(to);
         if (to.self !== undefined) this.repeated.onDelivered(from, to.self, message);
@@ -100,6 +102,7 @@ export class GroupSimulation {
       writes: this.writes,
       flushes: this.flushes,
       replays: this.replays,
+      discards: this.discards,
       committed: this.acknowledged.acknowledged,
       resets: this.links.resets,
       rebuilds: this.rebuilds.rebuilt,
@@ -122,7 +125,8 @@ export class GroupSimulation {
     const what = this.prng.below(1010);
     if (what < 480) this.links.deliverOne();
     else if (what < 636) this.write(this.prng.below(this.k));
-    else if (what < 640) this.removeAllKeys(this.prng.below(this.k));
+    else if (what < 638) this.removeAllKeys(this.prng.below(this.k));
+    else if (what < 640) for (let position = 0; position < this.k; position++) this.removeAllKeys(position);
     else if (what < 760) this.advanceMap(this.prng.pick(this.nodes));
     else if (what < 900) this.flush(this.prng.pick(this.nodes));
     else if (what < 960) this.leader.plan(this.nowMs);
@@ -214,6 +218,7 @@ export class GroupSimulation {
     const node = this.members.serving(position);
     const primary = node?.replica?.primary(position);
     if (node?.self === undefined || primary?.serving !== true || primary.isFull) return;
+    primary.store.partition.logsSparseReleases = true;
     const key = `key-${prng.below(KEYS)}`;
     const isDelete = prng.below(6) === 0;
     const value = isDelete ? undefined : `${this.writes}`.padEnd(prng.pick(VALUE_BYTES), '.');
@@ -235,7 +240,7 @@ export class GroupSimulation {
     const node = this.members.serving(position);
     const primary = node?.replica?.primary(position);
     if (node === undefined || primary?.serving !== true || primary.isFull) return;
-    const { index } = primary.removeAllKeys();
+    const { index } = primary.removeAllKeys(this.flushes % 7 > 0);
     this.flushes++;
     for (const [key] of [...this.acknowledged.of(position)]) {
       this.acknowledged.onWritten({ position, index, key, value: undefined, by: primary });
@@ -245,6 +250,10 @@ export class GroupSimulation {
 
   private flush(node: GroupNode): void {
     node.replica?.stepPasses();
+    for (let position = 0; position < this.k; position++) {
+      const primary = node.replica?.primary(position);
+      if (primary?.serving === true && !primary.isFull) primary.discards.step(this.nowMs);
+    }
     node.replica?.flush(this.nowMs);
     this.execute(node);
   }

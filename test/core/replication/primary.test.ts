@@ -48,6 +48,7 @@ beforeEach(() => {
       state,
       folds: undefined,
       isPrimaryOf: () => false,
+      discardOwnShards: () => [],
       newStore: () => new RecordedStore(state),
       memory: unlimitedMemory(),
       sums: new MemorySumsCache(() => ({ heldBytes: 0, reservedBytes: 0 })),

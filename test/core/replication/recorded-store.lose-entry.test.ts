@@ -4,7 +4,8 @@
  */
 import { expect, test } from 'vitest';
 import { headerOf } from '../../../src/core/replication/codecs/entry-codec.js';
-import { EntryRecorder, undoEntry } from '../../../src/core/replication/recorded-store.js';
+import { EntryRecorder } from '../../../src/core/replication/recorded-store.js';
+import { undoEntry } from '../../../src/core/replication/undo-entry.js';
 import { segmentOf } from '../../../src/core/store/segments/layout.js';
 import type { PartitionStore } from '../../../src/core/store/segments/partition-store.js';
 import { SegmentStore } from '../../../src/core/store/segments/segment-store.js';

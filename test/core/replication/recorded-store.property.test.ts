@@ -5,7 +5,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { EMPTY_HEADER, type EntryHeader } from '../../../src/core/replication/codecs/entry-codec.js';
-import { undoEntry } from '../../../src/core/replication/recorded-store.js';
+import { undoEntry } from '../../../src/core/replication/undo-entry.js';
 import { hashOfPartition } from '../../../src/core/store/snapshot/state-hash.js';
 import { runs } from '../../support/effort.js';
 import { bytes, collidingHash, patterned } from '../store/store-fixture.js';

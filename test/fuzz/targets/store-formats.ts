@@ -23,7 +23,7 @@ import { decodeWriteBatch, encodeWriteBatch } from '../../../src/core/store/log/
 import { decodeInteger, encodeInteger } from '../../../src/core/store/number-values.js';
 import { decodePosition, encodePosition } from '../../../src/core/store/scan/scan-cursor.js';
 import { hashBytes } from '../../../src/core/store/segments/byte-hash.js';
-import { SPAN_BYTES } from '../../../src/core/store/segments/layout.js';
+import { locationAt, SPAN_BYTES } from '../../../src/core/store/segments/layout.js';
 import { RecordRefs } from '../../../src/core/store/segments/record.js';
 import type { SegmentStore } from '../../../src/core/store/segments/segment-store.js';
 import { copyOfSegment } from '../../../src/core/store/segments/segment-table.js';
@@ -90,7 +90,7 @@ function visitorCalls(bytes: Uint8Array): unknown[] {
     (name: string) =>
     (...args: readonly unknown[]): void =>
       void reported.push([name, ...args.map(copy)]);
-  const authContext: EntryVisitor = {
+  const visitor: EntryVisitor = {
     open: record('open'),
     put: record('put'),
     move: record('move'),
@@ -98,8 +98,10 @@ function visitorCalls(bytes: Uint8Array): unknown[] {
     seal: record('seal'),
     release: record('release'),
     lose: record('lose'),
+    clear: record('clear'),
+    discard: record('discard'),
   };
-  reported.push(visitEntry(bytes, authContext));
+  reported.push(visitEntry(bytes, visitor));
   return reported;
 }
 
@@ -110,7 +112,7 @@ function rewritten(bytes: Uint8Array): Uint8Array {
 
 const someEntry = fc
   .array(
-    fc.record({ kind: fc.nat(6), segment: fc.nat(500), word: fc.integer(), bytes: fc.uint8Array({ maxLength: 30 }) }),
+    fc.record({ kind: fc.nat(9), segment: fc.nat(500), word: fc.integer(), bytes: fc.uint8Array({ maxLength: 30 }) }),
     { maxLength: 5 },
   )
   .map((commands) => {
@@ -126,6 +128,12 @@ const someEntry = fc
       if (kind === 4) writer.seal(segment, segment * 4, word, segment);
       if (kind === 5) writer.release(segment, word, bytes);
       if (kind === 6) writer.lose(segment, word, segment, refs);
+      if (kind === 7) writer.clear(segment);
+      if (kind === 8) writer.discard(segment, word);
+      if (kind === 9) {
+        writer.move(word, locationAt(segment + 1, 4), word, bytes);
+        writer.release(segment + 1, word, Uint8Array.of(1, 2, 3, 4, ...bytes, 5), true);
+      }
     }
     return writer.finish({
       timeMs: 1_000,

@@ -1,34 +1,17 @@
 /** Forces the cases in which a returning node continues from its retained state (docs/internals/recovery.md, I140). */
 import { assert } from '../../../src/base/assert.js';
 import { fromLatin1 } from '../../../src/base/bytes.js';
-import type { DataMessage } from '../../../src/core/replication/messages.js';
 import type { PartitionState } from '../../../src/core/replication/partition-state.js';
-import type { Replica } from '../../../src/core/replication/replica.js';
 import { faultFreeEcc } from './calm-parameters.js';
 import { A, B, C, type Director, type Scenario } from './director.js';
 import { RETAINED_SCENARIOS } from './retained-scenarios.js';
-import { expectValues, fillAll, holder, P, pauseUntilRemoved, Q, set } from './retained-steps.js';
-
-function replicaAt(sim: Director, position: number): Replica {
-  const replica = sim.plane(holder(sim, position)).proc.replicas.get(0);
-  assert(replica !== undefined, 'the holder has a replica');
-  return replica;
-}
+import { expectValues, fillAll, holder, intercept, P, pauseUntilRemoved, Q, replicaAt, set } from './retained-steps.js';
 
 /** Returns the holder's state of the partition of A. */
 function stateAt(sim: Director, position: number): PartitionState {
   const state = replicaAt(sim, position).state(0);
   assert(state !== undefined, 'the holder has a state');
   return state;
-}
-
-/** Shows a holder's messages of group 0 to `mayPass`, which may drop them. */
-function intercept(sim: Director, position: number, mayPass: (message: DataMessage) => boolean): void {
-  const replica = replicaAt(sim, position);
-  const deliver = replica.onMessage.bind(replica);
-  replica.onMessage = (from, message, nowMs) => {
-    if (mayPass(message)) deliver(from, message, nowMs);
-  };
 }
 
 async function expectRejoin(sim: Director, how: 'replays' | 'compares', resume: () => void): Promise<void> {

@@ -4,6 +4,8 @@ import { fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { reportLoss } from '../../../src/core/cluster/loss/loss-report.js';
 import { type Group, inSyncMember } from '../../../src/core/cluster/map/cluster-map.js';
+import type { DataMessage } from '../../../src/core/replication/messages.js';
+import type { Replica } from '../../../src/core/replication/replica.js';
 import { atLeader } from '../administrator.js';
 import type { SimNode } from '../node.js';
 import type { JournalParameters } from '../scenario/ecc-parameters.js';
@@ -29,6 +31,21 @@ export function holder(sim: Director, position: number): SimNode {
   const node = sim.world.nodes.find(({ host }) => host === groupOf(sim).holders[position]);
   assert(node !== undefined, 'the position has a holder');
   return node;
+}
+
+export function replicaAt(sim: Director, position: number): Replica {
+  const replica = sim.plane(holder(sim, position)).proc.replicas.get(0);
+  assert(replica !== undefined, 'the holder has a replica');
+  return replica;
+}
+
+/** Shows a holder's messages of group 0 to `mayPass`, which may drop them. */
+export function intercept(sim: Director, position: number, mayPass: (message: DataMessage) => boolean): void {
+  const replica = replicaAt(sim, position);
+  const deliver = replica.onMessage.bind(replica);
+  replica.onMessage = (from, message, nowMs) => {
+    if (mayPass(message)) deliver(from, message, nowMs);
+  };
 }
 
 /** Returns the new version, or the error code. */

@@ -7,6 +7,7 @@ import { DAMAGE_SCENARIOS } from './damage-scenarios.js';
 import type { Scenario } from './director.js';
 import { EVICTION_SCENARIOS } from './eviction-scenarios.js';
 import { EXACTLY_ONCE_SCENARIOS } from './exactly-once-scenarios.js';
+import { FLUSH_SCENARIOS } from './flush-scenarios.js';
 import { FOLD_SCENARIOS } from './fold-scenarios.js';
 import { GRANT_SCENARIOS } from './grant-scenarios.js';
 import { GRAY_SCENARIOS } from './gray-scenarios.js';
@@ -56,6 +57,7 @@ export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
     ...SAVED_COPY_SCENARIOS,
     ...BACKUP_SCENARIOS,
     ...EVICTION_SCENARIOS,
+    ...FLUSH_SCENARIOS,
     ...FOLD_SCENARIOS,
     ...GRANT_SCENARIOS,
     ...KEY_USE_SCENARIOS,

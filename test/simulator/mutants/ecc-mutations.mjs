@@ -12,6 +12,7 @@ import { LINK_MUTATIONS } from './link-mutations.mjs';
 import { MAP_MUTATIONS } from './map-mutations.mjs';
 import { MEMORY_MUTATIONS } from './memory-mutations.mjs';
 import { NEAR_MUTATIONS } from './near-mutations.mjs';
+import { FLUSH_MUTATIONS } from './flush-mutations.mjs';
 import { FOLD_MUTATIONS } from './fold-mutations.mjs';
 import { GRANT_MUTATIONS } from './grant-mutations.mjs';
 import { GRAY_MUTATIONS } from './gray-mutations.mjs';
@@ -249,7 +250,7 @@ export const ECC_MUTATIONS = [
     world: 'group',
     breaks: 'I12: a learner applies its log exactly to the cut of a segment before it takes it in',
     file: 'src/core/replication/receiver.ts',
-    find: '    this.applyThrough(current, index);\n    const { memory } = this.deps;',
+    find: '    this.applyThrough(current, index);\n    if (this.isBroken) return;\n    const { memory } = this.deps;',
     put: '    const { memory } = this.deps;',
   },
   {
@@ -581,6 +582,7 @@ export const ECC_MUTATIONS = [
   ...RETAINED_MUTATIONS,
   ...REPLAY_MUTATIONS,
   ...SETTING_MUTATIONS,
+  ...FLUSH_MUTATIONS,
   ...FOLD_MUTATIONS,
   ...GRANT_MUTATIONS,
   ...DAMAGE_MUTATIONS,

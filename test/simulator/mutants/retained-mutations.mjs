@@ -71,8 +71,8 @@ export const RETAINED_MUTATIONS = [
     breaks: 'I61 c: an earlier declaration does not cover a salvage',
     scenario: 'a salvage fails after an earlier loss',
     file: 'src/actors/recovery/loss-sweep.ts',
-    find: ' && group.isSalvaging !== true',
-    put: '',
+    find: ' && group.isSalvaging !== true && ',
+    put: ' && ',
   },
   {
     name: 'rollback-without-request',

@@ -204,6 +204,13 @@ export class Journal {
     return this.mark(record);
   }
 
+  /** Works like `mark`, for dropped parity shards. A replay must have folded their segments first (I147 c). */
+  markDiscard(group: number, stripes: readonly number[], logs: readonly PartitionLog[]): number {
+    for (const { journal, durableIndex: index } of logs)
+      if (journal instanceof JournaledLog) this.write({ type: 'durable', group, position: journal.position, index });
+    return this.mark({ type: 'discard', group, stripes });
+  }
+
   /** While this is set, entries are flushed without waiting for the interval. */
   setExpedited(isExpedited: boolean): void {
     this.isExpedited = isExpedited;

@@ -52,6 +52,8 @@ export class PersistedGroup implements GroupJournal {
   private adopted: Map<number, number> | undefined;
   /** The latest `history` record since the journal began to cover the group. */
   private history = NO_HISTORY;
+  /** The record count up to the latest `discard` record. */
+  private discardedAt = 0;
 
   constructor(id: number, deps: PersistedGroupDeps) {
     this.id = id;
@@ -60,6 +62,10 @@ export class PersistedGroup implements GroupJournal {
 
   get mayComplete(): boolean {
     return this.deps.journal() === undefined || (this.firstFile !== undefined && this.logs.length > 0);
+  }
+
+  get areDiscardsFlushed(): boolean {
+    return this.discardedAt <= (this.deps.journal()?.flushed ?? Infinity);
   }
 
   get hasAdopted(): boolean {
@@ -119,6 +125,10 @@ export class PersistedGroup implements GroupJournal {
     this.deps.journal()?.mark({ type: 'history', group: this.id, history });
   }
 
+  onDiscarded(stripes: readonly number[]): void {
+    if (this.logs.length > 0) this.discardedAt = this.deps.journal()?.markDiscard(this.id, stripes, this.logs) ?? 0;
+  }
+
   onRoleReleased(): void {
     if (this.firstFile !== undefined || this.logs.length > 0)
       this.deps.journal()?.mark({ type: 'revoke', group: this.id });
@@ -129,7 +139,7 @@ export class PersistedGroup implements GroupJournal {
     for (const log of this.logs) log.journal = undefined;
     this.logs = [];
     this.firstFile = undefined;
-    this.startedAt = 0;
+    this.startedAt = this.discardedAt = 0;
     this.history = NO_HISTORY;
     this.dictionaries = undefined;
     this.adopted = undefined;

@@ -109,9 +109,10 @@ export interface Serving {
 /** Lets the partition's store write the formats that all members support by now. */
 export function adoptFormats(deps: PartitionServiceDeps): void {
   const { limiter, partition } = deps.primary.store;
-  if (limiter.patchesAppends && partition.logsRenewals) return;
-  const { collections, smallRecords, largeElements, patchedAppends, keyUse } = deps.features();
+  if (limiter.patchesAppends && partition.logsSparseReleases) return;
+  const { collections, smallRecords, largeElements, patchedAppends, keyUse, sparseReleases } = deps.features();
   partition.logsRenewals = keyUse;
+  partition.logsSparseReleases = sparseReleases;
   limiter.supportsCollections ||= collections;
   limiter.hasSmallRecords ||= smallRecords;
   limiter.hasLargeElements ||= largeElements;

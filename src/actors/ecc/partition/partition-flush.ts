@@ -64,7 +64,7 @@ export class PartitionFlush {
     if (fromTag !== undefined || !this.deps.deletesKeysAtomically() || isPartialFlush(primary, pending))
       return this.flushFrom(pending, fromTag ?? FIRST_TAG, 0, 0);
     decisions.misses.invalidateDatabase(databaseIn(pending));
-    const { removed, index } = primary.removeAllKeys(pending.writeId);
+    const { removed, index } = primary.removeAllKeys(this.deps.features().clearedRecords, pending.writeId);
     this.service.keyEvents.onAllChanged();
     this.deps.onChanged();
     pending.enter('applying');

@@ -94,6 +94,7 @@ export class PartitionMaintenance {
   step(): boolean {
     if (!this.mayChange) return false;
     this.reportFreedMemory();
+    if (this.primary.discards.step(this.deps.scheduler.nowMs())) this.deps.onChanged();
     this.remote.step();
     const isRecompressing = this.recompression.step();
     this.stepUpkeep();
@@ -111,7 +112,8 @@ export class PartitionMaintenance {
     const nowMs = this.deps.scheduler.nowMs();
     this.primary.store.recentBytes /= 1 + Math.max(0, nowMs - this.steppedAtMs) / RECENT_MS;
     this.steppedAtMs = nowMs;
-    runPlan(planUpkeep(this, nowMs), (action) => this.performUpkeep(action, nowMs));
+    if (!this.primary.discards.isPending)
+      runPlan(planUpkeep(this, nowMs), (action) => this.performUpkeep(action, nowMs));
     if (this.primary.memory.maybeReturnGrants(nowMs)) this.deps.onChanged();
   }
 

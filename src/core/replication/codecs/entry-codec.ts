@@ -11,8 +11,10 @@
  *   move     3 to, from, tag, record; 12 instead of 3 if the record is renewed, from cluster version 13 on
  *   remove   4 reason, version of the fragments or 0, records
  *   seal     5 segment, length, checksum, serial
- *   release  6 segment, checksum, bytes
+ *   release  6 segment, checksum, bytes; 13 instead of 6 if the bytes are sparse (sparse-segment.ts), from version 14 on
  *   lose     7 segment, checksum, bytes of live records, records (of size 0)
+ *   clear    14 index of the entry; from cluster version 14 on, like the next
+ *   discard  15 segment, checksum
  *
  * Superseded and removed records carry their tag and size, because a member that has folded a segment cannot read them
  * from it. `adopted` and the fragments' version are needed only to roll an entry back (recorded-store.ts).
@@ -30,6 +32,7 @@ import { RecordRefs } from '../../store/segments/record.js';
 import { type Head, segmentCharge } from '../../store/segments/segment.js';
 import type { SegmentStore } from '../../store/segments/segment-store.js';
 import { changeCost, type NoteChange } from '../notes.js';
+import { MovedRecords, readSparseSegment } from './sparse-segment.js';
 
 /** The store's counters after the entry, from which a new primary continues. */
 export interface EntryHeader {
@@ -62,6 +65,10 @@ export interface EntryVisitor {
    * is their size.
    */
   lose(segment: number, checksum: number, liveBytes: number, records: RecordRefs): void;
+  /** Removes all records, except fragments without a head. `index` is that of the entry. */
+  clear(index: number): void;
+  /** Releases a segment that no member has in a parity shard any more, so that its bytes are not needed (I147). */
+  discard(segment: number, checksum: number): void;
 }
 
 export const EMPTY_HEADER: EntryHeader = {
@@ -82,6 +89,9 @@ const SEAL = 5;
 const RELEASE = 6;
 const LOSE = 7;
 const RENEW = 12;
+const SPARSE_RELEASE = 13;
+const CLEAR = 14;
+const DISCARD = 15;
 /** The markers of the optional header fields. */
 const LIVE_FROM = 8;
 const OTHER_DB_KEYS = 9;
@@ -178,6 +188,7 @@ export class EntryWriter implements EntryVisitor {
   private readonly writer: ByteWriter;
   private readonly header = new ByteWriter(32);
   private readonly buffers: BufferPool;
+  private readonly moved = new MovedRecords();
 
   constructor(buffers = withoutRecycling()) {
     this.buffers = buffers;
@@ -212,6 +223,7 @@ export class EntryWriter implements EntryVisitor {
       .int32(from)
       .int32(tag)
       .lengthAndBytes(record);
+    this.moved.add(from, this.writer.length - record.length, record.length);
   }
 
   remove(records: RecordRefs, reason: RemoveReason, fragmentsOf: number): void {
@@ -223,8 +235,15 @@ export class EntryWriter implements EntryVisitor {
     this.writer.uint8(SEAL).varint(segment).varint(length).int32(checksum).varint(serial);
   }
 
-  release(segment: number, checksum: number, bytes: Uint8Array): void {
-    this.writer.uint8(RELEASE).varint(segment).int32(checksum).lengthAndBytes(bytes);
+  /** @param mayBeSparse Whether all members can read a release that refers to the moves before it. */
+  release(segment: number, checksum: number, bytes: Uint8Array, mayBeSparse = false): void {
+    const isSparse = mayBeSparse && this.moved.areFrom(segment);
+    this.writer
+      .uint8(isSparse ? SPARSE_RELEASE : RELEASE)
+      .varint(segment)
+      .int32(checksum);
+    if (isSparse) this.moved.write(this.writer, bytes);
+    else this.writer.lengthAndBytes(bytes);
   }
 
   lose(segment: number, checksum: number, liveBytes: number, records: RecordRefs): void {
@@ -232,9 +251,18 @@ export class EntryWriter implements EntryVisitor {
     this.refs(records);
   }
 
+  clear(index: number): void {
+    this.writer.uint8(CLEAR).varint(index);
+  }
+
+  discard(segment: number, checksum: number): void {
+    this.writer.uint8(DISCARD).varint(segment).int32(checksum);
+  }
+
   /** Returns the entry, which the caller then owns, and empties the writer. */
   finish(header: EntryHeader, notes = header.notes): Uint8Array {
     const { length } = writeHeader(this.header, header, notes);
+    this.moved.clear();
     // The buffer of a very large entry is handed over, so that it is neither copied nor retained.
     if (this.writer.length > 2 * LIMITS.maxEntryBytes)
       return this.header.moveTo(this.writer.skip(length).finishView().copyWithin(length, 0), 0);
@@ -276,11 +304,17 @@ export function visitEntry(
 ): EntryHeader {
   const reader = new ByteReader(bytes);
   const header = readHeader(reader);
-  while (reader.remaining > 0) visitCommand(reader, visitor, refs, adopted);
+  while (reader.remaining > 0) visitCommand(reader, bytes, visitor, refs, adopted);
   return header;
 }
 
-function visitCommand(reader: ByteReader, visitor: Partial<EntryVisitor>, refs: RecordRefs, adopted: RecordRefs): void {
+function visitCommand(
+  reader: ByteReader,
+  entry: Uint8Array,
+  visitor: Partial<EntryVisitor>,
+  refs: RecordRefs,
+  adopted: RecordRefs,
+): void {
   const kind = reader.uint8();
   switch (kind) {
     case OPEN: {
@@ -317,9 +351,11 @@ function visitCommand(reader: ByteReader, visitor: Partial<EntryVisitor>, refs: 
       visitor.seal?.(segment, length, checksum, serial);
       return;
     }
-    case RELEASE: {
+    case RELEASE:
+    case SPARSE_RELEASE: {
       const [segment, checksum] = [reader.varint(), reader.int32()];
-      const bytes = reader.lengthAndBytes();
+      const bytes =
+        kind === RELEASE ? reader.lengthAndBytes() : readSparseSegment(reader, entry, visitor.release !== undefined);
       visitor.release?.(segment, checksum, bytes);
       return;
     }
@@ -327,6 +363,16 @@ function visitCommand(reader: ByteReader, visitor: Partial<EntryVisitor>, refs: 
       const [segment, checksum, liveBytes] = [reader.varint(), reader.int32(), reader.varint()];
       readRefs(reader, refs);
       visitor.lose?.(segment, checksum, liveBytes, refs);
+      return;
+    }
+    case CLEAR: {
+      const index = reader.varint();
+      visitor.clear?.(index);
+      return;
+    }
+    case DISCARD: {
+      const [segment, checksum] = [reader.varint(), reader.int32()];
+      visitor.discard?.(segment, checksum);
       return;
     }
     default:

@@ -67,7 +67,7 @@ export function cutImage(
   const shards: (Omit<DetachedShard, 'block'> & { readonly block: Loan })[] = [];
   // This comes first, because it completes the deferred folds, which set line sums and may leave segments owed.
   const shardCopy = parity?.beginCopy((shard) => shards.push({ ...shard, block: new Loan(shard.block) }));
-  const owed = parity?.owed() ?? [];
+  const owed = parity === undefined ? [] : [...parity.owed(), ...parity.discarded.all()];
   // The raw bytes that an acting primary keeps beside its parity shard are a cache.
   const cuts = partitions.map((partition) => new PartitionCut(partition, parity === undefined));
   let isWritten = false;

@@ -15,6 +15,7 @@
  *   history := 8 group lossGeneration droppedDictionaries        the group has outlasted these (image-history.ts); from cluster version 10
  *   code    := 9 group m                                         precedes begin and cut if m is not that of the head; from cluster version 10
  *   dictionaries := 10 group* (number bytes isZstandard(1 byte))* what the values of these groups may need; from cluster version 11
+ *   discard := 11 group stripe*                                  these parity shards are dropped (I147); from cluster version 14
  *
  * A frame is written only after the previous one is flushed. An invalid frame is therefore the torn end of the file,
  * unless a valid one follows it.
@@ -46,6 +47,7 @@ const KINDS = {
   history: 8,
   code: 9,
   dictionaries: 10,
+  discard: 11,
 } as const;
 
 export interface JournalIncarnation {
@@ -64,6 +66,7 @@ export type JournalRecord =
   | { readonly type: 'revoke'; readonly group: number }
   | { readonly type: 'history'; readonly group: number; readonly history: ImageHistory }
   | { readonly type: 'dictionaries'; readonly groups: readonly number[]; readonly dictionaries: readonly Dictionary[] }
+  | { readonly type: 'discard'; readonly group: number; readonly stripes: readonly number[] }
   | { readonly type: 'code'; readonly group: number; readonly m: number };
 
 export function writeRecord(writer: ByteWriter, record: JournalRecord): void {
@@ -93,6 +96,8 @@ export function writeRecord(writer: ByteWriter, record: JournalRecord): void {
       return writeDictionaryList(writer, record.dictionaries);
     case 'history':
       return writeHistory(writer.varint(record.group), record.history);
+    case 'discard':
+      return writeList(writer.varint(record.group), record.stripes, (stripe) => writer.varint(stripe));
     case 'code':
       return void writer.varint(record.group).varint(record.m);
     default:
@@ -144,6 +149,8 @@ function readRecord(reader: ByteReader): JournalRecord {
       };
     case KINDS.history:
       return { type: 'history', group: reader.varint(), history: readHistory(reader) };
+    case KINDS.discard:
+      return { type: 'discard', group: reader.varint(), stripes: readList(reader, () => reader.varint()) };
     case KINDS.code:
       return { type: 'code', group: reader.varint(), m: reader.varint() };
     default:

@@ -30,6 +30,7 @@ import {
   readIndexAfter,
   readRetained,
   readLineSums,
+  readListing,
   readPartition,
   readSegment,
   segmentBytes,
@@ -61,6 +62,8 @@ const KINDS = {
   'use-report': 45,
   'transfer-offer': 46,
   'transfer-resume': 47,
+  'discard-request': 49,
+  'discard-reply': 50,
 } as const satisfies Readonly<Record<DataMessage['type'], number>>;
 /** A prefix that adds the durable or flushed index to the following message. */
 const WITH_DISK = 26;
@@ -76,7 +79,7 @@ export const STATUSES = ['matched', 'gap', 'not-yet', 'stale'] as const satisfie
 
 /** An upper bound on the size of any message's kind and numeric fields. */
 const FIXED_BYTES = 96;
-/** The size of an entry's epoch and length. */
+/** The size of an entry's epoch and length, or of a segment's number and checksum. */
 const ENTRY_BYTES = 16;
 
 /** Returns a close upper bound on the encoded size of the message. */
@@ -94,6 +97,8 @@ export function dataMessageBytes(message: DataMessage): number {
       return FIXED_BYTES + metadataBytes(message);
     case 'use-report':
       return FIXED_BYTES + useBytes(message.segments);
+    case 'discard-reply':
+      return FIXED_BYTES + message.segments.length * ENTRY_BYTES;
     case 'transfer-kept':
       return FIXED_BYTES + keptBytes(message);
     case 'shard-reply':
@@ -103,6 +108,7 @@ export function dataMessageBytes(message: DataMessage): number {
     case 'range-reply':
       return FIXED_BYTES + message.terms.byteLength;
     case 'append-reply':
+    case 'discard-request':
     case 'transfer-offer':
     case 'transfer-resume':
     case 'transfer-taken':
@@ -144,6 +150,13 @@ export function writeDataMessage(writer: ByteWriter, message: DataMessage): void
       return writeBlock(writer, message.bytes);
     case 'use-report':
       return writeUse(writePartition(writer, message), message.segments);
+    case 'discard-request':
+      writePartition(writer, message).varint(message.epoch).varint(message.firstStripe);
+      return;
+    case 'discard-reply':
+      writePartition(writer, message).varint(message.epoch).varint(message.firstStripe).varint(message.segments.length);
+      for (const { number, checksum } of message.segments) writer.varint(number).float64(checksum);
+      return;
     case 'transfer-kept':
       return writeRetained(writer, message);
     case 'transfer-facts':
@@ -214,6 +227,12 @@ export function readDataMessage(reader: ByteReader): DataMessage {
       };
     case 'use-report':
       return { type, ...readPartition(reader), segments: readUse(reader) };
+    case 'discard-request':
+      return { type, ...readPartition(reader), epoch: reader.varint(), firstStripe: reader.varint() };
+    case 'discard-reply': {
+      const request = { ...readPartition(reader), epoch: reader.varint(), firstStripe: reader.varint() };
+      return { type, ...request, segments: readList(reader, () => readListing(reader)) };
+    }
     case 'transfer-kept':
       return readRetained(reader);
     case 'transfer-facts':

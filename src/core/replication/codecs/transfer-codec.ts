@@ -223,7 +223,7 @@ export function readLineSums(reader: ByteReader, length: number): Uint16Array {
   return new Uint16Array(new Uint8Array(reader.raw(2 * lineCount(length))).buffer);
 }
 
-function readListing(reader: ByteReader): SegmentListing {
+export function readListing(reader: ByteReader): SegmentListing {
   const number = readSegmentNumber(reader);
   return { number, checksum: readChecksum(reader) };
 }

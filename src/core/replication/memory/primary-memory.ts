@@ -55,6 +55,8 @@ export interface PrimaryMemoryDeps {
   readonly folds: ParityFolds | undefined;
   /** Returns whether this node is also primary of that other position of the group. */
   readonly isPrimaryOf: (position: number) => boolean;
+  /** Returns whether flushed segments are about to be released without their bytes. */
+  readonly awaitsDiscards: () => boolean;
 }
 
 export class PrimaryMemory implements SharedMemory {
@@ -258,6 +260,7 @@ export class PrimaryMemory implements SharedMemory {
   }
 
   get mayClean(): boolean {
+    if (this.deps.awaitsDiscards() && !this.isTight) return false;
     return this.hasAmpleAllowance || this.unappliedBytes < this.deps.memory.unitBytes * PACE_SHARE;
   }
 

@@ -123,6 +123,11 @@ export class Learners {
     );
   }
 
+  /** Whether a learner may be promoted without a further verification. */
+  get isAnyFinishing(): boolean {
+    return [...this.learners.values()].some(({ stream, counted }) => counted || stream.isFinishing);
+  }
+
   progressOf(peer: GroupMember, joinIndex: number): PeerProgress | undefined {
     const learner = this.find(peer, joinIndex);
     return learner === undefined || learner.stream.isBroken ? undefined : learner.progress;

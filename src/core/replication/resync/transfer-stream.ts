@@ -142,6 +142,11 @@ export class TransferStream {
     return this.state === 'complete';
   }
 
+  /** Whether the learner may become complete without applying an entry that is logged now. */
+  get isFinishing(): boolean {
+    return this.state === 'verifying' || this.state === 'complete';
+  }
+
   /** The time until which Appends may be waiting behind segments, including those of other streams. */
   get linkDueAtMs(): number {
     return this.flow.link.dueAtMs;

@@ -62,6 +62,11 @@ const VISIT_COST_BYTES = 8;
 const MOVE_COST_BYTES = 32;
 /** The cost per byte of releasing a segment in ecc mode, where its bytes are verified and sent to the other members. */
 const RELEASE_COST = 1 / 4;
+/**
+ * The least budget for a victim where releases are sparse, in units of the largest segment. Unless its records are tiny,
+ * all its moves then share an entry with its release, and each is sent once (I146).
+ */
+const WHOLE_VICTIM_BUDGET = 5 / 4;
 
 export class Cleaner {
   /** In ecc mode, this store's share of its node's allowance (memory/dead-byte-budget.ts). */
@@ -79,6 +84,8 @@ export class Cleaner {
   /** The victim's records before this offset have been moved. */
   private offset = 0;
   private movedBytesTotal = 0;
+  /** The bytes that the last whole victim has moved beyond its budget, which later steps repay. It is 0 in raft mode. */
+  private aheadBytes = 0;
 
   /**
    * @param finishesWhenIdle Whether to tolerate more dead bytes while there are writes, leaving the rest to `stepInOne`.
@@ -115,13 +122,16 @@ export class Cleaner {
 
   /** Moves about `budgetBytes` if cleaning is needed. Returns false if there was less to do. */
   step(budgetBytes: number): boolean {
-    let budget = budgetBytes;
+    let budget = budgetBytes - this.aheadBytes;
+    const mayMoveUntil = this.movedBytesTotal + budget;
+    this.aheadBytes = 0;
     while (budget > 0 && this.isNeededNow && this.limiter.mayClean) {
       const victim = this.currentVictim();
       const spent = victim === undefined ? -1 : this.clean(victim, budget);
       if (spent < 0) return false;
       budget -= spent;
     }
+    if (budget < 0 && this.cleansWholeVictims) this.aheadBytes = Math.max(0, this.movedBytesTotal - mayMoveUntil);
     return budget <= 0;
   }
 
@@ -284,6 +294,10 @@ export class Cleaner {
     return table.writtenBytes - table.liveBytes <= maxBytes && !this.isSparserThan(MIN_LIVE_SHARE);
   }
 
+  private get cleansWholeVictims(): boolean {
+    return this.store.verifiesBytes && this.store.logsSparseReleases;
+  }
+
   private get isWanted(): boolean {
     return this.limiter.isTight || this.isSparserThan(TARGET_LIVE_SHARE);
   }
@@ -363,8 +377,10 @@ export class Cleaner {
    * Moves records until `budget` is spent or the victim is released. Returns the amount spent, or -1 if there is no
    * space or the victim is corrupt.
    */
-  private clean(victim: Segment, budget: number): number {
+  private clean(victim: Segment, budgetBytes: number): number {
     const view = this.view;
+    const minBudget = this.cleansWholeVictims ? WHOLE_VICTIM_BUDGET * this.store.table.layout.largestBytes : 0;
+    const budget = Math.max(budgetBytes, minBudget);
     let spent = MOVE_COST_BYTES;
     while (victim.liveBytes > 0) {
       if (spent >= budget) return spent;

@@ -16,6 +16,7 @@ import { sweepDueMs } from '../collections/hash-head.js';
 import { FIRST_TAG, HashIndex, IndexCursor } from '../index/hash-index.js';
 import type { KeyHash } from '../index/key-hash.js';
 import { hashBytes } from './byte-hash.js';
+import type { Clearing } from './clearing.js';
 import { decodeHeadValue, hasExtents, type HeadlessFragment, HeadlessFragments } from './fragments.js';
 import { type Location, type SegmentLayout, locationAt, offsetOf, segmentOf } from './layout.js';
 import type { LocationCommands } from './location-commands.js';
@@ -78,6 +79,8 @@ export class PartitionStore implements LocationCommands {
   liveFrom = 0;
   /** Keys in lower slots have moved to another partition, and are treated as flushed (I75). A primary sets it. */
   movedBelow = 0;
+  /** Set from the first clear that is applied here (clear-records.ts). */
+  clearing: Clearing | undefined = undefined;
   /** The numbers of the segments that may hold flushed records. */
   readonly flushedIn = new Set<number>();
   /**
@@ -87,6 +90,8 @@ export class PartitionStore implements LocationCommands {
   verifiesBytes = false;
   /** Whether the other members can be told that a moved record is renewed, as from cluster version 13 on. */
   logsRenewals = false;
+  /** Whether a release may omit the records that its entry has moved, as from cluster version 14 on (I146). */
+  logsSparseReleases = false;
   /** Called when a segment has failed verification and its bytes have been dropped. */
   onDamaged: (number: number) => void = () => undefined;
   /** Called when a fragment or bucket of the value with this version is found not to exist. */
@@ -240,6 +245,7 @@ export class PartitionStore implements LocationCommands {
   /** @param checksum The primary's checksum, if the caller verifies the bytes and computes the line sums later (I111). */
   seal(number: number, stripe: number, checksum?: number): void {
     this.table.seal(number, stripe, checksum);
+    this.clearing?.markUsed(number);
     if (this.verifiesBytes && checksum === undefined) this.table.computeLineSums(this.table.get(number));
   }
 
@@ -403,6 +409,7 @@ export class PartitionStore implements LocationCommands {
     this.table.clear();
     this.headless.clear();
     this.index = new HashIndex();
+    this.clearing = undefined;
     this.nothingDueBeforeMs = 0;
     this.flush(0);
     this.unsettled = 0;

@@ -406,12 +406,13 @@ export class SegmentStore {
 
   /**
    * Atomically deletes all keys whose values have versions below `liveFrom`, and returns their number. No record
-   * changes; the expirer removes them like expired ones.
+   * changes; the expirer removes them like expired ones. After a clear there are none, and `liveFrom` is 0.
    */
   flush(liveFrom: number): number {
     const { keyCount, largeValues } = this.values;
     this.partition.flush(liveFrom);
     this.expirer.restartScan();
+    if (liveFrom === 0) this.values.lazyFree.restore([]);
     this.values.restore(0, largeValues, 0, NO_OTHER_DB_KEYS);
     return keyCount;
   }

@@ -10,7 +10,7 @@ import { type Location, offsetOf, PAGE_BYTES, type SegmentLayout, segmentOf, SPA
 import { lineSumsOf } from './line-sums.js';
 import { SealedQueues } from './sealed-queues.js';
 import { SegmentSearch } from './segment-search.js';
-import { type Head, NO_STRIPE, Segment, SEGMENT_OBJECT_BYTES, type SegmentClock } from './segment.js';
+import { type Head, type LiveRecords, NO_STRIPE, Segment, SEGMENT_OBJECT_BYTES, type SegmentClock } from './segment.js';
 import type { SlabPool } from './slab-pool.js';
 
 /** A segment's initial allocation is about the memory already held divided by this number. */
@@ -280,6 +280,16 @@ export class SegmentTable {
     this.liveTotal -= sizeBytes;
     if (segment.isRaw) this.raw.liveBytes -= sizeBytes;
     if (segment.state === 'sealed') this.sparsest.onChanged(segment);
+  }
+
+  /** Replaces the live records of a sealed segment, and returns the previous ones. */
+  swapLive(segment: Segment, records: LiveRecords): LiveRecords {
+    this.lazyCopy?.before(segment.number);
+    const before = segment.swapLive(records);
+    this.liveTotal += records.bytes - before.bytes;
+    if (segment.isRaw) this.raw.liveBytes += records.bytes - before.bytes;
+    this.sparsest.onChanged(segment);
+    return before;
   }
 
   /** Raises the use count of the record at `location` to `uses`. */

@@ -44,6 +44,13 @@ export interface SegmentClock {
   openings: number;
 }
 
+/** The live records of a segment. */
+export interface LiveRecords {
+  readonly bits: Uint8Array;
+  readonly count: number;
+  readonly bytes: number;
+}
+
 export class Segment {
   readonly number: number;
   /**
@@ -289,6 +296,15 @@ export class Segment {
     if (this.touchedBits.length > 0) this.clearTouched(offset);
     clearBit(this.liveBits, offset);
     this.liveCount--;
+  }
+
+  /** Replaces the live records, and returns the previous ones. It takes ownership of the bitmap, which has the same length. */
+  swapLive({ bits, count, bytes }: LiveRecords): LiveRecords {
+    const before = { bits: this.liveBits, count: this.liveCount, bytes: this.liveBytes };
+    [this.liveBits, this.liveCount, this.liveBytes] = [bits, count, bytes];
+    this.touchedCount = count === 0 ? 0 : countBits(this.touchedBits, bits);
+    this.expiryTally = undefined;
+    return before;
   }
 
   isTouched(offset: number): boolean {

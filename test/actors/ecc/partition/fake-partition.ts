@@ -76,6 +76,8 @@ export class FakePartition implements PrimaryPartition {
     return { result, index: this.lastIndex };
   }
 
+  readonly discards = { isPending: false, step: (): boolean => false };
+
   removeAllKeys(): { readonly removed: number; readonly index: number } {
     this.flushedAt = ++this.lastIndex;
     return { removed: this.store.flush(this.lastIndex), index: this.lastIndex };

@@ -63,6 +63,7 @@ class Led {
         state,
         folds: undefined,
         isPrimaryOf: () => false,
+        discardOwnShards: () => [],
         memory: unlimitedMemory(),
         pace: new TransferPace(),
         passes: new SegmentPasses(),

@@ -80,13 +80,15 @@ export class QuiescenceChecker {
     }
   }
 
-  /** Checks I8: a parity shard encodes what it records, and records every sealed segment once none is missing. */
+  /** Checks I8: a parity shard encodes what it records, and records every sealed segment that it has not discarded. */
   private checkShards({ nodeId, replica }: GroupNode): void {
     const { parity } = replica ?? {};
     if (parity === undefined) return;
     for (const [number, stripe] of this.sealedStripes()) {
       const expected = new Uint8Array(LAYOUT.sizeBytes(number));
-      for (const [position, bytes] of stripe) {
+      const folded = [...stripe].filter(([position]) => parity.discarded.checksumOf(position, number) === undefined);
+      if (folded.length === 0 && !parity.hasShard(number)) continue;
+      for (const [position, bytes] of folded) {
         const padded = new Uint8Array(expected.length);
         padded.set(bytes);
         this.deps.codec.fold(position, padded, parity.parityIndex, expected);
@@ -105,7 +107,9 @@ export class QuiescenceChecker {
       const primary = nodes.serving(position);
       const store = primary?.replica?.state(position)?.store;
       assert(primary !== undefined && store !== undefined, 'a settled partition has a primary');
-      for (const { number } of store.sealedListings()) {
+      for (const { number, checksum } of store.sealedListings()) {
+        const isDiscarded = nodes.all.every(({ replica }) => replica?.parity?.has(position, number, checksum) !== true);
+        if (isDiscarded && store.table.get(number).liveBytes === 0) continue;
         // An acting primary lacks the segments that no read has needed. The checksum vouches for rebuilt bytes.
         assert(rebuilds.rebuild(primary, position, number), 'a settled group can rebuild everything');
         const segment = store.table.get(number);

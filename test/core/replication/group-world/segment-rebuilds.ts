@@ -58,7 +58,7 @@ export class SegmentRebuilds {
     for (const { replica } of this.nodes.all) {
       const { parity } = replica ?? {};
       const owed = parity?.owed() ?? [];
-      if (parity === undefined || owed.length === 0) continue;
+      if (parity === undefined || owed.length === 0 || replica?.isInSync !== true) continue;
       const { position, number, checksum } = this.prng.pick(owed);
       const length = replica?.state(position)?.store.table.get(number).length;
       assert(length !== undefined, 'what is owed is a segment of the store');

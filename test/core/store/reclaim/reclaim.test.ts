@@ -125,6 +125,8 @@ it('a bit that flips in the length of a dead record aborts the cleaning of its s
   const store = smallStore();
   const { partition, cleaner } = store;
   partition.verifiesBytes = true;
+  // Otherwise only segments of tiny records are cleaned in several steps.
+  partition.logsSparseReleases = false;
   for (let i = 0; i < 1_000; i++) store.set(bytes(`key-${i}`), patterned(200, i), i, 0);
   // Each change cleans a little.
   for (let i = 0; i < 1_000 && cleaner.position[0] === 0; i++) if (i % 3 > 0) store.delete(bytes(`key-${i}`), 0);

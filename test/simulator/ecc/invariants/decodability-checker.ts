@@ -117,6 +117,13 @@ export class DecodabilityChecker {
     const { k, m } = codeOf(group);
     const codec = codecOf(k, m);
     if (survivors.some((proc) => this.hasFlip(proc, group.id, number))) return; // counts against m until it is repaired
+    // The release checker verifies that such a segment is empty (I147).
+    if (
+      survivors.some(
+        ({ replicas }) => replicas.get(group.id)?.parity?.discarded.checksumOf(position, number) === checksum,
+      )
+    )
+      return;
     const sizeBytes = this.layout.sizeBytes(number);
     const data = Array.from({ length: k }, (_, d) => this.rawSegment(group.id, survivors, d, number, sizeBytes));
     this.rebuilt++;

@@ -2,6 +2,8 @@
  * Checks I9: a primary frees the bytes and the number of a released segment only after every member has applied the
  * release. It inspects every primary after every event-loop iteration of its node. A segment whose release had begun
  * and that is now gone was freed in that iteration.
+ *
+ * Checks I147: a member has discarded only empty segments, and no longer has one in a shard once its discard is logged.
  */
 import { groupOf, inSyncMember, kOf, membersOf, sameMember } from '../../../../src/core/cluster/map/cluster-map.js';
 import { visitEntry } from '../../../../src/core/replication/codecs/entry-codec.js';
@@ -36,7 +38,24 @@ export class ReleaseChecker {
       const { replica, position, state } = partition;
       if (replica.primary(position) === undefined) this.releasing.delete(state);
       else this.checkPrimary(proc, partition);
+      if (replica.isInSync && state.store.clearing !== undefined) this.checkDiscards(proc, partition);
     }
+  }
+
+  private checkDiscards({ host }: EccProcess, { replica, position, name, state }: PartitionView): void {
+    const { parity } = replica;
+    if (parity === undefined) return;
+    const { log, store, appliedIndex } = state;
+    const fail = (invariant: string, number: number): void =>
+      this.cluster.fail(`I147: ${invariant}`, `${host}, segment ${number} of partition ${name}`);
+    for (const { number, liveBytes } of store.table.all())
+      if (liveBytes > 0 && parity.discarded.checksumOf(position, number) !== undefined)
+        fail('only empty segments are discarded', number);
+    const discard = (number: number, checksum: number): void => {
+      if (parity.has(position, number, checksum))
+        fail('no member has a segment that is released without bytes', number);
+    };
+    for (const { bytes } of log.slice(appliedIndex + 1, log.lastIndex, Infinity)) visitEntry(bytes, { discard });
   }
 
   private checkPrimary(proc: EccProcess, partition: PartitionView): void {
@@ -81,7 +100,8 @@ function releaseOf({ log }: PartitionState, number: number): number | undefined 
     const entry = log.entryAt(index);
     if (entry === undefined) return undefined;
     let found = false;
-    visitEntry(entry.bytes, { release: (segment) => (found ||= segment === number) });
+    const release = (segment: number): boolean => (found ||= segment === number);
+    visitEntry(entry.bytes, { release, discard: release });
     if (found) return index;
   }
   return undefined;

@@ -71,7 +71,9 @@ export class StateChecker {
       }
     }
     if (replica.parity === undefined) return;
-    const owed = replica.parity.owed().filter((segment) => segment.position === position);
+    const owed = [...replica.parity.owed(), ...replica.parity.discarded.all()].filter(
+      (segment) => segment.position === position,
+    );
     const listings = [
       ...replica.parity.listings(position),
       ...owed.map(({ number, checksum }) => ({ number, checksum })),
@@ -79,7 +81,10 @@ export class StateChecker {
     const folded = JSON.stringify(listings.sort((a, b) => a.number - b.number));
     const sealed = JSON.stringify(state.store.sealedListings());
     if (folded !== sealed) {
-      this.cluster.fail('what is sealed is folded or owed', `${host} at ${key}: sealed ${sealed}, folded ${folded}`);
+      this.cluster.fail(
+        'what is sealed is folded, owed or discarded',
+        `${host} at ${key}: sealed ${sealed}, folded ${folded}`,
+      );
     }
   }
 

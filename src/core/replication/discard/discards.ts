@@ -1,0 +1,151 @@
+/**
+ * A primary's side of releases without bytes (docs/internals/replication.md, I147). After a clear it asks its replicas
+ * about one range of stripes at a time, and releases the empty segments that none of them has in a shard any more.
+ * Ordinary cleaning waits for that briefly, and then releases the rest.
+ */
+import { type GroupMember, type PartitionName, sameMember } from '../../cluster/map/cluster-map.js';
+import type { Clearing } from '../../store/segments/clearing.js';
+import type { PartitionStore } from '../../store/segments/partition-store.js';
+import type { Segment } from '../../store/segments/segment.js';
+import type { DiscardReply, GroupPort, SegmentListing } from '../messages.js';
+import type { ParityFolds } from '../parity-folds.js';
+import { DISCARD_STRIPES } from './flushed-shards.js';
+
+/** How long after a clear or a discard the other partitions may take to be cleared, which covers a failover. */
+const PATIENCE_MS = 5_000;
+/** The pause between passes doubles from the first value to the second while they release nothing. */
+const MIN_PAUSE_MS = 20;
+const MAX_PAUSE_MS = 1_000;
+/** A request or reply is lost with its connection. */
+const REPLY_TIMEOUT_MS = 1_000;
+/** Only a segment without live records has a higher dead share. */
+const ALMOST_EMPTY = 1 - 1e-6;
+
+export interface DiscardsDeps {
+  readonly name: PartitionName;
+  readonly store: PartitionStore;
+  readonly port: GroupPort;
+  /** Set on an acting primary, which is a parity holder itself. */
+  readonly folds: ParityFolds | undefined;
+  /** Answers a request on such a primary. */
+  readonly discardOwnShards: (firstStripe: number) => readonly SegmentListing[];
+  /** Returns the other members, or undefined while a node may become one without having been asked. */
+  readonly holders: () => { readonly epoch: number; readonly replicas: readonly GroupMember[] } | undefined;
+  readonly release: (numbers: readonly number[]) => void;
+}
+
+interface Round {
+  readonly epoch: number;
+  readonly firstStripe: number;
+  readonly sentAtMs: number;
+  /** The replicas that have not replied. */
+  awaited: readonly GroupMember[];
+  /** The empty segments that all replies so far have listed. */
+  segments: readonly Segment[];
+}
+
+export class Discards {
+  /** Whether cleaning should wait, because it would send segments that are about to be discarded. Read-only for other classes. */
+  isPending = false;
+  private readonly deps: DiscardsDeps;
+  private clearing: Clearing | undefined;
+  private round: Round | undefined;
+  private nextStripe = 0;
+  private askAtMs = -Infinity;
+  private pauseMs = MIN_PAUSE_MS;
+  private asksUntilMs = -Infinity;
+  private pendingUntilMs = -Infinity;
+
+  constructor(deps: DiscardsDeps) {
+    this.deps = deps;
+  }
+
+  /** Holds back cleaning until the next step has decided on that. */
+  onCleared(): void {
+    this.isPending = true;
+  }
+
+  onReply(from: GroupMember, { epoch, firstStripe, segments }: DiscardReply): void {
+    const { round } = this;
+    if (round?.epoch !== epoch || round.firstStripe !== firstStripe) return;
+    if (!round.awaited.some((member) => sameMember(member, from))) return;
+    round.awaited = round.awaited.filter((member) => !sameMember(member, from));
+    round.segments = listedIn(segments, round.segments);
+  }
+
+  /**
+   * Releases what has been agreed on, and asks about the next range. Call it often, while the partition may change.
+   * Returns whether there is something to send.
+   */
+  step(nowMs: number): boolean {
+    const { clearing } = this.deps.store;
+    if (clearing !== this.clearing) this.onNewClearing(clearing, nowMs);
+    const holders = this.deps.holders();
+    const { round } = this;
+    if (round !== undefined && (round.epoch !== holders?.epoch || nowMs - round.sentAtMs >= REPLY_TIMEOUT_MS))
+      this.round = undefined;
+    if (this.round?.awaited.length === 0) this.finishRound(this.round, nowMs);
+    if (holders !== undefined && this.round === undefined && nowMs >= this.askAtMs)
+      this.askNext(holders.epoch, holders.replicas, nowMs);
+    this.isPending = nowMs < this.pendingUntilMs;
+    return this.round !== round;
+  }
+
+  private onNewClearing(clearing: Clearing | undefined, nowMs: number): void {
+    this.clearing = clearing;
+    this.restart(nowMs);
+    this.nextStripe = 0;
+    this.askAtMs = nowMs;
+    // Repeated flushes of this partition alone must not stop its cleaning for good.
+    if (nowMs >= this.pendingUntilMs + PATIENCE_MS) this.pendingUntilMs = nowMs + PATIENCE_MS;
+  }
+
+  private restart(nowMs: number): void {
+    this.pauseMs = MIN_PAUSE_MS;
+    this.asksUntilMs = nowMs + PATIENCE_MS;
+  }
+
+  private finishRound({ segments }: Round, nowMs: number): void {
+    const { store, release } = this.deps;
+    this.round = undefined;
+    const unreleased = segments.filter((each) => store.table.maybe(each.number) === each && each.state === 'sealed');
+    if (unreleased.length === 0) return;
+    release(unreleased.map(({ number }) => number));
+    this.restart(nowMs);
+    this.pendingUntilMs = this.asksUntilMs;
+  }
+
+  private askNext(epoch: number, replicas: readonly GroupMember[], nowMs: number): void {
+    const { name, store, folds, port, discardOwnShards } = this.deps;
+    const { table } = store;
+    const isPatient = nowMs < this.asksUntilMs;
+    // An acting primary may be unable to rebuild a discarded segment, so it never stops asking about those.
+    if (!isPatient && folds === undefined) return;
+    const isWanted = ({ number, state, liveBytes }: Segment): boolean =>
+      state === 'sealed' &&
+      liveBytes === 0 &&
+      ((isPatient && this.clearing?.isUsed(number) === false) || folds?.isDiscarded(number) === true);
+    const first = table.sparsest.best(ALMOST_EMPTY, (each) => each.number >= this.nextStripe && isWanted(each));
+    if (first === undefined) return this.endPass(nowMs);
+    const firstStripe = first.number;
+    this.nextStripe = firstStripe + DISCARD_STRIPES;
+    const empty = Array.from({ length: DISCARD_STRIPES }, (_, i) => table.maybe(firstStripe + i) ?? [])
+      .flat()
+      .filter(isWanted);
+    const segments = folds === undefined ? empty : listedIn(discardOwnShards(firstStripe), empty);
+    this.round = { epoch, firstStripe, sentAtMs: nowMs, awaited: replicas, segments };
+    for (const { nodeId } of replicas) port.send(nodeId, { type: 'discard-request', ...name, epoch, firstStripe });
+  }
+
+  private endPass(nowMs: number): void {
+    if (this.nextStripe === 0) this.asksUntilMs = this.pendingUntilMs = -Infinity;
+    this.nextStripe = 0;
+    this.askAtMs = nowMs + this.pauseMs;
+    this.pauseMs = Math.min(MAX_PAUSE_MS, 2 * this.pauseMs);
+  }
+}
+
+function listedIn(listings: readonly SegmentListing[], segments: readonly Segment[]): readonly Segment[] {
+  const checksums = new Map(listings.map(({ number, checksum }) => [number, checksum]));
+  return segments.filter(({ number, checksum }) => checksums.get(number) === checksum);
+}

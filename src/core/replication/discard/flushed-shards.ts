@@ -1,0 +1,44 @@
+/**
+ * A parity holder's side of releases without bytes (docs/internals/replication.md, I147). Asked about a range of
+ * stripes, it drops the shards that hold only flushed segments, and lists the asking partition's dropped segments.
+ */
+import type { Clearing } from '../../store/segments/clearing.js';
+import type { GroupJournal } from '../group-journal.js';
+import type { SegmentListing } from '../messages.js';
+import type { ParityShards } from '../parity-shards.js';
+import type { PartitionState } from '../partition-state.js';
+
+/** The stripes of one request, which take each end about a millisecond. */
+export const DISCARD_STRIPES = 512;
+
+export interface FlushedShardsDeps {
+  readonly parity: ParityShards;
+  /** This member's states of all the group's partitions. */
+  readonly states: readonly (PartitionState | undefined)[];
+  readonly journal: Pick<GroupJournal, 'onDiscarded' | 'areDiscardsFlushed'> | undefined;
+}
+
+export function discardShards(
+  { parity, states, journal }: FlushedShardsDeps,
+  position: number,
+  firstStripe: number,
+): SegmentListing[] {
+  const stripes = Array.from({ length: DISCARD_STRIPES }, (_, i) => firstStripe + i);
+  const clearings = states.map(finalClearing);
+  const flushed = stripes.filter(
+    (stripe) => clearings.every((clearing) => clearing?.isUsed(stripe) === false) && parity.discard(stripe),
+  );
+  if (flushed.length > 0) journal?.onDiscarded(flushed);
+  if (journal?.areDiscardsFlushed === false) return [];
+  return stripes.flatMap((number) => {
+    const checksum = parity.discarded.checksumOf(position, number);
+    return checksum === undefined ? [] : { number, checksum };
+  });
+}
+
+/** Returns the partition's last clear, unless a failover or a power failure could still undo it. */
+function finalClearing(state: PartitionState | undefined): Clearing | undefined {
+  const clearing = state?.store.clearing;
+  if (state === undefined || clearing === undefined || clearing.index > state.appliedIndex) return undefined;
+  return state.log.journal === undefined || clearing.index <= state.log.durableIndex ? clearing : undefined;
+}

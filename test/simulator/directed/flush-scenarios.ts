@@ -1,0 +1,305 @@
+/** Forces the cases in which segments are released with few or none of their bytes (docs/internals/replication.md, I146 and I147). */
+import { assert } from '../../../src/base/assert.js';
+import { fromLatin1 } from '../../../src/base/bytes.js';
+import { visitEntry } from '../../../src/core/replication/codecs/entry-codec.js';
+import type { DataMessage } from '../../../src/core/replication/messages.js';
+import type { ParityShards } from '../../../src/core/replication/parity-shards.js';
+import type { Primary } from '../../../src/core/replication/primary.js';
+import { withJournals } from './calm-parameters.js';
+import { A, B, C, type Director, FILLER, fillerKeys, type Scenario, type Steps } from './director.js';
+import { fillAll, get, groupOf, holder, intercept, P, pauseUntilRemoved, Q, replicaAt, set } from './retained-steps.js';
+
+const KEYS = [A, B, C];
+/** Longer than a primary waits for discards. */
+const PATIENCE_MS = 6_000;
+
+function primaryAt(sim: Director, position: number): Primary {
+  const primary = sim.plane(sim.primary(KEYS[position]!)).proc.replicas.get(0)?.primary(position);
+  assert(primary !== undefined, 'the partition has a primary');
+  return primary;
+}
+
+function parityAt(sim: Director, position: number): ParityShards {
+  const { parity } = replicaAt(sim, position);
+  assert(parity !== undefined, 'the holder has parity');
+  return parity;
+}
+
+/** Flushes single partitions, which no client can. */
+async function clear(sim: Director, ...positions: readonly number[]): Promise<void> {
+  for (const position of positions) {
+    const primary = primaryAt(sim, position);
+    primary.removeAllKeys(true);
+    primary.flush(sim.world.time.nowMs);
+  }
+  await sim.pass();
+}
+
+/** Gives the partition of A more segments than the others have, so that their next segments share its stripes. */
+async function fillUnevenly(sim: Director): Promise<void> {
+  await fillAll(sim);
+  for (let i = 0; i < 40; i++) await set(sim, `${A}more${i}`, FILLER);
+}
+
+/** Drops the matching messages to a holder, until the returned function is called. */
+function drop(sim: Director, position: number, matches: (message: DataMessage) => boolean): () => void {
+  let isDropping = true;
+  intercept(sim, position, (message) => !isDropping || !matches(message));
+  return () => (isDropping = false);
+}
+
+function isOfType(type: DataMessage['type']): (message: DataMessage) => boolean {
+  return (message) => message.type === type;
+}
+
+/** Counts what reaches a parity holder from now on. */
+function countReceived(sim: Director, position: number): Record<'bytes' | 'moved' | 'released' | 'discards', number> {
+  const counts = { bytes: 0, moved: 0, released: 0, discards: 0 };
+  intercept(sim, position, (message) => {
+    for (const { bytes } of message.type === 'append' ? message.entries : []) {
+      counts.bytes += bytes.length;
+      visitEntry(bytes, {
+        move: (_to, _from, _tag, record) => (counts.moved += record.length),
+        release: (_number, _checksum, content) => (counts.released += content.length),
+        discard: () => counts.discards++,
+      });
+    }
+    return true;
+  });
+  return counts;
+}
+
+function untilReleased(sim: Director, ...positions: readonly number[]): Promise<void> {
+  const isDense = (position: number): boolean =>
+    [...primaryAt(sim, position).store.partition.table.all()].every(({ liveBytes }) => liveBytes > 0);
+  return sim.until('the flushed segments are released', () => positions.every(isDense));
+}
+
+/** Fails as soon as a member's parity lacks a segment, which the scrubber would otherwise repair unnoticed. */
+async function withFullParity(sim: Director, steps: () => Promise<void>): Promise<void> {
+  let isDone = false;
+  const owes = (position: number): boolean => {
+    const { host } = holder(sim, position);
+    const replica = sim.ecc.plane(host)?.proc.replicas.get(0);
+    return replica?.isInSync === true && replica.parity?.owed().length !== 0;
+  };
+  void sim.when('the steps end', () => {
+    sim.expect('I147: no live segment loses its parity', !owes(P) && !owes(Q));
+    return isDone;
+  });
+  await steps();
+  isDone = true;
+}
+
+async function expectSurvival(sim: Director, key: string): Promise<void> {
+  await sim.pass();
+  for (const position of [KEYS.indexOf(key), (KEYS.indexOf(key) + 1) % KEYS.length]) holder(sim, position).crash();
+  await sim.until('the group fails over', () => groupOf(sim).inSync.length === KEYS.length);
+  await sim.pass(500);
+  for (const each of fillerKeys(key))
+    sim.expect(`I147: ${each} survives two failures`, (await get(sim, each)) === FILLER);
+}
+
+/** Releases the segments of A only after C has reused their stripes. */
+const releaseLate: Steps = async (sim) => {
+  await fillUnevenly(sim);
+  const resume = drop(sim, 0, isOfType('discard-reply'));
+  await clear(sim, 0, 1, 2);
+  await untilReleased(sim, 1, 2);
+  await sim.fill(C);
+  for (let i = 0; i < 20; i++) await set(sim, `${C}more${i}`, FILLER);
+  await sim.pass(300);
+  resume();
+  await untilReleased(sim, 0);
+};
+
+export const FLUSH_SCENARIOS: Record<string, Scenario> = {
+  'a client flushes all keys': async (sim) => {
+    await fillUnevenly(sim);
+    const received = countReceived(sim, P);
+    await sim.ask(sim.leader, { type: 'flush' });
+    await untilReleased(sim, 0, 1, 2);
+    await sim.pass();
+    sim.expect('I147: a flush sends no values', received.bytes < FILLER.length);
+    sim.expect('I147: the shards are gone', [parityAt(sim, P).count, parityAt(sim, Q).count], [0, 0]);
+    sim.expect('I23: no record is left', primaryAt(sim, 0).store.partition.index.size, 0);
+  },
+
+  'two of three partitions are flushed': async (sim) => {
+    await fillUnevenly(sim);
+    await clear(sim, 2);
+    await untilReleased(sim, 2);
+    await sim.fill(C);
+    await clear(sim, 0, 1);
+    await sim.pass(PATIENCE_MS);
+    await untilReleased(sim, 0, 1);
+    await expectSurvival(sim, C);
+  },
+
+  'one partition of a group has never been flushed': async (sim) => {
+    await fillAll(sim);
+    await clear(sim, 0, 1);
+    await sim.pass(500);
+    await expectSurvival(sim, C);
+  },
+
+  'writes are sealed directly behind a flush': async (sim) => {
+    await fillUnevenly(sim);
+    const resumes = [P, Q].map((position) => drop(sim, position, isOfType('discard-request')));
+    await clear(sim, 0, 1, 2);
+    await sim.fill(C);
+    for (const resume of resumes) resume();
+    await untilReleased(sim, 0, 1, 2);
+    await expectSurvival(sim, C);
+  },
+
+  'one parity holder does not hear of the discards': async (sim) => {
+    await fillUnevenly(sim);
+    drop(sim, Q, isOfType('discard-request'));
+    await clear(sim, 0, 1, 2);
+    await sim.pass(PATIENCE_MS);
+    await untilReleased(sim, 0, 1, 2);
+  },
+
+  'a value is being written during a flush': async (sim) => {
+    await fillAll(sim);
+    const primary = primaryAt(sim, 0);
+    const { store } = primary;
+    const key = fromLatin1(A);
+    const { result: run } = primary.change(() => store.beginRun(key, 20 * FILLER.length, store.clockMs));
+    const addHalf = (): unknown => primary.change(() => store.addToRun(run, fromLatin1(FILLER.repeat(10))));
+    addHalf();
+    await clear(sim, 0, 1, 2);
+    await sim.pass(500);
+    addHalf();
+    primary.change(() => store.setRun(run, primary.nextVersion(run.tag), store.clockMs, 0));
+    await sim.fill(A);
+    await expectSurvival(sim, A);
+    sim.expect('I23: a flush keeps the fragments of a later value', (await get(sim, A)) === FILLER.repeat(20));
+  },
+
+  'an acting primary is deposed before its flush commits': async (sim) => {
+    await fillAll(sim);
+    await sim.failOver(A);
+    const [acting, other] = sim.primary(A) === holder(sim, P) ? [P, Q] : [Q, P];
+    const { epoch } = replicaAt(sim, other);
+    drop(sim, other, (message) => message.type === 'append' && message.position === 0 && message.epoch === epoch);
+    await clear(sim, 0, 1, 2);
+    await sim.pass(300);
+    sim.expect('I147: no shard is dropped for an uncommitted flush', parityAt(sim, acting).discarded.isEmpty);
+    (await pauseUntilRemoved(sim, acting))();
+    await sim.until(
+      'the former primary returns',
+      () => replicaAt(sim, acting).epoch > epoch && replicaAt(sim, acting).isInSync,
+    );
+    sim.expect('I23: the flush is rolled back', await get(sim, A), 'old');
+  },
+
+  'a primary fails after the shards of its flush are dropped': async (sim) => {
+    await fillUnevenly(sim);
+    drop(sim, 0, isOfType('discard-reply'));
+    await clear(sim, 0, 1, 2);
+    await sim.until('the shards are dropped', () => parityAt(sim, P).count + parityAt(sim, Q).count === 0);
+    const former = await sim.failOver(A);
+    await untilReleased(sim, 0);
+    former.start();
+    await sim.untilHealthy();
+  },
+
+  'a parity holder misses a flush and the writes behind it': async (sim) => {
+    await fillUnevenly(sim);
+    const resume = await pauseUntilRemoved(sim, P);
+    await releaseLate(sim);
+    // The partitions replay one after the other, so that the segments of C are folded and verified before A begins.
+    const verified = new Set<number>();
+    for (const [position, after] of [[1], [2, 1], [0, 2]] as const)
+      intercept(sim, position, (message) => {
+        if (message.type === 'transfer-taken' && message.number === 0) verified.add(position);
+        return message.type !== 'transfer-offer' || after === undefined || verified.has(after);
+      });
+    const received = countReceived(sim, P);
+    await withFullParity(sim, async () => {
+      resume();
+      await sim.untilHealthy();
+    });
+    sim.expect('the learner replays the discards', received.discards > 0);
+    await expectSurvival(sim, C);
+  },
+
+  'a learner is complete when its group is flushed': async (sim) => {
+    await fillUnevenly(sim);
+    const resume = await pauseUntilRemoved(sim, P);
+    // The learner is not promoted while the partition of B lacks its verification.
+    const finish = drop(sim, 1, isOfType('transfer-offer'));
+    resume();
+    await sim.until('the learner is declared', () => primaryAt(sim, 0).declarations().length > 0);
+    const received = countReceived(sim, Q);
+    const resumeOthers = [1, 2].map((position) => drop(sim, position, isOfType('discard-reply')));
+    await clear(sim, 0, 1, 2);
+    await sim.pass(500);
+    sim.expect('I147: nothing is discarded past a complete learner', received.discards, 0);
+    for (const each of [finish, ...resumeOthers]) each();
+    await sim.untilHealthy();
+  },
+
+  'power fails after new segments have taken flushed stripes': [
+    withJournals('always', { fileBytes: 4e6 }),
+    async (sim) => {
+      await releaseLate(sim);
+      await sim.write(A);
+      await sim.pass(300);
+      sim.ecc.powerCuts.cutPowerOf(sim.world.nodes);
+      await withFullParity(sim, async () => {
+        await sim.pass(100);
+        for (const node of sim.world.nodes) if (node.proc === undefined) node.start();
+        await sim.untilHealthy();
+      });
+      await expectSurvival(sim, C);
+    },
+  ],
+
+  'a flush is committed but not durable': [
+    withJournals('everysec'),
+    async (sim) => {
+      await fillAll(sim);
+      await sim.pass(300);
+      sim.plane(holder(sim, 2)).disk.isHung = true;
+      await clear(sim, 0, 1, 2);
+      await sim.pass(500);
+      sim.expect('I147: no shard is dropped for a flush that power loss can undo', parityAt(sim, P).discarded.isEmpty);
+      sim.ecc.powerCuts.cutPowerOf(sim.world.nodes);
+    },
+  ],
+
+  'a parity holder cannot journal its dropped shards': [
+    withJournals('everysec'),
+    async (sim) => {
+      await fillAll(sim);
+      const resume = drop(sim, Q, isOfType('discard-request'));
+      const received = countReceived(sim, P);
+      await clear(sim, 0, 1, 2);
+      await sim.until('the flush is durable', () => parityAt(sim, P).count === 0);
+      await sim.pass(300);
+      sim.plane(holder(sim, Q)).disk.isHung = true;
+      resume();
+      await sim.until('the other holder drops its shards', () => parityAt(sim, Q).count === 0);
+      await sim.pass(300);
+      sim.expect('I147: a segment is discarded only once no journal has it folded', received.discards, 0);
+      sim.ecc.powerCuts.cutPowerOf(sim.world.nodes);
+    },
+  ],
+
+  'cleaning moves records before a failover': async (sim) => {
+    for (let i = 0; i < 60; i++) await set(sim, `${A}more${i}`, FILLER);
+    await sim.fill(A);
+    const received = countReceived(sim, P);
+    // Each segment keeps most of its records.
+    const writes = 20;
+    for (let i = 0; i < writes; i++) await set(sim, `${A}more${3 * i}`, FILLER);
+    await sim.pass(2_000);
+    const { bytes, moved, released } = received;
+    sim.expect('the scenario moves records', moved > writes * FILLER.length);
+    sim.expect('I146: a moved record is sent once', bytes < writes * FILLER.length + released + moved / 2);
+    await expectSurvival(sim, A);
+  },
+};
