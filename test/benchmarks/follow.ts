@@ -20,7 +20,7 @@ import { plainTable } from '../../src/cli/tables/tables.js';
 import { Child } from '../support/child.js';
 import { eccShape, RS_3_2 } from './ecc/shapes.js';
 import { BenchCluster } from './shared/bench-cluster.js';
-import { MACHINE_LINE, parseFlags, positive } from './shared/command-line.js';
+import { MACHINE_LINE, parseFlags, positive, print } from './shared/command-line.js';
 
 const POLL_MS = 100;
 
@@ -64,7 +64,11 @@ try {
   await command.waitForOutput('in sync');
   const target = cluster.connectRedis(1)[0]!;
   const rows: string[][] = [];
-  for (let round = 1; round <= rounds; round++) rows.push(await measure(round, source, target, command));
+  for (let round = 1; round <= rounds; round++) {
+    const row = await measure(round, source, target, command);
+    rows.push(row);
+    print(row.join(' | '));
+  }
   const head = ['round', 'writes/s', 'CPU µs per write, nodes', 'command'];
   process.stdout.write(`Values of ${value.length} bytes; ${MACHINE_LINE}\n${plainTable(head, rows)}\n`);
 } finally {
