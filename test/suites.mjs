@@ -34,6 +34,7 @@ const MEDIUM = [
   'core/store/staged/logged-batches',
   'fuzz/fuzz',
   'net/grpc/session-large',
+  'node/backup/convert-capture',
   'platform/disk/lmdb/processes',
   'platform/threads/codec-pool/addon-identity',
   'redis-clients/clients',
