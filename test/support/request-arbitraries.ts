@@ -1,5 +1,6 @@
 /** Generates requests and replies of every kind, for property tests of the code that transports and executes them. */
 import fc from 'fast-check';
+import { isBulkPart } from '../../src/core/store/check-request.js';
 import { DATABASES } from '../../src/core/store/databases.js';
 import type { KeyReply, KvReply, Rejection, ScanEntry, WriteReply } from '../../src/core/store/replies.js';
 import {
@@ -147,7 +148,9 @@ const someTransaction: fc.Arbitrary<WriteRequest> = fc
   .map((parts) => ({ type: 'transaction', key: parts.requests[0]?.key ?? new Uint8Array(1), ...parts }));
 
 /** Its flag is never logged. */
-const someBulk = someTransaction.map((transaction) => ({ ...transaction, isBulk: true }) as WriteRequest);
+const someBulk: fc.Arbitrary<WriteRequest> = fc
+  .array(someKeyRequest.filter(isBulkPart), { minLength: 1, maxLength: 6 })
+  .map((requests) => ({ type: 'transaction', key: requests[0]!.key, unchanged: [], requests, isBulk: true }));
 
 /** This is sent only between nodes, and never logged. */
 const someScripted: fc.Arbitrary<WriteRequest> = fc

@@ -8,7 +8,7 @@ import { type Answer, readAnswer, writeAnswer, writePinnedAnswer } from '../../.
 import { readRequest, writeRequest } from '../../../core/store/codecs/request-codec.js';
 import type { PinnedValue } from '../../../core/store/replies.js';
 import { requestBytes } from '../../../core/store/request-sizes.js';
-import { isBulkSet, type KvRequest } from '../../../core/store/requests.js';
+import type { KvRequest } from '../../../core/store/requests.js';
 import { isLongScript, isStaged } from '../../../core/store/scripts.js';
 import { decodeItems } from '../../link/frame.js';
 import { FrameCollector } from '../../link/frame-collector.js';
@@ -54,7 +54,7 @@ export class FrameWriter extends FrameCollector {
   addRequest({ id, timeoutMs, request }: FramedRequest): void {
     if (request.type === 'set' && request.value.length > LIMITS.borrowedValueBytes)
       this.writer.reserve(request.key.length + request.value.length + FIELD_BYTES);
-    else if (isBulkSet(request)) this.writer.reserve(requestBytes(request) + FIELD_BYTES);
+    else if (request.type === 'transaction' && request.isBulk === true) this.writer.reserve(requestBytes(request) + FIELD_BYTES);
     writeRequest(this.writer.varint(id).varint(timeoutMs), request);
   }
 
