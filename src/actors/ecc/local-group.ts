@@ -128,8 +128,7 @@ export class LocalGroup implements GroupPort {
     } else if (message.type === 'shard-suspect') this.deps.suspect(message.group, message.stripe);
     else this.replica.onMessage(from, message, nowMs);
     if (message.type === 'transfer-taken') this.recovery.onTransferred(message.position, message.number);
-    if (message.type === 'discard-reply' && !this.defersMaintenance)
-      this.services[message.position]?.maintenance.wake();
+    if (message.type === 'discard-reply') this.services[message.position]?.maintenance.wake(this.defersMaintenance);
     // A replica has replied synchronously.
     if (message.type !== 'append' || steps.deps.reclaim.isInProgress) steps.later(this);
   }

@@ -399,7 +399,8 @@ export class LocalGroups {
     this.watch.observe(streams, this.map, this.deps.scheduler.nowMs());
     for (const service of this.services) service.dropSettled();
     for (const group of this.groups.values()) {
-      if (!group.defersMaintenance) for (const service of group.primaryServices()) service.maintenance.wake();
+      const isDeferred = group.defersMaintenance;
+      for (const service of group.services) service?.maintenance.wake(isDeferred);
     }
     for (const group of this.groups.values()) group.maintenance();
     sweepCompletions(this.completions, this.deps.scheduler.nowMs());

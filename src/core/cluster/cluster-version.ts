@@ -104,7 +104,7 @@ export const CLUSTER_VERSIONS = [
     release: '0.9.0',
     enables:
       'grace periods for planned restarts in ecc mode; samples of keys instead of records for `volatile-ttl`, and overwrites at their stored size, in raft mode; ' +
-      'bulk sets for imports; the replay of backlogs by returning nodes',
+      'bulk sets for imports; the replay of backlogs by returning nodes; flushes and cleaning that resend no live values',
   },
 ] as const satisfies readonly ClusterVersion[];
 

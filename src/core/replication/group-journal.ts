@@ -12,6 +12,8 @@ export interface GroupJournal {
   onLog(position: number, log: PartitionLog, isInherited: boolean): void;
   /** Called when the node discards its state of the group. */
   onRoleReleased(): void;
+  /** Gives up an image that is being written, which would otherwise copy every block that a discard frees. */
+  abandonImage(): void;
   /** Called when the parity shards of these stripes have been dropped (I147). */
   onDiscarded(stripes: readonly number[]): void;
   /** Whether no restart from the disk would bring such a shard back. */

@@ -226,17 +226,13 @@ export class ParityShards {
     this.dropStripe(number, stripe);
   }
 
-  /**
-   * Drops the shard of a stripe that has only empty segments, which are then neither recorded nor owed (I147). Returns
-   * whether it had any.
-   */
-  discard(number: number): boolean {
+  /** Drops the shard of a stripe that has only empty segments, which are then neither recorded nor owed (I147). */
+  discard(number: number): void {
     const stripe = this.stripes.get(number);
     const segments = [...(stripe?.checksums ?? []), ...(this.missingByStripe.get(number) ?? [])];
     for (const [position, checksum] of segments) this.discarded.add(position, number, checksum);
     if (stripe !== undefined) this.dropStripe(number, stripe);
     this.missingByStripe.delete(number);
-    return segments.length > 0;
   }
 
   /**

@@ -76,7 +76,7 @@ export interface PrimaryDeps extends LearnersDeps, Pick<DiscardsDeps, 'discardOw
   readonly memory: NodeMemory;
   /** The group's cached memory sums. */
   readonly sums: MemorySumsCache;
-  readonly journal?: Pick<GroupJournal, 'quiescingSinceMs'> | undefined;
+  readonly journal?: Pick<GroupJournal, 'quiescingSinceMs' | 'abandonImage'> | undefined;
 }
 
 export class Primary {
@@ -116,7 +116,10 @@ export class Primary {
       store: state.store,
       holders: () =>
         this.configuration.hasFormerMembers === true || this.learners.isAnyFinishing ? undefined : this.configuration,
-      release: (numbers) => void this.change(() => numbers.forEach((number) => this.newest?.recorder.discard(number))),
+      release: (numbers) => {
+        deps.journal?.abandonImage();
+        this.change(() => numbers.forEach((number) => this.newest?.recorder.discard(number)));
+      },
     });
     this.memory = new PrimaryMemory({
       awaitsDiscards: () => this.discards.isPending,
@@ -612,7 +615,7 @@ export class Primary {
         const { bytes } = state.log.get(state.appliedIndex + 1);
         folds?.onCommitted(state.store, bytes);
         advance(state, decodeHeader(bytes));
-        this.newest.onCommitted(state.appliedIndex);
+        if (state.store.clearing !== undefined) this.newest.clears.delete(state.appliedIndex);
       }
     }
     port.onCommitted(name.position, index);

@@ -38,8 +38,8 @@ export class RecordedStore {
   readonly recorder: EntryRecorder;
   /** The notes after the newest entry. Those of `state` follow only when an entry commits, so they need no rollback. */
   readonly notes: Notes;
-  /** The functions that roll back the uncommitted clears, by the index of their entries. */
-  private readonly clears = new Map<number, () => void>();
+  /** The functions that roll back the uncommitted clears, by the index of their entries. A commit deletes them. */
+  readonly clears = new Map<number, () => void>();
 
   /**
    * @param state It must be applied to the end of its log.
@@ -90,10 +90,6 @@ export class RecordedStore {
     for (const head of HEADS) this.segments.placement.seal(head);
     this.clears.set(index, this.recorder.clear(index));
     return this.segments.flush(0);
-  }
-
-  onCommitted(index: number): void {
-    if (this.clears.size > 0) this.clears.delete(index);
   }
 
   /**

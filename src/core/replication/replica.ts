@@ -71,7 +71,7 @@ export interface PrimaryPartition extends Pick<Primary, 'recorded' | 'completion
   delaysLargeWrite(key: Uint8Array): boolean;
   setFenced(isFenced: boolean): void;
   readonly memory: PartitionMemory;
-  readonly discards: Pick<Primary['discards'], 'isPending' | 'step'>;
+  readonly discards: Pick<Primary['discards'], 'isPending' | 'isPossible' | 'step'>;
 }
 
 /** The memory available to a partition's writes across all of its members (memory/primary-memory.ts). */

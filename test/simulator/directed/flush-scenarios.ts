@@ -5,6 +5,8 @@ import { visitEntry } from '../../../src/core/replication/codecs/entry-codec.js'
 import type { DataMessage } from '../../../src/core/replication/messages.js';
 import type { ParityShards } from '../../../src/core/replication/parity-shards.js';
 import type { Primary } from '../../../src/core/replication/primary.js';
+import { atLeader } from '../administrator.js';
+import { backUp } from './backup-scenarios.js';
 import { withJournals } from './calm-parameters.js';
 import { A, B, C, type Director, FILLER, fillerKeys, type Scenario, type Steps } from './director.js';
 import { fillAll, get, groupOf, holder, intercept, P, pauseUntilRemoved, Q, replicaAt, set } from './retained-steps.js';
@@ -204,6 +206,33 @@ export const FLUSH_SCENARIOS: Record<string, Scenario> = {
     await untilReleased(sim, 0);
     former.start();
     await sim.untilHealthy();
+  },
+
+  'a primary fails after its flush, and too few members are left for writes': async (sim) => {
+    await fillUnevenly(sim);
+    const entries = [['config:min-replicas-to-write', '2']] as const;
+    await atLeader(sim.world, (control) => control.changeRegistry({ revision: 0, changeId: '0', entries }));
+    drop(sim, 0, isOfType('discard-reply'));
+    await clear(sim, 0, 1, 2);
+    await sim.until('the shards are dropped', () => parityAt(sim, P).count + parityAt(sim, Q).count === 0);
+    const former = await sim.failOver(A);
+    await sim.pass(1_500);
+    sim.expect('I147 f: discards go on while cleaning pauses', primaryAt(sim, 0).store.partition.table.count, 0);
+    former.start();
+    await sim.untilHealthy();
+  },
+
+  'a backup is read after a flush': async (sim) => {
+    await fillAll(sim);
+    let isFlushed = false;
+    await backUp(sim, async ({ type }) => {
+      if (type !== 'read' || isFlushed) return;
+      isFlushed = true;
+      await clear(sim, 0, 1, 2);
+      await sim.pass(PATIENCE_MS);
+      sim.expect('I47 d: discards wait for the backup', primaryAt(sim, 1).store.partition.table.count > 0);
+    });
+    await untilReleased(sim, 0, 1, 2);
   },
 
   'a parity holder misses a flush and the writes behind it': async (sim) => {

@@ -40,7 +40,8 @@ export const GROWTH_SCENARIOS: Record<string, Scenario> = {
       await sim.pass(1_000);
       const before = await fillUp(sim);
       small.start();
-      await sim.pass(4_000);
+      // This covers several intervals of idle compaction.
+      await sim.pass(10_000);
       sim.expect('I130: a move evicts nothing', evictions(sim), before);
     },
   ],

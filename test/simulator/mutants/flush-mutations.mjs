@@ -7,7 +7,11 @@ export const FLUSH_MUTATIONS = [
     breaks: 'I146: a release refers only to the moves of its own entry',
     scenario: 'cleaning moves records before a failover',
     edits: [
-      { file: 'src/core/replication/codecs/entry-codec.ts', find: '    this.moved.clear();\n', put: '' },
+      {
+        file: 'src/core/replication/codecs/entry-codec.ts',
+        find: 'if (this.moved.segment !== 0) this.moved.clear();',
+        put: '',
+      },
       {
         file: 'src/core/store/reclaim/cleaner.ts',
         find: 'if (this.store.isIntact(victim)) this.commands.release',
@@ -94,6 +98,22 @@ export const FLUSH_MUTATIONS = [
     file: 'src/core/replication/resync/learners.ts',
     find: 'counted || stream.isFinishing',
     put: 'false',
+  },
+  {
+    name: 'discards-pause-with-cleaning',
+    breaks: 'I147 f: an acting primary discards the segments that it cannot rebuild',
+    scenario: 'a primary fails after its flush, and too few members are left for writes',
+    file: 'src/actors/ecc/partition/partition-maintenance.ts',
+    find: 'if (mayDiscard &&',
+    put: 'if (mayDiscard && !isDeferred &&',
+  },
+  {
+    name: 'discard-during-backup',
+    breaks: 'I47 d: a cut outlives a flush',
+    scenario: 'a backup is read after a flush',
+    file: 'src/core/replication/discard/discards.ts',
+    find: 'beforeDrop === undefined',
+    put: 'beforeDrop !== null',
   },
   {
     name: 'learner-ignores-reset',

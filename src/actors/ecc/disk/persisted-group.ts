@@ -125,6 +125,10 @@ export class PersistedGroup implements GroupJournal {
     this.deps.journal()?.mark({ type: 'history', group: this.id, history });
   }
 
+  abandonImage(): void {
+    if (this.next?.state === 'writing') this.dropNext();
+  }
+
   onDiscarded(stripes: readonly number[]): void {
     if (this.logs.length > 0) this.discardedAt = this.deps.journal()?.markDiscard(this.id, stripes, this.logs) ?? 0;
   }

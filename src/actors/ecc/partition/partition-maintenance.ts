@@ -4,6 +4,7 @@
  * (core/replication/memory/reclaim-planner.ts). PartitionService owns this class, and makes all its changes.
  */
 import { assertNever } from '../../../base/assert.js';
+import type { Features } from '../../../base/features.js';
 import { errorFields, type Logger } from '../../../base/log.js';
 import { type JobHandle, type JobState, MAX_REMOTE_MS } from '../../../base/scheduling/jobs.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
@@ -35,6 +36,7 @@ const FOR_MEMBERS: ReclaimOptions = { isLastResort: true, isForMembers: true };
 
 export interface PartitionMaintenanceDeps extends Omit<RemoteMaintenanceDeps, 'mayChange'> {
   readonly recompression: Recompression;
+  features(): Features;
   /** See `PrimaryRecompressionDeps`. */
   isLocked(key: Uint8Array): boolean;
   /** Reports that cleaning has rewritten `movedBytes` and that `evictions` values were evicted to free memory. */
@@ -60,18 +62,30 @@ export class PartitionMaintenance {
   private reportedMoved = 0;
   private reportedEvicted = 0;
   private steppedAtMs = Infinity;
+  private isDeferred = false;
 
   constructor(deps: PartitionMaintenanceDeps) {
     this.deps = deps;
     this.primary = deps.primary;
     this.recompression = new PrimaryRecompression({ ...deps, mayChange: () => this.mayChange });
     this.remote = new RemoteMaintenance({ ...deps, mayChange: () => this.mayChange });
-    this.job = deps.scheduler.background.add({ name: 'maintenance', step: () => (this.step() ? 'busy' : 'idle') });
+    this.job = deps.scheduler.background.add({ name: 'maintenance', step: () => this.stepJob() });
   }
 
-  /** Schedules one step, and further ones while urgent work remains. Call it often. */
-  wake(): void {
+  /**
+   * Schedules one step, and further ones while urgent work remains. Call it often.
+   * @param isDeferred Whether expiry and cleaning must wait (`LocalGroup.defersMaintenance`).
+   */
+  wake(isDeferred = false): void {
+    this.isDeferred = isDeferred;
     this.job.wake();
+  }
+
+  private stepJob(): JobState {
+    const { deps, primary, isDeferred } = this;
+    const mayDiscard = primary.discards.isPossible && this.mayChange && deps.features().clearedRecords;
+    if (mayDiscard && primary.discards.step(deps.scheduler.nowMs(), isDeferred)) deps.onChanged();
+    return !isDeferred && this.step() ? 'busy' : 'idle';
   }
 
   /** The other jobs become idle by themselves. */
@@ -94,7 +108,6 @@ export class PartitionMaintenance {
   step(): boolean {
     if (!this.mayChange) return false;
     this.reportFreedMemory();
-    if (this.primary.discards.step(this.deps.scheduler.nowMs())) this.deps.onChanged();
     this.remote.step();
     const isRecompressing = this.recompression.step();
     this.stepUpkeep();
@@ -128,6 +141,8 @@ export class PartitionMaintenance {
       case 'shrink':
         return this.deps.change(() => cleaner.stepInOne(UPKEEP_BYTES) || cleaner.vacateOpen(UPKEEP_BYTES)).index > 0;
       case 'compact':
+        // The segment that it opens would make a full member evict. A shortage compacts by itself.
+        if (store.limiter.policy !== 'noeviction' && !memory.hasHeadroom) return false;
         return (
           cleaner.needsCompaction(action.toleratedGaps) &&
           this.deps.change(() => cleaner.compact(UPKEEP_BYTES)).index > 0

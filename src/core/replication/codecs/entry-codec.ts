@@ -156,14 +156,20 @@ export function decodeHeader(bytes: Uint8Array): EntryHeader {
 }
 
 function readHeader(reader: ByteReader): EntryHeader {
+  const timeMs = reader.varint();
+  const keys = reader.varint();
+  const expiringBytes = reader.varint();
+  const largeValues = reader.varint();
+  const next = reader.peek() ?? 0;
+  const hasRareFields = next >= LIVE_FROM && next <= CLOCK_OFFSET;
   return {
-    timeMs: reader.varint(),
-    keys: reader.varint(),
-    expiringBytes: reader.varint(),
-    largeValues: reader.varint(),
-    liveFrom: readOptional(reader, LIVE_FROM),
-    otherDbKeys: readOtherDbKeys(reader),
-    clockOffsetMs: readOptional(reader, CLOCK_OFFSET),
+    timeMs,
+    keys,
+    expiringBytes,
+    largeValues,
+    liveFrom: hasRareFields ? readOptional(reader, LIVE_FROM) : 0,
+    otherDbKeys: hasRareFields ? readOtherDbKeys(reader) : NO_OTHER_DB_KEYS,
+    clockOffsetMs: hasRareFields ? readOptional(reader, CLOCK_OFFSET) : 0,
     notes: readNotes(reader),
   };
 }
@@ -237,7 +243,7 @@ export class EntryWriter implements EntryVisitor {
 
   /** @param mayBeSparse Whether all members can read a release that refers to the moves before it. */
   release(segment: number, checksum: number, bytes: Uint8Array, mayBeSparse = false): void {
-    const isSparse = mayBeSparse && this.moved.areFrom(segment);
+    const isSparse = mayBeSparse && this.moved.segment === segment;
     this.writer
       .uint8(isSparse ? SPARSE_RELEASE : RELEASE)
       .varint(segment)
@@ -262,7 +268,7 @@ export class EntryWriter implements EntryVisitor {
   /** Returns the entry, which the caller then owns, and empties the writer. */
   finish(header: EntryHeader, notes = header.notes): Uint8Array {
     const { length } = writeHeader(this.header, header, notes);
-    this.moved.clear();
+    if (this.moved.segment !== 0) this.moved.clear();
     // The buffer of a very large entry is handed over, so that it is neither copied nor retained.
     if (this.writer.length > 2 * LIMITS.maxEntryBytes)
       return this.header.moveTo(this.writer.skip(length).finishView().copyWithin(length, 0), 0);

@@ -21,7 +21,8 @@ interface MovedRecord {
 
 /** Remembers where an entry has the records of the segment that is being emptied. */
 export class MovedRecords {
-  private segment = 0;
+  /** The number of that segment, or 0. Read-only for other classes. */
+  segment = 0;
   /** In ascending order of their offsets. */
   private readonly records: MovedRecord[] = [];
 
@@ -35,10 +36,6 @@ export class MovedRecords {
   /** Must be called when the entry ends. */
   clear(): void {
     this.segment = this.records.length = 0;
-  }
-
-  areFrom(segment: number): boolean {
-    return this.segment === segment;
   }
 
   /** Appends the segment's bytes to the commands that have its moves. */

@@ -21,6 +21,11 @@ const REPLY_TIMEOUT_MS = 1_000;
 /** Only a segment without live records has a higher dead share. */
 const ALMOST_EMPTY = 1 - 1e-6;
 
+interface Holders {
+  readonly epoch: number;
+  readonly replicas: readonly GroupMember[];
+}
+
 export interface DiscardsDeps {
   readonly name: PartitionName;
   readonly store: PartitionStore;
@@ -30,7 +35,7 @@ export interface DiscardsDeps {
   /** Answers a request on such a primary. */
   readonly discardOwnShards: (firstStripe: number) => readonly SegmentListing[];
   /** Returns the other members, or undefined while a node may become one without having been asked. */
-  readonly holders: () => { readonly epoch: number; readonly replicas: readonly GroupMember[] } | undefined;
+  readonly holders: () => Holders | undefined;
   readonly release: (numbers: readonly number[]) => void;
 }
 
@@ -60,6 +65,11 @@ export class Discards {
     this.deps = deps;
   }
 
+  /** Whether there may be work, which takes a clear or an acting primary. */
+  get isPossible(): boolean {
+    return this.deps.store.clearing !== undefined || this.deps.folds !== undefined;
+  }
+
   /** Holds back cleaning until the next step has decided on that. */
   onCleared(): void {
     this.isPending = true;
@@ -76,8 +86,10 @@ export class Discards {
   /**
    * Releases what has been agreed on, and asks about the next range. Call it often, while the partition may change.
    * Returns whether there is something to send.
+   * @param isDeferred Whether releases would outdate the copy of a node that has left (I64 c). Only the segments whose
+   *   shards this node has dropped are then released, because no learner could be sent those.
    */
-  step(nowMs: number): boolean {
+  step(nowMs: number, isDeferred = false): boolean {
     const { clearing } = this.deps.store;
     if (clearing !== this.clearing) this.onNewClearing(clearing, nowMs);
     const holders = this.deps.holders();
@@ -86,7 +98,7 @@ export class Discards {
       this.round = undefined;
     if (this.round?.awaited.length === 0) this.finishRound(this.round, nowMs);
     if (holders !== undefined && this.round === undefined && nowMs >= this.askAtMs)
-      this.askNext(holders.epoch, holders.replicas, nowMs);
+      this.askNext(holders, !isDeferred && nowMs < this.asksUntilMs, nowMs);
     this.isPending = nowMs < this.pendingUntilMs;
     return this.round !== round;
   }
@@ -115,10 +127,9 @@ export class Discards {
     this.pendingUntilMs = this.asksUntilMs;
   }
 
-  private askNext(epoch: number, replicas: readonly GroupMember[], nowMs: number): void {
+  private askNext({ epoch, replicas }: Holders, isPatient: boolean, nowMs: number): void {
     const { name, store, folds, port, discardOwnShards } = this.deps;
     const { table } = store;
-    const isPatient = nowMs < this.asksUntilMs;
     // An acting primary may be unable to rebuild a discarded segment, so it never stops asking about those.
     if (!isPatient && folds === undefined) return;
     const isWanted = ({ number, state, liveBytes }: Segment): boolean =>
@@ -132,7 +143,10 @@ export class Discards {
     const empty = Array.from({ length: DISCARD_STRIPES }, (_, i) => table.maybe(firstStripe + i) ?? [])
       .flat()
       .filter(isWanted);
-    const segments = folds === undefined ? empty : listedIn(discardOwnShards(firstStripe), empty);
+    // A backup would have to copy the segments that it has yet to send, and fails if they are many (I47 d).
+    const free = empty.filter(({ beforeDrop }) => beforeDrop === undefined);
+    if (free.length < empty.length) this.pendingUntilMs = this.asksUntilMs = nowMs + PATIENCE_MS;
+    const segments = folds === undefined ? free : listedIn(discardOwnShards(firstStripe), free);
     this.round = { epoch, firstStripe, sentAtMs: nowMs, awaited: replicas, segments };
     for (const { nodeId } of replicas) port.send(nodeId, { type: 'discard-request', ...name, epoch, firstStripe });
   }

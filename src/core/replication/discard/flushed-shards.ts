@@ -15,7 +15,7 @@ export interface FlushedShardsDeps {
   readonly parity: ParityShards;
   /** This member's states of all the group's partitions. */
   readonly states: readonly (PartitionState | undefined)[];
-  readonly journal: Pick<GroupJournal, 'onDiscarded' | 'areDiscardsFlushed'> | undefined;
+  readonly journal: Pick<GroupJournal, 'abandonImage' | 'onDiscarded' | 'areDiscardsFlushed'> | undefined;
 }
 
 export function discardShards(
@@ -26,8 +26,12 @@ export function discardShards(
   const stripes = Array.from({ length: DISCARD_STRIPES }, (_, i) => firstStripe + i);
   const clearings = states.map(finalClearing);
   const flushed = stripes.filter(
-    (stripe) => clearings.every((clearing) => clearing?.isUsed(stripe) === false) && parity.discard(stripe),
+    (stripe) =>
+      (parity.hasShard(stripe) || parity.owedAt(stripe).length > 0) &&
+      clearings.every((clearing) => clearing?.isUsed(stripe) === false),
   );
+  if (flushed.length > 0) journal?.abandonImage();
+  for (const stripe of flushed) parity.discard(stripe);
   if (flushed.length > 0) journal?.onDiscarded(flushed);
   if (journal?.areDiscardsFlushed === false) return [];
   return stripes.flatMap((number) => {

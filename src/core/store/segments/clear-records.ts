@@ -18,12 +18,15 @@ function noRecords(bitBytes: number): LiveRecords {
 }
 
 /**
- * Clears a store that has no open segment.
+ * Clears a store whose open segments are empty.
  * @returns A function that rolls this back, once all later commands have been rolled back.
  */
 export function clearRecords(store: PartitionStore, entryIndex: number): () => void {
   const { table, index } = store;
-  assert(table.inState('open').length === 0, 'the open segments are sealed before a clear');
+  assert(
+    table.inState('open').every(({ length }) => length === 0),
+    'the open segments are sealed before a clear',
+  );
   const clearing = new Clearing(entryIndex);
   const fragments = store.headless.list();
   for (const { location } of fragments) clearing.markUsed(segmentOf(location));
@@ -51,6 +54,8 @@ export function clearRecords(store: PartitionStore, entryIndex: number): () => v
       const bits = new Uint8Array(segment.live.length);
       bits.set(records.bits.subarray(0, bits.length));
       table.swapLive(segment, { ...records, bits });
+      // The expirer may have found the segment empty meanwhile.
+      table.setSoonestExpiry(segment, 0);
     }
   };
 }

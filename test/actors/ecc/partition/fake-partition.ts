@@ -76,7 +76,7 @@ export class FakePartition implements PrimaryPartition {
     return { result, index: this.lastIndex };
   }
 
-  readonly discards = { isPending: false, step: (): boolean => false };
+  readonly discards = { isPending: false, isPossible: false, step: (): boolean => false };
 
   removeAllKeys(): { readonly removed: number; readonly index: number } {
     this.flushedAt = ++this.lastIndex;
