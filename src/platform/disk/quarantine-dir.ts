@@ -5,9 +5,10 @@
  * the node deletes or replaces the original. Images and old journal files are never changed in place.
  */
 import { constants } from 'node:fs';
-import { copyFile, link, mkdir, rename, rm, rmdir } from 'node:fs/promises';
+import { copyFile, link, lstat, mkdir, rename, rm, rmdir } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { hasCode, namesIn, syncDir } from './folders.js';
+import { REMOVAL_STEP_BYTES, removeGradually } from './gradual-removal.js';
 
 const PENDING = 'pending-';
 
@@ -35,7 +36,10 @@ export class QuarantineDir {
   /** Removes the pending files, including those from earlier starts. */
   async release(): Promise<void> {
     const names = await namesIn(this.path);
-    for (const name of names.filter(isPending)) await rm(join(this.path, name), { recursive: true, force: true });
+    for (const folder of names.filter(isPending).map((name) => join(this.path, name))) {
+      for (const name of await namesIn(folder)) await removeIfLarge(join(folder, name));
+      await rm(folder, { recursive: true, force: true });
+    }
     if (names.length > 0 && names.every(isPending)) await rmdir(this.path);
   }
 
@@ -77,4 +81,9 @@ function isPending(name: string): boolean {
 /** A running node may have trimmed its journal since the files were listed. */
 function ignoreMissing(error: unknown): void {
   if (!hasCode(error, 'ENOENT')) throw error;
+}
+
+async function removeIfLarge(path: string): Promise<void> {
+  const stats = await lstat(path);
+  if (stats.isFile() && stats.nlink === 1 && stats.size > REMOVAL_STEP_BYTES) await removeGradually(path);
 }

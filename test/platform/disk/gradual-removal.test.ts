@@ -1,0 +1,45 @@
+import {
+  closeSync,
+  existsSync,
+  fstatSync,
+  linkSync,
+  mkdtempSync,
+  openSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { REMOVAL_STEP_BYTES, removeGradually } from '../../../src/platform/disk/gradual-removal.js';
+
+const SIZE_BYTES = 3.5 * REMOVAL_STEP_BYTES;
+
+function largeFile(): string {
+  const folder = mkdtempSync(join(tmpdir(), 'dcache-removal-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const path = join(folder, 'image');
+  writeFileSync(path, '');
+  truncateSync(path, SIZE_BYTES);
+  return path;
+}
+
+test('a large file loses its name first, and then one step after another', async () => {
+  const path = largeFile();
+  const descriptor = openSync(path, 'r');
+  onTestFinished(() => closeSync(descriptor));
+  const steps: [boolean, number][] = [];
+  await removeGradually(path, () =>
+    Promise.resolve(steps.push([existsSync(path), fstatSync(descriptor).size / REMOVAL_STEP_BYTES])),
+  );
+  expect(steps).toEqual([2.5, 1.5, 0.5].map((left) => [false, left]));
+});
+
+test('a file with another name keeps its content', async () => {
+  const path = largeFile();
+  linkSync(path, `${path}.held`);
+  await removeGradually(path);
+  expect([existsSync(path), statSync(`${path}.held`).size]).toEqual([false, SIZE_BYTES]);
+});
