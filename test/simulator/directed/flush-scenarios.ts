@@ -211,7 +211,9 @@ export const FLUSH_SCENARIOS: Record<string, Scenario> = {
   'a primary fails after its flush, and too few members are left for writes': async (sim) => {
     await fillUnevenly(sim);
     const entries = [['config:min-replicas-to-write', '2']] as const;
-    await atLeader(sim.world, (control) => control.changeRegistry({ revision: 0, changeId: '0', entries }));
+    await atLeader(sim.world, async (control) => {
+      sim.expect('a change commits', await control.changeRegistry({ revision: 0, changeId: '0', entries }));
+    });
     drop(sim, 0, isOfType('discard-reply'));
     await clear(sim, 0, 1, 2);
     await sim.until('the shards are dropped', () => parityAt(sim, P).count + parityAt(sim, Q).count === 0);
@@ -225,13 +227,14 @@ export const FLUSH_SCENARIOS: Record<string, Scenario> = {
   'a backup is read after a flush': async (sim) => {
     await fillAll(sim);
     let isFlushed = false;
-    await backUp(sim, async ({ type }) => {
-      if (type !== 'read' || isFlushed) return;
+    await backUp(sim, async ({ step }) => {
+      if (step !== 'read' || isFlushed) return;
       isFlushed = true;
       await clear(sim, 0, 1, 2);
       await sim.pass(PATIENCE_MS);
       sim.expect('I47 d: discards wait for the backup', primaryAt(sim, 1).store.partition.table.count > 0);
     });
+    sim.expect('the scenario flushes', isFlushed);
     await untilReleased(sim, 0, 1, 2);
   },
 

@@ -54,7 +54,8 @@ export class FrameWriter extends FrameCollector {
   addRequest({ id, timeoutMs, request }: FramedRequest): void {
     if (request.type === 'set' && request.value.length > LIMITS.borrowedValueBytes)
       this.writer.reserve(request.key.length + request.value.length + FIELD_BYTES);
-    else if (request.type === 'transaction' && request.isBulk === true) this.writer.reserve(requestBytes(request) + FIELD_BYTES);
+    else if (request.type === 'transaction' && request.isBulk === true)
+      this.writer.reserve(requestBytes(request) + FIELD_BYTES);
     writeRequest(this.writer.varint(id).varint(timeoutMs), request);
   }
 
