@@ -226,9 +226,7 @@ export class SegmentTable {
     // The buffer grows by doubling only if that saves a noticeable share of the store's memory.
     const sizeBytes = this.layout.sizeBytes(number);
     let firstBytes = PAGE_BYTES;
-    // A parity holder is not charged for the segments that it has folded.
-    const storeBytes = Math.max(this.chargedTotal, this.writtenTotal);
-    while (firstBytes < sizeBytes && firstBytes * FIRST_STEP_SHARE < storeBytes) firstBytes *= 2;
+    while (firstBytes < sizeBytes && firstBytes * FIRST_STEP_SHARE < this.chargedTotal) firstBytes *= 2;
     this.clock.openings++;
     const segment = new Segment(this.pool, number, ++this.openCount, sizeBytes, firstBytes, this.clock);
     segment.head = head;
