@@ -81,8 +81,8 @@ export const ECC_MUTATIONS = [
     world: 'group',
     breaks: 'I23: flushed keys stay deleted under any primary',
     file: 'src/core/replication/codecs/entry-codec.ts',
-    find: 'liveFrom: readOptional(reader, LIVE_FROM),',
-    put: 'liveFrom: 0 * readOptional(reader, LIVE_FROM),',
+    find: 'readOptional(reader, LIVE_FROM)',
+    put: '0 * readOptional(reader, LIVE_FROM)',
   },
   {
     name: 'flush-over-before-all-is-cleared',
