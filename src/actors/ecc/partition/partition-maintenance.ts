@@ -141,8 +141,6 @@ export class PartitionMaintenance {
       case 'shrink':
         return this.deps.change(() => cleaner.stepInOne(UPKEEP_BYTES) || cleaner.vacateOpen(UPKEEP_BYTES)).index > 0;
       case 'compact':
-        // The segment that it opens would make a full member evict. A shortage compacts by itself.
-        if (store.limiter.policy !== 'noeviction' && !memory.hasHeadroom) return false;
         return (
           cleaner.needsCompaction(action.toleratedGaps) &&
           this.deps.change(() => cleaner.compact(UPKEEP_BYTES)).index > 0
