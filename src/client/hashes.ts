@@ -46,7 +46,7 @@ export interface ClientRequests {
   /** Sends any request through the client. */
   readonly ask: Ask;
   readonly timeoutMs: number;
-  /** Returns whether a node of cluster version 13 or later has told the client its topology. */
+  /** Returns whether a node of cluster version 13 or later has sent the client its topology. */
   readonly knowsLogs: () => boolean;
   /** Returns a number that distinguishes the logs to which writes go, as far as the client knows. */
   readonly logOf: (write: KeyWrite) => number;
