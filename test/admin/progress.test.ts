@@ -22,7 +22,7 @@ test('neither hides the cursor nor changes line wrapping, which a kill would lea
   progress.stop();
   bars?.stop();
   expect(before).toContain('0%');
-  // eslint-disable-next-line no-control-regex
+  // eslint-disable-next-line no-control-regex -- terminal escape sequences are what is checked
   expect(before).not.toMatch(/\x1b\[\?(25|7)l/);
 });
 
