@@ -5,10 +5,10 @@
  * the node deletes or replaces the original. Images and old journal files are never changed in place.
  */
 import { constants } from 'node:fs';
-import { copyFile, link, lstat, mkdir, rename, rm, rmdir } from 'node:fs/promises';
+import { copyFile, link, mkdir, readdir, rename, rm, rmdir } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { hasCode, namesIn, syncDir } from './folders.js';
-import { REMOVAL_STEP_BYTES, removeGradually } from './gradual-removal.js';
+import { removeGradually } from './gradual-removal.js';
 
 const PENDING = 'pending-';
 
@@ -37,7 +37,8 @@ export class QuarantineDir {
   async release(): Promise<void> {
     const names = await namesIn(this.path);
     for (const folder of names.filter(isPending).map((name) => join(this.path, name))) {
-      for (const name of await namesIn(folder)) await removeIfLarge(join(folder, name));
+      for (const entry of await readdir(folder, { withFileTypes: true }))
+        if (entry.isFile()) await removeGradually(join(folder, entry.name));
       await rm(folder, { recursive: true, force: true });
     }
     if (names.length > 0 && names.every(isPending)) await rmdir(this.path);
@@ -81,9 +82,4 @@ function isPending(name: string): boolean {
 /** A running node may have trimmed its journal since the files were listed. */
 function ignoreMissing(error: unknown): void {
   if (!hasCode(error, 'ENOENT')) throw error;
-}
-
-async function removeIfLarge(path: string): Promise<void> {
-  const stats = await lstat(path);
-  if (stats.isFile() && stats.nlink === 1 && stats.size > REMOVAL_STEP_BYTES) await removeGradually(path);
 }

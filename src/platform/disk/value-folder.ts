@@ -5,7 +5,7 @@
  * were finished.
  */
 import { closeSync, constants, fdatasync, fstatSync, openSync, readSync, write } from 'node:fs';
-import { mkdir, open, rename, rm, stat, statfs, type FileHandle } from 'node:fs/promises';
+import { mkdir, open, rm, stat, statfs, type FileHandle } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setImmediate as nextIteration } from 'node:timers/promises';
 import { promisify } from 'node:util';
@@ -14,6 +14,7 @@ import { setBytes } from '../../base/bytes.js';
 import type { ImageSource } from '../../core/replication/codecs/image-codec.js';
 import { hasCode, namesIn, syncDir } from './folders.js';
 import { freeBytesIn } from './free-space.js';
+import { removeGradually, replaceGradually } from './gradual-removal.js';
 
 const TEMP_SUFFIX = 'unfinished';
 /** The number of steps per event-loop iteration, which amounts to a few MiB. */
@@ -146,7 +147,7 @@ export class ValueFolder implements ValueDisk {
   nameImage(group: number): Promise<void> {
     return this.enqueue(group, async () => {
       await this.barrier;
-      await rename(this.tempPath(group), this.imagePath(group));
+      await replaceGradually(this.tempPath(group), this.imagePath(group));
       await syncDir(this.path);
     });
   }
@@ -154,13 +155,13 @@ export class ValueFolder implements ValueDisk {
   removeImage(group: number): Promise<void> {
     return this.enqueue(group, async () => {
       await this.barrier;
-      await rm(this.imagePath(group), { force: true });
-      await rm(this.tempPath(group), { force: true });
+      await removeGradually(this.imagePath(group));
+      await removeGradually(this.tempPath(group));
     });
   }
 
   async removeTempFiles(): Promise<void> {
-    for (const group of await this.numbersOf(TEMP_SUFFIX)) await rm(this.tempPath(group), { force: true });
+    for (const group of await this.numbersOf(TEMP_SUFFIX)) await removeGradually(this.tempPath(group));
   }
 
   /** Closes the directory once all requested operations have settled. */

@@ -5,6 +5,7 @@ import {
   linkSync,
   mkdtempSync,
   openSync,
+  readFileSync,
   rmSync,
   statSync,
   truncateSync,
@@ -13,7 +14,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { REMOVAL_STEP_BYTES, removeGradually } from '../../../src/platform/disk/gradual-removal.js';
+import { REMOVAL_STEP_BYTES, removeGradually, replaceGradually } from '../../../src/platform/disk/gradual-removal.js';
 
 const SIZE_BYTES = 3.5 * REMOVAL_STEP_BYTES;
 
@@ -35,6 +36,24 @@ test('a large file loses its name first, and then one step after another', async
     Promise.resolve(steps.push([existsSync(path), fstatSync(descriptor).size / REMOVAL_STEP_BYTES])),
   );
   expect(steps).toEqual([2.5, 1.5, 0.5].map((left) => [false, left]));
+});
+
+test('a replaced file shrinks only once its successor has the name', async () => {
+  const path = largeFile();
+  const descriptor = openSync(path, 'r');
+  onTestFinished(() => closeSync(descriptor));
+  writeFileSync(`${path}.new`, 'successor');
+  const steps: [string, number][] = [];
+  await replaceGradually(`${path}.new`, path, () =>
+    Promise.resolve(steps.push([readFileSync(path, 'utf8'), fstatSync(descriptor).size / REMOVAL_STEP_BYTES])),
+  );
+  expect(steps).toEqual([2.5, 1.5, 0.5].map((left) => ['successor', left]));
+});
+
+test('a file keeps its content if it cannot be replaced', async () => {
+  const path = largeFile();
+  await expect(replaceGradually(`${path}.missing`, path)).rejects.toMatchObject({ code: 'ENOENT' });
+  expect(statSync(path).size).toBe(SIZE_BYTES);
 });
 
 test('a file with another name keeps its content', async () => {
