@@ -332,7 +332,6 @@ export class LocalGroup implements GroupPort {
 
   maintenance(): void {
     this.recovery.maintenance();
-    this.replica.trimBacklogs();
     for (const [position, holds] of this.holds) {
       const primary = this.services[position]?.primary;
       if (holds.isEmpty || primary?.serving !== true) continue;

@@ -182,7 +182,7 @@ export class GroupReplica {
     this.roles.sums.begin();
     this.take(from, message, nowMs);
     this.roles.sums.end();
-    if (this.roles.hasAbsences) this.roles.trimBacklogs();
+    if (this.roles.hasAbsences) this.roles.maybeTrimBacklogs();
   }
 
   private take(from: GroupMember, message: PartitionMessage, nowMs: number): void {
@@ -256,7 +256,7 @@ export class GroupReplica {
     this.roles.sums.begin();
     for (const primary of this.roles.primaries) primary.flush(nowMs);
     this.roles.sums.end();
-    if (this.roles.hasAbsences) this.roles.trimBacklogs();
+    if (this.roles.hasAbsences) this.roles.maybeTrimBacklogs();
   }
 
   stepPasses(): void {

@@ -87,6 +87,8 @@ export class GroupRoles {
   primaries: readonly Primary[] = [];
   /** Whether a holder is out of sync, so that there may be backlogs. Read-only for other classes. */
   hasAbsences = false;
+  /** The memory of the backlogs after they were last trimmed. */
+  private checkedBacklogBytes = 0;
   private readonly deps: GroupRolesDeps;
   private group: Group;
   /** The holdings by data position. Read-only for other classes. */
@@ -259,14 +261,23 @@ export class GroupRoles {
     }
   }
 
+  /** Works like `trimBacklogs`, which adds up the memory of all groups, but only if a backlog has taken or freed some. */
+  maybeTrimBacklogs(): void {
+    let bytes = 0;
+    for (const holding of this.holdings) bytes += stateOf(holding)?.log.backlog.heldBytes ?? 0;
+    if (bytes !== this.checkedBacklogBytes) this.trimBacklogs();
+  }
+
   /** Gives up backlogs for as long as the node lacks the memory for them. */
   trimBacklogs(): void {
+    this.checkedBacklogBytes = 0;
     for (const holding of this.holdings) {
       const backlog = stateOf(holding)?.log.backlog;
       while (backlog !== undefined && backlog.heldBytes > 0 && !this.deps.memory.hasBacklogSpace) {
         backlog.giveUpOldest();
         this.sums.invalidate();
       }
+      this.checkedBacklogBytes += backlog?.heldBytes ?? 0;
     }
   }
 
