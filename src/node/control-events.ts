@@ -1,5 +1,4 @@
 /** Distributes the events of the control thread to the components of the main thread, and logs changes of the cluster. */
-import { isDeepStrictEqual } from 'node:util';
 import { getHeapStatistics } from 'node:v8';
 import type { ControlEvent } from '../actors/control/events.js';
 import type { DataPlane } from '../actors/data/data-plane.js';
@@ -26,6 +25,7 @@ import type { ActivityWatch } from './monitoring/activity-watch.js';
 import type { KnownHealth } from './monitoring/known-health.js';
 import type { StartCommands } from './monitoring/start-commands.js';
 import type { NodeListener } from './node-listener.js';
+import { ReceivedMaps } from './received-maps.js';
 import type { ClientFailover } from './redis/client-failover.js';
 
 export interface ControlEventsDeps {
@@ -51,6 +51,7 @@ export class ControlEvents {
   private readonly deps: ControlEventsDeps;
   private readonly proposals: { readonly accepted: Counter; readonly refused: Counter };
   private readonly timings: TimingAdvisor;
+  private readonly maps = new ReceivedMaps();
   /** The cluster view as last logged. A view also changes with addresses, which would only repeat the line. */
   private loggedView = '';
   private memoryWarning: string | undefined;
@@ -68,7 +69,8 @@ export class ControlEvents {
     deps.settings.subscribe(() => this.maybeWarnOfUnusableMemory());
   }
 
-  onEvents(events: readonly ControlEvent[]): void {
+  onEvents(copies: readonly ControlEvent[]): void {
+    const events = copies.map((event) => (event.type === 'map' ? { ...event, map: this.maps.take(event.map) } : event));
     for (const event of events) if (event.type === 'view') this.deps.settings.onView(event.view);
     this.deps.dataPlane.onEvents(events);
     this.maybePublishTopology();
@@ -143,12 +145,10 @@ export class ControlEvents {
       this.deps.logger.warn({ groups: empty }, 'all nodes have restarted without their data: the cluster starts empty');
     }
     this.logShape(this.publishedMap, ecc.map);
-    // Every change of the registry, such as the renewal of a lease, also delivers a copy of the map.
-    const isSame = isDeepStrictEqual(this.publishedMap, ecc.map);
     this.publishedMap = ecc.map;
     this.deps.activity.events.onMap(ecc.map, Date.now());
     const epochs = ecc.map.groups.map(({ epoch }) => epoch).join(' ');
-    if (!isSame) this.deps.logger.info({ mapIndex: ecc.mapIndex, epochs }, 'cluster map changed');
+    this.deps.logger.info({ mapIndex: ecc.mapIndex, epochs }, 'cluster map changed');
     this.maybeWarnOfUnusableMemory();
     this.deps.listener.onView(currentView, ecc);
   }
