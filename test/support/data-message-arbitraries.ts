@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import type { DataMessage, LogEntry, SegmentListing, ShardReply } from '../../src/core/replication/messages.js';
 import type { HeadlessFragment } from '../../src/core/store/segments/fragments.js';
 import { lineCount } from '../../src/core/store/segments/line-sums.js';
-import type { SegmentMetadata, SegmentImage } from '../../src/core/store/segments/segment-table.js';
+import type { SegmentMetadata, SegmentImage } from '../../src/core/store/segments/segment-image.js';
 
 const number = fc.oneof(fc.nat(300), fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER }));
 const int32 = fc.integer({ min: -(2 ** 31), max: 2 ** 31 - 1 });

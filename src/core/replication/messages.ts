@@ -8,7 +8,7 @@ import type { NodeId } from '../../base/ids.js';
 import type { PartitionName } from '../cluster/map/cluster-map.js';
 import type { SegmentUse } from '../store/reclaim/segment-use.js';
 import type { HeadlessFragment } from '../store/segments/fragments.js';
-import type { SegmentMetadata, SegmentImage } from '../store/segments/segment-table.js';
+import type { SegmentMetadata, SegmentImage } from '../store/segments/segment-image.js';
 import type { Pressure } from './memory/node-memory.js';
 
 /**

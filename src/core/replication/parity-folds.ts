@@ -3,7 +3,7 @@
  * (docs/internals/replication.md, I8 and I111).
  */
 import type { PartitionStore } from '../store/segments/partition-store.js';
-import type { SegmentImage } from '../store/segments/segment-table.js';
+import type { SegmentImage } from '../store/segments/segment-image.js';
 import type { Segment } from '../store/segments/segment.js';
 import { visitEntry } from './codecs/entry-codec.js';
 import type { SegmentListing } from './messages.js';

@@ -75,7 +75,7 @@ export class LargeNodeModel {
       events.set(`long absence of a ${holder}`, () => this.absence(number, 'segments'));
       events.set(`crash of a ${holder}`, () => this.absence(number, 'nothing'));
     }
-    return events.set('first checkpoint', () => this.checkpoint());
+    return events.set('first checkpoint', () => this.checkpoint()).set('flush', () => this.flush());
   }
 
   /** Reads a meter, which only rises, between the event-loop iterations and the background steps of the event. */
@@ -126,6 +126,16 @@ export class LargeNodeModel {
     cluster.persist = 'everysec';
     await this.until(
       () => cluster.nodes.every(({ side }) => side.checkpoints?.unsavedGroups === 0),
+      () => [],
+    );
+  }
+
+  /** Lasts until every member has released the segments. */
+  private async flush(): Promise<void> {
+    const outcome = await this.cluster.execute(1, { type: 'flush' }, 2_000);
+    assert(outcome !== undefined && 'removed' in outcome && outcome.removed > 0, 'the flush succeeds');
+    await this.until(
+      () => [...this.positions()].every(([replica, at]) => (replica.state(at)?.store.table.writtenBytes ?? 0) === 0),
       () => [],
     );
   }

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { EntryApplier, type ApplyHooks } from '../../../src/core/replication/partition-state.js';
 import type { PartitionStore } from '../../../src/core/store/segments/partition-store.js';
-import { copyOfSegment, type SegmentImage } from '../../../src/core/store/segments/segment-table.js';
+import { copyOfSegment, type SegmentImage } from '../../../src/core/store/segments/segment-image.js';
 import { hashOfPartition } from '../../../src/core/store/snapshot/state-hash.js';
 import { runs } from '../../support/effort.js';
 import { collidingHash } from '../store/store-fixture.js';

@@ -26,7 +26,7 @@ import { hashBytes } from '../../../src/core/store/segments/byte-hash.js';
 import { locationAt, SPAN_BYTES } from '../../../src/core/store/segments/layout.js';
 import { RecordRefs } from '../../../src/core/store/segments/record.js';
 import type { SegmentStore } from '../../../src/core/store/segments/segment-store.js';
-import { copyOfSegment } from '../../../src/core/store/segments/segment-table.js';
+import { copyOfSegment } from '../../../src/core/store/segments/segment-image.js';
 import { SlabPool } from '../../../src/core/store/segments/slab-pool.js';
 import { cutSnapshot, SnapshotLoader } from '../../../src/core/store/snapshot/snapshot.js';
 import {

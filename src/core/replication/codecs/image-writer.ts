@@ -13,7 +13,7 @@ import { type SegmentUse, useOf, writeSegmentUse } from '../../store/reclaim/seg
 import { hashBytes } from '../../store/segments/byte-hash.js';
 import { segmentOf } from '../../store/segments/layout.js';
 import type { TransferStart } from '../../store/segments/partition-store.js';
-import { metadataOf, type SegmentMetadata } from '../../store/segments/segment-table.js';
+import { metadataOf, type SegmentMetadata } from '../../store/segments/segment-image.js';
 import { Loan } from '../../store/segments/slab-pool.js';
 import type { CutName, GroupImage, ImageHead, LiveHoldings, PartitionImage } from '../group-image.js';
 import { writeHistory } from '../image-history.js';

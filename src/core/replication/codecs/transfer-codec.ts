@@ -12,7 +12,7 @@ import { hashWords } from '../../store/segments/byte-hash.js';
 import type { HeadlessFragment } from '../../store/segments/fragments.js';
 import { MAX_SEGMENTS, SPAN_BYTES, STANDARD_LAYOUT } from '../../store/segments/layout.js';
 import { lineCount } from '../../store/segments/line-sums.js';
-import type { SegmentMetadata, SegmentImage } from '../../store/segments/segment-table.js';
+import type { SegmentMetadata, SegmentImage } from '../../store/segments/segment-image.js';
 import type {
   SegmentListing,
   TransferBegin,

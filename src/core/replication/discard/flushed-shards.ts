@@ -8,8 +8,8 @@ import type { SegmentListing } from '../messages.js';
 import type { ParityShards } from '../parity-shards.js';
 import type { PartitionState } from '../partition-state.js';
 
-/** The stripes of one request, which take each end about a millisecond. */
-export const DISCARD_STRIPES = 512;
+/** The stripes of one request. A parity holder may handle a request of each of its partitions in one iteration. */
+export const DISCARD_STRIPES = 128;
 
 export interface FlushedShardsDeps {
   readonly parity: ParityShards;

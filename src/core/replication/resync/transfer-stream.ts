@@ -16,7 +16,7 @@ import type { Paced } from '../../../base/paced.js';
 import type { GroupMember, PartitionName } from '../../cluster/map/cluster-map.js';
 import type { PartitionStore } from '../../store/segments/partition-store.js';
 import type { Segment } from '../../store/segments/segment.js';
-import { copyOfSegment, metadataOf, imageOf, type SegmentImage } from '../../store/segments/segment-table.js';
+import { copyOfSegment, metadataOf, imageOf, type SegmentImage } from '../../store/segments/segment-image.js';
 import { encodeHeader, type EntryHeader } from '../codecs/entry-codec.js';
 import { digestOfListings } from '../codecs/transfer-codec.js';
 import type {

@@ -186,7 +186,7 @@ export class Cleaner {
     const current = this.currentVictim(Infinity);
     if (current !== undefined) return this.clean(current, budgetBytes) >= 0;
     const { table } = this.store;
-    for (let number = table.limit - 1; number > 0; number--) {
+    for (let number = table.highest; number > 0; number--) {
       const segment = table.maybe(number);
       if (segment?.isCleanable !== true) continue;
       // The moved records may need a segment of that size, which must have a lower number.
@@ -204,7 +204,7 @@ export class Cleaner {
   get remoteCompactionVictim(): number {
     const { table } = this.store;
     if (table.droppedCount === 0) return 0;
-    for (let number = table.limit - 1; number > 0; number--) {
+    for (let number = table.highest; number > 0; number--) {
       const segment = table.maybe(number);
       if (segment?.state !== 'sealed' || !this.limiter.frees(number)) continue;
       return !segment.isRaw && this.fitsBelow(segment) ? number : 0;
@@ -326,7 +326,7 @@ export class Cleaner {
   /** The sealed segment with the highest number. */
   private get highestSealed(): Segment | undefined {
     const { table } = this.store;
-    for (let number = table.limit - 1; number > 0; number--) {
+    for (let number = table.highest; number > 0; number--) {
       const segment = table.maybe(number);
       if (segment?.state === 'sealed') return segment;
     }

@@ -1,21 +1,13 @@
 /**
- * Removes all records of a store in one command, without visiting any of them (docs/internals/replication.md, I23). The
- * store gets a new index, and each segment an empty bitmap. Only the fragments of values that are still being written
- * stay.
+ * Removes all records of a store in one command, without visiting a record or a segment (docs/internals/replication.md,
+ * I23). The store gets a new index, and its table counts the clear, which empties the segments. Only the fragments of
+ * values that are still being written stay.
  */
 import { assert } from '../../../base/assert.js';
 import { HashIndex } from '../index/hash-index.js';
 import { Clearing } from './clearing.js';
 import { segmentOf } from './layout.js';
 import type { PartitionStore } from './partition-store.js';
-import type { LiveRecords, Segment } from './segment.js';
-
-/** Empty segments share these by the length of their bitmaps, because no record of theirs becomes live again. */
-const NO_RECORDS = new Map<number, LiveRecords>();
-
-function noRecords(bitBytes: number): LiveRecords {
-  return { bits: new Uint8Array(bitBytes), count: 0, bytes: 0 };
-}
 
 /**
  * Clears a store whose open segments are empty.
@@ -30,32 +22,18 @@ export function clearRecords(store: PartitionStore, entryIndex: number): () => v
   const clearing = new Clearing(entryIndex);
   const fragments = store.headless.list();
   for (const { location } of fragments) clearing.markUsed(segmentOf(location));
-  const removed: (readonly [Segment, LiveRecords])[] = [];
-  for (const segment of table.all()) {
-    if (segment.liveBytes === 0) continue;
-    const { length } = segment.live;
-    if (!NO_RECORDS.has(length)) NO_RECORDS.set(length, noRecords(length));
-    const none = clearing.isUsed(segment.number) ? noRecords(length) : NO_RECORDS.get(length)!;
-    removed.push([segment, table.swapLive(segment, none)]);
-  }
+  // A learner gets the other fragments with their segments.
+  const present = fragments.filter(({ location }) => table.maybe(segmentOf(location)) !== undefined);
+  const rollBack = table.setAllDead(new Set(present.map(({ location }) => table.get(segmentOf(location)))));
   store.index = new HashIndex();
   store.clearing = clearing;
-  for (const { tag, location, sizeBytes } of fragments) {
-    // A learner gets the fragment with its segment.
-    if (table.maybe(segmentOf(location)) === undefined) continue;
+  for (const { tag, location, sizeBytes } of present) {
     store.index.insert(tag, location);
     table.setLive(location, sizeBytes);
   }
   return () => {
     store.index = index;
     store.clearing = undefined;
-    for (const [segment, records] of removed) {
-      // A rebuild may have changed the length of the bitmap.
-      const bits = new Uint8Array(segment.live.length);
-      bits.set(records.bits.subarray(0, bits.length));
-      table.swapLive(segment, { ...records, bits });
-      // The expirer may have found the segment empty meanwhile.
-      table.setSoonestExpiry(segment, 0);
-    }
+    rollBack();
   };
 }

@@ -11,20 +11,25 @@ interface Records {
   isLive(offset: number): boolean;
 }
 
+/** What decides which of a store's records count. */
+type Source = DeadKeys & { readonly table: { readonly clears: { readonly count: number } } };
+
 const RECORD = new RecordView();
 
 export class ExpiryTally {
   private readonly dead: DeadKeys;
+  private readonly clears: number;
   /** The counts cover the live records before `end`. Trailing databases without such keys are left out. */
   readonly counts: number[] = [];
   end = 0;
 
-  constructor({ liveFrom, movedBelow }: DeadKeys) {
+  constructor({ liveFrom, movedBelow, table }: Source) {
+    this.clears = table.clears.count;
     this.dead = { liveFrom, movedBelow };
   }
 
-  holdsFor({ liveFrom, movedBelow }: DeadKeys): boolean {
-    return this.dead.liveFrom === liveFrom && this.dead.movedBelow === movedBelow;
+  holdsFor({ liveFrom, movedBelow, table }: Source): boolean {
+    return this.dead.liveFrom === liveFrom && this.dead.movedBelow === movedBelow && this.clears === table.clears.count;
   }
 
   /** Adds the records that have been appended since the last call. */

@@ -33,7 +33,8 @@ import {
   writeRecord,
 } from './record.js';
 import { countBits, type Head, type Segment, type SegmentClock } from './segment.js';
-import { type SealedListing, type SegmentMetadata, type SegmentImage, SegmentTable } from './segment-table.js';
+import type { SegmentMetadata, SegmentImage } from './segment-image.js';
+import { type SealedListing, SegmentTable } from './segment-table.js';
 import type { SlabPool } from './slab-pool.js';
 
 /**

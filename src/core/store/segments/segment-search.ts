@@ -28,6 +28,11 @@ export class SegmentSearch {
     if (score > bounds[block]!) bounds[block] = score;
   }
 
+  /** Works like `onChanged` for all segments, none of which scores above `maxScore`. */
+  onAllChanged(maxScore: number): void {
+    this.bounds.fill(maxScore);
+  }
+
   /** Returns the accepted segment with the highest score above `floor`, and among equal ones that with the lowest number. */
   best(floor: number, accepts: SegmentFilter): Segment | undefined {
     const { bounds } = this;

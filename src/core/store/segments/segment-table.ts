@@ -6,34 +6,16 @@ import { assert } from '../../../base/assert.js';
 import type { LazyCopy } from '../../../base/lazy-copy.js';
 import { GhostQueue } from '../reclaim/ghost-queue.js';
 import { digestTerm, hashBytes } from './byte-hash.js';
-import { type Location, offsetOf, PAGE_BYTES, type SegmentLayout, segmentOf, SPAN_BYTES } from './layout.js';
+import { type Location, offsetOf, PAGE_BYTES, type SegmentLayout, segmentOf } from './layout.js';
 import { lineSumsOf } from './line-sums.js';
 import { SealedQueues } from './sealed-queues.js';
+import type { SegmentImage, SegmentMetadata } from './segment-image.js';
 import { SegmentSearch } from './segment-search.js';
-import { type Head, type LiveRecords, NO_STRIPE, Segment, SEGMENT_OBJECT_BYTES, type SegmentClock } from './segment.js';
+import { type Head, NO_STRIPE, Segment, SEGMENT_OBJECT_BYTES, type SegmentClock } from './segment.js';
 import type { SlabPool } from './slab-pool.js';
 
 /** A segment's initial allocation is about the memory already held divided by this number. */
 const FIRST_STEP_SHARE = 128;
-
-/** A segment's metadata, without its bytes. */
-export interface SegmentMetadata {
-  readonly number: number;
-  readonly serial: number;
-  readonly state: 'open' | 'sealed';
-  readonly liveBytes: number;
-  readonly stripe: number;
-  readonly checksum: number;
-  readonly soonestExpiryMs: number;
-  readonly live: Uint8Array;
-  readonly touched: Uint8Array;
-}
-
-/** A segment as it is sent to another replica. */
-export interface SegmentImage extends SegmentMetadata {
-  /** The bytes up to the segment's length. */
-  readonly bytes: Uint8Array;
-}
 
 /** Identifies a sealed segment by its number and checksum. */
 export interface SealedListing {
@@ -60,11 +42,15 @@ export class SegmentTable {
   readonly soonest = new SegmentSearch(this.segments, (each) => -each.soonestExpiryMs);
   /** The sums of these fields over the segments whose bytes are local. Read-only for other classes. */
   readonly raw = { heldBytes: 0, length: 0, liveBytes: 0 };
+  /** Read-only for other classes. */
+  readonly clears = { count: 0 };
   /** The running digest of the sealed segments. Read-only for other classes. */
   sealedDigest = 0;
   private liveTotal = 0;
   /** No number of the largest size is free below this one. */
   private usedBelow = 1;
+  /** No number is in use above this one. */
+  private freeAbove = 0;
   private chargedTotal = 0;
   private writtenTotal = 0;
   private openCount = 0;
@@ -199,6 +185,12 @@ export class SegmentTable {
     return this.segments.length;
   }
 
+  /** The highest number in use, or 0. It passes each freed number once, and visits no segment. */
+  get highest(): number {
+    while (this.freeAbove > 0 && this.segments[this.freeAbove] === undefined) this.freeAbove--;
+    return this.freeAbove;
+  }
+
   /** Returns the lowest free number for a segment of at least `sizeBytes`, or 0 if all are in use. */
   lowestFree(sizeBytes: number): number {
     const { layout, segments } = this;
@@ -228,7 +220,7 @@ export class SegmentTable {
     let firstBytes = PAGE_BYTES;
     while (firstBytes < sizeBytes && firstBytes * FIRST_STEP_SHARE < this.chargedTotal) firstBytes *= 2;
     this.clock.openings++;
-    const segment = new Segment(this.pool, number, ++this.openCount, sizeBytes, firstBytes, this.clock);
+    const segment = new Segment(this.pool, number, ++this.openCount, sizeBytes, firstBytes, this.clock, this.clears);
     segment.head = head;
     this.put(segment);
     this.chargedTotal += segment.chargedBytes;
@@ -264,8 +256,7 @@ export class SegmentTable {
   /** Marks the record of `sizeBytes` at `location` as live. */
   setLive(location: Location, sizeBytes: number): void {
     const segment = this.get(segmentOf(location));
-    segment.setLive(offsetOf(location));
-    segment.liveBytes += sizeBytes;
+    segment.setLive(offsetOf(location), sizeBytes);
     this.liveTotal += sizeBytes;
     if (segment.isRaw) this.raw.liveBytes += sizeBytes;
   }
@@ -275,21 +266,37 @@ export class SegmentTable {
     const segment = this.get(segmentOf(location));
     assert(segment.isLive(offsetOf(location)), 'a removed record was live');
     this.lazyCopy?.before(segment.number);
-    segment.clearLive(offsetOf(location));
-    segment.liveBytes -= sizeBytes;
+    segment.clearLive(offsetOf(location), sizeBytes);
     this.liveTotal -= sizeBytes;
     if (segment.isRaw) this.raw.liveBytes -= sizeBytes;
     if (segment.state === 'sealed') this.sparsest.onChanged(segment);
   }
 
-  /** Replaces the live records of a sealed segment, and returns the previous ones. */
-  swapLive(segment: Segment, records: LiveRecords): LiveRecords {
-    this.lazyCopy?.before(segment.number);
-    const before = segment.swapLive(records);
-    this.liveTotal += records.bytes - before.bytes;
-    if (segment.isRaw) this.raw.liveBytes += records.bytes - before.bytes;
-    this.sparsest.onChanged(segment);
-    return before;
+  /**
+   * Marks all records as dead. It visits no segment, unless a lazy copy is in progress.
+   * @param renewed The sealed segments in which records will become live again.
+   * @returns A function that rolls this back, once all later changes have been rolled back.
+   */
+  setAllDead(renewed: ReadonlySet<Segment>): () => void {
+    this.countClears(1);
+    this.sparsest.onAllChanged(1);
+    const rollbacks = [...renewed, ...this.openSegments].map((segment) => segment.renew());
+    return () => {
+      this.countClears(-1);
+      for (const rollBack of rollbacks) rollBack();
+      for (const segment of this.all()) {
+        this.liveTotal += segment.liveBytes;
+        if (segment.isRaw) this.raw.liveBytes += segment.liveBytes;
+        // The expirer may have found the segment empty meanwhile.
+        if (segment.liveBytes > 0) this.setSoonestExpiry(segment, 0);
+      }
+    };
+  }
+
+  private countClears(change: 1 | -1): void {
+    if (this.lazyCopy !== undefined) for (const { number } of this.all()) this.lazyCopy.before(number);
+    this.clears.count += change;
+    this.liveTotal = this.raw.liveBytes = 0;
   }
 
   /** Raises the use count of the record at `location` to `uses`. */
@@ -502,6 +509,7 @@ export class SegmentTable {
       this.layout.sizeBytes(metadata.number),
       PAGE_BYTES,
       this.clock,
+      this.clears,
     );
     // Until their ages are known, segments that are restored together are ordered by their serials.
     segment.usedAt = this.restoredAt ??= this.clock.openings;
@@ -525,6 +533,7 @@ export class SegmentTable {
     assert(this.segments[number] === undefined, 'an opened segment was free');
     while (this.segments.length <= number) this.segments.push(undefined);
     this.segments[number] = segment;
+    this.freeAbove = Math.max(this.freeAbove, number);
     this.tally(segment, 1);
     this.segmentCount++;
     if (segment.sizeBytes === this.layout.largestBytes) this.largestCount++;
@@ -575,40 +584,4 @@ export class SegmentTable {
     this.tally(segment, 1);
     this.chargedTotal += segment.chargedBytes;
   }
-}
-
-/**
- * The following functions capture segments for another replica, in snapshots of raft mode and transfers of ecc mode.
- *
- * Returns the segment's current image. Its bitmaps are copied, while `bytes`, which must be the bytes up to its length,
- * are included without a copy.
- */
-export function imageOf(segment: Segment, bytes: Uint8Array): SegmentImage {
-  assert(bytes.length === segment.length, 'a transferred segment is complete');
-  return { ...metadataOf(segment), bytes };
-}
-
-/** Returns the segment's metadata, with copies of its bitmaps. Its bytes need not be local. */
-export function metadataOf(segment: Segment): SegmentMetadata {
-  const { state } = segment;
-  assert(state !== 'releasing', 'a transferred segment is in use');
-  // The bitmap is sized by the length, because the allocated size is not part of the state.
-  const bitBytes = Math.ceil(segment.length / (SPAN_BYTES * 32)) * 4;
-  return {
-    number: segment.number,
-    serial: segment.serial,
-    state,
-    liveBytes: segment.liveBytes,
-    stripe: segment.stripe,
-    checksum: segment.checksum,
-    soonestExpiryMs: segment.soonestExpiryMs,
-    live: segment.live.slice(0, bitBytes),
-    touched: segment.touched.slice(0, bitBytes),
-  };
-}
-
-/** Returns the segment's image with a copy of its bytes, which must be local. */
-export function copyOfSegment(segment: Segment): SegmentImage {
-  assert(segment.isRaw, 'a copied segment is local');
-  return imageOf(segment, segment.bytes.slice(0, segment.length));
 }

@@ -44,12 +44,14 @@ export interface SegmentClock {
   openings: number;
 }
 
-/** The live records of a segment. */
-export interface LiveRecords {
-  readonly bits: Uint8Array;
+/** Counts the clears of a table (clear-records.ts). A segment that is behind this count has no live record. */
+export interface Clears {
   readonly count: number;
-  readonly bytes: number;
 }
+
+const NEVER_CLEARED: Clears = { count: 0 };
+/** The bitmaps that cleared segments share, by length. */
+const EMPTY_BITMAPS = new Map<number, Uint8Array>();
 
 export class Segment {
   readonly number: number;
@@ -72,8 +74,6 @@ export class Segment {
   words: Int32Array = EMPTY_WORDS;
   /** The end of the records, a multiple of 4. Invariant: length <= max(bytes.length, what was dropped) <= sizeBytes. */
   length = 0;
-  /** The bytes of indexed records. Invariant: liveBytes <= length. */
-  liveBytes = 0;
   stripe = NO_STRIPE;
   /** The checksum of bytes[0..length), valid once the segment is sealed. */
   checksum = 0;
@@ -90,6 +90,10 @@ export class Segment {
   beforeDrop: ((segment: Segment) => void) | undefined = undefined;
   /** Set by expiring-keys.ts, and dropped with the bytes. */
   expiryTally: ExpiryTally | undefined;
+  private readonly clears: Clears;
+  /** The next four fields describe the segment at this count of clears. A later clear leaves them for its rollback. */
+  private seenClears: number;
+  private liveSize = 0;
   /** The number of live records, and that of those which are touched. */
   private liveCount = 0;
   private touchedCount = 0;
@@ -112,7 +116,10 @@ export class Segment {
     sizeBytes: number,
     firstBytes: number,
     clock: SegmentClock = pool,
+    clears = NEVER_CLEARED,
   ) {
+    this.clears = clears;
+    this.seenClears = clears.count;
     this.pool = pool;
     this.clock = clock;
     this.number = number;
@@ -121,6 +128,16 @@ export class Segment {
     this.firstBytes = firstBytes;
     this.usedAt = clock.openings;
     markProgress();
+  }
+
+  /** The bytes of indexed records. Invariant: liveBytes <= length. */
+  get liveBytes(): number {
+    return this.seenClears === this.clears.count ? this.liveSize : 0;
+  }
+
+  set liveBytes(bytes: number) {
+    if (this.seenClears === this.clears.count) this.liveSize = bytes;
+    else assert(bytes === 0, 'a cleared segment stays empty');
   }
 
   /** The size of the block, or 0 if the segment's bytes were dropped. */
@@ -157,11 +174,11 @@ export class Segment {
 
   /** The share of the live records that are touched, which eviction would have to move. */
   get touchedShare(): number {
-    return this.touchedCount / Math.max(1, this.liveCount);
+    return this.seenClears === this.clears.count ? this.touchedCount / Math.max(1, this.liveCount) : 0;
   }
 
   get deadShare(): number {
-    return 1 - this.liveBytes / this.length;
+    return this.seenClears === this.clears.count ? 1 - this.liveSize / this.length : 1;
   }
 
   get availableBytes(): number {
@@ -280,10 +297,12 @@ export class Segment {
   }
 
   isLive(offset: number): boolean {
-    return bitAt(this.liveBits, offset);
+    return this.seenClears === this.clears.count && bitAt(this.liveBits, offset);
   }
 
-  setLive(offset: number): void {
+  setLive(offset: number, sizeBytes: number): void {
+    if (this.seenClears !== this.clears.count) assert(false, 'a cleared segment is renewed before it takes a record');
+    this.liveSize += sizeBytes;
     this.expiryTally?.onLiveChanged(this.bytes, offset, 1);
     this.liveCount++;
     if (this.touchedBits.length > 0 && this.isTouched(offset)) this.touchedCount++;
@@ -291,20 +310,28 @@ export class Segment {
     this.liveBits[span >>> 3] = (this.liveBits[span >>> 3] ?? 0) | (1 << (span & 7));
   }
 
-  clearLive(offset: number): void {
+  clearLive(offset: number, sizeBytes: number): void {
+    this.liveSize -= sizeBytes;
     this.expiryTally?.onLiveChanged(this.bytes, offset, -1);
     if (this.touchedBits.length > 0) this.clearTouched(offset);
     clearBit(this.liveBits, offset);
     this.liveCount--;
   }
 
-  /** Replaces the live records, and returns the previous ones. It takes ownership of the bitmap, which has the same length. */
-  swapLive({ bits, count, bytes }: LiveRecords): LiveRecords {
-    const before = { bits: this.liveBits, count: this.liveCount, bytes: this.liveBytes };
-    [this.liveBits, this.liveCount, this.liveBytes] = [bits, count, bytes];
-    this.touchedCount = count === 0 ? 0 : countBits(this.touchedBits, bits);
+  /** Lets a cleared segment have live records again. Returns the function that rolls this back. */
+  renew(): () => void {
+    const { seenClears, liveBits, liveCount, liveSize } = this;
+    this.seenClears = this.clears.count;
+    this.liveBits = new Uint8Array(liveBits.length);
+    this.liveCount = this.touchedCount = this.liveSize = 0;
     this.expiryTally = undefined;
-    return before;
+    return () => {
+      // A rebuild may have changed the length of the bitmap.
+      this.liveBits.fill(0).set(liveBits.subarray(0, this.liveBits.length));
+      [this.seenClears, this.liveCount, this.liveSize] = [seenClears, liveCount, liveSize];
+      this.touchedCount = countBits(this.touchedBits, this.liveBits);
+      this.expiryTally = undefined;
+    };
   }
 
   isTouched(offset: number): boolean {
@@ -314,12 +341,12 @@ export class Segment {
   clearTouched(offset: number): void {
     if (!this.isTouched(offset)) return;
     clearBit(this.touchedBits, offset);
-    if (this.isLive(offset)) this.touchedCount--;
+    if (bitAt(this.liveBits, offset)) this.touchedCount--;
   }
 
   setTouched(offset: number): void {
     if (this.touchedBits.length === 0) this.touchedBits = new Uint8Array(this.liveBits.length);
-    if (this.isLive(offset) && !this.isTouched(offset)) this.touchedCount++;
+    if (bitAt(this.liveBits, offset) && !this.isTouched(offset)) this.touchedCount++;
     setBit(this.touchedBits, offset);
   }
 
@@ -387,7 +414,10 @@ export class Segment {
 
   /** The borrowed bitmap of the spans that hold a live record, starting at the lowest bit. */
   get live(): Uint8Array {
-    return this.liveBits;
+    if (this.seenClears === this.clears.count) return this.liveBits;
+    const { length } = this.liveBits;
+    if (!EMPTY_BITMAPS.has(length)) EMPTY_BITMAPS.set(length, new Uint8Array(length));
+    return EMPTY_BITMAPS.get(length)!;
   }
 
   get touched(): Uint8Array {

@@ -11,7 +11,7 @@ import { DcacheError } from '../../../base/errors.js';
 import type { KeyHash } from '../index/key-hash.js';
 import { hashBytes } from '../segments/byte-hash.js';
 import type { HeadlessFragment } from '../segments/fragments.js';
-import type { SegmentImage } from '../segments/segment-table.js';
+import type { SegmentImage } from '../segments/segment-image.js';
 
 const FORMAT_VERSION = 1;
 const KIND_HEADER = 0x48534344;

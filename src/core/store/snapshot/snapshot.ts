@@ -14,7 +14,7 @@ import { assert } from '../../../base/assert.js';
 import type { HeadlessFragment } from '../segments/fragments.js';
 import type { Segment } from '../segments/segment.js';
 import type { SegmentStore } from '../segments/segment-store.js';
-import { imageOf, type SegmentImage } from '../segments/segment-table.js';
+import { imageOf, type SegmentImage } from '../segments/segment-image.js';
 import { decisionStateOf, restoreDecisionState } from './decision-state.js';
 import { corrupt, type StoreFrame, decodeFrame, encodeHeader, encodeSegment } from './snapshot-frames.js';
 

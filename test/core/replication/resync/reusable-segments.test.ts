@@ -8,7 +8,7 @@ import { ParityShards } from '../../../../src/core/replication/parity-shards.js'
 import { ReusableShards, SegmentCandidates } from '../../../../src/core/replication/resync/reusable-segments.js';
 import { hashBytes } from '../../../../src/core/store/segments/byte-hash.js';
 import type { PartitionStore } from '../../../../src/core/store/segments/partition-store.js';
-import { copyOfSegment, metadataOf } from '../../../../src/core/store/segments/segment-table.js';
+import { copyOfSegment, metadataOf } from '../../../../src/core/store/segments/segment-image.js';
 import { SlabPool } from '../../../../src/core/store/segments/slab-pool.js';
 import { hashOfPartition } from '../../../../src/core/store/snapshot/state-hash.js';
 import { SMALL_LAYOUT } from '../../store/store-fixture.js';

@@ -5,7 +5,7 @@ import { locationAt, offsetOf, segmentOf } from '../../../../src/core/store/segm
 import { PartitionStore } from '../../../../src/core/store/segments/partition-store.js';
 import { RECORD_VALUE, recordBytes, RecordRefs } from '../../../../src/core/store/segments/record.js';
 import { NO_STRIPE } from '../../../../src/core/store/segments/segment.js';
-import { copyOfSegment } from '../../../../src/core/store/segments/segment-table.js';
+import { copyOfSegment } from '../../../../src/core/store/segments/segment-image.js';
 import { SlabPool } from '../../../../src/core/store/segments/slab-pool.js';
 import { hashOfPartition } from '../../../../src/core/store/snapshot/state-hash.js';
 import { SEED, SMALL_LAYOUT, bytes } from '../store-fixture.js';
