@@ -2,7 +2,7 @@
  * `npm run bench -- large-node` times the event-loop iterations of nodes with the metadata of large ones. Three nodes
  * with segments of 4 KiB share this process, so a garbage collection covers the heaps of all three.
  *
- *   --gib=10,100    the modelled sizes of a node, each of which takes about a sixteenth as much memory
+ *   --gib=1,10      the modelled sizes of a node; 10 takes several minutes, and a sixteenth as much memory
  *   --groups=12     the default of three nodes
  */
 import { LargeNodeModel } from '../actors/ecc/large-node-model.js';
@@ -10,7 +10,7 @@ import { MACHINE_LINE, parseFlags, positive } from './shared/command-line.js';
 
 const SEGMENTS_PER_GIB = 4_096;
 
-const flags = parseFlags({ gib: '10,100', groups: '12' });
+const flags = parseFlags({ gib: '1,10', groups: '12' });
 const groups = positive('groups', flags.groups);
 
 console.log(
