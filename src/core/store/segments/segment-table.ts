@@ -287,6 +287,8 @@ export class SegmentTable {
       for (const segment of this.all()) {
         this.liveTotal += segment.liveBytes;
         if (segment.isRaw) this.raw.liveBytes += segment.liveBytes;
+        // The next clear has the same count, and would make this tally valid again.
+        segment.expiryTally = undefined;
         // The expirer may have found the segment empty meanwhile.
         if (segment.liveBytes > 0) this.setSoonestExpiry(segment, 0);
       }

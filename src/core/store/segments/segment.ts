@@ -91,7 +91,7 @@ export class Segment {
   /** Set by expiring-keys.ts, and dropped with the bytes. */
   expiryTally: ExpiryTally | undefined;
   private readonly clears: Clears;
-  /** The next four fields describe the segment at this count of clears. A later clear leaves them for its rollback. */
+  /** The fields on live records hold for this count of clears. A later clear leaves them for its rollback. */
   private seenClears: number;
   private liveSize = 0;
   /** The number of live records, and that of those which are touched. */
@@ -330,7 +330,6 @@ export class Segment {
       this.liveBits.fill(0).set(liveBits.subarray(0, this.liveBits.length));
       [this.seenClears, this.liveCount, this.liveSize] = [seenClears, liveCount, liveSize];
       this.touchedCount = countBits(this.touchedBits, this.liveBits);
-      this.expiryTally = undefined;
     };
   }
 
