@@ -5,10 +5,10 @@
  * the node deletes or replaces the original. Images and old journal files are never changed in place.
  */
 import { constants } from 'node:fs';
-import { copyFile, link, mkdir, readdir, rename, rm, rmdir } from 'node:fs/promises';
+import { copyFile, link, mkdir, rename, rm, rmdir } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { hasCode, namesIn, syncDir } from './folders.js';
-import { removeGradually } from './gradual-removal.js';
+import { removeIfLarge } from './gradual-removal.js';
 
 const PENDING = 'pending-';
 
@@ -37,8 +37,7 @@ export class QuarantineDir {
   async release(): Promise<void> {
     const names = await namesIn(this.path);
     for (const folder of names.filter(isPending).map((name) => join(this.path, name))) {
-      for (const entry of await readdir(folder, { withFileTypes: true }))
-        if (entry.isFile()) await removeGradually(join(folder, entry.name));
+      for (const name of await namesIn(folder)) await removeIfLarge(join(folder, name));
       await rm(folder, { recursive: true, force: true });
     }
     if (names.length > 0 && names.every(isPending)) await rmdir(this.path);

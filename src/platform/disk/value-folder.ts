@@ -7,14 +7,14 @@
 import { closeSync, constants, fdatasync, fstatSync, openSync, readSync, write } from 'node:fs';
 import { mkdir, open, rm, stat, statfs, type FileHandle } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { setImmediate as nextIteration } from 'node:timers/promises';
+import { setImmediate as nextIteration, setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { DISK_RULES, type ValueDisk } from '../../actors/ecc/disk/value-disk.js';
 import { setBytes } from '../../base/bytes.js';
 import type { ImageSource } from '../../core/replication/codecs/image-codec.js';
 import { hasCode, namesIn, syncDir } from './folders.js';
 import { freeBytesIn } from './free-space.js';
-import { removeGradually, replaceGradually } from './gradual-removal.js';
+import { type Pause, removeGradually, removeIfLarge, replaceGradually } from './gradual-removal.js';
 
 const TEMP_SUFFIX = 'unfinished';
 /** The number of steps per event-loop iteration, which amounts to a few MiB. */
@@ -51,6 +51,9 @@ export class ValueFolder implements ValueDisk {
   private creatingDir: Promise<void> | undefined;
   /** No file is removed or replaced before this has settled. */
   private barrier: Promise<unknown> = Promise.resolve();
+
+  /** An image must not shrink under a copy that began after its removal had passed the barrier. */
+  private readonly pause: Pause = (ms) => Promise.allSettled([sleep(ms), this.barrier]);
 
   constructor(dataDir: string) {
     this.path = join(dataDir, 'values');
@@ -123,6 +126,8 @@ export class ValueFolder implements ValueDisk {
   writeImage(group: number, pieces: Iterable<Uint8Array>, onWritten?: (bytes: number) => unknown): Promise<void> {
     return this.enqueue(group, async () => {
       await this.make();
+      // An abandoned image may still be there.
+      await removeIfLarge(this.tempPath(group));
       const file = await open(this.tempPath(group), 'w', 0o600);
       try {
         let [written, flushed] = [0, 0];
@@ -147,7 +152,7 @@ export class ValueFolder implements ValueDisk {
   nameImage(group: number): Promise<void> {
     return this.enqueue(group, async () => {
       await this.barrier;
-      await replaceGradually(this.tempPath(group), this.imagePath(group));
+      await replaceGradually(this.tempPath(group), this.imagePath(group), this.pause);
       await syncDir(this.path);
     });
   }
@@ -155,7 +160,7 @@ export class ValueFolder implements ValueDisk {
   removeImage(group: number): Promise<void> {
     return this.enqueue(group, async () => {
       await this.barrier;
-      await removeGradually(this.imagePath(group));
+      await removeGradually(this.imagePath(group), this.pause);
       await removeGradually(this.tempPath(group));
     });
   }

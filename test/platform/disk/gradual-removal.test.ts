@@ -35,7 +35,7 @@ test('a large file loses its name first, and then one step after another', async
   await removeGradually(path, () =>
     Promise.resolve(steps.push([existsSync(path), fstatSync(descriptor).size / REMOVAL_STEP_BYTES])),
   );
-  expect(steps).toEqual([2.5, 1.5, 0.5].map((left) => [false, left]));
+  expect(steps).toEqual([3.5, 2.5, 1.5].map((left) => [false, left]));
 });
 
 test('a replaced file shrinks only once its successor has the name', async () => {
@@ -47,7 +47,7 @@ test('a replaced file shrinks only once its successor has the name', async () =>
   await replaceGradually(`${path}.new`, path, () =>
     Promise.resolve(steps.push([readFileSync(path, 'utf8'), fstatSync(descriptor).size / REMOVAL_STEP_BYTES])),
   );
-  expect(steps).toEqual([2.5, 1.5, 0.5].map((left) => ['successor', left]));
+  expect(steps).toEqual([3.5, 2.5, 1.5].map((left) => ['successor', left]));
 });
 
 test('a file keeps its content if it cannot be replaced', async () => {
