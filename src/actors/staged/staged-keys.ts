@@ -1,6 +1,6 @@
 /**
  * Presents the keys of one attempt of a staged program to its overlay. Local keys are read in place. A read of anything
- * else that is not here yet is answered as in data/fetched-keys.ts, and the run is valid only if its guesses were right.
+ * else that is not here yet is answered as in fetched-keys.ts, and the run is valid only if its guesses were right.
  */
 import { assert } from '../../base/assert.js';
 import { toLatin1 } from '../../base/bytes.js';

@@ -1,4 +1,4 @@
-/** Presents the partitions of which this node is primary to a capture (data/capture.ts). */
+/** Presents the partitions of which this node is primary to a capture (snapshots/capture.ts). */
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { type ClusterMap, type Group, kOf } from '../../../core/cluster/map/cluster-map.js';
