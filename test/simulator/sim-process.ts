@@ -180,7 +180,7 @@ export class SimProcess implements PeerListener {
       { emit: (event) => this.emit(event), fail: onDefect },
     );
     this.transport.serve(this.control);
-    this.heartbeat(parameters.detectsSlowNodes === true ? this.newVitalsMeter() : undefined);
+    this.heartbeat(parameters.detectsSlowNodes === true ? this.newVitalsMeter(parameters.isIdle) : undefined);
     world.onProcess(this);
   }
 
@@ -210,13 +210,12 @@ export class SimProcess implements PeerListener {
     return engine;
   }
 
-  private newVitalsMeter(): VitalsMeter {
+  private newVitalsMeter(isIdle = false): VitalsMeter {
     const { dataThread } = this;
     return new VitalsMeter({
       nowMs: () => dataThread.nowMs(),
       cpuTimeMs: () => dataThread.cpuMs,
-      // The cluster never counts as idle.
-      requests: () => this.pulse,
+      requests: () => (isIdle ? 0 : this.pulse),
       takeFlushMs: () => this.plane.checkpoints?.takeFlushMs(),
       report: (vitals) => this.toControl.send(() => this.control.reportVitals(vitals)),
     });

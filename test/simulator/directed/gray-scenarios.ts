@@ -12,6 +12,8 @@ const DISTANT = GRAY_FAULTS['is 50 ms away'];
 /** Longer than the detection takes. */
 const DETECTION_MS = 7_000;
 const PROBATION_MS = 10_000;
+/** After this time without requests, nodes probe at the low rate. */
+const IDLE_MS = 13_000;
 
 function scenario(steps: Steps, parameters: Parameters = faultFreeEcc()): Scenario {
   const run: Steps = (sim) => {
@@ -174,6 +176,18 @@ export const GRAY_SCENARIOS: Readonly<Record<string, Scenario>> = {
     await sim.pass(DETECTION_MS);
     sim.expect('I91 e: no node is slow', world.health.records, []);
   }, FAULT_FREE_RAFT),
+
+  'an idle cluster has a busy control thread': scenario(
+    async (sim) => {
+      const { world, leader } = sim;
+      await sim.pass(IDLE_MS);
+      // The thread runs too briefly to receive the echo of a probe that it has just sent.
+      stalled(89.99, 90, ['controlThread'])(world, leader);
+      await sim.pass(2 * DETECTION_MS);
+      sim.expect('I91 b: no network is slow', world.health.records, []);
+    },
+    { ...FAULT_FREE_RAFT, isIdle: true },
+  ),
 
   'a slow node relapses': scenario(async (sim) => {
     const sick = sim.follower;

@@ -27,6 +27,14 @@ export const GRAY_MUTATIONS = [
     put: 'peer.lagMs',
   },
   {
+    name: 'idle-cluster-ignores-control-threads',
+    breaks: 'I91 b: a late control thread explains slow round trips',
+    scenario: 'an idle cluster has a busy control thread',
+    file: 'src/core/cluster/health/health-ledger.ts',
+    find: 'if (outlier !== undefined) this.activeRound = this.round;',
+    put: '',
+  },
+  {
     name: 'near-zone-is-slow',
     breaks: 'I91: a measurement must exceed its floor',
     scenario: 'one node is busy, and another a few milliseconds away',

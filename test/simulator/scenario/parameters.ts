@@ -57,6 +57,8 @@ export interface Parameters {
   readonly programMs?: number;
   /** Whether nodes probe each other, which multiplies the events of a run. */
   readonly detectsSlowNodes?: boolean;
+  /** Whether nodes report no requests, and so probe at the low rate. Otherwise they always report some. */
+  readonly isIdle?: boolean;
   /** The parameters of ecc mode, or undefined in raft mode. */
   readonly ecc: EccParameters | undefined;
 }

@@ -27,7 +27,7 @@ const MAX_PROBATION_ROUNDS = 80;
 const MEMORY_ROUNDS = 600;
 /** A node that is silent for this long is down rather than flapping. */
 const SILENT_ROUNDS = 120;
-/** How long probing stays at the high rate after the last request. */
+/** How long probing stays at the high rate after the last request or outlier. */
 const ACTIVE_ROUNDS = 10;
 const UNDECIDED = { decision: 'other-node', ageRounds: 0 } as const;
 
@@ -141,6 +141,8 @@ export class HealthLedger {
 
   private evaluate(nodeId: NodeId, { incarnation = 0, window }: MonitoredNode, comparison?: Comparison): void {
     const { outlier, hasLinks = false, hasPaddedLinks = false } = comparison ?? {};
+    // Only the high rate measures the delay of control threads, which may explain the outlier (I91 b and e).
+    if (outlier !== undefined) this.activeRound = this.round;
     if (window.push(outlier !== undefined) > WINDOW_ROUNDS) window.shift();
     const slow = window.filter(Boolean).length >= SLOW_ROUNDS ? outlier : undefined;
     const record = this.records.get(nodeId);

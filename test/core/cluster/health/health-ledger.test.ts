@@ -85,6 +85,20 @@ test.each(['is slow', 'is removed'])('a readmission lasts ten minutes if the nod
   expect(decisions).toEqual(['readmitted', 'readmitted', 'excluded']);
 });
 
+test.each([
+  ['a late control thread', 100, 0],
+  ['a slow network', 1, 1],
+])('an idle cluster measures the control threads before it judges %s', (_cause, controlLagMs, suspects) => {
+  const ledger = pass(newLedger(), 20);
+  // A node changes its rate at the end of its round, so the reports follow a round later.
+  const wasActive = [false];
+  for (let round = 0; round < 40; round++) {
+    wasActive.push(ledger.isActive);
+    pass(ledger, 1, { minMs: 60, maxMs: 60, controlLagMs: wasActive[round] ? controlLagMs : 0 });
+  }
+  expect(ledger.health.records).toHaveLength(suspects);
+});
+
 test('an idle cluster probes at the low rate until it has requests', () => {
   const ledger = pass(newLedger(), 10);
   expect(ledger.isActive).toBe(false);
