@@ -132,6 +132,7 @@ export const GATE = [
   'process/cut-off-clients',
   'process/ecc-pauses',
   'process/ecc-survival',
+  'process/metrics',
   'process/recycled-buffers',
   'process/stalled-readers',
   'process/request-costs',

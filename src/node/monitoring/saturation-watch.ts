@@ -24,6 +24,8 @@ export class SaturationWatch {
     this.metrics = metrics;
     this.scheduler = scheduler;
     metrics.gauge('queuedTasks', {}, () => work.length);
+    // A lightly loaded node queues nothing, and would otherwise lack the metric.
+    metrics.counter('queuedWorkTime', { command: 'get' }).add(0);
   }
 
   start(): void {

@@ -40,3 +40,10 @@ test('saturation is reported from the second second of a flood until two seconds
   watch.stop();
   expect(due).toBeUndefined();
 });
+
+test('a node that has queued nothing reports a time of zero', () => {
+  const metrics = new MetricsRecorder();
+  const work = { length: 0, saturatedMs: 0, commandMs: new Map<string, number>() };
+  new SaturationWatch(work, metrics, { nowMs: () => 0, after: () => () => undefined }).start();
+  expect(renderRecorded(metrics).split('\n')).toContain('dcache_queued_work_seconds_total{command="get"} 0');
+});
