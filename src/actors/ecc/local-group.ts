@@ -128,7 +128,7 @@ export class LocalGroup implements GroupPort {
     } else if (message.type === 'shard-suspect') this.deps.suspect(message.group, message.stripe);
     else this.replica.onMessage(from, message, nowMs);
     if (message.type === 'transfer-taken') this.recovery.onTransferred(message.position, message.number);
-    if (message.type === 'discard-reply') this.services[message.position]?.maintenance.wake(this.defersMaintenance);
+    if (message.type === 'discard-reply') this.services[message.position]?.maintenance.wake(this);
     // A replica has replied synchronously.
     if (message.type !== 'append' || steps.deps.reclaim.isInProgress) steps.later(this);
   }
@@ -292,6 +292,12 @@ export class LocalGroup implements GroupPort {
   /** Whether the group refuses writes (I61 b, I64). */
   get lacksReplicas(): boolean {
     return lacksReplicas(this.group, this.deps.spec.k, this.deps.minReplicas());
+  }
+
+  /** Whether so many holders are out of sync that no further one may fail. */
+  get lacksRedundancy(): boolean {
+    const { inSync, holders } = this.group;
+    return inSync.length <= this.deps.spec.k && inSync.length < holders.length;
   }
 
   /** Whether even a memory shortage must not outdate retained copies (I64 c). A resync or a staged batch may need memory. */

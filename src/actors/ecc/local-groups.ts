@@ -398,10 +398,7 @@ export class LocalGroups {
     const streams = [...this.replicas()].flatMap((replica) => replica.transfers());
     this.watch.observe(streams, this.map, this.deps.scheduler.nowMs());
     for (const service of this.services) service.dropSettled();
-    for (const group of this.groups.values()) {
-      const isDeferred = group.defersMaintenance;
-      for (const service of group.services) service?.maintenance.wake(isDeferred);
-    }
+    for (const group of this.groups.values()) for (const service of group.services) service?.maintenance.wake(group);
     for (const group of this.groups.values()) group.maintenance();
     sweepCompletions(this.completions, this.deps.scheduler.nowMs());
     for (const group of this.groups.values()) group.trimCache();

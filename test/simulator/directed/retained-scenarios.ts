@@ -249,6 +249,22 @@ export const RETAINED_SCENARIOS: Record<string, Scenario> = {
     },
   ],
 
+  'a survivor has dead records while the operator decides': [
+    BEYOND_M,
+    async (sim) => {
+      await fillAll(sim);
+      const resume = await pauseUntilRemoved(sim, P, Q);
+      // These are too few for the writes themselves to clean.
+      for (const key of fillerKeys(B).slice(0, 2)) await set(sim, key, FILLER);
+      restartEmpty(sim, 0);
+      await sim.pass(7_000);
+      resume();
+      await decide(sim, 'roll back');
+      await sim.untilHealthy();
+      await expectValues(sim, 'I60: idle cleaning spares retained parity', ['old', 'old', 'old']);
+    },
+  ],
+
   'writes are in flight when their group loses its redundancy': [
     BEYOND_M,
     async (sim) => {

@@ -123,6 +123,14 @@ export const RETAINED_MUTATIONS = [
     put: '0',
   },
   {
+    name: 'idle-cleaning-without-redundancy',
+    breaks: 'I60: idle cleaning spares retained parity',
+    scenario: 'a survivor has dead records while the operator decides',
+    file: 'src/actors/ecc/local-group.ts',
+    find: 'inSync.length <= this.deps.spec.k',
+    put: 'false',
+  },
+  {
     name: 'acknowledged-without-replicas',
     breaks: 'I64 a: a logged write is not acknowledged',
     scenario: 'writes are in flight when their group loses its redundancy',

@@ -51,6 +51,12 @@ export interface PartitionMaintenanceDeps extends Omit<RemoteMaintenanceDeps, 'm
   onChanged(): void;
 }
 
+/** What the state of the group allows. `LocalGroup` describes the fields. */
+export interface GroupCondition {
+  readonly defersMaintenance: boolean;
+  readonly lacksRedundancy: boolean;
+}
+
 export class PartitionMaintenance {
   readonly primary: PrimaryPartition;
   readonly history = new PartitionHistory();
@@ -62,7 +68,7 @@ export class PartitionMaintenance {
   private reportedMoved = 0;
   private reportedEvicted = 0;
   private steppedAtMs = Infinity;
-  private isDeferred = false;
+  private group: GroupCondition = { defersMaintenance: false, lacksRedundancy: false };
 
   constructor(deps: PartitionMaintenanceDeps) {
     this.deps = deps;
@@ -72,17 +78,15 @@ export class PartitionMaintenance {
     this.job = deps.scheduler.background.add({ name: 'maintenance', step: () => this.stepJob() });
   }
 
-  /**
-   * Schedules one step, and further ones while urgent work remains. Call it often.
-   * @param isDeferred Whether expiry and cleaning must wait (`LocalGroup.defersMaintenance`).
-   */
-  wake(isDeferred = false): void {
-    this.isDeferred = isDeferred;
+  /** Schedules one step, and further ones while urgent work remains. Call it often. Each step reads `group` anew. */
+  wake(group: GroupCondition): void {
+    this.group = group;
     this.job.wake();
   }
 
   private stepJob(): JobState {
-    const { deps, primary, isDeferred } = this;
+    const { deps, primary } = this;
+    const isDeferred = this.group.defersMaintenance;
     const mayDiscard = primary.discards.isPossible && this.mayChange && deps.features().clearedRecords;
     if (mayDiscard && primary.discards.step(deps.scheduler.nowMs(), isDeferred)) deps.onChanged();
     return !isDeferred && this.step() ? 'busy' : 'idle';
@@ -113,12 +117,20 @@ export class PartitionMaintenance {
     this.stepUpkeep();
     const { store } = this.primary;
     if (store.hasCleaningDebt) this.deps.change(() => store.catchUp(STEP_BYTES));
+    return this.stepExpiry() || isRecompressing || store.hasCleaningDebt;
+  }
+
+  /**
+   * Removes some of the keys that have expired or exceed a lowered limit, and returns whether anything changed. Requests
+   * call this instead of `step`, because they are also served while cleaning must wait (I64 c).
+   */
+  stepExpiry(): boolean {
+    if (!this.mayChange) return false;
+    const { store } = this.primary;
     const nowMs = this.deps.clock.timeMs();
     if (this.deps.clock.maybeLogTime(nowMs)) this.deps.onChanged();
-    if (!store.expirer.isDueAt(store.clockAt(nowMs)) && !store.mustEvict)
-      return isRecompressing || store.hasCleaningDebt;
-    const hasChanged = this.deps.change(() => store.tick(nowMs, STEP_BYTES)).index > 0;
-    return hasChanged || isRecompressing || store.hasCleaningDebt;
+    if (!store.expirer.isDueAt(store.clockAt(nowMs)) && !store.mustEvict) return false;
+    return this.deps.change(() => store.tick(nowMs, STEP_BYTES, !this.group.defersMaintenance)).index > 0;
   }
 
   private stepUpkeep(): void {
@@ -126,7 +138,7 @@ export class PartitionMaintenance {
     this.primary.store.recentBytes /= 1 + Math.max(0, nowMs - this.steppedAtMs) / RECENT_MS;
     this.steppedAtMs = nowMs;
     if (!this.primary.discards.isPending)
-      runPlan(planUpkeep(this, nowMs), (action) => this.performUpkeep(action, nowMs));
+      runPlan(planUpkeep(this, nowMs, this.group.lacksRedundancy), (action) => this.performUpkeep(action, nowMs));
     if (this.primary.memory.maybeReturnGrants(nowMs)) this.deps.onChanged();
   }
 

@@ -186,7 +186,7 @@ export class SlowPath {
       case 'scan':
         return this.scan(pending, request);
       case 'count':
-        this.maintenance.step(); // The count includes expired keys until they are removed.
+        this.maintenance.stepExpiry(); // The count includes expired keys until they are removed.
         return this.service.respond(pending, decisions.read(request, clock.timeMs()), primary.lastIndex, false);
       case 'flush':
         return this.flushes.flush(pending);
@@ -316,7 +316,7 @@ export class SlowPath {
 
   private scan(pending: PendingRequest, request: ScanRequest): void {
     const { primary, decisions, clock } = this.deps;
-    this.maintenance.step(); // A key that the scan omits as expired must be gone for a later primary too (I2).
+    this.maintenance.stepExpiry(); // A key that the scan omits as expired must be gone for a later primary too (I2).
     try {
       const { records } = this.service;
       const needs = pageNeeds(primary.store, request, records.countOf(pending));

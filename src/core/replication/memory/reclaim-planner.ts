@@ -32,6 +32,8 @@ const IDLE_MS = 500;
 const COMPACTION_INTERVAL_MS = 3_000;
 /** Cleaning opens and closes this many gaps as a matter of course while there are writes. */
 const GAPS_WHILE_BUSY = 3;
+/** Without redundancy, only a partition with a smaller live share gets upkeep, as after a flush. */
+const SPARSE_LIVE_SHARE = 0.5;
 
 /** A bounded step in one partition. Those that may evict first remove expired values and clean (reclaim.ts). */
 export type ReclaimAction =
@@ -254,17 +256,25 @@ function* planForFullMembers<Partition extends PartitionView>(
  * Plans one step for a partition that may be changed, whatever memory is free. Writes drive cleaning and fill the gaps
  * in stripes, so this does what the current rate of writes leaves undone. It handles one segment at a time, because a
  * release occupies space in every member's log.
+ * @param lacksRedundancy Whether one more crash would make the group depend on retained shards, which a release outdates.
  */
-export function* planUpkeep({ primary, history }: PartitionView, nowMs: number): Plan<UpkeepAction> {
+export function* planUpkeep(
+  { primary, history }: PartitionView,
+  nowMs: number,
+  lacksRedundancy: boolean,
+): Plan<UpkeepAction> {
   const { memory, store } = primary;
   const { table } = store.partition;
   if (primary.lastIndex !== history.lastIndex) {
     history.idleSinceMs = nowMs;
     yield { type: 'renew-dead-allowance' };
   }
-  const isIdle = nowMs - history.idleSinceMs >= IDLE_MS && !memory.isReleasing;
+  // I60: a little memory is not worth the keys that a salvage or a rollback would lose.
+  const mustWait = lacksRedundancy && table.liveBytes >= SPARSE_LIVE_SHARE * table.writtenBytes;
+  const isIdle = !mustWait && nowMs - history.idleSinceMs >= IDLE_MS && !memory.isReleasing;
   if (isIdle && !(yield { type: 'shrink' })) history.idleSinceMs = Infinity;
   history.lastIndex = primary.lastIndex;
+  if (mustWait) return;
 
   const { interval } = history;
   if (interval !== undefined) {

@@ -472,11 +472,11 @@ export class SegmentStore {
   /**
    * Advances the time without a write, and spends about `budgetBytes` on expiry, cleaning and reaching a lowered limit.
    */
-  tick(nowMs: number, budgetBytes: number): void {
+  tick(nowMs: number, budgetBytes: number, mayClean = true): void {
     this.advanceClock(nowMs);
     this.expirer.step(this.clock, budgetBytes);
     if (this.mustEvict) this.allocator.evictTo(this.limiter.liveLimitBytes, budgetBytes);
-    this.cleaner.step(budgetBytes);
+    if (mayClean) this.cleaner.step(budgetBytes);
     this.limiter.settle();
   }
 

@@ -82,9 +82,8 @@ test('an old dictionary is needed until the log is committed up to where its las
   expect(service.maintenance.oldestDictionary).toBe(2);
 });
 
-test('the dead bytes of transactions are cleaned in steps, and not by the next plain write', () => {
+function overwriteInTransactions(): void {
   const { store } = served.primary;
-  const { table } = store.partition;
   // A real primary is in this state during each of them.
   store.defersCleaning = true;
   for (let i = 0; i < 1_500; i++) {
@@ -93,6 +92,22 @@ test('the dead bytes of transactions are cleaned in steps, and not by the next p
     served.committed({ type: 'transaction', key, unchanged: [], requests: [{ type: 'set', ...write }] });
   }
   store.defersCleaning = false;
+}
+
+test('a count removes expired keys, but does not clean while the group defers that (I64 c)', () => {
+  const { store } = served.primary;
+  served.committed(set('1', { lifetime: { type: 'ttl', ttlMs: 10 } }));
+  overwriteInTransactions();
+  served.service.maintenance.wake({ defersMaintenance: true, lacksRedundancy: true });
+  const [{ keyCount }, { writtenBytes }] = [store.values, store.partition.table];
+  served.wallMs += 10;
+  served.committed({ type: 'count' });
+  expect([store.values.keyCount, store.partition.table.writtenBytes]).toEqual([keyCount - 1, writtenBytes]);
+});
+
+test('the dead bytes of transactions are cleaned in steps, and not by the next plain write', () => {
+  const { table } = served.primary.store.partition;
+  overwriteInTransactions();
   const { writtenBytes } = table;
   expect(table.liveBytes).toBeLessThan(writtenBytes / 4);
   served.committed(set('1'));

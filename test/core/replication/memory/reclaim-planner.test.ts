@@ -109,15 +109,30 @@ test('a node with enough memory cleans for a full member before it evicts', () =
   );
 });
 
-test('an idle partition shrinks until that gains nothing, and later compacts', () => {
-  const partition = partitionOf();
-  const actionsAt = (nowMs: number): string[] => {
+function upkeepOf(partition: ReturnType<typeof partitionOf>, timesMs: number[], lacksRedundancy: boolean): string[] {
+  return timesMs.map((nowMs) => {
     const actions: string[] = [];
-    runPlan(planUpkeep(partition, nowMs), ({ type }) => {
+    runPlan(planUpkeep(partition, nowMs, lacksRedundancy), ({ type }) => {
       actions.push(type);
       return false;
     });
-    return actions;
-  };
-  expect([0, 100, 500, 600, 3_000].map(actionsAt)).toEqual([['renew-dead-allowance'], [], ['shrink'], [], ['compact']]);
+    return actions.join(' ');
+  });
+}
+
+test('an idle partition shrinks until that gains nothing, and later compacts', () => {
+  expect(upkeepOf(partitionOf(), [0, 100, 500, 600, 3_000], false)).toEqual([
+    'renew-dead-allowance',
+    '',
+    'shrink',
+    '',
+    'compact',
+  ]);
+});
+
+test('upkeep waits until the group is redundant again, unless most of the partition is dead', () => {
+  const partition = partitionOf({ deadMib: 40 });
+  expect(upkeepOf(partition, [0, 500, 3_000], true)).toEqual(['renew-dead-allowance', '', '']);
+  expect(upkeepOf(partition, [4_000, 7_000], false)).toEqual(['shrink', 'compact']);
+  expect(upkeepOf(partitionOf({ deadMib: 60 }), [0, 500], true)).toEqual(['renew-dead-allowance', 'shrink']);
 });
