@@ -1,15 +1,16 @@
 /** Tests `dcache migrate` between real Redis servers and an ecc cluster. The last test kills one of its nodes. */
 import { Cluster, Redis } from 'ioredis';
-import { mkdtempSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { DcacheError } from '../../src/base/errors.js';
+import { primaryOf } from '../process/ecc-scenario.js';
 import { Scenario } from '../process/harness.js';
 import { Child } from '../support/child.js';
 import { freePorts } from '../support/free-ports.js';
 import { until } from '../support/until.js';
 import { NEWER_SERVERS, needsServer } from './newer-servers.js';
-import { needs } from '../support/requirements.js';
+import { needs, NEEDS_LINUX } from '../support/requirements.js';
 
 const scenario = new Scenario({ mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } });
 const LIBRARY = "#!lua name=greeting\nredis.register_function('hello', function() return 'grüß' end)";
@@ -277,22 +278,40 @@ test('all shards of a Redis Cluster are followed, copied again after a flush of 
   expect((await first.client.dbsize()) + (await second.client.dbsize())).toBe(100);
 });
 
-test('no write is lost or repeated when the node in use is killed, and a renewal restores a missing key', async () => {
-  const source = await startServer();
-  const child = migrate('--from', source.url, '--follow', '--replace');
-  await child.waitForOutput('in sync');
-  await send(source, 'HSET session user ann');
-  await until('the key has arrived', async () => (await dcache.del('session')) === 1);
-  await send(source, 'EXPIRE session 5000');
-  for (let round = 0; round < 2_000; round++) {
-    if (round === 1_000) {
-      // Each node has its own connection, and that of n1 must have writes in flight when it breaks.
-      await until('the writes have arrived', async () => (await dcache.get('counter49')) === '20');
-      scenario.node('n1').signal('SIGSTOP');
-      await send(source, ['MULTI', ...Array.from({ length: 50 }, (_, i) => `INCR counter${i}`), 'EXEC'].join(';'));
+/** Returns whether a connection to this local address has data that its server has not read. */
+function hasUnreadInput(address: string): boolean {
+  const port = Number(address.split(':').at(-1)).toString(16).padStart(4, '0');
+  // The columns are the two addresses, the state, and the lengths of the send and receive queues.
+  return new RegExp(`: \\w+:${port} \\S+ 01 \\w+:0*[1-9a-f]`, 'i').test(readFileSync('/proc/net/tcp', 'latin1'));
+}
+
+test(
+  'no write is lost or repeated when the node in use is killed, and a renewal restores a missing key',
+  NEEDS_LINUX,
+  async () => {
+    const source = await startServer();
+    const child = migrate('--from', source.url, '--follow', '--replace');
+    await child.waitForOutput('in sync');
+    await send(source, 'HSET session user ann');
+    await until('the key has arrived', async () => (await dcache.del('session')) === 1);
+    await send(source, 'EXPIRE session 5000');
+    await until('the key is restored', async () => (await dcache.ttl('session')) > 0);
+    for (let round = 0; round < 2_000; round++) {
+      if (round === 1_000) {
+        // Each node has its own connection, and that of n1 must have writes in flight when it breaks.
+        await until('the writes have arrived', async () => (await dcache.lindex('queue5', -1)) === '999');
+        // A further pipeline begins only when n1 has answered its part of the last one.
+        const report = await scenario.untilServing();
+        const marker = 'abcdefgh'.split('').find((key) => primaryOf(report, key) !== 'n1') ?? '';
+        await source.client.set(marker, 'v');
+        await until('n1 has answered', async () => (await dcache.exists(marker)) === 1);
+        scenario.node('n1').signal('SIGSTOP');
+        await send(source, ['MULTI', ...Array.from({ length: 50 }, (_, i) => `INCR counter${i}`), 'EXEC'].join(';'));
+        await until('writes are in flight', () => hasUnreadInput(scenario.planOf('n1').redis));
+      }
+      if (round === 1_500) scenario.node('n1').signal('SIGKILL');
+      await send(source, `INCR counter${round % 50}; RPUSH queue${round % 7} ${round}`);
     }
-    if (round === 1_500) scenario.node('n1').signal('SIGKILL');
-    await send(source, `INCR counter${round % 50}; RPUSH queue${round % 7} ${round}`);
-  }
-  expect((await cutOver(child, source)).repaired).toBeGreaterThan(1);
-});
+    expect((await cutOver(child, source)).repaired).toBeGreaterThan(1);
+  },
+);
