@@ -15,13 +15,16 @@ export class RecompressionJob {
   private readonly handle: JobHandle;
   private isGranted = false;
 
-  /** @param onGranted Calls `plan` and applies the result, if that is possible now. */
-  constructor(recompression: Recompression, scheduler: Scheduler, onGranted: () => void) {
+  /**
+   * @param onGranted Calls `plan` and applies the result, if that is possible now.
+   * @param isPaused Returns whether the pass must wait. A later `plan` resumes it.
+   */
+  constructor(recompression: Recompression, scheduler: Scheduler, onGranted: () => void, isPaused?: () => boolean) {
     this.recompression = recompression;
     this.scheduler = scheduler;
     this.handle = scheduler.background.add({
       name: 'recompression',
-      step: () => this.step(onGranted),
+      step: () => (isPaused?.() === true ? 'idle' : this.step(onGranted)),
       progress: () => (recompression.passTag === undefined ? undefined : progressAt(recompression.passTag)),
     });
   }

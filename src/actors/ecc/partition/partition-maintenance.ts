@@ -34,7 +34,7 @@ const UPKEEP_BYTES = 256 * 1024;
 const RECENT_MS = 3_000;
 const FOR_MEMBERS: ReclaimOptions = { isLastResort: true, isForMembers: true };
 
-export interface PartitionMaintenanceDeps extends Omit<RemoteMaintenanceDeps, 'mayChange'> {
+export interface PartitionMaintenanceDeps extends Omit<RemoteMaintenanceDeps, 'mayChange' | 'isDeferred'> {
   readonly recompression: Recompression;
   features(): Features;
   /** See `PrimaryRecompressionDeps`. */
@@ -73,8 +73,13 @@ export class PartitionMaintenance {
   constructor(deps: PartitionMaintenanceDeps) {
     this.deps = deps;
     this.primary = deps.primary;
-    this.recompression = new PrimaryRecompression({ ...deps, mayChange: () => this.mayChange });
-    this.remote = new RemoteMaintenance({ ...deps, mayChange: () => this.mayChange });
+    const mayChange = (): boolean => this.mayChange;
+    const isDeferred = (): boolean => this.group.defersMaintenance;
+    // I60: a pass rewrites whole segments, which only a need for memory justifies without redundancy.
+    const isPassPaused = (): boolean =>
+      !mayChange() || isDeferred() || (this.group.lacksRedundancy && deps.primary.memory.hasHeadroom);
+    this.recompression = new PrimaryRecompression({ ...deps, isPassPaused });
+    this.remote = new RemoteMaintenance({ ...deps, mayChange, isDeferred });
     this.job = deps.scheduler.background.add({ name: 'maintenance', step: () => this.stepJob() });
   }
 
@@ -245,6 +250,8 @@ interface RemoteMaintenanceDeps {
   readonly clock: Pick<PartitionClock, 'timeMs' | 'maybeLogTime'>;
   /** Returns whether background work may change the partition now. */
   mayChange(): boolean;
+  /** Returns whether expiry and cleaning must wait, unless memory is short. */
+  isDeferred(): boolean;
   /** Lets `work` change the partition. `index` is 0 if it changed nothing. */
   change(work: () => void): { readonly index: number };
 }
@@ -310,7 +317,7 @@ class RemoteMaintenance {
   }
 
   private clean(): JobState {
-    if (this.isFetching || !this.deps.mayChange()) return 'idle';
+    if (this.isFetching || !this.deps.mayChange() || this.deps.isDeferred()) return 'idle';
     const { cleaner } = this.deps.primary.store;
     const number = cleaner.segmentToFetch;
     if (number === 0) this.expiry.wake();
@@ -319,7 +326,7 @@ class RemoteMaintenance {
   }
 
   private expire(): JobState {
-    if (this.isFetching || !this.deps.mayChange()) return 'idle';
+    if (this.isFetching || !this.deps.mayChange() || this.deps.isDeferred()) return 'idle';
     const { store } = this.deps.primary;
     const number = store.expirer.segmentToFetch(store.clockAt(this.deps.clock.timeMs()), () => true);
     if (number !== 0) this.fetchFor(this.expiry, number, () => this.tick());

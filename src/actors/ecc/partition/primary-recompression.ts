@@ -20,7 +20,8 @@ export interface PrimaryRecompressionDeps {
   readonly scheduler: Scheduler;
   /** Returns whether a transaction holds the key. Its cost was computed for the present form of the value. */
   isLocked(key: Uint8Array): boolean;
-  mayChange(): boolean;
+  /** Returns true at least while background work may not change the partition. */
+  readonly isPassPaused: () => boolean;
   change(work: () => void): unknown;
   /** Called when there is something to send. */
   onChanged(): void;
@@ -40,7 +41,7 @@ export class PrimaryRecompression {
 
   constructor(deps: PrimaryRecompressionDeps) {
     this.deps = deps;
-    this.job = new RecompressionJob(deps.recompression, deps.scheduler, () => deps.mayChange() && this.step());
+    this.job = new RecompressionJob(deps.recompression, deps.scheduler, () => this.step(), deps.isPassPaused);
   }
 
   /**

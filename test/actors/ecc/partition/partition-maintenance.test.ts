@@ -21,7 +21,7 @@ test('expired values are removed without any request', () => {
   expect(served.primary.store.values.keyCount).toBe(0);
 });
 
-test('remote segments that cleaning needs are rebuilt one at a time', async () => {
+test('remote segments that cleaning needs are rebuilt one at a time, unless the group defers that', async () => {
   const plain = { lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false };
   const text = new TextEncoder();
   const { partition } = served.primary.store;
@@ -45,6 +45,10 @@ test('remote segments that cleaning needs are rebuilt one at a time', async () =
   const liveBytes = table.liveBytes;
   expect(liveBytes / table.writtenBytes).toBeLessThan(0.6);
   served.service.maintenance.step();
+  served.service.maintenance.wake({ defersMaintenance: true, lacksRedundancy: true });
+  await served.scheduler.settle();
+  expect(served.rebuilds).toEqual([]);
+  served.service.maintenance.wake({ defersMaintenance: false, lacksRedundancy: true });
   served.service.maintenance.step();
   await served.scheduler.settle();
   for (let done = 0; done < served.rebuilds.length; done++) {
@@ -80,6 +84,20 @@ test('an old dictionary is needed until the log is committed up to where its las
   expect(service.maintenance.oldestDictionary).toBeLessThan(2);
   served.commit();
   expect(service.maintenance.oldestDictionary).toBe(2);
+});
+
+test.each(['lacksRedundancy', 'defersMaintenance'])('a recompression pass waits while the group %s', async (reason) => {
+  const { compressor, primary, service, scheduler } = served;
+  const group = { defersMaintenance: false, lacksRedundancy: false };
+  served.committed(set('a-'.repeat(60)));
+  compressor.take([{ number: 1, bytes: new TextEncoder().encode('a-'.repeat(40)), isZstandard: true }], 1);
+  service.maintenance.step();
+  service.maintenance.wake({ ...group, [reason]: true });
+  await scheduler.advance(100);
+  expect(primary.lastIndex).toBe(1);
+  service.maintenance.wake(group);
+  await scheduler.advance(100);
+  expect(primary.lastIndex).toBe(2);
 });
 
 function overwriteInTransactions(): void {
