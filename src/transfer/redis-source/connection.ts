@@ -29,6 +29,8 @@ export class RedisConnection {
     this.name = name;
     this.redis = redis;
     redis.on('error', (error: Error) => (this.failure ??= error));
+    // ioredis cancels this timer only when data arrives, so after a broken connection it would delay the exit.
+    redis.on('close', () => clearTimeout(redis['socketTimeoutTimer'] as NodeJS.Timeout | undefined));
   }
 
   /**
@@ -104,7 +106,8 @@ export class RedisConnection {
   }
 
   close(): void {
-    this.redis.disconnect();
+    // ioredis would wait two seconds for a closed socket to close.
+    if (this.redis.status !== 'end') this.redis.disconnect();
   }
 
   private async logIn(credentials: readonly string[]): Promise<void> {
