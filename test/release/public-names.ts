@@ -80,7 +80,8 @@ function libraryNames(folder: string): string[] {
     const publicMembers = members.filter(({ valueDeclaration: at }) => {
       return at === undefined || (ts.getCombinedModifierFlags(at) & ts.ModifierFlags.Private) === 0;
     });
-    return [exported.name, ...publicMembers.map((member) => `${exported.name}.${member.name}`)];
+    // TypeScript ends the name of a symbol key with a number that differs between compilations.
+    return [exported.name, ...publicMembers.map(({ name }) => `${exported.name}.${name.replace(/@\d+$/, '')}`)];
   });
 }
 
