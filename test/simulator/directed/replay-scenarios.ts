@@ -4,6 +4,8 @@ import { fromLatin1 } from '../../../src/base/bytes.js';
 import type { PartitionState } from '../../../src/core/replication/partition-state.js';
 import { faultFreeEcc } from './calm-parameters.js';
 import { A, B, C, type Director, type Scenario } from './director.js';
+import { KEY_USE_SCENARIOS } from './key-use-scenarios.js';
+import { RANGE_SCENARIOS } from './range-scenarios.js';
 import { RETAINED_SCENARIOS } from './retained-scenarios.js';
 import { expectValues, fillAll, holder, intercept, P, pauseUntilRemoved, Q, replicaAt, set } from './retained-steps.js';
 
@@ -59,11 +61,12 @@ async function deposeWithUncommitted(sim: Director): Promise<() => void> {
 }
 
 /** Repeats a scenario with returning nodes that compare their segments. */
-function withoutBacklog(name: string): Record<string, Scenario> {
-  const scenario = RETAINED_SCENARIOS[name];
-  assert(typeof scenario === 'object' && scenario[0].ecc !== undefined, 'the scenario has parameters');
-  const parameters = { ...scenario[0], ecc: { ...scenario[0].ecc, comparesSegments: true } };
-  return { [`${name}, without a backlog`]: [parameters, scenario[1]] };
+function withoutBacklog(name: string, scenarios = RETAINED_SCENARIOS): Record<string, Scenario> {
+  const scenario = scenarios[name];
+  assert(scenario !== undefined, 'the scenario exists');
+  const [base, steps] = typeof scenario === 'function' ? [faultFreeEcc(), scenario] : scenario;
+  assert(base.ecc !== undefined, 'the scenario is in ecc mode');
+  return { [`${name}, without a backlog`]: [{ ...base, ecc: { ...base.ecc, comparesSegments: true } }, steps] };
 }
 
 const ALL_NEW = ['new', 'new', 'new'];
@@ -72,6 +75,8 @@ export const REPLAY_SCENARIOS: Record<string, Scenario> = {
   ...withoutBacklog('a primary crashes during the resync'),
   ...withoutBacklog('an index survives with the parity of a removed node'),
   ...withoutBacklog('writes are in flight when their group loses its redundancy'),
+  ...withoutBacklog('line sums survive a restart and a resync', RANGE_SCENARIOS),
+  ...withoutBacklog('the primary of hot keys restarts', KEY_USE_SCENARIOS),
 
   'a data holder and a parity holder return one after the other': async (sim) => {
     await fillAll(sim);

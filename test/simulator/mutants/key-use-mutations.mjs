@@ -6,7 +6,7 @@ const BREAKS = 'I100 c: use survives a planned change of the primary';
 export const KEY_USE_MUTATIONS = [
   {
     name: 'handover-reports-no-use',
-    scenario: 'the primary of hot keys restarts',
+    scenario: 'the primary of hot keys restarts, without a backlog',
     breaks: BREAKS,
     file: 'src/actors/ecc/hand-over.ts',
     find: 'if (this.reportedEpoch !== epoch) this.deps.reportUse();',

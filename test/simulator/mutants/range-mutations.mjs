@@ -55,7 +55,7 @@ export const RANGE_MUTATIONS = [
   {
     name: 'resync-without-line-sums',
     breaks: 'I58 a: resyncs carry line sums',
-    scenario: 'line sums survive a restart and a resync',
+    scenario: 'line sums survive a restart and a resync, without a backlog',
     file: 'src/core/replication/resync/reusable-segments.ts',
     find: 'length, records, lineSums);',
     put: 'length, records);',
