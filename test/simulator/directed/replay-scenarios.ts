@@ -2,6 +2,7 @@
 import { assert } from '../../../src/base/assert.js';
 import { fromLatin1 } from '../../../src/base/bytes.js';
 import type { PartitionState } from '../../../src/core/replication/partition-state.js';
+import { MemoryChecker } from '../ecc/invariants/memory-checker.js';
 import { faultFreeEcc } from './calm-parameters.js';
 import { A, B, C, type Director, type Scenario } from './director.js';
 import { KEY_USE_SCENARIOS } from './key-use-scenarios.js';
@@ -77,6 +78,29 @@ export const REPLAY_SCENARIOS: Record<string, Scenario> = {
   ...withoutBacklog('writes are in flight when their group loses its redundancy'),
   ...withoutBacklog('line sums survive a restart and a resync', RANGE_SCENARIOS),
   ...withoutBacklog('the primary of hot keys restarts', KEY_USE_SCENARIOS),
+
+  'a dropped learner frees its state in several steps': [
+    faultFreeEcc({ comparesSegments: true, segmentsPerStep: 1, recoveryRate: 8_000 }),
+    async (sim) => {
+      await fillAll(sim);
+      const resume = await pauseUntilRemoved(sim, 0);
+      await overwriteAll(sim);
+      const [replica, checker] = [replicaAt(sim, 0), new MemoryChecker(sim.ecc)];
+      const recount = (): void => checker.check(sim.plane(holder(sim, 0)).proc);
+      resume();
+      const primary = sim.primary(A);
+      const hasSegments = (): boolean => !replica.isInSync && (replica.state(0)?.store.table.count ?? 0) > 2;
+      await sim.when('the learner has received segments', hasSegments, () => primary.crash());
+      await sim.when(
+        'I141: a pass frees the state',
+        () => replica.state(0) === undefined && !replica.passes.isEmpty,
+        recount,
+      );
+      primary.start();
+      await sim.untilHealthy();
+      recount();
+    },
+  ],
 
   'a data holder and a parity holder return one after the other': async (sim) => {
     await fillAll(sim);

@@ -47,7 +47,11 @@ export class MemoryChecker {
     }
     // Retained segments are in the pool, but in no replica.
     const pool = proc.restoredImages.isSettled ? proc.memory?.pool : undefined;
-    if (pool !== undefined) this.expect(proc, 'blocks of the pool', pool.blockBytes - pool.lingeringBytes, blockBytes);
+    if (pool === undefined) return;
+    const usedBytes = pool.blockBytes - pool.lingeringBytes;
+    // I141: a pass frees a dropped state, which no replica lists. A leak shows as soon as the passes have ended.
+    if (usedBytes > blockBytes && [...proc.replicas.values()].some(({ passes }) => !passes.isEmpty)) return;
+    this.expect(proc, 'blocks of the pool', usedBytes, blockBytes);
   }
 
   private checkTable(proc: EccProcess, name: string, { table }: PartitionStore): void {
