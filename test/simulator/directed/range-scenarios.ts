@@ -178,6 +178,18 @@ export const RANGE_SCENARIOS: Record<string, Scenario> = {
     await expectOnlyRanges(sim);
   },
 
+  async 'the primary crashes before it has freed a deleted collection'(sim) {
+    for (let i = 0; i < 60; i++) await sim.exec(`hset ${A}hash field${i} ${'x'.repeat(800)}`);
+    const store = () => sim.plane(sim.primary(A)).proc.replicas.get(0)!.primary(0)!.store;
+    // A collection that takes longer to free than a commit would make the run slow.
+    store().values.lazyFree.step = () => 0;
+    await sim.exec(`del ${A}hash`);
+    sim.expect('the buckets remain', store().values.lazyFree.isDue);
+    await sim.failOver(A);
+    await sim.pass(5_000);
+    sim.expect('I26: the next primary frees the buckets', store().partition.table.liveBytes, 0);
+  },
+
   async 'every type is read and written through decoded records'(sim) {
     const run = (tag: string, lines: readonly string[]): Promise<unknown> =>
       sim.exec(...lines.map((line) => line.replaceAll('@', tag)));

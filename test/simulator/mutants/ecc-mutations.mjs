@@ -556,6 +556,7 @@ export const ECC_MUTATIONS = [
   {
     name: 'remains-never-cleared',
     breaks: 'I26: the next primary clears what is left of a collection',
+    scenario: 'the primary crashes before it has freed a deleted collection',
     file: 'src/core/store/reclaim/expirer.ts',
     find: 'this.lazyFree.note(this.store.tagOf(view), view);',
     put: '',
