@@ -4,7 +4,8 @@
  * forecast of the load is for the rates that were reached. It needs Linux, redis-server and `ss`.
  *
  *   --nodes=6
- *   --keys=100000            each has 1,000 random bytes
+ *   --keys=100000
+ *   --value-bytes=1000       the values are random
  *   --eviction=lru
  *   --seconds=10             of one write in ten requests, after half as long a warm-up
  */
@@ -25,12 +26,12 @@ import { BenchCluster } from './shared/bench-cluster.js';
 import { MACHINE_LINE, parseFlags, positive } from './shared/command-line.js';
 
 const MIB = 1024 ** 2;
-const VALUE_BYTES = 1_000;
 const ZONES = 3;
 const CONNECTIONS = 48;
 
-const flags = parseFlags({ nodes: '6', keys: '100000', eviction: 'lru', seconds: '10' });
+const flags = parseFlags({ nodes: '6', keys: '100000', 'value-bytes': '1000', eviction: 'lru', seconds: '10' });
 const [keys, seconds] = [Math.ceil(positive('keys', flags.keys)), positive('seconds', flags.seconds)];
+const valueBytes = Math.ceil(positive('value-bytes', flags['value-bytes']));
 
 const dcache = async (...args: string[]): Promise<string> =>
   (await promisify(execFile)(process.execPath, [DCACHE, ...args])).stdout;
@@ -40,7 +41,7 @@ const print = (name: string, forecast: number, measured: number): void =>
 async function write(redis: Redis, count: number, keyOf: (n: number) => number): Promise<void> {
   let sent = 0;
   await runLanes({ lanes: 200, until: () => sent >= count }, () =>
-    redis.set(`key:${keyOf(sent++)}`, randomBytes(VALUE_BYTES)),
+    redis.set(`key:${keyOf(sent++)}`, randomBytes(valueBytes)),
   );
 }
 
@@ -51,7 +52,7 @@ async function serve(clients: readonly Redis[], forSeconds: number): Promise<{ r
     clients.map(async (client) => {
       while (performance.now() < endMs) {
         const [key, isWrite] = [`key:${randomInt(keys)}`, randomInt(10) === 0];
-        await (isWrite ? client.set(key, randomBytes(VALUE_BYTES)) : client.getBuffer(key));
+        await (isWrite ? client.set(key, randomBytes(valueBytes)) : client.getBuffer(key));
         rates[isWrite ? 'writes' : 'reads'] += 1 / forSeconds;
       }
     }),
@@ -99,7 +100,7 @@ async function compare(url: string, { plan, shapes: [shape] }: Estimate): Promis
         const [before, cpuBefore] = [await sentBytes(pids), cpuSecondsOf(pids)];
         const rates = { ...NO_REQUESTS, ...(await serve(clients, seconds)) };
         const [cpuAfter, after] = [cpuSecondsOf(pids), await sentBytes(pids)];
-        const load = forecastLoad({ rates, valueBytes: VALUE_BYTES, storedShare: 1 }, code, {
+        const load = forecastLoad({ rates, valueBytes, storedShare: 1 }, code, {
           machines,
           workers: 1,
           zones: ZONES,

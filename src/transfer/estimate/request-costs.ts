@@ -53,9 +53,10 @@ const IDLE_CORES_PER_NODE = 0.04;
 const OVERHEAD_BYTES = { request: 24, entry: 88, valkey: 36 };
 /**
  * The bytes that each parity holder gets per byte of uniformly random overwrites, because cleaning moves other records
- * and updates their parity. The first is from `npm run bench -- forecast`, whose nodes are as full as is advised.
+ * and updates their parity. They are from `npm run bench -- forecast`, whose nodes are as full as is advised, and the last
+ * from `sizes`.
  */
-const WRITE_AMPLIFICATION: BySize = [5, 5, 2.8, 2];
+const WRITE_AMPLIFICATION: BySize = [5, 4.2, 2.6, 1.9];
 const IDLE_BYTES_PER_NODE = 5_800;
 
 /** Interpolates between the measured sizes, and takes the nearest figure outside them. */

@@ -58,14 +58,23 @@ test('a seventh machine in three zones does not make the others smaller', () => 
 });
 
 test.each([
-  ['reads', 1, 112, 838],
-  ['writes', 16, 2_094, (188 - 16) * 1024],
-  ['writes', 128, 7_241, (962 - 128) * 1024],
-])('%s of %i KiB cost what was measured on five nodes', (kind, kib, microseconds, bytes) => {
+  ['reads', 1, 112],
+  ['writes', 16, 2_094],
+  ['writes', 128, 7_241],
+])('%s of %i KiB take the CPU time that was measured on five nodes', (kind, kib, microseconds) => {
   const { load } = plan({ ...FIVE, workers: 1 }, 1, { [kind]: 1e6 }, {}, kib * 1024);
   expect(load?.busyCores).toBeCloseTo(microseconds, 0);
-  expect(Number(load?.networkBytes) / 1e6 / bytes).toBeCloseTo(1, 1);
   expect(load?.zoneBytes).toBe(0);
+});
+
+test.each([
+  [1_000, 11_715, 22.4, FIVE],
+  [1_000, 10_055, 19.1, SIX],
+  [16_384, 3_323, 88.6, SIX],
+  [131_072, 826, 138, SIX],
+])('values of %i bytes at %i requests a second cause the measured %d MiB/s', (valueBytes, rate, mib, shape) => {
+  const { load } = plan({ ...shape, workers: 1 }, 1, { reads: 0.9 * rate, writes: 0.1 * rate }, {}, valueBytes);
+  expect(Number(load?.networkBytes) / MIB / mib).toBeCloseTo(1, 1);
 });
 
 test('two of three reads cross one of three zones', () => {
