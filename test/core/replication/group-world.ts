@@ -290,7 +290,8 @@ export class GroupSimulation {
           this.onCommitted(effect.position, effect.index, node);
           break;
         case 'segment-needed':
-          this.rebuilds.rebuild(node, effect.position, effect.number);
+          if (!this.rebuilds.rebuild(node, effect.position, effect.number))
+            this.rebuilds.maybeGiveUp(node, effect.position, effect.number);
           break;
         case 'replayed':
           this.replays++;

@@ -224,6 +224,24 @@ export const FLUSH_SCENARIOS: Record<string, Scenario> = {
     await sim.untilHealthy();
   },
 
+  'two primaries fail after only one parity holder has dropped their shards': async (sim) => {
+    await fillUnevenly(sim);
+    for (let i = 0; i < 40; i++) await set(sim, `${B}more${i}`, FILLER);
+    const resume = drop(sim, Q, isOfType('discard-request'));
+    await clear(sim, 0, 1, 2);
+    await sim.until('one holder drops its shards', () => parityAt(sim, P).count === 0);
+    // These segments keep the other holder from dropping its shards, each of which then has two unknown segments.
+    await sim.fill(C);
+    const failed = [holder(sim, 0), holder(sim, 1)];
+    for (const node of failed) node.crash();
+    await sim.until('the group fails over', () => groupOf(sim).inSync.length === KEYS.length);
+    resume();
+    for (const node of failed) node.start();
+    await sim.untilHealthy();
+    sim.expect('I147 f: no loss is declared', groupOf(sim).lossGeneration, 0);
+    await expectSurvival(sim, C);
+  },
+
   'a backup is read after a flush': async (sim) => {
     await fillAll(sim);
     let isFlushed = false;
@@ -320,6 +338,16 @@ export const FLUSH_SCENARIOS: Record<string, Scenario> = {
       sim.ecc.powerCuts.cutPowerOf(sim.world.nodes);
     },
   ],
+
+  'an acting primary flushes without a clear': async (sim) => {
+    await fillUnevenly(sim);
+    await sim.failOver(A);
+    const primary = primaryAt(sim, 0);
+    primary.removeAllKeys(false);
+    primary.flush(sim.world.time.nowMs);
+    await sim.until('the flush ends', () => primary.store.partition.liveFrom === 0);
+    for (const key of fillerKeys(A)) sim.expect('I23 b: folded records stay flushed', await get(sim, key), null);
+  },
 
   'cleaning moves records before a failover': async (sim) => {
     for (let i = 0; i < 60; i++) await set(sim, `${A}more${i}`, FILLER);

@@ -86,7 +86,7 @@ export const ECC_MUTATIONS = [
   },
   {
     name: 'flush-over-before-all-is-cleared',
-    world: 'group',
+    scenario: 'an acting primary flushes without a clear',
     breaks: 'I23: a flush ends when none of its records is left',
     file: 'src/core/store/reclaim/expirer.ts',
     find: 'if (!hasFlushed && this.store.liveFrom > 0) this.store.flush(0);',

@@ -108,6 +108,14 @@ export const FLUSH_MUTATIONS = [
     put: 'if (mayDiscard && !isDeferred &&',
   },
   {
+    name: 'empty-segment-needs-an-operator',
+    breaks: 'I147 f: an empty segment that cannot be rebuilt is given up',
+    scenario: 'two primaries fail after only one parity holder has dropped their shards',
+    file: 'src/actors/recovery/loss-sweep.ts',
+    find: 'isHarmless || ',
+    put: '',
+  },
+  {
     name: 'discard-during-backup',
     breaks: 'I47 d: a cut outlives a flush',
     scenario: 'a backup is read after a flush',

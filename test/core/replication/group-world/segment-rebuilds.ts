@@ -41,6 +41,21 @@ export class SegmentRebuilds {
     return true;
   }
 
+  /** Stands in for the loss sweep, which gives up an empty segment whose shard only some holders have dropped (I147 f). */
+  maybeGiveUp({ replica }: GroupNode, position: number, number: number): void {
+    const primary = replica?.primary(position);
+    if (primary?.serving !== true || primary.isFull) return;
+    const { liveBytes, checksum } = primary.store.partition.table.get(number);
+    const shards = this.nodes.all.flatMap((node) => (node.replica?.isInSync === true && node.replica.parity) || []);
+    const isDropped = shards.some(({ discarded }) => discarded.checksumOf(position, number) === checksum);
+    if (
+      liveBytes === 0 &&
+      isDropped &&
+      shards.some((parity) => parity.has(position, number, checksum) || parity.owedAt(number).length > 0)
+    )
+      primary.change(() => primary.store.lose([number]));
+  }
+
   /** Restores all segments that may contain the key. Returns false if that is not possible now. */
   rebuildFor(node: GroupNode, position: number, key: Uint8Array): boolean {
     const store = node.replica?.state(position)?.store;

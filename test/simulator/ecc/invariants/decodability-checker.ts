@@ -117,9 +117,9 @@ export class DecodabilityChecker {
     const { k, m } = codeOf(group);
     const codec = codecOf(k, m);
     if (survivors.some((proc) => this.hasFlip(proc, group.id, number))) return; // counts against m until it is repaired
-    // The release checker verifies that such a segment is empty (I147).
+    // The release checker verifies that such a segment is empty, and it need not be decodable (I147 f).
     if (
-      survivors.some(
+      this.liveMembers(group).some(
         ({ replicas }) => replicas.get(group.id)?.parity?.discarded.checksumOf(position, number) === checksum,
       )
     )
