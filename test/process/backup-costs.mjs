@@ -24,6 +24,10 @@ const { openCapture } = await import(`${dist}/transfer/backup/open-capture.js`);
 const keys = Math.floor(DATA_BYTES / VALUE_BYTES);
 const redis = new Redis(socket.remotePort, '127.0.0.1', { enableAutoPipelining: true });
 await Promise.all(Array.from({ length: keys }, (_, i) => redis.set(`key:${i}`, randomBytes(VALUE_BYTES))));
+// A replica applies a write when the next one tells it of the commit, and that work must not count for the backup.
+const markers = Array.from({ length: Math.min(keys, 200) }, (_, i) => `{key:${i}}`);
+await Promise.all(markers.map((key) => redis.set(key, '')));
+await Promise.all(markers.map((key) => redis.del(key)));
 
 Object.assign(totals, { spooled: 0, read: 0, views: 0 });
 await countChecksums(dist);
