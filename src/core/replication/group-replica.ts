@@ -99,6 +99,11 @@ export class GroupReplica {
     return this.roles.retained.states;
   }
 
+  /** The stores that a pass has yet to free (I141). */
+  get droppedStores(): ReadonlySet<PartitionState['store']> {
+    return this.roles.retained.droppedStores;
+  }
+
   /** Reports that a caller has changed a store that it obtained before this event-loop iteration. */
   onStoreChanged(): void {
     this.roles.sums.invalidate();

@@ -61,6 +61,8 @@ export interface RetainedCopyDeps {
 export class RetainedCopy {
   /** Whether the node has shards from before it left, which outlast the states. */
   hasShards = false;
+  /** The stores of dropped states, until a pass has freed them (I141). Read-only for other classes. */
+  readonly droppedStores = new Set<PartitionStore>();
   readonly candidates: SegmentCandidates;
   /** Set at a parity position. */
   readonly reusableShards: ReusableShards | undefined;
@@ -138,7 +140,7 @@ export class RetainedCopy {
     } else if (isComplete) this.keep(position, state);
     else {
       this.keepBytesOf(state.store);
-      this.deps.passes.add(clearStore(state.store));
+      this.free(state.store);
     }
   }
 
@@ -286,14 +288,20 @@ export class RetainedCopy {
 
   private drop(position: number): void {
     const retained = this.partitions.get(position);
-    if (retained !== undefined && !isLent(retained)) this.deps.passes.add(clearStore(retained.state.store));
+    if (retained !== undefined && !isLent(retained)) this.free(retained.state.store);
     this.partitions.delete(position);
   }
-}
 
-function* clearStore(store: PartitionStore): Paced<void> {
-  yield* store.dropSealedBytes();
-  store.clear();
+  private free(store: PartitionStore): void {
+    this.droppedStores.add(store);
+    this.deps.passes.add(this.clearStore(store));
+  }
+
+  private *clearStore(store: PartitionStore): Paced<void> {
+    yield* store.dropSealedBytes();
+    store.clear();
+    this.droppedStores.delete(store);
+  }
 }
 
 function isLent({ phase }: Retained): boolean {

@@ -99,6 +99,7 @@ export const REPLAY_SCENARIOS: Record<string, Scenario> = {
       primary.start();
       await sim.untilHealthy();
       recount();
+      sim.expect('no dropped store remains', replica.droppedStores.size, 0);
     },
   ],
 

@@ -31,6 +31,8 @@ export class MemoryChecker {
     let blockBytes = 0;
     for (const { targetBytes } of proc.foldQueues) blockBytes += targetBytes;
     for (const { parity } of proc.replicas.values()) blockBytes += parity?.heldBytes ?? 0;
+    for (const { droppedStores } of proc.replicas.values())
+      for (const { table } of droppedStores) for (const segment of table.all()) blockBytes += segment.heldBytes;
     const held = [...proc.replicas].flatMap(([group, replica]) => [
       ...Array.from({ length: proc.kOf(group) }, (_, position) => ({
         name: `${group}.${position}`,
@@ -47,11 +49,7 @@ export class MemoryChecker {
     }
     // Retained segments are in the pool, but in no replica.
     const pool = proc.restoredImages.isSettled ? proc.memory?.pool : undefined;
-    if (pool === undefined) return;
-    const usedBytes = pool.blockBytes - pool.lingeringBytes;
-    // I141: a pass frees a dropped state, which no replica lists. A leak shows as soon as the passes have ended.
-    if (usedBytes > blockBytes && [...proc.replicas.values()].some(({ passes }) => !passes.isEmpty)) return;
-    this.expect(proc, 'blocks of the pool', usedBytes, blockBytes);
+    if (pool !== undefined) this.expect(proc, 'blocks of the pool', pool.blockBytes - pool.lingeringBytes, blockBytes);
   }
 
   private checkTable(proc: EccProcess, name: string, { table }: PartitionStore): void {
