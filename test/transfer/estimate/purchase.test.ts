@@ -77,6 +77,10 @@ test.each([
   expect(Number(load?.networkBytes) / MIB / mib).toBeCloseTo(1, 1);
 });
 
+test('a read of 1 KiB sends the bytes that were measured on five nodes', () => {
+  expect(Number(plan({ ...FIVE, workers: 1 }, 1, { reads: 1e6 }).load?.networkBytes) / 1e6 / 838).toBeCloseTo(1, 1);
+});
+
 test('two of three reads cross one of three zones', () => {
   expect(Number(plan(SIX, 1, { reads: 1e6 }).load?.zoneBytes) / 1e6 / 1024).toBeCloseTo(2 / 3, 1);
 });
