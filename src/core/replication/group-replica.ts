@@ -215,23 +215,17 @@ export class GroupReplica {
       case 'transfer-released':
         if (!this.isInSync) this.roles.retained.reusableShards?.onReleased(message);
         return;
-      case 'transfer-begin':
-        if (holding.role === 'receiver') holding.receiver.onTransferBegin(from, message);
-        return this.roles.markAbsences();
       case 'transfer-offer':
         if (holding.role === 'primary') holding.primary.onTransferOffer(from, message, nowMs);
         return;
+      case 'transfer-begin':
       case 'transfer-resume':
-        if (holding.role === 'receiver') holding.receiver.onTransferResume(from, message);
+        if (holding.role === 'receiver') holding.receiver.onStreamMessage(from, message);
         return this.roles.markAbsences();
       case 'transfer-segment':
-        if (holding.role === 'receiver') holding.receiver.onTransferSegment(from, message);
-        return;
       case 'transfer-facts':
-        if (holding.role === 'receiver') holding.receiver.onTransferMetadata(from, message);
-        return;
       case 'transfer-verify':
-        if (holding.role === 'receiver') holding.receiver.onTransferVerify(from, message);
+        if (holding.role === 'receiver') holding.receiver.onStreamMessage(from, message);
         return;
       case 'discard-request': {
         const segments = this.roles.discardShards(message.position, message.firstStripe);

@@ -249,8 +249,8 @@ export const ECC_MUTATIONS = [
     name: 'segment-taken-out-of-order',
     world: 'group',
     breaks: 'I12: a learner applies its log exactly to the cut of a segment before it takes it in',
-    file: 'src/core/replication/receiver.ts',
-    find: '    this.applyThrough(current, index);\n    if (this.isBroken) return;\n    const { memory } = this.deps;',
+    file: 'src/core/replication/resync/incoming-stream.ts',
+    find: '    this.applyThrough(state, index);\n    if (this.isBroken) return;\n    const { memory } = this.deps;',
     put: '    const { memory } = this.deps;',
   },
   {
@@ -296,8 +296,8 @@ export const ECC_MUTATIONS = [
     name: 'replica-applies-all-that-it-has',
     breaks: 'I6: replicas apply only up to the commit index that they have received',
     file: 'src/core/replication/receiver.ts',
-    find: 'else this.applyThrough(current, Math.min(append.commitIndex, matched));',
-    put: 'else this.applyThrough(current, matched);',
+    find: 'stream.onCommitted(state, Math.min(append.commitIndex, matched));',
+    put: 'stream.onCommitted(state, matched);',
   },
   {
     name: 'conflicting-tail-kept',

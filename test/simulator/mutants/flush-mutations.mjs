@@ -127,8 +127,8 @@ export const FLUSH_MUTATIONS = [
     name: 'learner-ignores-reset',
     breaks: 'I147 e: a learner that had the segment folded starts again',
     scenario: 'a parity holder misses a flush and the writes behind it',
-    file: 'src/core/replication/receiver.ts',
-    find: 'if (this.joinIndex > 0) this.rejectReplay();',
+    file: 'src/core/replication/resync/incoming-stream.ts',
+    find: 'if (this.owner.joinIndex > 0) this.rejectReplay();',
     put: '',
   },
 ];

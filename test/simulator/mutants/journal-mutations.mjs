@@ -25,7 +25,7 @@ export const JOURNAL_MUTATIONS = [
     name: 'learner-complete-before-its-image',
     scenario: 'a learner cannot write its first image',
     breaks: 'I31: a learner is on its disk before it is in sync',
-    file: 'src/core/replication/receiver.ts',
+    file: 'src/core/replication/resync/incoming-stream.ts',
     find: 'this.isComplete && this.deps.journal?.mayComplete === false ?',
     put: 'this.isComplete && index < 0 ?',
   },

@@ -14,7 +14,7 @@ export const SETTING_MUTATIONS = [
     name: 'resync-under-lowered-limit',
     breaks: 'I48 d: a resync may exceed the target',
     scenario: 'a node resyncs under a limit below the data',
-    file: 'src/core/replication/receiver.ts',
+    file: 'src/core/replication/resync/incoming-stream.ts',
     find: 'memory.maybeExtendLimit(bytes);',
     put: '',
   },
