@@ -1,6 +1,7 @@
 /** Forces the cases in which a returning node continues from its retained state (docs/internals/recovery.md, I140). */
 import { assert } from '../../../src/base/assert.js';
 import { fromLatin1 } from '../../../src/base/bytes.js';
+import type { DataMessage } from '../../../src/core/replication/messages.js';
 import type { PartitionState } from '../../../src/core/replication/partition-state.js';
 import { MemoryChecker } from '../ecc/invariants/memory-checker.js';
 import { faultFreeEcc } from './calm-parameters.js';
@@ -59,6 +60,35 @@ async function deposeWithUncommitted(sim: Director): Promise<() => void> {
     state.appliedIndex <= lastIndex && state.log.lastIndex > lastIndex,
   );
   return pauseUntilRemoved(sim, 0);
+}
+
+/**
+ * Lets the former primary of A return with an entry that has the index and the epoch of the committed one, and a value
+ * of the same size. Restored volume snapshots cause that, because their Raft log reuses epochs.
+ * @param mayPass Filters what the learner receives after the start of its first replay.
+ */
+async function returnWithForeignEntry(
+  sim: Director,
+  mayPass = (_message: DataMessage): boolean => true,
+): Promise<void> {
+  const resume = await deposeWithUncommitted(sim);
+  const { log } = stateAt(sim, 0);
+  const own = log.get(log.lastIndex);
+  await set(sim, A, 'overwritten');
+  await sim.pass();
+  const committed = stateAt(sim, P).log;
+  sim.expect('both entries have one index', committed.lastIndex, own.index);
+  const epoch = committed.lastEpoch;
+  let replays = 0;
+  intercept(sim, 0, (message) => {
+    if (message.type !== 'transfer-resume') return replays !== 1 || mayPass(message);
+    if (replays++ > 0) return true;
+    log.truncateFrom(own.index);
+    log.push({ ...own, epoch });
+    return true;
+  });
+  await expectRejoin(sim, 'replays', resume);
+  await expectValues(sim, 'I140 c: the acknowledged write stays', ['overwritten', 'old', 'old']);
 }
 
 /** Repeats a scenario with returning nodes that compare their segments. */
@@ -190,6 +220,11 @@ export const REPLAY_SCENARIOS: Record<string, Scenario> = {
     state.header = { ...state.header, timeMs: state.header.timeMs - 60_000 };
     await expectRejoin(sim, 'compares', resume);
   },
+
+  'a retained log ends with an entry of another history': (sim) => returnWithForeignEntry(sim),
+
+  'a learner misses the entry that replaces one of another history': (sim) =>
+    returnWithForeignEntry(sim, (message) => message.type !== 'append' || message.entries.length === 0),
 
   'a retained state has lost an index entry': async (sim) => {
     await fillAll(sim);

@@ -51,6 +51,22 @@ export const REPLAY_MUTATIONS = [
     put: '',
   },
   {
+    name: 'replay-trusts-epochs',
+    breaks: 'I140 c: an own entry is kept only if the primary sends the same bytes',
+    scenario: 'a retained log ends with an entry of another history',
+    file: 'src/core/replication/resync/incoming-stream.ts',
+    find: 'if (conflict !== undefined) log.truncateFrom(conflict.index);',
+    put: '',
+  },
+  {
+    name: 'replay-skips-own-entry',
+    breaks: 'I140 c: a replay has no gaps',
+    scenario: 'a learner misses the entry that replaces one of another history',
+    file: 'src/core/replication/resync/incoming-stream.ts',
+    find: 'prevIndex > this.confirmedIndex',
+    put: 'false',
+  },
+  {
     name: 'replay-waits-for-lost-backlog',
     breaks: 'I140 c: a stream ends with its backlog',
     scenario: 'one backlog is given up during a replay',
@@ -71,8 +87,8 @@ export const REPLAY_MUTATIONS = [
     breaks: 'I140 d: only matched entries are applied',
     scenario: 'a replaying former primary misses the entry that replaces its own',
     file: 'src/core/replication/resync/incoming-stream.ts',
-    find: 'index > this.confirmedIndex',
-    put: 'false',
+    find: "'replaying' && index > this.confirmedIndex",
+    put: "'replaying' && false",
   },
   {
     name: 'replay-repeats-wrong-state',

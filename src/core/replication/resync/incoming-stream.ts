@@ -9,6 +9,7 @@
  * A learner that can offer a retained state continues from it instead, and receives only entries (I140). The log of that
  * state may end with entries that the primary never had, so only those up to `confirmedIndex` are applied.
  */
+import { bytesEqual } from '../../../base/bytes.js';
 import type { NodeId } from '../../../base/ids.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { Paced } from '../../../base/paced.js';
@@ -145,17 +146,28 @@ export class IncomingStream {
   }
 
   /**
-   * Prepares the log of a replaying learner for a matched Append. Returns false, and ends the replay, if the entries do
-   * not fit: no grant covers a backlog, and only a stream of segments can make space (resync-space.ts).
+   * Prepares the log of a replaying learner for an Append, or ends the attempt and returns false.
+   *
+   * I140 c: a restored Raft log may reuse epochs, so an equal index and epoch say nothing about the learner's own entries
+   * above `confirmedIndex`. One of them counts only once the primary has sent the same bytes.
    */
   admitReplayed(log: PartitionLog, { prevIndex, entries }: Append, grantedBytes: number): boolean {
+    if (prevIndex > this.confirmedIndex) {
+      this.abort();
+      return false;
+    }
     const { memory } = this.deps;
     const cost = entries.reduce((sum, { bytes }) => sum + (log.costOf?.(bytes) ?? 0), 0);
     memory.maybeExtendLimit(cost);
+    // No grant covers a backlog. If it does not fit, a stream of segments can make space (resync-space.ts).
     if (entries.length > 0 && !memory.hasSpace(cost - grantedBytes)) {
       this.rejectReplay();
       return false;
     }
+    const conflict = entries.find(
+      ({ index, bytes }) => index > this.confirmedIndex && !bytesEqual(log.entryAt(index)?.bytes ?? bytes, bytes),
+    );
+    if (conflict !== undefined) log.truncateFrom(conflict.index);
     this.confirmedIndex = Math.max(this.confirmedIndex, prevIndex + entries.length);
     return true;
   }
