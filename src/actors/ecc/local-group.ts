@@ -358,7 +358,6 @@ export class LocalGroup implements GroupPort {
       if (service !== undefined) this.recovery.adoptFolded(position);
     });
     this.recovery.trimCache();
-    this.replica.trimBacklogs();
   }
 
   close(): void {

@@ -86,7 +86,7 @@ export class LocalGroups {
       memory,
       partitions: () => this.reclaimable.map(({ maintenance }) => maintenance),
       nowMs: () => deps.scheduler.nowMs(),
-      trimCaches: () => this.groups.forEach((group) => group.trimCache()),
+      trimCaches: () => this.trimCaches(),
       reportPressure: () => this.groups.forEach(({ replica }) => replica.maybeReportPressure()),
       onPartitionFull: () =>
         logger.warn(
@@ -401,7 +401,13 @@ export class LocalGroups {
     for (const group of this.groups.values()) for (const service of group.services) service?.maintenance.wake(group);
     for (const group of this.groups.values()) group.maintenance();
     sweepCompletions(this.completions, this.deps.scheduler.nowMs());
+    this.trimCaches();
+  }
+
+  /** Cached segments go first, because a backlog saves more. */
+  private trimCaches(): void {
     for (const group of this.groups.values()) group.trimCache();
+    this.deps.spec.memory.backlogs.trim();
   }
 
   stop(): void {

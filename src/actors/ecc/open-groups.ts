@@ -108,7 +108,7 @@ export function openGroups(deps: ShardStoreDeps, parts: StoreParts, clusterId: C
   const { retained } = deps.workingMemory;
   retained.observe('near_cache_holds', () => near.usage);
   retained.observe('rebuilt_segments', () => memory.cacheUsage);
-  retained.observe('backlogs', () => memory.backlogUsage);
+  retained.observe('backlogs', () => memory.backlogs.usage);
   observeCompletions(retained, () => groups.completions);
   return { groups, memory };
 }

@@ -264,11 +264,6 @@ export class GroupReplica {
     this.roles.sums.end();
   }
 
-  /** Gives up backlogs whose memory the node needs. */
-  trimBacklogs(): void {
-    if (this.roles.hasAbsences) this.roles.trimBacklogs();
-  }
-
   // ------------------------------------------------------------------ corrupt shards
 
   /**

@@ -40,6 +40,7 @@ import { imageOfState, type PartitionState } from './partition-state.js';
 import { Primary, type PartitionConfiguration } from './primary.js';
 import { Receiver, type ReceiverConfiguration } from './receiver.js';
 import { RecordedStore } from './recorded-store.js';
+import type { Backlog } from './resync/backlog.js';
 import { MemorySumsCache } from './resync/memory-sums-cache.js';
 import { MissingStripes } from './resync/missing-stripes.js';
 import { appliedPoint } from './resync/replay.js';
@@ -87,7 +88,7 @@ export class GroupRoles {
   primaries: readonly Primary[] = [];
   /** Whether a holder is out of sync, so that there may be backlogs. Read-only for other classes. */
   hasAbsences = false;
-  /** The memory of the backlogs after they were last trimmed. */
+  /** The memory of the backlogs when they were last checked. */
   private checkedBacklogBytes = 0;
   private readonly deps: GroupRolesDeps;
   private group: Group;
@@ -250,35 +251,28 @@ export class GroupRoles {
 
   /** Tells each partition's backlog which of its other holders are out of sync. */
   markAbsences(): void {
-    const { self, k, supportsReplay } = this.deps;
+    const { self, k, memory, supportsReplay } = this.deps;
     const { holders, inSync } = this.group;
     this.hasAbsences = inSync.length < holders.length;
+    const serial = memory.backlogs.nextSerial();
     const present = [self, ...inSync].map(({ nodeId }) => nodeId);
     for (let position = 0; position < k && supportsReplay(); position++) {
       const state = this.state(position);
       const absent = holders.filter((holder, at) => (at === position || at >= k) && !present.includes(holder));
-      state?.log.backlog.setAbsent(absent, appliedPoint(state));
+      state?.log.backlog.setAbsent(absent, appliedPoint(state), serial);
     }
   }
 
-  /** Works like `trimBacklogs`, which adds up the memory of all groups, but only if a backlog has taken or freed some. */
+  get backlogs(): readonly Backlog[] {
+    return this.holdings.flatMap((holding) => stateOf(holding)?.log.backlog ?? []);
+  }
+
+  /** Trims the node's backlogs, which adds up the memory of all groups, if one of this group has taken or freed some. */
   maybeTrimBacklogs(): void {
     let bytes = 0;
     for (const holding of this.holdings) bytes += stateOf(holding)?.log.backlog.heldBytes ?? 0;
-    if (bytes !== this.checkedBacklogBytes) this.trimBacklogs();
-  }
-
-  /** Gives up backlogs for as long as the node lacks the memory for them. */
-  trimBacklogs(): void {
-    this.checkedBacklogBytes = 0;
-    for (const holding of this.holdings) {
-      const backlog = stateOf(holding)?.log.backlog;
-      while (backlog !== undefined && backlog.heldBytes > 0 && !this.deps.memory.hasBacklogSpace) {
-        backlog.giveUpOldest();
-        this.sums.invalidate();
-      }
-      this.checkedBacklogBytes += backlog?.heldBytes ?? 0;
-    }
+    if (bytes !== this.checkedBacklogBytes) this.deps.memory.backlogs.trim();
+    this.checkedBacklogBytes = bytes;
   }
 
   private get mayReplay(): boolean {

@@ -1,9 +1,11 @@
 /** Forces the cases in which a returning node continues from its retained state (docs/internals/recovery.md, I140). */
 import { assert } from '../../../src/base/assert.js';
 import { fromLatin1 } from '../../../src/base/bytes.js';
+import { partitionOfSlot, slotOf } from '../../../src/base/slots.js';
 import type { DataMessage } from '../../../src/core/replication/messages.js';
 import type { PartitionState } from '../../../src/core/replication/partition-state.js';
 import { MemoryChecker } from '../ecc/invariants/memory-checker.js';
+import type { SimNode } from '../node.js';
 import { faultFreeEcc } from './calm-parameters.js';
 import { A, B, C, type Director, type Scenario } from './director.js';
 import { KEY_USE_SCENARIOS } from './key-use-scenarios.js';
@@ -145,6 +147,47 @@ export const REPLAY_SCENARIOS: Record<string, Scenario> = {
     await expectValues(sim, 'nothing is lost', ALL_NEW);
     sim.expect('I140: a backlog ends with the absence', stateAt(sim, 0).log.backlog.heldBytes, 0);
   },
+
+  'the backlog of a recent absence outgrows the budget that an old one has filled': [
+    { ...faultFreeEcc({ code: { k: 2, m: 1 } }), nodes: 7 },
+    async (sim) => {
+      // The node between two others shares different groups with each.
+      const [first, observer, second] = [holder(sim, 0), holder(sim, 2), sim.node('n5')];
+      const { proc } = sim.plane(observer);
+      const backlogBytesFor = ({ host }: SimNode): number[] =>
+        proc
+          .states()
+          .filter(({ group }) => sim.ecc.map.groups[group]?.holders.some((nodeId) => nodeId === host))
+          .map(({ state }) => state.log.backlog.heldBytes);
+      const writeEverywhere = async (): Promise<void> => {
+        for (let i = 0; i < 100; i++) await set(sim, `key${i}`, 'x'.repeat(500));
+        await sim.pass();
+      };
+      const remove = async (node: SimNode): Promise<void> => {
+        node.crash();
+        await sim.until('the node is removed', () =>
+          sim.ecc.map.groups.every(({ inSync }) => inSync.every(({ nodeId }) => nodeId !== node.host)),
+        );
+        await sim.pass(300);
+      };
+      await remove(first);
+      for (let round = 0; round < 6; round++) await writeEverywhere();
+      await remove(second);
+      const { memory } = proc;
+      assert(memory !== undefined, 'the node has groups');
+      const limitBytes = memory.backlogs.usage.bytes;
+      memory.hasCacheSpace = (kind) => kind !== 'backlog' || memory.backlogs.usage.bytes <= limitBytes;
+      const isOfSecond = (key: string): boolean =>
+        sim.ecc.map.groups[partitionOfSlot(slotOf(fromLatin1(key)), 7, 2).group]?.holders.some(
+          (nodeId) => nodeId === second.host,
+        ) === true;
+      for (let i = 0; i < 100; i++) if (isOfSecond(`key${i}`)) await set(sim, `key${i}`, 'y'.repeat(500));
+      await sim.pass();
+      sim.expect('I140: the recent absence keeps its backlog', Math.min(...backlogBytesFor(second)) > 0);
+      sim.expect('I140: the oldest absence is given up', backlogBytesFor(first).includes(0));
+      sim.startAll();
+    },
+  ],
 
   'the last replica is removed while a write waits for it': async (sim) => {
     await fillAll(sim);

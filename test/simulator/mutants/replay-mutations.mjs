@@ -19,6 +19,14 @@ export const REPLAY_MUTATIONS = [
     put: 'false',
   },
   {
+    name: 'newest-backlog-given-up',
+    breaks: 'I140: the oldest absence of any group is given up first',
+    scenario: 'the backlog of a recent absence outgrows the budget that an old one has filled',
+    file: 'src/core/replication/resync/backlog-budget.ts',
+    find: 'backlog.startSerial < (oldest?.backlog.startSerial ?? Infinity)',
+    put: 'backlog.startSerial > (oldest?.backlog.startSerial ?? 0)',
+  },
+  {
     name: 'image-without-retained-states',
     breaks: 'I140 a: a node that is out of sync saves its states',
     scenario: 'nodes restart from their images after writes',

@@ -26,6 +26,7 @@ import type { Code } from '../../cluster/code-layout.js';
 import type { ShardCounts } from '../../cluster/placement/shard-counts.js';
 import { HEADROOM_SHARE, type MemoryRules } from '../../store/reclaim/memory-limiter.js';
 import type { SlabPool } from '../../store/segments/slab-pool.js';
+import { BacklogBudget, type BacklogOwner } from '../resync/backlog-budget.js';
 import type { MemorySumsCache } from '../resync/memory-sums-cache.js';
 import { type ResyncNeed, ResyncSpace } from '../resync/resync-space.js';
 import { DeadByteBudget } from './dead-byte-budget.js';
@@ -45,7 +46,7 @@ import {
 } from './memory-reserve.js';
 
 /** A part of the data side that holds memory outside the pool and has promised more. */
-export interface MemoryUser {
+export interface MemoryUser extends BacklogOwner {
   /** The memory that it holds outside the pool, and the memory that it has promised. */
   readonly sums: Pick<MemorySumsCache, 'cached' | 'now' | 'isAccurate' | 'invalidate'>;
   /** The bytes of pool blocks that only remote primaries can free. */
@@ -66,8 +67,6 @@ export type Pressure = (typeof PRESSURES)[number];
 /** The largest fraction of the memory limit that the log retained for one learner may take. */
 const LEARNER_LOG_SHARE = 1 / 16;
 const LEARNER_SLACK_SHARE = 5 / 8;
-/** The share of a node's data that its backlogs may take, if that exceeds `LIMITS.minBacklogBytes`. */
-const BACKLOG_SHARE = 1 / 16;
 /** A full node asks the groups with at least this fraction of the largest group's parity memory to free memory. */
 const RECLAIM_SHARE = 1 / 2;
 /** A node asks other nodes for help if it keeps unused values for less than this fraction of the time that they do. */
@@ -130,6 +129,11 @@ export class NodeMemory {
   /** `rules.ceilingBytes` at the last `applyLimit`. Once there is one, the data that was loaded may exceed the target. */
   private ceilingBytes: number | undefined;
   readonly deadBytes = new DeadByteBudget();
+  readonly backlogs: BacklogBudget = new BacklogBudget({
+    owners: () => this.users,
+    dataBytes: () => this.pool.regionBytes,
+    fitsLimit: () => this.hasCacheSpace('backlog'),
+  });
   readonly resync: ResyncSpace = new ResyncSpace({
     needs: () => (this.mayEvict ? this.users.flatMap(({ resyncNeed }) => resyncNeed ?? []) : []),
     deficitFor: (bytes) => this.resyncDeficitFor(bytes),
@@ -357,18 +361,6 @@ export class NodeMemory {
   hasCacheSpace(kind: keyof typeof FREE_SLACK_SHARES, bytes = 0): boolean {
     if (this.isDescending && kind !== 'awaited') return false;
     return this.spareBytes - bytes >= Math.max(this.slackBytes * FREE_SLACK_SHARES[kind], this.demandBytes);
-  }
-
-  /** The memory of the entries that are kept for absent holders (I140). */
-  get backlogUsage(): Usage {
-    let bytes = 0;
-    for (const { sums } of this.users) bytes += (sums.cached ?? sums.now).backlogBytes ?? 0;
-    return { bytes, limitBytes: Math.max(LIMITS.minBacklogBytes, this.pool.regionBytes * BACKLOG_SHARE) };
-  }
-
-  get hasBacklogSpace(): boolean {
-    const { bytes, limitBytes } = this.backlogUsage;
-    return bytes <= limitBytes && this.hasCacheSpace('backlog');
   }
 
   /** The memory of all parity shards. */

@@ -28,27 +28,34 @@ interface Chunk {
   lastIndex: number;
 }
 
+interface Absence {
+  readonly start: LogPoint;
+  readonly serial: number;
+}
+
 export class Backlog {
   /** The state from which the oldest absence counts, or undefined if nothing is kept. Read-only for other classes. */
   start: LogPoint | undefined;
+  /** The place of that absence among all that the node knows (backlog-budget.ts). Read-only for other classes. */
+  startSerial = Infinity;
   /** Read-only for other classes. */
   heldBytes = 0;
   /** Where each absence began, oldest first. It is undefined for a holder that has been given up. */
-  private readonly absences = new Map<NodeId, LogPoint | undefined>();
+  private readonly absences = new Map<NodeId, Absence | undefined>();
   private readonly chunks: Chunk[] = [];
   private writtenBytes = 0;
 
   /** Sets the holders that are out of sync. The absence of a new one counts from `applied`. */
-  setAbsent(holders: readonly NodeId[], applied: LogPoint): void {
+  setAbsent(holders: readonly NodeId[], applied: LogPoint, serial: number): void {
     for (const holder of this.absences.keys()) if (!holders.includes(holder)) this.absences.delete(holder);
-    for (const holder of holders) if (!this.absences.has(holder)) this.absences.set(holder, applied);
+    for (const holder of holders) if (!this.absences.has(holder)) this.absences.set(holder, { start: applied, serial });
     this.trim();
   }
 
   /** Frees what only the longest absence needs. Nothing more is kept for that holder until it has been in sync again. */
   giveUpOldest(): void {
-    for (const [holder, point] of this.absences)
-      if (point?.index === this.start?.index) this.absences.set(holder, undefined);
+    for (const [holder, absence] of this.absences)
+      if (absence?.start.index === this.start?.index) this.absences.set(holder, undefined);
     this.trim();
   }
 
@@ -120,7 +127,9 @@ export class Backlog {
   }
 
   private trim(): void {
-    this.start = [...this.absences.values()].find((point) => point !== undefined);
+    const oldest = [...this.absences.values()].find((absence) => absence !== undefined);
+    this.start = oldest?.start;
+    this.startSerial = oldest?.serial ?? Infinity;
     const unneeded = this.chunks.splice(0, this.countBefore((this.start?.index ?? Infinity) + 1));
     for (const { writer } of unneeded) this.heldBytes -= writer.capacity;
   }

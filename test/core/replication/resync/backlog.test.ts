@@ -22,7 +22,7 @@ test('a backlog has exactly the dropped entries since the oldest absence that it
       let since = new Map<NodeId, number>();
       for (const step of steps) {
         if ('absent' in step) {
-          backlog.setAbsent(step.absent, { index: log.lastIndex, epoch: log.lastEpoch, timeMs: 0 });
+          backlog.setAbsent(step.absent, { index: log.lastIndex, epoch: log.lastEpoch, timeMs: 0 }, 1);
           since = new Map(step.absent.map((holder) => [holder, since.get(holder) ?? log.lastIndex]));
         } else if ('givesUp' in step) {
           backlog.giveUpOldest();
@@ -50,7 +50,7 @@ test('a backlog has exactly the dropped entries since the oldest absence that it
 
 test('small entries take little more than their bytes', () => {
   const log = new PartitionLog();
-  log.backlog.setAbsent(HOLDERS, { index: 0, epoch: 0, timeMs: 0 });
+  log.backlog.setAbsent(HOLDERS, { index: 0, epoch: 0, timeMs: 0 }, 1);
   const bytes = new Uint8Array(100);
   for (let index = 1; index <= 50_000; index++) log.push({ index, epoch: 1, bytes });
   log.dropThrough(50_000);

@@ -9,7 +9,7 @@ const ENTRY = new Uint8Array(1_000);
 
 test.each([0, 50])('a replay takes its missed bytes at the recovery rate, beside %i writes per tick', (writes) => {
   const log = new PartitionLog();
-  log.backlog.setAbsent([LEARNER], { index: 0, epoch: 0, timeMs: 0 });
+  log.backlog.setAbsent([LEARNER], { index: 0, epoch: 0, timeMs: 0 }, 1);
   const write = (count: number): void => {
     for (let i = 0; i < count; i++) log.push({ index: log.lastIndex + 1, epoch: 1, bytes: ENTRY });
     log.dropThrough(log.lastIndex);
