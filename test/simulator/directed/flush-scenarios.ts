@@ -256,6 +256,28 @@ export const FLUSH_SCENARIOS: Record<string, Scenario> = {
     await untilReleased(sim, 0, 1, 2);
   },
 
+  'keys are overwritten while a backup holds the segments of a flush': async (sim) => {
+    await fillAll(sim);
+    let isFlushed = false;
+    await backUp(sim, async ({ step }) => {
+      if (step !== 'read' || isFlushed) return;
+      isFlushed = true;
+      const { table } = primaryAt(sim, 1).store.partition;
+      const held = [...table.all()].filter(({ beforeDrop }) => beforeDrop !== undefined);
+      const flushedBytes = table.writtenBytes;
+      await clear(sim, 0, 1, 2);
+      for (let round = 0; round < 30; round++) await sim.fill(B);
+      const allowedBytes = flushedBytes + 10 * table.liveBytes;
+      sim.expect('I147: cleaning goes on beside a backup', table.writtenBytes <= allowedBytes);
+      sim.expect(
+        'I47 d: cleaning skips the flushed segments that the backup needs',
+        held.length > 0 && held.every((segment) => table.maybe(segment.number) === segment),
+      );
+    });
+    sim.expect('the scenario flushes', isFlushed);
+    await untilReleased(sim, 0, 1, 2);
+  },
+
   'a parity holder misses a flush and the writes behind it': async (sim) => {
     await fillUnevenly(sim);
     const resume = await pauseUntilRemoved(sim, P);

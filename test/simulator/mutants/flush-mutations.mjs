@@ -124,6 +124,22 @@ export const FLUSH_MUTATIONS = [
     put: 'beforeDrop !== null',
   },
   {
+    name: 'cleaning-waits-for-backup',
+    breaks: 'I147: only the flushed segments wait for their discards',
+    scenario: 'keys are overwritten while a backup holds the segments of a flush',
+    file: 'src/core/store/reclaim/cleaner.ts',
+    find: '? this.victimBesideFlushed() :',
+    put: '? undefined :',
+  },
+  {
+    name: 'cleaning-takes-flushed-segments',
+    breaks: 'I47 d: cleaning skips the flushed segments that a backup needs',
+    scenario: 'keys are overwritten while a backup holds the segments of a flush',
+    file: 'src/core/store/reclaim/cleaner.ts',
+    find: ' && clearing?.isUsed(segment.number) !== false',
+    put: '',
+  },
+  {
     name: 'learner-ignores-reset',
     breaks: 'I147 e: a learner that had the segment folded starts again',
     scenario: 'a parity holder misses a flush and the writes behind it',

@@ -1,7 +1,7 @@
 /**
  * A primary's side of releases without bytes (docs/internals/replication.md, I147). After a clear it asks its replicas
  * about one range of stripes at a time, and releases the empty segments that none of them has in a shard any more.
- * Ordinary cleaning waits for that briefly, and then releases the rest.
+ * Ordinary cleaning skips those segments for a while, and then releases the rest.
  */
 import { type GroupMember, type PartitionName, sameMember } from '../../cluster/map/cluster-map.js';
 import type { Clearing } from '../../store/segments/clearing.js';
@@ -50,7 +50,7 @@ interface Round {
 }
 
 export class Discards {
-  /** Whether cleaning should wait, because it would send segments that are about to be discarded. Read-only for other classes. */
+  /** Whether flushed segments may still be discarded, so that cleaning should not send them. Read-only for other classes. */
   isPending = false;
   private readonly deps: DiscardsDeps;
   private clearing: Clearing | undefined;
@@ -70,7 +70,7 @@ export class Discards {
     return this.deps.store.clearing !== undefined || this.deps.folds !== undefined;
   }
 
-  /** Holds back cleaning until the next step has decided on that. */
+  /** Keeps cleaning from the flushed segments until the next step has decided on them. */
   onCleared(): void {
     this.isPending = true;
   }
@@ -108,7 +108,7 @@ export class Discards {
     this.restart(nowMs);
     this.nextStripe = 0;
     this.askAtMs = nowMs;
-    // Repeated flushes of this partition alone must not stop its cleaning for good.
+    // Repeated flushes of this partition alone must not keep their segments from cleaning for good.
     if (nowMs >= this.pendingUntilMs + PATIENCE_MS) this.pendingUntilMs = nowMs + PATIENCE_MS;
   }
 

@@ -259,8 +259,11 @@ export class PrimaryMemory implements SharedMemory {
     return this.hasAmpleAllowance && (!memory.isLimited || memory.heldBytes <= memory.rules.maxBytes * AMPLE_SHARE);
   }
 
+  get awaitsDiscards(): boolean {
+    return this.deps.awaitsDiscards() && !this.isTight && !this.deps.memory.isShort && !this.isReclaimRequested;
+  }
+
   get mayClean(): boolean {
-    if (this.deps.awaitsDiscards() && !this.isTight) return false;
     return this.hasAmpleAllowance || this.unappliedBytes < this.deps.memory.unitBytes * PACE_SHARE;
   }
 

@@ -86,6 +86,8 @@ export class Cleaner {
   private movedBytesTotal = 0;
   /** The bytes that the last whole victim has moved beyond its budget, which later steps repay. It is 0 in raft mode. */
   private aheadBytes = 0;
+  /** The table's count of opened segments when `victimBesideFlushed` last found none. */
+  private searchedAtOpened = -1;
 
   /**
    * @param finishesWhenIdle Whether to tolerate more dead bytes while there are writes, leaving the rest to `stepInOne`.
@@ -126,7 +128,7 @@ export class Cleaner {
     const mayMoveUntil = this.movedBytesTotal + budget;
     this.aheadBytes = 0;
     while (budget > 0 && this.isNeededNow && this.limiter.mayClean) {
-      const victim = this.currentVictim();
+      const victim = this.limiter.awaitsDiscards ? this.victimBesideFlushed() : this.currentVictim();
       const spent = victim === undefined ? -1 : this.clean(victim, budget);
       if (spent < 0) return false;
       budget -= spent;
@@ -333,6 +335,14 @@ export class Cleaner {
     return undefined;
   }
 
+  /** The search passes all flushed segments, so a fruitless one is repeated only when writes have filled another segment. */
+  private victimBesideFlushed(): Segment | undefined {
+    const { opened } = this.store.table;
+    const victim = opened === this.searchedAtOpened ? undefined : this.currentVictim();
+    if (victim === undefined) this.searchedAtOpened = opened;
+    return victim;
+  }
+
   private currentVictim(minDeadShare = MIN_DEAD_SHARE, minBytes = 0): Segment | undefined {
     if (this.victimNumber !== 0) {
       const current = this.store.table.maybe(this.victimNumber);
@@ -367,9 +377,11 @@ export class Cleaner {
 
   private worst(isCandidate: (segment: Segment) => boolean, minDeadShare: number): Segment | undefined {
     const { leftToEviction } = this;
+    const clearing = this.limiter.awaitsDiscards ? this.store.clearing : undefined;
+    // Flushed segments make the whole store look sparse, which is no reason to clean the dense ones among the others.
     return this.store.table.sparsest.best(
-      minDeadShare,
-      (segment) => segment !== leftToEviction && isCandidate(segment),
+      clearing === undefined ? minDeadShare : Math.max(minDeadShare, 1 - MIN_LIVE_SHARE),
+      (segment) => segment !== leftToEviction && clearing?.isUsed(segment.number) !== false && isCandidate(segment),
     );
   }
 

@@ -155,6 +155,8 @@ export interface SharedMemory {
   readonly isAmple: boolean;
   /** Whether cleaning may continue now. If not, the work that it has triggered must finish first. */
   readonly mayClean: boolean;
+  /** Whether the segments of a flush are about to be released without their bytes, and memory can wait for that (I147). */
+  readonly awaitsDiscards?: boolean;
   /** Whether memory is about to be freed, so that there will be space for moves even if there is none now. */
   readonly isReleasing: boolean;
   /** Whether a segment of `sizeBytes` may be opened to move records to. */
@@ -293,6 +295,11 @@ export class MemoryLimiter {
   /** Whether cleaning may continue now. */
   get mayClean(): boolean {
     return this.shared?.mayClean !== false;
+  }
+
+  /** See `SharedMemory.awaitsDiscards`. */
+  get awaitsDiscards(): boolean {
+    return this.shared?.awaitsDiscards === true;
   }
 
   /** Whether memory is about to be freed, so that there will be space for moves even if there is none now. */
