@@ -117,13 +117,7 @@ export class DecodabilityChecker {
     const { k, m } = codeOf(group);
     const codec = codecOf(k, m);
     if (survivors.some((proc) => this.hasFlip(proc, group.id, number))) return; // counts against m until it is repaired
-    // The release checker verifies that such a segment is empty, and it need not be decodable (I147 f).
-    if (
-      this.liveMembers(group).some(
-        ({ replicas }) => replicas.get(group.id)?.parity?.discarded.checksumOf(position, number) === checksum,
-      )
-    )
-      return;
+    if (this.isDiscarded(group, position, { number, checksum })) return;
     const sizeBytes = this.layout.sizeBytes(number);
     const data = Array.from({ length: k }, (_, d) => this.rawSegment(group.id, survivors, d, number, sizeBytes));
     this.rebuilt++;
@@ -144,6 +138,16 @@ export class DecodabilityChecker {
     if (hashBytes(target, length, 0) !== checksum) {
       this.fail(group, survivors, `segment ${number} of position ${position} is rebuilt wrong`);
     }
+  }
+
+  /** I147 f: a segment that a member has discarded need not be decodable, provided that it is empty on all members. */
+  private isDiscarded(group: Group, position: number, { number, checksum }: SegmentListing): boolean {
+    const members = this.liveMembers(group);
+    const hasDiscarded = ({ replicas }: EccProcess): boolean =>
+      replicas.get(group.id)?.parity?.discarded.checksumOf(position, number) === checksum;
+    const isEmptyAt = (proc: EccProcess): boolean =>
+      (proc.state(group.id, position)?.store.table.maybe(number)?.liveBytes ?? 0) === 0;
+    return members.some(hasDiscarded) && members.every(isEmptyAt);
   }
 
   private hasFlip(proc: EccProcess, group: number, number: number): boolean {
