@@ -32,6 +32,7 @@ const MODES = {
   // One group under random interleavings reaches corners of the protocol that whole clusters seldom do.
   group: ECC_MUTATIONS.filter(({ world }) => world === 'group'),
   memory: ECC_MUTATIONS.filter(({ world }) => world === 'memory'),
+  mixed: ECC_MUTATIONS.filter(({ world }) => world === 'mixed'),
   near: ECC_MUTATIONS.filter(({ world }) => world === 'near'),
   transactions: ECC_MUTATIONS.filter(({ world }) => world === 'transactions'),
 };

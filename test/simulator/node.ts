@@ -5,12 +5,13 @@
 import { assert } from '../../src/base/assert.js';
 import type { NodeId } from '../../src/base/ids.js';
 import type { Prng } from '../../src/base/prng.js';
-import { FIRST_CLUSTER_VERSION, NEWEST_CLUSTER_VERSION } from '../../src/core/cluster/cluster-version.js';
+import { FIRST_CLUSTER_VERSION } from '../../src/core/cluster/cluster-version.js';
 import { foundersDigest, PEER_PROTOCOL, type Founder } from '../../src/core/cluster/membership/node-identity.js';
 import { WallClock } from './clock.js';
 import type { SimDisk } from './disk.js';
 import { locationOf } from './ecc/sim-locations.js';
 import type { Machine } from './machines.js';
+import { newestVersionOf } from './mixed-releases.js';
 import { SimProcess, type ProcessWorld } from './sim-process.js';
 
 /** How long a stopping process may keep serving. */
@@ -87,7 +88,7 @@ export class SimNode {
         incarnation: 1 + prng.uint32(),
         founders: foundersDigest(founders),
         protocol: PEER_PROTOCOL,
-        newestVersion: NEWEST_CLUSTER_VERSION,
+        newestVersion: newestVersionOf(this.world.parameters.mixedReleases, this.host, this.world.time.nowMs),
         // As in own-identity.ts, a node assumes the first version until it has read its log.
         clusterVersion: FIRST_CLUSTER_VERSION,
         redisClusterAddress: '',

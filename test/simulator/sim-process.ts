@@ -102,6 +102,7 @@ export class SimProcess implements PeerListener {
   private readonly readFloors = new Map<number, number>();
   /** Grows while the main thread runs. */
   private pulse = 0;
+  private readonly newestVersion: number;
 
   constructor(world: ProcessWorld, options: ProcessOptions) {
     const { host, nodeIdentity, disk, clockRate, prng, clock, memoryRules } = options;
@@ -109,6 +110,7 @@ export class SimProcess implements PeerListener {
     const own = { memoryRules, compression: NO_COMPRESSION, cgroup: undefined, ecc: undefined };
     this.settings = new NodeSettings(own, () => Promise.reject(new Error('scenarios propose at the leader')));
     this.host = host;
+    this.newestVersion = nodeIdentity.newestVersion;
     this.cluster = world.name;
     this.disk = disk;
     this.world = world;
@@ -357,6 +359,8 @@ export class SimProcess implements PeerListener {
     const { invariants } = this.world;
     const raftId = this.disk.identity()?.raftId ?? 0;
     if (event.type === 'view' && event.view.role === 'leader') invariants.onLeader(raftId, event.view.term, this.disk);
+    if (event.type === 'view' && event.view.clusterVersion > this.newestVersion)
+      invariants.fail('the cluster version rises only once all nodes support it', `${this.host} does not`);
     if (event.type === 'committed') invariants.onCommitted(this.disk, event.entries);
     if (event.type === 'read-ready') {
       invariants.onReadReady(this.host, event.index, this.readFloors.get(event.ticket) ?? 0);

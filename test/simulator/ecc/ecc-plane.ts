@@ -33,6 +33,7 @@ import type { Holdable } from '../../../src/service/near/near-holds.js';
 import type { MemoryDisk } from '../../support/memory-disk.js';
 import { PoisoningBufferPool } from '../../support/poisoning-buffer-pool.js';
 import { issuerIn } from '../issuer.js';
+import { unknownFeatureIn } from '../mixed-releases.js';
 import { SIM_PIECES } from '../piece-sizes.js';
 import { runOn } from '../queues/queue-node.js';
 import { RequestSender } from '../requests.js';
@@ -219,7 +220,15 @@ export class EccSimPlane implements SimPlane {
       handler: this.side,
       buffers,
       prng: prng.fork(),
-      onDelivery: (from, messages) => shards.onDelivery(from, messages),
+      onDelivery: (from, messages) => {
+        const feature = unknownFeatureIn(messages, nodeIdentity.newestVersion);
+        if (feature !== undefined)
+          world.invariants.fail(
+            'an older release gets only what it can read',
+            `${from.nodeId} sends ${host} ${feature}`,
+          );
+        shards.onDelivery(from, messages);
+      },
     });
     assert(this.side.checkpoints !== undefined, 'it has a disk');
     this.checkpoints = this.side.checkpoints;

@@ -3,7 +3,7 @@
  *
  * The arguments are the seeds, separated by commas, and the modes. A mode is one of the cluster simulator's,
  * `group` (one group under random interleavings), `near` (ecc mode with near readers), `scripts` (raft mode with
- * scripts that write nothing), `transactions`, `memory` (only working memory) or the name of a directed scenario. The
+ * scripts that write nothing), `transactions`, `mixed` (ecc mode with older releases), `memory` (only working memory) or the name of a directed scenario. The
  * last line of the output is the outcome as JSON.
  */
 import { isMode, type Mode } from '../../../src/base/ids.js';
@@ -12,6 +12,7 @@ import { runDelayedAck } from '../../core/replication/delayed-ack.js';
 import { simulateGroup } from '../../core/replication/group-play.js';
 import { runScenario } from '../directed/director.js';
 import { SCENARIOS } from '../directed/scenarios.js';
+import { drawMixedReleases } from '../mixed-releases.js';
 import { type RunReport, runWith } from '../run.js';
 import { Draw } from '../scenario/draw.js';
 import { drawParameters, type Parameters } from '../scenario/parameters.js';
@@ -52,6 +53,7 @@ async function failureOf(mode: string, seed: number): Promise<string | undefined
 function runCluster(mode: string, seed: number): Promise<RunReport> {
   const scenario = SCENARIOS.get(mode);
   if (scenario !== undefined) return runScenario(scenario, seed);
+  if (mode === 'mixed') return runMixed(seed);
   if (mode === 'near') return runNear(seed);
   if (mode === 'transactions') return runTransactions(seed);
   if (mode === 'scripts') return runWith(seed, drawRaftParameters(new Draw(seed), true));
@@ -60,10 +62,15 @@ function runCluster(mode: string, seed: number): Promise<RunReport> {
   return runWith(seed, { ...drawn, workload: { ...drawn.workload, transactionClients: 0 } });
 }
 
-/** The bugs in reshapes have directed scenarios, and a reshape would only make the search for the others slower. */
+/** Reshapes and older releases have their own bugs, and would only make the search for the others slower. */
 function drawWithoutReshape(seed: number, mode: Mode): Parameters {
   const drawn = drawParameters(seed, mode);
-  return { ...drawn, ecc: drawn.ecc && { ...drawn.ecc, reshape: undefined } };
+  return { ...drawn, mixedReleases: undefined, ecc: drawn.ecc && { ...drawn.ecc, reshape: undefined } };
+}
+
+function runMixed(seed: number): Promise<RunReport> {
+  const drawn = drawWithoutReshape(seed, 'ecc');
+  return runWith(seed, { ...drawn, mixedReleases: drawMixedReleases(new Draw(seed), drawn.nodes, drawn.safetyMs) });
 }
 
 /** Runs many transactions and little else. */

@@ -5,7 +5,7 @@
 
 /**
  * @typedef {{file: string, find: string, put: string}} Edit
- * @typedef {{name: string, breaks: string, scenario?: string, world?: 'group' | 'memory' | 'near' | 'scripts' | 'transactions'} & (Edit | {edits: readonly Edit[]})} Mutation
+ * @typedef {{name: string, breaks: string, scenario?: string, world?: 'group' | 'memory' | 'mixed' | 'near' | 'scripts' | 'transactions'} & (Edit | {edits: readonly Edit[]})} Mutation
  * `scenario`: the directed scenario (../directed/) that catches it, instead of random runs.
  */
 

@@ -27,6 +27,22 @@ export const REPLAY_MUTATIONS = [
     put: 'backlog.startSerial > (oldest?.backlog.startSerial ?? 0)',
   },
   {
+    name: 'replay-before-its-version',
+    breaks: 'a release without backlogs is offered no replay',
+    world: 'mixed',
+    file: 'src/actors/ecc/open-groups.ts',
+    find: 'featuresOf(appliedVersion(router.currentView)).backlogReplay',
+    put: 'true',
+  },
+  {
+    name: 'sparse-release-before-its-version',
+    breaks: 'a release without sparse releases is sent none',
+    world: 'mixed',
+    file: 'src/actors/ecc/partition/partition-deps.ts',
+    find: 'partition.logsSparseReleases = sparseReleases;',
+    put: 'partition.logsSparseReleases = true;',
+  },
+  {
     name: 'image-without-retained-states',
     breaks: 'I140 a: a node that is out of sync saves its states',
     scenario: 'nodes restart from their images after writes',

@@ -7,6 +7,7 @@ import type { ControlTimings, FlowLimits } from '../../../src/actors/control/con
 import type { SnapshotPolicy } from '../../../src/actors/control/snapshots/snapshot-store.js';
 import type { Mode } from '../../../src/base/ids.js';
 import type { MemoryRules } from '../../../src/core/store/reclaim/memory-limiter.js';
+import { drawMixedReleases, type MixedReleases } from '../mixed-releases.js';
 import type { AddressParameters } from './address-parameters.js';
 import { Draw } from './draw.js';
 import { drawEccParameters, type EccParameters } from './ecc-parameters.js';
@@ -59,6 +60,8 @@ export interface Parameters {
   readonly detectsSlowNodes?: boolean;
   /** Whether nodes report no requests, and so probe at the low rate. Otherwise they always report some. */
   readonly isIdle?: boolean;
+  /** Set if some nodes start with an older release. */
+  readonly mixedReleases?: MixedReleases | undefined;
   /** The parameters of ecc mode, or undefined in raft mode. */
   readonly ecc: EccParameters | undefined;
 }
@@ -67,5 +70,7 @@ export interface Parameters {
 export function drawParameters(seed: number, mode?: Mode): Parameters {
   const draw = new Draw(seed);
   const isRaft = (mode ?? draw.one<Mode>('mode', 'raft', 'ecc')) === 'raft';
-  return { ...(isRaft ? drawRaftParameters(draw) : drawEccParameters(draw)), detectsSlowNodes: seed % 9 === 0 };
+  const drawn = isRaft ? drawRaftParameters(draw) : drawEccParameters(draw);
+  const mixedReleases = seed % 5 === 0 ? drawMixedReleases(draw, drawn.nodes, drawn.safetyMs) : undefined;
+  return { ...drawn, detectsSlowNodes: seed % 9 === 0, mixedReleases };
 }
