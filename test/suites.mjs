@@ -119,6 +119,7 @@ export const LONG = [
   'release/',
   'simulator/directed/scenarios',
   'simulator/ecc/ecc-simulator',
+  'simulator/healing',
   'simulator/minimize/minimize',
 ];
 

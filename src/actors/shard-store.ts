@@ -57,6 +57,7 @@ import type { DataLinkHandler, DataLinks, ShardStoreDeps } from './ecc/ports.js'
 import { RestoredImages } from './ecc/restored-images.js';
 import { isForLearner } from './ecc/resync-jobs.js';
 import { ResyncWatch } from './ecc/resync-watch.js';
+import { RoomRequests } from './ecc/room-requests.js';
 import { Ticks } from './ecc/ticks.js';
 import { UnavailableGroups } from './ecc/unavailable-groups.js';
 import { Captures } from './snapshots/capture.js';
@@ -67,6 +68,7 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
   memory: NodeMemory | undefined;
   readonly lease: LeaseReader;
   readonly unavailableGroups = new UnavailableGroups();
+  readonly roomRequests = new RoomRequests();
   readonly router: EccRouter;
   private readonly mapLog: MapLog;
   private readonly reporter: Reporter;
@@ -399,6 +401,8 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
       case 'unavailable-groups':
         this.unavailableGroups.onUnavailableGroups(event.unavailableGroups);
         return this.router.onUnavailableGroups();
+      case 'awaiting-room':
+        return this.roomRequests.onAwaitingRoom(event.groups);
       case 'snapshot-due':
         void this.mapLog.cut();
         return;

@@ -261,6 +261,9 @@ export class World implements ProcessWorld {
         this.trace.record(nowMs, host, 'unreachable', event.primaries.join());
         this.unreachable.set(host, event.primaries);
         return;
+      case 'awaiting-room':
+        this.trace.record(nowMs, host, 'awaitingRoom', event.groups.map(({ group }) => group).join());
+        return;
       case 'unavailable-groups':
         this.trace.record(nowMs, host, 'unavailableGroups', JSON.stringify(event.unavailableGroups));
         return;

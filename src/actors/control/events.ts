@@ -51,6 +51,8 @@ export type ControlEvent =
   | { readonly type: 'unavailable-groups'; readonly unavailableGroups: readonly UnavailableGroup[] }
   /** In ecc mode, the live primaries that this node cannot reach, according to the leader. */
   | { readonly type: 'unreachable'; readonly primaries: readonly string[] }
+  /** In ecc mode, the groups that only a lack of memory keeps from healing, according to the leader. */
+  | { readonly type: 'awaiting-room'; readonly groups: readonly GroupEpoch[] }
   /** The leader's latest evaluation of all nodes. It is empty while no leader sends one. */
   | { readonly type: 'health'; readonly health: ClusterHealth }
   /** What this node knows about the Sentinel directory has changed. */

@@ -121,8 +121,11 @@ export class Reporter {
   }
 
   private get room(): { readonly roomBytes?: number } {
-    const { memory } = this.store;
-    return memory?.isLimited === true ? { roomBytes: Math.max(0, Math.floor(memory.growthBytes)) } : {};
+    const { memory, groups } = this.store;
+    if (memory?.isLimited !== true) return {};
+    // An acting primary needs a grant's memory again once its group has healed.
+    const grantBytes = (groups?.actingCount ?? 0) * memory.defaultGrantBytes;
+    return { roomBytes: Math.max(0, Math.floor(memory.growthBytes - grantBytes)) };
   }
 
   private get maxPositions(): number {

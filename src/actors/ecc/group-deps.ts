@@ -9,6 +9,7 @@ import type { RecoveryDeps } from '../recovery.js';
 import type { TransactionGate } from '../snapshots/transaction-gate.js';
 import type { GroupSteps } from './group-steps.js';
 import type { DataLinks, ShardStoreDeps } from './ports.js';
+import type { RoomRequests } from './room-requests.js';
 import type { CoordinatorState, PartitionRoutes } from './transactions/transaction-deps.js';
 import type { UnavailableGroups } from './unavailable-groups.js';
 
@@ -35,6 +36,7 @@ export interface NodeDeps extends Pick<ShardStoreDeps, Services | Settings>, Pic
   readonly isImpaired: () => boolean;
   shortage(): DcacheError | undefined;
   readonly unavailableGroups: UnavailableGroups;
+  readonly roomRequests: RoomRequests;
   readonly routes: PartitionRoutes;
   readonly gate: TransactionGate;
   readonly coordinatorState: CoordinatorState;

@@ -238,7 +238,7 @@ export class LocalGroup implements GroupPort {
     for (let position = 0; position < this.deps.spec.k; position++) {
       const store = replica.state(position)?.store;
       if (replica.parity === undefined) bytes += store?.table.chargedBytes ?? 0;
-      indexBytes += store?.index.heldBytes ?? 0;
+      if (store !== undefined) indexBytes += store.index.heldBytes + store.table.overheadBytes;
       requests += this.services[position]?.requests ?? 0;
     }
     return { group, bytes, indexBytes, requests };
@@ -294,10 +294,19 @@ export class LocalGroup implements GroupPort {
     return lacksReplicas(this.group, this.deps.spec.k, this.deps.minReplicas());
   }
 
-  /** Whether so many holders are out of sync that no further one may fail. */
-  get lacksRedundancy(): boolean {
+  /** Whether one more crash would make the group depend on the retained copy of a holder that may still return (I60). */
+  get protectsRetained(): boolean {
     const { inSync, holders } = this.group;
-    return inSync.length <= this.deps.spec.k && inSync.length < holders.length;
+    return inSync.length <= this.deps.spec.k && inSync.length < holders.length && !this.awaitsRoom;
+  }
+
+  /** Whether this group or another one can heal only once dead bytes are freed (I131). */
+  get needsRoom(): boolean {
+    return this.deps.roomRequests.isAny;
+  }
+
+  private get awaitsRoom(): boolean {
+    return this.deps.roomRequests.includes(this.group);
   }
 
   /** Whether even a memory shortage must not outdate retained copies (I64 c). A resync or a staged batch may need memory. */
@@ -309,7 +318,9 @@ export class LocalGroup implements GroupPort {
 
   /** Whether expiry and cleaning wait, because their entries would outdate the copy of a node that has left (I35 b, I64 c). */
   get defersMaintenance(): boolean {
-    if (this.lacksReplicas || this.isImporting) return true;
+    if (this.isImporting) return true;
+    if (this.awaitsRoom) return false;
+    if (this.lacksReplicas) return true;
     if (this.departedSinceMs === undefined) return false;
     const { scheduler, spec } = this.deps;
     return !spec.memory.isShort && scheduler.nowMs() - this.departedSinceMs < DEFERRED_MAINTENANCE_MS;

@@ -138,6 +138,11 @@ export class LocalGroups {
     return this.services.length;
   }
 
+  /** The number of those for which it only acts, from a parity position. */
+  get actingCount(): number {
+    return this.services.filter(({ primary }) => primary.isActing).length;
+  }
+
   /** Whether any request is waiting for something other than its commit. */
   get isWaiting(): boolean {
     return this.services.some(({ isWaiting }) => isWaiting);
@@ -393,6 +398,7 @@ export class LocalGroups {
   maintenance(): void {
     const { memory } = this.deps.spec;
     memory.descend();
+    if (this.deps.roomRequests.isAny) memory.pool.releaseHoles();
     memory.resync.reevaluate(this.deps.scheduler.nowMs());
     if (memory.isShort || memory.resync.isWaiting) this.freeRetained();
     const streams = [...this.replicas()].flatMap((replica) => replica.transfers());

@@ -28,7 +28,7 @@ import type { ResyncWatch } from './resync-watch.js';
 export interface StoreParts
   extends
     Pick<DataPlane, 'compression' | 'currentView' | 'appliedIndex' | 'notServing'>,
-    Pick<LocalGroupsDeps, 'restoredImages' | 'unavailableGroups' | 'historyOf' | 'onStaleDisk'> {
+    Pick<LocalGroupsDeps, 'restoredImages' | 'unavailableGroups' | 'roomRequests' | 'historyOf' | 'onStaleDisk'> {
   readonly map: ClusterMap;
   readonly newestIndex: number;
   readonly groups: LocalGroups | undefined;
@@ -70,6 +70,7 @@ export function openGroups(deps: ShardStoreDeps, parts: StoreParts, clusterId: C
     checkpoints,
     lease,
     unavailableGroups,
+    roomRequests: parts.roomRequests,
     gate: captures.gate,
     isCapturing: () => captures.isInUse,
     scheduler,

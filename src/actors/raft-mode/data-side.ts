@@ -105,6 +105,7 @@ export class DataSide {
       case 'hand-over':
       case 'leave-refused':
       case 'unreachable':
+      case 'awaiting-room':
       case 'unavailable-groups':
         throw new InvariantViolation('the cluster map and leases exist only in ecc mode');
       default:

@@ -180,6 +180,11 @@ export class Primary {
     return isSettled && this.replicas.every((peer) => this.sender.isSettled(peer));
   }
 
+  /** Whether this node is at a parity position, and stands in for the data holder. */
+  get isActing(): boolean {
+    return this.deps.folds !== undefined;
+  }
+
   /** Whether there is no other member, in which case even acknowledgements of writes need the lease (I6). */
   get isSoleMember(): boolean {
     return this.replicas.length === 0;

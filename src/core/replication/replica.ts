@@ -23,7 +23,7 @@ import type { Primary } from './primary.js';
 import type { TransferPace } from './resync/transfer-pace.js';
 
 /** A partition as seen by its primary. */
-export interface PrimaryPartition extends Pick<Primary, 'recorded' | 'completions' | 'logCompletions'> {
+export interface PrimaryPartition extends Pick<Primary, 'recorded' | 'completions' | 'logCompletions' | 'isActing'> {
   /**
    * The newest state, including uncommitted changes. It may be modified only inside `change`, and only while serving.
    */

@@ -297,6 +297,7 @@ export const someHeartbeatReply = fc.record({
   handOver: someEpochs,
   leaveRefused: fc.boolean(),
   unreachable: fc.constant([]),
+  awaitingRoom: fc.constant([]),
   troubles: some(
     fc.record({
       group: someNumber,

@@ -12,6 +12,7 @@ import { FOLD_SCENARIOS } from './fold-scenarios.js';
 import { GRANT_SCENARIOS } from './grant-scenarios.js';
 import { GRAY_SCENARIOS } from './gray-scenarios.js';
 import { GROWTH_SCENARIOS } from './growth-scenarios.js';
+import { HEALING_SCENARIOS } from './healing-scenarios.js';
 import { KEY_USE_SCENARIOS } from './key-use-scenarios.js';
 import { LEASE_SCENARIOS } from './lease-scenarios.js';
 import { LINK_SCENARIOS } from './link-scenarios.js';
@@ -67,6 +68,7 @@ export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
     ...MAP_SCENARIOS,
     ...RESTART_SCENARIOS,
     ...GROWTH_SCENARIOS,
+    ...HEALING_SCENARIOS,
     ...VOTER_SCENARIOS,
     ...RESHAPE_SCENARIOS,
     ...RESHAPE_FAULT_SCENARIOS,

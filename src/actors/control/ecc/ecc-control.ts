@@ -77,6 +77,7 @@ export class EccControl {
       onLeaveRefused: () => deps.emit({ type: 'leave-refused' }),
       onUnavailableGroups: (unavailableGroups) => deps.emit({ type: 'unavailable-groups', unavailableGroups }),
       onUnreachable: (primaries) => deps.emit({ type: 'unreachable', primaries }),
+      onAwaitingRoom: (groups) => deps.emit({ type: 'awaiting-room', groups }),
     });
     this.renewals = this.newRenewals();
     this.sender.start();

@@ -50,6 +50,8 @@ export interface HeartbeatSenderDeps {
   onUnavailableGroups(groups: readonly UnavailableGroup[]): void;
   /** Called when the leader's list of the primaries that this node cannot reach has changed. */
   onUnreachable(primaries: HeartbeatReply['unreachable']): void;
+  /** Called when the leader's list of the groups that wait for room has changed. */
+  onAwaitingRoom(groups: readonly GroupEpoch[]): void;
 }
 
 export class HeartbeatSender {
@@ -65,6 +67,7 @@ export class HeartbeatSender {
   private waitsForJournal: boolean;
   private reportedUnavailableGroups = '[]';
   private reportedUnreachable = '';
+  private reportedAwaitingRoom = '[]';
   private reachesAllSinceMs: number | undefined;
   private answeredIn = 0;
   private readonly timer: PiggybackTimer;
@@ -134,6 +137,9 @@ export class HeartbeatSender {
       if (reply.leaseMs === 0) this.sendHeartbeat();
     }
     this.onUnreachable(reply.unreachable);
+    const awaitingRoom = JSON.stringify(reply.awaitingRoom);
+    if (awaitingRoom !== this.reportedAwaitingRoom) this.deps.onAwaitingRoom(reply.awaitingRoom);
+    this.reportedAwaitingRoom = awaitingRoom;
     const groups = JSON.stringify(reply.troubles);
     if (groups === this.reportedUnavailableGroups) return;
     this.reportedUnavailableGroups = groups;

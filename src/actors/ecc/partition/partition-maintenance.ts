@@ -15,6 +15,7 @@ import {
   type ReclaimAction,
   runPlan,
   type UpkeepAction,
+  type UpkeepCondition,
 } from '../../../core/replication/memory/reclaim-planner.js';
 import type { Recompression } from '../../../core/store/compression/recompression.js';
 import type { PartitionClock } from '../../../core/store/log/log-clock.js';
@@ -34,7 +35,10 @@ const UPKEEP_BYTES = 256 * 1024;
 const RECENT_MS = 3_000;
 const FOR_MEMBERS: ReclaimOptions = { isLastResort: true, isForMembers: true };
 
-export interface PartitionMaintenanceDeps extends Omit<RemoteMaintenanceDeps, 'mayChange' | 'isDeferred'> {
+export interface PartitionMaintenanceDeps extends Omit<
+  RemoteMaintenanceDeps,
+  'mayChange' | 'isDeferred' | 'needsRoom'
+> {
   readonly recompression: Recompression;
   features(): Features;
   /** See `PrimaryRecompressionDeps`. */
@@ -52,9 +56,8 @@ export interface PartitionMaintenanceDeps extends Omit<RemoteMaintenanceDeps, 'm
 }
 
 /** What the state of the group allows. `LocalGroup` describes the fields. */
-export interface GroupCondition {
+export interface GroupCondition extends UpkeepCondition {
   readonly defersMaintenance: boolean;
-  readonly lacksRedundancy: boolean;
 }
 
 export class PartitionMaintenance {
@@ -68,7 +71,7 @@ export class PartitionMaintenance {
   private reportedMoved = 0;
   private reportedEvicted = 0;
   private steppedAtMs = Infinity;
-  private group: GroupCondition = { defersMaintenance: false, lacksRedundancy: false };
+  private group: GroupCondition = { defersMaintenance: false, protectsRetained: false, needsRoom: false };
 
   constructor(deps: PartitionMaintenanceDeps) {
     this.deps = deps;
@@ -77,9 +80,10 @@ export class PartitionMaintenance {
     const isDeferred = (): boolean => this.group.defersMaintenance;
     // I60: a pass rewrites whole segments, which only a need for memory justifies without redundancy.
     const isPassPaused = (): boolean =>
-      !mayChange() || isDeferred() || (this.group.lacksRedundancy && deps.primary.memory.hasHeadroom);
+      !mayChange() || isDeferred() || (this.group.protectsRetained && deps.primary.memory.hasHeadroom);
     this.recompression = new PrimaryRecompression({ ...deps, isPassPaused });
-    this.remote = new RemoteMaintenance({ ...deps, mayChange, isDeferred });
+    const needsRoom = (): boolean => this.group.needsRoom && !this.group.protectsRetained;
+    this.remote = new RemoteMaintenance({ ...deps, mayChange, isDeferred, needsRoom });
     this.job = deps.scheduler.background.add({ name: 'maintenance', step: () => this.stepJob() });
   }
 
@@ -143,7 +147,7 @@ export class PartitionMaintenance {
     this.primary.store.recentBytes /= 1 + Math.max(0, nowMs - this.steppedAtMs) / RECENT_MS;
     this.steppedAtMs = nowMs;
     if (!this.primary.discards.isPending)
-      runPlan(planUpkeep(this, nowMs, this.group.lacksRedundancy), (action) => this.performUpkeep(action, nowMs));
+      runPlan(planUpkeep(this, nowMs, this.group), (action) => this.performUpkeep(action, nowMs));
     if (this.primary.memory.maybeReturnGrants(nowMs)) this.deps.onChanged();
   }
 
@@ -252,6 +256,8 @@ interface RemoteMaintenanceDeps {
   mayChange(): boolean;
   /** Returns whether expiry and cleaning must wait, unless memory is short. */
   isDeferred(): boolean;
+  /** Returns whether segments are worth their rebuilds even for the little that upkeep gains (I131). */
+  needsRoom(): boolean;
   /** Lets `work` change the partition. `index` is 0 if it changed nothing. */
   change(work: () => void): { readonly index: number };
 }
@@ -319,7 +325,7 @@ class RemoteMaintenance {
   private clean(): JobState {
     if (this.isFetching || !this.deps.mayChange() || this.deps.isDeferred()) return 'idle';
     const { cleaner } = this.deps.primary.store;
-    const number = cleaner.segmentToFetch;
+    const number = cleaner.segmentToFetch || (this.deps.needsRoom() ? cleaner.segmentToShrink : 0);
     if (number === 0) this.expiry.wake();
     else this.fetchFor(this.cleaning, number, () => void cleaner.empty(number));
     return 'idle';

@@ -28,7 +28,7 @@ export interface PositionLoad {
   readonly group: number;
   /** The memory that the position uses. */
   readonly bytes: number;
-  /** The memory of its indexes, in addition. Releases up to 0.4.0 omit it. */
+  /** The memory of its indexes and segment tables, in addition. Releases up to 0.4.0 omit it. */
   readonly indexBytes?: number | undefined;
   /** The average CPU time of the partition whose primary is at this position, in millionths of a core. */
   readonly processor: number;
@@ -232,6 +232,8 @@ export interface HeartbeatReply {
   readonly troubles: readonly UnavailableGroup[];
   /** The live primaries that the node cannot reach, so that it must send its clients elsewhere (I66). */
   readonly unreachable: readonly NodeId[];
+  /** The groups that only a lack of memory keeps from healing (I131). Releases up to 0.9.0 name none. */
+  readonly awaitingRoom: readonly GroupEpoch[];
 }
 
 /** Returns whether the report contains nothing that could require a map change. */

@@ -61,7 +61,10 @@ interface PendingRelease {
 }
 
 /** The lease fields of a heartbeat reply. */
-export type LeaseAnswer = Omit<HeartbeatReply, 'term' | 'troubles' | 'handOver' | 'leaveRefused' | 'unreachable'>;
+export type LeaseAnswer = Omit<
+  HeartbeatReply,
+  'term' | 'troubles' | 'handOver' | 'leaveRefused' | 'unreachable' | 'awaitingRoom'
+>;
 
 export class LeaseLedger {
   private readonly timings: EccTimings;

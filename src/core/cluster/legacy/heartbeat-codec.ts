@@ -107,6 +107,7 @@ export function decodeHeartbeatReply(bytes: Uint8Array): HeartbeatReply {
     leaseMs: reader.varint(),
     exceptGroups: [],
     unreachable: [],
+    awaitingRoom: [],
     mapIndex: reader.varint(),
     letGo: readEpochs(reader),
     troubles: readList(reader, () => readUnavailableGroup(reader)),

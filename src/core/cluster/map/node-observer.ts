@@ -9,7 +9,13 @@ import type { Incarnation, NodeId } from '../../../base/ids.js';
 import type { Code } from '../code-layout.js';
 import type { HealthRecord } from '../health/node-health.js';
 import type { EccTimings } from '../leases/ecc-timings.js';
-import { type UnavailableGroup, type Heartbeat, type HeartbeatReply, sameRequests } from '../leases/heartbeat.js';
+import {
+  type GroupEpoch,
+  type UnavailableGroup,
+  type Heartbeat,
+  type HeartbeatReply,
+  sameRequests,
+} from '../leases/heartbeat.js';
 import { LeaseLedger, type ReleaseRequest } from '../leases/lease-ledger.js';
 import { type LossPreview, previewLosses, unavailableGroupsOf } from '../loss/loss-plan.js';
 import type { LossPolicy } from '../loss/losses.js';
@@ -25,6 +31,7 @@ import {
   unsettledGroups,
 } from '../placement/planned-hand-over.js';
 import { groupsByNode } from '../placement/shard-counts.js';
+import { groupsAwaitingRoom } from '../placement/replacement-plan.js';
 import { type ClusterMap, EMPTY_MAP, type Group, groupOf, inSyncMember } from './cluster-map.js';
 import { disconnectionsOf } from './disconnections.js';
 import { unreachablePrimaries } from './link-failures.js';
@@ -192,7 +199,7 @@ export class NodeObserver {
       const { sequence } = heartbeat;
       const { lastLogIndex: mapIndex } = context;
       const emptyReply = { leaseMs: 0, exceptGroups: [], letGo: [], troubles: [], handOver: [], leaveRefused: false };
-      return { ...emptyReply, unreachable: [], incarnation, sequence, term: this.term, mapIndex };
+      return { ...emptyReply, unreachable: [], awaitingRoom: [], incarnation, sequence, term: this.term, mapIndex };
     }
     const isNewIncarnation = known !== undefined && known.incarnation !== incarnation;
     if (isNewIncarnation)
@@ -209,7 +216,7 @@ export class NodeObserver {
     }
 
     const observed = this.observations(context.nowMs);
-    const { aliveNodes, troubles, returns, unreachable } = this.check(observed);
+    const { aliveNodes, troubles, returns, unreachable, awaitingRoom } = this.check(observed);
     const held = this.held.get(nodeId) ?? [];
     const answer = this.ledger.answer(heartbeat, { ...context, aliveNodes, map: this.map, held });
     const member = { nodeId, incarnation };
@@ -224,6 +231,7 @@ export class NodeObserver {
       term: this.term,
       troubles,
       unreachable: unreachable.get(nodeId) ?? [],
+      awaitingRoom,
       handOver,
       leaveRefused: isStoppedWithOthers(this.map, observed, member),
     };
@@ -405,6 +413,7 @@ interface CachedPlan {
   readonly troubles: readonly UnavailableGroup[];
   readonly returns: readonly Failback[];
   readonly unreachable: ReadonlyMap<NodeId, readonly NodeId[]>;
+  readonly awaitingRoom: readonly GroupEpoch[];
 }
 
 /**
@@ -420,6 +429,7 @@ function computePlan(map: ClusterMap, observed: Observations): CachedPlan {
     troubles: unavailableGroupsOf(map, observed, unsettled),
     returns: nextFailbacks(map, observed),
     unreachable: unreachablePrimaries(map, observed),
+    awaitingRoom: groupsAwaitingRoom(map, observed),
   };
 }
 

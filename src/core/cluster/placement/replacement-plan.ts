@@ -11,16 +11,21 @@
 import { featuresOf } from '../../../base/features.js';
 import type { NodeId } from '../../../base/ids.js';
 import { replacementByLayout } from '../legacy/seat-replacement.js';
-import type { ClusterMap, Group } from '../map/cluster-map.js';
+import type { GroupEpoch } from '../leases/heartbeat.js';
+import { type ClusterMap, type Group, groupOf, kOf } from '../map/cluster-map.js';
 import type { MapCommand } from '../map/map-commands.js';
-import { isRemoved, type Observations } from '../map/observations.js';
+import { isAlive, isMemberAlive, isRemoved, type Observations } from '../map/observations.js';
 import { machinesOf } from '../membership/machines.js';
+import type { OfPosition } from './balance.js';
 import { relativeSizes } from './layout.js';
 import { observedNodes } from './observed-nodes.js';
 import { assignPositions, type PositionAssignment, positionsThatFit } from './position-assignment.js';
 import { positionBytes } from './position-weights.js';
-import { isFree, shardPositionsHeld } from './shard-counts.js';
+import { isFree, mayTakeShards, shardPositionsHeld } from './shard-counts.js';
 import { zonesOf } from './zones.js';
+
+/** Positions of evenly spread keys differ by less than this, so that trying them singly would only cost time. */
+const SMALL_POSITION_SHARE = 0.9;
 
 /**
  * Plans a replacement, or returns undefined unless a position of the group is permanently free and a node can take it.
@@ -46,13 +51,73 @@ const ASSIGNED = new WeakMap<
 
 function byCapacity(map: ClusterMap, group: Group, observed: Observations): Replacement | undefined {
   const known = ASSIGNED.get(observed);
-  const assignments =
-    known?.map === map
-      ? known.assignments
-      : assignReplacements(map, observed, (other, holder) => isFree(other, holder, observed));
+  const assignments = known?.map === map ? known.assignments : assignFree(map, observed);
   ASSIGNED.set(observed, { map, assignments });
   const found = assignments.find(({ group: id }) => id === group.id);
   return found?.by === undefined ? undefined : { holder: found.holder, by: found.by };
+}
+
+/** Free positions count as large as the largest of them. If none fits at that size, the smaller ones are tried singly. */
+function assignFree(map: ClusterMap, observed: Observations): readonly PositionAssignment<NodeId>[] {
+  const isVacant = (group: Group, holder: NodeId): boolean => isFree(group, holder, observed);
+  const hasTaker = (assignments: readonly PositionAssignment<NodeId>[]): boolean =>
+    assignments.some(({ by }) => by !== undefined);
+  const all = assignReplacements(map, observed, isVacant);
+  // A node's room does not yet reflect a position that it is still filling.
+  const isFilling = (group: Group): boolean => absentHolders(group).some((holder) => mayTakeShards(observed, holder));
+  if (hasTaker(all) || map.groups.some(isFilling)) return all;
+  const bytesOf = currentSizes(map, observed);
+  const sizes = all.map(({ group, holder }) => bytesOf(group, groupOf(map, group)?.holders.indexOf(holder) ?? 0));
+  const smallBytes = SMALL_POSITION_SHARE * Math.max(...sizes);
+  for (const { group: id } of all.filter((_, i) => sizes[i]! < smallBytes)) {
+    const alone = assignReplacements(map, observed, (group, holder) => group.id === id && isVacant(group, holder));
+    if (hasTaker(alone)) return alone;
+  }
+  return all;
+}
+
+/**
+ * Returns the memory of each position as the live holders report it. The last heartbeat of a node that is gone has the
+ * sizes from before all later writes and deletes, so its position counts as large as any of its group. A parity
+ * position also has the indexes of all data positions.
+ */
+function currentSizes(map: ClusterMap, observed: Observations): OfPosition {
+  const isCurrent = (nodeId: NodeId): boolean => isAlive(observed, nodeId) && !observed.excluded.has(nodeId);
+  const nodes = new Map([...observed.nodes].filter(([nodeId]) => isCurrent(nodeId)));
+  const reported = positionBytes(map.groups, { nodes });
+  return (id, position) => {
+    const group = groupOf(map, id);
+    if (group === undefined || position < kOf(group)) return reported(id, position);
+    const loads = group.holders
+      .slice(0, kOf(group))
+      .flatMap((holder) => nodes.get(holder)?.heartbeat.loads.find((load) => load.group === id) ?? []);
+    const indexBytes = loads.reduce((sum, load) => sum + (load.indexBytes ?? 0), 0);
+    return Math.max(reported(id, position), ...loads.map(({ bytes }) => bytes + indexBytes));
+  };
+}
+
+function absentHolders({ holders, inSync }: Group): readonly NodeId[] {
+  return holders.filter((holder) => !inSync.some(({ nodeId }) => nodeId === holder));
+}
+
+/**
+ * Returns the groups that only a lack of memory keeps from healing (I131). Each absent holder has either been given up
+ * while another node could take its position, or has returned and found that its share does not fit.
+ */
+export function groupsAwaitingRoom(map: ClusterMap, observed: Observations): readonly GroupEpoch[] {
+  const awaitsRoom = (group: Group): boolean => {
+    const { holders, inSync, joining } = group;
+    if (inSync.length === holders.length || joining.length > 0 || group.isSalvaging === true) return false;
+    // A group that has lost further members may need the retained copies as they are.
+    if (!inSync.every((member) => isMemberAlive(observed, member))) return false;
+    const hasSpare = observed.members.some((nodeId) => !holders.includes(nodeId) && mayTakeShards(observed, nodeId));
+    const lacksRoom = (holder: NodeId): boolean =>
+      isFree(group, holder, observed)
+        ? hasSpare
+        : isAlive(observed, holder) && observed.nodes.get(holder)?.heartbeat.refillPaused === true;
+    return absentHolders(group).every(lacksRoom) && planReplacement(map, group, observed) === undefined;
+  };
+  return map.groups.filter(awaitsRoom).map(({ id, epoch }) => ({ group: id, epoch }));
 }
 
 /** Returns who would take the next vacant position of each group. */
@@ -63,7 +128,7 @@ export function assignReplacements(
 ): readonly PositionAssignment<NodeId>[] {
   const { usableBytes } = observed;
   const nodes = observedNodes(observed);
-  const bytesOf = positionBytes(map.groups, observed);
+  const bytesOf = currentSizes(map, observed);
   const sizes = map.groups.flatMap((group) =>
     group.holders.flatMap((holder, position) => (isVacant(group, holder) ? bytesOf(group.id, position) : [])),
   );

@@ -187,6 +187,13 @@ export class NodeMemory {
     const { data, parity, partitions } = shape.shardCounts ?? {};
     const isSame = shardCounts.data === data && shardCounts.parity === parity && shardCounts.partitions === partitions;
     if (isSame && k === shape.k && m === shape.m) return;
+    // The room for a further position includes the pages between small segments, which no eviction would free (I130).
+    if (
+      this.isLimited &&
+      shardCounts.data + shardCounts.parity > (data ?? Infinity) + (parity ?? 0) &&
+      this.pool.blockBytes > 0
+    )
+      this.pool.releaseHoles();
     this.shape = { ...shape, k, m, shardCounts };
     this.setLimit(this.limitBytes);
   }

@@ -52,6 +52,14 @@ export type UpkeepAction =
   | { readonly type: 'shrink' }
   | { readonly type: 'compact'; readonly toleratedGaps: number };
 
+/** What the state of the cluster means for upkeep. */
+export interface UpkeepCondition {
+  /** Whether one more crash would make the group depend on retained shards, which a release outdates. */
+  readonly protectsRetained: boolean;
+  /** Whether some group can heal only once dead bytes are freed, so that upkeep must not wait for writes to pause. */
+  readonly needsRoom: boolean;
+}
+
 export type NodeAction<Partition> =
   | { readonly type: ReclaimAction; readonly partition: Partition }
   | { readonly type: 'trim-caches' }
@@ -256,12 +264,11 @@ function* planForFullMembers<Partition extends PartitionView>(
  * Plans one step for a partition that may be changed, whatever memory is free. Writes drive cleaning and fill the gaps
  * in stripes, so this does what the current rate of writes leaves undone. It handles one segment at a time, because a
  * release occupies space in every member's log.
- * @param lacksRedundancy Whether one more crash would make the group depend on retained shards, which a release outdates.
  */
 export function* planUpkeep(
   { primary, history }: PartitionView,
   nowMs: number,
-  lacksRedundancy: boolean,
+  { protectsRetained, needsRoom }: UpkeepCondition,
 ): Plan<UpkeepAction> {
   const { memory, store } = primary;
   const { table } = store.partition;
@@ -270,9 +277,9 @@ export function* planUpkeep(
     yield { type: 'renew-dead-allowance' };
   }
   // I60: a little memory is not worth the keys that a salvage or a rollback would lose.
-  const mustWait = lacksRedundancy && table.liveBytes >= SPARSE_LIVE_SHARE * table.writtenBytes;
-  const isIdle = !mustWait && nowMs - history.idleSinceMs >= IDLE_MS && !memory.isReleasing;
-  if (isIdle && !(yield { type: 'shrink' })) history.idleSinceMs = Infinity;
+  const mustWait = protectsRetained && table.liveBytes >= SPARSE_LIVE_SHARE * table.writtenBytes;
+  const isDue = nowMs - history.idleSinceMs >= (needsRoom ? 0 : IDLE_MS);
+  if (isDue && !mustWait && !memory.isReleasing && !(yield { type: 'shrink' })) history.idleSinceMs = Infinity;
   history.lastIndex = primary.lastIndex;
   if (mustWait) return;
 
@@ -280,7 +287,8 @@ export function* planUpkeep(
   if (interval !== undefined) {
     if (nowMs - interval.atMs < COMPACTION_INTERVAL_MS || memory.isReleasing) return;
     // Near the memory limit, eviction keeps gaps open on purpose and compacts by itself when necessary.
-    const gapsForWrites = store.limiter.isAmple ? GAPS_WHILE_BUSY + table.opened - interval.opened : Infinity;
+    const gapsForWrites =
+      store.limiter.isAmple || needsRoom ? GAPS_WHILE_BUSY + table.opened - interval.opened : Infinity;
     history.toleratedGaps ??= primary.lastIndex === interval.index ? 0 : gapsForWrites;
     if (yield { type: 'compact', toleratedGaps: history.toleratedGaps }) return;
   }

@@ -150,8 +150,11 @@ export class Cleaner {
    * @param toleratedGaps free numbers that writes are expected to fill
    */
   needsCompaction(toleratedGaps: number): boolean {
+    return this.store.table.droppedCount === 0 && this.limiter.mayClean && this.hasGaps(toleratedGaps);
+  }
+
+  private hasGaps(toleratedGaps: number): boolean {
     const { table } = this.store;
-    if (table.droppedCount > 0 || !this.limiter.mayClean) return false;
     const highest = this.highestSealed;
     if (highest === undefined) return false;
     const fullSegments = table.writtenBytes / highest.sizeBytes;
@@ -318,6 +321,18 @@ export class Cleaner {
     if (number === 0) return 0;
     const local = this.worst(({ isCleanable }) => isCleanable, MIN_DEAD_SHARE);
     return local === undefined || this.store.table.get(number).deadShare > local.deadShare ? number : 0;
+  }
+
+  /**
+   * The number of the segment that an idle store would clean or compact next if all its segments were local, or 0 if
+   * there is none. An acting primary does that only to make room, because it must rebuild each of them.
+   */
+  get segmentToShrink(): number {
+    if (!this.limiter.mayClean || this.limiter.isReleasing) return 0;
+    const sparse = this.isSparserThan(IDLE_LIVE_SHARE) ? this.worstRemote(MIN_DEAD_SHARE) : 0;
+    if (sparse !== 0) return sparse;
+    const highest = this.highestSealed;
+    return highest !== undefined && this.hasGaps(0) && this.fitsBelow(highest) ? highest.number : 0;
   }
 
   /** Returns the non-local segment with the most dead bytes, if their share is at least `minDeadShare`; otherwise 0. */

@@ -197,7 +197,8 @@ function writeReply(reply: HeartbeatReply): wire.HeartbeatReply {
   }));
   const exceptGroups = [...reply.exceptGroups];
   const unreachable = [...reply.unreachable];
-  return { ...reply, letGo: [...reply.letGo], handOver: [...reply.handOver], exceptGroups, troubles, unreachable };
+  const [letGo, handOver, awaitingRoom] = [[...reply.letGo], [...reply.handOver], [...reply.awaitingRoom]];
+  return { ...reply, letGo, handOver, awaitingRoom, exceptGroups, troubles, unreachable };
 }
 
 function readReply(reply: wire.HeartbeatReply): HeartbeatReply {

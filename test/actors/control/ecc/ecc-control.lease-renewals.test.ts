@@ -14,6 +14,7 @@ const RENEWAL: HeartbeatReply = {
   handOver: [],
   leaveRefused: false,
   unreachable: [],
+  awaitingRoom: [],
   troubles: [],
 };
 

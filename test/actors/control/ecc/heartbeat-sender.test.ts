@@ -50,6 +50,7 @@ beforeEach(() => {
     onHandOver: (groups) => handOver.push(...groups),
     onLeaveRefused: () => refusals++,
     onUnreachable: () => undefined,
+    onAwaitingRoom: () => undefined,
     onUnavailableGroups: (reported) => troubles.push(reported),
   });
   sender.start();
@@ -73,6 +74,7 @@ const replyTo = (heartbeat: Heartbeat, changed: Partial<HeartbeatReply> = {}): H
     handOver: [],
     leaveRefused: false,
     unreachable: [],
+    awaitingRoom: [],
     troubles: [],
     ...changed,
   };

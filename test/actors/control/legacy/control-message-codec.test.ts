@@ -27,6 +27,7 @@ const reply = {
   handOver: [],
   leaveRefused: false,
   unreachable: [],
+  awaitingRoom: [],
   troubles: [],
 };
 

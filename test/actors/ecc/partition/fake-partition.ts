@@ -10,6 +10,7 @@ import type { PartitionStore } from '../../../../src/core/store/segments/partiti
 import { SegmentStore } from '../../../../src/core/store/segments/segment-store.js';
 
 export class FakePartition implements PrimaryPartition {
+  readonly isActing = false;
   readonly delaysResync = false;
   readonly notes = new Notes();
   readonly observe = (): void => undefined;

@@ -45,10 +45,10 @@ test('remote segments that cleaning needs are rebuilt one at a time, unless the 
   const liveBytes = table.liveBytes;
   expect(liveBytes / table.writtenBytes).toBeLessThan(0.6);
   served.service.maintenance.step();
-  served.service.maintenance.wake({ defersMaintenance: true, lacksRedundancy: true });
+  served.service.maintenance.wake({ defersMaintenance: true, protectsRetained: true, needsRoom: false });
   await served.scheduler.settle();
   expect(served.rebuilds).toEqual([]);
-  served.service.maintenance.wake({ defersMaintenance: false, lacksRedundancy: true });
+  served.service.maintenance.wake({ defersMaintenance: false, protectsRetained: true, needsRoom: false });
   served.service.maintenance.step();
   await served.scheduler.settle();
   for (let done = 0; done < served.rebuilds.length; done++) {
@@ -86,19 +86,22 @@ test('an old dictionary is needed until the log is committed up to where its las
   expect(service.maintenance.oldestDictionary).toBe(2);
 });
 
-test.each(['lacksRedundancy', 'defersMaintenance'])('a recompression pass waits while the group %s', async (reason) => {
-  const { compressor, primary, service, scheduler } = served;
-  const group = { defersMaintenance: false, lacksRedundancy: false };
-  served.committed(set('a-'.repeat(60)));
-  compressor.take([{ number: 1, bytes: new TextEncoder().encode('a-'.repeat(40)), isZstandard: true }], 1);
-  service.maintenance.step();
-  service.maintenance.wake({ ...group, [reason]: true });
-  await scheduler.advance(100);
-  expect(primary.lastIndex).toBe(1);
-  service.maintenance.wake(group);
-  await scheduler.advance(100);
-  expect(primary.lastIndex).toBe(2);
-});
+test.each(['protectsRetained', 'defersMaintenance'])(
+  'a recompression pass waits while the group %s',
+  async (reason) => {
+    const { compressor, primary, service, scheduler } = served;
+    const group = { defersMaintenance: false, protectsRetained: false, needsRoom: false };
+    served.committed(set('a-'.repeat(60)));
+    compressor.take([{ number: 1, bytes: new TextEncoder().encode('a-'.repeat(40)), isZstandard: true }], 1);
+    service.maintenance.step();
+    service.maintenance.wake({ ...group, [reason]: true });
+    await scheduler.advance(100);
+    expect(primary.lastIndex).toBe(1);
+    service.maintenance.wake(group);
+    await scheduler.advance(100);
+    expect(primary.lastIndex).toBe(2);
+  },
+);
 
 function overwriteInTransactions(): void {
   const { store } = served.primary;
@@ -116,7 +119,7 @@ test('a count removes expired keys, but does not clean while the group defers th
   const { store } = served.primary;
   served.committed(set('1', { lifetime: { type: 'ttl', ttlMs: 10 } }));
   overwriteInTransactions();
-  served.service.maintenance.wake({ defersMaintenance: true, lacksRedundancy: true });
+  served.service.maintenance.wake({ defersMaintenance: true, protectsRetained: true, needsRoom: false });
   const [{ keyCount }, { writtenBytes }] = [store.values, store.partition.table];
   served.wallMs += 10;
   served.committed({ type: 'count' });

@@ -15,6 +15,7 @@ const reply = (sequence: number, changed: Partial<HeartbeatReply> = {}): Heartbe
   handOver: [],
   leaveRefused: false,
   unreachable: [],
+  awaitingRoom: [],
   troubles: [],
   ...changed,
 });

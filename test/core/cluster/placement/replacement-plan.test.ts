@@ -4,7 +4,7 @@ import { defaultGroups } from '../../../../src/core/cluster/default-layout.js';
 import { applyMapCommand } from '../../../../src/core/cluster/map/apply-map-command.js';
 import { EMPTY_MAP, type ClusterMap } from '../../../../src/core/cluster/map/cluster-map.js';
 import type { MapCommand } from '../../../../src/core/cluster/map/map-commands.js';
-import { planReplacement } from '../../../../src/core/cluster/placement/replacement-plan.js';
+import { groupsAwaitingRoom, planReplacement } from '../../../../src/core/cluster/placement/replacement-plan.js';
 import { shardPositionsHeld } from '../../../../src/core/cluster/placement/shard-counts.js';
 import { applyAll, groupOf, incarnationOf, incarnations, newMap, node, nodes } from '../some-maps.js';
 import { NOW, observe, planMapChange, TIMINGS } from '../some-observations.js';
@@ -235,5 +235,52 @@ describe('below the cluster version that counts positions', () => {
 
   test('a node that holds positions gets no more', () => {
     expect(plan(without3(WIDE), 2, 7, DOWN, [3], 0, 1)).toBeUndefined();
+  });
+});
+
+describe('a cluster whose nodes are nearly full (I131)', () => {
+  const MIB = 2 ** 20;
+  const loadsOf = (mib: (group: number) => number) =>
+    OUT.groups.map(({ id }) => ({ group: id, bytes: mib(id) * MIB, processor: 0 }));
+
+  /** n3 has been given up when its positions had 500 MiB each, and n6 is the only node that could take them. */
+  function observedWith(roomMib: number, mib: (group: number) => number, changes: Changes = {}, count = 6) {
+    const holder = { report: { loads: loadsOf(mib) } };
+    const gone = { ...silentFor(MINUTES_10), report: { loads: loadsOf(() => 500) } };
+    const spare = { report: { limitBytes: 1_024 * MIB, roomBytes: roomMib * MIB } };
+    const all = { 1: holder, 2: holder, 3: gone, 4: holder, 5: holder, 6: spare, ...changes };
+    const leaderSinceMs = NOW - MINUTES_10;
+    return observe(OUT, count, all, { members: nodes(count), replaceAfterMs: MINUTES_10, leaderSinceMs });
+  }
+
+  const awaiting = (observed: ReturnType<typeof observe>) =>
+    groupsAwaitingRoom(OUT, observed).map(({ group }) => group);
+  const ALL = [0, 1, 2, 3, 4];
+
+  test('judges a free position by its present size', () => {
+    expect(
+      planReplacement(
+        OUT,
+        groupOf(OUT),
+        observedWith(150, () => 100),
+      ),
+    ).toEqual(replaced(0, 6));
+  });
+
+  test('assigns a small position although a large one fits nowhere', () => {
+    const observed = observedWith(50, (group) => (group === 2 ? 10 : 100));
+    expect(planReplacement(OUT, groupOf(OUT, 2), observed)).toEqual(replaced(2, 6));
+    expect(awaiting(observed)).toEqual([0, 1, 3, 4]);
+  });
+
+  test('awaits room only if that would heal a group', () => {
+    expect(awaiting(observedWith(50, () => 100))).toEqual(ALL);
+    expect(awaiting(observedWith(50, () => 100, {}, 5))).toEqual([]);
+    expect(awaiting(observedWith(50, () => 100, { 3: silentFor(MINUTES_10 - 1) }))).toEqual([]);
+    expect(awaiting(observedWith(50, () => 100, { 1: silentFor(60_000) }))).toEqual([]);
+  });
+
+  test('awaits room for a holder whose share no longer fits', () => {
+    expect(awaiting(observedWith(50, () => 100, { 3: { report: { refillPaused: true } } }, 5))).toEqual(ALL);
   });
 });

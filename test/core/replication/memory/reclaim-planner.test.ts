@@ -109,10 +109,15 @@ test('a node with enough memory cleans for a full member before it evicts', () =
   );
 });
 
-function upkeepOf(partition: ReturnType<typeof partitionOf>, timesMs: number[], lacksRedundancy: boolean): string[] {
+function upkeepOf(
+  partition: ReturnType<typeof partitionOf>,
+  timesMs: number[],
+  protectsRetained: boolean,
+  needsRoom = false,
+): string[] {
   return timesMs.map((nowMs) => {
     const actions: string[] = [];
-    runPlan(planUpkeep(partition, nowMs, lacksRedundancy), ({ type }) => {
+    runPlan(planUpkeep(partition, nowMs, { protectsRetained, needsRoom }), ({ type }) => {
       actions.push(type);
       return false;
     });
@@ -128,6 +133,10 @@ test('an idle partition shrinks until that gains nothing, and later compacts', (
     '',
     'compact',
   ]);
+});
+
+test('a partition shrinks right after a write while some group waits for room', () => {
+  expect(upkeepOf(partitionOf({ deadMib: 10 }), [0], false, true)).toEqual(['renew-dead-allowance shrink']);
 });
 
 test('upkeep waits until the group is redundant again, unless most of the partition is dead', () => {

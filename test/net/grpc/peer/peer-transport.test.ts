@@ -209,6 +209,7 @@ describe.each([
     handOver: [{ group: 2, epoch: 3 }],
     leaveRefused: true,
     unreachable: ['n3' as NodeId],
+    awaitingRoom: [{ group: 2, epoch: 7 }],
     troubles: [
       { group: 1, epoch: 2, over: [incarnationOf(1).nodeId], silent: [incarnationOf(2).nodeId], isLost: true },
     ],
@@ -235,7 +236,10 @@ describe.each([
               : {}),
           },
         },
-        { type: 'heartbeat-reply', reply: { ...FULL_REPLY, ...(version === 1 && { unreachable: [] }) } },
+        {
+          type: 'heartbeat-reply',
+          reply: { ...FULL_REPLY, ...(version === 1 && { unreachable: [], awaitingRoom: [] }) },
+        },
       ];
       for (const message of messages) one.transport.sendControl(2, message);
       one.transport.send([heartbeat(1)]);

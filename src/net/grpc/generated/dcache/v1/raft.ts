@@ -343,6 +343,8 @@ export interface HeartbeatReply {
   exceptGroups: number[];
   /** The live primaries that the node cannot reach. It should send its clients to other nodes. */
   unreachable: string[];
+  /** The groups that only a lack of memory keeps from healing. All nodes clean until there is room. */
+  awaitingRoom: GroupEpoch[];
 }
 
 export interface GroupEpoch {
@@ -3290,6 +3292,7 @@ function createBaseHeartbeatReply(): HeartbeatReply {
     troubles: [],
     exceptGroups: [],
     unreachable: [],
+    awaitingRoom: [],
   };
 }
 
@@ -3331,6 +3334,9 @@ export const HeartbeatReply: MessageFns<HeartbeatReply> = {
     }
     for (const v of message.unreachable) {
       writer.uint32(90).string(v!);
+    }
+    for (const v of message.awaitingRoom) {
+      GroupEpoch.encode(v!, writer.uint32(98).fork()).join();
     }
     return writer;
   },
@@ -3444,6 +3450,14 @@ export const HeartbeatReply: MessageFns<HeartbeatReply> = {
             }
 
             message.unreachable.push(reader.string());
+            continue;
+          }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.awaitingRoom.push(GroupEpoch.decode(reader, reader.uint32()));
             continue;
           }
         }
