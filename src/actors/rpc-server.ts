@@ -23,8 +23,9 @@ import { type FastRequest, isScripted } from '../core/store/scripts.js';
 import { Access, notCaughtUp, type AuthContext } from '../service/access.js';
 import { awaitReply, type KvAnswer } from '../service/ask.js';
 import { type NormalizeDocument, withValidDocument } from '../service/client-documents.js';
+import { emulateWithOldRequests } from '../service/legacy/old-request-emulation.js';
 import { fromPortable, toPortable } from '../service/legacy/portable-collections.js';
-import { VersionGate } from '../service/legacy/version-gate.js';
+import { VersionGate } from '../service/version-gate.js';
 import { afterRetirement, retiresDictionaries } from '../service/dictionary-retirement.js';
 import { type NumberedPage, numberedScan } from '../service/numbered-scan.js';
 import { Activity } from '../service/reports/activity/activity.js';
@@ -90,6 +91,7 @@ export class RpcServer {
   private readonly gate: VersionGate = new VersionGate({
     features: () => this.features,
     rejectIfInvalid: (authContext, request, caller) => this.rejectIfInvalid(authContext, request, caller),
+    emulate: (ask, request) => emulateWithOldRequests(ask, request, Date.now),
   });
 
   constructor(
@@ -421,8 +423,8 @@ export class RpcServer {
       if (
         request.type === 'transaction' &&
         request.script === undefined &&
-        // An older primary would not check the partition of a bulk set.
-        !(request.isBulk === true && this.features.bulkSets) &&
+        // The primary checks the partition of a bulk set.
+        request.isBulk !== true &&
         !this.areColocated([...request.unchanged, ...request.requests].map(({ key }) => key))
       ) {
         throw new DcacheError('INVALID_ARGUMENT', NOT_COLOCATED);

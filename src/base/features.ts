@@ -197,6 +197,11 @@ export function featuresOf(clusterVersion: number): Features {
   return BY_VERSION[clusterVersion] ?? ALL_FEATURES;
 }
 
+/** Returns whether a result of `featuresOf` lacks nothing that this release knows. */
+export function hasAllFeatures(features: Features): boolean {
+  return features === ALL_FEATURES;
+}
+
 /**
  * Returns the version as far as a node has applied its log, which is a lower bound. It selects the formats that the
  * node writes, and the rules of a primary or leader, which has applied enough. What a client gets must depend on

@@ -1,7 +1,7 @@
 /** Refuses a command that would add too large an element to a collection, before it does any work. */
 import { LIMITS } from '../../base/limits.js';
 import { ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
-import { LARGE_ELEMENTS_UNSUPPORTED } from '../../service/legacy/version-gate.js';
+import { LARGE_ELEMENTS_UNSUPPORTED } from '../../service/version-gate.js';
 import { type Command, CommandError } from './command.js';
 import { COMMAND_GROUPS } from './command-groups.js';
 

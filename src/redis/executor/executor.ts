@@ -22,7 +22,7 @@ import { requestBytes } from '../../core/store/request-sizes.js';
 import type { EventClass, KeyEvent, KeyRequest } from '../../core/store/requests.js';
 import type { BuiltKeys } from '../../core/store/scripts.js';
 import { eventsOf } from '../../core/store/watch/key-events.js';
-import { missingCommandError, isUnknownCommand } from '../../service/legacy/version-gate.js';
+import { missingCommandError, isUnknownCommand } from '../../service/version-gate.js';
 import { arg, type Command, CommandError, hasArity, sameSlotHint } from '../definition/command.js';
 import { databaseNumber, UPGRADE_PENDING_ERROR } from '../definition/database-number.js';
 import { checkElementSizes } from '../definition/element-size.js';

@@ -2,7 +2,7 @@
  * Holds back the commands that arrive before the node has caught up with its cluster (I65), or before an upgraded
  * cluster has their feature. Every command waits unless it is listed here, so a new one is safe by default.
  */
-import { missingCommandError } from '../../service/legacy/version-gate.js';
+import { missingCommandError } from '../../service/version-gate.js';
 import type { RedisClient } from '../client/redis-client.js';
 import type { Command } from '../definition/command.js';
 import { authorize } from './find-command.js';

@@ -24,7 +24,7 @@ import { watchEvictions } from '../../../transfer/restore/evictions.js';
 import { loadLibraries } from '../../../transfer/restore/load-rdb.js';
 import { type Input, type InputFile, isPipe, openInput, sizeOf } from '../../../transfer/restore/redis-files.js';
 import { type Restored, restoreFiles } from '../../../transfer/restore/restore-files.js';
-import { missingFeatureError } from '../../../service/legacy/version-gate.js';
+import { missingFeatureError } from '../../../service/version-gate.js';
 
 export default class KvLoad extends BaseCommand {
   static override summary = 'Import keys from files or from a running Redis';

@@ -10,7 +10,7 @@ import { bytesOf, type PinnedValue } from '../../../core/store/replies.js';
 import type { Ask } from '../../../service/ask.js';
 import { ALWAYS, NO_EXPIRY, type Lifetime, type SeenKey, replacement } from '../../../core/store/requests.js';
 import { compacted } from '../../../core/types/elements.js';
-import { missingFeatureError } from '../../../service/legacy/version-gate.js';
+import { missingFeatureError } from '../../../service/version-gate.js';
 import type { RedisClient } from '../../client/redis-client.js';
 import {
   arg,

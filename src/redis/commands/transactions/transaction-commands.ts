@@ -7,7 +7,7 @@ import { LIMITS } from '../../../base/limits.js';
 import { filterPaced, forEachPaced } from '../../../base/paced.js';
 import { inSlices } from '../../../base/scheduling/slices.js';
 import { isStorableKey } from '../../../core/store/request-checks.js';
-import { missingCommandError, isUnknownCommand } from '../../../service/legacy/version-gate.js';
+import { missingCommandError, isUnknownCommand } from '../../../service/version-gate.js';
 import { retainedLimitError, UNCLAIMED_BYTES } from '../../client/connection-memory.js';
 import type { QueuedCommand, RedisClient, Transaction } from '../../client/redis-client.js';
 import { ALL_KEYS, type Command, CommandError, type CommandFlag, NO_KEYS } from '../../definition/command.js';

@@ -5,7 +5,7 @@
 import { LIMITS } from '../../../base/limits.js';
 import { forEachPaced } from '../../../base/paced.js';
 import { inSlices, yieldIfDue } from '../../../base/scheduling/slices.js';
-import { missingFeatureError } from '../../../service/legacy/version-gate.js';
+import { missingFeatureError } from '../../../service/version-gate.js';
 import type { QueuedCommand, RedisClient } from '../../client/redis-client.js';
 import { CommandError, crossSlot } from '../../definition/command.js';
 import { failureReply } from '../../definition/error-replies.js';

@@ -2,24 +2,25 @@
  * This module handles the requests that some node of the cluster does not support yet. Such a request is emulated or
  * simplified if that is possible. Otherwise it waits briefly for the cluster version to rise, and is then refused.
  */
-import { asDcacheError, DcacheError } from '../../base/errors.js';
-import { type Feature, type Features } from '../../base/features.js';
-import { LIMITS } from '../../base/limits.js';
-import { releaseOnAllNodes } from '../../core/cluster/cluster-version.js';
-import { requiresVersion2 } from '../../core/store/legacy/requires-version-2.js';
-import type { Caller } from '../../core/store/replies.js';
-import { isOversized, requestBytes } from '../../core/store/request-sizes.js';
+import { asDcacheError, DcacheError } from '../base/errors.js';
+import { type Feature, type Features, hasAllFeatures } from '../base/features.js';
+import { LIMITS } from '../base/limits.js';
+import { releaseOnAllNodes } from '../core/cluster/cluster-version.js';
+import { ALL_DATABASES } from '../core/store/databases.js';
+import { requiresVersion2 } from '../core/store/legacy/requires-version-2.js';
+import type { Caller } from '../core/store/replies.js';
+import { isOversized, requestBytes } from '../core/store/request-sizes.js';
 import {
+  isBulkSet,
   isCollectionRequest,
   isHashRequest,
   type KvRequest,
   setsFieldExpiry,
   isDocumentRequest,
-} from '../../core/store/requests.js';
-import { isScripted } from '../../core/store/scripts.js';
-import type { AuthContext } from '../access.js';
-import type { Ask, KvAnswer } from '../ask.js';
-import { emulateWithOldRequests } from './old-request-emulation.js';
+} from '../core/store/requests.js';
+import { isScripted } from '../core/store/scripts.js';
+import type { AuthContext } from './access.js';
+import type { Ask, KvAnswer } from './ask.js';
 
 /** How long to wait for the cluster version to rise. A new cluster reaches the newest version sooner than this. */
 const UPGRADE_WAIT_MS = 2_000;
@@ -31,10 +32,12 @@ export interface VersionGateDeps {
   readonly features: () => Features;
   /** Returns whether the request is invalid or not authorized, in which case the caller has been sent the error. */
   readonly rejectIfInvalid: (authContext: AuthContext, request: KvRequest, caller: Caller<KvAnswer>) => boolean;
+  /** Executes a request as equivalent requests of the first release (legacy/old-request-emulation.ts). */
+  readonly emulate: (ask: Ask, request: KvRequest) => Promise<KvAnswer>;
 }
 
 export class VersionGate {
-  /** Whether the cluster supports every request type. Versions only rise, so callers skip `isTooNew` once it is true. */
+  /** Whether the cluster has every feature. Versions only rise, so callers skip `isTooNew` once it is true. */
   isOpen = false;
   private readonly deps: VersionGateDeps;
 
@@ -45,8 +48,8 @@ export class VersionGate {
   /** Returns whether the request must go through `divert`, and updates `isOpen`. */
   isTooNew(request: KvRequest): boolean {
     const features = this.deps.features();
-    this.isOpen = features.keyUse;
-    if (!features.keyUse && reportsUse(request)) return true;
+    this.isOpen = hasAllFeatures(features);
+    if (simplified(request, features) !== undefined) return true;
     if (!features.longStrings && needsLongString(request)) return true;
     if (!features.largeElements && isOversized(request)) return true;
     return missingFeature(request, features) !== undefined || (!features.extendedRequests && requiresVersion2(request));
@@ -64,7 +67,8 @@ export class VersionGate {
     again: (known: KvRequest) => void,
     ask: Ask,
   ): void {
-    if (!this.deps.features().keyUse && reportsUse(request)) return again(withoutUse(request));
+    const known = simplified(request, this.deps.features());
+    if (known !== undefined) return again(known);
     const missing = missingFeature(request, this.deps.features());
     if (missing === undefined && needsLongString(request)) {
       const needed = releaseOnAllNodes('longStrings');
@@ -79,8 +83,6 @@ export class VersionGate {
       );
     }
     if (missing === undefined) return this.emulate(authContext, request, caller, ask);
-    const known = withoutHashes(request);
-    if (known !== undefined) return again(known);
     this.onceEnabled(missing, (isEnabled) => {
       if (isEnabled) return again(request);
       caller.onFailure(
@@ -105,18 +107,17 @@ export class VersionGate {
 
   private emulate(authContext: AuthContext, request: KvRequest, caller: Caller<KvAnswer>, ask: Ask): void {
     if (this.deps.rejectIfInvalid(authContext, request, caller)) return;
-    emulateWithOldRequests(ask, request, Date.now).then(
+    this.deps.emulate(ask, request).then(
       (answer) => caller.onReply(answer),
       (error: unknown) => caller.onFailure(asDcacheError(error)),
     );
   }
 }
 
+const NOUNS: Partial<Record<Feature, string>> = { json: 'JSON documents', bulkSets: 'bulk sets' };
+
 /** @param what The plural noun for what was asked. */
-export function missingFeatureError(
-  feature: Feature,
-  what: string = feature === 'json' ? 'JSON documents' : feature,
-): DcacheError {
+export function missingFeatureError(feature: Feature, what: string = NOUNS[feature] ?? feature): DcacheError {
   const needed = `${what} need ${releaseOnAllNodes(feature)}`;
   return new DcacheError('INVALID_ARGUMENT', `${needed}: dcache cluster status lists the older nodes`);
 }
@@ -133,19 +134,33 @@ export function isUnknownCommand(needs: Feature | undefined, features: Features)
 
 /** Returns the feature that the request needs and the cluster lacks, among those that cannot be emulated. */
 function missingFeature(request: KvRequest, features: Features): Feature | undefined {
+  if (!features.bulkSets && isBulkSet(request)) return 'bulkSets';
   if (!features.json && isDocumentRequest(request)) return 'json';
   if (!features.valkey9Commands && setsFieldExpiry(request)) return 'valkey9Commands';
   if (!features.expiringCounts && request.type === 'count' && request.onlyExpiring) return 'expiringCounts';
-  if (!features.collections && isCollectionRequest(request)) return 'collections';
+  if (!features.collections && (isCollectionRequest(request) || samplesFields(request))) return 'collections';
+  if (!features.databases && request.type === 'flush' && request.database !== undefined) return 'databases';
   if (!features.hashes && isHashRequest(request)) return 'hashes';
   return !features.scripts && isScripted(request) ? 'scripts' : undefined;
 }
 
-/** Returns the equivalent request for a cluster that does not support hashes yet, or undefined if there is none. */
-function withoutHashes(request: KvRequest): KvRequest | undefined {
-  if (request.type !== 'scan') return undefined;
-  const { withHashes: _none, ...known } = request;
-  return known;
+/** Returns the request without a field that the cluster lacks and that it can do without, or undefined if it has none. */
+function simplified(request: KvRequest, features: Features): KvRequest | undefined {
+  if (!features.keyUse && reportsUse(request)) return withoutUse(request);
+  if (!features.hashes && request.type === 'scan' && request.withHashes === true) {
+    const { withHashes: _none, ...known } = request;
+    return known;
+  }
+  if (!features.databases && request.type === 'flush') {
+    const { database, ...known } = request;
+    if (database === 0 || database === ALL_DATABASES) return known;
+  }
+  return undefined;
+}
+
+function samplesFields(request: KvRequest): boolean {
+  if (request.type === 'transaction') return request.requests.some(samplesFields);
+  return request.type === 'get' && request.hash?.type === 'some';
 }
 
 function reportsUse(request: KvRequest): boolean {
