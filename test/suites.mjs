@@ -87,6 +87,7 @@ export const LONG = [
   'process/',
   'redis-clients/bad-input',
   'redis-clients/cluster-clients',
+  'redis-clients/cluster-scans',
   'redis-clients/cluster-state',
   'redis-clients/concurrent-writers',
   'redis-clients/consumers',

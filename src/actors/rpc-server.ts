@@ -17,7 +17,7 @@ import { checkWriteId, isRecordRequest } from '../core/store/completions/complet
 import { type OtherDbCounts, NO_OTHER_DB_KEYS } from '../core/store/databases.js';
 import type { Caller, GetReply, ScanEntry } from '../core/store/replies.js';
 import { checkValueBytes } from '../core/store/request-checks.js';
-import { type GetRequest, type KvRequest, type ScanEffect, ALWAYS, isDocumentRequest } from '../core/store/requests.js';
+import { type GetRequest, type KvRequest, ALWAYS, isDocumentRequest } from '../core/store/requests.js';
 import type { ScanReply } from '../core/store/scan/scan-page.js';
 import { type FastRequest, isScripted } from '../core/store/scripts.js';
 import { Access, notCaughtUp, type AuthContext } from '../service/access.js';
@@ -27,7 +27,7 @@ import { emulateWithOldRequests } from '../service/legacy/old-request-emulation.
 import { fromPortable, toPortable } from '../service/legacy/portable-collections.js';
 import { VersionGate } from '../service/version-gate.js';
 import { afterRetirement, retiresDictionaries } from '../service/dictionary-retirement.js';
-import { type NumberedPage, numberedScan } from '../service/numbered-scan.js';
+import { type NumberedPage, numberedScan, type PageOptions } from '../service/numbered-scan.js';
 import { Activity } from '../service/reports/activity/activity.js';
 import { RequestCounts } from '../service/reports/activity/request-counts.js';
 import { openCursor, sealCursor } from '../service/sealed-cursor.js';
@@ -293,21 +293,19 @@ export class RpcServer {
   /**
    * Returns a page of the keys with `prefix` (numbered-scan.ts). It retries like `executeWithRetry`.
    * @param from 0 for the first page.
-   * @param within Restricts the scan to the partitions with these slots.
-   * @param effect Whether the scan `invalidates` its prefix.
    */
   async scanFrom(
     authContext: AuthContext,
     from: number,
     prefix: Uint8Array,
     limit: number,
-    within?: readonly SlotRange[],
-    effect?: ScanEffect,
+    { within, ...options }: PageOptions = {},
   ): Promise<NumberedPage> {
-    if (within?.length === 0) return { entries: [], next: 0 };
+    // A scan that has begun continues, even at a node that has restarted and holds nothing.
+    if (within?.length === 0 && from === 0) return { entries: [], next: 0 };
     const topology = this.topology.current;
     const slots = topology.mode === 'ecc' ? slotsOf(topology) : undefined;
-    const request = { type: 'scan', prefix, limit, withValues: false, withHashes: true, ...effect } as const;
+    const request = { type: 'scan', prefix, limit, withValues: false, withHashes: true, ...options } as const;
     const scan = async (pending: ScanRequest): Promise<ScanReply> => {
       const answer = await this.executeWithRetry(authContext, pending);
       if (answer.type !== 'scan') throw new DcacheError('INTERNAL', `a scan was answered by ${answer.type}`);

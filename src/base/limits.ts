@@ -183,6 +183,8 @@ export const LIMITS = {
   maxScanPageBytes: 1 * MIB,
   /** Limits the index entries that one scan page examines, which bounds the pause when few keys have the prefix. */
   maxScanVisits: 20_000,
+  /** The age of a cluster client's list of primaries up to which its scan misses no key (I76 d). */
+  maxSlotMapAgeMs: 3_600_000,
   /** The maximum size of a cursor, which holds at most one key and identifies what it belongs to. */
   maxCursorBytes: 65 * KIB,
   /** Limits the keys that a Raft leader notes as read until its next write batch, which takes them all. */

@@ -138,9 +138,8 @@ function startOf(table: SlotTable, cursor: Uint8Array, within: ScanRequest['with
     const message = 'the cursor does not belong to this cluster; restart the scan with an empty cursor';
     throw new DcacheError('INVALID_ARGUMENT', message);
   }
-  // A range that a reshape has taken from the node is finished, because its next owner may have been scanned already.
-  const isSkipped = !isWithin(within, range) && table.ownerOf(range.first)?.last === range.last;
-  return isSkipped ? firstFrom(table, range.last + 1, within) : { ...parts, range };
+  // The range is finished even if it has left `within`, because its next owner may have been scanned already.
+  return { ...parts, range };
 }
 
 function firstFrom(table: SlotTable, slot: number, within: ScanRequest['within']): ScanStart | undefined {

@@ -10,6 +10,7 @@
  * database 0 that starts with a mark belongs to the marked database, which is true of one in 70 billion.
  */
 import { concatBytes, fromLatin1, toLatin1 } from '../../base/bytes.js';
+import { ALL_SLOTS, overlap, slotOf, type SlotRange } from '../../base/slots.js';
 
 export const DATABASES = 16;
 /** The database number that stands for all databases. */
@@ -46,6 +47,13 @@ export function markOf(database: number): Uint8Array {
   const mark = MARKS[database];
   if (mark === undefined) throw new RangeError(`there is no database ${database}`);
   return mark;
+}
+
+/** Returns the slots among `within` that may have keys of a database, or of ALL_DATABASES. */
+export function slotsOfDatabase(database: number, within: readonly SlotRange[] = [ALL_SLOTS]): readonly SlotRange[] {
+  if (database < FIRST_SINGLE_SLOT || database === ALL_DATABASES) return within;
+  const slot = slotOf(markOf(database));
+  return within.flatMap((range) => overlap(range, { first: slot, last: slot }) ?? []);
 }
 
 /** Returns the stored key for a name in a database. */

@@ -283,8 +283,11 @@ export type ReadRequest =
       readonly invalidates?: true;
       /** Restricts the scan to this partition. The cursor is then that of its store (all-partitions.ts). */
       readonly partition?: number;
-      /** In ecc mode, skips the partitions that have none of these slots. It is never sent to another node. */
-      readonly within?: readonly SlotRange[];
+      /**
+       * In ecc mode, skips the partitions that have none of these slots, except that of the cursor. It is never sent to
+       * another node.
+       */
+      readonly within?: readonly SlotRange[] | undefined;
     }
   | {
       readonly type: 'count';

@@ -76,6 +76,10 @@ export class RedisPorts {
     await this.deps.backups.start();
     const isIsolated = (): boolean => service.isolation !== undefined && plane.store.shortage === undefined;
     const owners = new SlotOwnersOfNode(config.nodeId, redisCluster?.address ?? '', plane.store, isIsolated);
+    if (redisCluster !== undefined) {
+      owners.refresh();
+      service.topology.listen(() => void owners.refresh());
+    }
     await this.openPort(redis, { serverMode: 'standalone' }, { flag: '--redis-listen' });
     await this.openPort(
       redisCluster,

@@ -16,7 +16,7 @@ import type { PubSub } from '../../net/protocols/pubsub/pubsub.js';
 import type { AuthContext } from '../../service/access.js';
 import type { KvAnswer } from '../../service/ask.js';
 import type { LiveSettings } from '../../service/live-settings.js';
-import type { NumberedPage } from '../../service/numbered-scan.js';
+import type { NumberedPage, PageOptions } from '../../service/numbered-scan.js';
 import type { Tracker } from '../../service/tracking/tracked-keys.js';
 import type { Wait } from '../../service/waiting/blocked-wait.js';
 import type { Backups } from '../backup/backups.js';
@@ -32,7 +32,7 @@ import type { CommandStats } from './command-stats.js';
 import { ConnectionMemory } from './connection-memory.js';
 import type { EarlierKeyspace } from './earlier-keyspace.js';
 import type { ReplyTurns } from './reply-turns.js';
-import { ownSlots, scannedSlots, type SlotOwners } from './slot-owners.js';
+import { listedSlots, ownSlots, type SlotOwners } from './slot-owners.js';
 import { type Broker, Subscriptions } from './subscriptions.js';
 import type { Tunings } from './tunings.js';
 
@@ -186,6 +186,8 @@ export class RedisClient {
   /** The command statistics of this port. */
   readonly stats: CommandStats;
   readonly connectedAtMs = performance.now();
+  /** When the connection opened, or last finished a SCAN. */
+  scannedAtMs = this.connectedAtMs;
   protocol: Protocol = 2;
   database = 0;
   name = '';
@@ -253,20 +255,19 @@ export class RedisClient {
   }
 
   /**
-   * Scans the key names of a database: all of them or, for cluster clients, which query each node and combine the
-   * results, those for which this node is primary. The caller must read the database when the command begins, because
-   * the connection may select another one before the command runs.
+   * Scans the key names of a database. The caller must read the database when the command begins, because the
+   * connection may select another one before the command runs.
    */
   async scanFrom(
     database: number,
     from: number,
     prefix: Uint8Array,
     limit: number,
-    effect?: ScanEffect,
+    options: PageOptions,
   ): Promise<NumberedPage> {
     const { node, authContext, earlierKeyspace } = this;
-    const within = node.owners && scannedSlots(node.owners);
-    let page = await node.service.scanFrom(authContext, from, keyIn(database, prefix), limit, within, effect);
+    const { within } = options;
+    let page = await node.service.scanFrom(authContext, from, keyIn(database, prefix), limit, options);
     if (earlierKeyspace !== undefined) {
       const deleted = from === 0 ? earlierKeyspace.deletedLater(keyIn(database, prefix), within) : [];
       page = { ...page, entries: deleted.concat(earlierKeyspace.page(page.entries)) };
@@ -285,13 +286,16 @@ export class RedisClient {
   }
 
   /**
-   * Yields the key names that `scanFrom` finds. It yields to the event loop between pages, because local keys are
-   * returned immediately.
+   * Yields the key names of a database: all of them or, for cluster clients, which query each node and combine the
+   * results, those for which this node is primary at the start. It yields to the event loop between pages, because local
+   * keys are returned immediately.
    */
   async *keys(database: number, prefix: Uint8Array = EMPTY_BYTES, effect?: ScanEffect): AsyncGenerator<Uint8Array> {
+    const { owners } = this.node;
+    const options = { within: owners && listedSlots(owners), ...effect };
     let from = 0;
     do {
-      const { entries, next } = await this.scanFrom(database, from, prefix, ITEMS_PER_SLICE, effect);
+      const { entries, next } = await this.scanFrom(database, from, prefix, ITEMS_PER_SLICE, options);
       for (const { key } of entries) yield key;
       from = next;
       await yieldIfDue();

@@ -1,6 +1,8 @@
 /** Describes slot ownership as reported to Redis Cluster clients: each partition's slots belong to its primary. */
+import { LIMITS } from '../../base/limits.js';
 import type { SlotRange as Slots } from '../../base/slots.js';
 import { evenSlotTable, type SlotTable } from '../../core/cluster/map/slot-table.js';
+import type { SlotHistory } from './slot-history.js';
 
 export interface SlotOwner {
   /** The node's id, as 40 hexadecimal digits. */
@@ -24,6 +26,10 @@ export interface SlotOwners {
   readonly reshapedSlots?: readonly Slots[];
   /** The slots of a fenced migration. Other nodes may already know their next owners, so they are forwarded (I71 f). */
   readonly switchingSlots?: Slots | undefined;
+  /** The slots that `self` holds, or has held since the process started. */
+  readonly history?: SlotHistory;
+  /** The slots that `self` owns only because their primary has failed and has no successor yet. */
+  readonly orphanedSlots?: readonly Slots[];
   /** When two nodes disagree, the assignment with the larger epoch is newer. */
   readonly epoch: number;
 }
@@ -57,10 +63,15 @@ export function ownSlots(owners: SlotOwners): readonly Slots[] {
   return slotRanges(owners).flatMap(({ first, last, owner }) => (owner.id === owners.self.id ? { first, last } : []));
 }
 
-/**
- * Returns the slots that the node's SCAN covers. A client scans one node after another, so a slot that moves in between
- * is covered by both its old and its new holder.
- */
-export function scannedSlots(owners: SlotOwners): readonly Slots[] {
+/** Returns the slots that the node's KEYS covers. During a reshape, both the old and the new holder cover a slot. */
+export function listedSlots(owners: SlotOwners): readonly Slots[] {
   return [...ownSlots(owners), ...(owners.reshapedSlots ?? [])];
+}
+
+/**
+ * Returns the slots that the node's SCAN covers (I76 d).
+ * @param idleSinceMs When the connection opened or last finished a scan. The client's present scan began no earlier.
+ */
+export function scannedSlots(owners: SlotOwners, idleSinceMs: number): readonly Slots[] {
+  return [...listedSlots(owners), ...(owners.history?.heldSince(idleSinceMs - LIMITS.maxSlotMapAgeMs) ?? [])];
 }

@@ -80,6 +80,13 @@ describe('a scan', () => {
     expect(queried).toEqual([0, 1, 2]);
   });
 
+  test('finishes the partition of its cursor, although the node no longer has it', async () => {
+    const { ask, queried } = partitionsOf([1, 2, 1]);
+    const within = evenSlotTable(3).ranges.slice(0, 1);
+    const page = await scanAll(even(3, ask), { ...REQUEST, cursor: bytes(0, 1, 1), within });
+    expect([page.entries.map(({ key }) => [...key]), queried]).toEqual([[[1, 2]], [1]]);
+  });
+
   test('refuses a cursor behind the last partition', async () => {
     const { ask } = partitionsOf([1]);
     const attempt = scanAll(even(1, ask), { ...REQUEST, cursor: bytes(0, 1, 5) });

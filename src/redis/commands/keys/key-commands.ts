@@ -2,13 +2,14 @@
 import { EMPTY_BYTES } from '../../../base/bytes.js';
 import { literalPrefix, matchesGlob } from '../../../base/glob.js';
 import { LIMITS } from '../../../base/limits.js';
-import { SLOT_COUNT, slotOf } from '../../../base/slots.js';
+import type { SlotRange } from '../../../base/slots.js';
 import { DATA_TYPE_NAMES, DATA_TYPES } from '../../../core/store/data-types.js';
-import { ALL_DATABASES, FIRST_SINGLE_SLOT, markOf } from '../../../core/store/databases.js';
+import { ALL_DATABASES, slotsOfDatabase } from '../../../core/store/databases.js';
 import { ALWAYS, NO_EXPIRY, type Lifetime } from '../../../core/store/requests.js';
 import { numberAt } from '../../../service/numbered-scan.js';
 import { slotsOf } from '../../../service/topology.js';
 import type { RedisClient } from '../../client/redis-client.js';
+import { ownSlots, scannedSlots } from '../../client/slot-owners.js';
 import {
   parseExpireConditions,
   ALL_KEYS,
@@ -98,8 +99,11 @@ async function scan(client: RedisClient, args: readonly Buffer[]): Promise<Reply
   const limit = Math.min(count, LIMITS.maxScanPage);
   const { database } = client;
   const { entries, next } = await client.requests.runAsBarrier(() => {
-    return client.scanFrom(database, Number(cursorText), literalPrefix(pattern), limit);
+    const { owners } = client.node;
+    const within = owners && scannedSlots(owners, client.scannedAtMs);
+    return client.scanFrom(database, Number(cursorText), literalPrefix(pattern), limit, { within });
   });
+  if (next === 0) client.scannedAtMs = performance.now();
   const wanted = entries.filter((entry) => {
     const found = entry.isHash === true ? (entry.of ?? 'hash') : (entry.as ?? 'string');
     return (type === undefined || found === wantedType) && (pattern === MATCH_ALL || matchesGlob(pattern, entry.key));
@@ -131,21 +135,30 @@ function keys(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
 /** Returns the first key from a random scan position on, wrapping around to the start if there is none. */
 function randomKey(client: RedisClient): Promise<Reply> {
   const { database, node } = client;
-  const { service } = node;
-  // In a database with one partition, a random slot would always lead to its first key.
-  const slot = database >= FIRST_SINGLE_SLOT ? slotOf(markOf(database)) : Math.floor(Math.random() * SLOT_COUNT);
-  const random = numberAt(slotsOf(service.topology.current), slot, Math.random());
   return client.requests.runAsBarrier(async () => {
+    const within = node.owners && ownSlots(node.owners);
+    const slot = randomSlot(slotsOfDatabase(database, within));
+    if (slot === undefined) return null;
+    const random = numberAt(slotsOf(node.service.topology.current), slot, Math.random());
     for (const start of [random, 0]) {
       let from = start;
       do {
-        const { entries, next } = await client.scanFrom(database, from, EMPTY_BYTES, 1);
+        const { entries, next } = await client.scanFrom(database, from, EMPTY_BYTES, 1, { within });
         if (entries[0] !== undefined) return entries[0].key;
         from = next;
       } while (from !== 0);
     }
     return null;
   });
+}
+
+function randomSlot(ranges: readonly SlotRange[]): number | undefined {
+  let offset = Math.floor(Math.random() * ranges.reduce((sum, { first, last }) => sum + last - first + 1, 0));
+  for (const { first, last } of ranges) {
+    if (first + offset <= last) return first + offset;
+    offset -= last - first + 1;
+  }
+  return undefined;
 }
 
 function count(client: RedisClient): Promise<Reply> {

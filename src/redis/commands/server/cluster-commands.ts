@@ -102,6 +102,9 @@ function cluster(client: RedisClient, args: readonly Buffer[]): Reply | Promise<
   // Clients then ask another node, instead of adopting a map that this one cannot update.
   if (isolation?.isMapStale === true && (subcommand === 'slots' || subcommand === 'shards'))
     throw new CommandError(`CLUSTERDOWN ${isolation.reason}`);
+  // The client may scan for these slots here, whichever node takes them over.
+  if (subcommand === 'slots' || subcommand === 'shards' || subcommand === 'nodes')
+    owners.history?.note(owners.orphanedSlots ?? [], performance.now());
   switch (subcommand) {
     case 'slots':
       return slots(owners);
