@@ -172,6 +172,11 @@ export const FEATURE_VERSIONS = {
   sparseReleases: 14,
   /** A flush removes all records with one command (I23), and their segments are released without bytes (I147). */
   clearedRecords: 14,
+
+  /** A scan may limit the index entries that it examines. */
+  boundedScans: 15,
+  /** The steps of a flush in raft mode may list the tags of their keys (store/index/database-tags.ts). */
+  listedFlushes: 15,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

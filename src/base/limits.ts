@@ -183,6 +183,12 @@ export const LIMITS = {
   maxScanPageBytes: 1 * MIB,
   /** Limits the index entries that one scan page examines, which bounds the pause when few keys have the prefix. */
   maxScanVisits: 20_000,
+  /** A SCAN examines this many index entries for each key of its COUNT, since not every entry is a key. */
+  scanVisitsPerKey: 4,
+  /** Below this many entries, a SCAN would spend most of its time on the round trip. */
+  minScanVisits: 1_000,
+  /** The keys that a flush of one database removes per step in raft mode, which is a pause of a few milliseconds. */
+  maxFlushStepKeys: 1_024,
   /** The age of a cluster client's list of primaries up to which its scan misses no key (I76 d). */
   maxSlotMapAgeMs: 3_600_000,
   /** The maximum size of a cursor, which holds at most one key and identifies what it belongs to. */

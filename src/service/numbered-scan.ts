@@ -23,7 +23,7 @@ import type { ScanReply, ScanRequest } from '../core/store/scan/scan-page.js';
 const TAGS = 2 ** 32;
 const LOWEST_TAG = -(2 ** 31);
 
-export type PageOptions = Pick<ScanRequest, 'within' | 'invalidates'>;
+export type PageOptions = Pick<ScanRequest, 'within' | 'invalidates' | 'maxVisits'>;
 
 export interface NumberedPage {
   readonly entries: readonly ScanEntry[];

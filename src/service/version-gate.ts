@@ -151,6 +151,10 @@ function simplified(request: KvRequest, features: Features): KvRequest | undefin
     const { withHashes: _none, ...known } = request;
     return known;
   }
+  if (!features.boundedScans && request.type === 'scan' && request.maxVisits !== undefined) {
+    const { maxVisits: _unbounded, ...known } = request;
+    return known;
+  }
   if (!features.databases && request.type === 'flush') {
     const { database, ...known } = request;
     if (database === 0 || database === ALL_DATABASES) return known;

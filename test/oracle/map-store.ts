@@ -147,6 +147,10 @@ export class MapStore implements KvStore {
     }
   }
 
+  tagsOf(): undefined {
+    return undefined;
+  }
+
   setDictionaries(): void {
     // This store holds values uncompressed.
   }

@@ -117,6 +117,7 @@ const FIELDS: Record<
   isNoTouch: 'never forwarded',
   opens: 'never forwarded',
   within: 'never forwarded',
+  listed: 'never forwarded',
   notesMiss: 'ignored by older nodes',
   fromTag: 'ignored by older nodes',
   withFieldExpiry: 'ignored by older nodes',
@@ -137,6 +138,7 @@ const FIELDS: Record<
   keepsType: ['json', { ...SET, as: 'json', keepsType: true }],
   isUse: ['keyUse', { type: 'inspect', key, isUse: true }],
   isBulk: ['bulkSets', { ...TRANSACTION, isBulk: true }],
+  maxVisits: ['boundedScans', { ...SCAN, maxVisits: 10 }],
 };
 
 test.each(

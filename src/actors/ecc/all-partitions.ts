@@ -7,11 +7,11 @@ import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { ALL_SLOTS, overlap, SLOT_COUNT, slotOf, type SlotRange } from '../../base/slots.js';
 import { joinCursor, rangeNumberAt, rangeOfNumber, splitCursor } from '../../core/cluster/map/scan-ranges.js';
 import type { OwnedRange, SlotTable } from '../../core/cluster/map/slot-table.js';
-import { NO_OTHER_DB_KEYS, sumOfCounts } from '../../core/store/databases.js';
+import { databaseOf, NO_OTHER_DB_KEYS, slotsOfDatabase, sumOfCounts } from '../../core/store/databases.js';
 import type { KvReply, ScanEntry } from '../../core/store/replies.js';
 import type { KvRequest } from '../../core/store/requests.js';
 import { mergePages } from '../../core/store/scan/merge-pages.js';
-import type { ScanReply, ScanRequest } from '../../core/store/scan/scan-page.js';
+import { maxVisitsOf, type ScanReply, type ScanRequest } from '../../core/store/scan/scan-page.js';
 import { LONGEST_PAUSE_MS, SHORTAGE_RETRY_MS } from '../data/request-retries.js';
 
 export interface Partitions {
@@ -65,7 +65,7 @@ export async function countAll(partitions: Partitions, { within, ...request }: R
 export async function flushAll(partitions: Partitions, request: RequestFor<'flush'>): Promise<KvReply> {
   const results: (KvReply | DcacheError)[] = [];
   let waitedMs = 0;
-  for (let left: readonly SlotRange[] = [ALL_SLOTS]; left.length > 0;) {
+  for (let left = slotsOfDatabase(request.database ?? 0); left.length > 0;) {
     const table = partitions.slots();
     const moved: SlotRange[] = [];
     const refused = new Map<SlotRange, DcacheError>();
@@ -101,25 +101,31 @@ export async function flushAll(partitions: Partitions, request: RequestFor<'flus
 /**
  * Returns one page of a scan (core/cluster/map/scan-ranges.ts). It continues into the next range while the page has
  * space. With values it does so only while the page is empty, because values already make a page large enough.
+ * All ranges together examine at most about `maxVisits` index entries.
  * @param isLate Returns whether the page must end, even if it is empty, because the request would otherwise time out.
  * @throws DcacheError INVALID_ARGUMENT for a cursor from another cluster.
  */
 export async function scanAll(
   partitions: Partitions,
-  { within, ...request }: ScanRequest,
+  { within: slots, ...request }: ScanRequest,
   isLate = (): boolean => false,
 ): Promise<ScanReply> {
   const entries: ScanEntry[] = [];
+  const within = slotsOfDatabase(databaseOf(request.prefix), slots);
+  let visitsLeft = request.maxVisits ?? Infinity;
   let next = startOf(partitions.slots(), request.cursor, within);
   while (next !== undefined) {
     const { range } = next;
-    const part = { ...request, cursor: next.position, limit: request.limit - entries.length };
+    const bound = request.maxVisits !== undefined && { maxVisits: visitsLeft };
+    const part = { ...request, ...bound, cursor: next.position, limit: request.limit - entries.length };
     const page = await onOneTable(partitions, (table) => scanRange(partitions, table, range, part));
     for (const entry of page.entries) entries.push(entry);
     const hasMore = page.cursor.length > 0;
     next = hasMore ? { ...next, position: page.cursor } : firstFrom(partitions.slots(), range.last + 1, within);
     const isFull = entries.length >= request.limit || (entries.length > 0 && (hasMore || request.withValues));
-    if (isFull || isLate()) break;
+    // A page that ends early lacks records, and fetching them costs more than the visits that it has saved.
+    visitsLeft -= hasMore ? maxVisitsOf(part) : (page.visits ?? 0);
+    if (isFull || visitsLeft <= 0 || isLate()) break;
   }
   return { type: 'scan', entries, cursor: next === undefined ? EMPTY_BYTES : joinCursor(next.number, next.position) };
 }
@@ -130,7 +136,7 @@ interface ScanStart {
   readonly position: Uint8Array;
 }
 
-function startOf(table: SlotTable, cursor: Uint8Array, within: ScanRequest['within']): ScanStart | undefined {
+function startOf(table: SlotTable, cursor: Uint8Array, within: readonly SlotRange[]): ScanStart | undefined {
   if (cursor.length === 0) return firstFrom(table, 0, within);
   const parts = splitCursor(cursor);
   const range = parts && rangeOfNumber(table, parts.number);
@@ -142,7 +148,7 @@ function startOf(table: SlotTable, cursor: Uint8Array, within: ScanRequest['with
   return { ...parts, range };
 }
 
-function firstFrom(table: SlotTable, slot: number, within: ScanRequest['within']): ScanStart | undefined {
+function firstFrom(table: SlotTable, slot: number, within: readonly SlotRange[]): ScanStart | undefined {
   for (let first = slot; first < SLOT_COUNT;) {
     const range = { first, last: table.ownerOf(first)?.last ?? ALL_SLOTS.last };
     if (isWithin(within, range)) return { number: rangeNumberAt(table, first), range, position: EMPTY_BYTES };
@@ -175,5 +181,6 @@ async function scanRange(
     ...page,
     entries: page.entries.filter(isInRange),
   }));
-  return mergePages(pages, request.limit, (key) => partitions.tagOf(key));
+  const visits = pages.reduce((sum, page) => sum + (page.visits ?? 0), 0);
+  return { visits, ...mergePages(pages, request.limit, (key) => partitions.tagOf(key)) };
 }

@@ -40,9 +40,15 @@ export class KeyRecounts {
 
   /** Call it every few milliseconds. */
   tick(group: Group): void {
-    if (group.lossGeneration === 0) return;
     this.positions = kOf(group);
-    this.job.wake();
+    for (let position = 0; position < this.positions; position++) {
+      const primary = this.deps.primary(position);
+      if (primary?.serving !== true) continue;
+      const { store } = primary;
+      const countedLosses = group.lossGeneration === 0 ? 0 : this.countedLosses.get(store);
+      store.values.databaseTags.isCountExact = countedLosses === store.losses;
+    }
+    if (group.lossGeneration > 0) this.job.wake();
   }
 
   stop(): void {

@@ -107,12 +107,13 @@ const CHECKS: { readonly [Type in keyof RequestsByType]: (request: RequestsByTyp
     const message = `the transaction has ${bytes} bytes, at most ${max} are allowed`;
     throw new DcacheError('VALUE_TOO_LARGE', `${message}; nothing was changed`);
   },
-  scan({ prefix, cursor, limit }) {
+  scan({ prefix, cursor, limit, maxVisits = 1 }) {
     if (prefix.length > LIMITS.maxKeyBytes)
       throw invalid(`the prefix is longer than a key can be (${LIMITS.maxKeyBytes} bytes)`);
     if (cursor.length > LIMITS.maxCursorBytes)
       throw invalid(`the cursor has ${cursor.length} bytes, at most ${LIMITS.maxCursorBytes} are allowed`);
     checkInteger('the page limit', limit, 1, LIMITS.maxScanPage);
+    checkInteger('the entries to examine', maxVisits, 1, Number.MAX_SAFE_INTEGER);
   },
   flush({ database = 0 }) {
     checkInteger('the database', database, 0, ALL_DATABASES);

@@ -4,6 +4,7 @@
  * flush was in progress.
  */
 import { ALL_DATABASES, databaseOf } from './databases.js';
+import type { IndexWalk } from './index/database-tags.js';
 import { IndexCursor } from './index/hash-index.js';
 import { neededFor } from './records-needed.js';
 import { type Location, offsetOf, segmentOf } from './segments/layout.js';
@@ -23,11 +24,20 @@ export interface RemovedKeys {
 const VISITS_PER_KEY = 16;
 const READ_AHEAD_BYTES = 256 * 1024;
 
-/** Removes up to `limit` keys with tags from `fromTag` on, from one database or from all. */
-export function removeKeys(store: SegmentStore, fromTag: number, limit: number, database = ALL_DATABASES): RemovedKeys {
+/**
+ * Removes up to `limit` keys with tags from `fromTag` on, from one database or from all.
+ * @param walk The entries to examine. It decides where a step ends, so all Raft replicas must use the same.
+ */
+export function removeKeys(
+  store: SegmentStore,
+  fromTag: number,
+  limit: number,
+  database = ALL_DATABASES,
+  walk: IndexWalk = store.partition.index,
+): RemovedKeys {
   const { partition, values } = store;
   const record = new RecordView();
-  const { keys, end, missing } = keysFrom(store, fromTag, limit, database, record);
+  const { keys, end, missing } = keysFrom(store, walk, fromTag, limit, database, record);
   let removed = 0;
   for (const { tag, location } of keys) {
     // The lookup of a later key has found the segment damaged.
@@ -51,6 +61,7 @@ interface FoundKeys {
 
 function keysFrom(
   store: SegmentStore,
+  walk: IndexWalk,
   fromTag: number,
   limit: number,
   database: number,
@@ -61,12 +72,12 @@ function keysFrom(
   const keys: { tag: number; location: number }[] = [];
   let visits = 0;
   let last = fromTag;
-  for (let more = partition.index.seek(cursor, fromTag); more; more = partition.index.advance(cursor)) {
+  for (let more = walk.seek(cursor, fromTag); more; more = walk.advance(cursor)) {
     const { tag, location } = cursor;
     // A step must not end between two keys with one tag, or the next step would repeat the first and never advance.
     if (visits++ >= limit * VISITS_PER_KEY && tag !== last) return { keys, end: tag, missing: [] };
     last = tag;
-    if (!partition.isReadable(location)) return { keys, end: tag, missing: unreadableFrom(store, cursor, limit) };
+    if (!partition.isReadable(location)) return { keys, end: tag, missing: unreadableFrom(store, walk, cursor, limit) };
     partition.readAt(location, record);
     if (!isKeyRecord(record.kind) || partition.isFlushed(record)) continue;
     if (database !== ALL_DATABASES && databaseOf(record.key()) !== database) continue;
@@ -77,7 +88,7 @@ function keysFrom(
 }
 
 /** Returns the unreadable records among the next `limit` index entries, up to READ_AHEAD_BYTES. */
-function unreadableFrom({ partition }: SegmentStore, cursor: IndexCursor, limit: number): Location[] {
+function unreadableFrom({ partition }: SegmentStore, walk: IndexWalk, cursor: IndexCursor, limit: number): Location[] {
   const missing: Location[] = [];
   let [visits, bytes] = [0, 0];
   do {
@@ -85,6 +96,6 @@ function unreadableFrom({ partition }: SegmentStore, cursor: IndexCursor, limit:
     if (partition.isVerified(location)) continue;
     missing.push(location);
     bytes += partition.table.get(segmentOf(location)).boundOfRecord(offsetOf(location), READ_AHEAD_BYTES);
-  } while (++visits < limit && bytes < READ_AHEAD_BYTES && partition.index.advance(cursor));
+  } while (++visits < limit && bytes < READ_AHEAD_BYTES && walk.advance(cursor));
   return missing;
 }

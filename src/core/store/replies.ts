@@ -157,7 +157,13 @@ export type ReadReply =
       readonly expiredCount?: number;
     }
   /** `cursor` is empty after the last page. */
-  | { readonly type: 'scan'; readonly entries: readonly ScanEntry[]; readonly cursor: Uint8Array }
+  /** `visits` is the number of index entries examined, if the request has `maxVisits`. */
+  | {
+      readonly type: 'scan';
+      readonly entries: readonly ScanEntry[];
+      readonly cursor: Uint8Array;
+      readonly visits?: number;
+    }
   /** `otherDbKeys` counts the keys of other databases, if there are any. `keys` excludes them. */
   | { readonly type: 'count'; readonly keys: number; readonly otherDbKeys?: OtherDbCounts }
   | Rejection;

@@ -221,7 +221,17 @@ export type WriteRequest =
    * `partition` restricts the flush to one partition, between nodes in ecc mode (ecc-router.ts). `database` is the
    * Redis database (databases.ts), 0 by default. `fromTag` is where a multi-step flush continues.
    */
-  | { readonly type: 'flush'; readonly partition?: number; readonly database?: number; readonly fromTag?: number };
+  | {
+      readonly type: 'flush';
+      readonly partition?: number;
+      readonly database?: number;
+      readonly fromTag?: number;
+      /**
+       * Makes a step remove the database's keys with these ascending tags, instead of searching the index. If any keys
+       * remain, the flush continues at `nextTag`. It occurs only in the log of raft mode, from cluster version 15 on.
+       */
+      readonly listed?: { readonly tags: readonly number[]; readonly nextTag: number | undefined };
+    };
 
 export type ReadRequest =
   /** Reads a value. With `pin`, a large value may be returned as `pinned`, which the caller must release. */
@@ -264,6 +274,11 @@ export type ReadRequest =
       readonly cursor: Uint8Array;
       /** The maximum number of keys, 1..maxScanPage. */
       readonly limit: number;
+      /**
+       * Ends the page once it has examined about this many index entries, even if it is empty. Only frames carry it, from
+       * cluster version 15 on.
+       */
+      readonly maxVisits?: number;
       readonly withValues: boolean;
       /**
        * Requests that collections and documents be flagged. With values, they are returned too, a collection with `all`

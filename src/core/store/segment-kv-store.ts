@@ -10,6 +10,7 @@
  * The memory pool outlives the segment stores. A flush, the founding of the cluster and a restore each replace the
  * store, and the old one releases whatever no snapshot holds.
  */
+import { LIMITS } from '../../base/limits.js';
 import { assert } from '../../base/assert.js';
 import { toLatin1 } from '../../base/bytes.js';
 import { Fnv32 } from '../../base/fnv.js';
@@ -20,6 +21,7 @@ import { usesOnly } from './compression/recompression.js';
 import type { Rewrite } from './compression/record-compression.js';
 import { applyRewrite } from './compression/rewrite.js';
 import { ALL_DATABASES } from './databases.js';
+import { TagWalk } from './index/database-tags.js';
 import { FIRST_TAG } from './index/hash-index.js';
 import { type HashSeed, seedOfCluster, SipKeyHash } from './index/key-hash.js';
 import { KvDecisions } from './kv-decisions.js';
@@ -31,7 +33,7 @@ import { tracksReads } from './reclaim/eviction-policy.js';
 import { FORMAT_RULES, formatLevelOf, formatRulesOf, type MemoryRules, sameRules } from './reclaim/memory-limiter.js';
 import { resetAges } from './legacy/eviction-orders.js';
 import { ownKeysOf } from './reclaim/own-keys.js';
-import { removeKeys } from './remove-keys.js';
+import { type RemovedKeys, removeKeys } from './remove-keys.js';
 import type { ReadReply, Rejection, WriteReply } from './replies.js';
 import type { KeyWrite, ReadRequest, WriteRequest } from './requests.js';
 import type { SegmentLayout } from './segments/layout.js';
@@ -62,8 +64,6 @@ export interface SegmentKvStoreOptions {
  * of about a millisecond.
  */
 const MAINTENANCE_BYTES = 256 * 1024;
-/** The number of keys that a flush of one database removes per step, which amounts to a pause of a few milliseconds. */
-const FLUSH_KEYS = 1024;
 const UNFOUNDED: HashSeed = { low: 0, high: 0 };
 
 export class SegmentKvStore implements KvStore {
@@ -261,15 +261,36 @@ export class SegmentKvStore implements KvStore {
   }
 
   /** Flushes in one step, unless other databases have keys that must stay. */
-  private flush({ database = 0, fromTag = FIRST_TAG }: Extract<WriteRequest, { readonly type: 'flush' }>): WriteReply {
+  private flush({
+    database = 0,
+    fromTag = FIRST_TAG,
+    listed,
+  }: Extract<WriteRequest, { readonly type: 'flush' }>): WriteReply {
     const { keyCount, otherDbKeys } = this.segments.values;
     if (database !== ALL_DATABASES && (database > 0 || otherDbKeys.length > 0)) {
-      const { removed, nextTag } = removeKeys(this.segments, fromTag, FLUSH_KEYS, database);
+      const { removed, nextTag } =
+        listed === undefined
+          ? removeKeys(this.segments, fromTag, LIMITS.maxFlushStepKeys, database)
+          : this.removeListed(database, listed.tags, listed.nextTag);
       return { type: 'flush', removed, ...(nextTag === undefined ? {} : { nextTag }) };
     }
     this.startEmpty();
     this.uploads.onEmptied();
     return { type: 'flush', removed: keyCount };
+  }
+
+  private removeListed(
+    database: number,
+    tags: readonly number[],
+    nextTag: number | undefined,
+  ): Pick<RemovedKeys, 'removed' | 'nextTag'> {
+    const { partition, values } = this.segments;
+    const { removed } = removeKeys(this.segments, FIRST_TAG, Infinity, database, new TagWalk(partition.index, tags));
+    return { removed, nextTag: values.databaseTags.countOf(database) > 0 ? nextTag : undefined };
+  }
+
+  tagsOf(database: number): readonly number[] | undefined {
+    return this.segments.values.databaseTags.of(database);
   }
 
   setDictionaries(open: number, known: ReadonlySet<number>): void {
@@ -343,6 +364,8 @@ export class SegmentKvStore implements KvStore {
 
   private newStore(seed: HashSeed): SegmentStore {
     const store = new SegmentStore({ ...this.options, hash: new SipKeyHash(seed), pool: this.pool });
+    // Raft mode loses no records.
+    store.values.databaseTags.isCountExact = true;
     store.values.keyEvents = this.options.keyEvents;
     store.values.use.onReturned = (tag) => this.readMarks.add(tag, true);
     return store;

@@ -103,6 +103,8 @@ export interface KvStore {
    * the reply.
    */
   read(request: ReadRequest, nowMs: number): ReadReply;
+  /** Returns the ascending tags of a database's keys if this replica knows them all. The next write may change them. */
+  tagsOf(database: number): readonly number[] | undefined;
   /**
    * Returns the marks of at most LIMITS.maxReadMarks values that were read here since the last call, as far as they matter for
    * eviction.

@@ -2,6 +2,8 @@
 import { describe, expect, test } from 'vitest';
 import { countAll, flushAll, type Partitions, scanAll } from '../../../src/actors/ecc/all-partitions.js';
 import { DcacheError } from '../../../src/base/errors.js';
+import { slotOf } from '../../../src/base/slots.js';
+import { markOf } from '../../../src/core/store/databases.js';
 import { evenSlotTable, type OwnedRange, slotTableOf } from '../../../src/core/cluster/map/slot-table.js';
 import type { ScanRequest } from '../../../src/core/store/scan/scan-page.js';
 import { begun, migrated } from '../../core/cluster/some-reshapes.js';
@@ -87,6 +89,24 @@ describe('a scan', () => {
     expect([page.entries.map(({ key }) => [...key]), queried]).toEqual([[[1, 2]], [1]]);
   });
 
+  test('with maxVisits examines no more in all partitions together', async () => {
+    const allowed: number[] = [];
+    const ask: RouteRequest = (request) => {
+      const { maxVisits = 0 } = request as ScanRequest;
+      allowed.push(maxVisits);
+      const cursor = maxVisits < 400 ? bytes(9) : bytes();
+      return Promise.resolve({ type: 'scan', entries: [], cursor, visits: Math.min(400, maxVisits) });
+    };
+    const page = await scanAll(even(8, ask), { ...REQUEST, maxVisits: 1_000 });
+    expect([allowed, page.cursor]).toEqual([[1_000, 600, 200], bytes(0, 2, 9)]);
+  });
+
+  test('of a database with one slot asks one partition', async () => {
+    const { ask, queried } = partitionsOf([0, 0, 0, 0]);
+    await scanAll(even(4, ask), { ...REQUEST, prefix: markOf(9) });
+    expect(queried).toEqual([evenSlotTable(4).indexOf(slotOf(markOf(9)))]);
+  });
+
   test('refuses a cursor behind the last partition', async () => {
     const { ask } = partitionsOf([1]);
     const attempt = scanAll(even(1, ask), { ...REQUEST, cursor: bytes(0, 1, 5) });
@@ -115,6 +135,10 @@ describe('flush', () => {
 
   test('sums the keys removed by all partitions', async () => {
     expect(await flushAll(even(3, flushing([])), FLUSH)).toEqual({ type: 'flush', removed: 30 });
+  });
+
+  test('of a database with one slot asks one partition', async () => {
+    expect(await flushAll(even(3, flushing([])), { ...FLUSH, database: 9 })).toEqual({ type: 'flush', removed: 10 });
   });
 
   test('that fails in all partitions is not applied', async () => {

@@ -88,7 +88,9 @@ export class PartitionFlush {
     const { store } = primary;
     decisions.misses.invalidateDatabase(databaseIn(pending));
     const { result, index: last } = this.service.change(() => {
-      const step = removeKeys(store, fromTag, FLUSH_KEYS, databaseIn(pending));
+      const database = databaseIn(pending);
+      const walk = store.values.databaseTags.walk(store.partition.index, database);
+      const step = removeKeys(store, fromTag, FLUSH_KEYS, database, walk);
       const rest = step.nextTag !== undefined && { nextTag: step.nextTag };
       if (removed + step.removed > 0)
         primary.recorded(

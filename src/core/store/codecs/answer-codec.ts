@@ -47,6 +47,8 @@ const SCAN_WITH_COLLECTIONS = 26;
 const FLUSH_STEP = 27;
 /** A prefix of a scan page with documents. It has a byte for each entry, with the number of its kind or 0. */
 const WITH_DOCUMENTS = 28;
+/** A prefix of a scan page, with the number of entries examined. It is sent only on request. */
+const WITH_VISITS = 29;
 /**
  * Flags in the description of a key. They indicate that its field count follows, and also which kind of collection or
  * document it is.
@@ -133,6 +135,7 @@ export function writeAnswer(writer: ByteWriter, answer: Answer): void {
       return;
     }
     case 'scan': {
+      if (answer.visits !== undefined) writer.uint8(WITH_VISITS).varint(answer.visits);
       if (answer.entries.some(({ as }) => as !== undefined))
         writer.uint8(WITH_DOCUMENTS).lengthAndBytes(Uint8Array.from(answer.entries, ({ as }) => documentNumber(as)));
       const hasOthers = answer.entries.some(({ of }) => of !== undefined);
@@ -238,6 +241,8 @@ export function readAnswer(reader: ByteReader): Answer {
       const found = (bits & 1) === 1;
       return { type: 'inspect', found, version, valueBytes, ttlMs, expiresAtMs, ...fields, ...of, ...(as && { as }) };
     }
+    case WITH_VISITS:
+      return readPageWithVisits(reader);
     case WITH_DOCUMENTS:
       return readPageWithDocuments(reader);
     case ANSWER.scan:
@@ -313,6 +318,13 @@ export function hasBytes(answer: Answer): boolean {
 }
 
 const PAGE_KINDS: readonly unknown[] = [ANSWER.scan, SCAN_WITH_HASHES, SCAN_WITH_COLLECTIONS];
+
+function readPageWithVisits(reader: ByteReader): Answer {
+  const visits = reader.varint();
+  const page = [WITH_DOCUMENTS, ...PAGE_KINDS].includes(reader.peek()) ? readAnswer(reader) : undefined;
+  if (page?.type !== 'scan') throw new MalformedBytes('only a scan page counts visits');
+  return { visits, ...page };
+}
 
 function readPageWithDocuments(reader: ByteReader): Answer {
   const numbers = reader.lengthAndBytes();

@@ -82,6 +82,8 @@ const WITH_HASHES = 4;
 const ONE_DATABASE = 8;
 const ONLY_EXPIRING = 16;
 const FROM_TAG = 32;
+/** From cluster version 15 on. */
+const MAX_VISITS = 64;
 
 /** Encodes a valid request, copying its key and value. A get's request for a pinned value is not encoded. */
 export function writeRequest(writer: ByteWriter, request: KvRequest): void {
@@ -159,10 +161,11 @@ export function writeRequest(writer: ByteWriter, request: KvRequest): void {
       for (const part of request.requests) writeRequest(writer, part);
       return;
     case 'scan': {
-      const { prefix, cursor, limit, withValues, withHashes, partition } = request;
+      const { prefix, cursor, limit, withValues, withHashes, partition, maxVisits } = request;
       const what = (withValues ? WITH_VALUES : 0) + (withHashes === true ? WITH_HASHES : 0);
-      writer.uint8(what + (partition === undefined ? 0 : ONE_PARTITION));
+      writer.uint8(what + (partition === undefined ? 0 : ONE_PARTITION) + (maxVisits === undefined ? 0 : MAX_VISITS));
       writer.lengthAndBytes(prefix).lengthAndBytes(cursor).varint(limit);
+      if (maxVisits !== undefined) writer.varint(maxVisits);
       if (partition !== undefined) writer.varint(partition);
       return;
     }
@@ -289,13 +292,14 @@ function readFields(reader: ByteReader): KvRequest {
     case BULK_SET:
       return { isBulk: true, ...readTransaction(reader) };
     case REQUEST.scan: {
-      const bits = flags(reader, WITH_VALUES + ONE_PARTITION + WITH_HASHES);
+      const bits = flags(reader, WITH_VALUES + ONE_PARTITION + WITH_HASHES + MAX_VISITS);
       const prefix = reader.lengthAndBytes();
       const cursor = reader.lengthAndBytes();
       const limit = reader.varint();
+      const bound = (bits & MAX_VISITS) !== 0 && { maxVisits: reader.varint() };
       const withValues = (bits & WITH_VALUES) !== 0;
       const hashes = (bits & WITH_HASHES) === 0 ? {} : ({ withHashes: true } as const);
-      return { type: 'scan', prefix, cursor, limit, withValues, ...hashes, ...readPartition(reader, bits) };
+      return { type: 'scan', prefix, cursor, limit, withValues, ...hashes, ...bound, ...readPartition(reader, bits) };
     }
     case REQUEST.count: {
       const bits = flags(reader, ONE_PARTITION | ONLY_EXPIRING);

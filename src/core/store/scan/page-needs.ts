@@ -3,13 +3,14 @@
  * segments, so it lists single records: first the headers of the index entries, and then the values of the wanted keys.
  */
 import { LIMITS } from '../../../base/limits.js';
+import { databaseOf } from '../databases.js';
 import { IndexCursor } from '../index/hash-index.js';
 import type { RecordPart } from '../segments/decoded-record.js';
 import type { Location } from '../segments/layout.js';
 import { RecordView } from '../segments/record.js';
 import type { SegmentStore } from '../segments/segment-store.js';
 import { decodePosition } from './scan-cursor.js';
-import { isWanted, neededForValue, type ScanRequest } from './scan-page.js';
+import { isWanted, maxVisitsOf, neededForValue, type ScanRequest } from './scan-page.js';
 
 /** A page decodes no further headers once it holds this many records. */
 const MAX_HEADERS = 4_096;
@@ -28,7 +29,9 @@ export interface PageNeeds {
  */
 export function pageNeeds(store: SegmentStore, request: ScanRequest, heldCount: number): PageNeeds {
   const { partition, values } = store;
-  const { index, table } = partition;
+  const { table } = partition;
+  const index = values.databaseTags.walk(partition.index, databaseOf(request.prefix));
+  const maxVisits = maxVisitsOf(request);
   const cursor = new IndexCursor();
   const record = new RecordView();
   const needed: Record<RecordPart, Location[]> = { header: [], record: [] };
@@ -37,7 +40,7 @@ export function pageNeeds(store: SegmentStore, request: ScanRequest, heldCount: 
   let more = index.seek(cursor, decodePosition(request.cursor).tag);
   for (const firstTag = cursor.tag; more; more = index.advance(cursor), visits++) {
     const isFirst = cursor.tag === firstTag;
-    if (!isFirst && (table.droppedCount === 0 || keys >= request.limit || visits >= LIMITS.maxScanVisits)) break;
+    if (!isFirst && (table.droppedCount === 0 || keys >= request.limit || visits >= maxVisits)) break;
     if (!partition.readHeader(cursor.location, record)) {
       // Large values fill a page long before its limit.
       const expected = request.withValues ? Math.min(request.limit - keys, 16 + 4 * keys) : request.limit - keys;

@@ -2,7 +2,8 @@
  * This module produces one page of a scan over a segment store. Pages follow tag order, which does not depend on the
  * index's history (index/hash-index.ts), so a key that exists throughout is returned exactly once. A page ends at its
  * key or byte limit, even between keys of one tag. It also ends when it has examined enough of the index, in which case
- * it may be empty without being the last. Other databases are omitted unless the prefix belongs to one (databases.ts).
+ * it may be empty without being the last. It covers the database of its prefix (databases.ts), and examines only the
+ * keys of that database if they are listed (index/database-tags.ts).
  *
  * In ecc mode a page also ends before the first key whose bytes are not local or are damaged; page-needs.ts returns
  * what to fetch for the next page.
@@ -36,25 +37,32 @@ const SLAB = new ByteSlab();
  */
 export function scanPage(store: SegmentStore, request: ScanRequest, nowMs: number): ScanReply {
   const { partition } = store;
-  const { index } = partition;
+  const { databaseTags } = store.values;
+  const database = databaseOf(request.prefix);
+  const index = databaseTags.walk(partition.index, database);
+  const listsTags = index === partition.index && databaseTags.isSmall(database);
+  const maxVisits = maxVisitsOf(request);
   const start = decodePosition(request.cursor);
   const page = new Page(store, request, nowMs);
   const cursor = new IndexCursor();
   const record = new RecordView();
-  let visits = 0;
   let isFirst = true;
   let more = index.seek(cursor, start.tag);
   while (more) {
     const { tag } = cursor;
-    if (visits >= LIMITS.maxScanVisits) return page.reply({ tag, after: EMPTY_BYTES });
+    if (page.visits >= maxVisits) return page.reply({ tag, after: EMPTY_BYTES });
     const after = tag === start.tag ? start.after : EMPTY_BYTES;
     let keys: readonly { readonly key: Uint8Array; readonly location: Location }[] = NO_ITEMS;
     let isHere = true;
     for (; more && cursor.tag === tag; more = index.advance(cursor)) {
-      visits++;
+      page.visits++;
       const { location } = cursor;
-      if (!partition.readHeader(location, record)) isHere = false;
-      else if (isWanted(store, record, request.prefix)) {
+      if (!partition.readHeader(location, record)) {
+        isHere = false;
+        continue;
+      }
+      if (listsTags && isKeyOf(store, record, database)) databaseTags.add(record.key(), tag);
+      if (isWanted(store, record, request.prefix)) {
         const key = SLAB.take(record.keyEnd - record.keyStart);
         copyInto(key, 0, record.bytes, record.keyStart, key.length);
         keys = appended(keys, { key, location });
@@ -77,7 +85,20 @@ export function scanPage(store: SegmentStore, request: ScanRequest, nowMs: numbe
   return page.reply(undefined);
 }
 
+/** Returns how many index entries a page may examine. */
+export function maxVisitsOf({ maxVisits = Infinity }: ScanRequest): number {
+  return Math.min(maxVisits, LIMITS.maxScanVisits);
+}
+
+/** Returns whether the record is the first of a key that the database counts, even if it has expired. */
+function isKeyOf({ partition }: SegmentStore, record: RecordView, database: number): boolean {
+  if (!isKeyRecord(record.kind) || partition.isFlushed(record)) return false;
+  return database === (record.bytes[record.keyStart] === MARK_BYTE ? databaseOf(record.key()) : 0);
+}
+
 class Page {
+  /** The index entries examined so far. */
+  visits = 0;
   private readonly store: SegmentStore;
   private readonly request: ScanRequest;
   private readonly nowMs: number;
@@ -129,7 +150,9 @@ class Page {
 
   /** @param next The start of the next page, or undefined if this page is the last. */
   reply(next: ScanPosition | undefined): ScanReply {
-    return { type: 'scan', entries: this.entries, cursor: next === undefined ? EMPTY_BYTES : encodePosition(next) };
+    const { entries, visits, request } = this;
+    const cursor = next === undefined ? EMPTY_BYTES : encodePosition(next);
+    return { type: 'scan', entries, cursor, ...(request.maxVisits !== undefined && { visits }) };
   }
 }
 

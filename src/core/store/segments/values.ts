@@ -10,6 +10,7 @@ import { LazyFree } from '../collections/lazy-free.js';
 import { contentBytesOf, storedBytesOf } from '../compression/blocks.js';
 import type { RecordCompression, StoredForm } from '../compression/record-compression.js';
 import { adjustCounts, MARK_BYTE, type OtherDbCounts, NO_OTHER_DB_KEYS } from '../databases.js';
+import { DatabaseTags } from '../index/database-tags.js';
 import { KeyUse } from '../reclaim/key-use.js';
 import type { MemoryLimiter } from '../reclaim/memory-limiter.js';
 import type { KeyEventBuffer } from '../watch/key-event-buffer.js';
@@ -79,6 +80,7 @@ export class Values {
   compression: RecordCompression | undefined;
   readonly lazyFree: LazyFree;
   readonly use: KeyUse;
+  readonly databaseTags: DatabaseTags = new DatabaseTags(this);
   private readonly limiter: MemoryLimiter;
   private readonly head = new RecordView();
   private readonly store: PartitionStore;
@@ -142,6 +144,7 @@ export class Values {
     this.largeCount = largeCount;
     this.keyTotal = keyCount;
     this.otherDbCounts = otherDbKeys;
+    this.databaseTags.clear();
     this.countObserver?.onCountsReplaced();
   }
 
@@ -152,6 +155,8 @@ export class Values {
   onLost(records: number): void {
     this.completeRuns.clear();
     this.keyTotal = Math.max(0, this.keyTotal - records);
+    this.databaseTags.clear();
+    this.databaseTags.isCountExact = false;
     this.countObserver?.onCountsReplaced();
     this.expiringBytesTotal = Math.min(this.expiringBytesTotal, this.store.table.liveBytes);
   }
@@ -221,6 +226,7 @@ export class Values {
       if (this.store.table.ghosts.heldBytes > 0) this.use.onCreated(tag);
       this.countObserver?.onKeyCounted(tag, key, 1);
       if (key[0] === MARK_BYTE) this.otherDbCounts = adjustCounts(this.otherDbCounts, key, 1);
+      if (this.otherDbCounts.length > 0) this.databaseTags.add(key, tag);
     }
   }
 
@@ -332,6 +338,7 @@ export class Values {
     this.keyTotal = Math.max(0, this.keyTotal - 1);
     this.countObserver?.onKeyCounted(this.refs.tag(0), view.key(), -1);
     this.otherDbCounts = this.otherDbKeysWithout(view);
+    if (!this.databaseTags.isEmpty) this.databaseTags.remove(view.key(), this.refs.tag(0));
     if (view.expiresAtMs > 0) this.expiringBytesTotal = Math.max(0, this.expiringBytesTotal - bytes);
   }
 

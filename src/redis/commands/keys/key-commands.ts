@@ -97,11 +97,13 @@ async function scan(client: RedisClient, args: readonly Buffer[]): Promise<Reply
   const wantedType = DATA_TYPE_NAMES.find((known) => DATA_TYPES[known].typeName.toLowerCase() === type);
   if (type !== undefined && wantedType === undefined) return ['0', []];
   const limit = Math.min(count, LIMITS.maxScanPage);
+  const visits = Math.max(LIMITS.minScanVisits, count * LIMITS.scanVisitsPerKey);
+  const maxVisits = Math.min(visits, Number.MAX_SAFE_INTEGER);
   const { database } = client;
   const { entries, next } = await client.requests.runAsBarrier(() => {
     const { owners } = client.node;
     const within = owners && scannedSlots(owners, client.scannedAtMs);
-    return client.scanFrom(database, Number(cursorText), literalPrefix(pattern), limit, { within });
+    return client.scanFrom(database, Number(cursorText), literalPrefix(pattern), limit, { within, maxVisits });
   });
   if (next === 0) client.scannedAtMs = performance.now();
   const wanted = entries.filter((entry) => {

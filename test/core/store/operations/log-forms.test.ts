@@ -58,6 +58,12 @@ test.each<[string, WriteRequest, string]>([
   ['flush', { type: 'flush' }, '06'],
   ['flush of a database, from a cursor on', { type: 'flush', database: 3, fromTag: -5 }, '1e03fbffffff'],
   [
+    'flush of listed tags',
+    { type: 'flush', database: 3, listed: { tags: [-5], nextTag: 7 } },
+    '2b0301fbffffff0107000000',
+  ],
+  ['last flush of listed tags', { type: 'flush', database: 3, listed: { tags: [], nextTag: undefined } }, '2b030000'],
+  [
     'transaction',
     { type: 'transaction', key, unchanged: [seen], requests: [{ type: 'inspect', key }] },
     '0e010161050001100161',
