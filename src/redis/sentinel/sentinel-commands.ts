@@ -1,5 +1,6 @@
 /** The command table of the Sentinel port: `SENTINEL`, its own `INFO` and `ROLE`, and the connection commands of the data port. */
 import { nameIndexOf } from './spread-hosts.js';
+import type { DirectoryNode } from '../../core/cluster/discovery/directory.js';
 import type { Master } from '../../core/cluster/discovery/discovery-view.js';
 import { DISCONNECTED, type RedisClient } from '../client/redis-client.js';
 import { COMMANDS } from '../commands/command-table.js';
@@ -8,7 +9,7 @@ import { arg, type Command, CommandError, NO_KEYS, word } from '../definition/co
 import { helpOf } from '../definition/command-rows.js';
 import { OK, type Reply } from '../resp/replies.js';
 import { hostAndPort, type Sentinel } from './sentinel.js';
-import { describeMaster, describePeer, sentinelInfo } from './sentinel-replies.js';
+import { describeMaster, describePeer, describeReplica, sentinelInfo } from './sentinel-replies.js';
 
 /** How long a query waits for a master, for example during an election, before the client is sent to the next Sentinel. */
 const RESOLVE_TIMEOUT_MS = 1_000;
@@ -23,24 +24,28 @@ interface Query {
   readonly sentinel: Sentinel;
   readonly name: string;
   readonly master: Master;
+  readonly replicas: readonly DirectoryNode[];
 }
 
 /**
- * The subcommands that take a master name. No replicas are listed: clients check that a replica reports `role:slave`, and every node
- * reports `role:master`.
+ * The libraries, by the name in their CLIENT SETINFO, that accept a replica which reports `role:master`, as every node
+ * does. Others get no replicas, because Predis would send its reads there by default, and then refuse the node.
  */
+const ACCEPTS_ANY_REPLICA = /^node-redis(\(|$)/;
+
+/** The subcommands that take a master name. */
 const QUERIES: ReadonlyMap<string, (query: Query) => Reply> = new Map<string, (query: Query) => Reply>([
   ['get-master-addr-by-name', ({ master }) => hostAndPort(master.node.redisAddress)],
-  ['master', ({ sentinel, name, master }) => describeMaster(sentinel, name, master)],
+  ['master', ({ sentinel, name, master, replicas }) => describeMaster(sentinel, name, master, replicas.length)],
   ['sentinels', ({ sentinel }) => sentinel.peers.map((peer) => describePeer(sentinel, peer))],
-  ['replicas', () => []],
-  ['slaves', () => []],
+  ['replicas', ({ sentinel, master, replicas }) => replicas.map((node) => describeReplica(sentinel, node, master))],
 ]);
 
-/** Valkey's names for some subcommands. */
+/** Other names of some subcommands. */
 const ALIASES: ReadonlyMap<string, string> = new Map([
   ['get-primary-addr-by-name', 'get-master-addr-by-name'],
   ['primary', 'master'],
+  ['slaves', 'replicas'],
   ['primaries', 'masters'],
   ['is-primary-down-by-addr', 'is-master-down-by-addr'],
 ]);
@@ -99,11 +104,13 @@ async function runSubcommand(sentinel: Sentinel, client: RedisClient, args: read
   client.authContext.requireRole(subcommand === 'failover' ? 'admin' : 'read');
   const { masters } = sentinel.state;
   const host = client.authContext.from;
+  const replicasOf = (master: Master): readonly DirectoryNode[] =>
+    ACCEPTS_ANY_REPLICA.test(client.library) ? sentinel.replicasOf(master) : [];
   if (subcommand === 'masters') {
     // redis-py looks its name up in this list.
     const names = [...sentinel.names, sentinel.spreadingName];
     return [...masters, masters[nameIndexOf(host, masters.length)]].flatMap((master, index) =>
-      master === undefined ? [] : [describeMaster(sentinel, names[index] ?? '', master)],
+      master === undefined ? [] : [describeMaster(sentinel, names[index] ?? '', master, replicasOf(master).length)],
     );
   }
   if (subcommand === 'failover' && name === sentinel.spreadingName)
@@ -114,7 +121,9 @@ async function runSubcommand(sentinel: Sentinel, client: RedisClient, args: read
     if (subcommand === 'get-master-addr-by-name') return { type: 'null-array' };
     throw noSuchMaster();
   }
-  return QUERIES.get(subcommand)?.({ sentinel, name, master }) ?? failOver(sentinel, index);
+  return (
+    QUERIES.get(subcommand)?.({ sentinel, name, master, replicas: replicasOf(master) }) ?? failOver(sentinel, index)
+  );
 }
 
 function checkSubcommand(subcommand: string, args: readonly Buffer[]): void {

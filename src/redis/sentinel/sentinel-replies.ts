@@ -1,5 +1,5 @@
 /**
- * Describes masters and Sentinels with the fields of Redis, in its order: Predis reads them by position. Every value is a string. The
+ * Describes masters, replicas and Sentinels with the fields of Redis, in its order: Predis reads them by position. Every value is a string. The
  * fields about Redis' own ping protocol have no equivalent, and are 0.
  */
 import type { DirectoryNode } from '../../core/cluster/discovery/directory.js';
@@ -9,7 +9,7 @@ import { FAILOVER_TIMEOUT_MS, hostAndPort, type Sentinel } from './sentinel.js';
 
 type Fields = Readonly<Record<string, string | number>>;
 
-export function describeMaster(sentinel: Sentinel, name: string, { node, epoch }: Master): Reply {
+export function describeMaster(sentinel: Sentinel, name: string, { node, epoch }: Master, replicas: number): Reply {
   return fieldMap({
     name,
     ...instanceFields(sentinel, node, 'master'),
@@ -17,11 +17,29 @@ export function describeMaster(sentinel: Sentinel, name: string, { node, epoch }
     'role-reported': 'master',
     'role-reported-time': 0,
     'config-epoch': epoch,
-    'num-slaves': 0,
+    'num-slaves': replicas,
     'num-other-sentinels': sentinel.peers.length,
     quorum: sentinel.state.quorum.needed,
     'failover-timeout': FAILOVER_TIMEOUT_MS,
     'parallel-syncs': 1,
+  });
+}
+
+export function describeReplica(sentinel: Sentinel, node: DirectoryNode, master: Master): Reply {
+  const [masterHost, masterPort] = hostAndPort(master.node.redisAddress);
+  return fieldMap({
+    name: node.redisAddress,
+    ...instanceFields(sentinel, node, 'slave'),
+    'info-refresh': 0,
+    'role-reported': 'slave',
+    'role-reported-time': 0,
+    'master-link-down-time': 0,
+    'master-link-status': 'ok',
+    'master-host': masterHost,
+    'master-port': masterPort,
+    'slave-priority': 100,
+    'slave-repl-offset': 0,
+    'replica-announced': 1,
   });
 }
 
@@ -57,8 +75,8 @@ export function sentinelInfo(sentinel: Sentinel): Fields {
   };
 }
 
-function instanceFields(sentinel: Sentinel, node: DirectoryNode, role: 'master' | 'sentinel'): Fields {
-  const [ip, port] = hostAndPort(role === 'master' ? node.redisAddress : node.sentinelAddress);
+function instanceFields(sentinel: Sentinel, node: DirectoryNode, role: 'master' | 'slave' | 'sentinel'): Fields {
+  const [ip, port] = hostAndPort(role === 'sentinel' ? node.sentinelAddress : node.redisAddress);
   const isDisconnected = !node.isUp || sentinel.state.view.disconnected.includes(node.nodeId);
   const flags = [...(node.isUp ? [] : ['s_down']), role, ...(isDisconnected ? ['disconnected'] : [])];
   return {

@@ -91,6 +91,16 @@ export class Sentinel implements Broker {
     return nodes.filter(({ nodeId, sentinelAddress }) => nodeId !== this.deps.nodeId && sentinelAddress !== '');
   }
 
+  /** Returns the other nodes that serve clients, or the master itself if there is none. Any node can serve a read. */
+  replicasOf({ node: master }: Master): readonly DirectoryNode[] {
+    const { directory, disconnected } = this.current.view;
+    const others = (directory?.nodes ?? []).filter(
+      ({ nodeId, isUp, redisAddress }) =>
+        nodeId !== master.nodeId && isUp && redisAddress !== '' && !disconnected.includes(nodeId),
+    );
+    return others.length > 0 ? others : [master];
+  }
+
   nameOf(index: number): string {
     return index === 0 ? this.deps.masterName : `${this.deps.masterName}-${index}`;
   }

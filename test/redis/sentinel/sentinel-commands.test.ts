@@ -79,6 +79,21 @@ test("describes a master with Redis' fields in Redis' order", async () => {
   expect(await ask('SENTINEL SLAVES cache')).toEqual([]);
 });
 
+test('lists the other serving nodes as replicas, only to a library that does not check their role', async () => {
+  const replicas = async (): Promise<unknown[]> =>
+    ((await ask('SENTINEL REPLICAS cache')) as string[][]).map((replica) =>
+      [replica[3], replica[5], replica[9]].join(' '),
+    );
+  await ask('CLIENT SETINFO LIB-NAME predis');
+  expect(await replicas()).toEqual([]);
+  await ask('CLIENT SETINFO LIB-NAME node-redis(app)');
+  expect(await replicas()).toEqual(['10.0.0.2 7502 slave', '10.0.0.3 7503 slave']);
+  show(viewOf(directoryOf('n1 n2 n2', [3])));
+  expect(await replicas()).toEqual(['10.0.0.2 7502 slave']);
+  show(viewOf(directoryOf('n1 n1 n1', [2, 3])));
+  expect(await replicas()).toEqual(['10.0.0.1 7501 slave']);
+});
+
 test('flags a master whose link has broken, and a Sentinel that is down', async () => {
   show(viewOf(directoryOf('n1 n2 n2', [3]), { disconnected: ['n1'] }));
   expect(await ask('SENTINEL MASTER cache')).toContain('master,disconnected');
