@@ -33,7 +33,7 @@ function describeNode(service: RpcServer, scripts: NodeScripts, owners: SlotOwne
     service,
     ...identity,
     scripts,
-    functions: new FunctionLibraries(registry),
+    functions: new FunctionLibraries(registry, owners !== undefined),
     pause: new ClientPause(registry),
     backups: {
       folder: '/data',

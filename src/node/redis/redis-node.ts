@@ -62,7 +62,7 @@ export function describeNode(deps: RedisNodeDeps, listen: string, role: PortRole
     service,
     scripts,
     pubSub,
-    functions: new FunctionLibraries(deps.registry),
+    functions: new FunctionLibraries(deps.registry, serverMode === 'cluster'),
     pause: new ClientPause(deps.registry),
     backups: deps.backups,
     tunings: new Tunings(),

@@ -29,6 +29,8 @@ export interface Libraries {
   /** Adds all libraries, or none. Resolves with their names. `maxBytes` limits each of them. */
   load(codes: readonly string[], policy: LoadPolicy, maxBytes?: number): Promise<readonly string[]>;
   delete(name: string): Promise<void>;
+  /** Call it for a flush that finds no libraries, which another node may have flushed for the same client. */
+  onFlushed(): void;
 }
 
 /** The prefix of a library's name in the cluster's registry. */

@@ -29,6 +29,8 @@ const LOAD_LIMITS = { steps: LIMITS.maxScriptSteps / 2, bytes: LIMITS.maxScriptM
 /** Every node loads all libraries, so their total cost is limited too. */
 const MAX_TOTAL_STEPS = 4 * LIMITS.maxScriptSteps;
 const INTERPRETER_STEPS = 4_000;
+/** Deleted libraries would otherwise be remembered for ever. */
+const MAX_REPEATABLE = 10_000;
 
 export class FunctionLibraries implements Libraries {
   private readonly registry: NodeRegistry;
@@ -36,9 +38,22 @@ export class FunctionLibraries implements Libraries {
   private libraries: readonly Library[] = [];
   private functions: ReadonlyMap<string, LibraryFunction> = new Map();
   private pending: Promise<void> | undefined;
+  /**
+   * The changes that have not been asked of this port yet: the code by library name, which is empty for a deletion. A
+   * cluster client sends a change to every primary, and the first one applies it everywhere, so each of the others
+   * accepts it once more.
+   */
+  private readonly repeatable = new Map<string, string>();
 
-  constructor(registry: NodeRegistry) {
+  /** @param acceptsRepeats Whether the port is that of cluster clients. */
+  constructor(registry: NodeRegistry, acceptsRepeats: boolean) {
     this.registry = registry;
+    if (!acceptsRepeats) return;
+    let before = registry.entries;
+    registry.subscribe(() => {
+      this.noteChanges(before, registry.entries);
+      before = registry.entries;
+    });
   }
 
   get all(): readonly Library[] {
@@ -65,20 +80,46 @@ export class FunctionLibraries implements Libraries {
     const names = added.map(({ name }) => name);
     await this.registry.update(() => {
       const others = this.all.filter(({ name }) => !names.includes(name));
-      const result = [...(policy === 'flush' ? [] : policy === 'replace' ? others : this.all), ...added];
+      const isRepeat = added.every(({ name, code }) => this.repeatable.get(name) === code);
+      const result = [...(policy === 'flush' ? [] : policy === 'replace' || isRepeat ? others : this.all), ...added];
       indexFunctions(result);
       checkTotalSteps(result);
       const removed = policy === 'flush' ? others.map(({ name }) => ({ name, code: '' })) : [];
       return [...removed, ...added].map(({ name, code }): RegistryEntry => [LIBRARY_PREFIX + name, code]);
     });
+    if (policy === 'flush') this.onFlushed();
+    for (const { name, code } of added) this.onAccepted(name, code);
     return names;
   }
 
-  delete(name: string): Promise<void> {
-    return this.registry.update(() => {
-      if (!this.registry.entries.has(LIBRARY_PREFIX + name)) throw new CommandError('ERR Library not found');
+  async delete(name: string): Promise<void> {
+    await this.registry.update(() => {
+      if (!this.registry.entries.has(LIBRARY_PREFIX + name) && !this.repeatable.has(name))
+        throw new CommandError('ERR Library not found');
       return [[LIBRARY_PREFIX + name, '']];
     });
+    this.onAccepted(name, '');
+  }
+
+  onFlushed(): void {
+    this.repeatable.clear();
+  }
+
+  private onAccepted(name: string, code: string): void {
+    if (this.repeatable.get(name) === code) this.repeatable.delete(name);
+  }
+
+  private noteChanges(before: NodeRegistry['entries'], after: NodeRegistry['entries']): void {
+    for (const entry of new Set([...before.keys(), ...after.keys()])) {
+      if (!entry.startsWith(LIBRARY_PREFIX) || before.get(entry) === after.get(entry)) continue;
+      const name = entry.slice(LIBRARY_PREFIX.length);
+      this.repeatable.delete(name);
+      this.repeatable.set(name, after.get(entry) ?? '');
+    }
+    for (const oldest of this.repeatable.keys()) {
+      if (this.repeatable.size <= MAX_REPEATABLE) break;
+      this.repeatable.delete(oldest);
+    }
   }
 
   private get isOutdated(): boolean {

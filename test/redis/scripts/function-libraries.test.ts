@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { finished } from '../../../src/base/paced.js';
 import {
   decodeMemberCommand,
@@ -14,7 +14,7 @@ const code = (library: string, name: string): string =>
   `#!lua name=${library}\nredis.register_function('${name}', function() end)`;
 
 test('a load that conflicts with that of another node is validated again', async () => {
-  const [one, other] = fakeRegistries().map((registry) => new FunctionLibraries(registry));
+  const [one, other] = fakeRegistries().map((registry) => new FunctionLibraries(registry, false));
   const results = await Promise.allSettled([
     one?.load([code('a', 'f')], 'append'),
     other?.load([code('b', 'F')], 'append'),
@@ -28,8 +28,55 @@ test('a load that conflicts with that of another node is validated again', async
   expect(one?.all.map(({ name }) => name)).toEqual(['a', 'c']);
 });
 
+describe('a change that a cluster client sends to every primary', () => {
+  const SHOP = [code('shop', 'f')];
+  const open = (acceptsRepeats = true): FunctionLibraries[] =>
+    fakeRegistries().map((registry) => new FunctionLibraries(registry, acceptsRepeats));
+  const outcome = (change: Promise<unknown>): Promise<string> =>
+    change.then(
+      () => 'OK',
+      (error: Error) => error.message,
+    );
+  type Send = (nodes: FunctionLibraries[], change: (node: FunctionLibraries) => Promise<unknown>) => Promise<string[]>;
+  const atOnce: Send = (nodes, change) => Promise.all(nodes.map((node) => outcome(change(node))));
+  const inTurn: Send = async (nodes, change) => {
+    const outcomes: string[] = [];
+    for (const node of nodes) outcomes.push(await outcome(change(node)));
+    return outcomes;
+  };
+
+  test.each([
+    ['at once', atOnce],
+    ['in turn', inTurn],
+  ])('%s succeeds once at each, as in a Valkey cluster', async (_, send) => {
+    const nodes = open();
+    const everywhere = (text: string): string[] => nodes.map(() => text);
+    for (let round = 0; round < 2; round++) {
+      expect(await send(nodes, (node) => node.load(SHOP, 'append'))).toEqual(everywhere('OK'));
+      expect(await send(nodes, (node) => node.load(SHOP, 'append'))).toEqual(
+        everywhere("ERR Library 'shop' already exists"),
+      );
+      expect(await send(nodes, (node) => node.delete('shop'))).toEqual(everywhere('OK'));
+      expect(await send(nodes, (node) => node.delete('shop'))).toEqual(everywhere('ERR Library not found'));
+    }
+  });
+
+  test('does not let other code replace a library', async () => {
+    const [one, other] = open();
+    await one?.load(SHOP, 'append');
+    await expect(other?.load([code('shop', 'g')], 'append')).rejects.toThrow('already exists');
+  });
+
+  test('is refused the second time at the plain port', async () => {
+    expect(await inTurn(open(false).slice(0, 2), (node) => node.load(SHOP, 'append'))).toEqual([
+      'OK',
+      "ERR Library 'shop' already exists",
+    ]);
+  });
+});
+
 test('the total cost of loading the libraries is limited', async () => {
-  const [libraries] = fakeRegistries().map((registry) => new FunctionLibraries(registry));
+  const [libraries] = fakeRegistries().map((registry) => new FunctionLibraries(registry, false));
   const slow = Array.from({ length: 4_000 }, (_, i) => `${code(`a${i}`, `f${i}`)} for i = 1, 100000 do end`);
   await expect(libraries?.load(slow, 'append')).rejects.toThrow('together take too long');
   expect(libraries?.all).toEqual([]);

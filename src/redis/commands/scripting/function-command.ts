@@ -56,6 +56,7 @@ const flush: Subcommand = async (client, args) => {
     throw new CommandError('ERR FUNCTION FLUSH only supports SYNC|ASYNC option');
   // Earlier releases accept it from every user, and at every cluster version.
   if (client.node.functions.all.length > 0) await requireWritable(client).load([], 'flush');
+  else client.node.functions.onFlushed();
   return OK;
 };
 
