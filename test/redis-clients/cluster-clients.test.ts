@@ -9,6 +9,7 @@ import { createCluster as createCluster6 } from 'redis6';
 import { describe, expect, test } from 'vitest';
 import { untilRedundant } from '../process/ecc-scenario.js';
 import { runScenario, SCENARIO_TIMEOUT_MS, type Scenario } from '../process/harness.js';
+import { lastReply } from '../support/redis-replies.js';
 import { RedisSocket } from '../support/redis-socket.js';
 import { SHAPES } from './redis-cluster.js';
 
@@ -80,6 +81,25 @@ async function sizes(scenario: Scenario, ids: readonly string[]): Promise<number
   );
 }
 
+/** Sends commands to all primaries and combines the replies, as Valkey GLIDE does. */
+async function expectBroadcastsToWork(scenario: Scenario, primaries: readonly string[]): Promise<void> {
+  const open = (id = ''): Promise<RedisSocket> => RedisSocket.open(scenario.planOf(id).redisCluster);
+  const [subscriber, sockets] = await Promise.all([open(primaries[0]), Promise.all(primaries.map(open))]);
+  const broadcast = (...words: string[]): Promise<unknown[]> =>
+    Promise.all(sockets.map((socket) => lastReply(socket, words)));
+  try {
+    const library = "#!lua name=shop\nredis.register_function('one', function() return 1 end)";
+    expect(await broadcast('FUNCTION', 'LOAD', library)).toEqual(primaries.map(() => 'shop'));
+    const deleted = await Promise.all(sockets.map((socket) => socket.ask('FUNCTION', 'DELETE', 'shop')));
+    expect(deleted).toEqual(primaries.map(() => '+OK\r\n'));
+    await subscriber.ask('SUBSCRIBE', 'news');
+    expect((await broadcast('PUBSUB', 'CHANNELS')).flat()).toEqual(['news']);
+    expect(await broadcast('PUBSUB', 'NUMSUB', 'news')).toEqual(primaries.map((_, i) => ['news', i === 0 ? 1 : 0]));
+  } finally {
+    for (const socket of [subscriber, ...sockets]) socket.close();
+  }
+}
+
 describe.each(SHAPES)('in %s', (_, shape) => {
   test(
     'clients route to the slot owners, and follow the failover when one dies',
@@ -101,6 +121,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
           }
           const counts = await sizes(scenario, founders);
           expect(counts.reduce((sum, count) => sum + count, 0)).toBe(CLIENTS.length * KEYS.length);
+          await expectBroadcastsToWork(scenario, shape.mode === 'ecc' ? founders : [victim]);
 
           await scenario.node(victim).kill();
           for (const [name, client] of clients.filter(([name]) => REFRESHES_SLOTS(name))) {

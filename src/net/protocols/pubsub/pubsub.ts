@@ -201,9 +201,9 @@ export class PubSub {
     });
   }
 
-  /** Returns the cluster-wide number of subscribers for each name. */
-  async count(subject: Subject, names: readonly Uint8Array[]): Promise<readonly number[]> {
-    const others = await this.broadcast({ type: 'count', subject, names });
+  /** Returns the number of subscribers for each name, in the cluster or only at this node. */
+  async count(subject: Subject, names: readonly Uint8Array[], isLocal = false): Promise<readonly number[]> {
+    const others = isLocal ? [] : await this.broadcast({ type: 'count', subject, names });
     return names.map((name, i) => {
       return others.reduce((sum, { numbers }) => sum + (numbers[i] ?? 0), this.local.count(subject, name));
     });
@@ -214,9 +214,9 @@ export class PubSub {
     return this.local.nameCount(subject);
   }
 
-  /** Returns the distinct names that have a subscriber at any node. */
-  async names(subject: Subject): Promise<readonly Uint8Array[]> {
-    const others = await this.broadcast({ type: 'names', subject });
+  /** Returns the distinct names that have a subscriber at any node, or only at this one. */
+  async names(subject: Subject, isLocal = false): Promise<readonly Uint8Array[]> {
+    const others = isLocal ? [] : await this.broadcast({ type: 'names', subject });
     const all = [...this.local.names(subject), ...others.flatMap(({ names }) => names)];
     return [...new Map(all.map((name) => [Buffer.from(name).toString('latin1'), name])).values()];
   }

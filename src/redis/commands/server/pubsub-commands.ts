@@ -53,22 +53,24 @@ async function pubSub({ node }: RedisClient, args: readonly Buffer[]): Promise<R
   const subcommand = word(args, 0);
   const names = args.slice(1);
   const subject = subcommand.startsWith('shard') ? 'shard' : 'channel';
+  // Cluster clients add up the replies of all primaries, of which raft mode has only one.
+  const isLocal = node.serverMode === 'cluster' && node.mode === 'ecc';
   switch (subcommand) {
     case 'channels':
     case 'shardchannels': {
       const [pattern] = names;
       if (names.length > 1) throw wrongArguments(subcommand);
-      const all = await node.pubSub.names(subject);
+      const all = await node.pubSub.names(subject, isLocal);
       return pattern === undefined ? all : all.filter((name) => matchesGlob(pattern, name));
     }
     case 'numsub':
     case 'shardnumsub': {
-      const counts = await node.pubSub.count(subject, names);
+      const counts = await node.pubSub.count(subject, names, isLocal);
       return names.flatMap((name, i) => [name, counts[i] ?? 0]);
     }
     case 'numpat':
       if (names.length > 0) throw wrongArguments(subcommand);
-      return (await node.pubSub.names('pattern')).length;
+      return (await node.pubSub.names('pattern', isLocal)).length;
     default:
       throw new CommandError(`ERR unknown subcommand '${arg(args, 0).toString()}'. Try PUBSUB HELP.`);
   }
@@ -165,7 +167,8 @@ const ROWS: readonly Row[] = [
     since: '2.8.0',
     usage:
       'CHANNELS [pattern] | NUMSUB [channel [channel ...]] | NUMPAT | SHARDCHANNELS [pattern] | SHARDNUMSUB [shardchannel [shardchannel ...]]',
-    summary: 'Lists channels and counts subscribers across all nodes',
+    summary:
+      'Lists channels and counts subscribers across all nodes; on the Redis Cluster port in ecc mode, those of this node',
     run: pubSub,
   },
 ];
