@@ -26,7 +26,7 @@ import { shardCountsOf } from '../core/cluster/placement/shard-counts.js';
 import { widestCodeOf } from '../core/cluster/reshape/reshape.js';
 import type { ClusterView } from '../core/cluster/view.js';
 import { UndecodableValue } from '../core/compression/undecodable-value.js';
-import type { GroupImage } from '../core/replication/group-image.js';
+import { type GroupImage, heldBytesOf } from '../core/replication/group-image.js';
 import type { ImageHistory } from '../core/replication/image-history.js';
 import type { NodeMemory } from '../core/replication/memory/node-memory.js';
 import { type DataMessage, isRoutine } from '../core/replication/messages.js';
@@ -249,6 +249,14 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
     if (this.hasFailed) return [];
     const images = [...this.restoredImages.exportImages(), ...(this.groups?.exportImages(this.appliedIndex) ?? [])];
     return images.sort((a, b) => a.group - b.group);
+  }
+
+  /** About the size of the images that `exportImages` would return now and the journal does not cover. */
+  get unsavedBytes(): number {
+    const { loads = [], candidateBytes = 0 } = this.groups ?? {};
+    const unsaved = loads.filter(({ group }) => this.checkpoints?.covers(group) !== true);
+    const held = unsaved.reduce((sum, { bytes, indexBytes = 0 }) => sum + bytes + indexBytes, candidateBytes);
+    return this.restoredImages.exportImages().reduce((sum, image) => sum + heldBytesOf(image), held);
   }
 
   scrub(): ScrubRun {

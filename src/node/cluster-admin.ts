@@ -31,7 +31,6 @@ import {
   setPersist,
   awaitRegistry,
   changeRegistry,
-  stopCluster,
   setUser,
 } from '../net/grpc/cluster-client.js';
 import { protectsNodes } from '../net/security/node-security.js';
@@ -43,17 +42,17 @@ import { NodeRegistry, CUT_OFF_TIMEOUT_MS } from '../service/node-registry.js';
 import type { NodeActivity } from '../service/reports/activity/node-activity.js';
 import type { ClusterReport, NodeReport } from '../service/reports/cluster-report.js';
 import type { ScrubRun } from '../service/scrub-run.js';
+import { MAX_STOP_WAIT_MS, type SaveCheck, type StopRequest, type StopResult } from '../service/stop-safety.js';
 import { mapOf } from '../service/topology.js';
 import { abandonWhen } from './abandon.js';
 import { ClusterCompression } from './cluster-compression.js';
 import type { SettingsPlan } from './config/node-settings.js';
 import { checkLimitSuffices } from './memory/min-limit.js';
 import { Reports, type ReportDeps } from './monitoring/reports.js';
+import { PEER_TIMEOUT_MS, PlannedStops } from './planned-stops.js';
 
 const CHANGE_TIMEOUT_MS = 12_000;
 const USER_CHANGE_TIMEOUT_MS = CHANGE_TIMEOUT_MS + CUT_OFF_TIMEOUT_MS;
-/** The timeout for another node to accept a restart or stop request. */
-const RESTART_TIMEOUT_MS = 2_000;
 /** How long a membership change waits for a leader to be elected. */
 const LEADER_TIMEOUT_MS = 3_000;
 const LEADER_PAUSE_MS = 100;
@@ -68,12 +67,14 @@ export class NodeAdmin implements ClusterAdmin {
     untilReplicated: (revision, timeoutMs) => this.awaitPeerRevision(revision, timeoutMs),
   });
   readonly compression: ClusterCompression;
+  readonly stops: PlannedStops;
   private readonly deps: NodeAdminDeps;
   private readonly reports: Reports;
 
   constructor(deps: NodeAdminDeps) {
     this.deps = deps;
     this.reports = new Reports(deps);
+    this.stops = new PlannedStops(deps, () => this.clusterReport());
     const { plane, dialer, config } = deps;
     this.compression = new ClusterCompression({
       plane,
@@ -133,36 +134,20 @@ export class NodeAdmin implements ClusterAdmin {
   }
 
   async restartNode(nodeId: string): Promise<void> {
-    const { config, dialer, restart } = this.deps;
-    if (nodeId !== config.nodeId)
-      return restartNode(this.requireMember(nodeId).clientAddress, nodeId, RESTART_TIMEOUT_MS, dialer);
-    if (restart === undefined) {
-      throw new DcacheError(
-        'INVALID_ARGUMENT',
-        `${nodeId} has no supervisor to restart it: it was not started by \`dcache cluster start\` or with ` +
-          '--supervised; stop it with SIGTERM and start it as before',
-      );
-    }
-    // The reply is sent first.
-    setImmediate(restart);
+    const { config, dialer } = this.deps;
+    if (nodeId === config.nodeId) return this.stops.restart();
+    return restartNode(this.requireMember(nodeId).clientAddress, nodeId, PEER_TIMEOUT_MS, dialer);
   }
 
-  async stopCluster(clusterId: string): Promise<readonly string[]> {
-    const { config, plane, stop, dialer } = this.deps;
-    const { clusterId: own, members = [] } = plane.currentView ?? {};
-    if (own === undefined || stop === undefined) {
-      throw new DcacheError('NO_LEADER', `${config.nodeId} has not joined a cluster yet: stop it with SIGTERM`);
-    }
-    if (clusterId !== '' && clusterId !== own)
-      throw new DcacheError('WRONG_CLUSTER', `${config.nodeId} belongs to another cluster`);
-    if (clusterId === '') this.requireFeature('resume', 'whole-cluster stops');
-    const others = clusterId === '' ? members.filter(({ nodeId }) => nodeId !== config.nodeId) : [];
-    const answers = await Promise.allSettled(
-      others.map(({ clientAddress }) => stopCluster(clientAddress, own, RESTART_TIMEOUT_MS, dialer)),
-    );
-    // The reply is sent first.
-    setImmediate(stop);
-    return others.filter((_, i) => answers[i]?.status === 'rejected').map(({ nodeId }) => nodeId);
+  checkSave(isLocal: boolean): Promise<readonly SaveCheck[]> {
+    return this.stops.checkSave(isLocal);
+  }
+
+  async stopCluster(request: StopRequest): Promise<StopResult> {
+    const hasJoined = this.deps.plane.currentView?.clusterId !== undefined;
+    if (hasJoined && request.clusterId === '') this.requireFeature('resume', 'whole-cluster stops');
+    if (request.waitMs > MAX_STOP_WAIT_MS) throw new DcacheError('INVALID_ARGUMENT', 'the wait must be a week or less');
+    return this.stops.stop(request);
   }
 
   async setPersist(persist: string): Promise<void> {

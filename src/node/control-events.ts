@@ -142,7 +142,10 @@ export class ControlEvents {
       );
     }
     if (empty !== '') {
-      this.deps.logger.warn({ groups: empty }, 'all nodes have restarted without their data: the cluster starts empty');
+      this.deps.logger.warn(
+        { groups: empty },
+        'all nodes of these groups have restarted without their data: each starts empty',
+      );
     }
     this.logShape(this.publishedMap, ecc.map);
     this.publishedMap = ecc.map;

@@ -99,6 +99,7 @@ export class EccPlane implements NodePlane {
       checkpoints: () => this.store.checkpoints,
       codecOf: (k, m) => new ErasureCodec(erasureCode(k, m), chooseKernel().kernel),
       heldBytes: () => this.store.storeStats.bytes,
+      unsavedBytes: () => this.store.unsavedBytes,
       print: deps.print,
       isClusterServing: () => this.store.isClusterServing,
       settleMs: SETTLING_TIMEOUTS * settings.timings.heartbeatTimeoutMs,
@@ -188,9 +189,7 @@ export class EccPlane implements NodePlane {
    */
   async save(): Promise<void> {
     const { persistence } = this;
-    // Until the map has decided on the files, the node may not know the setting of its cluster either.
-    if (persistence.report.persist === 'off' && persistence.restoredImages.isSettled)
-      return this.store.checkpoints?.discardJournal();
+    if (!persistence.savesAtShutdown) return this.store.checkpoints?.discardJournal();
     this.deps.control()?.stopHeartbeats().catch(this.deps.onFailure);
     await Promise.all([this.forwardingServer?.close(FORWARDING_GRACE_MS), persistence.stop()]);
     await persistence.write(this.store.exportImages());

@@ -5,7 +5,7 @@
 import { beatMs } from '../actors/control/main-watchdog.js';
 import { parseAddress } from '../base/address.js';
 import { assert } from '../base/assert.js';
-import { asDcacheError } from '../base/errors.js';
+import { asDcacheError, reasonOf } from '../base/errors.js';
 import { errorFields, type Logger } from '../base/log.js';
 import { sharedLiveness, TIMER } from '../base/progress.js';
 import { eventLoopScheduler } from '../base/scheduling/scheduler.js';
@@ -246,15 +246,25 @@ export class Node {
     parts.leases.update(false);
     const redis = parts.redisPorts.close(500);
     parts.pubSub.close();
-    await Promise.all([parts.clientServer.close(500), redis]);
+    const { stops } = parts.admin;
+    const { isAwaited } = stops;
+    if (isAwaited) parts.clientServer.withdraw(500);
+    await Promise.all([isAwaited ? undefined : parts.clientServer.close(500), redis]);
+    let failure = saves ? undefined : 'the node failed';
     try {
       if (saves) await parts.plane.save?.();
       this.hasSaved = saves;
+    } catch (error) {
+      failure = reasonOf(error);
+      throw error;
     } finally {
       // Saving can take longer than a liveness probe allows, so the HTTP port stays open until now.
       await Promise.all([this.httpServer?.close(), parts.plane.close(), parts.control?.stop()]);
       // The control thread would otherwise consider this thread hung.
       this.stopMeasuring();
+      // The caller of `cluster stop` may start the nodes again as soon as it has its reply.
+      await stops.onStopped(failure);
+      if (isAwaited) await parts.clientServer.close(500);
       parts.security.close();
     }
   }

@@ -17,9 +17,11 @@ import { discard, type GroupImage, heldBytesOf } from '../core/replication/group
 import { JournalReplay, type ReadJournal, type ReplayDeps } from '../core/replication/journal-replay.js';
 import { STANDARD_LAYOUT } from '../core/store/segments/layout.js';
 import type { SlabPool } from '../core/store/segments/slab-pool.js';
+import { spaceAt } from '../platform/disk/free-space.js';
 import { isMediaError, ValueFolder } from '../platform/disk/value-folder.js';
 import type { PersistenceReport } from '../service/reports/cluster-report.js';
 import { diskShortage } from '../service/reports/status/sentences.js';
+import type { SaveCheck } from '../service/stop-safety.js';
 import { ImageRetention, type ImageRetentionDeps } from './image-retention.js';
 
 const DISK_CHECK_MS = 10_000;
@@ -29,6 +31,8 @@ const PROGRESS_INTERVAL_MS = 2_000;
  * being written.
  */
 const JOURNAL_DISK_FACTOR = 2.5;
+/** What a stop needs beside the images: their headers, the last writes and the Raft log. */
+const SAVE_MARGIN_BYTES = 1024 * 1024;
 
 export interface PersistenceDeps extends Pick<ImageRetentionDeps, 'isClusterServing' | 'settleMs'> {
   readonly self: GroupMember;
@@ -41,6 +45,8 @@ export interface PersistenceDeps extends Pick<ImageRetentionDeps, 'isClusterServ
   /** Returns the current persistence mode. */
   readonly persist: () => Persist;
   readonly heldBytes: () => number;
+  /** Returns about the size of the images that a shutdown would write now. */
+  readonly unsavedBytes: () => number;
   readonly checkpoints: () => Checkpoints | undefined;
   readonly codecOf: ReplayDeps['codecOf'];
   /** Prints a line for the operator who is waiting for the node. */
@@ -86,6 +92,26 @@ export class Persistence {
     const neededBytes = Math.ceil(persist === 'off' ? 0 : persist === 'stop' ? bytes : withJournal);
     const { unsavedGroups = 0, failure = '' } = this.deps.checkpoints() ?? {};
     return { persist, neededBytes, freeBytes: this.freeBytes, unsavedGroups, failure };
+  }
+
+  /** Whether a shutdown writes images. Until the map has decided on the files, the cluster's setting may be unknown. */
+  get savesAtShutdown(): boolean {
+    return this.deps.persist() !== 'off' || !this.restoredImages.isSettled;
+  }
+
+  /** Measures now whether a shutdown could write the values. Existing files stay until their successors are complete. */
+  async checkSave(): Promise<SaveCheck> {
+    const nothing = { nodeId: this.deps.self.nodeId, disk: '', neededBytes: 0, freeBytes: 0, failure: '' };
+    if (!this.savesAtShutdown) return nothing;
+    const { mustLeave = false, failure = '' } = this.deps.checkpoints() ?? {};
+    if (mustLeave && failure !== '') return { ...nothing, failure };
+    try {
+      await this.folder.probe();
+      const space = await spaceAt(this.folder.path);
+      return { ...nothing, ...space, neededBytes: Math.ceil(this.deps.unsavedBytes()) + SAVE_MARGIN_BYTES };
+    } catch (error) {
+      return { ...nothing, failure: reasonOf(error) };
+    }
   }
 
   /**

@@ -12,6 +12,7 @@ import type { SettingChanges } from './live-settings.js';
 import type { NodeActivity } from './reports/activity/node-activity.js';
 import type { ClusterReport, NodeReport } from './reports/cluster-report.js';
 import type { ScrubRun } from './scrub-run.js';
+import type { SaveCheck, StopRequest, StopResult } from './stop-safety.js';
 
 export interface ClusterAdmin {
   nodeReport(): Promise<NodeReport>;
@@ -32,12 +33,10 @@ export interface ClusterAdmin {
    * start it again.
    */
   restartNode(nodeId: string): Promise<void>;
-  /**
-   * Stops all nodes together. Once they have accepted, it resolves with the nodes that have not.
-   * @param clusterId Empty, except in the call from the coordinating node to the others, where it means that only the
-   *   receiver stops.
-   */
-  stopCluster(clusterId: string): Promise<readonly string[]>;
+  /** Checks whether all running nodes, or only this one, could save their values now. It is empty in raft mode. */
+  checkSave(isLocal: boolean): Promise<readonly SaveCheck[]>;
+  /** Stops all nodes together. */
+  stopCluster(request: StopRequest): Promise<StopResult>;
   /** Sets the persistence mode of all nodes. */
   setPersist(persist: string): Promise<void>;
   /** Changes live settings of all nodes. */

@@ -25,6 +25,7 @@ function withLimit(maxBytes: number, isClusterServing = false): Persistence {
   const unused = {
     isClusterServing: () => isClusterServing,
     settleMs: 0,
+    unsavedBytes: () => 5_000_000,
     checkpoints: () => undefined,
     codecOf: () => expect.unreachable('there is no journal'),
   };
@@ -39,6 +40,13 @@ test('the free disk space is compared with the memory limit from the start', asy
     shortages.push(diskShortage('n1', persistence.report));
   }
   expect(shortages).toEqual([undefined, expect.stringMatching(/^n1 needs .* for its values, and its disk has/)]);
+});
+
+test('a stop is checked for what the node holds, whatever its limit, and the check leaves no file', async () => {
+  const [check, other] = [await withLimit(2 ** 60).checkSave(), await withLimit(Infinity).checkSave()];
+  expect(check).toMatchObject({ nodeId: 'n1', neededBytes: 5_000_000 + 2 ** 20, failure: '', disk: other.disk });
+  expect(check.freeBytes).toBeGreaterThan(0);
+  expect(readdirSync(join(dataFolder, 'values'))).toEqual([]);
 });
 
 test('data above the memory limit prevents the node from starting, and stays on disk', async () => {

@@ -3,6 +3,8 @@ import { execFileSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect } from 'vitest';
+import { EXIT_DATA, EXIT_UNKNOWN_OUTCOME } from '../../src/base/errors.js';
+import { stopCluster as requestStop } from '../../src/net/grpc/cluster-client.js';
 import { expectTenfold, fillTenfold, SMALL_LIMIT } from './compressed-data.js';
 import { eccScenario, setAll, untilRedundant } from './ecc-scenario.js';
 import { readAll, type Scenario } from './harness.js';
@@ -43,7 +45,10 @@ function exitCodes(scenario: Scenario): Promise<(number | null)[]> {
 }
 
 async function stopCluster(scenario: Scenario): Promise<(number | null)[]> {
-  expect((await scenario.cli(['cluster', 'stop'])).stdout).toContain('stopping: n');
+  expect(await scenario.cli(['cluster', 'stop'])).toMatchObject({
+    exitCode: 0,
+    stdout: expect.stringContaining('stopped: n') as string,
+  });
   return exitCodes(scenario);
 }
 
@@ -69,7 +74,13 @@ eccScenario(
 
     // A directory with that name makes the write fail.
     for (let group = 0; group < 12; group++) mkdirSync(join(valuesDirOf(scenario, 'n2'), `unfinished-${group}`));
-    expect((await stopCluster(scenario)).map((code) => code === 0)).toEqual([true, false, true]);
+    const failed = await scenario.cli(['cluster', 'stop']);
+    expect(failed).toMatchObject({
+      exitCode: EXIT_DATA,
+      stdout: expect.stringContaining('saved and stopped: n1, n3\n') as string,
+    });
+    expect(failed.stderr).toMatch(/not every node has saved its values:\n {2}n2: \d+ value files could not be written/);
+    expect((await exitCodes(scenario)).map((code) => code === 0)).toEqual([true, false, true]);
     expect(scenario.node('n2').output).toContain('files could not be written');
     rmSync(valuesDirOf(scenario, 'n2'), { recursive: true });
     await restartAll(scenario);
@@ -88,6 +99,30 @@ eccScenario(
       return /finding="mended"} [1-9]/.test(metrics) && /^dcache_owed_segments 0/m.test(metrics);
     });
     await expectAll(scenario);
+  },
+  RS_2_1,
+);
+
+eccScenario(
+  'no node is stopped while one cannot write its values, unless that is forced',
+  async (scenario) => {
+    await scenario.startAll();
+    await fill(scenario);
+    // A file in place of the directory makes every write fail.
+    rmSync(valuesDirOf(scenario, 'n2'), { recursive: true, force: true });
+    writeFileSync(valuesDirOf(scenario, 'n2'), '');
+    expect(await scenario.cli(['cluster', 'stop'])).toMatchObject({
+      exitCode: EXIT_DATA,
+      stdout: '',
+      stderr: expect.stringMatching(/no node was stopped, .*: n2 cannot save .*cluster stop --force/) as string,
+    });
+    const address = (await scenario.untilServing()).nodes[0]?.clientAddress ?? '';
+    await expect(requestStop(address, { clusterId: '', force: false, waitMs: 0 }, 10_000)).rejects.toMatchObject({
+      code: 'DISK_FULL',
+    });
+    await expectAll(scenario);
+    expect((await scenario.cli(['cluster', 'stop', '--force'])).exitCode).toBe(EXIT_DATA);
+    expect(await exitCodes(scenario)).toEqual([0, EXIT_DATA, 0]);
   },
   RS_2_1,
 );
@@ -250,7 +285,10 @@ eccScenario(
       // Opening a pipe without a reader never ends.
       execFileSync('mkfifo', [join(valuesDirOf(scenario, id), 'unfinished-1')]);
     }
-    await scenario.cli(['cluster', 'stop']);
+    expect(await scenario.cli(['cluster', 'stop', '--wait', '1s'])).toMatchObject({
+      exitCode: EXIT_UNKNOWN_OUTCOME,
+      stderr: expect.stringContaining('n2: it is still stopping after') as string,
+    });
     await scenario.until('n1 is saving', () => existsSync(join(valuesDirOf(scenario, 'n1'), 'group-0')));
     const statusOf = async (path: string): Promise<number> =>
       (await fetch(`http://${scenario.planOf('n1').http}/${path}`)).status;

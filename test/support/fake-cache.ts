@@ -99,6 +99,7 @@ export const NO_ADMIN: ClusterAdmin = {
   addNode: unexpectedCall,
   removeNode: unexpectedCall,
   restartNode: unexpectedCall,
+  checkSave: unexpectedCall,
   stopCluster: unexpectedCall,
   setPersist: unexpectedCall,
   changeSettings: unexpectedCall,

@@ -1,6 +1,6 @@
 /** Runs a node in the foreground: starts it, tells the operator what it is waiting for, and stops it on a signal. */
 import type { EccReport } from '../../actors/data/data-plane.js';
-import type { DcacheError } from '../../base/errors.js';
+import { DcacheError } from '../../base/errors.js';
 import type { Code } from '../../core/cluster/code-layout.js';
 import { reportMap } from '../../core/cluster/map/map-report.js';
 import { describeService, serviceState } from '../../core/cluster/service-state.js';
@@ -67,7 +67,11 @@ export async function runNode(options: NodeOptions, print: (line: string) => voi
       const afterHandOver =
         node.config.ecc === undefined ? '' : ' after handing over its data; a second signal stops it immediately';
       print(`${nodeId} is stopping${isClusterStop ? ' with the whole cluster' : afterHandOver}`);
-      await node.stop(isClusterStop, reason === 'to-restart');
+      await node.stop(isClusterStop, reason === 'to-restart').catch((error: unknown) => {
+        // The request was accepted because the other nodes can rebuild the values, and it must not leave the node down.
+        if (reason !== 'to-restart' || !(error instanceof DcacheError) || error.code !== 'DISK_FULL') throw error;
+        print(`${nodeId} restarts without all its values: ${error.message}`);
+      });
       print(`${nodeId} has stopped`);
       return reason ?? 'stopped';
     } catch (error) {

@@ -52,6 +52,8 @@ export type ServiceState =
 export interface UnacknowledgedLoss {
   readonly loss: string;
   readonly groups: readonly number[];
+  /** Whether these are all groups of the cluster. */
+  readonly isTotal: boolean;
 }
 
 /**
@@ -92,7 +94,7 @@ export function serviceState(map: MapReport, n: number, hasLeader: boolean, live
 export function unacknowledgedLosses({ groups }: MapReport): readonly UnacknowledgedLoss[] {
   return LOSS_NOTICES.toReversed().flatMap((loss) => {
     const ids = groups.filter((group) => group.loss === loss).map(({ id }) => id);
-    return loss === 'none' || ids.length === 0 ? [] : [{ loss, groups: ids }];
+    return loss === 'none' || ids.length === 0 ? [] : [{ loss, groups: ids, isTotal: ids.length === groups.length }];
   });
 }
 
@@ -163,11 +165,13 @@ function founders({ nodes, up, needed }: ServiceState & { type: 'founding' }): s
   return `${up} of ${nodes} nodes present${up < nodes ? '; waiting a few seconds for the others' : ''}`;
 }
 
-function describeLoss({ loss, groups }: UnacknowledgedLoss): string {
+function describeLoss({ loss, groups, isTotal }: UnacknowledgedLoss): string {
   const acknowledgeHint = '`dcache cluster recover --acknowledge-loss` hides this note';
   if (loss === 'declared') return `${formatGroups(groups)} lost data in a declared loss (${acknowledgeHint})`;
   if (loss === 'undone') return `${formatGroups(groups)} rolled back to the state on disk (${acknowledgeHint})`;
-  return `all nodes were stopped, so the cache started empty (${acknowledgeHint})`;
+  if (isTotal) return `all nodes were stopped, so the cache started empty (${acknowledgeHint})`;
+  const cause = 'because too few nodes had saved that data; the other groups did not';
+  return `${formatGroups(groups)} started empty, ${cause} (${acknowledgeHint})`;
 }
 
 /** Formats group ids as "group 3" or "groups 0, 1, 2". */

@@ -59,6 +59,7 @@ import {
   type AwaitRegistryRequest,
   type ChangeRegistryRequest,
   type ChangeSettingsRequest,
+  type CheckSaveRequest,
   type SetPersistRequest,
   type StopClusterRequest,
   type TrainDictionaryRequest,
@@ -69,7 +70,7 @@ import {
   type StatusResponse,
 } from './generated/dcache/v1/cluster.js';
 import { KvDefinition, type SessionResponse } from './generated/dcache/v1/kv.js';
-import { bindGrpcServer, closeGrpcServer, identityOf } from './server-connections.js';
+import { bindGrpcServer, closeGrpcServer, identityOf, stopListening } from './server-connections.js';
 import { decodeRequest, serviceDefinition, undecodedDefinition } from './service-definition.js';
 import { replyMessage, type ReplyMessage, type WireReply, writeReply } from './session/kv-replies.js';
 import { readRequest, type WireRequest } from './session/kv-requests.js';
@@ -97,6 +98,7 @@ export class ClientServer {
   private readonly linkPeer: DataPeer | undefined;
   private readonly guard: PortGuard;
   private readonly links: ClientLinks;
+  private isWithdrawn = false;
 
   /**
    * @param linkPeer This node, if it accepts forwarding links. Other nodes learn of it on their sessions.
@@ -131,9 +133,24 @@ export class ClientServer {
 
   /** Closes the server, allowing requests in flight up to `graceMs` to complete. */
   close(graceMs: number): Promise<void> {
+    if (!this.isWithdrawn) this.dismissClients(graceMs);
+    return closeGrpcServer(this.server, graceMs);
+  }
+
+  /** Refuses everything new, but keeps the calls in flight until `close`. */
+  withdraw(graceMs: number): void {
+    this.isWithdrawn = true;
+    stopListening(this.server);
+    this.dismissClients(graceMs);
+  }
+
+  private dismissClients(graceMs: number): void {
     for (const session of this.sessions) session.shutDown();
     void this.links.close(graceMs);
-    return closeGrpcServer(this.server, graceMs);
+  }
+
+  private requireOpen(): void {
+    if (this.isWithdrawn) throw new DcacheError('SHUTTING_DOWN', 'the node is stopping; try another node');
   }
 
   private addKv(): void {
@@ -208,9 +225,13 @@ export class ClientServer {
       readmitNode: cluster('readmit-node', 'admin', async ({ nodeId }: ReadmitNodeRequest) => ({
         readmitted: await admin.readmitNode(nodeId),
       })),
-      stopCluster: cluster('stop-cluster', 'admin', async ({ clusterId }: StopClusterRequest) => ({
-        unreached: [...(await admin.stopCluster(clusterId))],
+      checkSave: cluster('check-save', 'admin', async ({ isLocal }: CheckSaveRequest) => ({
+        checks: [...(await admin.checkSave(isLocal))],
       })),
+      stopCluster: cluster('stop-cluster', 'admin', async (request: StopClusterRequest) => {
+        const { unreached, outcomes } = await admin.stopCluster(request);
+        return { unreached: [...unreached], outcomes: [...outcomes] };
+      }),
       setPersist: cluster('set-persist', 'admin', async ({ persist }: SetPersistRequest) => {
         await admin.setPersist(persist);
         return {};
@@ -321,6 +342,7 @@ export class ClientServer {
   private admit(call: StreamCall, begin: (authContext: AuthContext) => void): void {
     const refuse = (error: unknown): void => void call.emit('error', toGrpcStatus(asDcacheError(error)));
     try {
+      this.requireOpen();
       const authContext = this.authContextOf(call);
       if (authContext instanceof AuthContext) begin(authContext);
       else authContext.then(begin).catch(refuse);
@@ -349,7 +371,10 @@ export class ClientServer {
 
   private serve<Response>(rpc: string, answer: sendUnaryData<Response>, work: () => Promise<Response>): void {
     Promise.resolve()
-      .then(work)
+      .then(() => {
+        this.requireOpen();
+        return work();
+      })
       .then(
         (response) => answer(null, response),
         (error: unknown) => {

@@ -14,6 +14,7 @@ import type { TrainingRequest, UserReport, UserSetting } from '../../service/clu
 import type { SettingChanges } from '../../service/live-settings.js';
 import type { NodeActivity } from '../../service/reports/activity/node-activity.js';
 import type { ClusterReport, NodeReport } from '../../service/reports/cluster-report.js';
+import type { SaveCheck, StopRequest, StopResult } from '../../service/stop-safety.js';
 import type { Dialer } from '../security/dialer.js';
 import { openChannel, waitUntilReady, unsafeErrorOf } from './channel.js';
 import {
@@ -24,6 +25,7 @@ import {
   type Shape,
 } from './generated/dcache/v1/cluster.js';
 import { serviceDefinition } from './service-definition.js';
+import { isUnknownRequest } from './status.js';
 import { callUnary } from './unary.js';
 import { readUserReport, writeUserSetting } from './user-messages.js';
 
@@ -126,17 +128,41 @@ export async function restartNode(address: string, nodeId: string, timeoutMs: nu
   await change(address, METHODS.restartNode, { nodeId }, timeoutMs, dialer);
 }
 
-/**
- * Resolves with the nodes that did not accept the stop request.
- * @param clusterId Empty, except when a node relays the request to the others.
- */
-export async function stopCluster(
+/** Resolves with undefined if the node runs release 0.9.0 or earlier. */
+export async function checkSave(
   address: string,
-  clusterId: string,
+  isLocal: boolean,
   timeoutMs: number,
   dialer?: Dialer,
-): Promise<readonly string[]> {
-  return (await change(address, METHODS.stopCluster, { clusterId }, timeoutMs, dialer)).unreached;
+): Promise<readonly SaveCheck[] | undefined> {
+  try {
+    const { checks } = await withConnection(address, timeoutMs, dialer, (client) =>
+      callUnary(client, METHODS.checkSave, { isLocal }, { peer: address, timeoutMs }),
+    );
+    return checks;
+  } catch (error) {
+    if (isUnknownRequest(error)) return undefined;
+    throw error;
+  }
+}
+
+/**
+ * @param timeoutMs It is in addition to the request's wait.
+ * @param onSent Called once the request is on its way.
+ */
+export function stopCluster(
+  address: string,
+  request: StopRequest,
+  timeoutMs: number,
+  dialer?: Dialer,
+  onSent?: () => void,
+): Promise<StopResult> {
+  return withConnection(address, timeoutMs, dialer, (client) => {
+    const options = { peer: address, timeoutMs: timeoutMs + request.waitMs, changes: true };
+    const reply = callUnary(client, METHODS.stopCluster, request, options);
+    onSent?.();
+    return reply;
+  });
 }
 
 export async function setPersist(address: string, persist: string, timeoutMs: number, dialer?: Dialer): Promise<void> {

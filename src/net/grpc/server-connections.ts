@@ -174,6 +174,11 @@ export function identityOf(server: Server, call: { getPeer(): string }): Identit
   return connections.get(server)?.identityOf(call.getPeer()) ?? UNAUTHENTICATED_IDENTITY;
 }
 
+/** Accepts no further connections, and leaves the open ones alone. */
+export function stopListening(server: Server): void {
+  connections.get(server)?.stopListening();
+}
+
 /** Closes the server and its connections immediately, without notifying peers. */
 export function abortGrpcServer(server: Server): void {
   const open = connections.get(server);

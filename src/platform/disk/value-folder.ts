@@ -5,7 +5,7 @@
  * were finished.
  */
 import { closeSync, constants, fdatasync, fstatSync, openSync, readSync, write } from 'node:fs';
-import { mkdir, open, rm, stat, statfs, type FileHandle } from 'node:fs/promises';
+import { mkdir, open, rm, stat, statfs, writeFile, type FileHandle } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setImmediate as nextIteration, setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
@@ -17,6 +17,7 @@ import { freeBytesIn } from './free-space.js';
 import { type Pause, removeGradually, removeIfLarge, replaceGradually } from './gradual-removal.js';
 
 const TEMP_SUFFIX = 'unfinished';
+const PROBE_BYTES = 4096;
 /** The number of steps per event-loop iteration, which amounts to a few MiB. */
 const STEPS_PER_ITERATION = 32;
 /** The number of bytes per system call. */
@@ -173,6 +174,17 @@ export class ValueFolder implements ValueDisk {
   async close(): Promise<void> {
     await Promise.all(this.queues.values());
     await this.closeJournal();
+  }
+
+  /** Writes and removes a small file. It rejects if the directory is read-only, inaccessible or over its quota. */
+  async probe(): Promise<void> {
+    await this.make();
+    const path = join(this.path, 'probe');
+    try {
+      await writeFile(path, new Uint8Array(PROBE_BYTES), { mode: 0o600 });
+    } finally {
+      await rm(path, { force: true });
+    }
   }
 
   /** Returns the free space on the disk plus the size of this directory's own files. */

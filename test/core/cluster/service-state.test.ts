@@ -54,6 +54,8 @@ describe('a cluster of RS(3,2) on five nodes', () => {
     );
     const restarted = mapWith(() => ({ lossGeneration: 1, loss: 'began-empty' }));
     expect(sentence({ map: restarted })).toContain('all nodes were stopped, so the cache started empty');
+    const partly = mapWith(({ id }) => (id < 2 ? { lossGeneration: 1, loss: 'began-empty' } : {}));
+    expect(sentence({ map: partly })).toContain('may fail; groups 0, 1 started empty, because too few nodes had saved');
     expect(sentence({ map: mapWith(() => ({ lossGeneration: 1 })) })).toBe('serving; 2 more nodes may fail');
   });
 

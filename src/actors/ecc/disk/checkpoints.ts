@@ -278,6 +278,11 @@ export class Checkpoints {
     this.cancelCheck = deps.scheduler.after(isQuiescing ? QUIESCE_POLL_MS : WAIT_POLL_MS, () => this.step());
   }
 
+  /** Returns whether the journal has the group, so that a shutdown needs no image of it. */
+  covers(group: number): boolean {
+    return this.state !== 'ending' && this.groups.get(group)?.firstFile !== undefined;
+  }
+
   /** Stops starting and finalizing images. */
   stop(): void {
     if (this.state !== 'open') this.journal?.stop();
@@ -294,7 +299,7 @@ export class Checkpoints {
   finish(images: readonly GroupImage[]): { readonly others: readonly GroupImage[]; readonly closed: Promise<void> } {
     for (const group of this.groups.values()) group.dropNext();
     if (this.wasStopping) return { others: images, closed: this.journal?.end() ?? Promise.resolve() };
-    const others = images.filter(({ group }) => this.groups.get(group)?.firstFile === undefined);
+    const others = images.filter(({ group }) => !this.covers(group));
     return { others, closed: this.journal?.close() ?? Promise.resolve() };
   }
 

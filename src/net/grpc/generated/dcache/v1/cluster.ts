@@ -624,17 +624,50 @@ export interface RestartNodeRequest {
 export interface RestartNodeResponse {
 }
 
+export interface CheckSaveRequest {
+  /** Whether only the queried node is checked. */
+  isLocal: boolean;
+}
+
+export interface CheckSaveResponse {
+  checks: SaveCheck[];
+}
+
+export interface SaveCheck {
+  nodeId: string;
+  /** Nodes with the same value share a file system, and so its free space. */
+  disk: string;
+  neededBytes: number;
+  freeBytes: number;
+  /** The reason why the node cannot write at all; empty if it can. */
+  failure: string;
+}
+
 export interface StopClusterRequest {
   /**
    * Set by the node that forwards the request. Only the receiving node then stops, and only if it belongs to this
    * cluster.
    */
   clusterId: string;
+  /** Skips the check that all nodes can save their values. */
+  force: boolean;
+  /** How long the reply waits for the nodes to save, up to a week. With 0 it is sent once they have accepted. */
+  waitMs: number;
 }
 
 export interface StopClusterResponse {
   /** The nodes that did not accept the request. They are either down or still running. */
   unreached: string[];
+  /** Empty without a wait. Nodes of releases up to 0.9.0 are omitted. */
+  outcomes: SaveOutcome[];
+}
+
+export interface SaveOutcome {
+  nodeId: string;
+  /** One of "saved", "failed" or "unknown". */
+  state: string;
+  /** Empty if the node has saved. */
+  reason: string;
 }
 
 export interface SetPersistRequest {
@@ -5435,14 +5468,202 @@ export const RestartNodeResponse: MessageFns<RestartNodeResponse> = {
   },
 };
 
+function createBaseCheckSaveRequest(): CheckSaveRequest {
+  return { isLocal: false };
+}
+
+export const CheckSaveRequest: MessageFns<CheckSaveRequest> = {
+  encode(message: CheckSaveRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.isLocal !== false) {
+      writer.uint32(8).bool(message.isLocal);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CheckSaveRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCheckSaveRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.isLocal = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseCheckSaveResponse(): CheckSaveResponse {
+  return { checks: [] };
+}
+
+export const CheckSaveResponse: MessageFns<CheckSaveResponse> = {
+  encode(message: CheckSaveResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.checks) {
+      SaveCheck.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CheckSaveResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCheckSaveResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.checks.push(SaveCheck.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSaveCheck(): SaveCheck {
+  return { nodeId: "", disk: "", neededBytes: 0, freeBytes: 0, failure: "" };
+}
+
+export const SaveCheck: MessageFns<SaveCheck> = {
+  encode(message: SaveCheck, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.nodeId !== "") {
+      writer.uint32(10).string(message.nodeId);
+    }
+    if (message.disk !== "") {
+      writer.uint32(18).string(message.disk);
+    }
+    if (message.neededBytes !== 0) {
+      writer.uint32(24).uint64(message.neededBytes);
+    }
+    if (message.freeBytes !== 0) {
+      writer.uint32(32).uint64(message.freeBytes);
+    }
+    if (message.failure !== "") {
+      writer.uint32(42).string(message.failure);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SaveCheck {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSaveCheck();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.nodeId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.disk = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.neededBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.freeBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.failure = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 function createBaseStopClusterRequest(): StopClusterRequest {
-  return { clusterId: "" };
+  return { clusterId: "", force: false, waitMs: 0 };
 }
 
 export const StopClusterRequest: MessageFns<StopClusterRequest> = {
   encode(message: StopClusterRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.clusterId !== "") {
       writer.uint32(10).string(message.clusterId);
+    }
+    if (message.force !== false) {
+      writer.uint32(16).bool(message.force);
+    }
+    if (message.waitMs !== 0) {
+      writer.uint32(24).uint64(message.waitMs);
     }
     return writer;
   },
@@ -5468,6 +5689,22 @@ export const StopClusterRequest: MessageFns<StopClusterRequest> = {
             message.clusterId = reader.string();
             continue;
           }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.force = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.waitMs = longToNumber(reader.uint64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -5482,13 +5719,16 @@ export const StopClusterRequest: MessageFns<StopClusterRequest> = {
 };
 
 function createBaseStopClusterResponse(): StopClusterResponse {
-  return { unreached: [] };
+  return { unreached: [], outcomes: [] };
 }
 
 export const StopClusterResponse: MessageFns<StopClusterResponse> = {
   encode(message: StopClusterResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.unreached) {
       writer.uint32(10).string(v!);
+    }
+    for (const v of message.outcomes) {
+      SaveOutcome.encode(v!, writer.uint32(18).fork()).join();
     }
     return writer;
   },
@@ -5512,6 +5752,82 @@ export const StopClusterResponse: MessageFns<StopClusterResponse> = {
             }
 
             message.unreached.push(reader.string());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.outcomes.push(SaveOutcome.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSaveOutcome(): SaveOutcome {
+  return { nodeId: "", state: "", reason: "" };
+}
+
+export const SaveOutcome: MessageFns<SaveOutcome> = {
+  encode(message: SaveOutcome, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.nodeId !== "") {
+      writer.uint32(10).string(message.nodeId);
+    }
+    if (message.state !== "") {
+      writer.uint32(18).string(message.state);
+    }
+    if (message.reason !== "") {
+      writer.uint32(26).string(message.reason);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SaveOutcome {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSaveOutcome();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.nodeId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.state = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.reason = reader.string();
             continue;
           }
         }
@@ -8043,9 +8359,18 @@ export const ClusterDefinition = {
       responseStream: false,
       options: {},
     },
+    /** In ecc mode, measures what each running node would have to write if it stopped now, and whether it could. */
+    checkSave: {
+      name: "CheckSave",
+      requestType: CheckSaveRequest as typeof CheckSaveRequest,
+      requestStream: false,
+      responseType: CheckSaveResponse as typeof CheckSaveResponse,
+      responseStream: false,
+      options: {},
+    },
     /**
-     * Stops all nodes together, without any of them leaving its groups. Returns once they have accepted. Any node
-     * forwards the request to the others.
+     * Stops all nodes together, without any of them leaving its groups. Unless it is forced, it fails with DISK_FULL if
+     * a node could not save its values. Any node forwards the request to the others.
      */
     stopCluster: {
       name: "StopCluster",

@@ -1,0 +1,96 @@
+/**
+ * Judges whether nodes can save their values before they stop, and describes how their saving ended
+ * (docs/operations/persistence.md). Pure.
+ */
+import { formatBytes } from '../base/amounts.js';
+import { DcacheError } from '../base/errors.js';
+import type { NodeReport } from './reports/cluster-report.js';
+import { machineOf } from './reports/status/machines.js';
+
+/** A week, which is within the range of a timer. */
+export const MAX_STOP_WAIT_MS = 7 * 24 * 3_600_000;
+
+/** What a node would have to write if it stopped now, and whether it could. */
+export interface SaveCheck {
+  readonly nodeId: string;
+  /** Nodes with the same value share a file system, and so its free space. */
+  readonly disk: string;
+  readonly neededBytes: number;
+  readonly freeBytes: number;
+  /** The reason why the node cannot write at all, or empty if it can. */
+  readonly failure: string;
+}
+
+export interface StopRequest {
+  /** Empty, except in the call from the coordinating node to the others, where it means that only the receiver stops. */
+  readonly clusterId: string;
+  /** Whether to skip the check that all nodes can save. */
+  readonly force: boolean;
+  /** How long the reply waits for the nodes to save. With 0 it is sent once they have accepted. */
+  readonly waitMs: number;
+}
+
+export interface SaveOutcome {
+  readonly nodeId: string;
+  /** One of "saved", "failed" and "unknown". */
+  readonly state: string;
+  /** Empty if the node has saved. */
+  readonly reason: string;
+}
+
+export interface StopResult {
+  /** The nodes that did not accept the request. */
+  readonly unreached: readonly string[];
+  /** It is empty without a wait, and lacks the nodes of releases up to 0.9.0. */
+  readonly outcomes: readonly SaveOutcome[];
+}
+
+/** Stands in for the check of a node of release 0.9.0 or earlier, whose free space is up to ten seconds old. */
+export function saveCheckFromReport(node: NodeReport): SaveCheck {
+  const { persist = 'off', freeBytes = 0, unsavedGroups = 0, failure = '' } = node.ecc?.persistence ?? {};
+  const writesImages = persist === 'stop' || (persist !== 'off' && (unsavedGroups > 0 || failure !== ''));
+  // The report's own `neededBytes` is for the memory limit, and not for what the node holds.
+  const neededBytes = writesImages ? node.bytes : 0;
+  return { nodeId: node.nodeId, disk: `of ${machineOf(node)}`, neededBytes, freeBytes, failure: '' };
+}
+
+/** Returns one sentence for each node or shared disk that cannot take the values. */
+export function saveObstacles(checks: readonly SaveCheck[]): readonly string[] {
+  const failures = checks.flatMap(({ nodeId, failure }) =>
+    failure === '' ? [] : `${nodeId} cannot save (${failure})`,
+  );
+  const writers = checks.filter(({ neededBytes, failure }) => neededBytes > 0 && failure === '');
+  const shortages = [...new Set(writers.map(({ disk }) => disk))].flatMap((disk) => {
+    const sharing = writers.filter((check) => check.disk === disk);
+    const neededBytes = sharing.reduce((sum, check) => sum + check.neededBytes, 0);
+    const freeBytes = Math.min(...sharing.map((check) => check.freeBytes));
+    if (neededBytes <= freeBytes) return [];
+    const [need, their, shared] = sharing.length === 1 ? ['needs', 'its', ''] : ['need', 'their', 'shared '];
+    return (
+      `${sharing.map(({ nodeId }) => nodeId).join(', ')} ${need} ${formatBytes(neededBytes)} for ${their} values, and ` +
+      `${their} ${shared}disk has ${formatBytes(freeBytes)} free`
+    );
+  });
+  return [...failures, ...shortages];
+}
+
+/** Throws DISK_FULL unless all of these nodes can save. */
+export function requireSavable(checks: readonly SaveCheck[]): void {
+  const obstacles = saveObstacles(checks);
+  if (obstacles.length === 0) return;
+  throw new DcacheError(
+    'DISK_FULL',
+    `no node was stopped, because values could be lost: ${obstacles.join('; ')}. Free disk space or delete keys, or ` +
+      'accept the loss: dcache cluster stop --force',
+  );
+}
+
+/** Returns the error for a stop in which some node is not known to have saved. A definite failure comes first. */
+export function unsavedError(outcomes: readonly SaveOutcome[]): DcacheError | undefined {
+  const unsaved = outcomes.filter(({ state }) => state !== 'saved');
+  if (unsaved.length === 0) return undefined;
+  const lines = unsaved.map(({ nodeId, reason }) => `\n  ${nodeId}: ${reason}`).join('');
+  return unsaved.some(({ state }) => state === 'failed')
+    ? new DcacheError('DISK_FULL', `not every node has saved its values:${lines}`)
+    : new DcacheError('OUTCOME_UNKNOWN', `it is unknown whether every node has saved its values:${lines}`);
+}
