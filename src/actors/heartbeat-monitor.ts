@@ -113,6 +113,7 @@ export class HeartbeatMonitor {
       replaceAfterMs,
       groupsPerNode,
       usableBytes: ecc.usableBytes ?? usableBytesWith(),
+      sizesLastMs: ecc.sizesLastMs,
       leaderSinceMs: nowMs,
       term: deps.term,
       timeoutFactor: deps.raft.timeoutFactor,

@@ -52,6 +52,8 @@ export interface EccOptions {
   readonly groupsPerNode?: number;
   /** The simulator sets it, because its segments are smaller. */
   readonly usableBytes?: UsableBytes;
+  /** How long the size of a shard position must last to move others. Only simulations shorten it. */
+  readonly sizesLastMs?: number;
   /** How this node handles a lost group while it is leader. Defaults to `wait`. */
   readonly onLoss?: LossPolicy;
   /**

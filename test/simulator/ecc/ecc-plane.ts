@@ -248,6 +248,7 @@ export class EccSimPlane implements SimPlane {
           onLoss: ecc.loss === 'policy' ? 'reset' : 'wait',
           groupsPerNode: ecc.groupsPerNode,
           usableBytes: usableBytesWith(ecc.layout),
+          sizesLastMs: 300,
           replaceAfterMs: ecc.replaceAfterMs,
           zone: zoneOfHost(host, ecc.zones),
           resumes: restoredImages.incarnations,

@@ -20,6 +20,7 @@ import { LeaseLedger, type ReleaseRequest } from '../leases/lease-ledger.js';
 import { type LossPreview, previewLosses, unavailableGroupsOf } from '../loss/loss-plan.js';
 import type { LossPolicy } from '../loss/losses.js';
 import type { WorkerLocations } from '../membership/machines.js';
+import { LastingWeights } from '../placement/lasting-weights.js';
 import type { UsableBytes } from '../placement/layout.js';
 import { moveReason } from '../placement/move-plan.js';
 import {
@@ -70,6 +71,8 @@ export interface NodeObserverDeps {
   /** The number of groups per node for a new cluster. */
   readonly groupsPerNode: number;
   readonly usableBytes: UsableBytes;
+  /** By default LASTING_MS. */
+  readonly sizesLastMs?: number | undefined;
   readonly leaderSinceMs: number;
   /** The leader's term. */
   readonly term: number;
@@ -100,6 +103,7 @@ export class NodeObserver {
   private readonly clusterVersion: () => number;
   private readonly dictionaries: NodeObserverDeps['dictionaries'];
   private readonly moves = new MoveAttempts();
+  private readonly weights: LastingWeights;
   private acceptedLosses: readonly AcceptedLoss[] = [];
   private acknowledgedLosses: readonly LossId[] = [];
   private readonly draining = new Set<NodeId>();
@@ -129,6 +133,7 @@ export class NodeObserver {
     this.code = deps.code;
     this.groupsPerNode = deps.groupsPerNode;
     this.usableBytes = deps.usableBytes;
+    this.weights = new LastingWeights(deps.sizesLastMs);
     this.lossPolicy = deps.lossPolicy;
     this.replaceAfterMs = deps.replaceAfterMs;
     this.members = deps.members;
@@ -358,6 +363,7 @@ export class NodeObserver {
   plan(nowMs: number, inProgress?: ReadonlySet<number>): readonly MapCommand[] {
     this.onAwake(nowMs);
     this.plannedAtMs = nowMs;
+    this.weights.observe(this.map, { nodes: this.nodes, nowMs });
     return planMapChanges(this.map, this.observations(nowMs), inProgress);
   }
 
@@ -390,6 +396,7 @@ export class NodeObserver {
       dictionaries: this.dictionaries?.(),
       replaceAfterMs: this.replaceAfterMs,
       restarts: this.map.restarts,
+      lastingWeightOf: this.weights.weightOf,
       movesBlockedUntilMs: this.moves.blockedUntilMs,
       draining: this.draining,
       removing: this.removing,

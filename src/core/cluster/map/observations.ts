@@ -94,6 +94,8 @@ export interface Observations {
   readonly replaceAfterMs: number;
   /** The planned restarts in the map, which extend that time. */
   readonly restarts?: ClusterMap['restarts'];
+  /** The weights by the memory that positions have used for long. By default the present sizes count as lasting. */
+  readonly lastingWeightOf?: (group: number, position: number) => number;
   /** For each node, the time until which no shard position moves there. */
   readonly movesBlockedUntilMs: ReadonlyMap<NodeId, number>;
   /** The nodes that are being drained so that they can be removed from the cluster. */

@@ -54,6 +54,8 @@ export interface Placement<Id extends string> extends Code {
   readonly groups: readonly BalancedGroup<Id>[];
   readonly usableBytes: UsableBytes;
   readonly weightOf: OfPosition;
+  /** If set, a move must also lower the cost under these weights. They can postpone a move, but cause none. */
+  readonly presentWeightOf?: OfPosition;
   readonly bytesOf: OfPosition;
 }
 
@@ -128,6 +130,7 @@ class Balance<Id extends string> {
   private readonly nodes = new Map<Id, Holder<Id>>();
   /** The memory per unit of weight at the fullest node, which decides the capacity. */
   private readonly unitBytes: number;
+  private readonly present: Balance<Id> | undefined;
   private readonly domains: Record<ShardKind, readonly Domain<Id>[]>;
   /** These cache what would else be computed for every position: costs by weight, and shares by zone. */
   private readonly minCosts = { data: new Map<number, number>(), parity: new Map<number, number>() };
@@ -136,6 +139,8 @@ class Balance<Id extends string> {
   constructor(placement: Placement<Id>) {
     const { k, nodes, groups, usableBytes, weightOf, bytesOf } = placement;
     this.placement = placement;
+    const { presentWeightOf, ...rest } = placement;
+    this.present = presentWeightOf && new Balance({ ...rest, weightOf: presentWeightOf });
     const sizeOf = relativeSizes(nodes, placement, usableBytes);
     for (const [nodeId, node] of withComparableLimits(nodes)) {
       const [counts, loads] = [
@@ -170,7 +175,7 @@ class Balance<Id extends string> {
       const kind = position < k ? 'data' : 'parity';
       const [weight, bytes] = [weightOf(group.id, position), bytesOf(group.id, position)];
       const isDraining = donor.isDraining === true;
-      const saving = (isDraining ? DRAIN_GAIN : 0) + (weight * (slopeOf(donor, kind) - 2 * weight)) / donor.size;
+      const saving = (isDraining ? DRAIN_GAIN : 0) + savingOf(donor, kind, weight);
       // Where each node has its own zone there are many domains, and only the balance can improve.
       if (
         !isDraining &&
@@ -193,6 +198,8 @@ class Balance<Id extends string> {
             if (recipient.roomBytes < bytes) continue;
             const keepsCapacity = this.keepsCapacity(recipient, weight);
             if (!keepsCapacity && machineGain <= 0 && zoneGain <= 0) continue;
+            if (machineGain <= 0 && zoneGain <= 0 && this.present?.isEvenedBy(group, position, node.nodeId) === false)
+              continue;
             tolerance ??= toleranceOf(holders, k, (holder) => holder);
             if (!keepsCapacity && machineGain <= 0 && !this.hasRoomForZone(recipient, tolerance.zones + 1, bytes))
               continue;
@@ -204,6 +211,17 @@ class Balance<Id extends string> {
       }
     }
     return best;
+  }
+
+  /** Returns whether the move lowers the cost of the two nodes. */
+  isEvenedBy({ id, holders }: BalancedGroup<Id>, position: number, to: Id): boolean {
+    const [donor, recipient] = [holders[position], to].map((nodeId) => nodeId && this.nodes.get(nodeId));
+    if (!donor || !recipient) return false;
+    const [kind, weight] = [
+      position < this.placement.k ? 'data' : 'parity',
+      this.placement.weightOf(id, position),
+    ] as const;
+    return savingOf(donor, kind, weight) > costOf(recipient, kind, weight);
   }
 
   /** Returns the lowest cost of a position at any recipient that keeps the capacity. */
@@ -277,6 +295,11 @@ function countsBy(nodes: readonly LayoutNode[], kind: 'zone' | 'machine'): (name
 /** Returns what a further position of this weight adds to the cost of a node. */
 function costOf(node: Holder<unknown>, kind: ShardKind, weight: number): number {
   return (weight * (slopeOf(node, kind) + 2 * weight)) / node.size;
+}
+
+/** Returns what giving away a position of this weight takes from the cost of a node. */
+function savingOf(node: Holder<unknown>, kind: ShardKind, weight: number): number {
+  return (weight * (slopeOf(node, kind) - 2 * weight)) / node.size;
 }
 
 function totalOf({ data, parity }: Readonly<Record<ShardKind, number>>): number {

@@ -27,7 +27,8 @@ export function planMove(map: ClusterMap, observed: Observations): MapCommand | 
     groups: map.groups,
     nodes: observedNodes(observed, (nodeId) => !busy.has(nodeId) && isReady(observed, nodeId)),
     usableBytes: observed.usableBytes,
-    weightOf: positionWeights(map, observed),
+    weightOf: positionWeights(map, observed, observed.lastingWeightOf),
+    presentWeightOf: positionWeights(map, observed),
     bytesOf: positionBytes(map.groups, observed),
   };
   const best = bestMove(placement, ({ holders }) => holders.every((id) => isAlive(observed, id) && !busy.has(id)));
@@ -57,7 +58,7 @@ export function moveReason(
   const [inSourceZone, inTargetZone] = [countInZone(holders, zone, zoneOf), countInZone(holders, other, zoneOf)];
   if (zone !== other && inSourceZone > inTargetZone + 1)
     return `${inSourceZone} holders of the group are in zone ${zone}, ${inTargetZone} in ${other}`;
-  const weightOf = positionWeights(map, observed);
+  const weightOf = positionWeights(map, observed, observed.lastingWeightOf);
   const [more, less] = [from, to].map((nodeId) =>
     map.groups.reduce((sum, group) => {
       const held = group.holders.indexOf(nodeId);

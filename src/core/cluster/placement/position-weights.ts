@@ -1,4 +1,5 @@
 /** This module derives the weights and sizes of shard positions from the loads that their holders report. It is pure. */
+import type { PositionLoad } from '../leases/heartbeat.js';
 import type { Group } from '../map/cluster-map.js';
 import type { Observations } from '../map/observations.js';
 import type { OfPosition } from './balance.js';
@@ -18,43 +19,56 @@ const MAX_CPU_FACTOR = 4;
 const LIGHT = 0.5;
 const HEAVY = 1.5;
 
+type Holding = Pick<Group, 'id' | 'holders'>;
+
 /**
  * Returns the weight of each shard position for balancing. It is 1 unless the position uses far more or far less memory
  * than the others, or its partition uses far more CPU time. Keys that are spread by their hash make all positions
  * alike; a few hash tags or one hot key do not.
  *
  * Small differences are ignored; otherwise every change to the stored data would cause moves. The function is pure.
+ * @param byMemory By default it follows the present sizes.
  */
 export function positionWeights(
-  { k, groups }: { readonly k: number; readonly groups: readonly Pick<Group, 'id' | 'holders'>[] },
-  { nodes }: Pick<Observations, 'nodes'>,
+  { k, groups }: { readonly k: number; readonly groups: readonly Holding[] },
+  observed: Pick<Observations, 'nodes'>,
+  byMemory = memoryWeights(groups, observed),
 ): OfPosition {
-  let [bytes, processor, positions] = [0, 0, 0];
-  for (const { heartbeat } of nodes.values()) {
-    for (const load of heartbeat.loads) {
-      bytes += load.bytes;
-      processor += load.processor;
-      positions++;
-    }
-  }
-  const meanBytes = bytes / positions;
+  const processor = allLoads(observed).reduce((sum, load) => sum + load.processor, 0);
+  if (!(processor / observed.nodes.size >= MIN_NODE_CPU)) return byMemory;
   const meanCpu = processor / (groups.length * k);
-  const isLarge = meanBytes >= MIN_POSITION_BYTES;
-  const isBusy = processor / nodes.size >= MIN_NODE_CPU;
-  if (!isLarge && !isBusy) return UNIFORM_WEIGHT;
+  const byCpu = figures(groups, observed, (load) => rounded(Math.min(load.processor / meanCpu, MAX_CPU_FACTOR)));
+  return (group, position) => Math.max(byMemory(group, position), byCpu.get(group)?.[position] ?? 0);
+}
+
+/** Returns the weights by the sizes in the last heartbeats. */
+export function memoryWeights(groups: readonly Holding[], observed: Pick<Observations, 'nodes'>): OfPosition {
+  const loads = allLoads(observed);
+  const meanBytes = loads.reduce((sum, { bytes }) => sum + bytes, 0) / loads.length;
+  if (!(meanBytes >= MIN_POSITION_BYTES)) return UNIFORM_WEIGHT;
+  const weights = figures(groups, observed, ({ bytes }) => rounded(bytes / meanBytes));
+  return (group, position) => weights.get(group)?.[position] || 1;
+}
+
+function allLoads({ nodes }: Pick<Observations, 'nodes'>): readonly PositionLoad[] {
+  return [...nodes.values()].flatMap(({ heartbeat }) => heartbeat.loads);
+}
+
+/** Returns a figure for each position of each group, which is 0 if its holder reports no load. */
+function figures(
+  groups: readonly Holding[],
+  { nodes }: Pick<Observations, 'nodes'>,
+  figureOf: (load: PositionLoad) => number,
+): ReadonlyMap<number, readonly number[]> {
   const holdersOf = new Map(groups.map(({ id, holders }) => [id, holders]));
-  const weights = new Map(groups.map(({ id, holders }) => [id, holders.map(() => 1)]));
+  const found = new Map(groups.map(({ id, holders }) => [id, holders.map(() => 0)]));
   for (const [nodeId, { heartbeat }] of nodes) {
     for (const load of heartbeat.loads) {
-      const position = holdersOf.get(load.group)?.indexOf(nodeId) ?? -1;
-      const ofGroup = weights.get(load.group);
-      if (position < 0 || ofGroup === undefined) continue;
-      const byMemory = isLarge ? load.bytes / meanBytes : 1;
-      const byCpu = isBusy ? Math.min(load.processor / meanCpu, MAX_CPU_FACTOR) : 0;
-      ofGroup[position] = rounded(Math.max(byMemory, byCpu));
+      const [position, ofGroup] = [holdersOf.get(load.group)?.indexOf(nodeId) ?? -1, found.get(load.group)];
+      if (position >= 0 && ofGroup !== undefined) ofGroup[position] = figureOf(load);
     }
   }
-  return (group, position) => weights.get(group)?.[position] ?? 1;
+  return found;
 }
 
 function rounded(weight: number): number {
