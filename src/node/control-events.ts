@@ -1,7 +1,7 @@
 /** Distributes the events of the control thread to the components of the main thread, and logs changes of the cluster. */
 import { getHeapStatistics } from 'node:v8';
 import type { ControlEvent } from '../actors/control/events.js';
-import type { DataPlane } from '../actors/data/data-plane.js';
+import type { DataPlane, EccReport } from '../actors/data/data-plane.js';
 import type { RpcServer } from '../actors/rpc-server.js';
 import type { Logger } from '../base/log.js';
 import type { Counter, Metrics } from '../base/metrics.js';
@@ -47,6 +47,11 @@ export interface ControlEventsDeps {
   readonly updateFailover: () => void;
 }
 
+function lackOf(isCaughtUp: boolean, ecc: EccReport | undefined): 'log' | 'lease' | undefined {
+  if (!isCaughtUp) return 'log';
+  return ecc !== undefined && ecc.leaseLeftMs <= 0 ? 'lease' : undefined;
+}
+
 export class ControlEvents {
   private readonly deps: ControlEventsDeps;
   private readonly proposals: { readonly accepted: Counter; readonly refused: Counter };
@@ -54,6 +59,8 @@ export class ControlEvents {
   private readonly maps = new ReceivedMaps();
   /** The cluster view as last logged. A view also changes with addresses, which would only repeat the line. */
   private loggedView = '';
+  /** What the node lacked when the listener was last called. */
+  private lacked: ReturnType<typeof lackOf>;
   private memoryWarning: string | undefined;
   private publishedMap: ClusterMap | undefined;
   /** The view and the map from which the topology was last derived. */
@@ -88,8 +95,23 @@ export class ControlEvents {
       }
     }
     this.maybePublishMap();
+    this.checkCurrency();
     if (events.some(({ type }) => type === 'discovery' || type === 'users' || type === 'view'))
       this.deps.updateFailover();
+  }
+
+  /** Tells the listener once a view that may have been outdated is not. Call it periodically: a lease has no event. */
+  checkCurrency(): void {
+    const { dataPlane, rpcServer } = this.deps;
+    if (this.lacked === undefined || dataPlane.currentView === undefined) return;
+    if (lackOf(rpcServer.isCaughtUp, dataPlane.ecc) !== this.lacked) this.notifyListener(dataPlane.currentView);
+  }
+
+  private notifyListener(view: ClusterView): void {
+    const { dataPlane, rpcServer, listener } = this.deps;
+    const { ecc } = dataPlane;
+    this.lacked = lackOf(rpcServer.isCaughtUp, ecc);
+    listener.onView(view, ecc, rpcServer.isCaughtUp);
   }
 
   private onHealth(health: ClusterHealth): void {
@@ -124,7 +146,7 @@ export class ControlEvents {
     this.deps.rpcServer.publishedVersion = view.clusterVersion;
     this.deps.pubSub.notifications.onSetting(view.keyEvents ?? '');
     this.deps.activity.events.onView(view, Date.now());
-    this.deps.listener.onView(view, this.deps.dataPlane.ecc);
+    this.notifyListener(view);
   }
 
   private maybePublishMap(): void {
@@ -153,7 +175,7 @@ export class ControlEvents {
     const epochs = ecc.map.groups.map(({ epoch }) => epoch).join(' ');
     this.deps.logger.info({ mapIndex: ecc.mapIndex, epochs }, 'cluster map changed');
     this.maybeWarnOfUnusableMemory();
-    this.deps.listener.onView(currentView, ecc);
+    this.notifyListener(currentView);
   }
 
   private logShape(before: ClusterMap | undefined, map: ClusterMap): void {

@@ -5,10 +5,12 @@ import type { ClusterView } from '../core/cluster/view.js';
 
 export interface NodeListener {
   /**
-   * Called when the cluster view changes or, in ecc mode, the map.
+   * Called when the cluster view changes or, in ecc mode, the map. It is called again when a node that had not caught
+   * up has, or one that had no lease gets one.
    * @param ecc Undefined in raft mode.
+   * @param isCaughtUp Whether the node has applied what was committed when it started. Until then the map is an old one.
    */
-  onView(view: ClusterView, ecc: EccReport | undefined): void;
+  onView(view: ClusterView, ecc: EccReport | undefined, isCaughtUp: boolean): void;
   /** Reports why the node cannot participate; it keeps trying. Undefined means that the obstacle is gone. */
   onObstacle(message: string | undefined): void;
   /**

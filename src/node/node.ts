@@ -166,6 +166,7 @@ export class Node {
         vitals.onTimer(lagMs);
         parts.activity.onLag(lagMs);
         parts.logHealth.check();
+        if (this.stopping === undefined) parts.controlEvents.checkCurrency();
         parts.updateFailover();
         parts.memory.maybeRelease();
       },

@@ -312,7 +312,7 @@ export function code({ groups: all }: Pick<Overview, 'groups'>): string {
   const counts = new Map<string, number>();
   for (const { positions } of all) {
     const m = positions.filter(({ role }) => role === 'parity').length;
-    const text = `RS(${positions.length - m},${m}): any ${m} of the ${positions.length} nodes of a group may fail.`;
+    const text = `RS(${positions.length - m},${m}): each has ${positions.length - m} data and ${m} parity shards.`;
     counts.set(text, (counts.get(text) ?? 0) + 1);
   }
   return [...counts].map(([text, count]) => `${count} ${count === 1 ? 'group' : 'groups'} of ${text}`).join(' ');

@@ -2,6 +2,7 @@
 import { DcacheError } from '../../base/errors.js';
 import { isMode, MODES, type Mode } from '../../base/ids.js';
 import { checkCode, defaultCode, type Code } from '../../core/cluster/code-layout.js';
+import { plannedTolerance } from '../../core/cluster/placement/layout.js';
 import { DEFAULT_NODES, MAX_DEFAULT_NODES } from '../../core/cluster/default-layout.js';
 
 export interface ClusterShape {
@@ -39,7 +40,7 @@ export function resolveShape({ mode, nodes: givenNodes, k, m }: GivenShape): Clu
 
 /** Returns the number of nodes that may fail simultaneously without loss of data or availability. */
 export function toleratedFailures({ nodes, code }: ClusterShape): number {
-  return code?.m ?? Math.floor((nodes - 1) / 2);
+  return plannedTolerance(nodes, code).nodes;
 }
 
 /** Formats a shape, for example "ecc RS(3,2), 5 nodes". */

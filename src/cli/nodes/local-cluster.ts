@@ -8,6 +8,7 @@ import { DcacheError, EXIT_RESTART } from '../../base/errors.js';
 import type { Mode } from '../../base/ids.js';
 import type { Code } from '../../core/cluster/code-layout.js';
 import { defaultNode } from '../../core/cluster/default-layout.js';
+import { plannedTolerance } from '../../core/cluster/placement/layout.js';
 import { fetchClusterReport } from '../../net/grpc/cluster-client.js';
 import { resolveConfig } from '../../node/config/config.js';
 import type { ClusterReport } from '../../service/reports/cluster-report.js';
@@ -217,5 +218,5 @@ function describeStarted(report: ClusterReport, running: readonly SupervisedNode
     return node === undefined ? [] : [{ ...node, logFile: child.logFile }];
   });
   const { mode, basePort } = shape;
-  return { mode, basePort, toleratedFailures: report.map?.m ?? Math.floor((nodes.length - 1) / 2), nodes };
+  return { mode, basePort, toleratedFailures: plannedTolerance(nodes.length, report.map).nodes, nodes };
 }

@@ -5,14 +5,15 @@
  * workers stands for all of them: its supervisor restarts them together.
  */
 import { asDcacheError, DcacheError } from '../../base/errors.js';
-import { dataPositionsOf } from '../../core/cluster/map/map-report.js';
 import { graceMsFor } from '../../core/cluster/map/planned-restarts.js';
+import { judgeTolerance, type LayoutGroup, type ToleranceVerdict } from '../../core/cluster/placement/layout.js';
 import { hasRejoined, rejoinProgress } from '../../core/cluster/redundancy.js';
 import { restartNode } from '../../net/grpc/cluster-client.js';
 import type { Dialer } from '../../net/security/dialer.js';
 import { pause } from '../../platform/system/pause.js';
 import type { ClusterReport, NodeReport } from '../../service/reports/cluster-report.js';
-import { serviceStateOf } from '../../service/reports/status/cluster-state.js';
+import { nodesThatMayFail } from '../../service/reports/status/cluster-state.js';
+import { layoutOf } from '../../service/reports/status/layout.js';
 import { additionalWorkers, machineOf } from '../../service/reports/status/machines.js';
 import { summary } from '../../service/reports/status/sentences.js';
 import { isExcludedNode, readmitHint, summarizeSuspect } from '../../service/reports/status/suspects.js';
@@ -201,7 +202,7 @@ export function absenceProblem(
     return { reason: `${unready.join(', ')} ${unready.length === 1 ? 'is' : 'are'} not in sync yet`, isFinal: false };
   const target = report.nodes.find((node) => node.nodeId === nodeId);
   if (target?.up === true && absent.length > 1) return machineProblem(report, absent);
-  if (target?.up === true && remainingTolerance(report) < 1) return { reason: summary(report), isFinal: true };
+  if (target?.up === true && nodesThatMayFail(report) < 1) return { reason: summary(report), isFinal: true };
   return undefined;
 }
 
@@ -215,27 +216,22 @@ function exclusionAmong(report: ClusterReport, nodes: readonly NodeReport[]): st
 
 /** Checks that the cluster serves without all workers of one machine, given that all other nodes are in sync. */
 function machineProblem(report: ClusterReport, workers: readonly string[]): ReturnType<typeof absenceProblem> {
-  const { groups = [] } = report.map ?? {};
-  const voters = report.nodes.filter(({ role }) => role === 'leader' || role === 'follower');
-  if (2 * voters.filter(({ nodeId }) => !workers.includes(nodeId)).length <= voters.length)
+  if (report.map === undefined) return undefined;
+  const layout = layoutOf(report, report.map);
+  const others = (nodeIds: readonly string[] = []): readonly string[] => nodeIds.filter((id) => !workers.includes(id));
+  const without = (groups: readonly LayoutGroup[]): ToleranceVerdict =>
+    judgeTolerance({
+      ...layout,
+      voters: others(layout.voters),
+      groups: groups.map((group) => ({ ...group, members: others(group.members) })),
+    });
+  if (without([]).ofVotes.nodes < 0)
     return { reason: 'the other machines are not a majority of the voters', isFinal: true };
-  const short = groups.filter(
-    (group) =>
-      group.positions.filter(({ holder, state }) => state === 'in-sync' && !workers.includes(holder)).length <
-      dataPositionsOf(group),
-  );
+  const short = layout.groups.filter((group) => without([group]).ofShards.nodes < 0);
   if (short.length === 0) return undefined;
-  const k = Math.max(...short.map(dataPositionsOf));
+  const k = Math.max(...short.map((group) => group.k));
   // With enough machines, the shard positions are still moving apart.
   const isFinal =
-    new Set(report.nodes.map(machineOf)).size <= k ||
-    short.some((group) => group.positions.length === dataPositionsOf(group));
+    new Set(report.nodes.map(machineOf)).size <= k || short.some((group) => group.holders.length === group.k);
   return { reason: `${short.length} groups have fewer than ${k} shards on other machines`, isFinal };
-}
-
-/** Returns how many more nodes may fail. A negative number means that the cluster is not serving. */
-function remainingTolerance(report: ClusterReport): number {
-  if (report.map === undefined) return report.up - report.needed;
-  const state = serviceStateOf(report, report.map);
-  return state.type === 'serving' ? state.toleratedFailures : -1;
 }

@@ -3,8 +3,9 @@ import type { EccReport } from '../../actors/data/data-plane.js';
 import { DcacheError } from '../../base/errors.js';
 import type { Code } from '../../core/cluster/code-layout.js';
 import { reportMap } from '../../core/cluster/map/map-report.js';
+import { judgeTolerance, type Quorums } from '../../core/cluster/placement/layout.js';
 import { describeService, serviceState } from '../../core/cluster/service-state.js';
-import { describeShortage, type ClusterView } from '../../core/cluster/view.js';
+import { describeShortage, majorityOf, type ClusterView } from '../../core/cluster/view.js';
 import type { NodeOptions } from '../../node/config/node-options.js';
 import type { Node } from '../../node/node.js';
 import { startNode } from '../../node/start-node.js';
@@ -43,7 +44,7 @@ export async function runNode(options: NodeOptions, print: (line: string) => voi
   try {
     const listener = {
       machineProblem: () => supervisor?.problem,
-      onView: (view: ClusterView, ecc: EccReport | undefined) => announcer.view(view, ecc),
+      onView: (...state: Parameters<StatusAnnouncer['view']>) => announcer.view(...state),
       onObstacle: (message: string | undefined) => announcer.obstacle(message),
       onFailure: onFailed,
       onProgress: print,
@@ -87,13 +88,15 @@ export async function runNode(options: NodeOptions, print: (line: string) => voi
   }
 }
 
+const CATCHING_UP = 'catching up';
+
 /** Reports each state change to the operator once. */
 export class StatusAnnouncer {
   private readonly print: (line: string) => void;
   private last = '';
   /** What currently prevents the node from participating, if anything. */
   private notServingReason: string | undefined;
-  private waiting: readonly [ClusterView, EccReport | undefined] | undefined;
+  private waiting: readonly [ClusterView, EccReport | undefined, boolean] | undefined;
   private hasStarted = false;
   private code: Code | undefined;
 
@@ -113,14 +116,14 @@ export class StatusAnnouncer {
     if (message !== undefined) this.once(message);
   }
 
-  view(view: ClusterView, ecc: EccReport | undefined): void {
+  view(view: ClusterView, ecc: EccReport | undefined, isCaughtUp: boolean): void {
     if (!this.hasStarted) {
-      this.waiting = [view, ecc];
+      this.waiting = [view, ecc, isCaughtUp];
       return;
     }
     // Other nodes are running but reject this one, so starting more would not help.
     if (this.notServingReason !== undefined && view.up < view.needed) return;
-    this.once(sentence(view, this.code, ecc));
+    this.once(sentence(view, this.code, ecc, isCaughtUp));
   }
 
   private once(line: string): void {
@@ -135,7 +138,12 @@ export class StatusAnnouncer {
  * @param code Undefined in raft mode.
  * @param ecc Undefined in raft mode.
  */
-export function sentence(view: ClusterView, code: Code | undefined, ecc: EccReport | undefined): string {
+export function sentence(
+  view: ClusterView,
+  code: Code | undefined,
+  ecc: EccReport | undefined,
+  isCaughtUp: boolean,
+): string {
   const { nodeId, role } = view;
   if (role === 'removed')
     return `${nodeId} was removed from the cluster; stop it, and remove its data directory before it joins again`;
@@ -148,16 +156,25 @@ export function sentence(view: ClusterView, code: Code | undefined, ecc: EccRepo
   if (view.leader === 0 || view.clusterId === undefined) return `${nodeId} is waiting for a leader election`;
   const leader = view.members.find((member) => member.raftId === view.leader)?.nodeId ?? 'another node';
   const roleText = leader === nodeId ? `${nodeId} leads` : `${nodeId} follows ${leader}`;
+  if (!isCaughtUp) return `${roleText}: ${CATCHING_UP}`;
   if (ecc !== undefined && code !== undefined) return `${roleText}: ${describeEcc(view, code, ecc)}`;
-  const spare = view.up - view.needed;
-  return `serving: ${roleText}, ${view.up} of ${view.size} nodes up; ${spare === 0 ? 'no further node may fail' : `${spare} more may fail`}`;
+  const spare = judgeTolerance({ ...quorumsOf(view), groups: [] }).tolerance.nodes;
+  return `serving: ${roleText}, ${view.up} of ${view.size} nodes up; ${spare <= 0 ? 'no further node may fail' : `${spare} more may fail`}`;
+}
+
+/** A node knows which voters it can reach, but not their zones. One that has lost its disk may have two Raft ids. */
+function quorumsOf({ members, voters, missing }: ClusterView): Omit<Quorums, 'groups'> {
+  const names = new Set(voters.map((id) => members.find(({ raftId }) => raftId === id)?.nodeId ?? `raft id ${id}`));
+  const up = [...names].filter((nodeId) => !missing.includes(nodeId));
+  return { nodes: new Map(), voters: up, votesNeeded: majorityOf(voters.length) };
 }
 
 /**
  * Describes the ecc service state. A node counts as up unless it is listed as missing; the map determines which
  * incarnations are in sync.
  */
-function describeEcc(view: ClusterView, { k, m }: Code, { map, mapIndex, lostGroups }: EccReport): string {
+function describeEcc(view: ClusterView, { k, m }: Code, ecc: EccReport): string {
+  const { map, mapIndex, lostGroups, incarnation, leaseLeftMs } = ecc;
   const { size, up, needed, members, missing } = view;
   const nodes = Math.max(members.length, size);
   const liveness = {
@@ -166,9 +183,15 @@ function describeEcc(view: ClusterView, { k, m }: Code, { map, mapIndex, lostGro
     votersUp: up,
     votersNeeded: needed,
     lostGroups,
+    quorums: quorumsOf(view),
     isUp: (nodeId: string) => !missing.includes(nodeId),
   };
-  return describeService(serviceState(reportMap(map, mapIndex), k + m, true, liveness));
+  const state = serviceState(reportMap(map, mapIndex), k + m, true, liveness);
+  const countsPredecessor = map.groups.some(({ inSync }) =>
+    inSync.some((member) => member.nodeId === view.nodeId && member.incarnation !== incarnation),
+  );
+  // A lease proves that the map is current, which it may not be after a pause.
+  return state.type === 'serving' && (countsPredecessor || leaseLeftMs <= 0) ? CATCHING_UP : describeService(state);
 }
 
 interface StopSignal {

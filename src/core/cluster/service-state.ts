@@ -6,6 +6,8 @@
 import { assertNever } from '../../base/assert.js';
 import { LOSS_NOTICES } from './map/cluster-map.js';
 import { dataPositionsOf, type GroupReport, type MapReport } from './map/map-report.js';
+import { judgeTolerance, type LayoutGroup, type Quorums } from './placement/layout.js';
+import { areZonesInformative } from './placement/zones.js';
 
 export interface Liveness {
   /** The number of nodes that the cluster has or expects, and how many of them are up. */
@@ -18,8 +20,8 @@ export interface Liveness {
   readonly isUp: (nodeId: string, incarnation: number) => boolean;
   /** The groups that have lost more than the code tolerates, and await a decision. */
   readonly lostGroups: readonly number[];
-  /** The number of entire zones that may fail. It is omitted when there is nothing to report about zones. */
-  readonly zonesMayFail?: number | undefined;
+  /** The voters, and the zones as far as they are known. */
+  readonly quorums: Omit<Quorums, 'groups'>;
 }
 
 export interface Recovering {
@@ -70,24 +72,35 @@ export function serviceState(map: MapReport, n: number, hasLeader: boolean, live
   if (map.groups.length === 0) return { type: 'founding', nodes, up, needed: n };
   const { lostGroups } = liveness;
   if (lostGroups.length > 0) return { type: 'lost', groups: lostGroups };
-  let toleratedFailures = votersUp - votersNeeded;
   for (const group of map.groups) {
-    const inSync = inSyncAndUp(group, liveness);
+    const inSync = inSyncAndUp(group, liveness.isUp).length;
     const needed = neededPositions(group, dataPositionsOf(group));
     if (inSync < needed) {
       if (up < k) return { type: 'too-few-nodes', nodes, up, needed: k };
       return { type: 'out-of-sync', group: group.id, inSync, needed };
     }
-    toleratedFailures = Math.min(toleratedFailures, inSync - needed);
   }
+  const { quorums, isUp } = liveness;
+  const { tolerance } = judgeTolerance({ ...quorums, groups: layoutGroupsOf(map, isUp) });
+  const hasZones = areZonesInformative([...quorums.nodes.values()].map(({ zone }) => zone));
   return {
     type: 'serving',
-    toleratedFailures,
-    zonesMayFail: liveness.zonesMayFail,
+    // After a declared loss a group serves with fewer than k members.
+    toleratedFailures: Math.max(0, tolerance.nodes),
+    zonesMayFail: hasZones ? tolerance.zones : undefined,
     recovering: recoveringNodes(map),
     takingOver: deadPrimaries(map, liveness),
     losses: unacknowledgedLosses(map),
   };
+}
+
+/** Describes the groups for the judge of layouts. */
+export function layoutGroupsOf({ groups }: MapReport, isUp: Liveness['isUp']): readonly Required<LayoutGroup>[] {
+  return groups.map((group) => ({
+    k: dataPositionsOf(group),
+    holders: group.positions.map(({ holder }) => holder),
+    members: inSyncAndUp(group, isUp),
+  }));
 }
 
 /** Returns the unacknowledged losses, most severe first. */
@@ -103,8 +116,10 @@ function neededPositions({ positions }: GroupReport, k: number): number {
   return Math.min(k, positions.filter(({ state }) => state === 'in-sync').length);
 }
 
-function inSyncAndUp({ positions }: GroupReport, { isUp }: Liveness): number {
-  return positions.filter(({ state, holder, incarnation }) => state === 'in-sync' && isUp(holder, incarnation)).length;
+function inSyncAndUp({ positions }: GroupReport, isUp: Liveness['isUp']): readonly string[] {
+  return positions
+    .filter(({ state, holder, incarnation }) => state === 'in-sync' && isUp(holder, incarnation))
+    .map(({ holder }) => holder);
 }
 
 /** Returns the nodes that have started to join some group. */
@@ -152,7 +167,7 @@ export function describeService(state: ServiceState): string {
         'serving',
         ...state.takingOver.map(takingOver),
         ...state.recovering.map(describeRecovery),
-        spare(state),
+        describeTolerance(state.toleratedFailures, state.zonesMayFail),
         ...state.losses.map(describeLoss),
       ].join('; ');
     default:
@@ -187,11 +202,8 @@ function describeRecovery({ nodeId, joining, groups }: Recovering): string {
   return `recovering ${nodeId} (joining ${joining} of ${groups} groups)`;
 }
 
-function spare({
-  toleratedFailures,
-  zonesMayFail,
-}: Pick<ServiceState & { type: 'serving' }, 'toleratedFailures' | 'zonesMayFail'>): string {
-  if (toleratedFailures === 0) return 'no further node may fail';
+export function describeTolerance(toleratedFailures: number, zonesMayFail?: number): string {
+  if (toleratedFailures <= 0) return 'no further node may fail';
   const nodes = `${toleratedFailures} more ${toleratedFailures === 1 ? 'node' : 'nodes'} may fail`;
   if (zonesMayFail === undefined) return nodes;
   if (zonesMayFail === 0) return `${nodes}, but no whole zone`;

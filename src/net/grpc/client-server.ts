@@ -445,7 +445,7 @@ function writeLoss(loss: GroupLossReport): GroupLoss {
 }
 
 function writeMap(map: MapReport): MapResponse {
-  return { ...map, groups: map.groups.map(writeGroup), reshape: map.reshape };
+  return { ...map, groups: map.groups.map(writeGroup), reshape: map.reshape, restarts: [...(map.restarts ?? [])] };
 }
 
 function writeGroup(group: MapReport['groups'][number]): MapResponse['groups'][number] {

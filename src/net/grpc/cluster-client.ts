@@ -86,7 +86,8 @@ export async function fetchMap(address: string, timeoutMs: number, dialer?: Dial
   );
 }
 
-function readMap({ reshape: running, ...map }: MapResponse): MapReport {
+function readMap({ reshape: running, restarts, ...rest }: MapResponse): MapReport {
+  const map = restarts.length === 0 ? rest : { ...rest, restarts };
   return running === undefined ? map : { ...map, reshape: withShapes(running) };
 }
 

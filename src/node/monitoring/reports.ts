@@ -228,13 +228,21 @@ export class Reports {
   }
 }
 
-function eccReport(report: EccReport, { k, m, zone }: EccConfig): EccNodeReport {
+function eccReport(report: EccReport, { k, m, zone, replaceAfterMs }: EccConfig): EccNodeReport {
   const { incarnation, mapIndex, lostGroups, transfers, candidateBytes } = report;
   // The names in gRPC and in --json are public.
   const { resyncPauseMs: refillPauseMs, maxPositions: mostPlaces } = report;
   const leaseLeftMs = Math.max(0, Math.floor(report.leaseLeftMs));
   const numbers = { incarnation, mapIndex, leaseLeftMs, k, m, candidateBytes, refillPauseMs, mostPlaces };
-  return { ...numbers, lostGroups, transfers, zone, migration: report.migration, roomBytes: report.roomBytes };
+  return {
+    ...numbers,
+    lostGroups,
+    transfers,
+    zone,
+    replaceAfterMs,
+    migration: report.migration,
+    roomBytes: report.roomBytes,
+  };
 }
 
 function indexOf({ ecc }: NodeReport): number {

@@ -159,6 +159,8 @@ export interface EccNodeReport {
   readonly mostPlaces: number;
   /** See `DataReport.roomBytes`. */
   readonly roomBytes?: number | undefined;
+  /** The node's `--replace-after`, where 0 means never. Undefined from a node of a release up to 0.9.0. */
+  readonly replaceAfterMs?: number | undefined;
   /** The node's failure domain: its `--zone`, or its machine. Empty from a node of release 0.1.0. */
   readonly zone: string;
   /** Undefined from a node of a release before 0.3.0, which persists nothing. */

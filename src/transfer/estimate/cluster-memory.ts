@@ -9,6 +9,7 @@ import { formatBytes } from '../../base/amounts.js';
 import { partitionNumber } from '../../base/slots.js';
 import type { Code } from '../../core/cluster/code-layout.js';
 import { defaultGroups, defaultNode, GROUPS_PER_NODE } from '../../core/cluster/default-layout.js';
+import { plannedTolerance } from '../../core/cluster/placement/layout.js';
 import { reserveBytes, slackBytes } from '../../core/replication/memory/memory-reserve.js';
 import type { EvictionPolicy } from '../../core/store/reclaim/eviction-policy.js';
 import { MAX_STORE_BYTES, STANDARD_LAYOUT } from '../../core/store/segments/layout.js';
@@ -64,7 +65,7 @@ export interface ClusterMemory {
 
 export type Placed = Pick<DataSize, 'bytes' | 'records' | 'bySlot' | 'uncompressedBytes'>;
 
-interface Placement extends Pick<ClusterMemory, 'toleratedFailures' | 'maxMemoryBytes' | 'problem'> {
+interface Placement extends Pick<ClusterMemory, 'maxMemoryBytes' | 'problem'> {
   readonly bytesByNode: readonly number[];
 }
 
@@ -72,13 +73,13 @@ export function memoryOn(shape: Shape, data: Placed): ClusterMemory {
   const { nodes, code, workers = 1 } = shape;
   const place = (bytes: number): Placement =>
     code === undefined ? inRaft(nodes, { ...data, bytes }) : inEcc(shape, code, { ...data, bytes });
-  const { bytesByNode, toleratedFailures } = place(data.bytes);
+  const { bytesByNode } = place(data.bytes);
   const { maxMemoryBytes, problem } = place(Math.min(data.uncompressedBytes, data.bytes + UNTRAINED_BYTES));
   const limitBytes = workers * Math.ceil(maxMemoryBytes / MIB) * MIB;
   const skew = code === undefined ? 1 : zoneSkew(nodes, code, shape.zones ?? 1);
   const dataBytes = Math.ceil(bytesByNode.reduce((sum, bytes) => sum + bytes, 0));
   return {
-    toleratedFailures,
+    toleratedFailures: Math.max(0, plannedTolerance(nodes, code).nodes),
     problem,
     dataBytes,
     totalBytes: dataBytes + nodes * workers * PROCESS_BYTES,
@@ -103,7 +104,6 @@ function inRaft(nodes: number, data: Placed): Placement {
   const bytes = fullCopyBytes(data);
   const maxMemoryBytes = Math.max(MIN_MAX_MEMORY_BYTES, bytes / USABLE_SHARE);
   return {
-    toleratedFailures: Math.floor((nodes - 1) / 2),
     bytesByNode: Array.from({ length: nodes }, () => bytes),
     maxMemoryBytes,
     problem:
@@ -149,7 +149,6 @@ function inEcc({ nodes: machines, workers = 1, zones = 1, eviction }: Shape, { k
   const extraSlackBytes = slackBytes(limitBytes, node, eviction) - slackBytes(limitBytes, node);
   const largestBytes = Math.max(...partitionsOf(data, groups.length * k).map(({ bytes }) => bytes));
   return {
-    toleratedFailures: m,
     bytesByNode: [...bytesByNode.values()],
     maxMemoryBytes: Math.max(minMemoryBytes({ k, m }), limitBytes + extraSlackBytes),
     problem:

@@ -1,5 +1,6 @@
 /** Computes what follows from spreading equal machines over zones as evenly as possible. Pure. */
 import { type Code, defaultCode } from '../../core/cluster/code-layout.js';
+import { plannedTolerance } from '../../core/cluster/placement/layout.js';
 import { MAX_WISE_WIDTH } from '../../service/reports/status/layout-advice.js';
 
 /** Of two zones, one has at least half of the votes. */
@@ -23,8 +24,7 @@ export function codeForZones(zones: number, machines = MAX_WISE_WIDTH): Code {
 
 /** @param code Undefined in raft mode. */
 export function survivesZone(machines: number, code: Code | undefined, zones: number): boolean {
-  if (Math.min(machines, zones) < MIN_ZONES) return false;
-  return code === undefined ? 2 * Math.ceil(machines / zones) < machines : code.k + code.m <= code.m * zones;
+  return plannedTolerance(machines, code, zones).zones > 0;
 }
 
 /**

@@ -55,9 +55,16 @@ test.each<[string, ClusterView, EccReport | undefined]>([
     view({ up: 2, leader: 0, missing: ['n3', 'n4', 'n5'] }),
     EMPTY,
   ],
+  ['n1 leads: catching up', view(), { ...FULL, incarnation: 102 }],
+  ['n1 leads: catching up', view(), { ...FULL, leaseLeftMs: 0 }],
+  ['n1 leads: serving; 1 more node may fail', view({ voters: [1, 2, 3] }), FULL],
   ['n1 is catching up with the cluster', view({ role: 'learner' }), FULL],
 ])('"%s"', (output, seen, ecc) => {
-  expect(sentence(seen, ecc && CODE, ecc)).toBe(output);
+  expect(sentence(seen, ecc && CODE, ecc, true)).toBe(output);
+});
+
+test.each([EMPTY, FULL, undefined])('a node that replays the log describes none of its old maps (%#)', (ecc) => {
+  expect(sentence(view({ role: 'follower', leader: 2 }), ecc && CODE, ecc, false)).toBe('n1 follows n2: catching up');
 });
 
 test('a node that its peers reject reports why, and does not ask for more nodes', () => {
@@ -66,9 +73,9 @@ test('a node that its peers reject reports why, and does not ask for more nodes'
   const isolated = view({ role: 'follower', up: 1, leader: 0, missing: ['n2', 'n3', 'n4', 'n5'] });
   announcer.begin(undefined);
   announcer.obstacle('n1 was removed from the cluster');
-  announcer.view(isolated, undefined);
+  announcer.view(isolated, undefined, true);
   expect(output).toEqual(['n1 was removed from the cluster']);
   announcer.obstacle(undefined);
-  announcer.view(isolated, undefined);
+  announcer.view(isolated, undefined, true);
   expect(output.at(-1)).toMatch(/^1 of 5 nodes up, 3 needed/);
 });

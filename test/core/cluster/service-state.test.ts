@@ -36,7 +36,15 @@ function sentence({ map = mapWith(), down = [], restarted = [], hasLeader = true
   const up = NODES.filter((nodeId) => !down.includes(nodeId));
   const isUp = (nodeId: string, incarnation: number): boolean =>
     !down.includes(nodeId) && incarnation % 100 === (restarted.includes(nodeId) ? 2 : 1);
-  const liveness = { nodes: 5, up: up.length, votersUp: up.length, votersNeeded: 3, isUp, lostGroups };
+  const liveness = {
+    nodes: 5,
+    up: up.length,
+    votersUp: up.length,
+    votersNeeded: 3,
+    isUp,
+    lostGroups,
+    quorums: { nodes: new Map(), voters: up, votesNeeded: 3 },
+  };
   return describeService(serviceState(reportMap(map, 7), 5, hasLeader, liveness));
 }
 
@@ -112,6 +120,14 @@ test.each([
   [3, 'initializing the cluster (3 of 5 nodes present; waiting a few seconds for the others)'],
   [5, 'initializing the cluster (5 of 5 nodes present)'],
 ])('a cluster of RS(2,1) with %i of its five nodes up reports which it waits for', (up, reported) => {
-  const liveness = { nodes: 5, up, votersUp: up, votersNeeded: 3, isUp: () => true, lostGroups: [] };
+  const liveness = {
+    nodes: 5,
+    up,
+    votersUp: up,
+    votersNeeded: 3,
+    isUp: () => true,
+    lostGroups: [],
+    quorums: { nodes: new Map(), voters: NODES.slice(0, up), votesNeeded: 3 },
+  };
   expect(describeService(serviceState(reportMap(EMPTY_MAP, 7), 3, true, liveness))).toBe(reported);
 });

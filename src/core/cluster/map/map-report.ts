@@ -15,6 +15,8 @@ export interface MapReport {
   readonly groups: readonly GroupReport[];
   /** The reshape in progress, if any. */
   readonly reshape?: ReshapeReport | undefined;
+  /** The planned restarts in progress, with their grace periods (I144). Releases up to 0.9.0 report none. */
+  readonly restarts?: readonly { readonly nodeId: string; readonly graceMs: number }[];
 }
 
 export interface ShapeReport {
@@ -61,10 +63,12 @@ export interface PositionReport {
 export function reportMap(map: ClusterMap, mapIndex: number): MapReport {
   const { k, m } = map;
   const groups = owningGroups(map).map((group) => reportGroup(group, kOf(group)));
-  if (map.reshape === undefined) return { k, m, mapIndex, groups };
+  const restarts = map.restarts?.map(({ member: { nodeId }, graceMs }) => ({ nodeId, graceMs }));
+  const report = { k, m, mapIndex, groups, ...(restarts && { restarts }) };
+  if (map.reshape === undefined) return report;
   const { from, to, isCancelled, aborts } = map.reshape;
   const shapes = { from: reportShape(from), to: reportShape(to) };
-  return { k, m, mapIndex, groups, reshape: { ...shapes, isCancelled, finishedSlots: finishedSlots(map), aborts } };
+  return { ...report, reshape: { ...shapes, isCancelled, finishedSlots: finishedSlots(map), aborts } };
 }
 
 export function reportShape({ k, m, holders }: Shape): ShapeReport {

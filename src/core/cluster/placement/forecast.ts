@@ -3,8 +3,10 @@
  * end. It assumes that all positions have the same size, and that every running node keeps up. It is pure.
  */
 import { type MembershipObservation, planVotes } from '../membership/membership-plan.js';
-import { type BalancedNode, settle } from './balance.js';
-import type { Layout, UsableBytes } from './layout.js';
+import { type BalancedGroup, type BalancedNode, settle } from './balance.js';
+import { type Layout, relativeSizes, type UsableBytes } from './layout.js';
+import { assignPositions, positionsThatFit } from './position-assignment.js';
+import { shardPositionsHeld } from './shard-counts.js';
 
 /** A layout with what the planners need beside it. */
 export interface PlannedLayout extends Layout {
@@ -20,17 +22,22 @@ export interface PlannedLayout extends Layout {
 export interface LayoutChange {
   readonly added?: ReadonlyMap<string, BalancedNode>;
   readonly removed?: readonly string[];
+  /** The nodes that stay down beyond `--replace-after`, and so lose their positions and votes where others can take them. */
+  readonly replaced?: readonly string[];
 }
 
 /** More changes than any membership needs to settle. */
 const MAX_VOTE_CHANGES = 256;
+/** It stands for `--replace-after`. A forecast has only nodes that are never silent, or for ever. */
+const ANY_WAIT_MS = 60_000;
 
 export function forecastLayout(before: PlannedLayout, change: LayoutChange, usableBytes: UsableBytes): PlannedLayout {
   const { k, m, dataBytes } = before;
-  const { added = [], removed = [] } = change;
+  const { added = [], removed = [], replaced = [] } = change;
   const all = new Map<string, BalancedNode>([...before.nodes, ...added]);
   const nodes = new Map([...all].filter(([nodeId]) => !removed.includes(nodeId)));
-  for (const nodeId of before.groups.flatMap(({ holders }) => holders))
+  const held = replaceHolders({ ...before, nodes }, replaced, usableBytes);
+  for (const nodeId of held.flatMap(({ holders }) => holders))
     if (!all.has(nodeId))
       all.set(nodeId, { zone: `down ${nodeId}`, machine: nodeId, limitBytes: Infinity, maxPositions: 0 });
   const isLeaving = (nodeId: string): boolean => removed.includes(nodeId) || before.removedHolders.includes(nodeId);
@@ -43,21 +50,60 @@ export function forecastLayout(before: PlannedLayout, change: LayoutChange, usab
         .sort(([a], [b]) => (a < b ? -1 : 1))
         .map(([id, node]) => [id, { ...node, roomBytes: undefined, isDraining: isLeaving(id) }]),
     ),
-    groups: before.groups.map(({ holders }, id) => ({ id, holders })),
+    groups: held,
     usableBytes,
     weightOf: () => 1,
     bytesOf: () => dataBytes / (k * before.groups.length),
   });
   const groups = settled.map(({ holders }) => ({ k, holders }));
-  const silentVoters = before.silentVoters.filter((nodeId) => !removed.includes(nodeId));
-  const voters = settleVotes({ ...before, nodes, groups, silentVoters });
+  const silent = before.silentVoters.filter((nodeId) => !removed.includes(nodeId));
+  const allVoters = settleVotes({ ...before, nodes, groups, silentVoters: silent }, replaced);
+  const [voters, silentVoters] = [allVoters.filter((id) => nodes.has(id)), allVoters.filter((id) => !nodes.has(id))];
   const votesNeeded = Math.floor((voters.length + silentVoters.length) / 2) + 1;
   const removedHolders = [...new Set(groups.flatMap(({ holders }) => holders.filter(isLeaving)))];
   return { k, m, nodes, groups, voters, votesNeeded, silentVoters, removedHolders, dataBytes };
 }
 
-/** Returns the running voters once no change is due. */
-function settleVotes({ nodes, voters: present, silentVoters, m, groups }: PlannedLayout): readonly string[] {
+/** Returns the groups once the running nodes have taken all positions of `replaced` that they have room for. */
+function replaceHolders(
+  layout: PlannedLayout,
+  replaced: readonly string[],
+  usableBytes: UsableBytes,
+): readonly BalancedGroup<string>[] {
+  const { k, m, nodes, dataBytes } = layout;
+  const members = layout.groups.map((group) => ({ holders: group.members ?? group.holders }));
+  const filled = shardPositionsHeld(members);
+  const replacing = { k, m, usableBytes, positionBytes: dataBytes / (k * members.length) };
+  const capacities = new Map(
+    [...nodes].map(([id, node]) => [id, positionsThatFit(node, { ...replacing, filled: filled.get(id) ?? 0 })]),
+  );
+  // No holder leaves a group that has too few members to rebuild its shard.
+  const mayHeal = (id: number): boolean => (members[id]?.holders.length ?? 0) >= k;
+  let groups = layout.groups.map(({ holders }, id) => ({ id, holders }));
+  // A round fills one position of each group.
+  for (let round = 0; round < m; round++) {
+    const assigned = assignPositions(
+      groups,
+      ({ id }, holder) => replaced.includes(holder) && mayHeal(id),
+      () => capacities,
+      (nodeId) => nodes.get(nodeId)?.zone ?? '',
+      (nodeId) => nodes.get(nodeId)?.machine ?? nodeId,
+      relativeSizes(nodes, layout, usableBytes),
+    );
+    const byGroup = new Map(assigned.map((assignment) => [assignment.group, assignment]));
+    groups = groups.map(({ id, holders }) => {
+      const { holder, by } = byGroup.get(id) ?? {};
+      return { id, holders: holders.map((nodeId) => (nodeId === holder ? (by ?? nodeId) : nodeId)) };
+    });
+  }
+  return groups;
+}
+
+/** Returns the voters once no change is due. */
+function settleVotes(
+  { nodes, voters: present, silentVoters, m, groups }: PlannedLayout,
+  replaced: readonly string[],
+): readonly string[] {
   const names = [...nodes.keys(), ...silentVoters];
   const list = names.map((nodeId, i) => ({ nodeId, raftId: i + 1 }));
   const nameOf = (raftId: number): string => names[raftId - 1] ?? '';
@@ -69,7 +115,12 @@ function settleVotes({ nodes, voters: present, silentVoters, m, groups }: Planne
       learners: all.filter((id) => !voters.includes(id)),
       joint: false,
       commit: 1,
-      progress: all.map((raftId) => ({ raftId, match: 1, recentlyActive: nodes.has(nameOf(raftId)), silentMs: 0 })),
+      progress: all.map((raftId) => ({
+        raftId,
+        match: 1,
+        recentlyActive: nodes.has(nameOf(raftId)),
+        silentMs: replaced.includes(nameOf(raftId)) ? Infinity : 0,
+      })),
       locationOf: (raftId) => {
         const node = nodes.get(nameOf(raftId));
         return node && { zone: node.zone, machine: node.machine, workers: 0 };
@@ -77,10 +128,10 @@ function settleVotes({ nodes, voters: present, silentVoters, m, groups }: Planne
       toleratedFailures: m,
       groups,
     };
-    const change = planVotes({ list, founders: [] }, observed, voters[0] ?? 0, 0);
+    const change = planVotes({ list, founders: [] }, observed, voters[0] ?? 0, ANY_WAIT_MS);
     if (change === undefined) break;
     for (const { type, id } of change.changes)
       voters = type === 'add-voter' ? [...voters, id] : voters.filter((other) => other !== id);
   }
-  return voters.map(nameOf).filter((name) => nodes.has(name));
+  return voters.map(nameOf);
 }

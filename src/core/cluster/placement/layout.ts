@@ -32,13 +32,18 @@ export interface LayoutGroup {
   readonly members?: readonly string[];
 }
 
-export interface Layout extends Code {
-  /** The nodes that are up. */
-  readonly nodes: ReadonlyMap<string, LayoutNode>;
+/** The part of a layout that decides which failures it tolerates. */
+export interface Quorums {
+  /** The nodes that are up. Nodes that are omitted share one zone and machine. */
+  readonly nodes: ReadonlyMap<string, Domains>;
   /** The voters that are up, and the majority of all voters. */
   readonly voters: readonly string[];
   readonly votesNeeded: number;
   readonly groups: readonly LayoutGroup[];
+}
+
+export interface Layout extends Code, Quorums {
+  readonly nodes: ReadonlyMap<string, LayoutNode>;
 }
 
 /** How many of each may fail at the same time, whichever they are. `nodes` is negative if too few are up. */
@@ -48,11 +53,14 @@ export interface Tolerance {
   readonly zones: number;
 }
 
-export interface Verdict {
+export interface ToleranceVerdict {
   /** The lower of the next two. */
   readonly tolerance: Tolerance;
   readonly ofVotes: Tolerance;
   readonly ofShards: Tolerance;
+}
+
+export interface Verdict extends ToleranceVerdict {
   /** The bytes of records and their index that fit, without parity. It is Infinity without memory limits. */
   readonly capacityBytes: number;
   /** The memory that each node with a limit cannot fill, because another node is full first. */
@@ -64,13 +72,33 @@ export interface Verdict {
 const UNKNOWN: Domains = { zone: '', machine: '' };
 const NO_POSITIONS: PositionCounts = { data: 0, parity: 0 };
 
-export function judgeLayout(layout: Layout, usableBytes: UsableBytes): Verdict {
-  const { k, m, nodes, voters, votesNeeded, groups } = layout;
+/** Gives the part of `judgeLayout` that needs no memory figures. In raft mode there are no groups. */
+export function judgeTolerance({ nodes, voters, votesNeeded, groups }: Quorums): ToleranceVerdict {
   const locate = (nodeId: string): Domains => nodes.get(nodeId) ?? UNKNOWN;
   const ofVotes = toleranceOf(voters, votesNeeded, locate);
   const ofShards = lowest(
     groups.map((group) => toleranceOf(group.members ?? group.holders.filter((id) => nodes.has(id)), group.k, locate)),
   );
+  return { tolerance: lowest([ofVotes, ofShards]), ofVotes, ofShards };
+}
+
+/**
+ * Judges a cluster that does not exist yet, whose machines are spread evenly over the zones.
+ * @param code Undefined in raft mode.
+ */
+export function plannedTolerance(machines: number, code: Code | undefined, zones = 1): Tolerance {
+  const names = Array.from({ length: machines }, (_, i) => String(i));
+  const nodes = new Map(names.map((machine, i) => [machine, { machine, zone: String(i % zones) }]));
+  const groups = code === undefined ? [] : [{ k: code.k, holders: names.slice(0, code.k + code.m) }];
+  const withVoters = (voters: readonly string[]): Tolerance =>
+    judgeTolerance({ nodes, groups, voters, votesNeeded: Math.floor(voters.length / 2) + 1 }).tolerance;
+  // Where a vote for every machine would cost a zone, ecc mode withholds some (I130).
+  const { zones: zonesMayFail } = withVoters(code === undefined ? names : names.slice(0, zones));
+  return { ...withVoters(names), zones: zonesMayFail };
+}
+
+export function judgeLayout(layout: Layout, usableBytes: UsableBytes): Verdict {
+  const { k, m, nodes, groups } = layout;
   const counts = countPositions(groups);
   const shares = [...withComparableLimits(nodes)].map(([nodeId, { machine, limitBytes }]) => {
     const { data, parity } = counts.get(nodeId) ?? NO_POSITIONS;
@@ -88,9 +116,7 @@ export function judgeLayout(layout: Layout, usableBytes: UsableBytes): Verdict {
       ? Math.min(capacityBytes, ...machines.map((failed) => mostData(bytesWithout(failed), layout)))
       : 0;
   return {
-    tolerance: lowest([ofVotes, ofShards]),
-    ofVotes,
-    ofShards,
+    ...judgeTolerance(layout),
     capacityBytes: groups.length === 0 ? 0 : capacityBytes,
     unusableBytes: new Map(
       limited.map(({ nodeId, bytes, positions }) => [

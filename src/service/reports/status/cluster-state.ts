@@ -3,10 +3,10 @@
  * Pure.
  */
 import type { MapReport } from '../../../core/cluster/map/map-report.js';
-import { judgeLayout } from '../../../core/cluster/placement/layout.js';
+import { judgeTolerance } from '../../../core/cluster/placement/layout.js';
 import { serviceState, type ServiceState } from '../../../core/cluster/service-state.js';
 import type { ClusterReport } from '../cluster-report.js';
-import { hasZones, layoutOf, usableBytesOf } from './layout.js';
+import { isUpIn, layoutOf, votesOf } from './layout.js';
 import { machinesUp } from './machines.js';
 
 /**
@@ -27,6 +27,13 @@ export function faultToleranceOf(report: ClusterReport): FaultTolerance {
   if (state?.type !== 'serving') return {};
   const { toleratedFailures: nodesMayFail, zonesMayFail } = state;
   return { nodesMayFail, ...(zonesMayFail === undefined ? {} : { zonesMayFail }) };
+}
+
+/** Returns how many more nodes may fail, in either mode. It is negative if too few are up. */
+export function nodesThatMayFail(report: ClusterReport): number {
+  if (report.map === undefined)
+    return judgeTolerance({ ...votesOf(report), nodes: new Map(), groups: [] }).tolerance.nodes;
+  return faultToleranceOf(report).nodesMayFail ?? -1;
 }
 
 /** Returns whether the cluster is serving and how many more nodes may fail. */
@@ -51,9 +58,6 @@ export function lostGroups({ nodes }: ClusterReport): readonly number[] {
 export function stateOf(report: ClusterReport, map: MapReport, n: number): ServiceState {
   const { nodes, up, needed } = report;
   const leader = nodes.find(({ role }) => role === 'leader');
-  const isUp = (nodeId: string, incarnation: number): boolean =>
-    nodes.some((node) => node.nodeId === nodeId && node.ecc?.incarnation === incarnation);
-  const layout = layoutOf(report, map);
   return serviceState(map, n, leader !== undefined, {
     nodes: nodes.length,
     up,
@@ -61,7 +65,7 @@ export function stateOf(report: ClusterReport, map: MapReport, n: number): Servi
     votersUp: Math.min(up, leader?.reachable ?? machinesUp(report)),
     votersNeeded: needed,
     lostGroups: lostGroups(report),
-    isUp,
-    zonesMayFail: hasZones(layout) ? judgeLayout(layout, usableBytesOf(report)).tolerance.zones : undefined,
+    isUp: isUpIn(report),
+    quorums: layoutOf(report, map),
   });
 }

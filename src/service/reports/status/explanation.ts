@@ -10,7 +10,7 @@ import { lostGroups, reportsLoss } from './cluster-state.js';
 import { additionalWorkers, machinesUp } from './machines.js';
 import { successorsOf } from './node-positions.js';
 import { describeProgress, progressEvent } from './recovery-events.js';
-import { summary, describeUnassigned } from './sentences.js';
+import { summary, describeUnassigned, replacementWait, restartLines } from './sentences.js';
 import { hostPlaceholderNote, joinCommand, replaceCommand } from './start-command.js';
 import { describeSuspect, isExcludedNode, suspectAdvice, suspectsOf } from './suspects.js';
 import { mayRollBack, ROLLBACK_HINT } from './write-guarantee.js';
@@ -58,6 +58,7 @@ export function explain(
       ...(map === undefined ? [] : [...describeUnassigned(report), ...leastRedundantGroup(report, map)]),
     ],
     underWay: [
+      ...restartLines(report),
       ...suspects.map(({ nodeId }) => `the peers of ${nodeId} probe it every second`),
       ...missing.flatMap((node) => workInProgress(node, report)),
     ],
@@ -194,13 +195,12 @@ function operatorSteps(
   if (stage === 'down' && row !== undefined) {
     const successors = successorsOf(report, nodeId).nodes;
     const get = successors.length === 1 ? 'gets' : 'get';
-    const automatic =
-      `or wait: ${successors.join(', ')} ${get} its shard positions when ${nodeId} has been down for ` +
-      '--replace-after (default 10m)';
+    const wait = replacementWait(report, nodeId);
+    const automatic = `or wait: ${successors.join(', ')} ${get} its shard positions when ${nodeId} has been down for ${wait}`;
     return [
       `start ${nodeId} on its machine, with its previous data directory: ${startCommand(row, report)}`,
       ...(canElect(report) ? [replacementAdvice(row)] : []),
-      ...(total === 0 || successors.length === 0 ? [] : [automatic]),
+      ...(total === 0 || successors.length === 0 || wait === undefined ? [] : [automatic]),
     ];
   }
   if ((row?.ecc?.refillPauseMs ?? 0) > 0) {

@@ -9,6 +9,7 @@ import { STANDARD_LAYOUT } from '../../../core/store/segments/layout.js';
 import type { ClusterReport } from '../cluster-report.js';
 import { hasZones, layoutOf, type LayoutSummary, summarizeLayout, usableBytesOf } from './layout.js';
 import { machineOf } from './machines.js';
+import { replacementWait } from './sentences.js';
 
 export interface LayoutForecast {
   readonly before: LayoutSummary;
@@ -45,18 +46,28 @@ function plannedLayoutOf(report: ClusterReport): PlannedLayout | undefined {
 
 function forecastChange(report: ClusterReport, layout: PlannedLayout, change: LayoutChange): LayoutForecast {
   const usableBytes = usableBytesOf(report);
+  const down = report.nodes
+    .filter(({ up, nodeId }) => !up && change.removed?.includes(nodeId) !== true)
+    .map(({ nodeId }) => nodeId);
+  const wait = down[0] === undefined ? undefined : replacementWait(report, down[0]);
+  const replaced = wait === undefined ? [] : down;
   // Moves that are still due count for both sides, so that only the change makes a difference.
-  const [before, after] = [forecastLayout(layout, {}, usableBytes), forecastLayout(layout, change, usableBytes)];
+  const [before, after] = [
+    forecastLayout(layout, {}, usableBytes),
+    forecastLayout(layout, { ...change, replaced }, usableBytes),
+  ];
   const showsZones = hasZones(before) || hasZones(after);
   const forecast = compare(
     summarizeLayout(before, usableBytes, showsZones),
     summarizeLayout(after, usableBytes, showsZones),
   );
-  const down = report.nodes.filter(({ up, nodeId }) => !up && change.removed?.includes(nodeId) !== true);
   if (down.length === 0) return forecast;
-  const warning =
-    `${down.map(({ nodeId }) => nodeId).join(', ')} ${down.length === 1 ? 'is' : 'are'} down: these figures count only ` +
-    'the running nodes, and no shard moves between running nodes meanwhile';
+  const [is, it, its] = down.length === 1 ? ['is', 'it', 'its'] : ['are', 'they', 'their'];
+  const outcome =
+    wait === undefined
+      ? `with --replace-after off ${its} shards stay missing until ${it} ${is} back or removed`
+      : `the second figures hold once ${it} ${is} down for ${wait}, when other nodes take the shards that they have room for`;
+  const warning = `${down.join(', ')} ${is} down: only running nodes count, and ${outcome}`;
   return { ...forecast, warnings: [...forecast.warnings, warning] };
 }
 

@@ -1,12 +1,14 @@
 /**
  * Describes the layout of an ecc-mode cluster from its report, for the judge in core/cluster/placement/layout.ts. Pure.
  */
-import { dataPositionsOf, type MapReport } from '../../../core/cluster/map/map-report.js';
+import type { MapReport } from '../../../core/cluster/map/map-report.js';
 import type { BalancedNode } from '../../../core/cluster/placement/balance.js';
 import type { PlannedLayout } from '../../../core/cluster/placement/forecast.js';
 import { judgeLayout, type UsableBytes } from '../../../core/cluster/placement/layout.js';
 import { areZonesInformative } from '../../../core/cluster/placement/zones.js';
 import { removedHolders } from '../../../core/cluster/redundancy.js';
+import { layoutGroupsOf } from '../../../core/cluster/service-state.js';
+import { majorityOf } from '../../../core/cluster/view.js';
 import { usableBytesWith } from '../../../core/replication/memory/memory-reserve.js';
 import { policyNamed } from '../../../core/store/reclaim/eviction-policy.js';
 import { STANDARD_LAYOUT } from '../../../core/store/segments/layout.js';
@@ -22,31 +24,42 @@ export function layoutOf(report: ClusterReport, map: MapReport): PlannedLayout {
     const [limitBytes, maxPositions] = [node.capBytes || Infinity, refillPauseMs > 0 ? 0 : mostPlaces];
     nodes.set(node.nodeId, { zone, machine: machineOf(node), limitBytes, maxPositions, roomBytes });
   }
-  const incarnations = new Map(report.nodes.map(({ nodeId, ecc }) => [nodeId, ecc?.incarnation]));
-  const groups = map.groups.map((group) => ({
-    k: dataPositionsOf(group),
-    holders: group.positions.map(({ holder }) => holder),
-    members: group.positions
-      .filter(({ state, holder, incarnation }) => state === 'in-sync' && incarnations.get(holder) === incarnation)
-      .map(({ holder }) => holder),
-  }));
-  const voters = report.nodes
-    .filter(({ role }) => role === 'leader' || role === 'follower')
-    .map(({ nodeId }) => nodeId);
-  // A report does not say whether a node that is down votes, but the leader knows how many do.
-  const voterCount = report.nodes.find(({ role }) => role === 'leader')?.clusterSize ?? voters.length;
-  const down = report.nodes.filter(({ up, workerOf }) => !up && workerOf === undefined).map(({ nodeId }) => nodeId);
+  const groups = layoutGroupsOf(map, isUpIn(report));
   return {
     k,
     m,
     nodes,
     groups,
-    voters,
-    votesNeeded: report.needed,
-    silentVoters: down.slice(0, Math.max(0, voterCount - voters.length)),
+    ...votesOf(report),
     removedHolders: removedHolders(report),
     dataBytes: positionBytesOf(report, groups) * groups.reduce((sum, group) => sum + group.k, 0),
   };
+}
+
+export function isUpIn({ nodes }: ClusterReport): (nodeId: string, incarnation: number) => boolean {
+  const incarnations = new Map(nodes.map(({ nodeId, ecc }) => [nodeId, ecc?.incarnation]));
+  return (nodeId, incarnation) => incarnations.get(nodeId) === incarnation;
+}
+
+/**
+ * Returns the voters, in either mode. A report does not say whether a node that is down votes. The leader's figures
+ * count either the voters or, if that leaves less to spare, all nodes, so the votes have at least as much to spare.
+ */
+export function votesOf(report: ClusterReport): Pick<PlannedLayout, 'voters' | 'votesNeeded' | 'silentVoters'> {
+  const { nodes } = report;
+  const voters = nodes.filter(({ role }) => role === 'leader' || role === 'follower').map(({ nodeId }) => nodeId);
+  const mayVote = nodes.filter(({ role, workerOf }) => !['learner', 'worker'].includes(role) && workerOf === undefined);
+  const down = mayVote.filter(({ up }) => !up).map(({ nodeId }) => nodeId);
+  const leader = nodes.find(({ role }) => role === 'leader');
+  let count = Math.max(voters.length, Math.min(leader?.clusterSize ?? Infinity, mayVote.length));
+  if (leader !== undefined && report.map !== undefined && leader.clusterSize >= nodes.length) {
+    const spare = Math.min(leader.reachable, report.up) - leader.needed;
+    // The most voters with which that many may fail.
+    const most = 2 * (voters.length - spare) - 1;
+    count = Math.max(mayVote.length - down.length, Math.min(count, most));
+  }
+  const votesNeeded = report.map === undefined ? report.needed : majorityOf(count);
+  return { voters, votesNeeded, silentVoters: down.slice(0, count - voters.length) };
 }
 
 /** Returns the average size of a position that is in sync. */

@@ -5,10 +5,10 @@
 import { formatBytes, formatDuration } from '../../../base/amounts.js';
 import type { MapReport } from '../../../core/cluster/map/map-report.js';
 import { removedHolders } from '../../../core/cluster/redundancy.js';
-import { describeService } from '../../../core/cluster/service-state.js';
+import { describeService, describeTolerance } from '../../../core/cluster/service-state.js';
 import { recoveryProgress, type NodeRecovery } from '../../../core/recovery/recovery-progress.js';
 import type { ClusterReport, NodeReport, PersistenceReport } from '../cluster-report.js';
-import { stateOf } from './cluster-state.js';
+import { nodesThatMayFail, stateOf } from './cluster-state.js';
 import { healthOf } from './health.js';
 import { successorsOf, successorsAfterRemoval } from './node-positions.js';
 import { summarizeSuspect, suspectsOf } from './suspects.js';
@@ -22,13 +22,11 @@ function describeCluster(report: ClusterReport): string {
   const { nodes, up, needed, clusterId, mode } = report;
   const cluster = clusterId === '' ? 'cluster not bootstrapped yet' : `cluster ${clusterId.slice(0, 8)}, ${mode} mode`;
   if (report.map !== undefined) return `${cluster}${eccSummary(report, report.map)}`;
-  const spare = up - needed;
   const leader = nodes.find((node) => node.role === 'leader');
   const count = `${up} of ${nodes.length} nodes up`;
-  if (spare < 0) return `${cluster}: not serving; ${count}, ${needed} needed`;
+  if (up < needed) return `${cluster}: not serving; ${count}, ${needed} needed`;
   if (leader === undefined) return `${cluster}: not serving; ${count}, no leader elected yet`;
-  const more = spare === 0 ? 'no further node may fail' : `${spare} more ${spare === 1 ? 'node' : 'nodes'} may fail`;
-  return `${cluster}: serving; ${count}, ${more}`;
+  return `${cluster}: serving; ${count}, ${describeTolerance(nodesThatMayFail(report))}`;
 }
 
 /**
@@ -69,6 +67,25 @@ export function recoveryLines(nodes: readonly NodeReport[]): readonly string[] {
     return `${nodeId} is resyncing: ${percent}%, ${describeResync(progress)}`;
   });
   return [...resyncing, ...pausedLines];
+}
+
+/** Returns one line for each node that is away for a planned restart. */
+export function restartLines(report: ClusterReport): readonly string[] {
+  return (report.map?.restarts ?? []).flatMap(({ nodeId, graceMs }) => {
+    if (!report.nodes.some((node) => node.nodeId === nodeId && !node.up)) return [];
+    const wait = replacementWait(report, nodeId);
+    const replacement = wait === undefined ? '' : `; other nodes may take its shards when it has been down for ${wait}`;
+    return `${nodeId} was stopped cleanly, and has a grace period of ${formatDuration(graceMs)} to save and load its values${replacement}`;
+  });
+}
+
+/** Describes how long a node must be down to be replaced, such as "--replace-after (10 min)". Undefined means never. */
+export function replacementWait({ nodes, map }: ClusterReport, nodeId: string): string | undefined {
+  const afterMs = nodes.find(({ role }) => role === 'leader')?.ecc?.replaceAfterMs;
+  if (afterMs === 0) return undefined;
+  const setting = `--replace-after (${afterMs === undefined ? 'default 10m' : formatDuration(afterMs)})`;
+  const graceMs = map?.restarts?.find((restart) => restart.nodeId === nodeId)?.graceMs;
+  return graceMs === undefined ? setting : `${setting} plus its grace period (${formatDuration(graceMs)})`;
 }
 
 /** Returns one line for each node that has background jobs. */

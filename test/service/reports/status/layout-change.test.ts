@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
+import type { ClusterReport } from '../../../../src/service/reports/cluster-report.js';
 import { forecastAddition, forecastRemoval } from '../../../../src/service/reports/status/layout-change.js';
-import { clusterOf } from '../../../cli/some-reports.js';
+import { clusterOf, DOWN } from '../../../cli/some-reports.js';
 import { GIB, machinesIn, ModelCluster } from '../../../core/cluster/placement/model-cluster.js';
 
 const RS21 = { k: 2, m: 1 };
@@ -57,6 +58,35 @@ describe('an addition', () => {
     const forecast = forecastAddition(new ModelCluster(RS21, machinesIn('aaa', Infinity)).report(), 'n4', {});
     expect([forecast?.after.capacityBytes, forecast?.nextStep]).toEqual([null, undefined]);
     expect(forecastAddition(clusterOf(undefined), 'n4', {})).toBeUndefined();
+  });
+});
+
+describe('an addition while nodes are down', () => {
+  function withDown(report: ClusterReport, down: readonly string[], replaceAfterMs: number): ClusterReport {
+    const nodes = report.nodes.map((node) =>
+      down.includes(node.nodeId)
+        ? { ...node, ...DOWN, bytesFor: {} }
+        : { ...node, ecc: node.ecc && { ...node.ecc, replaceAfterMs } },
+    );
+    return { ...report, nodes, up: nodes.length - down.length };
+  }
+
+  test.each([
+    ['restores the tolerance', RS21, 'aaa', ['n3'], 1_000, undefined, [0, 1]],
+    ['replaces one of two', RS32, 'aaaaa', ['n4', 'n5'], 1_000, undefined, [0, 1]],
+    ['replaces nothing if that is turned off', RS21, 'aaa', ['n3'], 0, undefined, [0, 0]],
+    ['does not help if the node is too small', RS21, 'aaa', ['n3'], 1_000, GIB, [0, 0]],
+  ])('%s', (_, code, zones, down, replaceAfterMs, limitBytes, expected) => {
+    const cluster = new ModelCluster(code, machinesIn(zones)).fill(0.8);
+    const forecast = forecastAddition(withDown(cluster.report(), down, replaceAfterMs), 'n9', { limitBytes });
+    expect([forecast?.before.nodesMayFail, forecast?.after.nodesMayFail]).toEqual(expected);
+    expect(forecast?.warnings).toContainEqual(expect.stringContaining('down: only running nodes count'));
+  });
+
+  test('in place of a dead node adds no capacity', () => {
+    const cluster = new ModelCluster(RS21, machinesIn('aaa')).fill(0.5);
+    const forecast = forecastAddition(withDown(cluster.report(), ['n3'], 1_000), 'n4', {});
+    expect(forecast?.after).toMatchObject({ capacityBytes: cluster.capacityBytes, unusableBytes: {} });
   });
 });
 

@@ -316,7 +316,11 @@ export interface EccStatus {
     | string
     | undefined;
   /** The data that the node can add without evicting. It is absent without a limit or a shard position. */
-  roomBytes?: number | undefined;
+  roomBytes?:
+    | number
+    | undefined;
+  /** The node's --replace-after, where 0 means never. It is absent from releases up to 0.9.0. */
+  replaceAfterMs?: number | undefined;
 }
 
 export interface PersistenceStatus {
@@ -494,7 +498,17 @@ export interface MapResponse {
   /** Empty in raft mode, and until the groups have been created. */
   groups: MapGroup[];
   /** Absent unless a reshape is running. */
-  reshape: ReshapeStatus | undefined;
+  reshape:
+    | ReshapeStatus
+    | undefined;
+  /** The nodes that were stopped cleanly and are not in sync again yet. Releases up to 0.9.0 report none. */
+  restarts: RestartStatus[];
+}
+
+export interface RestartStatus {
+  nodeId: string;
+  /** The time for saving and loading its values, which is added to --replace-after and --rebuild-delay. */
+  graceMs: number;
 }
 
 export interface Shape {
@@ -2833,6 +2847,7 @@ function createBaseEccStatus(): EccStatus {
     persistence: undefined,
     migration: undefined,
     roomBytes: undefined,
+    replaceAfterMs: undefined,
   };
 }
 
@@ -2883,6 +2898,9 @@ export const EccStatus: MessageFns<EccStatus> = {
     }
     if (message.roomBytes !== undefined) {
       writer.uint32(168).uint64(message.roomBytes);
+    }
+    if (message.replaceAfterMs !== undefined) {
+      writer.uint32(176).uint64(message.replaceAfterMs);
     }
     return writer;
   },
@@ -3020,6 +3038,14 @@ export const EccStatus: MessageFns<EccStatus> = {
             }
 
             message.roomBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 22: {
+            if (tag !== 176) {
+              break;
+            }
+
+            message.replaceAfterMs = longToNumber(reader.uint64());
             continue;
           }
         }
@@ -4315,7 +4341,7 @@ export const MapRequest: MessageFns<MapRequest> = {
 };
 
 function createBaseMapResponse(): MapResponse {
-  return { k: 0, m: 0, mapIndex: 0, groups: [], reshape: undefined };
+  return { k: 0, m: 0, mapIndex: 0, groups: [], reshape: undefined, restarts: [] };
 }
 
 export const MapResponse: MessageFns<MapResponse> = {
@@ -4334,6 +4360,9 @@ export const MapResponse: MessageFns<MapResponse> = {
     }
     if (message.reshape !== undefined) {
       ReshapeStatus.encode(message.reshape, writer.uint32(42).fork()).join();
+    }
+    for (const v of message.restarts) {
+      RestartStatus.encode(v!, writer.uint32(50).fork()).join();
     }
     return writer;
   },
@@ -4389,6 +4418,71 @@ export const MapResponse: MessageFns<MapResponse> = {
             }
 
             message.reshape = ReshapeStatus.decode(reader, reader.uint32());
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.restarts.push(RestartStatus.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseRestartStatus(): RestartStatus {
+  return { nodeId: "", graceMs: 0 };
+}
+
+export const RestartStatus: MessageFns<RestartStatus> = {
+  encode(message: RestartStatus, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.nodeId !== "") {
+      writer.uint32(10).string(message.nodeId);
+    }
+    if (message.graceMs !== 0) {
+      writer.uint32(16).uint64(message.graceMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RestartStatus {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRestartStatus();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.nodeId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.graceMs = longToNumber(reader.uint64());
             continue;
           }
         }
