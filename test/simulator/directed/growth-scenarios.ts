@@ -46,6 +46,27 @@ export const GROWTH_SCENARIOS: Record<string, Scenario> = {
     },
   ],
 
+  'a small node joins a large one and small ones': [
+    {
+      ...faultFreeEcc({ code: CODE, replaceAfterMs: REPLACE_AFTER_MS, groupsPerNode: 4 }),
+      nodes: 6,
+      memoryRules: [{ ...LARGE, maxBytes: 4 * MIN_BYTES }],
+      memoryRulesOf: { n1: { ...LARGE, maxBytes: 10 * MIN_BYTES } },
+    },
+    async (sim) => {
+      const small = sim.node('n6');
+      await sim.moveLeadershipFrom(small);
+      small.crash();
+      await sim.until('the others take its positions', () => positionsOf(sim, 'n6') === 0);
+      await sim.pass(1_000);
+      small.start();
+      await sim.pass(8_000);
+      const counts = ['n2', 'n3', 'n4', 'n5', 'n6'].map((host) => positionsOf(sim, host));
+      sim.expect('I19: equal nodes have equal shares', Math.max(...counts) - Math.min(...counts) <= 2);
+      sim.expect('I19: a larger node has a larger share', positionsOf(sim, 'n1') >= 1.8 * Math.max(...counts));
+    },
+  ],
+
   'a node of a full cache stays down': [
     fourNodes(LARGE),
     async (sim) => {

@@ -14,6 +14,7 @@ import {
 } from '../../../src/core/cluster/map/cluster-map.js';
 import type { MapCommand } from '../../../src/core/cluster/map/map-commands.js';
 import type { PeerMessage } from '../../../src/core/raft/messages.js';
+import { usableBytesWith } from '../../../src/core/replication/memory/memory-reserve.js';
 import { findLeaks } from '../../support/leftovers.js';
 import { DictionaryCounts } from '../dictionary-counts.js';
 import { ECC_FAULTS } from '../fault-counts.js';
@@ -45,6 +46,7 @@ import { ParityChecker } from './invariants/parity-checker.js';
 import { ReleaseChecker } from './invariants/release-checker.js';
 import { SealedSegments } from './invariants/sealed-segments.js';
 import { ShardChecker } from './invariants/shard-checker.js';
+import { ReportedLimits } from './invariants/reported-limits.js';
 import { checkSuccessor, checkShares } from './invariants/share-checker.js';
 import { StateChecker } from './invariants/state-checker.js';
 import { LossOracle } from './loss-oracle.js';
@@ -91,6 +93,7 @@ export class EccMode implements SimMode, EccCluster {
   readonly powerCuts: PowerCuts;
   readonly flips = new Flips();
   readonly segmentFlips = new SegmentFlips();
+  private readonly reportedLimits = new ReportedLimits();
   private readonly world: World;
   private readonly ecc: EccParameters;
   private readonly prng: Prng;
@@ -190,15 +193,17 @@ export class EccMode implements SimMode, EccCluster {
         const { index, command } = change;
         world.trace.record(world.time.nowMs, 'map', command.type, index, JSON.stringify(command));
         this.commands.push(command);
-        // Shares follow the memory limits, which test/core/cluster/placement/ checks.
         const { memoryRules, memoryRulesOf = {} } = world.parameters;
         const hasEqualNodes =
           new Set([...memoryRules, ...Object.values(memoryRulesOf)].map(({ maxBytes }) => maxBytes)).size === 1;
         if (ecc.zones === 1 && hasEqualNodes) checkShares(change, fail);
         // Otherwise some positions count as several.
         const machineOf = (host: string): string => locationOf(host, world.parameters).machine || host;
-        if (ecc.positionLoads.times === 1)
-          checkMove(change, { zones: ecc.zones, hasEqualNodes, machineOf, isRemoved, fail });
+        const sizesOf = (host: string): readonly number[] =>
+          this.reportedLimits
+            .of(host, this.nowMs)
+            .map((limit) => Math.max(1, usableBytesWith(ecc.layout)(limit, change.before, { data: 0, parity: 0 })));
+        if (ecc.positionLoads.times === 1) checkMove(change, { zones: ecc.zones, sizesOf, machineOf, isRemoved, fail });
         this.leases.onMapChange(change);
         this.migrations.onMapChange(change);
         this.absences.onMapChange(change);
@@ -276,7 +281,11 @@ export class EccMode implements SimMode, EccCluster {
   newPlane(deps: PlaneDeps): PlaneSetup {
     const { world, ecc, net, logs, shards, folders } = this;
     const onRebuild = (): void => void this.rebuilds++;
-    const known = { newestMap: () => this.map, persistAt: this.powerCuts.persistAt.bind(this.powerCuts) };
+    const known = {
+      limits: this.reportedLimits,
+      newestMap: () => this.map,
+      persistAt: this.powerCuts.persistAt.bind(this.powerCuts),
+    };
     const plane = new EccSimPlane({ world, ecc, net, logs, shards, folders, onRebuild, ...known }, deps);
     this.planes.set(deps.host, plane);
     this.onProcesses();

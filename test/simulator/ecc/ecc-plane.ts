@@ -50,6 +50,7 @@ import { EccProcess } from './ecc-process.js';
 import { SimFoldWorker } from './fold-worker.js';
 import { admissionMismatch } from './invariants/admission-checker.js';
 import type { LogChecker } from './invariants/log-checker.js';
+import type { ReportedLimits } from './invariants/reported-limits.js';
 import type { ShardChecker } from './invariants/shard-checker.js';
 import { checkTrimming, diskRulesOf } from './power-cuts.js';
 import { zoneOfHost } from './sim-zones.js';
@@ -102,6 +103,7 @@ export interface EccPlaneDeps {
   readonly logs: LogChecker;
   readonly shards: ShardChecker;
   readonly folders: ValueDirs;
+  readonly limits: ReportedLimits;
   readonly newestMap: () => ClusterMap;
   /** Returns the setting as seen by a node that learns of changes with this delay. */
   readonly persistAt: (lateMs: number, startedAtMs: number) => Persist;
@@ -203,6 +205,7 @@ export class EccSimPlane implements SimPlane {
       },
       submit: (requests, onHandled) => deps.submit(requests, onHandled),
       report: ({ loads, ...report }) => {
+        shared.limits.record(host, report.limitBytes ?? Infinity, world.time.nowMs);
         const heavy = loads.map((load) => ({ ...load, bytes: load.bytes * ecc.positionLoads.times }));
         deps.sendToControl((control) => control.report({ ...report, loads: heavy }));
       },

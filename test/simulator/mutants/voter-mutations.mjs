@@ -51,6 +51,14 @@ export const VOTER_MUTATIONS = [
     put: 'const [limitBytes, roomBytes] = [Infinity, Infinity];',
   },
   {
+    name: 'shares-ignore-memory-limits',
+    breaks: 'I19: a move evens out the positions per byte',
+    scenario: 'a small node joins a large one and small ones',
+    file: 'src/core/cluster/placement/balance.ts',
+    find: 'size: Math.max(MIN_SIZE, sizeOf(nodeId))',
+    put: 'size: 1',
+  },
+  {
     name: 'replacement-evicts',
     breaks: 'I130 c: only nodes with room replace one that is down',
     scenario: 'a node of a full cache stays down',

@@ -1,18 +1,18 @@
 /**
  * Checks I19: a shard position starts to move only if that spreads the holders of its group more evenly over the zones
- * or, with that spread unchanged, the positions more evenly over the nodes. Rebalancing therefore terminates. The check
- * recomputes this from the map alone.
+ * or, with that spread unchanged, the positions more evenly over the nodes' memory. Rebalancing therefore terminates.
+ * The check recomputes this from the map and the memory limits.
  */
 import type { NodeId } from '../../../../src/base/ids.js';
 import { groupOf } from '../../../../src/core/cluster/map/cluster-map.js';
-import { shardCountsOf, type ShardCounts } from '../../../../src/core/cluster/placement/shard-counts.js';
+import { shardCountsOf } from '../../../../src/core/cluster/placement/shard-counts.js';
 import { zoneOfHost } from '../sim-zones.js';
 import type { MapChange } from './map-checker.js';
 
 export interface MoveRules {
   readonly zones: number;
-  /** Otherwise a larger node may take positions from one that has fewer. */
-  readonly hasEqualNodes: boolean;
+  /** Returns the memory for shard positions that the leader may have assumed. It is Infinity without any limit. */
+  readonly sizesOf: (host: string) => readonly number[];
   readonly machineOf: (host: string) => string;
   /** Its positions may move to nodes that have more. */
   readonly isRemoved: (host: string) => boolean;
@@ -21,7 +21,7 @@ export interface MoveRules {
 
 export function checkMove(
   { command, before }: MapChange,
-  { zones, hasEqualNodes, machineOf, isRemoved, fail }: MoveRules,
+  { zones, sizesOf, machineOf, isRemoved, fail }: MoveRules,
 ): void {
   if (command.type !== 'begin-move') return;
   const { position, member } = command;
@@ -37,12 +37,20 @@ export function checkMove(
   const zonesAfter = imbalance(countZones(holders.with(position, member.nodeId), zones));
   if (zonesAfter < zonesBefore) return;
   const kind = position < before.k ? 'data' : 'parity';
-  const nodes = [from, member.nodeId].map((nodeId) => shardCountsOf(before, nodeId));
-  const nodesAfter = nodes.map((counts, i) => ({ ...counts, [kind]: counts[kind] + (i === 0 ? -1 : 1) }));
-  if (zonesAfter === zonesBefore && (!hasEqualNodes || imbalanceOf(nodesAfter) < imbalanceOf(nodes))) return;
-  const [has, gets] = nodes.map(({ data, parity }) => `${data} data and ${parity} parity places`);
-  const what = `a ${kind} place of group ${command.group} goes from ${from}, with ${has}, to ${member.nodeId}, with ${gets}`;
-  fail('I19: a move spreads positions more evenly', what);
+  const [donor, recipient] = [shardCountsOf(before, from), shardCountsOf(before, member.nodeId)];
+  // A position counts twice, because both those of its kind and all together are balanced.
+  const had = donor[kind] + donor.data + donor.parity;
+  const gets = recipient[kind] + recipient.data + recipient.parity + 2;
+  const [donorSizes, recipientSizes] = [sizesOf(from), sizesOf(member.nodeId)];
+  // Per byte, the recipient must end with fewer positions than the donor had.
+  const isEvener = donorSizes.some((a) =>
+    recipientSizes.some((b) => (a === b ? gets < had : Number.isFinite(a + b) && gets / b < had / a)),
+  );
+  if (zonesAfter === zonesBefore && isEvener) return;
+  const describe = (host: string, { data, parity }: typeof donor, sizes: readonly number[]): string =>
+    `${host}, with ${data} data and ${parity} parity positions in ${sizes.join(' or ')} bytes`;
+  const what = `from ${describe(from, donor, donorSizes)}, to ${describe(member.nodeId, recipient, recipientSizes)}`;
+  fail('I19: a move spreads positions more evenly', `a ${kind} position of group ${command.group} goes ${what}`);
 }
 
 function countZones(holders: readonly NodeId[], zones: number): readonly number[] {
@@ -56,10 +64,6 @@ function countBy(holders: readonly NodeId[], domainOf: (host: string) => string)
     counts.set(domain, (counts.get(domain) ?? 0) + 1);
   }
   return [...counts.values()];
-}
-
-function imbalanceOf(nodes: readonly ShardCounts[]): number {
-  return imbalance(nodes.flatMap(({ data, parity }) => [data, parity, data + parity]));
 }
 
 /** Returns the sum of the squares, which is smallest for an even distribution. */
