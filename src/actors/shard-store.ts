@@ -89,7 +89,8 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
   /** The count as of `newestIndex`. */
   private droppedDictionaries = 0;
   private stopped = false;
-  private hasFailed = false;
+  /** Whether a core has failed, so that there are no images to export. Only this class sets it. */
+  hasFailed = false;
 
   constructor(deps: ShardStoreDeps) {
     const { self, scheduler, forwarder, readGrant, files, logger, layout = STANDARD_LAYOUT } = deps;

@@ -193,6 +193,7 @@ export class EccPlane implements NodePlane {
     this.deps.control()?.stopHeartbeats().catch(this.deps.onFailure);
     await Promise.all([this.forwardingServer?.close(FORWARDING_GRACE_MS), persistence.stop()]);
     await persistence.write(this.store.exportImages());
+    if (this.store.hasFailed) throw new Error('the store failed while the node was stopping, so no image was written');
   }
 
   async close(): Promise<void> {
