@@ -177,6 +177,8 @@ export const FEATURE_VERSIONS = {
   boundedScans: 15,
   /** The steps of a flush in raft mode may list the tags of their keys (store/index/database-tags.ts). */
   listedFlushes: 15,
+  /** In ecc mode a TTL change is an override beside the record, which is not rewritten (I150). */
+  expiryOverrides: 15,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

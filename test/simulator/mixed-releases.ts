@@ -50,6 +50,7 @@ function featuresIn(message: DataMessage): readonly Feature[] {
     visitEntry(entry, {
       clear: () => features.push('clearedRecords'),
       discard: () => features.push('clearedRecords'),
+      override: () => features.push('expiryOverrides'),
       // The bytes of a sparse release are assembled outside its entry.
       release: (_number, _checksum, bytes) => bytes.buffer !== entry.buffer && features.push('sparseReleases'),
     });

@@ -15,7 +15,8 @@ export const NEWEST_RULES: MemoryRules = { ...NO_LIMIT, ...NEWEST_FORMATS };
 
 export function withNewestFormats(store: SegmentStore): SegmentStore {
   Object.assign(store.limiter, NEWEST_FORMATS);
-  store.partition.logsRenewals = store.partition.logsSparseReleases = true;
+  const { partition } = store;
+  partition.logsRenewals = partition.logsSparseReleases = partition.logsOverrides = true;
   store.evictor.adoptRules();
   return store;
 }

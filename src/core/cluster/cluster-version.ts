@@ -106,7 +106,11 @@ export const CLUSTER_VERSIONS = [
       'grace periods for planned restarts in ecc mode; samples of keys instead of records for `volatile-ttl`, and overwrites at their stored size, in raft mode; ' +
       'bulk sets for imports; the replay of backlogs by returning nodes; flushes and cleaning that resend no live values',
   },
-  { version: 15, release: '0.10.0', enables: 'the formats of release 0.10.0' },
+  {
+    version: 15,
+    release: '0.10.0',
+    enables: 'bounded scans, flushes of small databases by their tags, and TTL changes that write no value in ecc mode',
+  },
 ] as const satisfies readonly ClusterVersion[];
 
 export interface ClusterVersion {

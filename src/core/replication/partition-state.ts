@@ -205,6 +205,10 @@ export class EntryApplier implements EntryVisitor {
     this.store.remove(this.withoutAwaited(records));
   }
 
+  override(location: Location, expiresAtMs: number): void {
+    if (!this.isAwaited(location)) this.store.override(location, expiresAtMs);
+  }
+
   seal(number: number, length: number, checksum: number, serial: number): void {
     const isDeferred = this.hooks.defersFold?.(number) === true;
     this.store.seal(number, number, isDeferred ? checksum : undefined);

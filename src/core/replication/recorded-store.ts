@@ -16,6 +16,7 @@ import { isNumbered, RECORD_HEAD, RecordRefs, RecordView } from '../store/segmen
 import { type Head, HEADS, segmentCharge } from '../store/segments/segment.js';
 import { SegmentStore } from '../store/segments/segment-store.js';
 import {
+  costOfOverride,
   encodeHeader,
   type EntryHeader,
   EntryWriter,
@@ -283,6 +284,22 @@ export class EntryRecorder implements LocationCommands {
     this.makeSpace(sizeBytes);
     this.store.move(to, from, tag, sizeBytes, isRenewed);
     this.writer.move(to, from, tag, this.bytesAt(to, sizeBytes), isRenewed && this.store.logsRenewals);
+    // I150 b: a learner may lack the source's segment, and no entry may end between the two commands.
+    const expiresAtMs = this.store.table.overrideAt(to);
+    if (expiresAtMs !== undefined) this.logOverride(to, expiresAtMs, undefined);
+  }
+
+  override(location: Location, expiresAtMs: number, tag: number): void {
+    this.makeSpace(0);
+    this.observer?.onOverride(location, tag);
+    this.logOverride(location, expiresAtMs, this.store.table.overrideAt(location));
+    this.store.override(location, expiresAtMs);
+    this.changedTags = appended(this.changedTags, tag);
+  }
+
+  private logOverride(location: Location, expiresAtMs: number, before: number | undefined): void {
+    this.writer.override(location, expiresAtMs, before);
+    this.openCost += costOfOverride(before);
   }
 
   remove(records: RecordRefs, reason: RemoveReason): void {

@@ -80,6 +80,13 @@ class Inverter implements EntryVisitor {
     });
   }
 
+  override(location: Location, _expiresAtMs: number, before: number | undefined): void {
+    this.inverses.push(() => {
+      this.store.table.setOverride(location, before);
+      this.markPossiblyDue(location);
+    });
+  }
+
   seal(segment: number): void {
     this.inverses.push(() => this.store.table.undoSeal(segment));
   }

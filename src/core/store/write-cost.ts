@@ -74,10 +74,13 @@ export function costOfWrite(store: SegmentStore, request: KeyWrite, nowMs: numbe
   return { bytes, grows: growth > 0, growthBytes: Math.max(0, growth), lengthens };
 }
 
-/** Returns the cost of a TTL change. For a large value only the head is rewritten. */
+/** Returns the cost of a TTL change. For a large value at most the head is rewritten. */
 function costOfLifetime(store: SegmentStore, key: Uint8Array, valueBytes: number): WriteCost {
   const isLarge = valueBytes > store.partition.table.layout.fragmentAboveBytes;
-  return { bytes: placed(store, key.length, isLarge ? store.entry.storedBytes : valueBytes), grows: false };
+  return {
+    bytes: placed(store, key.length, store.rewrittenBytes(isLarge ? store.entry.storedBytes : valueBytes)),
+    grows: false,
+  };
 }
 
 function costOfChange(store: SegmentStore, request: ChangeHash): WriteCost {
@@ -125,7 +128,8 @@ function costOfTransaction(
     if (written === undefined) continue;
     if (request.type === 'change-hash') continue;
     bytes += FIXED_BYTES;
-    recordsBytes += recordBytes(RECORD_VALUE, request.key.length, written, true);
+    const valueBytes = request.type === 'expire' ? store.rewrittenBytes(written) : written;
+    recordsBytes += recordBytes(RECORD_VALUE, request.key.length, valueBytes, true);
   }
   const keyBytes = requests.reduce((max, { key }) => Math.max(max, key.length), 0);
   const runs = costOfRuns(store, requests);

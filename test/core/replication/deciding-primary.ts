@@ -50,7 +50,7 @@ const spec: fc.Arbitrary<Spec> = fc.oneof(
     arbitrary: fc.record({ type: fc.constant('set' as const), lifetime, condition, returnOld: fc.boolean() }),
   },
   { weight: 3, arbitrary: fc.record({ type: fc.constant('delete' as const), condition }) },
-  { weight: 2, arbitrary: fc.record({ type: fc.constant('expire' as const), lifetime }) },
+  { weight: 5, arbitrary: fc.record({ type: fc.constant('expire' as const), lifetime }) },
   { weight: 3, arbitrary: fc.constantFrom<Spec>({ type: 'increment' }, { type: 'append' }) },
 );
 const step: fc.Arbitrary<Step> = fc.oneof(

@@ -26,6 +26,8 @@ import { SegmentRebuilds } from './group-world/segment-rebuilds.js';
 
 const STEPS_PER_WRITE = 12;
 const KEYS = 20;
+/** No run lasts this long. */
+const DISTANT_MS = 2 ** 44;
 const VALUE_BYTES = [8, 60, 300, 900, 9000];
 
 export class GroupSimulation {
@@ -218,18 +220,19 @@ export class GroupSimulation {
     const node = this.members.serving(position);
     const primary = node?.replica?.primary(position);
     if (node?.self === undefined || primary?.serving !== true || primary.isFull) return;
-    primary.store.partition.logsSparseReleases = true;
+    primary.store.partition.logsSparseReleases = primary.store.partition.logsOverrides = true;
     const key = `key-${prng.below(KEYS)}`;
     const isDelete = prng.below(6) === 0;
     const value = isDelete ? undefined : `${this.writes}`.padEnd(prng.pick(VALUE_BYTES), '.');
     const bytes = new TextEncoder().encode(key);
     // A key that may lie in a folded segment has to be read from there first.
     if (!this.rebuilds.rebuildFor(node, position, bytes)) return;
-    const { index } = primary.change(() =>
-      value === undefined
-        ? primary.store.delete(bytes, this.nowMs)
-        : primary.store.set(bytes, new TextEncoder().encode(value), versionOf(primary, bytes), this.nowMs),
-    );
+    const { store } = primary;
+    const { index } = primary.change(() => {
+      if (value === undefined) store.delete(bytes, this.nowMs);
+      else store.set(bytes, new TextEncoder().encode(value), versionOf(primary, bytes), this.nowMs);
+      if (this.writes % 3 === 0) store.setExpiry(bytes, DISTANT_MS + this.writes, this.nowMs);
+    });
     this.writes++;
     if (index === 0) return;
     this.acknowledged.onWritten({ position, index, key, value, by: primary });

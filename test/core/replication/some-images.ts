@@ -14,6 +14,8 @@ export function someImage(): GroupImage {
   const { store } = recordedStore({ hash: new SipKeyHash(seedOfCluster(CLUSTER)) });
   for (let i = 0; i < 150; i++) store.set(Uint8Array.of(1, i), new Uint8Array(100).fill(i), i + 1, 1);
   for (let i = 0; i < 150; i += 30) store.delete(Uint8Array.of(1, i), 1);
+  store.set(Uint8Array.of(2), new Uint8Array(300), 151, 1);
+  store.setExpiry(Uint8Array.of(2), 9_000, 1);
   const { partition } = store;
   partition.dropBytes(1);
   const retained = new SegmentCandidates();

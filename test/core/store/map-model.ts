@@ -35,10 +35,10 @@ export class MapModel {
     return true;
   }
 
-  setExpiry(key: Uint8Array, expiresAtMs: number, version: number, nowMs: number): boolean {
+  setExpiry(key: Uint8Array, expiresAtMs: number, nowMs: number): boolean {
     this.tick(nowMs);
     const entry = this.get(key, nowMs);
-    if (entry !== undefined) this.entries.set(toLatin1(key), { ...entry, version, expiresAtMs });
+    if (entry !== undefined) this.entries.set(toLatin1(key), { ...entry, expiresAtMs });
     return entry !== undefined;
   }
 

@@ -85,6 +85,11 @@ export class Mirror implements LocationCommands {
     this.primary.move(to, from, tag, sizeBytes);
   }
 
+  override(location: number, expiresAtMs: number): void {
+    this.copy.override(location, expiresAtMs);
+    this.primary.override(location, expiresAtMs);
+  }
+
   remove(records: RecordRefs): void {
     this.copy.remove(records);
     this.primary.remove(records);

@@ -95,6 +95,7 @@ function visitorCalls(bytes: Uint8Array): unknown[] {
     put: record('put'),
     move: record('move'),
     remove: record('remove'),
+    override: record('override'),
     seal: record('seal'),
     release: record('release'),
     lose: record('lose'),
@@ -112,7 +113,7 @@ function rewritten(bytes: Uint8Array): Uint8Array {
 
 const someEntry = fc
   .array(
-    fc.record({ kind: fc.nat(9), segment: fc.nat(500), word: fc.integer(), bytes: fc.uint8Array({ maxLength: 30 }) }),
+    fc.record({ kind: fc.nat(10), segment: fc.nat(500), word: fc.integer(), bytes: fc.uint8Array({ maxLength: 30 }) }),
     { maxLength: 5 },
   )
   .map((commands) => {
@@ -130,6 +131,7 @@ const someEntry = fc
       if (kind === 6) writer.lose(segment, word, segment, refs);
       if (kind === 7) writer.clear(segment);
       if (kind === 8) writer.discard(segment, word);
+      if (kind === 10) writer.override(word, segment, segment % 3 === 0 ? undefined : segment - 1);
       if (kind === 9) {
         writer.move(word, locationAt(segment + 1, 4), word, bytes);
         writer.release(segment + 1, word, Uint8Array.of(1, 2, 3, 4, ...bytes, 5), true);

@@ -20,6 +20,7 @@ import { LOCK_SCENARIOS } from './lock-scenarios.js';
 import { MAP_SCENARIOS } from './map-scenarios.js';
 import { OPTIMISTIC_SCENARIOS } from './optimistic-scenarios.js';
 import { OVERLOAD_SCENARIOS } from './overload-scenarios.js';
+import { OVERRIDE_SCENARIOS } from './override-scenarios.js';
 import { RAFT_SCENARIOS } from './raft-scenarios.js';
 import { RANGE_SCENARIOS } from './range-scenarios.js';
 import { REPLAY_SCENARIOS } from './replay-scenarios.js';
@@ -50,6 +51,7 @@ export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
     ...LINK_SCENARIOS,
     ...GRAY_SCENARIOS,
     ...OVERLOAD_SCENARIOS,
+    ...OVERRIDE_SCENARIOS,
     ...RANGE_SCENARIOS,
     ...RAFT_SCENARIOS,
     ...REPLAY_SCENARIOS,

@@ -20,6 +20,7 @@ import { OVERLOAD_MUTATIONS } from './overload-mutations.mjs';
 import { RANGE_MUTATIONS } from './range-mutations.mjs';
 import { TRANSACTION_MUTATIONS } from './transaction-mutations.mjs';
 import { RETAINED_MUTATIONS } from './retained-mutations.mjs';
+import { OVERRIDE_MUTATIONS } from './override-mutations.mjs';
 import { REPLAY_MUTATIONS } from './replay-mutations.mjs';
 import { RESERVATION_MUTATIONS } from './reservation-mutations.mjs';
 import { RESHAPE_MUTATIONS } from './reshape-mutations.mjs';
@@ -581,6 +582,7 @@ export const ECC_MUTATIONS = [
   ...RESERVATION_MUTATIONS,
   ...BACKUP_MUTATIONS,
   ...RETAINED_MUTATIONS,
+  ...OVERRIDE_MUTATIONS,
   ...REPLAY_MUTATIONS,
   ...SETTING_MUTATIONS,
   ...FLUSH_MUTATIONS,

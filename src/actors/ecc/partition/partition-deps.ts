@@ -109,10 +109,12 @@ export interface Serving {
 /** Lets the partition's store write the formats that all members support by now. */
 export function adoptFormats(deps: PartitionServiceDeps): void {
   const { limiter, partition } = deps.primary.store;
-  if (limiter.patchesAppends && partition.logsSparseReleases) return;
-  const { collections, smallRecords, largeElements, patchedAppends, keyUse, sparseReleases } = deps.features();
+  if (limiter.patchesAppends && partition.logsOverrides) return;
+  const { collections, smallRecords, largeElements, patchedAppends, keyUse, sparseReleases, expiryOverrides } =
+    deps.features();
   partition.logsRenewals = keyUse;
   partition.logsSparseReleases = sparseReleases;
+  partition.logsOverrides = expiryOverrides;
   limiter.supportsCollections ||= collections;
   limiter.hasSmallRecords ||= smallRecords;
   limiter.hasLargeElements ||= largeElements;

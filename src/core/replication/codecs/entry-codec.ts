@@ -15,9 +15,10 @@
  *   lose     7 segment, checksum, bytes of live records, records (of size 0)
  *   clear    14 index of the entry; from cluster version 14 on, like the next
  *   discard  15 segment, checksum
+ *   override 16 location, expiry time, the override before plus 1 or 0 for none; from cluster version 15 on
  *
  * Superseded and removed records carry their tag and size, because a member that has folded a segment cannot read them
- * from it. `adopted` and the fragments' version are needed only to roll an entry back (recorded-store.ts).
+ * from it. `adopted`, the fragments' version and the override before are needed only to roll an entry back (recorded-store.ts).
  */
 import { appended, NO_ITEMS } from '../../../base/short-lists.js';
 import { type BufferPool, withoutRecycling } from '../../../base/buffer-pool.js';
@@ -26,6 +27,7 @@ import { ByteWriter } from '../../../base/byte-writer.js';
 import { toLatin1 } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
 import { DATABASES, type OtherDbCounts, NO_OTHER_DB_KEYS } from '../../store/databases.js';
+import { MAX_OVERRIDE_GROWTH_BYTES } from '../../store/segments/expiry-overrides.js';
 import { type Location, type SegmentLayout, UNIT_BYTES } from '../../store/segments/layout.js';
 import type { RemoveReason } from '../../store/segments/location-commands.js';
 import { RecordRefs } from '../../store/segments/record.js';
@@ -58,6 +60,8 @@ export interface EntryVisitor {
   move(to: Location, from: Location, tag: number, record: Uint8Array, isRenewed?: boolean): void;
   /** `fragmentsOf` is the records' version if they are fragments that never got a head, and otherwise 0. */
   remove(records: RecordRefs, reason: RemoveReason, fragmentsOf: number): void;
+  /** Changes the expiry time of a record in place (I150). `before` is the override that it had, if any. */
+  override(location: Location, expiresAtMs: number, before: number | undefined): void;
   seal(segment: number, length: number, checksum: number, serial: number): void;
   release(segment: number, checksum: number, bytes: Uint8Array): void;
   /**
@@ -92,6 +96,7 @@ const RENEW = 12;
 const SPARSE_RELEASE = 13;
 const CLEAR = 14;
 const DISCARD = 15;
+const OVERRIDE = 16;
 /** The markers of the optional header fields. */
 const LIVE_FROM = 8;
 const OTHER_DB_KEYS = 9;
@@ -237,6 +242,14 @@ export class EntryWriter implements EntryVisitor {
     this.refs(records);
   }
 
+  override(location: Location, expiresAtMs: number, before: number | undefined): void {
+    this.writer
+      .uint8(OVERRIDE)
+      .int32(location)
+      .varint(expiresAtMs)
+      .varint((before ?? -1) + 1);
+  }
+
   seal(segment: number, length: number, checksum: number, serial: number): void {
     this.writer.uint8(SEAL).varint(segment).varint(length).int32(checksum).varint(serial);
   }
@@ -352,6 +365,13 @@ function visitCommand(
       visitor.remove?.(refs, reason, fragmentsOf);
       return;
     }
+    case OVERRIDE: {
+      const location = reader.int32();
+      const expiresAtMs = reader.varint();
+      const before = reader.varint() - 1;
+      visitor.override?.(location, expiresAtMs, before < 0 ? undefined : before);
+      return;
+    }
     case SEAL: {
       const [segment, length, checksum, serial] = [reader.varint(), reader.varint(), reader.int32(), reader.varint()];
       visitor.seal?.(segment, length, checksum, serial);
@@ -404,6 +424,11 @@ export const LOG_ENTRY_BYTES = 256;
 /** The memory cost of an index entry, including the pages that it may require. */
 export const INDEX_ENTRY_BYTES = 24;
 
+/** A record's first override may grow the table of its segment. */
+export function costOfOverride(before: number | undefined): number {
+  return before === undefined ? MAX_OVERRIDE_GROWTH_BYTES : 0;
+}
+
 /**
  * Returns an upper bound on the memory that a log entry costs a member once accepted. It depends only on the entry's
  * bytes, so that a primary and the members that have granted it memory count identically (`MemoryGrant`).
@@ -417,6 +442,7 @@ export function costOfEntry(bytes: Uint8Array, layout: SegmentLayout): number {
   const { notes } = visitEntry(bytes, {
     open: (segment) => (cost += segmentCharge(layout.sizeBytes(segment))),
     put: () => (cost += INDEX_ENTRY_BYTES),
+    override: (_location, _expiresAtMs, before) => (cost += costOfOverride(before)),
   });
   if (notes !== undefined) for (const change of notes) cost += changeCost(change);
   return cost;

@@ -9,6 +9,7 @@ import { LIMITS } from '../../../base/limits.js';
 import { finished, forEachPaced, type Paced } from '../../../base/paced.js';
 import type { PartitionName } from '../../cluster/map/cluster-map.js';
 import { hashWords } from '../../store/segments/byte-hash.js';
+import { areValidOverrides } from '../../store/segments/expiry-overrides.js';
 import type { HeadlessFragment } from '../../store/segments/fragments.js';
 import { MAX_SEGMENTS, SPAN_BYTES, STANDARD_LAYOUT } from '../../store/segments/layout.js';
 import { lineCount } from '../../store/segments/line-sums.js';
@@ -89,6 +90,9 @@ export function readBlock(reader: ByteReader): Uint8Array {
 /** The size of an image's numeric fields and length prefixes. */
 const METADATA_BYTES = 64;
 const IMAGE_BYTES = METADATA_BYTES + BLOCK_BYTES;
+/** The flags of a segment's metadata. The second occurs from cluster version 15 on. */
+const IS_SEALED = 1;
+const HAS_OVERRIDES = 2;
 const NUMBER_BYTES = 3;
 const LISTING_BYTES = 11;
 const FRAGMENT_BYTES = 24;
@@ -185,6 +189,7 @@ export function metadataBytes({ facts, records, lineSums }: TransferMetadata): n
     METADATA_BYTES +
     facts.live.length +
     facts.touched.length +
+    (facts.overrides?.length ?? 0) +
     BLOCK_BYTES +
     records.byteLength +
     (lineSums?.byteLength ?? 0)
@@ -228,8 +233,8 @@ export function readListing(reader: ByteReader): SegmentListing {
   return { number, checksum: readChecksum(reader) };
 }
 
-function imageBytes({ bytes, live, touched }: SegmentImage): number {
-  return IMAGE_BYTES + bytes.length + live.length + touched.length;
+function imageBytes({ bytes, live, touched, overrides }: SegmentImage): number {
+  return IMAGE_BYTES + bytes.length + live.length + touched.length + (overrides?.length ?? 0);
 }
 
 function writeImage(writer: ByteWriter, image: SegmentImage): void {
@@ -238,7 +243,7 @@ function writeImage(writer: ByteWriter, image: SegmentImage): void {
 }
 
 function writeSegmentMetadata(writer: ByteWriter, facts: SegmentMetadata): void {
-  writer.uint8(facts.state === 'sealed' ? 1 : 0);
+  writer.uint8((facts.state === 'sealed' ? IS_SEALED : 0) | (facts.overrides === undefined ? 0 : HAS_OVERRIDES));
   // NO_STRIPE is -1.
   writer
     .varint(facts.number)
@@ -247,6 +252,7 @@ function writeSegmentMetadata(writer: ByteWriter, facts: SegmentMetadata): void 
     .varint(facts.liveBytes);
   writer.float64(facts.checksum).float64(facts.soonestExpiryMs);
   writer.lengthAndBytes(facts.live).lengthAndBytes(facts.touched);
+  if (facts.overrides !== undefined) writer.lengthAndBytes(facts.overrides);
 }
 
 /**
@@ -261,7 +267,8 @@ function readImage(reader: ByteReader): SegmentImage {
 }
 
 function readSegmentMetadata(reader: ByteReader): SegmentMetadata {
-  const state = readBelow(reader, 2, 'state of a segment') === 1 ? 'sealed' : 'open';
+  const flags = readBelow(reader, 2 * HAS_OVERRIDES, 'state of a segment');
+  const state = (flags & IS_SEALED) !== 0 ? 'sealed' : 'open';
   const number = readSegmentNumber(reader);
   const serial = reader.varint();
   const stripe = readBelow(reader, MAX_SEGMENTS + 2, 'stripe') - 1;
@@ -271,10 +278,13 @@ function readSegmentMetadata(reader: ByteReader): SegmentMetadata {
   if (!(soonestExpiryMs >= 0)) throw new MalformedBytes('soonest expiry is not a time');
   const live = reader.lengthAndBytes();
   const touched = reader.lengthAndBytes();
-  return { number, serial, state, liveBytes, stripe, checksum, soonestExpiryMs, live, touched };
+  const overrides = (flags & HAS_OVERRIDES) !== 0 ? reader.lengthAndBytes() : undefined;
+  return { number, serial, state, liveBytes, stripe, checksum, soonestExpiryMs, live, touched, overrides };
 }
 
-function checkSizes({ liveBytes, live, touched }: SegmentMetadata, length: number): void {
+function checkSizes({ liveBytes, live, touched, overrides }: SegmentMetadata, length: number): void {
+  if (overrides !== undefined && !areValidOverrides(overrides, length))
+    throw new MalformedBytes(`expiry overrides that do not fit a segment of ${length} bytes`);
   if (liveBytes > length) throw new MalformedBytes(`${liveBytes} live bytes in a segment of ${length}`);
   if (Math.max(live.length, touched.length) > bitBytes(length)) {
     throw new MalformedBytes(`${Math.max(live.length, touched.length)} bytes of bits for a segment of ${length}`);

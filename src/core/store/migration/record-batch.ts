@@ -9,13 +9,14 @@
  *   note     := 5 name bytes
  *   clock    := 6 time
  *   use      := 7 is protected(1 byte) credit(1 byte)     of the record in the next put, from cluster version 13 on
+ *   override := 8 expiry time                             of the record in the last put, from cluster version 15 on
  */
 import { ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
 import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import { isHead, isNumbered, type RecordView, write48 } from '../segments/record.js';
 
-const KIND = { put: 1, delete: 2, drop: 3, expiring: 4, note: 5, clock: 6, use: 7 } as const;
+const KIND = { put: 1, delete: 2, drop: 3, expiring: 4, note: 5, clock: 6, use: 7, override: 8 } as const;
 /** The sizes of the fields that end a record's header (segments/record.ts). */
 const TIME_BYTES = 6;
 const VERSION_BYTES = 6;
@@ -46,15 +47,21 @@ export class BatchWriter {
    * Copies the record that starts at `offset`.
    * @param run The run that a head, fragment or bucket has in the target.
    * @param clockOffsetMs It is subtracted from the expiry time, because the target's log has no clock offset.
+   * @param isOverridden Whether the view's expiry time is not that in its bytes (I150).
    */
-  put(view: RecordView, offset: number, run: number, clockOffsetMs: number): void {
+  put(view: RecordView, offset: number, run: number, clockOffsetMs: number, isOverridden = false): void {
+    this.putRecord(view, offset, run, isOverridden ? 0 : clockOffsetMs);
+    if (isOverridden) this.writer.uint8(KIND.override).varint(view.expiresAtMs && shifted(view, clockOffsetMs));
+  }
+
+  private putRecord(view: RecordView, offset: number, run: number, clockOffsetMs: number): void {
     const { writer } = this;
     writer.uint8(KIND.put).lengthAndBytes(view.bytes.subarray(offset, offset + view.sizeBytes));
     const isShifted = view.expiresAtMs > 0 && clockOffsetMs !== 0;
     if (run === 0 && !isShifted) return;
     const copy = writer.written();
     const shift = writer.length - view.sizeBytes - offset;
-    if (isShifted) write48(copy, view.keyStart + shift - TIME_BYTES, Math.max(1, view.expiresAtMs - clockOffsetMs));
+    if (isShifted) write48(copy, view.keyStart + shift - TIME_BYTES, shifted(view, clockOffsetMs));
     if (isHead(view.kind)) write48(copy, view.keyEnd + shift, run);
     else if (isNumbered(view.kind)) write48(copy, view.keyStart + shift - NUMBER_BYTES - VERSION_BYTES, run);
   }
@@ -93,9 +100,13 @@ export class BatchWriter {
   }
 }
 
+function shifted({ expiresAtMs }: RecordView, clockOffsetMs: number): number {
+  return Math.max(1, expiresAtMs - clockOffsetMs);
+}
+
 /** The arguments are views of the batch. */
 export interface BatchVisitor {
-  put(record: Uint8Array, use?: RecordUse): void;
+  put(record: Uint8Array, use?: RecordUse, override?: number): void;
   delete(key: Uint8Array): void;
   drop(parts: PartRange): void;
   expiring(bytes: number): void;
@@ -107,11 +118,11 @@ export interface BatchVisitor {
 export function visitBatch(batch: Uint8Array, visitor: BatchVisitor): void {
   for (const reader = new ByteReader(batch); reader.remaining > 0;) {
     const kind = reader.uint8();
-    if (kind === KIND.put) visitor.put(reader.lengthAndBytes());
+    if (kind === KIND.put) visitor.put(reader.lengthAndBytes(), undefined, readOverride(reader));
     else if (kind === KIND.use) {
       const use = { isProtected: reader.uint8() === 1, credit: reader.uint8() };
       if (reader.uint8() !== KIND.put) throw new MalformedBytes('a migrated use without its record');
-      visitor.put(reader.lengthAndBytes(), use);
+      visitor.put(reader.lengthAndBytes(), use, readOverride(reader));
     } else if (kind === KIND.delete) visitor.delete(reader.lengthAndBytes());
     else if (kind === KIND.drop)
       visitor.drop({ originTag: reader.int32(), run: reader.varint(), from: reader.int32(), count: reader.varint() });
@@ -120,4 +131,10 @@ export function visitBatch(batch: Uint8Array, visitor: BatchVisitor): void {
     else if (kind === KIND.clock) visitor.clock(reader.varint());
     else throw new MalformedBytes(`a migrated change of unknown kind ${kind}`);
   }
+}
+
+function readOverride(reader: ByteReader): number | undefined {
+  if (reader.peek() !== KIND.override) return undefined;
+  reader.uint8();
+  return reader.varint();
 }

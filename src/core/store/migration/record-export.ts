@@ -143,6 +143,12 @@ export class RecordExport implements RecordObserver {
     }
   }
 
+  onOverride(location: Location, tag: number): void {
+    const { observed } = this;
+    if (!this.store.partition.tryReadAt(location, observed)) return this.onUnreadable();
+    this.onChanged(tag, isHead(observed.kind) && !this.copies.has(decodeHeadValue(observed).version));
+  }
+
   onAllChanged(reason: string): void {
     this.failure ??= reason;
   }
@@ -298,7 +304,8 @@ export class RecordExport implements RecordObserver {
     const credit = this.options.sendsUse ? values.use.creditOf(location) : 0;
     if (credit > 0)
       this.batches[stream]?.use({ isProtected: partition.table.get(segmentOf(location)).isProtected, credit });
-    this.batches[stream]?.put(record, offsetOf(location), run, this.clockOffsetMs);
+    const isOverridden = partition.table.overrideAt(location) !== undefined;
+    this.batches[stream]?.put(record, offsetOf(location), run, this.clockOffsetMs, isOverridden);
     this.budget -= RECORD_COST_BYTES + record.sizeBytes;
   }
 }

@@ -40,7 +40,7 @@ export class RecordImport {
     const current = (this.current = { ...this.totalsOf(source) });
     this.deadBytes = 0;
     visitBatch(batch, {
-      put: (record, use) => this.put(record, use),
+      put: (record, use, override) => this.put(record, use, override),
       delete: (key) => this.delete(key),
       drop: (parts) => this.drop(parts),
       expiring: (bytes) => (current.expiringBytes += bytes),
@@ -54,10 +54,11 @@ export class RecordImport {
     store.limiter.settle();
   }
 
-  private put(bytes: Uint8Array, use: RecordUse | undefined): void {
+  private put(bytes: Uint8Array, use: RecordUse | undefined, override: number | undefined): void {
     const { incoming: record, old, refs } = this;
     const { partition, placement, commands, values } = this.store;
     record.read(bytes, 0);
+    record.expiresAtMs = override ?? record.expiresAtMs;
     const { kind, version, number, sizeBytes } = record;
     const tag = partition.tagOf(record);
     refs.clear();
@@ -74,6 +75,7 @@ export class RecordImport {
       bytes,
     );
     commands.put(to, tag, refs);
+    if (override !== undefined) commands.override(to, override, tag);
     if (use !== undefined) values.use.grant(to, use.credit);
   }
 

@@ -24,9 +24,7 @@ export const expire = {
     const applied = mayExpireAt(conditions, before.expiresAtMs, expiresAtMs);
     if (!applied || expiresAtMs === before.expiresAtMs) return { type: 'expire', changed: false, applied, ...value };
     const changed =
-      expiresAtMs <= timeMs
-        ? segments.delete(key, timeMs)
-        : segments.setExpiry(key, storedExpiry(expiresAtMs), before.version, timeMs);
+      expiresAtMs <= timeMs ? segments.delete(key, timeMs) : segments.setExpiry(key, storedExpiry(expiresAtMs), timeMs);
     return { type: 'expire', changed, applied, ...value };
   },
   encode(writer, request) {

@@ -151,6 +151,13 @@ export class Evictor {
     return tracksReads(this.limiter.policy) ? this.victims.coldestAt : 0;
   }
 
+  /** Called when a record has got a TTL in place, so that its segment may have something to evict again. */
+  onTtlAdded(segment: Segment): void {
+    this.exempt.delete(segment);
+    this.ttl.exhausted.delete(segment);
+    if (segment.serial === this.segmentSerial) this.offset = 0;
+  }
+
   /** Forgets what was found under other rules. */
   adoptRules(): void {
     if (this.order !== this.s3Fifo || this.exempt.exemption === this.exemption) return;
@@ -314,7 +321,7 @@ export class Evictor {
         return 'exempt';
       }
       const view = this.view;
-      view.read(segment.bytes, offset);
+      segment.read(offset, view);
       if (!this.store.isRecordAt(segment, offset, view)) {
         this.segmentSerial = 0;
         return 0;
@@ -386,7 +393,7 @@ export class Evictor {
   private evictExpiringIn(segment: Segment): number {
     let [freed, staysDue] = [0, false];
     for (let offset = 0; offset < segment.length; offset += this.view.sizeBytes) {
-      this.view.read(segment.bytes, offset);
+      segment.read(offset, this.view);
       staysDue ||= this.view.hasExpiringFields && segment.isLive(offset);
       if (this.view.expiresAtMs === 0 || !segment.isLive(offset)) continue;
       const stays = this.view.kind === RECORD_LAZY_FREE || this.isProtected(this.view);

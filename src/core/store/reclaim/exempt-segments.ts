@@ -56,6 +56,10 @@ export class ExemptSegments {
     this.serials.set(number, serial);
   }
 
+  delete({ number }: Segment): void {
+    this.serials.delete(number);
+  }
+
   /**
    * Records that something else has been evicted. After enough such bytes, the coldest segment becomes
    * eligible again, to be moved.

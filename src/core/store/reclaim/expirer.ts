@@ -63,6 +63,11 @@ export class Expirer {
     this.segmentSerial = 0;
   }
 
+  /** Called when a record has got an expiry time in place, which the scan of its segment may have passed. */
+  onOverride({ serial }: Segment, expiresAtMs: number): void {
+    if (serial === this.segmentSerial) this.soonestMs = Math.min(this.soonestMs, expiresAtMs);
+  }
+
   /** Returns whether `step` may find something. Usually this is known without examining each segment. */
   isDueAt(nowMs: number): boolean {
     return this.lazyFree.isDue || (nowMs >= this.store.nothingDueBeforeMs && this.dueMs <= nowMs);
@@ -114,7 +119,7 @@ export class Expirer {
       const view = this.view;
       while (budget > 0 && this.offset < segment.length) {
         const offset = this.offset;
-        view.read(segment.bytes, offset);
+        segment.read(offset, view);
         this.offset += view.sizeBytes;
         budget -= VISIT_COST_BYTES;
         const isFlushed = this.store.isFlushed(view);

@@ -6,8 +6,8 @@ import { databaseOf, MARK_BYTE } from '../databases.js';
 import { type DeadKeys, isDeadKey, isKeyRecord, RecordView } from './record.js';
 
 interface Records {
-  readonly bytes: Uint8Array;
   readonly length: number;
+  read(offset: number, view: RecordView): void;
   isLive(offset: number): boolean;
 }
 
@@ -35,7 +35,7 @@ export class ExpiryTally {
   /** Adds the records that have been appended since the last call. */
   extend(segment: Records): void {
     for (let offset = this.end; offset < segment.length; offset += RECORD.sizeBytes) {
-      RECORD.read(segment.bytes, offset);
+      segment.read(offset, RECORD);
       // A damaged segment is replaced when it is verified, and its tally with it.
       if (!RECORD.endsWithin(segment.length)) break;
       if (segment.isLive(offset)) this.count(1);
@@ -43,9 +43,9 @@ export class ExpiryTally {
     this.end = segment.length;
   }
 
-  onLiveChanged(bytes: Uint8Array, offset: number, change: 1 | -1): void {
+  onLiveChanged(segment: Records, offset: number, change: 1 | -1): void {
     if (offset >= this.end) return;
-    RECORD.read(bytes, offset);
+    segment.read(offset, RECORD);
     this.count(change);
   }
 

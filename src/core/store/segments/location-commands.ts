@@ -17,6 +17,7 @@ export interface RecordObserver {
   delaysLargeWrite(key: Uint8Array): boolean;
   onPut(to: Location, tag: number, supersedes: RecordRefs): void;
   onRemove(records: RecordRefs): void;
+  onOverride(location: Location, tag: number): void;
   /** Called when values change without a command that lists their records. */
   onAllChanged(reason: string): void;
 }
@@ -34,8 +35,10 @@ export interface LocationCommands {
    * borrowed. The head of a large value makes the fragments of its version visible.
    */
   put(to: Location, tag: number, supersedes: RecordRefs): void;
-  /** Redirects a record from `from` to its byte-for-byte copy at `to` (I1). It keeps its age unless `isRenewed`. */
+  /** Redirects a record from `from` to its byte-for-byte copy at `to` (I1). It keeps its expiry override, and its age unless `isRenewed`. */
   move(to: Location, from: Location, tag: number, sizeBytes: number, isRenewed?: boolean): void;
+  /** Changes the expiry time of the key whose first record is at `location` under `tag`, where 0 means never (I150). */
+  override(location: Location, expiresAtMs: number, tag: number): void;
   /** Removes these records. The list is borrowed. */
   remove(records: RecordRefs, reason: RemoveReason): void;
   /** Seals an open segment, which then accepts no more records. In raft mode `stripe` is NO_STRIPE. */

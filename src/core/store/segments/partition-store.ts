@@ -93,6 +93,8 @@ export class PartitionStore implements LocationCommands {
   logsRenewals = false;
   /** Whether a release may omit the records that its entry has moved, as from cluster version 14 on (I146). */
   logsSparseReleases = false;
+  /** Whether a TTL change may be an override, as in ecc mode from cluster version 15 on (I150). */
+  logsOverrides = false;
   /** Called when a segment has failed verification and its bytes have been dropped. */
   onDamaged: (number: number) => void = () => undefined;
   /** Called when a fragment or bucket of the value with this version is found not to exist. */
@@ -162,12 +164,14 @@ export class PartitionStore implements LocationCommands {
   tryReadAt(location: Location, view: RecordView): boolean {
     const segment = this.table.get(segmentOf(location));
     if (segment.bytes.length > 0) {
-      view.read(segment.bytes, offsetOf(location));
+      segment.read(offsetOf(location), view);
       return true;
     }
     const decoded = segment.decodedAt(offsetOf(location));
-    if (decoded !== undefined) view.read(decoded.bytes, 0);
-    return decoded !== undefined;
+    if (decoded === undefined) return false;
+    view.read(decoded.bytes, 0);
+    segment.overrideIn(view, offsetOf(location));
+    return true;
   }
 
   /**
@@ -176,12 +180,14 @@ export class PartitionStore implements LocationCommands {
    */
   readHeader(location: Location, view: RecordView): boolean {
     if (this.isReadable(location)) return this.tryReadAt(location, view);
-    const header = this.table.get(segmentOf(location)).decodedAt(offsetOf(location), 'header');
+    const segment = this.table.get(segmentOf(location));
+    const header = segment.decodedAt(offsetOf(location), 'header');
     if (header?.isIntact !== true) {
       header?.remove();
       return false;
     }
     view.read(header.bytes, 0);
+    segment.overrideIn(view, offsetOf(location));
     return true;
   }
 
@@ -441,6 +447,8 @@ export class PartitionStore implements LocationCommands {
     if (target.head === 'move') target.recordUse(usedAt, sizeBytes);
     this.table.setDead(from, sizeBytes);
     this.table.setLive(to, sizeBytes);
+    const override = this.table.overrideAt(from);
+    if (override !== undefined) this.table.setOverride(to, override);
     this.readAt(to, this.scratch);
     this.trackExpiry(to, this.scratch);
     if (this.headless.count > 0) this.headless.moved(from, to);
@@ -456,6 +464,11 @@ export class PartitionStore implements LocationCommands {
     this.readAt(to, this.scratch);
     this.trackExpiry(to, this.scratch);
     if (this.headless.count > 0) this.headless.moved(from, to);
+  }
+
+  override(location: Location, expiresAtMs: number): void {
+    this.table.setOverride(location, expiresAtMs);
+    if (expiresAtMs > 0) this.noteDue(location, expiresAtMs);
   }
 
   remove(records: RecordRefs): void {
@@ -597,8 +610,11 @@ export class PartitionStore implements LocationCommands {
       this.nothingDueBeforeMs = 0;
     }
     if (record.expiresAtMs === 0 && !record.hasExpiringFields) return;
+    this.noteDue(location, Math.min(record.expiresAtMs || Infinity, sweepDueMs(record)));
+  }
+
+  private noteDue(location: Location, dueMs: number): void {
     const segment = this.table.get(segmentOf(location));
-    const dueMs = Math.min(record.expiresAtMs || Infinity, sweepDueMs(record));
     if (dueMs < segment.soonestExpiryMs) this.table.setSoonestExpiry(segment, dueMs);
     if (dueMs < this.nothingDueBeforeMs) this.nothingDueBeforeMs = dueMs;
   }

@@ -14,6 +14,8 @@ export interface SegmentMetadata {
   readonly soonestExpiryMs: number;
   readonly live: Uint8Array;
   readonly touched: Uint8Array;
+  /** The encoded expiry overrides, if there are any. Raft mode has none. */
+  readonly overrides?: Uint8Array | undefined;
 }
 
 /** A segment as it is sent to another replica. */
@@ -47,6 +49,7 @@ export function metadataOf(segment: Segment): SegmentMetadata {
     soonestExpiryMs: segment.soonestExpiryMs,
     live: segment.live.slice(0, bitBytes),
     touched: segment.touched.slice(0, bitBytes),
+    overrides: segment.overrides?.encode(),
   };
 }
 

@@ -23,6 +23,7 @@ import { Expirer, PartialDeletes } from '../reclaim/expirer.js';
 import { MemoryLimiter } from '../reclaim/memory-limiter.js';
 import { Reclaim, type ReclaimOptions, type NeededSegment } from '../reclaim/reclaim.js';
 import { SpaceAllocator } from '../reclaim/space-allocator.js';
+import { MIN_OVERRIDDEN_BYTES } from './expiry-overrides.js';
 import { type Location, segmentOf, STANDARD_LAYOUT } from './layout.js';
 import type { LocationCommands } from './location-commands.js';
 import { PartitionStore } from './partition-store.js';
@@ -368,24 +369,26 @@ export class SegmentStore {
   }
 
   /**
-   * Changes the expiry time of `key`, where 0 means never. A large value is not rewritten. `version` may be the value's
-   * current one. Returns false if there is no value, `condition` does not hold, or the value itself was evicted to free
-   * space.
+   * Changes the expiry time of `key`, where 0 means never. The version stays, and at most the first record is rewritten.
+   * Returns false if there is no value, or the value itself was evicted to free space.
    * @throws DcacheError STORE_FULL
    */
-  setExpiry(key: Uint8Array, expiresAtMs: number, version: number, nowMs: number, condition?: Condition): boolean {
-    assert(version >= 0 && version <= MAX_48_BITS && expiresAtMs <= MAX_48_BITS, 'versions and times have 48 bits');
+  setExpiry(key: Uint8Array, expiresAtMs: number, nowMs: number): boolean {
+    assert(expiresAtMs <= MAX_48_BITS, 'times have 48 bits');
     this.advanceClock(nowMs);
     const { partition } = this;
     const tag = partition.keyTag(key);
-    const exists = this.holds(condition ?? { type: 'present' }, tag, key) && this.holds({ type: 'present' }, tag, key);
-    if (!exists) {
+    if (!this.holds({ type: 'present' }, tag, key)) {
       this.maintain(0);
       return false;
     }
+    if (partition.logsOverrides && partition.found.sizeBytes >= MIN_OVERRIDDEN_BYTES) {
+      this.overrideExpiry(key, tag, expiresAtMs);
+      return true;
+    }
     // Reclaiming memory may free the segment that holds the value.
     const content = partition.found.value().slice();
-    const { kind, number, isCompressed } = partition.found;
+    const { kind, version, number, isCompressed } = partition.found;
     assert(isKeyRecord(kind), 'a key was found by its first record');
     const size = recordBytes(kind, key.length, content.length, expiresAtMs > 0);
     this.allocator.makeSpace(size);
@@ -402,6 +405,23 @@ export class SegmentStore {
     this.values.put(key, to, tag, this.refs, expiringBytes);
     this.maintain(size);
     return true;
+  }
+
+  private overrideExpiry(key: Uint8Array, tag: number, expiresAtMs: number): void {
+    const { partition, values } = this;
+    const location = partition.find(tag, key, 0, key.length);
+    const gainedTtls = Number(expiresAtMs > 0) - Number(partition.found.expiresAtMs > 0);
+    const expiringBytes = gainedTtls === 0 ? 0 : gainedTtls * values.storedBytes(tag, location, partition.found);
+    values.override(key, location, tag, expiresAtMs, expiringBytes);
+    const segment = partition.table.get(segmentOf(location));
+    if (expiresAtMs > 0) this.expirer.onOverride(segment, expiresAtMs);
+    if (gainedTtls > 0) this.evictor.onTtlAdded(segment);
+    this.maintain(0);
+  }
+
+  /** Returns the most bytes that a TTL change writes again, of a value of that length. */
+  rewrittenBytes(valueBytes: number): number {
+    return this.partition.logsOverrides ? Math.min(valueBytes, MIN_OVERRIDDEN_BYTES) : valueBytes;
   }
 
   /**

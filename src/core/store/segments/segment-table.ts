@@ -6,6 +6,7 @@ import { assert } from '../../../base/assert.js';
 import type { LazyCopy } from '../../../base/lazy-copy.js';
 import { GhostQueue } from '../reclaim/ghost-queue.js';
 import { digestTerm, hashBytes } from './byte-hash.js';
+import { ExpiryOverrides } from './expiry-overrides.js';
 import { type Location, offsetOf, PAGE_BYTES, type SegmentLayout, segmentOf } from './layout.js';
 import { lineSumsOf } from './line-sums.js';
 import { SealedQueues } from './sealed-queues.js';
@@ -92,7 +93,8 @@ export class SegmentTable {
   /** The memory that the open segments may still allocate until they are full. */
   get openGrowthBytes(): number {
     let bytes = 0;
-    for (const segment of this.openSegments) bytes += segment.chargedBytes - segment.heldBytes - segment.bitBytes;
+    for (const segment of this.openSegments)
+      bytes += segment.chargedBytes - segment.heldBytes - segment.bitBytes + (segment.overrides?.heldBytes ?? 0);
     return bytes;
   }
 
@@ -270,6 +272,21 @@ export class SegmentTable {
     this.liveTotal -= sizeBytes;
     if (segment.isRaw) this.raw.liveBytes -= sizeBytes;
     if (segment.state === 'sealed') this.sparsest.onChanged(segment);
+  }
+
+  /** Changes the expiry time of the live record at `location`. With undefined, its own holds again. */
+  setOverride(location: Location, expiresAtMs: number | undefined): void {
+    const segment = this.get(segmentOf(location));
+    assert(segment.isLive(offsetOf(location)), 'an overridden record is live');
+    this.lazyCopy?.before(segment.number);
+    this.bitTotal -= segment.bitBytes;
+    segment.setOverride(offsetOf(location), expiresAtMs);
+    this.bitTotal += segment.bitBytes;
+  }
+
+  /** Returns the override of the record at `location`, if it has one. */
+  overrideAt(location: Location): number | undefined {
+    return this.get(segmentOf(location)).overrides?.get(offsetOf(location));
   }
 
   /**
@@ -517,6 +534,7 @@ export class SegmentTable {
     segment.usedAt = this.restoredAt ??= this.clock.openings;
     reserve(segment);
     segment.restoreBits(metadata.live, metadata.touched);
+    segment.overrides = metadata.overrides && new ExpiryOverrides(metadata.overrides);
     segment.length = length;
     segment.liveBytes = metadata.liveBytes;
     segment.state = metadata.state;

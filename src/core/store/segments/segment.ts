@@ -7,9 +7,11 @@ import { assert } from '../../../base/assert.js';
 import { EMPTY_BYTES, setBytes } from '../../../base/bytes.js';
 import { markProgress } from '../../../base/progress.js';
 import { decodedName, DecodedRecord, type RecordPart } from './decoded-record.js';
+import { ExpiryOverrides } from './expiry-overrides.js';
 import type { ExpiryTally } from './expiry-tally.js';
 import { PAGE_BYTES, SPAN_BYTES, UNIT_BYTES } from './layout.js';
 import { matchesLineSums } from './line-sums.js';
+import type { RecordView } from './record.js';
 import { type Block, clearBlock, Loan, type SlabPool } from './slab-pool.js';
 
 /** The stripe number of a segment that has none: any open segment, and a sealed one in raft mode. */
@@ -90,6 +92,8 @@ export class Segment {
   beforeDrop: ((segment: Segment) => void) | undefined = undefined;
   /** Set by expiring-keys.ts, and dropped with the bytes. */
   expiryTally: ExpiryTally | undefined;
+  /** Undefined unless the TTL of a record has changed. They outlast the bytes. Only the table sets them. */
+  overrides: ExpiryOverrides | undefined = undefined;
   private readonly clears: Clears;
   /** The fields on live records hold for this count of clears. A later clear leaves them for its rollback. */
   private seenClears: number;
@@ -145,9 +149,10 @@ export class Segment {
     return this.bytes.length;
   }
 
-  /** The memory in addition to the block: bitmaps and line sums. */
+  /** The memory in addition to the block: bitmaps, line sums and expiry overrides. */
   get bitBytes(): number {
-    return this.liveBits.length + this.touchedBits.length + (this.lineSums?.byteLength ?? 0);
+    const { liveBits, touchedBits, lineSums, overrides } = this;
+    return liveBits.length + touchedBits.length + (lineSums?.byteLength ?? 0) + (overrides?.heldBytes ?? 0);
   }
 
   /** Whether the raw bytes are local. */
@@ -296,6 +301,24 @@ export class Segment {
     this.usedAt += ((usedAt - this.usedAt) * sizeBytes) / this.length;
   }
 
+  /** Reads the record at `offset` of a local segment, with its present expiry time. */
+  read(offset: number, view: RecordView): void {
+    view.read(this.bytes, offset);
+    if (this.overrides !== undefined) this.overrideIn(view, offset);
+  }
+
+  /** Gives a view of the record at `offset` its present expiry time. */
+  overrideIn(view: RecordView, offset: number): void {
+    view.expiresAtMs = this.overrides?.get(offset) ?? view.expiresAtMs;
+  }
+
+  /** See `ExpiryOverrides.set`. The record must be live. */
+  setOverride(offset: number, expiresAtMs: number | undefined): void {
+    this.expiryTally?.onLiveChanged(this, offset, -1);
+    (this.overrides ??= new ExpiryOverrides()).set(offset, expiresAtMs);
+    this.expiryTally?.onLiveChanged(this, offset, 1);
+  }
+
   isLive(offset: number): boolean {
     return this.seenClears === this.clears.count && bitAt(this.liveBits, offset);
   }
@@ -303,7 +326,7 @@ export class Segment {
   setLive(offset: number, sizeBytes: number): void {
     if (this.seenClears !== this.clears.count) assert(false, 'a cleared segment is renewed before it takes a record');
     this.liveSize += sizeBytes;
-    this.expiryTally?.onLiveChanged(this.bytes, offset, 1);
+    this.expiryTally?.onLiveChanged(this, offset, 1);
     this.liveCount++;
     if (this.touchedBits.length > 0 && this.isTouched(offset)) this.touchedCount++;
     const span = offset >>> SPAN_SHIFT;
@@ -312,7 +335,7 @@ export class Segment {
 
   clearLive(offset: number, sizeBytes: number): void {
     this.liveSize -= sizeBytes;
-    this.expiryTally?.onLiveChanged(this.bytes, offset, -1);
+    this.expiryTally?.onLiveChanged(this, offset, -1);
     if (this.touchedBits.length > 0) this.clearTouched(offset);
     clearBit(this.liveBits, offset);
     this.liveCount--;

@@ -238,6 +238,13 @@ export class Values {
     this.expiringBytesTotal += expiringBytes;
   }
 
+  /** Changes the expiry time of `key`, whose first record at `location` under `tag` stays. */
+  override(key: Uint8Array, location: Location, tag: number, expiresAtMs: number, expiringBytes: number): void {
+    this.commands.override(location, expiresAtMs, tag);
+    this.expiringBytesTotal += expiringBytes;
+    this.keyEvents?.onPut(key, false);
+  }
+
   /**
    * Like `put`, replacing whatever the key currently holds.
    * @param expiringBytes The bytes of the new value, if it has a TTL.

@@ -1,7 +1,7 @@
 /**
  * This module holds the segments that a node has cut for a backup, until they are sent (docs/internals/backup.md).
  *
- * Records never change in place, so a cut copies only the open segments and the live bitmaps. A sealed segment stays in
+ * Records never change in place, so a cut copies only the open segments, the live bitmaps and the expiry overrides. A sealed segment stays in
  * its store, and is copied if the store drops it early. Pinning it instead would count towards the memory limit.
  *
  *   batch := (partition number live-bytes(varints) checksum(4 bytes) length bitmap length padding records)*
@@ -15,6 +15,7 @@ import { hashBytes, hashUnaligned } from '../segments/byte-hash.js';
 import { UNIT_BYTES } from '../segments/layout.js';
 import type { PartitionStore } from '../segments/partition-store.js';
 import type { Segment } from '../segments/segment.js';
+import { applyOverrides, overriddenLength } from './overridden-segments.js';
 
 /** The share of the cut bytes that may be held as copies of dropped segments. */
 const COPIED_SHARE = 0.05;
@@ -33,7 +34,9 @@ interface SegmentConversion {
   convert(segment: CutSegment): Generator<CutSegment, void>;
 }
 
-type Uncopied = Omit<CutSegment, 'bytes'> & { readonly store: PartitionStore };
+/** A segment as it is stored, whose overrides have yet to be written into its records. */
+type StoredSegment = CutSegment & { readonly overrides: Uint8Array | undefined };
+type Uncopied = Omit<StoredSegment, 'bytes'> & { readonly store: PartitionStore };
 
 export class CutSegments {
   private readonly inStores = new Map<Segment, Uncopied>();
@@ -43,7 +46,7 @@ export class CutSegments {
    */
   private upcoming: Segment[] = [];
   private unseen: Iterator<Segment, undefined> | undefined;
-  private readonly copies: CutSegment[] = [];
+  private readonly copies: StoredSegment[] = [];
   /** By how much the copies may still grow. */
   private spareBytes: number = LIMITS.captureCopyBytes;
   /** The rest of the segment that is being converted. */
@@ -63,12 +66,21 @@ export class CutSegments {
       const { number, liveBytes, checksum, length } = segment;
       if (liveBytes === 0) continue;
       const live = segment.live.slice();
-      sizeBytes += length;
+      const overrides = segment.overrides?.encode();
+      sizeBytes += overriddenLength(length, overrides);
       if (segment.state === 'open') {
         const bytes = segment.bytes.slice(0, length);
-        this.copies.push({ partition, number, liveBytes, live, bytes, checksum: hashBytes(bytes, length, 0) });
+        this.copies.push({
+          partition,
+          number,
+          liveBytes,
+          live,
+          overrides,
+          bytes,
+          checksum: hashBytes(bytes, length, 0),
+        });
       } else {
-        this.inStores.set(segment, { partition, number, liveBytes, live, checksum, store });
+        this.inStores.set(segment, { partition, number, liveBytes, live, overrides, checksum, store });
         segment.beforeDrop = this.copy;
       }
     }
@@ -110,14 +122,14 @@ export class CutSegments {
       seen.add(cut.live);
       yield withBytes(segment, cut);
     }
-    yield* this.copies.filter(({ live }) => !seen.has(live));
+    for (const copy of this.copies.filter(({ live }) => !seen.has(live))) yield withOverrides(copy);
   }
 
   private takeNext(): CutSegment | undefined {
     const copy = this.copies.pop();
     if (copy !== undefined) {
       this.spareBytes += copy.bytes.length;
-      return copy;
+      return withOverrides(copy);
     }
     const [segment] = this.peek(1);
     const cut = segment && this.inStores.get(segment);
@@ -168,7 +180,15 @@ export class CutSegments {
 
 function withBytes(segment: Segment, cut: Uncopied): CutSegment {
   if (!segment.isRaw || (segment.state === 'sealed' && !cut.store.isIntact(segment))) throw damagedSegment(cut);
-  return { ...cut, bytes: segment.bytes.subarray(0, segment.length) };
+  return withOverrides({ ...cut, bytes: segment.bytes.subarray(0, segment.length) });
+}
+
+function withOverrides(segment: StoredSegment): CutSegment {
+  const { bytes, checksum, overrides } = segment;
+  if (overrides === undefined) return segment;
+  // The new checksum must not vouch for a damaged copy.
+  if (hashBytes(bytes, bytes.length, 0) !== checksum) throw damagedSegment(segment);
+  return { ...segment, ...applyOverrides(segment, overrides) };
 }
 
 function encodeSegment(batch: ByteWriter, { partition, number, liveBytes, checksum, live, bytes }: CutSegment): void {

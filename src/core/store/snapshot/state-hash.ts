@@ -83,6 +83,7 @@ function addPartition(hash: Accumulator, store: PartitionStore): void {
     hash.add(segment.stripe);
     hash.add(segment.state === 'sealed' ? segment.checksum : hashBytes(segment.bytes, segment.length, 0));
     hash.addBits(segment.live);
+    for (const byte of segment.overrides?.encode() ?? []) hash.add(byte);
   }
   for (const fragment of store.headless.list()) {
     hash.add(fragment.location);

@@ -123,6 +123,10 @@ export class FakePartition implements PrimaryPartition {
         this.touched.push(tag);
         partition.move(to, from, tag, sizeBytes);
       },
+      override: (location, expiresAtMs, tag) => {
+        this.touched.push(tag);
+        partition.override(location, expiresAtMs);
+      },
       remove: (records) => {
         for (let i = 0; i < records.count; i++) this.touched.push(records.tag(i));
         partition.remove(records);

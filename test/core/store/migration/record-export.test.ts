@@ -14,7 +14,7 @@ import { ALWAYS, type HashChange, type KeyWrite, NO_EXPIRY } from '../../../../s
 import { RecordView } from '../../../../src/core/store/segments/record.js';
 import { SegmentStore } from '../../../../src/core/store/segments/segment-store.js';
 import { runs } from '../../../support/effort.js';
-import { NEWEST_FORMATS } from '../../../support/newest-formats.js';
+import { withNewestFormats } from '../../../support/newest-formats.js';
 import { noise } from '../../../support/noise.js';
 
 const NOW_MS = 1_000_000;
@@ -33,8 +33,7 @@ class Partition {
       hash: new SipKeyHash({ low: 1, high: 2 }),
       intercept: (partition) => (this.recorder = new EntryRecorder(partition, () => headerOf(this.store))),
     });
-    const { limiter } = this.store;
-    Object.assign(limiter, NEWEST_FORMATS);
+    withNewestFormats(this.store);
     this.decisions = new KvDecisions({
       segments: () => this.store,
       nextVersion: () => ++this.version,
@@ -80,7 +79,7 @@ function someWrite(prng: Prng, keys: readonly Uint8Array[]): KeyWrite {
   return pick<() => KeyWrite>([
     () => ({ type: 'set', key, value: bytes(50, 90_000), lifetime, condition: ALWAYS, returnOld: false }),
     () => ({ type: 'delete', key, condition: ALWAYS }),
-    () => ({ type: 'expire', key, lifetime }),
+    ...times(3, () => ({ type: 'expire', key, lifetime })),
     () => ({ type: 'append', key, value: bytes(50, 9_000) }),
     () => ({ type: 'overwrite', key, offset: prng.below(80_000), value: bytes(50, 9_000) }),
     ...times(5, () => change({ type: 'set', fields: names(150).map((name) => ({ name, value: bytes(150) })) })),

@@ -144,10 +144,10 @@ class ModelRun {
     const expiresAtMs = each.ttlMs === 0 ? 0 : this.nowMs + each.ttlMs;
     this.syncEvicted();
     this.orRefused(() => {
-      const done = this.store.setExpiry(name, expiresAtMs, ++this.version, this.nowMs);
+      const done = this.store.setExpiry(name, expiresAtMs, this.nowMs);
       // Freeing memory for it may have evicted the value itself.
       if (!done && this.store.limiter.policy !== 'noeviction') this.syncEvicted();
-      expectSame(this.model.setExpiry(name, expiresAtMs, this.version, this.nowMs), done);
+      expectSame(this.model.setExpiry(name, expiresAtMs, this.nowMs), done);
     });
     this.syncEvicted();
   }

@@ -69,7 +69,9 @@ export class MemoryChecker {
       if (!segment.isRaw && segment.state !== 'releasing') sums.droppedCount++;
       sums.overheadBytes += segment.bitBytes + SEGMENT_OBJECT_BYTES;
       const isOpen = segment.state === 'open';
-      if (isOpen) sums.openGrowthBytes += segment.chargedBytes - segment.heldBytes - segment.bitBytes;
+      // Overrides are not charged in advance.
+      const allocatedBytes = segment.heldBytes + segment.bitBytes - (segment.overrides?.heldBytes ?? 0);
+      if (isOpen) sums.openGrowthBytes += segment.chargedBytes - allocatedBytes;
     }
     const fields = [
       'liveBytes',
@@ -100,7 +102,7 @@ export class MemoryChecker {
       const segment = table.maybe(segmentOf(cursor.location));
       if (segment === undefined) continue; // a learner has yet to receive it
       if (!segment.isRaw) continue;
-      this.view.read(segment.bytes, offsetOf(cursor.location));
+      segment.read(offsetOf(cursor.location), this.view);
       liveBytes.set(segment.number, (liveBytes.get(segment.number) ?? 0) + this.view.sizeBytes);
     }
     this.expect(proc, `entries of partition ${name}`, index.size, entries);

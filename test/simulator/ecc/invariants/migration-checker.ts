@@ -146,7 +146,7 @@ function keysIn({ partition, clockOffsetMs }: SegmentStore, { first, last }: Slo
   const found: string[] = [];
   const [cursor, view] = [new IndexCursor(), new RecordView()];
   for (let more = index.seek(cursor, FIRST_TAG); more; more = index.advance(cursor)) {
-    view.read(table.get(segmentOf(cursor.location)).bytes, offsetOf(cursor.location));
+    table.get(segmentOf(cursor.location)).read(offsetOf(cursor.location), view);
     const slot = slotOf(view.key());
     if (!isKeyRecord(view.kind) || view.version < liveFrom || slot < first || slot > last) continue;
     const expiresAtMs = view.expiresAtMs && view.expiresAtMs - clockOffsetMs;

@@ -115,7 +115,7 @@ export class SoonestExpiryOrder {
     let soonest = Infinity;
     let [location, staysDue] = [0, false];
     for (let offset = 0; offset < segment.length; offset += this.view.sizeBytes) {
-      this.view.read(segment.bytes, offset);
+      segment.read(offset, this.view);
       const { expiresAtMs } = this.view;
       staysDue ||= this.view.hasExpiringFields && segment.isLive(offset);
       if (expiresAtMs === 0 || expiresAtMs >= soonest || !segment.isLive(offset)) continue;

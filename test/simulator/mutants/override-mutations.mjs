@@ -1,0 +1,37 @@
+/** Lists the bugs to inject into TTL changes that leave the record in place (docs/internals/storage.md, I150). */
+
+/** @type {readonly import('./mutations.mjs').Mutation[]} */
+export const OVERRIDE_MUTATIONS = [
+  {
+    name: 'transfer-without-overrides',
+    breaks: 'I150: overrides travel with the metadata of their segment',
+    scenario: 'TTLs change in place, and each holder is rebuilt',
+    file: 'src/core/store/segments/segment-image.ts',
+    find: 'overrides: segment.overrides?.encode(),',
+    put: '',
+  },
+  {
+    name: 'move-logged-without-override',
+    breaks: 'I150: the entry of a move states the override',
+    scenario: 'records with changed TTLs move while a learner lacks their segments',
+    file: 'src/core/replication/recorded-store.ts',
+    find: 'if (expiresAtMs !== undefined) this.logOverride(to, expiresAtMs, undefined);',
+    put: '',
+  },
+  {
+    name: 'override-outlasts-rollback',
+    breaks: 'I150: a rollback restores the override before',
+    scenario: 'a TTL change is rolled back',
+    file: 'src/core/replication/undo-entry.ts',
+    find: 'this.store.table.setOverride(location, before);',
+    put: '',
+  },
+  {
+    name: 'migration-without-overrides',
+    breaks: 'I150: a migrated record has its present expiry time',
+    scenario: 'records with changed TTLs migrate',
+    file: 'src/core/store/migration/record-import.ts',
+    find: 'if (override !== undefined) commands.override(to, override, tag);',
+    put: '',
+  },
+];
