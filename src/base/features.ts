@@ -179,6 +179,8 @@ export const FEATURE_VERSIONS = {
   listedFlushes: 15,
   /** In ecc mode a TTL change is an override beside the record, which is not rewritten (I150). */
   expiryOverrides: 15,
+  /** Members report whether they have room for dead records, so that primaries can put off cleaning (I151). */
+  deferredCleaning: 15,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

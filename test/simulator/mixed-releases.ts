@@ -42,6 +42,7 @@ export function unknownFeatureIn(messages: readonly DataMessage[], newestVersion
 }
 
 function featuresIn(message: DataMessage): readonly Feature[] {
+  if (message.type === 'append-reply') return message.hasRoomForDead ? ['deferredCleaning'] : [];
   if (message.type === 'transfer-offer' || message.type === 'transfer-resume') return ['backlogReplay'];
   if (message.type === 'transfer-verify') return message.digest === undefined ? [] : ['backlogReplay'];
   if (message.type === 'discard-request' || message.type === 'discard-reply') return ['clearedRecords'];

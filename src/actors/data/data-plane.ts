@@ -98,6 +98,8 @@ export interface DataStats {
   readonly isTakingOver?: boolean;
   /** The total bytes that the node holds, which is the sum of `bytesFor`. */
   readonly bytes: number;
+  /** The part of that which is held only because there is room to put off cleaning (I151). */
+  readonly deferredBytes?: number;
   /** Bytes by purpose: STORE_BYTES in raft mode, ECC_BYTES in ecc mode. The names and their order never change. */
   readonly bytesFor: Readonly<Record<string, number>>;
 }

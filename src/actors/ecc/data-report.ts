@@ -125,7 +125,7 @@ export class Reporter {
     if (memory?.isLimited !== true) return {};
     // An acting primary needs a grant's memory again once its group has healed.
     const grantBytes = (groups?.actingCount ?? 0) * memory.defaultGrantBytes;
-    return { roomBytes: Math.max(0, Math.floor(memory.growthBytes - grantBytes)) };
+    return { roomBytes: Math.max(0, Math.floor(memory.growthBytes + memory.deferredBytes - grantBytes)) };
   }
 
   private get maxPositions(): number {

@@ -171,7 +171,11 @@ export class LocalGroups {
 
   /** The cost of each shard position. */
   get loads(): readonly MeteredPosition[] {
-    return [...this.groups.values()].map(({ load }) => load);
+    // I151: a position does not grow, for placement, while its cleaning is put off.
+    return [...this.groups.values()].map(({ load, replica }) => ({
+      ...load,
+      bytes: Math.max(0, Math.round(load.bytes - replica.deferredBytes)),
+    }));
   }
 
   /** No value of which this node is primary is compressed with a dictionary numbered lower than this (I21). */
@@ -375,7 +379,8 @@ export class LocalGroups {
 
   private maybeReportMemory(): void {
     const { memory } = this.deps.spec;
-    const { headroomReports, grantReturns } = featuresOf(this.groupDeps.clusterVersion());
+    const { headroomReports, grantReturns, deferredCleaning } = featuresOf(this.groupDeps.clusterVersion());
+    memory.adjustDeferral(deferredCleaning);
     const lacksHeadroom = !memory.hasHeadroom && headroomReports;
     const mayHaveSurplus = memory.adjustGrants(grantReturns);
     if (lacksHeadroom === memory.reportsNoHeadroom && !mayHaveSurplus) return;

@@ -43,7 +43,7 @@ export function statsOf(
   const { live, dead, index, parity, tail } = bytesFor;
   const bytes = memory?.heldBytes ?? 0;
   const reported: EccBytes = { ...bytesFor, other: bytes - live - dead - index - parity - tail };
-  return { keys, isTakingOver, bytes, bytesFor: reported };
+  return { keys, isTakingOver, bytes, deferredBytes: Math.floor(memory?.deferredBytes ?? 0), bytesFor: reported };
 }
 
 export function writableOf(
@@ -80,7 +80,8 @@ function reclaimableBytesOf(replica: LocalGroup['replica'], policy: EvictionPoli
 
 /** @param memory Undefined while there are no groups. */
 export function freeBytesOf(memory: NodeMemory | undefined, limitBytes: number): number {
-  return Math.min(Number.MAX_SAFE_INTEGER, Math.floor(memory?.freeBytes ?? limitBytes));
+  const bytes = memory === undefined ? limitBytes : memory.freeBytes + memory.deferredBytes;
+  return Math.min(Number.MAX_SAFE_INTEGER, Math.floor(bytes));
 }
 
 export function underLimit(memory: NodeMemory | undefined, capBytes: number): EccMemory {

@@ -58,6 +58,11 @@ export class GroupReplica {
     return this.roles.isInSync;
   }
 
+  /** See `NodeMemory.deferredBytes`. */
+  get deferredBytes(): number {
+    return this.deps.memory.deferredBytesOf(this.roles);
+  }
+
   /** Whether `flush` has nothing to do and `report` nothing new to report until the next input. */
   get isIdle(): boolean {
     return (

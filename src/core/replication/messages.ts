@@ -81,6 +81,8 @@ export interface AppendReply extends PartitionName {
   readonly pressure: Pressure;
   /** Set if the node has no headroom for background work (I79). It is sent from cluster version 11 on. */
   readonly lacksHeadroom?: true | undefined;
+  /** Set if the node has room for more dead records under its limit (I151). It is sent from cluster version 15 on. */
+  readonly hasRoomForDead?: true | undefined;
   /**
    * The flushed index of a member that journals the partition, at most `index`. It is sent from cluster version 5 on.
    */

@@ -197,6 +197,7 @@ export class PeerProgress {
   /** Its last reported memory pressure, received at `heardAtMs`. */
   pressure: Pressure = 'none';
   hasHeadroom = true;
+  hasRoomForDead = false;
   heardAtMs = -Infinity;
   /** The memory to request from it with the next Append, and the time of the last request. */
   askedBytes = 0;

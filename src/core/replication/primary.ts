@@ -476,6 +476,7 @@ export class Primary {
         peer.grant.onReply(this.deps.state.log, reply, this.memory.mayGrantsShrink);
         peer.pressure = reply.pressure;
         peer.hasHeadroom = reply.lacksHeadroom !== true;
+        peer.hasRoomForDead = reply.hasRoomForDead === true;
         peer.heardAtMs = nowMs;
         this.maybeCommit();
         return;

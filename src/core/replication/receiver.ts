@@ -230,6 +230,7 @@ export class Receiver {
       freeBytes,
       pressure,
       lacksHeadroom: lacksHeadroom || undefined,
+      hasRoomForDead: this.deps.memory.hasRoomForDead || undefined,
       flushedIndex: isGranted && journal?.reportsFlushes === true ? Math.min(index, journal.flushedIndex) : undefined,
       returnSerial: this.grant.returnSerial || undefined,
       surplusBytes: this.reportedSurplusBytes || undefined,

@@ -97,6 +97,10 @@ export interface PartitionMemory {
   readonly isMemberShort: boolean;
   /** Whether background work may take memory on all members. */
   readonly hasHeadroom: boolean;
+  /** Whether this node holds memory that cleaning will free. */
+  readonly hasDeferredBytes: boolean;
+  /** Whether entries are kept for an absent holder. */
+  readonly keepsBacklog: boolean;
   /** Whether a member is full and cannot free memory itself, so that this partition must. */
   readonly isReclaimRequested: boolean;
   /** Whether a member is short of memory and may soon need this partition's help. */

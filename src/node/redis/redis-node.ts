@@ -85,7 +85,9 @@ export function describeNode(deps: RedisNodeDeps, listen: string, role: PortRole
     },
     maxClients: Math.min(config.connections.clients, LIMITS.maxRedisConnections),
     get usedMemoryBytes() {
-      return plane.storeStats.bytes;
+      // Monitoring tools compare it with `maxmemory`.
+      const { bytes, deferredBytes = 0 } = plane.storeStats;
+      return bytes - deferredBytes;
     },
     get storeStats() {
       return plane.storeStats;

@@ -41,7 +41,7 @@ const MAX_GAPS = 4;
 const keyOf = (i: number): string => `key${i}`;
 
 /** Returns the largest share of any node's capacity that is in use. */
-function fillOf(sim: Director): number {
+export function fillOf(sim: Director): number {
   const memories = sim.ecc.incarnations.flatMap(({ memory }) => memory ?? []);
   return Math.max(...memories.map(({ growthBytes, capacityBytes }) => 1 - growthBytes / capacityBytes));
 }
@@ -128,7 +128,7 @@ async function compactInVain(sim: Director, healing: HealingCase): Promise<void>
   failed.start();
 }
 
-async function countPresent(sim: Director, keys: readonly string[]): Promise<number> {
+export async function countPresent(sim: Director, keys: readonly string[]): Promise<number> {
   const replies = await Promise.all(
     keys.map((key) => sim.ask(sim.primary(key), { type: 'get', key: fromLatin1(key) })),
   );

@@ -20,7 +20,7 @@ function stateAt(sim: Director, position: number): PartitionState {
   return state;
 }
 
-async function expectRejoin(sim: Director, how: 'replays' | 'compares', resume: () => void): Promise<void> {
+export async function expectRejoin(sim: Director, how: 'replays' | 'compares', resume: () => void): Promise<void> {
   let hasCompared = false;
   for (const position of [0, 1, 2, P, Q].filter((each) => holder(sim, each).proc !== undefined))
     intercept(sim, position, ({ type }) => {

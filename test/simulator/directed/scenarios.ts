@@ -4,6 +4,7 @@ import { CLIENT_ORDER_SCENARIOS } from './client-order-scenarios.js';
 import { COMMIT_SCENARIOS } from './commit-scenarios.js';
 import { COMPRESSION_SCENARIOS } from './compression-scenarios.js';
 import { DAMAGE_SCENARIOS } from './damage-scenarios.js';
+import { DEAD_BYTE_SCENARIOS } from './dead-byte-scenarios.js';
 import type { Scenario } from './director.js';
 import { EVICTION_SCENARIOS } from './eviction-scenarios.js';
 import { EXACTLY_ONCE_SCENARIOS } from './exactly-once-scenarios.js';
@@ -67,6 +68,7 @@ export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
     ...SETTING_SCENARIOS,
     ...COMPRESSION_SCENARIOS,
     ...DAMAGE_SCENARIOS,
+    ...DEAD_BYTE_SCENARIOS,
     ...MAP_SCENARIOS,
     ...RESTART_SCENARIOS,
     ...GROWTH_SCENARIOS,

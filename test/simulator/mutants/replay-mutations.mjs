@@ -19,6 +19,14 @@ export const REPLAY_MUTATIONS = [
     put: 'false',
   },
   {
+    name: 'idle-cleaning-fills-backlog',
+    breaks: 'I151: idle cleaning waits while a backlog is kept',
+    scenario: 'a node leaves and returns while dead records fill the limit',
+    file: 'src/core/replication/memory/reclaim-planner.ts',
+    find: 'protectsRetained || (memory.keepsBacklog && !needsRoom)',
+    put: 'protectsRetained',
+  },
+  {
     name: 'newest-backlog-given-up',
     breaks: 'I140: the oldest absence of any group is given up first',
     scenario: 'the backlog of a recent absence outgrows the budget that an old one has filled',

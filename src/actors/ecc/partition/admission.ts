@@ -112,6 +112,7 @@ export class Admission {
     this.ask(cost, firstWaitAtMs, nowMs);
     const isFull = this.isFull(cost, sinceMs, firstWaitAtMs, nowMs);
     if (!isFull && !this.hasWaitedTooLong(bytes, sinceMs, timeoutMs, nowMs)) return cost;
+    if (!isFull && memory.pressure !== 'none' && memory.hasDeferredBytes) return lateCleaning();
     if (!isFull && (memory.pressure === 'none' || !memory.isKnownSince(nowMs - SILENCE_MS))) return lateGrant();
     if (memory.addressSpace.isShort) return this.refuseForAddressSpace();
     return this.refuse(
@@ -217,8 +218,10 @@ export class Admission {
   }
 
   private hasWaitedTooLong(bytes: number, sinceMs: number, timeoutMs: number, nowMs: number): boolean {
-    const maxWaitMs = Math.min(MAX_WAIT_MS + bytes / FREED_BYTES_PER_MS, timeoutMs * MAX_WAIT_SHARE);
-    return nowMs - sinceMs >= maxWaitMs && this.deps.primary.memory.isKnownSince(DISTANT_PAST_MS);
+    const { memory } = this.deps.primary;
+    const waitedMs = nowMs - sinceMs;
+    const isLate = waitedMs >= MAX_WAIT_MS + bytes / FREED_BYTES_PER_MS && !memory.hasDeferredBytes;
+    return (isLate || waitedMs >= timeoutMs * MAX_WAIT_SHARE) && memory.isKnownSince(DISTANT_PAST_MS);
   }
 
   private refuse(bytes: number, reason: string, other = this.remedy): DcacheError {
@@ -259,5 +262,12 @@ function lateGrant(): DcacheError {
     'OVERLOADED',
     'a node that would hold the value is slow or does not respond (see dcache cluster status); the write was not ' +
       'applied, retry shortly',
+  );
+}
+
+function lateCleaning(): DcacheError {
+  return new DcacheError(
+    'OVERLOADED',
+    'the memory for this write is still being freed by cleaning; the write was not applied, retry shortly',
   );
 }

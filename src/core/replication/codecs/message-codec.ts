@@ -349,6 +349,7 @@ function readAppendReply(reader: ByteReader, flushedIndex?: number): AppendReply
     freeBytes,
     pressure,
     lacksHeadroom: undefined,
+    hasRoomForDead: undefined,
     flushedIndex,
     returnSerial: undefined,
     surplusBytes: undefined,

@@ -16,6 +16,8 @@
  * I59: decoded data, logs, transfer buffers and the duplicates of a reshape are *transient*. They are held, but never count as a shortage, so no
  * value is evicted or refused for them. In a full node they borrow the slack.
  *
+ * I151: dead records that cleaning can free count as unused. They may borrow most of the slack (dead-bytes.ts).
+ *
  * A limit that is lowered below the usage is a target (I48 d). The node then descends: it reclaims memory continuously,
  * and the limit of the invariant follows the usage down.
  */
@@ -24,12 +26,15 @@ import { LIMITS } from '../../../base/limits.js';
 import type { Usage } from '../../../base/retained-memory.js';
 import type { Code } from '../../cluster/code-layout.js';
 import type { ShardCounts } from '../../cluster/placement/shard-counts.js';
+import { TARGET_LIVE_SHARE } from '../../store/reclaim/cleaner.js';
 import { HEADROOM_SHARE, type MemoryRules } from '../../store/reclaim/memory-limiter.js';
+import { toleratedDeadShare } from '../../store/reclaim/reclaim.js';
 import type { SlabPool } from '../../store/segments/slab-pool.js';
 import { BacklogBudget, type BacklogOwner } from '../resync/backlog-budget.js';
 import type { MemorySumsCache } from '../resync/memory-sums-cache.js';
 import { type ResyncNeed, ResyncSpace } from '../resync/resync-space.js';
 import { DeadByteBudget } from './dead-byte-budget.js';
+import { BORROWED_SLACK_SHARE, cleanableBytesOf, cleaningMarginBytes } from './dead-bytes.js';
 import {
   isSufficient,
   minMemoryLimitBytes,
@@ -165,6 +170,8 @@ export class NodeMemory {
   reportsNoHeadroom = false;
   /** Whether all primaries can return the surplus of a grant (I110). Read-only for other classes. */
   reportsSurplus = false;
+  /** Whether all primaries understand `AppendReply.hasRoomForDead`. */
+  private defersCleaning = false;
   private grantsAmply = false;
   /** The usual grant at the last `adjustGrants`. */
   private adjustedGrantBytes = 0;
@@ -333,7 +340,9 @@ export class NodeMemory {
   mostPlaces(filled: number): number {
     const { mostPlaces: max } = this.share;
     if (!this.isLimited || this.rules.policy !== 'noeviction' || filled === 0) return max;
-    return Math.min(max, filled + Math.floor((this.freeBytes * filled) / Math.max(1, this.heldBytes)));
+    const { deferredBytes } = this;
+    const moreShare = (this.freeBytes + deferredBytes) / Math.max(1, this.heldBytes - deferredBytes);
+    return Math.min(max, filled + Math.floor(moreShare * filled));
   }
 
   join(user: MemoryUser): void {
@@ -367,7 +376,8 @@ export class NodeMemory {
   /** Returns whether cached segments of this kind may take another `bytes`, or keep what they have. */
   hasCacheSpace(kind: keyof typeof FREE_SLACK_SHARES, bytes = 0): boolean {
     if (this.isDescending && kind !== 'awaited') return false;
-    return this.spareBytes - bytes >= Math.max(this.slackBytes * FREE_SLACK_SHARES[kind], this.demandBytes);
+    const slackBytes = this.slackBytes - this.borrowedBytes;
+    return this.spareBytes - bytes >= Math.max(slackBytes * FREE_SLACK_SHARES[kind], this.demandBytes);
   }
 
   /** The memory of all parity shards. */
@@ -397,6 +407,47 @@ export class NodeMemory {
   /** The memory that data can still take without eviction. It is negative while more than that is in use. */
   get growthBytes(): number {
     return this.spareBytes + this.transientBytes - this.keptSlackBytes - (this.limitBytes - this.targetBytes);
+  }
+
+  /** Call it at each tick, with whether the cluster version has the feature `deferredCleaning`. */
+  adjustDeferral(isSupported: boolean): void {
+    this.defersCleaning = isSupported;
+    // Small segments will be cleaned away, and the pages between the others must not count as used then.
+    if (!this.hasSpareMemory(0) && this.deferredBytes > 0) this.pool.releaseHoles();
+  }
+
+  /** Whether the primaries of this node's groups may put off cleaning. */
+  get hasRoomForDead(): boolean {
+    if (!this.defersCleaning || !this.isLimited || this.isDescending || this.demandBytes > 0) return false;
+    let freeBytes = this.spareBytes + this.transientBytes;
+    for (const { resyncNeed } of this.users) freeBytes -= resyncNeed?.awaitedBytes ?? 0;
+    const marginBytes = cleaningMarginBytes(freeBytes + this.cleanableBytes, this.backlogs.limitBytes);
+    return freeBytes >= this.keptSlackBytes - this.borrowedBytes + Math.max(marginBytes, this.unitBytes);
+  }
+
+  /** The memory that is held only because cleaning has been put off. Reports and plans count it as free. */
+  get deferredBytes(): number {
+    let bytes = 0;
+    for (const user of this.users) bytes += this.deferredBytesOf(user);
+    return bytes;
+  }
+
+  deferredBytesOf({ sums }: Pick<MemoryUser, 'sums'>): number {
+    return this.isLimited ? cleanableBytesOf(sums.cached ?? sums.now, TARGET_LIVE_SHARE, this.unitBytes) : 0;
+  }
+
+  /** The memory that a shortage frees by cleaning, before anything is evicted or refused. */
+  private get cleanableBytes(): number {
+    const liveShare = 1 - toleratedDeadShare(this.rules.policy, 1);
+    let bytes = 0;
+    for (const { sums } of this.users) bytes += cleanableBytesOf(sums.cached ?? sums.now, liveShare, this.unitBytes);
+    return bytes;
+  }
+
+  /** The part of the slack that dead records may take now. */
+  private get borrowedBytes(): number {
+    if (!this.defersCleaning || this.isDescending) return 0;
+    return Math.min(this.cleanableBytes, BORROWED_SLACK_SHARE * this.keptSlackBytes);
   }
 
   private get keptSlackBytes(): number {
@@ -477,7 +528,7 @@ export class NodeMemory {
     const { spareBytes, demandBytes } = this;
     const slack = this.keptSlackBytes;
     const slackDeficit =
-      spareBytes < slack ? this.lessFragmentation(slack - spareBytes - this.transientBytes) : slack - spareBytes;
+      spareBytes < slack ? this.lessBorrowed(slack - spareBytes - this.transientBytes) : slack - spareBytes;
     const missing = demandBytes > 0 ? Math.max(slackDeficit, demandBytes - spareBytes) : slackDeficit;
     if (!this.isDescending) return Math.max(0, missing);
     const toTarget = missing + this.limitBytes - this.targetBytes;
@@ -509,8 +560,9 @@ export class NodeMemory {
 
   /** Whether background work may take memory. The margin exceeds the grants, which primaries use without asking. */
   get hasHeadroom(): boolean {
+    if (!this.isLimited) return true;
     return (
-      !this.isLimited || (!this.isDescending && this.hasSpareMemory((1 - HEADROOM_SHARE) * this.largestWriteBytes))
+      !this.isDescending && this.hasSpareMemory((1 - HEADROOM_SHARE) * this.largestWriteBytes - this.deferredBytes)
     );
   }
 
@@ -539,6 +591,10 @@ export class NodeMemory {
     // Without eviction the rest may never come, and a partial grant would keep the slack from all other partitions.
     const target = Math.max(this.usualGrantBytes, fits || this.mayEvict ? requestedBytes : 0);
     return Math.floor(Math.min(target, grantedBytes + this.freeBytes));
+  }
+
+  private lessBorrowed(deficitBytes: number): number {
+    return Math.min(this.lessFragmentation(deficitBytes), deficitBytes - this.borrowedBytes);
   }
 
   /**

@@ -34,7 +34,7 @@ const UNUSED_SLACK_MS = 100;
 const PACE_SHARE = 0.5;
 /** An allowance of this many units counts as plentiful. */
 const AMPLE_UNITS = 4;
-/** With more than this fraction of the memory limit in use, dead records are cleaned immediately. */
+/** With more than this fraction of the memory limit in use, memory is not ample. */
 const AMPLE_SHARE = 0.5;
 
 export interface PrimaryMemoryDeps {
@@ -256,7 +256,26 @@ export class PrimaryMemory implements SharedMemory {
 
   get isAmple(): boolean {
     const { memory } = this.deps;
-    return this.hasAmpleAllowance && (!memory.isLimited || memory.heldBytes <= memory.rules.maxBytes * AMPLE_SHARE);
+    if (!this.hasAmpleAllowance) return false;
+    return !memory.isLimited || memory.heldBytes - memory.deferredBytes <= memory.rules.maxBytes * AMPLE_SHARE;
+  }
+
+  get hasRoomForDead(): boolean {
+    const { memory, peers, pausedLearners } = this.deps;
+    if (!memory.isLimited) return false;
+    for (const peer of peers()) if (!peer.hasRoomForDead) return false;
+    const { allowanceBytes, slackBytes } = this.addressSpace;
+    return allowanceBytes >= 2 * slackBytes && pausedLearners().length === 0 && memory.hasRoomForDead;
+  }
+
+  /** Whether this node holds memory that cleaning will free, so that a write which waits is not to be refused. */
+  get hasDeferredBytes(): boolean {
+    return this.deps.memory.deferredBytes > 0;
+  }
+
+  /** Whether entries are kept for an absent holder, whose replay each further one puts at risk (I140). */
+  get keepsBacklog(): boolean {
+    return this.deps.state.log.backlog.start !== undefined;
   }
 
   get awaitsDiscards(): boolean {

@@ -32,8 +32,8 @@ const IDLE_MS = 500;
 const COMPACTION_INTERVAL_MS = 3_000;
 /** Cleaning opens and closes this many gaps as a matter of course while there are writes. */
 const GAPS_WHILE_BUSY = 3;
-/** Without redundancy, only a partition with a smaller live share gets upkeep, as after a flush. */
-const SPARSE_LIVE_SHARE = 0.5;
+/** While upkeep waits for an absent holder, only a partition with a smaller live share gets it, as after a flush. */
+const SPARSE_LIVE_SHARE = 0.4;
 
 /** A bounded step in one partition. Those that may evict first remove expired values and clean (reclaim.ts). */
 export type ReclaimAction =
@@ -98,6 +98,7 @@ export interface PartitionView {
     readonly store: {
       readonly coldestAt: number;
       readonly limiter: { readonly isAmple: boolean };
+      readonly cleaner: { readonly isOverdue: boolean };
       readonly reclaim: { readonly minDeadShare: number };
       readonly partition: { readonly table: Readonly<Record<'writtenBytes' | 'liveBytes' | 'opened', number>> };
     };
@@ -105,6 +106,7 @@ export interface PartitionView {
     readonly memory: {
       readonly addressSpace: { readonly isShort: boolean };
       readonly isReleasing: boolean;
+      readonly keepsBacklog: boolean;
       readonly releasingBytes: number;
       readonly isMemberShort: boolean;
       readonly isReclaimRequested: boolean;
@@ -276,9 +278,10 @@ export function* planUpkeep(
     history.idleSinceMs = nowMs;
     yield { type: 'renew-dead-allowance' };
   }
-  // I60: a little memory is not worth the keys that a salvage or a rollback would lose.
-  const mustWait = protectsRetained && table.liveBytes >= SPARSE_LIVE_SHARE * table.writtenBytes;
-  const isDue = nowMs - history.idleSinceMs >= (needsRoom ? 0 : IDLE_MS);
+  // A little memory is not worth the keys that a salvage or a rollback would lose (I60), nor a replay (I151).
+  const sparesAbsent = protectsRetained || (memory.keepsBacklog && !needsRoom);
+  const mustWait = sparesAbsent && table.liveBytes >= SPARSE_LIVE_SHARE * table.writtenBytes;
+  const isDue = nowMs - history.idleSinceMs >= (needsRoom || store.cleaner.isOverdue ? 0 : IDLE_MS);
   if (isDue && !mustWait && !memory.isReleasing && !(yield { type: 'shrink' })) history.idleSinceMs = Infinity;
   history.lastIndex = primary.lastIndex;
   if (mustWait) return;

@@ -40,7 +40,11 @@ export class BacklogBudget {
   get usage(): Usage {
     let bytes = 0;
     for (const { sums } of this.deps.owners()) bytes += (sums.cached ?? sums.now).backlogBytes ?? 0;
-    return { bytes, limitBytes: Math.max(LIMITS.minBacklogBytes, this.deps.dataBytes() * BACKLOG_SHARE) };
+    return { bytes, limitBytes: this.limitBytes };
+  }
+
+  get limitBytes(): number {
+    return Math.max(LIMITS.minBacklogBytes, this.deps.dataBytes() * BACKLOG_SHARE);
   }
 
   /** Returns a number that orders the absences which begin now after all earlier ones. */

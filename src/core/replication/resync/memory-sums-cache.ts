@@ -16,6 +16,8 @@ export interface MemorySums {
   readonly backlogBytes?: number;
   /** The live records of the partition. For parity it is those of the largest one, whose length the shards have. */
   readonly liveBytes?: number;
+  /** The same with the dead records, and for parity with the gaps between segments. */
+  readonly writtenBytes?: number;
 }
 
 export class MemorySumsCache {

@@ -26,7 +26,7 @@ import type { MemoryLimiter } from './memory-limiter.js';
  * The live share that cleaning aims for in raft mode, and near the memory limit. Under uniform overwriting, each byte
  * is then written four times. Replicas in raft mode decide by it, so it is part of the log format.
  */
-const TARGET_LIVE_SHARE = 0.88;
+export const TARGET_LIVE_SHARE = 0.88;
 /**
  * The target live share in ecc mode while there are writes. Dead bytes and their parity then add less than a fifth to
  * the live data.
@@ -34,7 +34,7 @@ const TARGET_LIVE_SHARE = 0.88;
 const BUSY_LIVE_SHARE = 0.85;
 /** The target live share in ecc mode once writes have paused. */
 const IDLE_LIVE_SHARE = 0.93;
-/** A store may be this sparse while there are writes, within `toleratedDeadBytes`. It then moves hardly anything. */
+/** A store may be this sparse while there are writes, if it has the memory. It then moves hardly anything. */
 const MIN_LIVE_SHARE = 0.5;
 /**
  * A store with fewer live bytes, in units of the largest segment, uses no allowance. Dead bytes would make it open larger
@@ -272,16 +272,19 @@ export class Cleaner {
   private get isNeededNow(): boolean {
     if (!this.finishesWhenIdle) return !this.isWithinAllowance && this.isWanted;
     const { liveBytes, writtenBytes, layout } = this.store.table;
-    const maxDeadBytes = Math.max(
-      MIN_DEAD_SEGMENTS * layout.largestBytes,
-      liveBytes < SMALL_STORE_SEGMENTS * layout.largestBytes
-        ? writtenBytes * (1 - SMALL_STORE_LIVE_SHARE)
-        : Math.min(writtenBytes * (1 - MIN_LIVE_SHARE), this.toleratedDeadBytes),
-      writtenBytes * (1 - BUSY_LIVE_SHARE),
-    );
+    const deadBytes = writtenBytes - liveBytes;
+    const isSmall = liveBytes < SMALL_STORE_SEGMENTS * layout.largestBytes;
+    const minBytes = Math.max(MIN_DEAD_SEGMENTS * layout.largestBytes, writtenBytes * (1 - BUSY_LIVE_SHARE));
+    const maxBytes = Math.max(minBytes, writtenBytes * (1 - (isSmall ? SMALL_STORE_LIVE_SHARE : MIN_LIVE_SHARE)));
     // The limit is checked last, because that queries all groups of the node.
-    if (writtenBytes - liveBytes > maxDeadBytes || this.limiter.isTight) return true;
-    return this.isSparserThan(TARGET_LIVE_SHARE) && !this.limiter.isAmple;
+    if (deadBytes > maxBytes || this.limiter.isTight) return true;
+    if (!this.isSparserThan(TARGET_LIVE_SHARE) || this.limiter.hasRoomForDead) return false;
+    return (!isSmall && deadBytes > Math.max(minBytes, this.toleratedDeadBytes)) || !this.limiter.isAmple;
+  }
+
+  /** Whether there are more dead bytes than writes leave behind, because they had memory that is needed now. */
+  get isOverdue(): boolean {
+    return this.isSparserThan(BUSY_LIVE_SHARE) && !this.limiter.isAmple && this.isNeededNow;
   }
 
   /** Whether a store of raft mode may keep its dead bytes. The rule applies from cluster version 9 on. */
@@ -316,6 +319,7 @@ export class Cleaner {
    */
   get segmentToFetch(): number {
     if (this.store.table.droppedCount === 0 || !this.limiter.mayClean || !this.isWanted) return 0;
+    if (this.limiter.hasRoomForDead && !this.isNeededNow) return 0;
     // This work has no budget. Where eviction can end a shortage, nearly full segments are not worth their rebuilds.
     const number = this.worstRemote(tracksReads(this.limiter.policy) ? 1 - TARGET_LIVE_SHARE : MIN_DEAD_SHARE);
     if (number === 0) return 0;

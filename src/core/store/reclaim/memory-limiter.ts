@@ -153,6 +153,8 @@ export interface SharedMemory {
   readonly isTight: boolean;
   /** Whether so much memory is free that cleaning may be deferred. */
   readonly isAmple: boolean;
+  /** Whether every member has a memory limit, and room under it for more dead records (I151). */
+  readonly hasRoomForDead?: boolean;
   /** Whether cleaning may continue now. If not, the work that it has triggered must finish first. */
   readonly mayClean: boolean;
   /** Whether the segments of a flush are about to be released without their bytes, and memory can wait for that (I147). */
@@ -375,6 +377,10 @@ export class MemoryLimiter {
   /** Whether so much memory is free that cleaning may be deferred. */
   get isAmple(): boolean {
     return this.shared?.isAmple !== false;
+  }
+
+  get hasRoomForDead(): boolean {
+    return this.shared?.hasRoomForDead === true;
   }
 
   /** Whether the live data may grow a little without any risk of eviction or refusal. */

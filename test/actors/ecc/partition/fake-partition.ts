@@ -34,6 +34,8 @@ export class FakePartition implements PrimaryPartition {
     hasHeadroom: true,
     isReclaimRequested: false,
     claimDeadBytes: () => 0,
+    hasDeferredBytes: false,
+    keepsBacklog: false,
     mayGetReclaimRequest: false,
     onHelped: (): void => undefined,
     heardAtMs: -Infinity,

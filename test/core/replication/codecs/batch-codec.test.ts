@@ -105,7 +105,7 @@ test('in a cluster of an earlier version, messages are sent singly, as earlier r
 
 test.each([
   ['more parts than the batch has', [1, 28, 2, ...[0, 3, 1, 7, 20, 19], ...[0, 4, 1, 2, 90, 89]]],
-  ['an unknown marker', [1, 28, 1, ...[32, 3, 1, 7, 20, 19]]],
+  ['an unknown marker', [1, 28, 1, ...[128, 3, 1, 7, 20, 19]]],
   ['an Append with the mark of an answer', [1, 27, 1, ...[4, 5, 1, 8, 30, 30, 0]]],
   ['more entries than bytes', [1, 27, 1, ...[0, 5, 1, 8, 30, 30, 255, 255, 255, 127]]],
 ])('%s: refused', (_, bytes) => {

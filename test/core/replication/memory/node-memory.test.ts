@@ -105,3 +105,45 @@ test('a large node that evicts lets data take 95% of its limit, and shrinks its 
   expect([memory.adjustGrants(true), memory.adjustGrants(true)]).toEqual([true, false]);
   expect(memory).toMatchObject({ usualGrantBytes: memory.defaultGrantBytes, pressure: 'none' });
 });
+
+/** Creates a node with a limit of 1,000 MiB and one partition. */
+function withRecords(liveMib: number, deadMib: number, policy: EvictionPolicy = 'noeviction'): NodeMemory {
+  const memory = new NodeMemory(
+    new SlabPool(),
+    { maxBytes: 1_000 * MIB, policy },
+    { k: 3, m: 2, layout: STANDARD_LAYOUT },
+  );
+  const [liveBytes, writtenBytes] = [liveMib * MIB, (liveMib + deadMib) * MIB];
+  const sums = new MemorySumsCache(() => ({ heldBytes: writtenBytes, reservedBytes: 0, liveBytes, writtenBytes }));
+  memory.join({ sums, parityBytes: 0 });
+  memory.adjustDeferral(true);
+  return memory;
+}
+
+test('I151: dead records take free memory and most of the slack, and cleaning begins before a shortage', () => {
+  const stateWith = (deadMib: number): unknown => {
+    const { hasRoomForDead, isShort } = withRecords(600, deadMib);
+    return { hasRoomForDead, isShort };
+  };
+  expect(stateWith(345)).toEqual({ hasRoomForDead: true, isShort: false });
+  expect(stateWith(355)).toEqual({ hasRoomForDead: false, isShort: false });
+  expect(stateWith(370)).toEqual({ hasRoomForDead: false, isShort: true });
+});
+
+test.each(['noeviction', 'lru', 'ttl'] as const)('I151: with %s, live records borrow no slack', (policy) => {
+  const { largestWriteBytes } = withRecords(0, 0, policy);
+  expect(withRecords(largestWriteBytes / MIB - 9, 10, policy).isShort).toBe(true);
+});
+
+test('I151: dead records leave headroom, and space for a backlog', () => {
+  const memory = withRecords(600, 345);
+  expect(memory.hasHeadroom).toBe(true);
+  expect(memory.hasCacheSpace('backlog', memory.backlogs.limitBytes / 2)).toBe(true);
+  expect(memory.mostPlaces(5)).toBe(withRecords(600, 80).mostPlaces(5));
+});
+
+test('a node has no room for dead records while a primary could not read that', () => {
+  const memory = withRecords(100, 0);
+  memory.adjustDeferral(false);
+  expect(memory.hasRoomForDead).toBe(false);
+});

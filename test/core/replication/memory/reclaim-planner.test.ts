@@ -18,11 +18,18 @@ function partitionOf({
   minDeadShare = 1 / 8,
 } = {}) {
   const table = { writtenBytes: 100 * MIB, liveBytes: (100 - deadMib) * MIB, opened: 0 };
-  const store = { coldestAt, limiter: { isAmple: true }, reclaim: { minDeadShare }, partition: { table } };
+  const store = {
+    coldestAt,
+    limiter: { isAmple: true },
+    cleaner: { isOverdue: false },
+    reclaim: { minDeadShare },
+    partition: { table },
+  };
   const memory = {
     addressSpace: { isShort: false },
     isReleasing: releasingBytes > 0,
     releasingBytes,
+    keepsBacklog: false,
     isMemberShort: isMemberFull,
     isReclaimRequested: isMemberFull,
     mayGetReclaimRequest: isMemberFull,
@@ -143,5 +150,5 @@ test('upkeep waits until the group is redundant again, unless most of the partit
   const partition = partitionOf({ deadMib: 40 });
   expect(upkeepOf(partition, [0, 500, 3_000], true)).toEqual(['renew-dead-allowance', '', '']);
   expect(upkeepOf(partition, [4_000, 7_000], false)).toEqual(['shrink', 'compact']);
-  expect(upkeepOf(partitionOf({ deadMib: 60 }), [0, 500], true)).toEqual(['renew-dead-allowance', 'shrink']);
+  expect(upkeepOf(partitionOf({ deadMib: 70 }), [0, 500], true)).toEqual(['renew-dead-allowance', 'shrink']);
 });

@@ -1,0 +1,72 @@
+/** Lets dead records fill the memory limit, and then needs that memory (docs/internals/storage.md, I151). */
+import { DcacheError } from '../../../src/base/errors.js';
+import { minMemoryLimitBytes } from '../../../src/core/replication/memory/memory-reserve.js';
+import type { EvictionPolicy } from '../../../src/core/store/reclaim/eviction-policy.js';
+import { ECC, faultFreeEcc } from './calm-parameters.js';
+import { type Director, type Scenario, setOf, type Steps } from './director.js';
+import { countPresent, fillOf } from './healing-scenarios.js';
+import { expectRejoin } from './replay-scenarios.js';
+import { P, pauseUntilRemoved, replicaAt } from './retained-steps.js';
+
+const CODE = { k: 3, m: 2 };
+const VALUE = 'x'.repeat(1_900);
+const DATA_BYTES = 2 * 1024 * 1024;
+const BATCH = 20;
+
+const keyOf = (i: number): string => `key${i}`;
+
+async function writeAll(sim: Director, keys: readonly string[]): Promise<void> {
+  const replies = await Promise.all(keys.map((key) => sim.ask(sim.primary(key), setOf(key, VALUE))));
+  sim.expect(
+    'I151: dead records refuse no write',
+    replies.find((reply) => reply instanceof DcacheError)?.message ?? '',
+    '',
+  );
+}
+
+async function addKeys(sim: Director, keys: string[]): Promise<void> {
+  const added = Array.from({ length: BATCH }, (_, i) => keyOf(keys.length + i));
+  keys.push(...added);
+  await writeAll(sim, added);
+}
+
+/** Returns the keys, which fill half of the capacity for data. Their dead records take most of the rest. */
+async function fillWithDead(sim: Director): Promise<string[]> {
+  const keys: string[] = [];
+  const halfFull = (1 + fillOf(sim)) / 2;
+  while (fillOf(sim) < halfFull) await addKeys(sim, keys);
+  for (let i = 0; i < 1.5 * keys.length; i += BATCH)
+    await writeAll(
+      sim,
+      Array.from({ length: BATCH }, () => keyOf(sim.world.prng.below(keys.length))),
+    );
+  sim.expect('I151: dead records take the free memory', fillOf(sim) > 0.9);
+  return keys;
+}
+
+async function grow(sim: Director): Promise<void> {
+  const keys = await fillWithDead(sim);
+  for (const count = 1.5 * keys.length; keys.length < count;) await addKeys(sim, keys);
+  sim.expect('I151: dead records evict nothing', await countPresent(sim, keys), keys.length);
+}
+
+async function leaveAndReturn(sim: Director): Promise<void> {
+  await fillWithDead(sim);
+  const resume = await pauseUntilRemoved(sim, P);
+  const movedBytes = (): number | undefined => replicaAt(sim, 0).primary(0)?.store.cleaner.movedBytes;
+  const before = movedBytes();
+  await sim.pass(4_000);
+  sim.expect('I151 b: idle cleaning waits for the holder', movedBytes(), before);
+  await expectRejoin(sim, 'replays', resume);
+}
+
+function limited(policy: EvictionPolicy, steps: Steps): Scenario {
+  const maxBytes = minMemoryLimitBytes({ ...CODE, layout: ECC.layout }) + DATA_BYTES;
+  return [{ ...faultFreeEcc({ code: CODE }), memoryRules: [{ maxBytes, policy }] }, steps];
+}
+
+export const DEAD_BYTE_SCENARIOS: Record<string, Scenario> = {
+  'new keys need the memory of dead records': limited('noeviction', grow),
+  'new keys need the memory of dead records in a cache that evicts': limited('lru', grow),
+  'a node leaves and returns while dead records fill the limit': limited('noeviction', leaveAndReturn),
+};
