@@ -62,6 +62,8 @@ export class Connections {
   private excluded: readonly string[] = [];
   /** Whether batched calls get their own versions (I98 c). Callers only read it. */
   canBatch = false;
+  /** Whether replicas are sent the replies of writes (I152). Callers only read it. */
+  replicatesReplies = false;
   private readonly losses = new LossWatch();
   private readonly events: Events;
 
@@ -228,6 +230,7 @@ export class Connections {
     this.failures.delete(source.address);
     // Cluster versions never decrease, but a node may be behind.
     this.canBatch ||= topology.stepVersions === true || (topology.mode === 'raft' && topology.writeIds === true);
+    this.replicatesReplies ||= topology.mode === 'ecc' && topology.writeIds === true;
     this.tryAdoptNodes(topology);
     const isNewer = this.slots.update(topology);
     // Only the node in use is trusted about the leader, because another node may be out of date.

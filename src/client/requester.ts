@@ -6,7 +6,7 @@
  */
 import { Backoff } from '../base/backoff.js';
 import { toLatin1 } from '../base/bytes.js';
-import { DcacheError, UnsafeAddress } from '../base/errors.js';
+import { asDcacheError, DcacheError, UnsafeAddress } from '../base/errors.js';
 import { checkRequest } from '../core/store/check-request.js';
 import type { KvReply } from '../core/store/replies.js';
 import { type KvRequest, mayChange } from '../core/store/requests.js';
@@ -14,6 +14,8 @@ import { UnresponsiveAddress } from '../net/grpc/channel.js';
 import { abortError } from '../net/link/request-outcomes.js';
 import { pause } from '../platform/system/pause.js';
 import { nowMs, queueMicrotask, realScheduler } from '../platform/system/real-timers.js';
+import type { Ask } from '../service/ask.js';
+import { isRenewal, Renewals } from '../service/renewals.js';
 import { Attempts } from './attempts.js';
 import { Connections } from './connections.js';
 import type { Events } from './events.js';
@@ -54,6 +56,7 @@ export class Requester {
   onRequest: (request: KvRequest) => (() => void) | undefined = () => undefined;
   private readonly order: CallOrder;
   private readonly attempts: Attempts<Work>;
+  private readonly renewals = new Renewals();
   /** When requests first and last met the current shortage of nodes. Undefined until one has been answered. */
   private shortage: { firstMs: number; lastMs: number } | undefined;
   private inProgress = 0;
@@ -66,9 +69,9 @@ export class Requester {
     this.order = new CallOrder({
       scheduler: realScheduler,
       canBatch: () => this.connections.canBatch,
-      send: (submission, isBatch) => this.start(submission, isBatch),
+      send: (submission, isBatch) => this.tryRenew(submission) || this.start(submission, isBatch),
     });
-    this.attempts = new Attempts({
+    this.attempts = new Attempts<Work>({
       connections: this.connections,
       leftMs,
       execute: (request, timeoutMs, signal) =>
@@ -184,6 +187,26 @@ export class Requester {
     this.send({ request, timeoutMs, signal, onSettled, isBatch, startedAtMs: nowMs(), retries: undefined }, timeoutMs);
   }
 
+  private tryRenew({ request: renewal, timeoutMs, signal, onSettled }: Submission): boolean {
+    if (!isRenewal(renewal) || !this.connections.replicatesReplies) return false;
+    const startedAtMs = nowMs();
+    const ask: Ask = (request) =>
+      new Promise((resolve, reject) =>
+        this.start({
+          request,
+          timeoutMs: leftMs({ timeoutMs, startedAtMs }),
+          signal,
+          onSettled: (outcome) => {
+            if (outcome instanceof DcacheError) reject(outcome);
+            else if (outcome.type === 'rejected') reject(new DcacheError(outcome.code, outcome.message));
+            else resolve(outcome);
+          },
+        }),
+      );
+    this.renewals.execute(renewal, ask).then(onSettled, (error: unknown) => onSettled(asDcacheError(error)));
+    return true;
+  }
+
   private send(work: Work, timeoutMs = leftMs(work)): void {
     const fencing = this.attempts.fenceBefore(work, timeoutMs);
     if (fencing === undefined) return this.attempts.send(work, this.connections.sessionFor(work.request), timeoutMs);
@@ -257,7 +280,7 @@ export class Requester {
   }
 }
 
-function leftMs({ timeoutMs, startedAtMs }: Work): number {
+function leftMs({ timeoutMs, startedAtMs }: Pick<Work, 'timeoutMs' | 'startedAtMs'>): number {
   return Math.max(1, Math.ceil(timeoutMs - (nowMs() - startedAtMs)));
 }
 

@@ -154,4 +154,16 @@ export function lifetimes({ client }: KvContext): void {
     expect(await client().ttl(key)).toBeGreaterThan(LONG_MS);
     expect(await client().getAndExpire(freshKey(), LONG_MS)).toBeUndefined();
   });
+
+  test('concurrent reads extend the TTLs of large values', async () => {
+    const value = 'v'.repeat(5_000);
+    const keys = Array.from({ length: 12 }, () => freshKey());
+    for (const key of keys) await client().set(key, value, { ttlMs: LONG_MS });
+    for (const key of keys) {
+      const renewals = [2, 3].map((factor) => client().getAndExpire(key, factor * LONG_MS));
+      expect(await Promise.all(renewals)).toEqual([value, value]);
+      expect(await client().ttl(key)).toBeGreaterThan(LONG_MS);
+    }
+    expect(await client().getAndExpire(freshKey(), LONG_MS)).toBeUndefined();
+  });
 }

@@ -7,6 +7,7 @@ import { ClientPause } from '../../src/redis/client/client-pause.js';
 import type { RedisNode } from '../../src/redis/client/redis-client.js';
 import type { SlotOwners } from '../../src/redis/client/slot-owners.js';
 import { Tunings } from '../../src/redis/client/tunings.js';
+import { Renewals } from '../../src/service/renewals.js';
 import { FunctionLibraries } from '../../src/redis/scripts/function-libraries.js';
 import type { Sentinel } from '../../src/redis/sentinel/sentinel.js';
 import { sentinelCommands } from '../../src/redis/sentinel/sentinel-commands.js';
@@ -42,6 +43,7 @@ function describeNode(service: RpcServer, scripts: NodeScripts, owners: SlotOwne
       withRdb: (use) => use(() => Readable.from([Buffer.from('REDIS'), Buffer.from('0010')])),
     },
     tunings: new Tunings(),
+    renewals: new Renewals(),
     pubSub,
     broker: pubSub,
     settings: fakeSettings(),

@@ -8,6 +8,7 @@ import { LIMITS } from '../../base/limits.js';
 import type { Metrics } from '../../base/metrics.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import {
+  decodeReply,
   decodeResolution,
   isRecordRequest,
   needsRelease,
@@ -162,7 +163,8 @@ export class WritesInDoubt {
     pending.attempt = undefined;
     attempt?.finish();
     if (this.doubts.size > 0 && this.doubts.delete(pending)) this.releaseLater();
-    if (attempt?.isOwn !== true || reply === undefined || !needsRelease(reply) || this.deps.isDraining()) return;
+    if (attempt?.isOwn !== true || attempt.keptReply !== undefined) return;
+    if (reply === undefined || !needsRelease(reply) || this.deps.isDraining()) return;
     const release = recordRequest('release', attempt.id, this.deps.keyOf(request));
     // If the release fails, the record is acknowledged or expires like any other.
     this.deps.scheduler.soon(() => void this.deps.send(release, LIMITS.defaultRequestTimeoutMs).catch(asDcacheError));
@@ -195,7 +197,8 @@ export class WritesInDoubt {
   private conclude(doubt: Doubt, attempt: WriteAttempt, resolution: Resolution): void {
     const { deps } = this;
     const nowMs = deps.scheduler.nowMs();
-    if (resolution.type === 'applied') return this.answer(doubt, resolution.reply);
+    const { keptReply } = attempt;
+    if (resolution.type === 'applied') return this.answer(doubt, keptReply ? decodeReply(keptReply) : resolution.reply);
     if (!attempt.isCoveredBy(resolution.completeForMs, nowMs, deps.wallMs())) return this.giveUp(doubt);
     this.count('not_applied');
     const pending = this.detach(doubt);

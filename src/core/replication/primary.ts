@@ -18,8 +18,8 @@ import { LIMITS } from '../../base/limits.js';
 import { type GroupMember, type JoiningMember, sameMember, UNDONE_VERSIONS } from '../cluster/map/cluster-map.js';
 import type { Declaration } from '../cluster/map/map-commands.js';
 import { type CompletionTable, writeChange } from '../store/completions/completion-table.js';
-import { encodeReply, isApplied } from '../store/completions/completions.js';
-import type { WriteId } from '../store/completions/write-ids.js';
+import { encodeRecordedReply, encodeReply, isApplied } from '../store/completions/completions.js';
+import type { WriteAttempt, WriteId } from '../store/completions/write-ids.js';
 import { subtractTotals } from '../store/migration/key-totals.js';
 import type { KvReply } from '../store/replies.js';
 import type { RecordObserver } from '../store/segments/location-commands.js';
@@ -250,11 +250,13 @@ export class Primary {
   /**
    * Executes a client's write inside `change`, and records its reply in the same entry if it has changed anything (I83).
    * @param write Returns the reply, or undefined if the write must run again.
+   * @param attempt The attempt with that ID, if this node would resolve it.
    */
   recorded<Reply extends KvReply | undefined>(
     id: WriteId | undefined,
     key: Uint8Array | undefined,
     write: () => Reply,
+    attempt?: WriteAttempt,
   ): Reply {
     const recorder = this.newest?.recorder;
     if (id === undefined || recorder === undefined) return write();
@@ -264,7 +266,7 @@ export class Primary {
       const reply = write();
       // A flush has no key. Its progress is recorded even if it has found nothing to remove.
       const hasChanged = key === undefined || recorder.openBytes !== openBytes || recorder.pieceCount > pieceCount;
-      if (hasChanged && isApplied(reply)) writeChange(recorder.completions, id, encodeReply(reply), 0);
+      if (hasChanged && isApplied(reply)) writeChange(recorder.completions, id, encodeRecordedReply(reply, attempt), 0);
       return reply;
     } finally {
       recorder.recordedKey = undefined;

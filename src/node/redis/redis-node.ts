@@ -8,6 +8,7 @@ import { ClientPause } from '../../redis/client/client-pause.js';
 import type { RedisNode } from '../../redis/client/redis-client.js';
 import type { SlotOwners } from '../../redis/client/slot-owners.js';
 import { Tunings } from '../../redis/client/tunings.js';
+import { Renewals } from '../../service/renewals.js';
 import { FunctionLibraries } from '../../redis/scripts/function-libraries.js';
 import type { NodeScripts } from '../../redis/server/node-scripts.js';
 import type { NodeRegistry } from '../../service/node-registry.js';
@@ -66,6 +67,7 @@ export function describeNode(deps: RedisNodeDeps, listen: string, role: PortRole
     pause: new ClientPause(deps.registry),
     backups: deps.backups,
     tunings: new Tunings(),
+    renewals: new Renewals(),
     requiresAuth: servesUsersOnly(config, listen),
     alwaysStages: stagesEverything(),
     disconnectsOnFailure: config.redisHangsUp && serverMode !== 'sentinel',

@@ -1,6 +1,7 @@
 /** Holds a node's state for one Redis connection, and everything that commands need. */
 import type { Socket } from 'node:net';
 import type { AwaitedClient } from '../../actors/data/working-memory.js';
+import type { Renewals } from '../../service/renewals.js';
 import type { RpcServer } from '../../actors/rpc-server.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import type { LargeMap } from '../../base/large-map.js';
@@ -96,6 +97,7 @@ export interface RedisNode {
   /** The kind of server that this port presents, as `redis_mode` of `INFO` names it. */
   readonly serverMode: 'standalone' | 'cluster' | 'sentinel';
   readonly tunings: Tunings;
+  readonly renewals: Renewals;
   /** The slot owners, on the Redis Cluster port only. */
   readonly owners: SlotOwners | undefined;
 }

@@ -10,6 +10,7 @@ import { DcacheError, type ErrorCode } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Script } from '../../core/store/requests.js';
 import type { Ask } from '../../service/ask.js';
+import { isRenewal } from '../../service/renewals.js';
 import type { QueuedCommand, RedisClient } from '../client/redis-client.js';
 import { type Batch, keepsOrderWhenForwarded, SMALL_WRITE_BYTES } from '../ordering/ordered-requests.js';
 import type { AccessKind } from '../ordering/write-order.js';
@@ -128,8 +129,18 @@ class CallBatch implements Batch {
 
   get mayBeReordered(): boolean {
     if (this.bytes > SMALL_WRITE_BYTES || (this.rewrites > 0 && this.all.length > 1)) return true;
-    if (this.hasData && this.mayHitReservation) return true;
+    if ((this.hasData && this.mayHitReservation) || this.splitsRenewal) return true;
     return this.direct === undefined && this.client.requests.isSingleLog;
+  }
+
+  private get isLoneRenewal(): boolean {
+    return this.direct?.length === 1 && this.direct[0]?.command.name === 'getex';
+  }
+
+  /** I152 b: at the Redis Cluster port this node is the primary, which needs no second step. */
+  private get splitsRenewal(): boolean {
+    const { mode, serverMode, renewals } = this.client.node;
+    return this.isLoneRenewal && mode === 'ecc' && serverMode !== 'cluster' && renewals.shouldSplit;
   }
 
   /** Returns false if the batch is full. */
@@ -164,14 +175,20 @@ class CallBatch implements Batch {
 
   private send(ask: Ask): Promise<void> {
     const { all } = this;
+    const { renewals } = this.client.node;
+    if (this.splitsRenewal)
+      return this.runEach((request) => (isRenewal(request) ? renewals.execute(request, ask) : ask(request)));
     if (this.bytes > LIMITS.maxTransactionBytes || (all.length === 1 && !all.some(needsBatch)))
       return this.runEach(ask);
     const sent: Promise<readonly Reply[] | string | undefined> =
       this.direct === undefined ? this.sendPrograms(ask) : runDirectTransaction(ask, this.direct, []);
     // A batch without replies has had no effect.
     return sent.then(
-      (replies) =>
-        typeof replies === 'object' ? replies.forEach((reply, i) => all[i]?.resolve(reply)) : this.runEach(ask),
+      (replies) => {
+        if (typeof replies !== 'object') return this.runEach(ask);
+        if (this.isLoneRenewal && replies[0] instanceof Uint8Array) renewals.observe(replies[0].length);
+        return replies.forEach((reply, i) => all[i]?.resolve(reply));
+      },
       (error: unknown) => {
         if (error instanceof DcacheError && REFUSALS.includes(error.code)) return this.runEach(ask);
         throw error;

@@ -1,12 +1,14 @@
 /** Changes TTLs in place while records move, holders fail and slots migrate (docs/internals/storage.md, I150). */
-import { fromLatin1 } from '../../../src/base/bytes.js';
+import { fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
-import { ALWAYS, NO_EXPIRY } from '../../../src/core/store/requests.js';
+import type { KvReply } from '../../../src/core/store/replies.js';
+import { ALWAYS, type KvRequest, NO_EXPIRY } from '../../../src/core/store/requests.js';
 import { MIN_OVERRIDDEN_BYTES } from '../../../src/core/store/segments/expiry-overrides.js';
 import { hashOfPartition } from '../../../src/core/store/snapshot/state-hash.js';
+import { Renewals } from '../../../src/service/renewals.js';
 import { A, type Director, type Scenario, setOf } from './director.js';
 import { MOVES, narrowCluster, reshape } from './reshape-steps.js';
-import { intercept, P, Q, replicaAt, restartEmpty } from './retained-steps.js';
+import { holder, intercept, P, Q, replicaAt, restartEmpty } from './retained-steps.js';
 
 /** It is too large to be rewritten, and too small to be split into fragments. */
 const VALUE = 'x'.repeat(MIN_OVERRIDDEN_BYTES);
@@ -52,7 +54,65 @@ async function thinOut(sim: Director, lifetimes: Lifetimes): Promise<Lifetimes> 
   return kept;
 }
 
+const SESSION = 'x'.repeat(3_000);
+
+function renewalOf(days: number): Extract<KvRequest, { type: 'expire' }> {
+  return { type: 'expire', key: fromLatin1(A), lifetime: { type: 'ttl', ttlMs: days * DAY_MS }, returnValue: true };
+}
+
+/** Returns the value or the error message. */
+function valueIn(reply: KvReply | DcacheError): string | null | undefined {
+  if (reply instanceof DcacheError) return reply.message;
+  return reply.type === 'expire' ? reply.value && toLatin1(reply.value) : reply.type;
+}
+
+/** Renews A at a node other than its primary, which has seen large values. */
+function renewRemotely(sim: Director, days: number): Promise<KvReply> {
+  const renewals = new Renewals();
+  renewals.observe(4 * SESSION.length);
+  return renewals.execute(renewalOf(days), async (request) => {
+    const reply = await sim.ask(holder(sim, 1), request);
+    if (reply instanceof DcacheError || reply.type === 'rejected') throw new Error(reply.message);
+    return reply;
+  });
+}
+
 export const OVERRIDE_SCENARIOS: Record<string, Scenario> = {
+  'a value is read and renewed at its primary and at another node': async (sim) => {
+    await sim.ask(sim.primary(A), setOf(A, SESSION));
+    for (const [i, renew] of [() => renewRemotely(sim, 10), () => sim.ask(sim.primary(A), renewalOf(11))].entries()) {
+      const log = replicaAt(sim, 0).state(0)?.log;
+      const loggedBytes = (): number => log?.costAt(log.lastIndex) ?? NaN;
+      const before = loggedBytes();
+      sim.expect('the reply has the value', valueIn(await renew()) === SESSION);
+      sim.expect('I152: the value is not logged', loggedBytes() - before < SESSION.length / 2);
+      await expectLifetimes(sim, new Map([[A, 10 + i]]));
+    }
+  },
+
+  'a value is replaced between the two steps of its renewal': async (sim) => {
+    await sim.ask(sim.primary(A), setOf(A, SESSION));
+    sim.world.holdRequest = async (_host, request) => {
+      if (request.type === 'transaction' && request.requests[0]?.type === 'expire')
+        await sim.ask(sim.primary(A), setOf(A, 'new'));
+    };
+    sim.expect('I152: a renewal returns the value that it renews', valueIn(await renewRemotely(sim, 9)), 'new');
+    await expectLifetimes(sim, new Map([[A, 9]]));
+  },
+
+  'a primary is deposed before its renewal is acknowledged': async (sim) => {
+    await sim.ask(sim.primary(A), setOf(A, SESSION));
+    let isHeld = true;
+    intercept(sim, 0, (message) => message.type !== 'append-reply' || !isHeld);
+    const reply = sim.ask(sim.primary(A), renewalOf(9));
+    await sim.pass();
+    const former = await sim.depose(A);
+    await sim.ask(sim.primary(A), setOf(A, 'new'));
+    isHeld = false;
+    former.proc?.controlThread.resume();
+    sim.expect('I152: the issuer has kept the reply', valueIn(await reply) === SESSION);
+  },
+
   'TTLs change in place, and each holder is rebuilt': async (sim) => {
     const lifetimes = await writeAndRenew(sim);
     for (const position of [P, Q, 0]) {

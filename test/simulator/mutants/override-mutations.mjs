@@ -27,6 +27,22 @@ export const OVERRIDE_MUTATIONS = [
     put: '',
   },
   {
+    name: 'kept-reply-forgotten',
+    breaks: 'I152: the issuer has the reply that its record lacks',
+    scenario: 'a primary is deposed before its renewal is acknowledged',
+    file: 'src/core/store/completions/completions.ts',
+    find: 'attempt.keptReply = copyBytes(encoded);',
+    put: '',
+  },
+  {
+    name: 'renewal-without-condition',
+    breaks: 'I152: the second step of a renewal requires what the first has read',
+    scenario: 'a value is replaced between the two steps of its renewal',
+    file: 'src/service/renewals.ts',
+    find: 'key, unchanged, requests: [',
+    put: 'key, unchanged: [], requests: [',
+  },
+  {
     name: 'migration-without-overrides',
     breaks: 'I150: a migrated record has its present expiry time',
     scenario: 'records with changed TTLs migrate',

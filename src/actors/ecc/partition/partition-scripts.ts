@@ -196,7 +196,10 @@ export class PartitionScripts {
       const reply = decisions.write(this.deps.compress(onlyWriteOf(write, decisions) ?? write));
       return isApplied(reply) ? done : reply;
     };
-    const { result, index } = this.service.change(() => primary.recorded(pending.writeId, write.key, execute), true);
+    const { result, index } = this.service.change(
+      () => primary.recorded(pending.writeId, write.key, execute, pending.attempt),
+      true,
+    );
     if (write.mayUseReserve === true) this.steps.onConsumerWrite(table.liveBytes - liveBytesBefore);
     if (result.type === 'transaction' && result.replies === null) {
       // One of its keys was evicted or has expired.

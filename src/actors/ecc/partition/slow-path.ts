@@ -275,6 +275,7 @@ export class SlowPath {
             pending.writeId,
             request.key,
             spareVersions === 0 ? execute : this.versioned(request, spareVersions, execute),
+            pending.attempt,
           ),
         request.type === 'transaction',
       );

@@ -8,7 +8,7 @@ import { appended, NO_ITEMS } from '../../../base/short-lists.js';
 import { readAnswer, writeAnswer } from '../codecs/answer-codec.js';
 import { type KvReply, rejected, type Rejection, type WriteReply } from '../replies.js';
 import { type KvRequest, mayChange } from '../requests.js';
-import { decodeWriteId, encodeWriteId, type WriteId } from './write-ids.js';
+import { decodeWriteId, encodeWriteId, type WriteAttempt, type WriteId } from './write-ids.js';
 
 /** A record on its way to the log. */
 export interface Completion {
@@ -29,6 +29,11 @@ export const FENCED: Rejection = rejected(
 
 /** The record of a larger reply is released at once, because its issuer may not write to that log again soon. */
 const MAX_UNRELEASED_BYTES = 32 * 1024;
+
+/** An issuer keeps no reply with fewer bytes of values. */
+const MIN_KEPT_BYTES = 64;
+/** What the record has in place of a kept reply. */
+const PLACEHOLDER: KvReply = { type: 'delete', deleted: true };
 
 const SCRATCH = new ByteWriter();
 
@@ -66,6 +71,17 @@ export function encodeReply(reply: KvReply): Uint8Array {
   writer.clear();
   writeAnswer(writer, reply);
   return writer.written();
+}
+
+/**
+ * Works like `encodeReply`, but leaves the values with the issuer if that is this node, since no other will ask for
+ * them (I152).
+ */
+export function encodeRecordedReply(reply: KvReply, attempt: WriteAttempt | undefined): Uint8Array {
+  const encoded = encodeReply(reply);
+  if (attempt?.isOwn !== true || encoded.length === 0 || replyBytes(reply) < MIN_KEPT_BYTES) return encoded;
+  attempt.keptReply = copyBytes(encoded);
+  return encodeReply(PLACEHOLDER);
 }
 
 /** @throws MalformedBytes */

@@ -61,6 +61,8 @@ class Stream {
 /** One attempt of a write, as its sender knows it. Times are passed from both the monotonic and the wall clock. */
 export class WriteAttempt {
   readonly id: WriteId;
+  /** The encoded reply, if the issuer has executed the write itself and left the reply out of its record (I152). */
+  keptReply: Uint8Array | undefined = undefined;
   private readonly sentAtMs: number;
   private readonly sentAtWallMs: number;
   private readonly stream: Stream | undefined;
