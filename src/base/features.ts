@@ -181,6 +181,8 @@ export const FEATURE_VERSIONS = {
   expiryOverrides: 15,
   /** Members report whether they have room for dead records, so that primaries can put off cleaning (I151). */
   deferredCleaning: 15,
+  /** The head of a large string holds the size of its fragments (`MemoryRules.summarizesHeads`). */
+  headSummaries: 15,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

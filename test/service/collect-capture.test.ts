@@ -34,7 +34,8 @@ test('a partly evicted value is skipped and reported', async () => {
   const key = fromLatin1('k');
   partition.find(partition.keyTag(key), key, 0, key.length);
   const records = recordsUnder(partition, partition.found);
-  values.removeFragment(records.tagOf(1), records.find(1), partition.found.sizeBytes, 'evict');
+  const [tag, location] = [records.tagOf(1), records.find(1)];
+  values.removeFragment({ tag, location, sizeBytes: partition.found.sizeBytes, version: records.run }, 'evict');
   const omissions = new OmissionReport();
   expect((await node.capture()).keys(omissions).next()).toMatchObject({ done: true });
   expect(omissions.toJSON()).toMatchObject({ omissions: [{ kind: 'leftover', count: 1, named: [{ key: 'k' }] }] });

@@ -114,6 +114,7 @@ export class LogMaintenance {
       ...(features.keyUse && { followsUse: true }),
       ...(features.keySamples && { samplesKeys: true }),
       ...(features.storedGrowth && { comparesStored: true }),
+      ...(features.headSummaries && { summarizesHeads: true }),
       ...(features.keyUse && policy === 'lru' && evictsCollections === true && { evictsCollections }),
     };
   }

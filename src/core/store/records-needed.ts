@@ -14,9 +14,10 @@ import { StoredCollection } from './collections/stored-collection.js';
 import { namesOf } from './operations/change-hash.js';
 import { partOf } from './operations/get.js';
 import { isSplice } from './operations/patch-cost.js';
-import type { ByteRange, HashChange, FieldQuery, GetRequest, KeyRequest, KvRequest } from './requests.js';
+import { expiryOf } from './operations/write-options.js';
+import type { ByteRange, HashChange, FieldQuery, GetRequest, KeyRequest, KvRequest, Lifetime } from './requests.js';
 import { Extents, pageBytesOf } from './segments/extents.js';
-import { decodeHeadValue } from './segments/fragments.js';
+import { decodeHeadValue, fragmentBytesOf } from './segments/fragments.js';
 import type { Location } from './segments/layout.js';
 import type { PartitionStore } from './segments/partition-store.js';
 import { patchOf } from './segments/patches.js';
@@ -36,7 +37,8 @@ const NO_LOCATIONS: readonly Location[] = [];
 /**
  * Returns the locations of the needed records that are not local. An empty list means that the request can be decided
  * now. Its only side effect is to drop damaged segments. Scans have their own function in scan/page-needs.ts.
- * @param timeMs Returns the log time. Without it, any value with a TTL may be about to expire.
+ * @param timeMs Returns the log time, which is not before the time at which the request is decided. Without it, any value
+ *   with a TTL may be about to expire.
  */
 export function recordsNeeded(store: SegmentStore, request: KvRequest, timeMs = UNKNOWN_TIME): readonly Location[] {
   switch (request.type) {
@@ -48,7 +50,7 @@ export function recordsNeeded(store: SegmentStore, request: KvRequest, timeMs = 
       return listOf(neededFor(store.partition, request.key, false));
     case 'transaction': {
       let needed: Set<Location> | undefined;
-      for (const { key } of request.unchanged) needed = addAll(needed, neededFor(store.partition, key, true));
+      for (const { key } of request.unchanged) needed = addAll(needed, neededForLifetime(store, key, timeMs));
       for (const part of request.requests) needed = addAll(needed, neededForPart(store, part, timeMs));
       return listOf(needed ?? NONE);
     }
@@ -109,6 +111,8 @@ function rangeOf(request: KeyRequest, pageBytes: number): ByteRange | undefined 
 
 function neededForPart(store: SegmentStore, request: KeyRequest, timeMs: () => number): ReadonlySet<Location> {
   const { partition } = store;
+  if (request.type === 'expire' && request.returnValue !== true)
+    return neededForLifetime(store, request.key, timeMs, request.lifetime);
   const rangeRecords = neededForRange(store, request, timeMs);
   if (rangeRecords !== undefined) return rangeRecords;
   if (request.type === 'change-hash') {
@@ -121,6 +125,29 @@ function neededForPart(store: SegmentStore, request: KeyRequest, timeMs: () => n
   if (isDescribed && !mayExpire(partition.found, timeMs)) return NONE;
   const replaces = request.type === 'set' && !request.returnOld;
   return neededFor(partition, request.key, request.type !== 'inspect', !replaces);
+}
+
+/**
+ * Returns the records needed to compare a key's version and TTL, or to give it another lifetime. Its first record suffices,
+ * unless the value is removed, or gains or loses its TTL under a head without a summary.
+ */
+function neededForLifetime(
+  { partition, clockOffsetMs }: SegmentStore,
+  key: Uint8Array,
+  timeMs: () => number,
+  lifetime: Lifetime = { type: 'keep' },
+): ReadonlySet<Location> {
+  const first = neededFor(partition, key, false);
+  if (first.size > 0 || (!partition.verifiesBytes && partition.table.droppedCount === 0)) return first;
+  const { found } = partition;
+  if (partition.find(partition.keyTag(key), key, 0, key.length) === 0 || found.kind !== RECORD_HEAD) return NONE;
+  const before = { version: found.version, expiresAtMs: found.expiresAtMs || Infinity };
+  const isSummarized = fragmentBytesOf(found) !== undefined;
+  const now = { timeMs: timeMs(), clockOffsetMs, expiryPause: undefined };
+  const afterMs = expiryOf(lifetime, before, now);
+  const isRemoved = Math.min(before.expiresAtMs, afterMs) <= now.timeMs;
+  const isCounted = !isSummarized && Number.isFinite(before.expiresAtMs) !== Number.isFinite(afterMs);
+  return isRemoved || isCounted ? neededFor(partition, key, true, false) : NONE;
 }
 
 function isOnlyDescribed(store: SegmentStore, { key, ifLarge }: GetRequest): boolean {

@@ -40,6 +40,7 @@ const FORMATS: Required<
   followsUse: true,
   samplesKeys: true,
   comparesStored: true,
+  summarizesHeads: true,
 };
 const DICTIONARY = 1;
 /** A record has the same size with any expiry time, and the store's clock never advances. */

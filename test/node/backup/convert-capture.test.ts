@@ -96,7 +96,8 @@ test('threads without keys end, and the omissions of all are reported', async ()
     const key = fromLatin1(name);
     partition.find(partition.keyTag(key), key, 0, key.length);
     const records = recordsUnder(partition, partition.found);
-    values.removeFragment(records.tagOf(1), records.find(1), partition.found.sizeBytes, 'evict');
+    const [tag, location] = [records.tagOf(1), records.find(1)];
+    values.removeFragment({ tag, location, sizeBytes: partition.found.sizeBytes, version: records.run }, 'evict');
   }
   const omissions = new OmissionReport();
   expect(keysIn(await fileOf(await captureOf(node), { omissions }))).toEqual([]);

@@ -47,7 +47,7 @@ export const REPLAY_MUTATIONS = [
     breaks: 'a release without sparse releases is sent none',
     world: 'mixed',
     file: 'src/actors/ecc/partition/partition-deps.ts',
-    find: 'partition.logsSparseReleases = sparseReleases;',
+    find: 'partition.logsSparseReleases = features.sparseReleases;',
     put: 'partition.logsSparseReleases = true;',
   },
   {

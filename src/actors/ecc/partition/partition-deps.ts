@@ -110,15 +110,15 @@ export interface Serving {
 export function adoptFormats(deps: PartitionServiceDeps): void {
   const { limiter, partition } = deps.primary.store;
   if (limiter.patchesAppends && partition.logsOverrides) return;
-  const { collections, smallRecords, largeElements, patchedAppends, keyUse, sparseReleases, expiryOverrides } =
-    deps.features();
-  partition.logsRenewals = keyUse;
-  partition.logsSparseReleases = sparseReleases;
-  partition.logsOverrides = expiryOverrides;
-  limiter.supportsCollections ||= collections;
-  limiter.hasSmallRecords ||= smallRecords;
-  limiter.hasLargeElements ||= largeElements;
-  limiter.patchesAppends ||= patchedAppends;
+  const features = deps.features();
+  partition.logsRenewals = features.keyUse;
+  partition.logsSparseReleases = features.sparseReleases;
+  partition.logsOverrides = features.expiryOverrides;
+  limiter.supportsCollections ||= features.collections;
+  limiter.hasSmallRecords ||= features.smallRecords;
+  limiter.hasLargeElements ||= features.largeElements;
+  limiter.patchesAppends ||= features.patchedAppends;
+  limiter.summarizesHeads ||= features.headSummaries;
 }
 
 /** Returns whether the write has been resolved, and so must not take effect any more (I84). */

@@ -247,9 +247,10 @@ export class SlowPath {
     adoptFormats(this.deps);
     const check = this.checks.of(pending, request);
     if (check === 'in progress') return;
+    // The time comes first, because a value that has expired by then needs all its records.
+    const nowMs = clock.timeMs();
     if (!this.hasRecords(pending, request, check !== 'none')) return;
     const { store } = primary;
-    const nowMs = clock.timeMs();
     if (isScripted(pending.request)) return this.scripts.run(pending, pending.request, nowMs);
     if (isWrite(request)) {
       const fullSet = this.uploads.asSet(pending, request, nowMs);

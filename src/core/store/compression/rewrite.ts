@@ -11,10 +11,10 @@ import { unlessUndecodable } from '../../compression/undecodable-value.js';
 import { recordsUnder } from '../collections/bucket-records.js';
 import { StoredCollection } from '../collections/stored-collection.js';
 import { isRejection } from '../kv-decisions.js';
-import { Extents, pageBytesOf } from '../segments/extents.js';
+import { Extents, HEAD_BYTES_PER_FRAGMENT, pageBytesOf } from '../segments/extents.js';
 import { decodeHeadValue } from '../segments/fragments.js';
 import { MAX_SEGMENTS, offsetOf, PAGE_BYTES, segmentOf } from '../segments/layout.js';
-import { HEAD_BYTES_PER_FRAGMENT, mayHavePages } from '../segments/patches.js';
+import { mayHavePages } from '../segments/patches.js';
 import {
   isHead,
   RECORD_FRAGMENT,
@@ -247,5 +247,6 @@ function writePages(
       growthBytes += size;
     }
   }
+  extents.onResized(growthBytes);
   return { value: extents.encode(run), growthBytes };
 }

@@ -8,9 +8,17 @@ import { LIMITS } from '../../../base/limits.js';
 import { isPacked, originalLength } from '../compression/blocks.js';
 import { rejected, type Rejection } from '../replies.js';
 import type { KeyRequest } from '../requests.js';
-import { Extents, MAX_EXTENT_BYTES, pageBytesAt, pageBytesOf, pagesBetween, type Span } from '../segments/extents.js';
+import {
+  Extents,
+  HEAD_BYTES_PER_FRAGMENT,
+  MAX_EXTENT_BYTES,
+  pageBytesAt,
+  pageBytesOf,
+  pagesBetween,
+  type Span,
+} from '../segments/extents.js';
 import { decodeHeadValue, HEAD_VALUE_BYTES } from '../segments/fragments.js';
-import { HEAD_BYTES_PER_FRAGMENT, patchOf } from '../segments/patches.js';
+import { patchOf } from '../segments/patches.js';
 import { RECORD_HEAD, recordBytes } from '../segments/record.js';
 import type { SegmentStore } from '../segments/segment-store.js';
 import { insertedBytesOf, type Splice } from '../segments/splice-content.js';

@@ -486,8 +486,8 @@ export class Evictor {
     if (!isNumbered(view.kind)) return this.values.remove(this.store.tagOf(view), location, view, 'evict');
     const head = findHead(this.store, view);
     if (head === 0) {
-      const { sizeBytes } = view;
-      this.values.removeFragment(this.store.tagOf(view), location, sizeBytes, 'evict');
+      const { sizeBytes, version } = view;
+      this.values.removeFragment({ tag: this.store.tagOf(view), location, sizeBytes, version }, 'evict');
       return sizeBytes;
     }
     this.store.readAt(head, view);

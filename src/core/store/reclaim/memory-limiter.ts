@@ -99,6 +99,11 @@ export interface MemoryRules {
    * consumers' reserve (operations/replacements.ts). It applies from cluster version 14 on, and stays in force once set.
    */
   readonly comparesStored?: true;
+  /**
+   * The head of a new large string ends with a summary (segments/fragments.ts). It applies from cluster version 15 on, and
+   * stays in force once set.
+   */
+  readonly summarizesHeads?: true;
 }
 
 /** The rules that stay in force once set. Each requires those before it, so logs and snapshots store their number. */
@@ -112,6 +117,7 @@ export const FORMAT_RULES = [
   'followsUse',
   'samplesKeys',
   'comparesStored',
+  'summarizesHeads',
 ] as const;
 type FormatRule = (typeof FORMAT_RULES)[number];
 
@@ -190,6 +196,8 @@ export class MemoryLimiter {
   samplesKeys = false;
   /** See `MemoryRules.comparesStored`. */
   comparesStored = false;
+  /** See `MemoryRules.summarizesHeads`. */
+  summarizesHeads = false;
   /**
    * True in ecc mode, where one replica decides for all. In raft mode each replica decides, and must agree with earlier
    * releases. `share` sets it.

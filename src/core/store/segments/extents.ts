@@ -1,7 +1,7 @@
 /**
  * This module maps the offsets of a large string to its fragments. A string that was written whole has its fragments in
- * order of number. Once it has been patched (patches.ts) or compressed (compression/blocks.ts), its head lists
- * *extents* after the fields of fragments.ts:
+ * order of number. Its head lists *extents* after the fields of fragments.ts, before cluster version 15 only once it has
+ * been patched (patches.ts) or compressed (compression/blocks.ts):
  *
  *   extent := first fragment (varint) | 2 * length + isPaged (varint)
  *
@@ -17,7 +17,15 @@ import { ByteReader } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
 import { concatBytes } from '../../../base/bytes.js';
 import { NumberedRecords, type VisitContent } from '../collections/bucket-records.js';
-import { decodeHeadValue, encodeHeadValue, HEAD_VALUE_BYTES, hasExtents } from './fragments.js';
+import {
+  decodeHeadValue,
+  encodeHeadValue,
+  fragmentBytesOf,
+  HEAD_VALUE_BYTES,
+  hasExtents,
+  SUMMARY_BYTES,
+  writeSummary,
+} from './fragments.js';
 import { type SegmentLayout, STANDARD_LAYOUT } from './layout.js';
 import type { RecordSource } from './partition-store.js';
 import type { RecordView } from './record.js';
@@ -29,6 +37,13 @@ interface Extent {
 }
 
 export const MAX_EXTENT_BYTES = 8;
+/** The most that a fragment adds to a head: two extents when it is divided, and one for the growth after that. */
+export const HEAD_BYTES_PER_FRAGMENT = 3 * MAX_EXTENT_BYTES;
+
+/** Returns whether a head has space for the extents of so many fragments, however they are patched. */
+export function mayListExtents(layout: SegmentLayout, fragmentCount: number): boolean {
+  return fragmentCount * HEAD_BYTES_PER_FRAGMENT <= layout.largestBytes / 4;
+}
 
 /** The range of a string that one fragment covers. */
 export interface Span {
@@ -62,11 +77,14 @@ export class Extents {
   /** The number of fragments. */
   count = 0;
   valueBytes = 0;
+  /** The total size of the fragments' records, or undefined if the head has no summary. */
+  private fragmentBytes: number | undefined;
   private readonly list: Extent[] = [];
   private readonly layout: SegmentLayout;
 
-  constructor(layout: SegmentLayout) {
+  constructor(layout: SegmentLayout, fragmentBytes?: number) {
     this.layout = layout;
+    this.fragmentBytes = fragmentBytes;
   }
 
   /**
@@ -74,7 +92,7 @@ export class Extents {
    * length. It overwrites `partition.found`.
    */
   static of(partition: RecordSource, head: RecordView): Extents | undefined {
-    const extents = new Extents(partition.table.layout);
+    const extents = new Extents(partition.table.layout, fragmentBytesOf(head));
     const { count, valueBytes } = decodeHeadValue(head);
     extents.count = count;
     if (hasExtents(head)) {
@@ -92,14 +110,23 @@ export class Extents {
     return extents.valueBytes === valueBytes ? extents : undefined;
   }
 
-  /** Returns the value of the head, for fragments of the given version. */
-  encode(version: number): Uint8Array {
-    const writer = new ByteWriter(MAX_EXTENT_BYTES * this.list.length);
+  /**
+   * Returns the value of the head, for fragments of the given version.
+   * @param isPlain Whether the fragments are uncompressed and as first written.
+   */
+  encode(version: number, isPlain = false): Uint8Array {
+    const writer = new ByteWriter(MAX_EXTENT_BYTES * this.list.length + SUMMARY_BYTES);
     for (const { first, bytes, isPaged } of this.list) writer.varint(first).varint(2 * bytes + Number(isPaged));
+    if (this.fragmentBytes !== undefined) writeSummary(writer, this.fragmentBytes, isPlain);
     return concatBytes([
       encodeHeadValue({ version, count: this.count, valueBytes: this.valueBytes }),
       writer.written(),
     ]);
+  }
+
+  /** Must be called with each change in the total size of the fragments' records. */
+  onResized(growthBytes: number): void {
+    if (this.fragmentBytes !== undefined) this.fragmentBytes += growthBytes;
   }
 
   get length(): number {

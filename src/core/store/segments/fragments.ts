@@ -4,13 +4,22 @@
  *
  *   version of the fragments 6 | count 4 | length of the whole value 6
  *
- * The head's own version may be newer, because changing the expiry writes a new head over the same fragments.
+ * Extents may follow (extents.ts). From cluster version 15 on, the head of a new value always has them, and ends with a
+ * *summary*, so that a TTL change visits no fragment. Earlier releases stop reading before it.
+ *
+ *   size of the fragments' records 4 | 128 + isPlain 1
+ *
+ * No varint ends with a byte above 127, so the last byte shows whether there is a summary. The head's own version may be
+ * newer than that of its fragments.
  */
 import { assert } from '../../../base/assert.js';
+import type { ByteWriter } from '../../../base/byte-writer.js';
 import { segmentOf } from './layout.js';
 import { read48, RECORD_HEAD, type RecordView, write48 } from './record.js';
 
 export const HEAD_VALUE_BYTES = 16;
+export const SUMMARY_BYTES = 5;
+const SUMMARY_MARK = 0x80;
 
 export interface HeadValue {
   readonly version: number;
@@ -35,9 +44,25 @@ export function decodeHeadValue(view: RecordView): HeadValue {
   };
 }
 
-/** Returns whether the record is the head of a string that has been patched or compressed (extents.ts). */
+/** Returns whether the record is the head of a string and lists its extents (extents.ts). */
 export function hasExtents(view: RecordView): boolean {
   return view.kind === RECORD_HEAD && view.valueBytes > HEAD_VALUE_BYTES;
+}
+
+/** Returns the total size of the records under a head, or undefined if it has no summary. */
+export function fragmentBytesOf(view: RecordView): number | undefined {
+  const isSummarized = hasExtents(view) && view.bytes[view.valueEnd - 1]! >= SUMMARY_MARK;
+  return isSummarized ? read32(view.bytes, view.valueEnd - SUMMARY_BYTES) : undefined;
+}
+
+/** Returns whether the fragments under the head of a string may be patched or compressed, instead of as first written. */
+export function isReshaped(view: RecordView): boolean {
+  return hasExtents(view) && view.bytes[view.valueEnd - 1] !== SUMMARY_MARK + 1;
+}
+
+export function writeSummary(writer: ByteWriter, fragmentBytes: number, isPlain: boolean): void {
+  for (let i = 0; i < 4; i++) writer.uint8((fragmentBytes >>> (8 * i)) & 0xff);
+  writer.uint8(SUMMARY_MARK + Number(isPlain));
 }
 
 /** Every access to a large collection decodes its head, and a DataView would cost more than the rest. */

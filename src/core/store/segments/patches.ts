@@ -7,7 +7,7 @@ import { assert } from '../../../base/assert.js';
 import { EMPTY_BYTES } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { KvRequest } from '../requests.js';
-import { Extents, pageBytesAt, pageBytesOf } from './extents.js';
+import { Extents, mayListExtents, pageBytesAt, pageBytesOf } from './extents.js';
 import { decodeHeadValue, hasExtents } from './fragments.js';
 import type { SegmentLayout } from './layout.js';
 import { RECORD_FRAGMENT, RECORD_HEAD, recordBytes, RecordRefs, type RecordView } from './record.js';
@@ -26,9 +26,6 @@ export interface Patch {
   readonly isFilter?: true;
 }
 
-/** The most that a fragment adds to a head: two extents when it is divided, and one for the growth after that. */
-export const HEAD_BYTES_PER_FRAGMENT = 24;
-
 /** Every page repeats the key, so a string with a longer key is rewritten whole. */
 export function longestPatchedKey(layout: Pick<SegmentLayout, 'fragmentAboveBytes'>): number {
   return pageBytesOf(layout) / 4;
@@ -37,7 +34,7 @@ export function longestPatchedKey(layout: Pick<SegmentLayout, 'fragmentAboveByte
 /** Returns whether the fragments under a head may be divided into pages, which the head must then list. */
 export function mayHavePages(layout: SegmentLayout, head: RecordView): boolean {
   if (head.keyEnd - head.keyStart > longestPatchedKey(layout)) return false;
-  return hasExtents(head) || decodeHeadValue(head).count * HEAD_BYTES_PER_FRAGMENT <= layout.largestBytes / 4;
+  return hasExtents(head) || mayListExtents(layout, decodeHeadValue(head).count);
 }
 
 /** Returns whether an overwrite is executed as a patch. It looks up the key. */
@@ -95,13 +92,14 @@ export function applyPatch(store: SegmentStore, patch: Patch, version: number): 
   for (;;) {
     if (patch.removedBytes !== undefined && versionOf(store, key) === undefined) return 0;
     const plan = planPatch(store, patch);
-    let bytes = recordBytes(RECORD_HEAD, key.length, plan.extents.encode(0).length, plan.expiresAtMs > 0);
-    let largestBytes = bytes;
+    const headBytes = recordBytes(RECORD_HEAD, key.length, plan.extents.encode(0).length, plan.expiresAtMs > 0);
+    let [bytes, largestBytes] = [headBytes, headBytes];
     for (const { length } of plan.fragments.values()) {
       const size = recordBytes(RECORD_FRAGMENT, key.length, length, false);
       bytes += size;
       largestBytes = Math.max(largestBytes, size);
     }
+    plan.extents.onResized(bytes - headBytes - plan.replacedBytes);
     const growthBytes = bytes - plan.replacedBytes - plan.oldHeadBytes;
     if (growthBytes > 0) store.admitGrowth(growthBytes);
     store.allocator.makeSpaceForAll(bytes, largestBytes);
@@ -127,7 +125,10 @@ function planPatch(store: SegmentStore, patch: Patch): PatchPlan {
     : [0, 0, 0];
   const run = exists && found.kind === RECORD_HEAD ? decodeHeadValue(found).version : undefined;
   const small = exists && run === undefined ? entry.value() : EMPTY_BYTES;
-  const extents = run === undefined ? new Extents(table.layout) : Extents.of(partition, found);
+  const extents =
+    run === undefined
+      ? new Extents(table.layout, store.limiter.summarizesHeads ? 0 : undefined)
+      : Extents.of(partition, found);
   assert(extents !== undefined, 'the fragments of a value that is patched are local');
   const oldCount = extents.count;
   const changes =

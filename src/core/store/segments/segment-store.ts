@@ -396,7 +396,8 @@ export class SegmentStore {
     if (old === 0) return false;
     const oldSize = partition.found.sizeBytes;
     const oldExpires = partition.found.expiresAtMs > 0;
-    const valueBytes = this.values.storedBytes(tag, old, partition.found);
+    // The other records count only if the key gains or loses its TTL.
+    const valueBytes = oldExpires === expiresAtMs > 0 ? oldSize : this.values.completeBytes(tag, old, partition.found);
     this.refs.clear();
     this.refs.add(tag, old, oldSize);
     const expiringBytes = (expiresAtMs > 0 ? valueBytes - oldSize + size : 0) - (oldExpires ? valueBytes : 0);
@@ -411,7 +412,7 @@ export class SegmentStore {
     const { partition, values } = this;
     const location = partition.find(tag, key, 0, key.length);
     const gainedTtls = Number(expiresAtMs > 0) - Number(partition.found.expiresAtMs > 0);
-    const expiringBytes = gainedTtls === 0 ? 0 : gainedTtls * values.storedBytes(tag, location, partition.found);
+    const expiringBytes = gainedTtls === 0 ? 0 : gainedTtls * values.completeBytes(tag, location, partition.found);
     values.override(key, location, tag, expiresAtMs, expiringBytes);
     const segment = partition.table.get(segmentOf(location));
     if (expiresAtMs > 0) this.expirer.onOverride(segment, expiresAtMs);
@@ -448,9 +449,7 @@ export class SegmentStore {
    * own epoch.
    */
   dropHeadless(): void {
-    for (const { tag, location, sizeBytes } of this.partition.headless.list()) {
-      this.values.removeFragment(tag, location, sizeBytes, 'delete');
-    }
+    for (const fragment of this.partition.headless.list()) this.values.removeFragment(fragment, 'delete');
   }
 
   /**

@@ -10,7 +10,7 @@ import { type DocumentKind, documentOf } from '../data-types.js';
 import { bytesOf, type PinnedValue, type ValuePart } from '../replies.js';
 import { tooLongToRead } from '../request-checks.js';
 import { visitRange } from './extents.js';
-import { decodeHeadValue, hasExtents } from './fragments.js';
+import { decodeHeadValue, hasExtents, isReshaped } from './fragments.js';
 import { segmentOf } from './layout.js';
 import type { PartitionStore } from './partition-store.js';
 import { type RecordView, isHead, RECORD_COLLECTION, RECORD_COLLECTION_HEAD } from './record.js';
@@ -81,7 +81,7 @@ export class StoredEntry {
 
   /** Whether the value is a string with pages, in a cluster that has dictionaries. */
   get mayHaveCompressedPages(): boolean {
-    return hasExtents(this.record) && this.store.contents.hasDictionaries;
+    return isReshaped(this.record) && this.store.contents.hasDictionaries;
   }
 
   /** The value bytes in the first record, which are all the stored bytes unless the value is large. */
@@ -96,7 +96,7 @@ export class StoredEntry {
   totalStoredBytes(): number {
     const { record, store } = this;
     if (record.kind === RECORD_COLLECTION_HEAD) return record.valueBytes + decodeHashHead(record).storedBytes;
-    if (!hasExtents(record)) return isHead(record.kind) ? this.valueBytes : record.valueBytes;
+    if (!isReshaped(record)) return isHead(record.kind) ? this.valueBytes : record.valueBytes;
     const { version, count } = decodeHeadValue(record);
     const key = record.key();
     let bytes = 0;
@@ -137,14 +137,14 @@ export class StoredEntry {
     end: number,
     target: Uint8Array = new Uint8Array(Math.max(0, Math.min(end, this.valueBytes) - from)),
   ): Uint8Array {
-    const isPatched = hasExtents(this.record);
-    let at = isPatched ? from : 0;
+    const isListed = hasExtents(this.record);
+    let at = isListed ? from : 0;
     const take = (part: ValuePart): void => {
       if (at < end && at + part.length > from)
         setBytes(target, bytesOf(part).subarray(Math.max(0, from - at), end - at), Math.max(0, at - from));
       at += part.length;
     };
-    if (isPatched) visitRange(this.store, this.record, from, end, take);
+    if (isListed) visitRange(this.store, this.record, from, end, take);
     else if (!isHead(this.record.kind)) take(this.value());
     else this.values.eachFragment(this.record, take);
     this.reread();

@@ -14,8 +14,9 @@ import { DatabaseTags } from '../index/database-tags.js';
 import { KeyUse } from '../reclaim/key-use.js';
 import type { MemoryLimiter } from '../reclaim/memory-limiter.js';
 import type { KeyEventBuffer } from '../watch/key-event-buffer.js';
-import { Extents, visitRange } from './extents.js';
-import { decodeHeadValue, encodeHeadValue, hasExtents } from './fragments.js';
+import { CompleteRuns } from './complete-runs.js';
+import { Extents, mayListExtents, visitRange } from './extents.js';
+import { decodeHeadValue, encodeHeadValue, fragmentBytesOf, hasExtents, type HeadlessFragment } from './fragments.js';
 import { type Location, segmentOf } from './layout.js';
 import type { LocationCommands, RemoveReason } from './location-commands.js';
 import type { PartitionStore } from './partition-store.js';
@@ -40,7 +41,6 @@ import {
 export const MIN_FRAGMENT_BYTES = 2048;
 /** The most that the length and padding of a value add to the size of an empty record. */
 const MAX_HEADER_GROWTH_BYTES = 8;
-const MAX_COMPLETE_RUNS = 4096;
 const NO_REFS = new RecordRefs();
 /** A collection with at most this many buckets is deleted in one step, because freeing it lazily would cost more. */
 const MAX_EAGER_DELETE_BUCKETS = 16;
@@ -87,12 +87,8 @@ export class Values {
   private readonly commands: LocationCommands;
   private readonly placement: Placement;
   private readonly refs = new RecordRefs();
-  /**
-   * The fragment versions of patched strings that are known to have all their pages, which are too many to check at each
-   * lookup. It is cleared whenever a fragment is removed without its head, and is not part of the state. A page that is
-   * not local is presumed to exist if its tag does, until a lookup shows otherwise.
-   */
-  private readonly completeRuns = new Set<number>();
+  /** A string leaves it whenever a fragment is removed without its head. */
+  private readonly completeRuns = new CompleteRuns();
   private expiringBytesTotal = 0;
   /**
    * The count of large values, which gives each its own version for its fragments. It is part of the replicated state.
@@ -110,7 +106,7 @@ export class Values {
     this.store = store;
     this.commands = commands;
     this.placement = placement;
-    store.onFragmentMissing = (version) => void this.completeRuns.delete(version);
+    store.onFragmentMissing = (version) => this.completeRuns.delete(version);
   }
 
   /** The bytes of the live values that have a TTL. */
@@ -170,11 +166,9 @@ export class Values {
     const { version, count } = decodeHeadValue(view);
     if (this.completeRuns.has(version)) return false;
     const key = view.key().slice();
-    const isCacheable = hasExtents(view);
     for (let number = 0; number < count; number++)
       if (this.store.findFragment(key, tag, version, number) === 0 && this.store.unsettled === 0) return true;
-    if (this.completeRuns.size === MAX_COMPLETE_RUNS) this.completeRuns.clear();
-    if (isCacheable) this.completeRuns.add(version);
+    this.completeRuns.add(version, count);
     return false;
   }
 
@@ -197,8 +191,16 @@ export class Values {
     return this.refs.totalBytes();
   }
 
+  /** Works like `storedBytes` for a value that is not broken, and visits no fragment if its head has a summary. */
+  completeBytes(tag: number, location: Location, view: RecordView): number {
+    const fragmentBytes = fragmentBytesOf(view);
+    return fragmentBytes === undefined ? this.storedBytes(tag, location, view) : view.sizeBytes + fragmentBytes;
+  }
+
   /** Works like `storedBytes` for a large string, but returns undefined if a fragment would have to be decoded. */
   tryFragmentedBytes(head: RecordView): number | undefined {
+    const fragmentBytes = fragmentBytesOf(head);
+    if (fragmentBytes !== undefined) return head.sizeBytes + fragmentBytes;
     let bytes = head.sizeBytes;
     const records = recordsUnder(this.store, head);
     for (const number of records.all()) {
@@ -368,8 +370,8 @@ export class Values {
    * only waits for the other fragments. Returns the bytes that have become dead.
    */
   removeFragments(view: RecordView, reason: RemoveReason): number {
-    this.completeRuns.clear();
     const records = recordsUnder(this.store, view);
+    this.completeRuns.delete(records.run);
     this.refs.clear();
     for (const number of records.all()) {
       const location = records.find(number);
@@ -455,10 +457,13 @@ export class Values {
   /** Returns the head value for the fragments of a run. */
   headOf(run: FragmentRun): Uint8Array {
     const fragments = this.fragmentsOf(run);
-    if (!fragments.some(({ isCompressed }) => isCompressed)) return encodeHeadValue(run);
-    const extents = new Extents(this.store.table.layout);
+    const { layout } = this.store.table;
+    const isPlain = !fragments.some(({ isCompressed }) => isCompressed);
+    const { summarizesHeads } = this.limiter;
+    if (isPlain && !(summarizesHeads && mayListExtents(layout, run.count))) return encodeHeadValue(run);
+    const extents = new Extents(layout, summarizesHeads ? run.fragmentBytes : undefined);
     for (const { contentBytes } of fragments) extents.append(contentBytes);
-    return extents.encode(run.version);
+    return extents.encode(run.version, isPlain);
   }
 
   /** Removes the fragments of a run that never got its head. Their bytes need not be local. */
@@ -484,8 +489,8 @@ export class Values {
   }
 
   /** Removes one fragment that never got a head, or whose value is being removed while its head is not local. */
-  removeFragment(tag: number, location: Location, sizeBytes: number, reason: RemoveReason): void {
-    this.completeRuns.clear();
+  removeFragment({ tag, location, sizeBytes, version }: HeadlessFragment, reason: RemoveReason): void {
+    this.completeRuns.delete(version);
     this.refs.clear();
     this.refs.add(tag, location, sizeBytes);
     this.commands.remove(this.refs, reason);
