@@ -16,13 +16,13 @@ import { isNumbered, RECORD_HEAD, RecordRefs, RecordView } from '../store/segmen
 import { type Head, HEADS, segmentCharge } from '../store/segments/segment.js';
 import { SegmentStore } from '../store/segments/segment-store.js';
 import {
-  costOfOverride,
   encodeHeader,
   type EntryHeader,
   EntryWriter,
   headerOf,
   INDEX_ENTRY_BYTES,
   LOG_ENTRY_BYTES,
+  OverrideCosts,
 } from './codecs/entry-codec.js';
 import { changeBytes, changeCost, type NoteChange, type Notes, completionsChange } from './notes.js';
 import type { PartitionState } from './partition-state.js';
@@ -144,6 +144,7 @@ export class EntryRecorder implements LocationCommands {
   recordedKey: Uint8Array | undefined;
   /** The memory that members may need for the commands so far, in addition to their bytes (entry-codec.ts). */
   private openCost = 0;
+  private overrideCosts: OverrideCosts | undefined;
   /** Set while the partition is the source of a migration. */
   observer: RecordObserver | undefined;
   /** Whether splitting is forbidden, because the current changes must form one entry. */
@@ -228,6 +229,7 @@ export class EntryRecorder implements LocationCommands {
     this.completions.reset();
     this.notes = NO_ITEMS;
     this.noteBytes = this.openCost = 0;
+    this.overrideCosts = undefined;
   }
 
   /** Closes the current entry, and adds entries that are only a header. */
@@ -299,7 +301,7 @@ export class EntryRecorder implements LocationCommands {
 
   private logOverride(location: Location, expiresAtMs: number, before: number | undefined): void {
     this.writer.override(location, expiresAtMs, before);
-    this.openCost += costOfOverride(before);
+    this.openCost += (this.overrideCosts ??= new OverrideCosts()).next(location, before);
   }
 
   remove(records: RecordRefs, reason: RemoveReason): void {

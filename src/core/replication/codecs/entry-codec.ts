@@ -27,8 +27,8 @@ import { ByteWriter } from '../../../base/byte-writer.js';
 import { toLatin1 } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
 import { DATABASES, type OtherDbCounts, NO_OTHER_DB_KEYS } from '../../store/databases.js';
-import { MAX_OVERRIDE_GROWTH_BYTES } from '../../store/segments/expiry-overrides.js';
-import { type Location, type SegmentLayout, UNIT_BYTES } from '../../store/segments/layout.js';
+import { MAX_OVERRIDE_GROWTH_BYTES, OVERRIDE_BYTES } from '../../store/segments/expiry-overrides.js';
+import { type Location, type SegmentLayout, segmentOf, UNIT_BYTES } from '../../store/segments/layout.js';
 import type { RemoveReason } from '../../store/segments/location-commands.js';
 import { RecordRefs } from '../../store/segments/record.js';
 import { type Head, segmentCharge } from '../../store/segments/segment.js';
@@ -424,9 +424,19 @@ export const LOG_ENTRY_BYTES = 256;
 /** The memory cost of an index entry, including the pages that it may require. */
 export const INDEX_ENTRY_BYTES = 24;
 
-/** A record's first override may grow the table of its segment. */
-export function costOfOverride(before: number | undefined): number {
-  return before === undefined ? MAX_OVERRIDE_GROWTH_BYTES : 0;
+/**
+ * Prices the overrides of one entry. A table is never larger than its overrides by more than one step of growth, which is
+ * therefore charged once for all records that cleaning moves into a segment.
+ */
+export class OverrideCosts {
+  private lastSegment = 0;
+
+  next(location: Location, before: number | undefined): number {
+    if (before !== undefined) return 0;
+    const isSameTable = segmentOf(location) === this.lastSegment;
+    this.lastSegment = segmentOf(location);
+    return OVERRIDE_BYTES + (isSameTable ? 0 : MAX_OVERRIDE_GROWTH_BYTES);
+  }
 }
 
 /**
@@ -439,10 +449,11 @@ export function costOfOverride(before: number | undefined): number {
  */
 export function costOfEntry(bytes: Uint8Array, layout: SegmentLayout): number {
   let cost = bytes.length + LOG_ENTRY_BYTES;
+  let overrides: OverrideCosts | undefined;
   const { notes } = visitEntry(bytes, {
     open: (segment) => (cost += segmentCharge(layout.sizeBytes(segment))),
     put: () => (cost += INDEX_ENTRY_BYTES),
-    override: (_location, _expiresAtMs, before) => (cost += costOfOverride(before)),
+    override: (location, _expiresAtMs, before) => (cost += (overrides ??= new OverrideCosts()).next(location, before)),
   });
   if (notes !== undefined) for (const change of notes) cost += changeCost(change);
   return cost;

@@ -2,6 +2,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { fromLatin1, toLatin1 } from '../../../../src/base/bytes.js';
+import { costOfEntry } from '../../../../src/core/replication/codecs/entry-codec.js';
 import {
   areValidOverrides,
   ExpiryOverrides,
@@ -65,6 +66,25 @@ describe('a TTL change', () => {
       expect(store.setExpiry(keyOf(0), expiresAtMs, 1)).toBe(true);
       expect(Buffer.concat(recorder.takeEntry()).length).toBeLessThan(128);
     }
+  });
+
+  it('adds little to the memory that members must grant for cleaning', () => {
+    const costs = [false, true].map((isRenewed) => {
+      const { store, recorder } = recordedStore();
+      const { table } = store.partition;
+      fill(store, 200, 5_000);
+      if (isRenewed) for (let i = 0; i < 200; i++) store.setExpiry(keyOf(i), 9_000, 1);
+      recorder.takeEntry();
+      for (const { number } of [...table.all()].slice(0, 8)) {
+        store.cleaner.empty(number);
+      }
+      const predicted = recorder.costBytes;
+      const cost = recorder.takeEntry().reduce((sum, entry) => sum + costOfEntry(entry, table.layout), 0);
+      expect(store.cleaner.movedBytes).toBeGreaterThan(30_000);
+      expect(cost).toBeLessThanOrEqual(predicted);
+      return cost;
+    });
+    expect(costs[1]).toBeLessThan(1.1 * costs[0]!);
   });
 
   it('evicts nothing from a full store', () => {
