@@ -183,6 +183,8 @@ export const FEATURE_VERSIONS = {
   deferredCleaning: 15,
   /** The head of a large string holds the size of its fragments (`MemoryRules.summarizesHeads`). */
   headSummaries: 15,
+  /** A short append writes a short fragment (`MemoryRules.appendsTails`). */
+  stringTails: 15,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

@@ -115,6 +115,7 @@ export class LogMaintenance {
       ...(features.keySamples && { samplesKeys: true }),
       ...(features.storedGrowth && { comparesStored: true }),
       ...(features.headSummaries && { summarizesHeads: true }),
+      ...(features.stringTails && { appendsTails: true }),
       ...(features.keyUse && policy === 'lru' && evictsCollections === true && { evictsCollections }),
     };
   }

@@ -110,7 +110,8 @@ export const CLUSTER_VERSIONS = [
     version: 15,
     release: '0.10.0',
     enables:
-      'bounded scans, flushes of small databases by their tags, and in ecc mode TTL changes that write no value and cleaning only when memory is needed',
+      'bounded scans, flushes of small databases by their tags, short appends, TTL changes in constant time, ' +
+      'and in ecc mode TTL changes that write no value and cleaning only when memory is needed',
   },
 ] as const satisfies readonly ClusterVersion[];
 

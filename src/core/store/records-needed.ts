@@ -23,6 +23,7 @@ import type { PartitionStore } from './segments/partition-store.js';
 import { patchOf } from './segments/patches.js';
 import { RECORD_FRAGMENT, RECORD_COLLECTION_HEAD, RECORD_HEAD, recordBytes, RecordView } from './segments/record.js';
 import type { SegmentStore } from './segments/segment-store.js';
+import { tailOf } from './segments/tails.js';
 
 /** A string that expires this soon is needed whole, because removing it takes all its records. */
 const EXPIRY_MARGIN_MS = 60_000;
@@ -73,17 +74,24 @@ function neededForRange(store: SegmentStore, request: KeyRequest, timeMs: () => 
   const { key } = request;
   const range = rangeOf(request, pageBytesOf(partition.table.layout));
   if (range === undefined || !partition.verifiesBytes || neededFor(partition, key, false).size > 0) return undefined;
-  if (request.type !== 'get' && patchOf(store, request) === undefined) return undefined;
+  const patch = patchOf(store, request);
+  if (request.type !== 'get' && patch === undefined) return undefined;
   if (store.lookUp(key, store.clockMs) !== 'hit' || partition.found.kind !== RECORD_HEAD) return undefined;
   const head = new RecordView();
   partition.readAt(entry.location, head);
   const { version, valueBytes } = decodeHeadValue(head);
+  const { layout } = partition.table;
+  // The next write of a transaction may rewrite a small string whole.
+  if (patch?.isTail === true && valueBytes <= layout.fragmentAboveBytes) return undefined;
   const extents = !mayExpire(head, timeMs) || values.isWhole(head) ? Extents.of(partition, head) : undefined;
   if (extents === undefined) return undefined;
   const [from, end] = partOf(valueBytes, range);
   const needed = new Set<Location>();
   // A write beyond the end may extend the last page.
-  const touched = extents.spans(Math.min(from, valueBytes - 1), end).map(({ number }) => number);
+  const spans = patch?.isTail === true ? [] : extents.spans(Math.min(from, valueBytes - 1), end);
+  // An earlier write of a transaction may have moved the end to where this one begins.
+  if (patch !== undefined && patch.offset + patch.value.length > valueBytes) spans.push(...tailOf(layout, extents));
+  const touched = spans.map(({ number }) => number);
   // A splice may reuse any fragment that is empty.
   for (const number of isSplice(request) ? [...touched, ...extents.unlisted()] : touched) {
     const location = partition.findFragment(key, entry.tag, version, number);

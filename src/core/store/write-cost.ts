@@ -76,7 +76,8 @@ export function costOfWrite(store: SegmentStore, request: KeyWrite, nowMs: numbe
 
 /** Returns the cost of a TTL change. For a large value at most the head is rewritten. */
 function costOfLifetime(store: SegmentStore, key: Uint8Array, valueBytes: number): WriteCost {
-  const isLarge = valueBytes > store.partition.table.layout.fragmentAboveBytes;
+  const { found, table } = store.partition;
+  const isLarge = found.kind === RECORD_HEAD || valueBytes > table.layout.fragmentAboveBytes;
   return {
     bytes: placed(store, key.length, store.rewrittenBytes(isLarge ? store.entry.storedBytes : valueBytes)),
     grows: false,

@@ -41,6 +41,7 @@ const FORMATS: Required<
   samplesKeys: true,
   comparesStored: true,
   summarizesHeads: true,
+  appendsTails: true,
 };
 const DICTIONARY = 1;
 /** A record has the same size with any expiry time, and the store's clock never advances. */

@@ -119,6 +119,7 @@ export function adoptFormats(deps: PartitionServiceDeps): void {
   limiter.hasLargeElements ||= features.largeElements;
   limiter.patchesAppends ||= features.patchedAppends;
   limiter.summarizesHeads ||= features.headSummaries;
+  limiter.appendsTails ||= features.stringTails;
 }
 
 /** Returns whether the write has been resolved, and so must not take effect any more (I84). */

@@ -18,11 +18,12 @@ import {
   type Span,
 } from '../segments/extents.js';
 import { decodeHeadValue, HEAD_VALUE_BYTES } from '../segments/fragments.js';
-import { patchOf } from '../segments/patches.js';
+import { type Patch, patchOf } from '../segments/patches.js';
 import { RECORD_HEAD, recordBytes } from '../segments/record.js';
 import type { SegmentStore } from '../segments/segment-store.js';
 import { insertedBytesOf, type Splice } from '../segments/splice-content.js';
 import { lengthAfter, splicedBytesOf, touchedSpans } from '../segments/splices.js';
+import { mergedSpans, tailOf } from '../segments/tails.js';
 
 export interface PatchCost {
   /** The requests that this cost does not cover. */
@@ -51,15 +52,60 @@ export function costOfPatches(store: SegmentStore, requests: readonly KeyRequest
     const patches = keyRequests.slice(start);
     // The offset of an append is known only if nothing else changes the string.
     const only = keyRequests.length === 1 && keyRequests[0] !== undefined ? patchOf(store, keyRequests[0]) : undefined;
-    if (patches.some(isSplice)) {
+    const tail = onlyTailOf(store, keyRequests);
+    if (tail !== undefined) addTailCost(store, tail, keyRequests.length, cost);
+    else if (patches.some(isSplice)) {
       if (start > 0) continue;
       addSplicesCost(store, patches, cost);
-    } else if (only !== undefined) addCost(store, [], [{ ...only, type: 'overwrite' }], cost);
+    } else if (staysSmall(store, patches)) continue;
+    else if (only !== undefined) addCost(store, [], [{ ...only, type: 'overwrite' }], cost);
     else if (patches.every(isPartial)) addCost(store, keyRequests.slice(0, start), patches, cost);
     else continue;
     for (const request of patches) covered.add(request);
   }
   return { ...cost, others: requests.filter((request) => !covered.has(request)) };
+}
+
+/** Returns the first request as a patch, if it adds to the tail of its string and the others change at most its TTL. */
+function onlyTailOf(store: SegmentStore, [first, ...others]: readonly KeyRequest[]): Patch | undefined {
+  if (first === undefined || others.some((other) => other.type === 'overwrite' || !isPartial(other))) return undefined;
+  const patch = patchOf(store, first);
+  return patch?.isTail === true ? patch : undefined;
+}
+
+/** Returns whether a string is small before and after these overwrites, which then count with its whole value. */
+function staysSmall(store: SegmentStore, patches: readonly KeyRequest[]): boolean {
+  const { fragmentAboveBytes } = store.partition.table.layout;
+  const key = patches[0]?.key;
+  if (!store.limiter.appendsTails || key === undefined || store.lookUp(key, store.clockMs) !== 'hit') return false;
+  return (
+    store.entry.valueBytes <= fragmentAboveBytes &&
+    patches.every((patch) => patch.type !== 'overwrite' || patch.offset + patch.value.length <= fragmentAboveBytes)
+  );
+}
+
+/** @param headCount The number of times that the head may be written. */
+function addTailCost(store: SegmentStore, { key, offset, value }: Patch, headCount: number, cost: PatchCost): void {
+  const { partition } = store;
+  const { layout } = partition.table;
+  store.lookUp(key, store.clockMs);
+  const extents = partition.found.kind === RECORD_HEAD ? Extents.of(partition, partition.found) : undefined;
+  // Without extents, either the string is one record or its fragments are not local.
+  const from =
+    extents === undefined
+      ? Math.max(0, offset - layout.fragmentAboveBytes)
+      : (mergedSpans(layout, extents, value.length)[0]?.offset ?? offset);
+  const contentBytes = offset - from + value.length;
+  const records = Math.ceil(contentBytes / pageBytesOf(layout)) + headCount;
+  const headBytes =
+    extents === undefined && from > 0 ? pageBytesOf(layout) : ((extents?.length ?? 0) + 3) * MAX_EXTENT_BYTES;
+  const overhead = recordBytes(RECORD_HEAD, key.length, HEAD_VALUE_BYTES, true);
+  const bytes = contentBytes + records * overhead + headCount * headBytes;
+  cost.bytes += bytes;
+  cost.records += records;
+  // The merged fragments may have been compressed, or stored without their zeros.
+  cost.growth += bytes;
+  cost.lengthens = true;
 }
 
 function isPartial(request: KeyRequest): boolean {
@@ -187,6 +233,10 @@ function addCost(
   let length = before.length === 0 ? extents.valueBytes : 0;
   cost.growth += headBytes;
   cost.lengthens = true;
+  const grows = (patch: KeyRequest): boolean =>
+    patch.type === 'overwrite' && patch.offset + patch.value.length > length;
+  if (store.limiter.appendsTails && patches.some(grows))
+    for (const { bytes } of tailOf(layout, extents)) add(bytes, 1, true);
   for (const request of patches) {
     // A string that is still small is rewritten whole.
     add(length <= layout.fragmentAboveBytes ? layout.fragmentAboveBytes + headBytes : headBytes, 1, false);

@@ -128,6 +128,8 @@ export class OverlayKey implements ValueKeys {
   readonly storedBytes: number = 0;
   /** The last script's only write, if it describes the change to a string compactly. */
   private onlyWrite: KeyRequest | undefined;
+  /** The string as the last script found it, while that has only appended to it and changed its TTL. */
+  private appendedTo: { readonly valueBytes: number; readonly expiresAtMs: number } | undefined;
   /** The number of the script that made `onlyWrite`. */
   private writtenBy = 0;
   /**
@@ -276,7 +278,7 @@ export class OverlayKey implements ValueKeys {
     if (!allowsLargeElements || key.length > longestPatchedKey(STANDARD_LAYOUT)) return undefined;
     if (valueBytes > LIMITS.maxValueBytes && !allowsLongStrings) return undefined;
     checkKey(key);
-    this.onlyWrite = undefined;
+    this.onlyWrite = this.appendedTo = undefined;
     const patched = this.patched ?? {
       string: this.asPatchedString(),
       first: this.isReplaced ? this.ownWrites(false) : [],
@@ -364,7 +366,7 @@ export class OverlayKey implements ValueKeys {
     this.overlay.listener?.onDeleted(this.seen.key);
     this.content = undefined;
     this.as = undefined;
-    this.patched = undefined;
+    this.patched = this.appendedTo = undefined;
     this.expiresAtMs = Infinity;
     this.isReplaced = true;
     return true;
@@ -385,15 +387,21 @@ export class OverlayKey implements ValueKeys {
 
   /**
    * @param script The script's number in the overlay.
-   * @param short The write itself, if its effect does not depend on when it runs.
+   * @param write The request, unless it changes a collection.
    */
-  beginWrite(script: number, short?: KeyRequest): void {
+  beginWrite(script: number, write?: KeyRequest): void {
     if (!this.isWritten) this.overlay.usage.writtenKeys++;
     if (this.overlay.remote !== undefined) return void (this.isWritten = true);
     const isNext =
       script !== this.writtenBy && this.isReplaced && this.content instanceof Uint8Array && this.as === undefined;
     if (isNext) (this.earlier ??= []).push(...this.ownWrites(false));
-    this.onlyWrite = isNext || !this.isWritten ? short : undefined;
+    const isFirst = isNext || !this.isWritten;
+    // The effect of other writes depends on when they run.
+    this.onlyWrite =
+      isFirst && write !== undefined && !('condition' in write || 'lifetime' in write) ? write : undefined;
+    if (write?.type !== 'append' && write?.type !== 'expire') this.appendedTo = undefined;
+    else if (isFirst && this.content !== undefined && this.type === undefined)
+      this.appendedTo = { valueBytes: this.valueBytes, expiresAtMs: this.expiresAtMs };
     this.isWritten = true;
     this.writtenBy = script;
   }
@@ -493,7 +501,13 @@ export class OverlayKey implements ValueKeys {
       if (!this.isReplaced) return expiry(seen.expiresAtMs ?? Infinity);
       // A new TTL comes first, so that the old one is suspended until delayed writes are applied.
       if (splices !== undefined) return [...expiry(seen.expiresAtMs ?? Infinity), ...splices];
-      return [this.onlyWrite ?? replacement(key, this.value(), lifetime, this.as)];
+      if (this.onlyWrite !== undefined) return [this.onlyWrite];
+      const { appendedTo } = this;
+      if (appendedTo === undefined || 2 * appendedTo.valueBytes < this.valueBytes)
+        return [replacement(key, this.value(), lifetime, this.as)];
+      const added = this.value().subarray(appendedTo.valueBytes);
+      if (added.length === 0 && this.earlier !== undefined) return expiry(appendedTo.expiresAtMs);
+      return [{ type: 'append', key, value: added }, ...expiry(appendedTo.expiresAtMs)];
     }
     if (fields.stored !== undefined) return expiry(fields.stored.expiresAtMs);
     const made = changes.map((change): KeyRequest => ({ type: 'change-hash', key, change }));

@@ -320,7 +320,7 @@ export class TransactionOverlay implements CollectionHost {
 
   private write(key: OverlayKey, request: RequestOf<ValueWrite>): KeyReply {
     const command: ValueWriteCommand<ValueWrite> = VALUE_WRITES[request.type];
-    key.beginWrite(this.script, 'condition' in request || 'lifetime' in request ? undefined : request);
+    key.beginWrite(this.script, request);
     try {
       return command.decide(key, request) as KeyReply; // a request is answered in kind
     } catch (error) {

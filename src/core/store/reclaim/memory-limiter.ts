@@ -104,6 +104,8 @@ export interface MemoryRules {
    * stays in force once set.
    */
   readonly summarizesHeads?: true;
+  /** Bytes at the end of a string go into its tail (segments/tails.ts). It applies from cluster version 15 on, and stays in force once set. */
+  readonly appendsTails?: true;
 }
 
 /** The rules that stay in force once set. Each requires those before it, so logs and snapshots store their number. */
@@ -118,6 +120,7 @@ export const FORMAT_RULES = [
   'samplesKeys',
   'comparesStored',
   'summarizesHeads',
+  'appendsTails',
 ] as const;
 type FormatRule = (typeof FORMAT_RULES)[number];
 
@@ -198,6 +201,8 @@ export class MemoryLimiter {
   comparesStored = false;
   /** See `MemoryRules.summarizesHeads`. */
   summarizesHeads = false;
+  /** See `MemoryRules.appendsTails`. */
+  appendsTails = false;
   /**
    * True in ecc mode, where one replica decides for all. In raft mode each replica decides, and must agree with earlier
    * releases. `share` sets it.

@@ -211,6 +211,27 @@ export class Extents {
     this.push(this.count++, bytes, false);
   }
 
+  /** Adds whole pages, which must end before the larger ones begin. */
+  appendPages(count: number): void {
+    const pageBytes = pageBytesOf(this.layout);
+    const last = this.list.at(-1);
+    if (last?.isPaged === true && last.bytes % pageBytes !== 0) {
+      this.push(this.count, count * pageBytes, true);
+      this.count += count;
+    } else this.growTo(this.valueBytes + count * pageBytes);
+  }
+
+  /** Removes the last fragments of the string, which must have the highest numbers. */
+  removeLast(spans: readonly Span[]): void {
+    for (const { bytes } of spans.toReversed()) {
+      const last = this.list.pop();
+      assert(last !== undefined, 'a fragment belongs to an extent');
+      if (last.bytes > bytes) this.list.push({ ...last, bytes: last.bytes - bytes });
+      this.valueBytes -= bytes;
+      this.count--;
+    }
+  }
+
   /** Adds pages until the string has at least this length. */
   growTo(valueBytes: number): void {
     if (valueBytes <= this.valueBytes) return;

@@ -1,7 +1,8 @@
 /**
  * This module overwrites a part of a large string without rewriting the rest, from cluster version 9 on. A *patch*
  * replaces the pages that it touches and the head, in one atomic step. A fragment is divided into pages when it is first
- * touched (extents.ts), so no write ever converts a whole value. The patches of documents are planned in splices.ts.
+ * touched (extents.ts), so no write ever converts a whole value. The patches of documents are planned in splices.ts,
+ * and those at the end of a string in tails.ts.
  */
 import { assert } from '../../../base/assert.js';
 import { EMPTY_BYTES } from '../../../base/bytes.js';
@@ -14,6 +15,7 @@ import { RECORD_FRAGMENT, RECORD_HEAD, recordBytes, RecordRefs, type RecordView 
 import type { SegmentStore } from './segment-store.js';
 import { insertedBytesOf } from './splice-content.js';
 import { type FragmentChanges, planSplice } from './splices.js';
+import { minTailedBytes, planTail } from './tails.js';
 
 export interface Patch {
   readonly key: Uint8Array;
@@ -21,6 +23,8 @@ export interface Patch {
   readonly value: Uint8Array;
   /** Whether `offset` is the length of the string, and so becomes 0 if that is evicted. */
   readonly isAppend?: true;
+  /** Whether the bytes go into the tail of the string, at whose end they begin. */
+  readonly isTail?: true;
   /** Set for a splice. */
   readonly removedBytes?: number;
   readonly isFilter?: true;
@@ -45,19 +49,49 @@ function isPatch(store: SegmentStore, { key, offset, value, removedBytes }: Patc
     return (
       store.lookUp(key, store.clockMs) === 'hit' && found.kind === RECORD_HEAD && mayHavePages(table.layout, found)
     );
-  if (value.length === 0 || value.length > Math.min(LIMITS.largeValueBytes, 4 * table.layout.largestBytes))
-    return false;
+  if (value.length === 0 || value.length > maxPatchedBytes(table.layout)) return false;
   if (store.lookUp(key, store.clockMs) !== 'hit') return offset > table.layout.fragmentAboveBytes;
   if (!store.entry.isString) return false;
-  if (found.kind !== RECORD_HEAD) return offset + value.length > table.layout.fragmentAboveBytes;
+  const endsLate = offset + value.length > table.layout.fragmentAboveBytes;
+  if (found.kind !== RECORD_HEAD) return endsLate;
+  // A small string with a tail becomes one record again.
+  if (store.limiter.appendsTails && !endsLate && store.entry.valueBytes <= table.layout.fragmentAboveBytes)
+    return false;
   return mayHavePages(table.layout, found);
+}
+
+/** Returns the length of a string to whose tail `value` can be added, or undefined if it cannot. It looks up the key. */
+function tailOffset(store: SegmentStore, key: Uint8Array, { length }: Uint8Array): number | undefined {
+  const { limiter, entry, partition } = store;
+  const { found } = partition;
+  const { layout } = partition.table;
+  if (!limiter.appendsTails || key.length > longestPatchedKey(layout)) return undefined;
+  if (length === 0 || length > maxPatchedBytes(layout)) return undefined;
+  if (store.lookUp(key, store.clockMs) !== 'hit' || !entry.isString) return undefined;
+  const { valueBytes } = entry;
+  const end = valueBytes + length;
+  // Each tail may add extents, so a long head gets no more.
+  const isWorthIt =
+    found.kind === RECORD_HEAD
+      ? end <= LIMITS.maxValueBytes && found.valueBytes < pageBytesOf(layout) && mayHavePages(layout, found)
+      : end <= layout.fragmentAboveBytes && valueBytes >= Math.max(minTailedBytes(layout, key.length), 2 * length);
+  return isWorthIt ? valueBytes : undefined;
+}
+
+function maxPatchedBytes({ largestBytes }: SegmentLayout): number {
+  return Math.min(LIMITS.largeValueBytes, 4 * largestBytes);
 }
 
 /** Returns the patch as which a request is executed, or undefined if it is not one. It looks up the key. */
 export function patchOf(store: SegmentStore, request: KvRequest): Patch | undefined {
-  if (request.type === 'overwrite') return isPatch(store, request) ? request : undefined;
-  if (request.type !== 'append' || !store.limiter.patchesAppends) return undefined;
+  if (request.type !== 'overwrite' && (request.type !== 'append' || !store.limiter.patchesAppends)) return undefined;
   const { key, value } = request;
+  const offset = tailOffset(store, key, value);
+  if (request.type === 'overwrite') {
+    if (request.offset === offset && request.removedBytes === undefined) return { key, offset, value, isTail: true };
+    return isPatch(store, request) ? request : undefined;
+  }
+  if (offset !== undefined) return { key, offset, value, isAppend: true, isTail: true };
   if (store.lookUp(key, store.clockMs) !== 'hit' || store.partition.found.kind !== RECORD_HEAD) return undefined;
   const patch = { key, offset: store.entry.valueBytes, value, isAppend: true } as const;
   return isPatch(store, patch) ? patch : undefined;
@@ -131,10 +165,18 @@ function planPatch(store: SegmentStore, patch: Patch): PatchPlan {
       : Extents.of(partition, found);
   assert(extents !== undefined, 'the fragments of a value that is patched are local');
   const oldCount = extents.count;
-  const changes =
-    removedBytes === undefined || run === undefined
-      ? planPages(store, run, extents, small, patch.isAppend === true && !exists ? { ...patch, offset: 0 } : patch)
-      : planSplice(store, run, extents, { ...patch, removedBytes });
+  let changes: FragmentChanges;
+  if (patch.isTail === true && exists) changes = planTail(store, run, extents, small, patch);
+  else if (removedBytes !== undefined && run !== undefined)
+    changes = planSplice(store, run, extents, { ...patch, removedBytes });
+  else
+    changes = planPages(
+      store,
+      run,
+      extents,
+      small,
+      patch.isAppend === true && !exists ? { ...patch, offset: 0 } : patch,
+    );
   return { baseVersion, run, expiresAtMs, extents, oldCount, oldHeadBytes, typeNumber, ...changes };
 }
 
@@ -228,5 +270,9 @@ function write(
   const to = partition.append(segment, RECORD_HEAD, key, head, version, expiresAtMs, plan.typeNumber, size);
   if (plan.run === undefined) return values.replace(key, to, tag, expires ? bytes : 0, store.clockMs);
   superseded.add(tag, partition.find(tag, key, 0, key.length), partition.found.sizeBytes);
+  for (let number = plan.extents.count; number < plan.oldCount; number++) {
+    const merged = partition.findFragment(key, tag, run, number);
+    superseded.add(partition.hash.fragmentTag(tag, run, number), merged, partition.found.sizeBytes);
+  }
   values.put(key, to, tag, superseded, expires ? growthBytes : 0);
 }
