@@ -93,6 +93,10 @@ async function expectBroadcastsToWork(scenario: Scenario, primaries: readonly st
     const deleted = await Promise.all(sockets.map((socket) => socket.ask('FUNCTION', 'DELETE', 'shop')));
     expect(deleted).toEqual(primaries.map(() => '+OK\r\n'));
     await subscriber.ask('SUBSCRIBE', 'news');
+    await broadcast('CLIENT', 'SETINFO', 'LIB-NAME', 'redis-py');
+    expect(await broadcast('PUBSUB', 'CHANNELS')).toEqual(primaries.map(() => ['news']));
+    expect(await broadcast('PUBSUB', 'NUMSUB', 'news')).toEqual(primaries.map(() => ['news', 1]));
+    await broadcast('CLIENT', 'SETINFO', 'LIB-NAME', 'GlideJS');
     expect((await broadcast('PUBSUB', 'CHANNELS')).flat()).toEqual(['news']);
     expect(await broadcast('PUBSUB', 'NUMSUB', 'news')).toEqual(primaries.map((_, i) => ['news', i === 0 ? 1 : 0]));
   } finally {

@@ -8,6 +8,8 @@ import type { Reply } from '../../resp/replies.js';
 
 const FLAGS: readonly CommandFlag[] = ['pubsub', 'loading', 'stale'];
 const SUBSCRIBE_FLAGS: readonly CommandFlag[] = ['pubsub', 'noscript', 'loading', 'stale'];
+/** The libraries, by the name in their CLIENT SETINFO, that send PUBSUB to every primary and add up the replies. */
+const ADDS_UP_PRIMARIES = /^Glide/;
 export const CHANNEL_NOT_ALLOWED =
   'NOPERM this user has no permissions to access one of the channels used as arguments';
 
@@ -49,12 +51,12 @@ const publish =
     return sent.receivers;
   };
 
-async function pubSub({ node }: RedisClient, args: readonly Buffer[]): Promise<Reply> {
+async function pubSub({ node, library }: RedisClient, args: readonly Buffer[]): Promise<Reply> {
   const subcommand = word(args, 0);
   const names = args.slice(1);
   const subject = subcommand.startsWith('shard') ? 'shard' : 'channel';
-  // Cluster clients add up the replies of all primaries, of which raft mode has only one.
-  const isLocal = node.serverMode === 'cluster' && node.mode === 'ecc';
+  // Raft mode has only one primary, which must answer for all nodes.
+  const isLocal = node.serverMode === 'cluster' && node.mode === 'ecc' && ADDS_UP_PRIMARIES.test(library);
   switch (subcommand) {
     case 'channels':
     case 'shardchannels': {
@@ -167,8 +169,7 @@ const ROWS: readonly Row[] = [
     since: '2.8.0',
     usage:
       'CHANNELS [pattern] | NUMSUB [channel [channel ...]] | NUMPAT | SHARDCHANNELS [pattern] | SHARDNUMSUB [shardchannel [shardchannel ...]]',
-    summary:
-      'Lists channels and counts subscribers across all nodes; on the Redis Cluster port in ecc mode, those of this node',
+    summary: 'Lists channels and counts subscribers across all nodes',
     run: pubSub,
   },
 ];
