@@ -185,6 +185,8 @@ export const FEATURE_VERSIONS = {
   headSummaries: 15,
   /** A short append writes a short fragment (`MemoryRules.appendsTails`). */
   stringTails: 15,
+  /** A commit index that nothing waits for is sent as a notice, which gets no reply (I155). */
+  commitNotices: 15,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

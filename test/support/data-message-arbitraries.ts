@@ -116,6 +116,13 @@ export const DATA_MESSAGES: {
     index: number,
     image: image('sealed'),
   }),
+  'commit-notice': fc.record({
+    type: type('commit-notice'),
+    ...partition,
+    epoch: number,
+    commitIndex: number,
+    durableIndex: number,
+  }),
   'discard-request': fc.record({ type: type('discard-request'), ...partition, epoch: number, firstStripe: number }),
   'discard-reply': fc.record({
     type: type('discard-reply'),

@@ -30,6 +30,7 @@ import type { Checkpoints } from './disk/checkpoints.js';
 import type { PersistedGroup } from './disk/persisted-group.js';
 import type { GroupDeps, NodeDeps } from './group-deps.js';
 import { GroupSteps } from './group-steps.js';
+import { HeldNotices } from './held-notices.js';
 import type { MeteredPosition } from './load-meter.js';
 import { LocalGroup } from './local-group.js';
 import { MemoryReclaim } from './memory-reclaim.js';
@@ -73,6 +74,7 @@ export class LocalGroups {
   private readonly groupDeps: Omit<GroupDeps, 'spec' | 'pool'>;
   readonly migrations: Migrations;
   readonly resync: ResyncJobs;
+  private readonly notices: HeldNotices;
   /** The histories of the images whose states this node retains, by group. */
   private readonly retainedImages = new Map<number, ImageHistory>();
   private stopped = false;
@@ -95,10 +97,11 @@ export class LocalGroups {
             'spread the data over more hash tags, or add nodes or --workers and run `dcache cluster reshape`',
         ),
     });
+    this.notices = new HeldNotices(deps.links, scheduler);
     this.resync = new ResyncJobs({
       scheduler,
       pace: deps.spec.pace,
-      links: deps.links,
+      links: this.notices,
       replicas: () => [...this.replicas()],
       stepGroups: () => {
         for (const { id, joining } of this.map.groups)
@@ -402,6 +405,7 @@ export class LocalGroups {
 
   maintenance(): void {
     const { memory } = this.deps.spec;
+    this.notices.sendOverdue();
     memory.descend();
     if (this.deps.roomRequests.isAny) memory.pool.releaseHoles();
     memory.resync.reevaluate(this.deps.scheduler.nowMs());

@@ -64,6 +64,7 @@ export function openGroups(deps: ShardStoreDeps, parts: StoreParts, clusterId: C
   const near = nearRules(deps.driftPercent ?? DEFAULT_ECC_TIMINGS.driftPercent, memoryRules);
   const scheduler = guardedScheduler(deps.scheduler, (task) => parts.guarded(task));
   const supportsReplay = (): boolean => featuresOf(appliedVersion(router.currentView)).backlogReplay;
+  const supportsNotices = (): boolean => featuresOf(appliedVersion(router.currentView)).commitNotices;
   const groups = new LocalGroups({
     ...deps,
     restoredImages,
@@ -77,7 +78,7 @@ export function openGroups(deps: ShardStoreDeps, parts: StoreParts, clusterId: C
     historyOf: (group) => parts.historyOf(group),
     onStaleDisk: (group) => parts.onStaleDisk(group),
     onReportDue: () => parts.report(),
-    spec: { self, clusterId, memory, compressor: compression.compressor, pace, supportsReplay },
+    spec: { self, clusterId, memory, compressor: compression.compressor, pace, supportsReplay, supportsNotices },
     compress: (write) => compression.writes.of(write),
     newRecompression: () => compression.newRecompression(true),
     diskProblem: () => checkpoints?.refusal,

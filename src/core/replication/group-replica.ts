@@ -217,6 +217,9 @@ export class GroupReplica {
         if (holding.role === 'receiver') holding.receiver.onAppend(from, message);
         else this.replyNotYet(from, message);
         return;
+      case 'commit-notice':
+        if (holding.role === 'receiver') holding.receiver.onCommitNotice(from, message);
+        return;
       case 'transfer-released':
         if (!this.isInSync) this.roles.retained.reusableShards?.onReleased(message);
         return;

@@ -71,6 +71,8 @@ export interface GroupRolesDeps {
   readonly pace?: TransferPace;
   /** Returns whether the cluster version has the feature `backlogReplay`. */
   readonly supportsReplay: () => boolean;
+  /** Returns whether the cluster version has the feature `commitNotices`. By default it does not. */
+  readonly supportsNotices?: () => boolean;
   /** Tests lower it, so that passes over few segments take several steps. */
   readonly segmentsPerStep?: number | undefined;
   /** The data that an earlier incarnation left for this shard position. Ownership of its memory is taken over. */
@@ -422,6 +424,7 @@ export class GroupRoles {
         pace: this.deps.pace ?? new TransferPace(),
         passes: this.passes,
         supportsReplay: this.deps.supportsReplay,
+        supportsNotices: this.deps.supportsNotices,
         journal: this.deps.journal,
         port: this.deps.port,
       },

@@ -47,6 +47,15 @@ export interface Append extends PartitionName {
   readonly grantReturn?: GrantReturn | undefined;
 }
 
+/** Announces commits to a replica, and gets no reply. It may wait for another message (I155), and needs cluster version 15. */
+export interface CommitNotice extends PartitionName {
+  readonly type: 'commit-notice';
+  readonly epoch: number;
+  readonly commitIndex: number;
+  /** The durable index, or 0 if the replica has reported no journal. */
+  readonly durableIndex: number;
+}
+
 /** Gives back the unused part of a memory grant (I110). */
 export interface GrantReturn {
   readonly serial: number;
@@ -331,6 +340,7 @@ export type DataMessage =
   | TransferAck
   | TransferVerify
   | TransferReleased
+  | CommitNotice
   | UseReport
   | DiscardRequest
   | DiscardReply
@@ -348,6 +358,7 @@ export function isKept(message: DataMessage): boolean {
       return true;
     case 'append':
     case 'append-reply':
+    case 'commit-notice':
     case 'transfer-offer':
     case 'transfer-resume':
     case 'transfer-kept':
@@ -394,7 +405,8 @@ export interface GroupPort {
 
 /** Returns whether the message is steady-state replication traffic, which triggers no timed work. */
 export function isRoutine(message: DataMessage): boolean {
-  if (message.type === 'range-request' || message.type === 'range-reply') return true;
+  if (message.type === 'commit-notice' || message.type === 'range-request' || message.type === 'range-reply')
+    return true;
   if (message.type === 'append') return message.askedBytes === 0;
   return message.type === 'append-reply' && message.status === 'matched' && message.pressure === 'none';
 }

@@ -7,13 +7,8 @@ import type { GroupPort, LogEntry } from './messages.js';
 import type { PartitionState } from './partition-state.js';
 import type { TransferStream } from './resync/transfer-stream.js';
 
-/** The delay after which a peer is sent a new commit index if there is nothing else to send. */
-const COMMIT_NOTICE_MS = 10;
-/**
- * The longer delay for commits that wait for disks. COMMIT_NOTICE_MS has usually passed by the time of such a commit, and
- * the next entry follows soon.
- */
-const FLUSHED_COMMIT_NOTICE_MS = 50;
+/** How long an awaited commit index waits for the next entry, before an empty Append announces it. */
+const AWAITED_COMMIT_MS = 10;
 /** The delay after which an unanswered Append is followed by a probe, which reveals what was lost. */
 const PROBE_MS = 200;
 
@@ -23,8 +18,8 @@ interface Streams {
 }
 
 /**
- * Sends a primary's log to its peers: the entries that each lacks, as far as its window allows, and empty Appends when
- * they are due.
+ * Sends a primary's log to its peers: the entries that each lacks, as far as its window allows, and empty Appends and
+ * commit notices when they are due.
  */
 export class AppendSender {
   private readonly name: PartitionName;
@@ -39,11 +34,11 @@ export class AppendSender {
     this.port = port;
   }
 
-  /** @param isUrgent Whether memory is freed once the peer has applied the committed entries. */
-  sendTo(peer: PeerProgress, epoch: number, nowMs: number, isUrgent = true): void {
+  /** @param awaitedIndex Commits up to it are announced by an Append, and later ones by a notice (I155). */
+  sendTo(peer: PeerProgress, epoch: number, nowMs: number, awaitedIndex = Infinity): void {
     if (nowMs < peer.pausedUntilMs) return;
     if (peer.joinIndex > 0) this.sendToLearner(peer, epoch, nowMs);
-    else this.sendLog(peer, epoch, this.state.appliedIndex, nowMs, isUrgent);
+    else this.sendLog(peer, epoch, this.state.appliedIndex, nowMs, awaitedIndex);
   }
 
   private sendToLearner(peer: PeerProgress, epoch: number, nowMs: number): void {
@@ -82,7 +77,13 @@ export class AppendSender {
     for (const message of frames) this.port.send(peer.member.nodeId, message);
   }
 
-  private sendLog(peer: PeerProgress, epoch: number, commitIndex: number, nowMs: number, isUrgent = true): void {
+  private sendLog(
+    peer: PeerProgress,
+    epoch: number,
+    commitIndex: number,
+    nowMs: number,
+    awaitedIndex = Infinity,
+  ): void {
     const { log } = this.state;
     while (
       peer.isFollowing &&
@@ -93,23 +94,40 @@ export class AppendSender {
       const entries = log.slice(peer.next, log.lastIndex, LIMITS.maxPartitionAppendBytes);
       this.send(peer, epoch, peer.next - 1, entries, commitIndex, nowMs);
     }
-    const waitMs = !isUrgent && log.journal?.hasWaiters === true ? FLUSHED_COMMIT_NOTICE_MS : COMMIT_NOTICE_MS;
-    const isNoticeDue = !this.isUpToDate(peer, commitIndex) && nowMs - peer.lastSentMs >= waitMs;
-    if (peer.needsAppend || isNoticeDue || this.isProbeDue(peer, nowMs)) {
+    const isAwaited = this.owesAppend(peer, commitIndex, awaitedIndex);
+    const isCommitDue = isAwaited && nowMs - peer.lastSentMs >= AWAITED_COMMIT_MS;
+    if (peer.needsAppend || isCommitDue || this.isProbeDue(peer, nowMs)) {
       this.send(peer, epoch, peer.next - 1, [], commitIndex, nowMs);
+    } else if (!isAwaited && awaitedIndex < Infinity && peer.isFollowing && this.owesNotice(peer)) {
+      // An awaited commit gets no notice, which would let one parity holder change its shard long before the others.
+      this.sendNotice(peer, epoch);
     }
   }
 
   /** Returns whether nothing needs to be sent to a replica, however much time passes. */
-  isSettled(peer: PeerProgress): boolean {
+  isSettled(peer: PeerProgress, awaitedIndex: number): boolean {
     const hasAllEntries = peer.isFollowing && peer.next > this.state.log.lastIndex;
-    return hasAllEntries && !peer.needsAppend && !peer.hasWaiters && this.isUpToDate(peer, this.state.appliedIndex);
+    const isInformed = !this.owesAppend(peer, this.state.appliedIndex, awaitedIndex) && !this.owesNotice(peer);
+    return hasAllEntries && !peer.needsAppend && !peer.hasWaiters && isInformed;
   }
 
-  private isUpToDate(peer: PeerProgress, commitIndex: number): boolean {
-    return (
-      peer.reportedCommit >= commitIndex && (!peer.hasJournal || peer.reportedDurable >= this.state.log.durableIndex)
-    );
+  /** Returns whether an awaited entry is committed or durable, and no Append has said so. A notice gets no reply. */
+  private owesAppend(peer: PeerProgress, commitIndex: number, awaitedIndex: number): boolean {
+    if (peer.reportedCommit < Math.min(commitIndex, awaitedIndex)) return true;
+    return peer.hasJournal && peer.reportedDurable < Math.min(this.state.log.durableIndex, awaitedIndex);
+  }
+
+  private owesNotice(peer: PeerProgress): boolean {
+    const { appliedIndex, log } = this.state;
+    if (Math.max(peer.reportedCommit, peer.noticedCommit) < appliedIndex) return true;
+    return peer.hasJournal && Math.max(peer.reportedDurable, peer.noticedDurable) < log.durableIndex;
+  }
+
+  private sendNotice(peer: PeerProgress, epoch: number): void {
+    const { group, position } = this.name;
+    const commitIndex = (peer.noticedCommit = this.state.appliedIndex);
+    const durableIndex = (peer.noticedDurable = peer.hasJournal ? this.state.log.durableIndex : 0);
+    this.port.send(peer.member.nodeId, { type: 'commit-notice', group, position, epoch, commitIndex, durableIndex });
   }
 
   private isProbeDue(peer: PeerProgress, nowMs: number): boolean {
@@ -188,8 +206,11 @@ export class PeerProgress {
    * Whether an Append must be sent even if empty: to open the epoch, to announce the commit index, or to get a reply.
    */
   needsAppend = true;
-  /** The last commit index sent to it. */
+  /** The last commit index sent to it in an Append. */
   reportedCommit = 0;
+  /** The indexes of the last notice. If that is lost with its connection, `rewind` causes an Append. */
+  noticedCommit = 0;
+  noticedDurable = 0;
   lastSentMs = -Infinity;
   /** When the oldest unacknowledged Append was sent, or undefined if all are acknowledged. */
   unacknowledgedSinceMs: number | undefined;

@@ -4,8 +4,8 @@
  * outside, as in Lamport, Malkhi, Zhou, "Vertical Paxos and primary-backup replication", PODC 2009.
  *
  * State: inherited entries are applied as they are committed, as on a replica. After that the primary serves, and its
- * store is the newest state, including uncommitted entries. Messages: it sends Append, receives AppendReply, and sends
- * frames to learners (transfer-stream.ts).
+ * store is the newest state, including uncommitted entries. Messages: it sends Append and CommitNotice, receives AppendReply,
+ * and sends frames to learners (transfer-stream.ts).
  *
  * I5: an acknowledgement counts only in its epoch. I6: a commit needs all members and all counted learners. I9: a
  * released segment is freed, and its number reused, only once all members have applied the release. Nothing is
@@ -76,6 +76,8 @@ export interface PrimaryDeps extends LearnersDeps, Pick<DiscardsDeps, 'discardOw
   readonly memory: NodeMemory;
   /** The group's cached memory sums. */
   readonly sums: MemorySumsCache;
+  /** Returns whether the cluster version has the feature `commitNotices`. */
+  readonly supportsNotices?: (() => boolean) | undefined;
   readonly journal?: Pick<GroupJournal, 'quiescingSinceMs' | 'abandonImage'> | undefined;
 }
 
@@ -101,6 +103,8 @@ export class Primary {
   /** The primary serves nothing in epochs up to and including this one. */
   private releasedEpoch = 0;
   private isFenced = false;
+  /** The last entry for whose application on the replicas something may wait (I155 a). */
+  private awaitedIndex = 0;
 
   constructor(deps: PrimaryDeps, configuration: PartitionConfiguration) {
     const { state, name, folds, isPrimaryOf, port } = deps;
@@ -177,7 +181,7 @@ export class Primary {
   /** Whether `flush` has nothing to do until the next input. */
   get isIdle(): boolean {
     const isSettled = this.newest !== undefined && !this.isAhead && this.learners.isEmpty;
-    return isSettled && this.replicas.every((peer) => this.sender.isSettled(peer));
+    return isSettled && this.replicas.every((peer) => this.sender.isSettled(peer, this.awaitedIndexOf(peer)));
   }
 
   /** Whether this node is at a parity position, and stands in for the data holder. */
@@ -239,7 +243,9 @@ export class Primary {
       this.append(recorder.takePieces());
       if (hasChanged) {
         this.changes.add(this.lastIndex, recorder.takeTags());
-        this.releases.add(this.lastIndex, recorder.takeReleased());
+        const released = recorder.takeReleased();
+        this.releases.add(this.lastIndex, released);
+        if (recorder.takeSealed() || released.length > 0) this.awaitedIndex = this.lastIndex;
         if (this.isSoleMember || recorder.openBytes >= FULL_ENTRY_BYTES) this.closeEntry();
       }
       this.deps.sums.end();
@@ -309,6 +315,7 @@ export class Primary {
     this.append(newest.recorder.openBytes > 0 ? newest.recorder.takeEntry() : [encodeHeader(newest.header())]);
     if (clears) this.discards.onCleared();
     this.changes.addAll(index);
+    this.awaitedIndex = this.lastIndex;
     this.maybeCommit();
     this.deps.sums.end();
     return { removed, index };
@@ -438,6 +445,8 @@ export class Primary {
   /** Stops serving in epochs up to `epoch`. */
   letGo(epoch: number): void {
     this.releasedEpoch = Math.max(this.releasedEpoch, epoch);
+    // A successor that did not know of a commit would have to give up the former members to repeat it (I35 b).
+    for (const peer of this.replicas) if (peer.reportedCommit < this.commitIndex) peer.needsAppend = true;
   }
 
   onConnected(peer: GroupMember): void {
@@ -520,10 +529,15 @@ export class Primary {
     const { newest, learners, sender } = this;
     const { state } = this.deps;
     if (newest !== undefined && newest.recorder.openBytes > 0) this.closeEntry();
-    const isUrgent = state.log.journal === undefined || !this.releases.isEmpty;
-    for (const peer of this.replicas) sender.sendTo(peer, this.epoch, nowMs, isUrgent);
+    for (const peer of this.replicas) sender.sendTo(peer, this.epoch, nowMs, this.awaitedIndexOf(peer));
     if (learners.isEmpty) state.log.dropThrough(this.commitIndex);
     else this.flushLearners(nowMs);
+  }
+
+  /** Returns the index up to which commits are worth an Append of their own to this replica (I155 a). */
+  private awaitedIndexOf({ pressure }: PeerProgress): number {
+    const isAllAwaited = pressure !== 'none' || !this.learners.isEmpty || this.releasedEpoch >= this.epoch;
+    return isAllAwaited || this.deps.supportsNotices?.() !== true ? Infinity : this.awaitedIndex;
   }
 
   private flushLearners(nowMs: number): void {
@@ -570,6 +584,7 @@ export class Primary {
   // ------------------------------------------------------------------ inside
 
   private openEpoch(before: readonly PeerProgress[]): void {
+    this.awaitedIndex = this.lastIndex;
     this.replicas = this.configuration.replicas.map((member) => {
       // Every member has all that is committed.
       const peer = new PeerProgress(member, 0, this.commitIndex);

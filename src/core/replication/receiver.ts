@@ -13,7 +13,7 @@ import { assert } from '../../base/assert.js';
 import { sameMember, type GroupMember } from '../cluster/map/cluster-map.js';
 import { MemoryGrant } from './memory/grants.js';
 import type { Pressure } from './memory/node-memory.js';
-import type { Append, AppendReply } from './messages.js';
+import type { Append, AppendReply, CommitNotice } from './messages.js';
 import type { PartitionLog } from './partition-log.js';
 import { type PartitionState, unappliedCost } from './partition-state.js';
 import { IncomingStream, type IncomingStreamDeps, type StreamMessage } from './resync/incoming-stream.js';
@@ -152,6 +152,16 @@ export class Receiver {
     this.reportedFlushed = -1;
     this.requestedBytes = Math.max(this.requestedBytes, append.askedBytes);
     if (log.ackableIndex >= matched) this.acknowledge(from, matched);
+  }
+
+  /** I155 c: a notice counts only in its epoch, and only for entries that an Append of that epoch has matched. */
+  onCommitNotice(from: GroupMember, notice: CommitNotice): void {
+    const { state, matched } = this;
+    const { epoch, primary } = this.configuration;
+    if (notice.epoch !== epoch || primary === undefined || !sameMember(from, primary)) return;
+    if (state === undefined || this.joinIndex > 0 || matched < 0) return;
+    this.stream.onCommitted(state, Math.min(notice.commitIndex, matched));
+    state.log.durableIndex = Math.max(state.log.durableIndex, Math.min(notice.durableIndex, matched));
   }
 
   /** Only the opening Append comes before the beginning of the stream. */

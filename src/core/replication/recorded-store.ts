@@ -135,6 +135,7 @@ export class EntryRecorder implements LocationCommands {
   private pieces: readonly Uint8Array[] = NO_ITEMS;
   private changedTags: readonly number[] = NO_ITEMS;
   private releasedNumbers: readonly number[] = NO_ITEMS;
+  private hasSealed = false;
   /** The changes to notes that are not yet in an entry, and their size. */
   private notes: readonly NoteChange[] = NO_ITEMS;
   private noteBytes = 0;
@@ -210,6 +211,13 @@ export class EntryRecorder implements LocationCommands {
     const numbers = this.releasedNumbers;
     this.releasedNumbers = NO_ITEMS;
     return numbers;
+  }
+
+  /** Returns whether a segment has been sealed since the last call. */
+  takeSealed(): boolean {
+    const { hasSealed } = this;
+    this.hasSealed = false;
+    return hasSealed;
   }
 
   /**
@@ -317,6 +325,7 @@ export class EntryRecorder implements LocationCommands {
   seal(number: number): void {
     this.makeSpace(0);
     this.store.seal(number, number);
+    this.hasSealed = true;
     const { length, checksum, serial } = this.store.table.get(number);
     this.writer.seal(number, length, checksum, serial);
   }

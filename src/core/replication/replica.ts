@@ -144,6 +144,8 @@ export interface ReplicaSpec {
   readonly pace: TransferPace;
   /** Returns whether the cluster version has the feature `backlogReplay`. */
   readonly supportsReplay: () => boolean;
+  /** Returns whether the cluster version has the feature `commitNotices`. */
+  readonly supportsNotices: () => boolean;
   /** Specific to one replica: the data that an earlier incarnation left for its shard position. */
   readonly inherited?: GroupHoldings | undefined;
   /** Specific to one replica: its group's journal. */

@@ -19,6 +19,7 @@ import { LEASE_SCENARIOS } from './lease-scenarios.js';
 import { LINK_SCENARIOS } from './link-scenarios.js';
 import { LOCK_SCENARIOS } from './lock-scenarios.js';
 import { MAP_SCENARIOS } from './map-scenarios.js';
+import { NOTICE_SCENARIOS } from './notice-scenarios.js';
 import { OPTIMISTIC_SCENARIOS } from './optimistic-scenarios.js';
 import { OVERLOAD_SCENARIOS } from './overload-scenarios.js';
 import { OVERRIDE_SCENARIOS } from './override-scenarios.js';
@@ -64,6 +65,7 @@ export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
     ...FLUSH_SCENARIOS,
     ...FOLD_SCENARIOS,
     ...GRANT_SCENARIOS,
+    ...NOTICE_SCENARIOS,
     ...KEY_USE_SCENARIOS,
     ...SETTING_SCENARIOS,
     ...COMPRESSION_SCENARIOS,

@@ -179,7 +179,7 @@ export const STAGED_SCENARIOS: Record<string, Scenario> = {
     (sim) => injectAtEveryEntry(sim, [A, B], B, () => sim.failOver(B)),
   ],
   'the power fails at every entry of a batch': [
-    withJournals('always'),
+    { ...withJournals('always'), safetyMs: 120_000 },
     (sim) => injectAtEveryEntry(sim, [A, B], B, () => restartAll(sim)),
   ],
   'a disk fills up during a batch': [

@@ -20,6 +20,7 @@ import { OVERLOAD_MUTATIONS } from './overload-mutations.mjs';
 import { RANGE_MUTATIONS } from './range-mutations.mjs';
 import { TRANSACTION_MUTATIONS } from './transaction-mutations.mjs';
 import { RETAINED_MUTATIONS } from './retained-mutations.mjs';
+import { NOTICE_MUTATIONS } from './notice-mutations.mjs';
 import { OVERRIDE_MUTATIONS } from './override-mutations.mjs';
 import { REPLAY_MUTATIONS } from './replay-mutations.mjs';
 import { RESERVATION_MUTATIONS } from './reservation-mutations.mjs';
@@ -588,6 +589,7 @@ export const ECC_MUTATIONS = [
   ...FLUSH_MUTATIONS,
   ...FOLD_MUTATIONS,
   ...GRANT_MUTATIONS,
+  ...NOTICE_MUTATIONS,
   ...DAMAGE_MUTATIONS,
   ...MAP_MUTATIONS,
   ...VOTER_MUTATIONS,

@@ -64,6 +64,7 @@ const KINDS = {
   'transfer-resume': 47,
   'discard-request': 49,
   'discard-reply': 50,
+  'commit-notice': 55,
 } as const satisfies Readonly<Record<DataMessage['type'], number>>;
 /** A prefix that adds the durable or flushed index to the following message. */
 const WITH_DISK = 26;
@@ -108,6 +109,7 @@ export function dataMessageBytes(message: DataMessage): number {
     case 'range-reply':
       return FIXED_BYTES + message.terms.byteLength;
     case 'append-reply':
+    case 'commit-notice':
     case 'discard-request':
     case 'transfer-offer':
     case 'transfer-resume':
@@ -140,6 +142,9 @@ export function writeDataMessage(writer: ByteWriter, message: DataMessage): void
       writePartition(writer, message).uint8(STATUSES.indexOf(message.status));
       writer.varint(message.epoch).varint(message.joinIndex).varint(message.index);
       writer.varint(message.appliedIndex).varint(message.freeBytes).uint8(PRESSURES.indexOf(message.pressure));
+      return;
+    case 'commit-notice':
+      writePartition(writer, message).varint(message.epoch).varint(message.commitIndex).varint(message.durableIndex);
       return;
     case 'transfer-begin':
       return writeBegin(writer, message);
@@ -213,6 +218,17 @@ export function readDataMessage(reader: ByteReader): DataMessage {
       return readAppend(reader);
     case 'append-reply':
       return readAppendReply(reader);
+    case 'commit-notice': {
+      const { group, position } = readPartition(reader);
+      return {
+        type,
+        group,
+        position,
+        epoch: reader.varint(),
+        commitIndex: reader.varint(),
+        durableIndex: reader.varint(),
+      };
+    }
     case 'transfer-begin':
       return readBegin(reader);
     case 'transfer-segment':
