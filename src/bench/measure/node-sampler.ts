@@ -151,6 +151,8 @@ interface SocketBytes {
   readonly remote: string;
   readonly sentBytes: number;
   readonly receivedBytes: number;
+  /** The TCP segments sent, including bare acknowledgements. */
+  readonly sentPackets: number;
 }
 
 const MAX_OUTPUT_BYTES = 16 * 1024 * 1024;
@@ -183,9 +185,8 @@ export function parseSockets(text: string): SocketBytes[] {
     if (local === undefined || remote === undefined || pid === undefined) return [];
     // Without traffic the kernel leaves a counter out.
     const counter = (name: string): number => Number(new RegExp(`\\b${name}:(\\d+)`).exec(line)?.[1] ?? 0);
-    return [
-      { pid: Number(pid), local, remote, sentBytes: counter('bytes_sent'), receivedBytes: counter('bytes_received') },
-    ];
+    const [sentBytes, receivedBytes] = [counter('bytes_sent'), counter('bytes_received')];
+    return [{ pid: Number(pid), local, remote, sentBytes, receivedBytes, sentPackets: counter('segs_out') }];
   });
 }
 
@@ -193,6 +194,7 @@ interface ProcessTraffic {
   readonly sentBytes: number;
   readonly receivedBytes: number;
   readonly sentToNodesBytes: number;
+  readonly packetsToNodes: number;
 }
 
 /** Sums the traffic on each process's sockets since the previous sample. Sockets may open and close between samples. */
@@ -215,11 +217,14 @@ export class TrafficMeter {
       seen.set(key, socket);
       const sent = socket.sentBytes - (before?.sentBytes ?? 0);
       const received = socket.receivedBytes - (before?.receivedBytes ?? 0);
-      const sum = traffic.get(pid) ?? { sentBytes: 0, receivedBytes: 0, sentToNodesBytes: 0 };
+      const packets = socket.sentPackets - (before?.sentPackets ?? 0);
+      const isToNode = ends.has(`${remote} ${local}`);
+      const sum = traffic.get(pid) ?? { sentBytes: 0, receivedBytes: 0, sentToNodesBytes: 0, packetsToNodes: 0 };
       traffic.set(pid, {
         sentBytes: sum.sentBytes + sent,
         receivedBytes: sum.receivedBytes + received,
-        sentToNodesBytes: sum.sentToNodesBytes + (ends.has(`${remote} ${local}`) ? sent : 0),
+        sentToNodesBytes: sum.sentToNodesBytes + (isToNode ? sent : 0),
+        packetsToNodes: sum.packetsToNodes + (isToNode ? packets : 0),
       });
     }
     this.seen = seen;

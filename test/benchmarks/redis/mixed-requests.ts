@@ -12,12 +12,16 @@ export interface Mix {
   readonly writes: number;
   /** `random`, a family of generated values, or a file with a JSON array of strings. */
   readonly values: string;
+  /** The size of `random` values. */
+  readonly randomBytes?: number;
   /** Whether the commands are JSON.GET and JSON.SET. */
   readonly isJson?: boolean;
 }
 
 const SAMPLES = 60_000;
 const RANDOM_BYTES = 830;
+/** Large random values get fewer samples. */
+const MAX_RANDOM_SAMPLE_BYTES = 64 * 1024 ** 2;
 const setsByName = new Map<string, readonly Buffer[]>();
 
 export class MixedRequests implements Requests {
@@ -30,14 +34,15 @@ export class MixedRequests implements Requests {
   private readonly prng: Prng;
   private readonly isWrite: boolean[];
 
-  constructor({ writes, values, isJson = false }: Mix, depth: number, seed: number) {
+  constructor({ writes, values, randomBytes: size = RANDOM_BYTES, isJson = false }: Mix, depth: number, seed: number) {
     this.writes = writes;
     const [prefix, target] = isJson ? ['JSON.', [keyOf(0), '$']] : ['', [keyOf(0)]];
     this.get = request(`${prefix}GET`, ...target);
     this.firstDigit = this.get.indexOf(KEY_PREFIX) + KEY_PREFIX.length;
+    const name = `${prefix}${values} ${size}`;
     this.sets =
-      setsByName.get(prefix + values) ?? sampleValues(values).map((value) => request(`${prefix}SET`, ...target, value));
-    setsByName.set(prefix + values, this.sets);
+      setsByName.get(name) ?? sampleValues(values, size).map((value) => request(`${prefix}SET`, ...target, value));
+    setsByName.set(name, this.sets);
     this.prng = new Prng(seed + 1);
     this.isWrite = Array.from({ length: depth }, () => false);
   }
@@ -58,8 +63,9 @@ export class MixedRequests implements Requests {
   }
 }
 
-function sampleValues(name: string): readonly (string | Buffer)[] {
-  if (name === 'random') return Array.from({ length: SAMPLES }, () => randomBytes(RANDOM_BYTES));
+function sampleValues(name: string, size: number): readonly (string | Buffer)[] {
+  const length = Math.min(SAMPLES, Math.ceil(MAX_RANDOM_SAMPLE_BYTES / size));
+  if (name === 'random') return Array.from({ length }, () => randomBytes(size));
   const source = valueSources(undefined).find((family) => family.name === name);
   return Array.from({ length: SAMPLES }, (source ?? valueSources(name)[0]!).begin(1));
 }
