@@ -10,8 +10,10 @@ import { P, pauseUntilRemoved, replicaAt } from './retained-steps.js';
 
 const CODE = { k: 3, m: 2 };
 const VALUE = 'x'.repeat(1_900);
-const DATA_BYTES = 2 * 1024 * 1024;
+const DATA_BYTES = 1.25 * 1024 * 1024;
 const BATCH = 20;
+const REPLACE_AFTER_MS = 1_000;
+const REPLACING_MS = 30_000;
 
 const keyOf = (i: number): string => `key${i}`;
 
@@ -60,13 +62,34 @@ async function leaveAndReturn(sim: Director): Promise<void> {
   await expectRejoin(sim, 'replays', resume);
 }
 
-function limited(policy: EvictionPolicy, steps: Steps): Scenario {
+async function replaceDeadNode(sim: Director): Promise<void> {
+  const keys = await fillWithDead(sim);
+  const failed = sim.follower;
+  const deadlineMs = sim.world.time.nowMs + REPLACE_AFTER_MS + REPLACING_MS;
+  failed.crash();
+  const isRedundant = (): boolean =>
+    sim.ecc.map.groups.every(
+      ({ holders, inSync }) => !holders.includes(failed.host) && inSync.length === holders.length,
+    );
+  // These writes keep the partitions from being idle, and earn hardly any cleaning.
+  for (let i = 0; !isRedundant(); await sim.pass(100)) {
+    sim.expect('I151: dead records delay no replacement', sim.world.time.nowMs < deadlineMs);
+    await Promise.all(Array.from({ length: 2 * BATCH }, () => sim.ask(sim.leader, setOf(`small${i++ % 80}`, 'x'))));
+  }
+  sim.expect('I151: dead records evict nothing', await countPresent(sim, keys), keys.length);
+  await sim.ask(sim.leader, { type: 'flush' });
+  failed.start();
+}
+
+function limited(policy: EvictionPolicy, steps: Steps, spareNodes = 0): Scenario {
   const maxBytes = minMemoryLimitBytes({ ...CODE, layout: ECC.layout }) + DATA_BYTES;
-  return [{ ...faultFreeEcc({ code: CODE }), memoryRules: [{ maxBytes, policy }] }, steps];
+  const base = faultFreeEcc({ code: CODE, ...(spareNodes > 0 && { replaceAfterMs: REPLACE_AFTER_MS }) });
+  return [{ ...base, nodes: base.nodes + spareNodes, memoryRules: [{ maxBytes, policy }] }, steps];
 }
 
 export const DEAD_BYTE_SCENARIOS: Record<string, Scenario> = {
   'new keys need the memory of dead records': limited('noeviction', grow),
   'new keys need the memory of dead records in a cache that evicts': limited('lru', grow),
+  'a node is replaced while dead records fill the limit': limited('lru', replaceDeadNode, 1),
   'a node leaves and returns while dead records fill the limit': limited('noeviction', leaveAndReturn),
 };

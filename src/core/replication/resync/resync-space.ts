@@ -33,7 +33,7 @@ export interface ResyncSpaceDeps {
   readonly windowBytes: () => number;
   /** Has this node reclaim memory until another `bytes` fit. */
   readonly reclaimFor: (bytes: number) => void;
-  readonly memory: { readonly limitBytes: number; readonly heldBytes: number };
+  readonly memory: { readonly limitBytes: number; readonly heldBytes: number; readonly deferredBytes: number };
 }
 
 /** Positions with at least this fraction of the largest one's memory evict. */
@@ -121,7 +121,9 @@ export class ResyncSpace {
     const isAdding = !this.isReturning && needs.reduce((sum, need) => sum + need.finalBytes, 0) < memory.heldBytes / 2;
     if (needs.length === 0) return NO_EVICTION;
     const awaitedBytes = needs.reduce((sum, need) => sum + need.awaitedBytes, 0);
-    if (isAdding) {
+    const { deferredBytes } = memory;
+    // I151: nothing is evicted for a deficit that cleaning on this node can end.
+    if (isAdding || (deferredBytes > 0 && this.deps.deficitFor(awaitedBytes) <= deferredBytes)) {
       const ownBytes = Math.min(awaitedBytes, this.deps.windowBytes());
       return { ...NO_EVICTION, deficitBytes: this.deps.deficitFor(ownBytes), ownBytes };
     }

@@ -344,6 +344,12 @@ export class Cleaner {
     return this.worst(({ state, isRaw }) => state === 'sealed' && !isRaw, minDeadShare)?.number ?? 0;
   }
 
+  /** Returns whether cleaning was put off, and has left segments with that dead share that are not local. */
+  hasDeferredRemote(minDeadShare: number): boolean {
+    const mayHave = this.store.table.droppedCount > 0 && this.isSparserThan(BUSY_LIVE_SHARE);
+    return mayHave && this.worstRemote(minDeadShare) !== 0;
+  }
+
   /** The sealed segment with the highest number. */
   private get highestSealed(): Segment | undefined {
     const { table } = this.store;

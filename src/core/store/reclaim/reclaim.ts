@@ -89,7 +89,8 @@ export class Reclaim {
     const { limiter, cleaner, expirer, allocator } = this.deps;
     if (expirer.step(nowMs, budgetBytes) > 0) return true;
     if (cleaner.reclaim(budgetBytes, this.minDeadShare, isForMembers)) return true;
-    if (onlyCleans) return false;
+    // I151 a: the caller fetches those segments instead.
+    if (onlyCleans || cleaner.hasDeferredRemote(this.minDeadShare)) return false;
     if (isForMembers && cleaner.compact(budgetBytes)) return true;
     // Few evictable values are spread over many segments, and a whole budget of them would be most of them.
     const evictedBytes = budgetBytes * Math.max(this.evictableShare, MIN_RECLAIM_SHARE);

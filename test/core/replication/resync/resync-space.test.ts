@@ -9,7 +9,7 @@ test('a node that adds a position pauses its stream, and frees the memory for a 
     deficitFor: (bytes) => Math.max(0, bytes - freeBytes),
     windowBytes: () => 50,
     reclaimFor: (bytes) => (freeBytes = bytes),
-    memory: { limitBytes: 1_000, heldBytes: 990 },
+    memory: { limitBytes: 1_000, heldBytes: 990, deferredBytes: 0 },
   });
   const states = [0, 100, 200].map((nowMs) => {
     space.reevaluate(nowMs);
