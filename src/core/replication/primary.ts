@@ -315,6 +315,8 @@ export class Primary {
     this.append(newest.recorder.openBytes > 0 ? newest.recorder.takeEntry() : [encodeHeader(newest.header())]);
     if (clears) this.discards.onCleared();
     this.changes.addAll(index);
+    // The seals of a clear are awaited with it, and not with the next change.
+    newest.recorder.takeSealed();
     this.awaitedIndex = this.lastIndex;
     this.maybeCommit();
     this.deps.sums.end();

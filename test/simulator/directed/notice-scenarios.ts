@@ -3,7 +3,6 @@ import { assert } from '../../../src/base/assert.js';
 import { fromLatin1 } from '../../../src/base/bytes.js';
 import { slotOf } from '../../../src/base/slots.js';
 import { slotTableOf } from '../../../src/core/cluster/map/slot-table.js';
-import { visitEntry } from '../../../src/core/replication/codecs/entry-codec.js';
 import type { DataMessage } from '../../../src/core/replication/messages.js';
 import type { PrimaryPartition } from '../../../src/core/replication/replica.js';
 import { withJournals } from './calm-parameters.js';
@@ -72,18 +71,16 @@ export const NOTICE_SCENARIOS: Record<string, Scenario> = {
       const folded = replicaAt(sim, P).state(0)?.store.table.sealedDigest;
       sim.expect('I155 a: a seal is applied promptly', folded, table.sealedDigest);
     }
-    let releases = 0;
-    intercept(sim, P, (message) => {
-      const entries = message.type === 'append' ? message.entries : [];
-      for (const { bytes } of entries) visitEntry(bytes, { release: () => releases++ });
-      return true;
-    });
-    for (let i = 0; i < 200; i++) {
-      await set(sim, `${A}hot${i % 3}`, FILLER);
-      await sim.pass(PROMPT_MS);
-      await sim.until('I155 a: a release frees its segment', () => primaryOfA(sim).memory.releasingBytes === 0);
+    // The discards after a flush are releases whose entries seal nothing.
+    for (const position of [0, 1, 2]) {
+      // The Append that announces the flush of A must not announce the discards too.
+      await sim.pass(2 * PROMPT_MS);
+      replicaAt(sim, position).primary(position)?.removeAllKeys(true);
+      replicaAt(sim, position).flush(sim.world.time.nowMs);
     }
-    sim.expect('the overwrites cause releases', releases > 0);
+    await sim.when('a segment is released', () => primaryOfA(sim).memory.releasingBytes > 0);
+    await sim.pass(PROMPT_MS);
+    sim.expect('I155 a: a release frees its segment promptly', primaryOfA(sim).memory.releasingBytes, 0);
   },
 
   'a notice carries the durable index': [
