@@ -69,7 +69,7 @@ async function replaceDeadNode(sim: Director): Promise<void> {
   failed.crash();
   const isRedundant = (): boolean =>
     sim.ecc.map.groups.every(
-      ({ holders, inSync }) => !holders.includes(failed.host) && inSync.length === holders.length,
+      ({ holders, inSync }) => holders.every((holder) => holder !== failed.host) && inSync.length === holders.length,
     );
   // These writes keep the partitions from being idle, and earn hardly any cleaning.
   for (let i = 0; !isRedundant(); await sim.pass(100)) {
