@@ -36,9 +36,6 @@ import type { PlaneDeps, PlaneSetup, SimMode, SimPlane } from './sim-mode.js';
 import { SimSnapshotFiles } from './snapshot-files.js';
 import type { World } from './world.js';
 
-/** New dictionaries stop after this time, because their entries can keep a slow follower behind forever. */
-const DICTIONARIES_AFTER_HEALING_MS = 20_000;
-
 /** The node's state machine, with checks. */
 class CheckedStateMachine extends StateMachine {
   private readonly host: string;
@@ -81,10 +78,8 @@ export class RaftSimPlane implements SimPlane {
 
   constructor(world: World, { host, thread, prng, clock, disk, memoryRules, ...parts }: PlaneDeps) {
     const submit = (requests: ControlRequests, onHandled: () => void): void => parts.submit(requests, onHandled);
-    const isQuiet = (): boolean =>
-      world.isTrainingStopped || world.time.nowMs > world.parameters.safetyMs + DICTIONARIES_AFTER_HEALING_MS;
     const compression: Compression = new Compression({
-      options: world.parameters.compresses ? simCompression(thread, prng.fork(), isQuiet, world.parameters) : undefined,
+      options: world.parameters.compresses ? simCompression(thread, prng.fork(), world) : undefined,
       scheduler: thread,
       logger: world.logger.child(`${host} compression`),
       metrics: NULL_METRICS,

@@ -5,8 +5,8 @@ import type { CompressionOptions } from '../../src/actors/compression/compressio
 import type { Prng } from '../../src/base/prng.js';
 import { tryDictionary } from '../../src/core/compression/dictionary-trial.js';
 import { loadZstandard } from '../../src/platform/system/zstandard.js';
-import type { Parameters } from './scenario/parameters.js';
 import type { SimThread } from './thread.js';
+import type { World } from './world.js';
 
 const TIMINGS = {
   checkIntervalMs: 20,
@@ -17,16 +17,20 @@ const TIMINGS = {
   sampleBytes: 20_000,
 };
 const MAX_TRIAL_MS = 40;
+/** New dictionaries stop after this time, because their entries and rewrites can keep a follower or replica behind forever. */
+const DICTIONARIES_AFTER_HEALING_MS = 5_000;
 /** These compress a value to different bytes, as different versions of the library may (I69). */
 const LIBRARIES = await Promise.all([-20, 3].map((level) => loadZstandard({ level })));
 
-/** @param isStopped Whether trials have stopped finding gains, so that no further dictionaries are added. */
 export function simCompression(
   thread: SimThread,
   prng: Prng,
-  isStopped: () => boolean,
-  { recompressionVisits }: Parameters,
+  world: Pick<World, 'isTrainingStopped' | 'time' | 'parameters'>,
 ): CompressionOptions {
+  const { recompressionVisits, safetyMs } = world.parameters;
+  // Trials then stop finding gains, so that no further dictionaries are added.
+  const isStopped = (): boolean =>
+    world.isTrainingStopped || world.time.nowMs > safetyMs + DICTIONARIES_AFTER_HEALING_MS;
   const zstandard = prng.pick(LIBRARIES);
   return {
     rules: { isOn: true, exceptPrefixes: [] },

@@ -164,9 +164,7 @@ export class EccSimPlane implements SimPlane {
       forwarder: new RequestSender(world, { host, thread }, prng.fork(), pinTo(deps.clusterId)),
       readGrant: leaseReader(memory),
       cpuTimeMs: () => thread.nowMs() * ecc.positionLoads.cpus,
-      compression: world.parameters.compresses
-        ? simCompression(thread, prng.fork(), () => world.isTrainingStopped, world.parameters)
-        : undefined,
+      compression: world.parameters.compresses ? simCompression(thread, prng.fork(), world) : undefined,
       scripts: deps.scripts,
       watch: deps.watch,
       files: new SimSnapshotFiles(disk.folder, thread, world.parameters.disk.maxFileStepMs, prng.fork()),
