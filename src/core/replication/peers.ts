@@ -98,7 +98,7 @@ export class AppendSender {
     const isCommitDue = isAwaited && nowMs - peer.lastSentMs >= AWAITED_COMMIT_MS;
     if (peer.needsAppend || isCommitDue || this.isProbeDue(peer, nowMs)) {
       this.send(peer, epoch, peer.next - 1, [], commitIndex, nowMs);
-    } else if (!isAwaited && awaitedIndex < Infinity && peer.isFollowing && this.owesNotice(peer)) {
+    } else if (!isAwaited && awaitedIndex < Infinity && this.owesNotice(peer) && peer.isFollowing) {
       // An awaited commit gets no notice, which would let one parity holder change its shard long before the others.
       this.sendNotice(peer, epoch);
     }

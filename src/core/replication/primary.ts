@@ -105,6 +105,7 @@ export class Primary {
   private isFenced = false;
   /** The last entry for whose application on the replicas something may wait (I155 a). */
   private awaitedIndex = 0;
+  private sendsNotices = false;
 
   constructor(deps: PrimaryDeps, configuration: PartitionConfiguration) {
     const { state, name, folds, isPrimaryOf, port } = deps;
@@ -272,7 +273,8 @@ export class Primary {
       const reply = write();
       // A flush has no key. Its progress is recorded even if it has found nothing to remove.
       const hasChanged = key === undefined || recorder.openBytes !== openBytes || recorder.pieceCount > pieceCount;
-      if (hasChanged && isApplied(reply)) writeChange(recorder.completions, id, encodeRecordedReply(reply, attempt), 0);
+      if (hasChanged && isApplied(reply))
+        writeChange(recorder.completions, id, attempt ? encodeRecordedReply(reply, attempt) : encodeReply(reply), 0);
       return reply;
     } finally {
       recorder.recordedKey = undefined;
@@ -539,7 +541,9 @@ export class Primary {
   /** Returns the index up to which commits are worth an Append of their own to this replica (I155 a). */
   private awaitedIndexOf({ pressure }: PeerProgress): number {
     const isAllAwaited = pressure !== 'none' || !this.learners.isEmpty || this.releasedEpoch >= this.epoch;
-    return isAllAwaited || this.deps.supportsNotices?.() !== true ? Infinity : this.awaitedIndex;
+    // Cluster versions never decrease.
+    this.sendsNotices ||= this.deps.supportsNotices?.() === true;
+    return isAllAwaited || !this.sendsNotices ? Infinity : this.awaitedIndex;
   }
 
   private flushLearners(nowMs: number): void {

@@ -58,7 +58,7 @@ export class Receiver {
    * already received.
    */
   get reservedBytes(): number {
-    const { state } = this;
+    const { state } = this.stream;
     if (state === undefined || !this.deps.memory.isLimited) return 0;
     return this.grant.outstanding(state.log) + unappliedCost(state) + state.notes.costBytes;
   }
@@ -100,7 +100,7 @@ export class Receiver {
     const isPromoted = this.joinIndex > 0 && configuration.joinIndex === 0;
     if (isPromoted) {
       // Its stream may have broken since it was declared complete, but it has acknowledged everything committed since.
-      assert(this.isComplete, 'only a complete learner is promoted');
+      assert(this.stream.isComplete, 'only a complete learner is promoted');
       this.stream.onPromoted();
     } else if (this.joinIndex > 0 && !isSamePrimary && primary !== undefined) {
       this.stream.abort();
@@ -128,8 +128,8 @@ export class Receiver {
     }
     if (append.epoch > epoch) return this.reply(from, append, 'not-yet', append.prevIndex);
     if (append.epoch < epoch) return this.reply(from, append, 'stale', 0);
-    if (primary === undefined || !sameMember(from, primary) || this.isBroken) return;
-    const { state } = this;
+    if (primary === undefined || !sameMember(from, primary) || this.stream.isBroken) return;
+    const { state } = this.stream;
     if (state === undefined) return this.onOpening(from, append);
     if (!isMatched(state, append)) {
       if (this.joinIndex > 0) this.stream.abort();
@@ -177,7 +177,7 @@ export class Receiver {
   onFlushed(): void {
     const { state, matched } = this;
     const { primary } = this.configuration;
-    if (state === undefined || primary === undefined || this.isBroken) return;
+    if (state === undefined || primary === undefined || this.stream.isBroken) return;
     const isSignificant = matched >= 0 && this.reportedFlushed !== state.log.journal?.flushedIndex;
     if (isSignificant) this.acknowledge(primary, Math.min(matched, state.log.ackableIndex));
     this.stream.onFlushed();
@@ -187,7 +187,7 @@ export class Receiver {
   maybeReportPressure(): void {
     const { state, matched } = this;
     const { primary } = this.configuration;
-    if (state === undefined || primary === undefined || matched < 0 || this.isBroken) return;
+    if (state === undefined || primary === undefined || matched < 0 || this.stream.isBroken) return;
     if (
       this.pressure !== this.reportedPressure ||
       this.deps.memory.reportsNoHeadroom !== this.reportedLackOfHeadroom ||
@@ -198,14 +198,14 @@ export class Receiver {
 
   onStreamMessage(from: GroupMember, message: StreamMessage): void {
     const { primary } = this.configuration;
-    if (this.joinIndex === 0 || message.joinIndex !== this.joinIndex || this.isBroken) return;
+    if (this.joinIndex === 0 || message.joinIndex !== this.joinIndex || this.stream.isBroken) return;
     if (primary !== undefined && sameMember(primary, from)) this.stream.onMessage(from, message);
   }
 
   // ------------------------------------------------------------------ inside
 
   private acknowledge(primary: GroupMember, index: number): void {
-    if (index === this.matched) this.reportedFlushed = this.state?.log.journal?.flushedIndex ?? -1;
+    if (index === this.matched) this.reportedFlushed = this.stream.state?.log.journal?.flushedIndex ?? -1;
     this.reply(primary, this.configuration, 'matched', index);
   }
 
@@ -215,7 +215,7 @@ export class Receiver {
     status: AppendReply['status'],
     index: number,
   ): void {
-    const { state } = this;
+    const { state } = this.stream;
     const { name, port } = this.deps;
     const appliedIndex = state?.appliedIndex ?? 0;
     const isGranted = status === 'matched' && state !== undefined;
@@ -240,7 +240,7 @@ export class Receiver {
       freeBytes,
       pressure,
       lacksHeadroom: lacksHeadroom || undefined,
-      hasRoomForDead: this.deps.memory.hasRoomForDead || undefined,
+      hasRoomForDead: (this.deps.memory.isLimited && this.deps.memory.hasRoomForDead) || undefined,
       flushedIndex: isGranted && journal?.reportsFlushes === true ? Math.min(index, journal.flushedIndex) : undefined,
       returnSerial: this.grant.returnSerial || undefined,
       surplusBytes: this.reportedSurplusBytes || undefined,
@@ -250,9 +250,9 @@ export class Receiver {
   /** This node's memory pressure, as reported to the primary. */
   private get pressure(): Pressure {
     const { folds, memory } = this.deps;
-    if (!this.isComplete) return memory.resync.pressureOf(this);
+    if (!this.stream.isComplete) return memory.resync.pressureOf(this);
     if (!memory.isShort) return 'none';
-    const coldestAt = this.state?.store.table.coldest?.rank ?? Infinity;
+    const coldestAt = this.stream.state?.store.table.coldest?.rank ?? Infinity;
     return folds === undefined ? memory.pressure : memory.pressureFor(folds.heldBytes, folds.isInHighest, coldestAt);
   }
 }

@@ -37,8 +37,8 @@ export const ECC_MUTATIONS = [
     breaks: 'I5: who has promised an epoch refuses the Appends of earlier ones',
     file: 'src/core/replication/receiver.ts',
     find: `    if (append.epoch < epoch) return this.reply(from, append, 'stale', 0);
-    if (primary === undefined || !sameMember(from, primary) || this.isBroken) return;`,
-    put: `    if (this.isBroken) return;
+    if (primary === undefined || !sameMember(from, primary) || this.stream.isBroken) return;`,
+    put: `    if (this.stream.isBroken) return;
     if (append.epoch === epoch && (primary === undefined || !sameMember(from, primary))) return;`,
   },
   {

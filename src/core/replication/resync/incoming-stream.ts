@@ -306,10 +306,9 @@ export class IncomingStream {
 
   private applyThrough(state: PartitionState, index: number): void {
     this.applier ??= applierTo(state.store, this.deps.folds, this.awaited, () => this.onShardReset());
-    const segments = this.awaited.size + state.store.table.count;
+    const segments = this.owner.joinIndex > 0 ? this.awaited.size + state.store.table.count : 0;
     applyThrough(state, index, this.applier);
-    if (this.owner.joinIndex > 0 && this.awaited.size + state.store.table.count < segments)
-      this.deps.memory.resync.onNeedChanged();
+    if (segments > 0 && this.awaited.size + state.store.table.count < segments) this.deps.memory.resync.onNeedChanged();
     state.log.dropThrough(state.appliedIndex);
   }
 

@@ -77,9 +77,9 @@ export function encodeReply(reply: KvReply): Uint8Array {
  * Works like `encodeReply`, but leaves the values with the issuer if that is this node, since no other will ask for
  * them (I152).
  */
-export function encodeRecordedReply(reply: KvReply, attempt: WriteAttempt | undefined): Uint8Array {
+export function encodeRecordedReply(reply: KvReply, attempt: WriteAttempt): Uint8Array {
   const encoded = encodeReply(reply);
-  if (attempt?.isOwn !== true || encoded.length === 0 || replyBytes(reply) < MIN_KEPT_BYTES) return encoded;
+  if (!attempt.isOwn || encoded.length === 0 || replyBytes(reply) < MIN_KEPT_BYTES) return encoded;
   attempt.keptReply = copyBytes(encoded);
   return encodeReply(PLACEHOLDER);
 }

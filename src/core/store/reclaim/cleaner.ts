@@ -278,8 +278,9 @@ export class Cleaner {
     const maxBytes = Math.max(minBytes, writtenBytes * (1 - (isSmall ? SMALL_STORE_LIVE_SHARE : MIN_LIVE_SHARE)));
     // The limit is checked last, because that queries all groups of the node.
     if (deadBytes > maxBytes || this.limiter.isTight) return true;
-    if (!this.isSparserThan(TARGET_LIVE_SHARE) || this.limiter.hasRoomForDead) return false;
-    return (!isSmall && deadBytes > Math.max(minBytes, this.toleratedDeadBytes)) || !this.limiter.isAmple;
+    if (liveBytes >= writtenBytes * TARGET_LIVE_SHARE) return false;
+    const exceedsAllowance = !isSmall && deadBytes > Math.max(minBytes, this.toleratedDeadBytes);
+    return (exceedsAllowance || !this.limiter.isAmple) && !this.limiter.hasRoomForDead;
   }
 
   /** Whether there are more dead bytes than writes leave behind, because they had memory that is needed now. */

@@ -164,7 +164,9 @@ export class PartitionStore implements LocationCommands {
   tryReadAt(location: Location, view: RecordView): boolean {
     const segment = this.table.get(segmentOf(location));
     if (segment.bytes.length > 0) {
-      segment.read(offsetOf(location), view);
+      // Every request passes here, so `segment.read` is inlined.
+      view.read(segment.bytes, offsetOf(location));
+      if (segment.overrides !== undefined) segment.overrideIn(view, offsetOf(location));
       return true;
     }
     const decoded = segment.decodedAt(offsetOf(location));
@@ -433,7 +435,7 @@ export class PartitionStore implements LocationCommands {
     if (supersedes.count > 0 && supersedes.tag(0) === tag) {
       this.index.replace(tag, supersedes.location(0), to);
       this.removeRecord(supersedes, 0);
-      this.removeFrom(supersedes, 1);
+      if (supersedes.count > 1) this.removeFrom(supersedes, 1);
     } else {
       this.index.insert(tag, to);
       this.removeFrom(supersedes, 0);

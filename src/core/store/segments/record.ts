@@ -114,13 +114,14 @@ export function writeRecord(
   const expires = expiresAtMs > 0;
   const size = recordBytes(kind, keyBytes, valueBytes, expires);
   assert(at + size <= target.length, 'a record fits its segment');
-  const compressed = !isCompressed ? 0 : isNumbered(kind) ? NUMBERED_COMPRESSED : KEY_COMPRESSED;
-  target[at] = kind | compressed | (expires ? HAS_EXPIRY : 0) | (isNumbered(kind) ? 0 : number << COLLECTION_SHIFT);
+  const hasNumber = isNumbered(kind);
+  const compressed = !isCompressed ? 0 : hasNumber ? NUMBERED_COMPRESSED : KEY_COMPRESSED;
+  target[at] = kind | compressed | (expires ? HAS_EXPIRY : 0) | (hasNumber ? 0 : number << COLLECTION_SHIFT);
   let cursor = writeVarint(target, at + 1, keyBytes);
   cursor = writeVarint(target, cursor, valueBytes);
   cursor = write48(target, cursor, version);
   if (expires) cursor = write48(target, cursor, expiresAtMs);
-  if (isNumbered(kind)) {
+  if (hasNumber) {
     target[cursor] = number;
     target[cursor + 1] = number >>> 8;
     target[cursor + 2] = number >>> 16;

@@ -266,9 +266,10 @@ export class SegmentTable {
   /** Marks the live record of `sizeBytes` at `location` as dead. */
   setDead(location: Location, sizeBytes: number): void {
     const segment = this.get(segmentOf(location));
-    assert(segment.isLive(offsetOf(location)), 'a removed record was live');
+    const offset = offsetOf(location);
+    assert(segment.isLive(offset), 'a removed record was live');
     this.lazyCopy?.before(segment.number);
-    segment.clearLive(offsetOf(location), sizeBytes);
+    segment.clearLive(offset, sizeBytes);
     this.liveTotal -= sizeBytes;
     if (segment.isRaw) this.raw.liveBytes -= sizeBytes;
     if (segment.state === 'sealed') this.sparsest.onChanged(segment);
