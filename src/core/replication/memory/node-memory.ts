@@ -143,7 +143,8 @@ export class NodeMemory {
     needs: () => (this.mayEvict ? this.users.flatMap(({ resyncNeed }) => resyncNeed ?? []) : []),
     deficitFor: (bytes) => this.resyncDeficitFor(bytes),
     windowBytes: () => this.shape.k * LIMITS.maxTransferBytes,
-    reclaimFor: (bytes) => this.recordDemand(bytes + this.slackBytes),
+    reclaimFor: (bytes) =>
+      this.recordDemand(bytes + this.slackBytes - Math.min(this.borrowedBytes, this.slackBytes / 4)),
     memory: this,
   });
   private shape: NodeShape;

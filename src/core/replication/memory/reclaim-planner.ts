@@ -82,6 +82,7 @@ export type Plan<Action, Result = void> = Generator<Action, Result, boolean>;
 export interface NodeView {
   readonly isShort: boolean;
   readonly missingBytes: number;
+  readonly deferredBytes: number;
   readonly unitBytes: number;
   readonly parityBytes: number;
   readonly cleanableParityBytes: number;
@@ -203,6 +204,8 @@ function* planOwnShortage<Partition extends PartitionView>(
     yield* untilGain('clean', sparse());
     return 'ask-peers-to-clean';
   }
+  // I151 a: the estimates err on the low side, so what was put off is cleaned whatever they say.
+  if (node.deferredBytes > 0 && (yield* untilGain('clean', sparse()))) return 'freeing';
   // Partitions open segments in rotation, so everything that was last used within one round counts as equally cold,
   // as does anything that must be evicted anyway.
   const rank = Math.min(...partitions.map(({ primary }) => primary.store.coldestAt));

@@ -42,6 +42,7 @@ class ShortNode {
   readonly unitBytes = MIB / 4;
   isShort = true;
   missingBytes = MIB;
+  deferredBytes = 0;
   parityBytes = 20 * MIB;
   cleanableParityBytes = 0;
   private readonly history = new NodeHistory();
