@@ -50,6 +50,7 @@ export class SimCluster {
 
   /** Heals all faults. The cluster must then recover. */
   heal(): void {
+    this.world.healedAtMs = this.world.time.nowMs;
     this.injector.healAll();
     this.userChanges.stop();
     this.world.discovery.stopFailovers();

@@ -18,19 +18,19 @@ const TIMINGS = {
 };
 const MAX_TRIAL_MS = 40;
 /** New dictionaries stop after this time, because their entries and rewrites can keep a follower or replica behind forever. */
-const DICTIONARIES_AFTER_HEALING_MS = 5_000;
+const DICTIONARIES_AFTER_HEALING_MS = 2_000;
 /** These compress a value to different bytes, as different versions of the library may (I69). */
 const LIBRARIES = await Promise.all([-20, 3].map((level) => loadZstandard({ level })));
 
 export function simCompression(
   thread: SimThread,
   prng: Prng,
-  world: Pick<World, 'isTrainingStopped' | 'time' | 'parameters'>,
+  world: Pick<World, 'isTrainingStopped' | 'healedAtMs' | 'time' | 'parameters'>,
 ): CompressionOptions {
-  const { recompressionVisits, safetyMs } = world.parameters;
+  const { recompressionVisits } = world.parameters;
   // Trials then stop finding gains, so that no further dictionaries are added.
   const isStopped = (): boolean =>
-    world.isTrainingStopped || world.time.nowMs > safetyMs + DICTIONARIES_AFTER_HEALING_MS;
+    world.isTrainingStopped || world.time.nowMs > world.healedAtMs + DICTIONARIES_AFTER_HEALING_MS;
   const zstandard = prng.pick(LIBRARIES);
   return {
     rules: { isOn: true, exceptPrefixes: [] },

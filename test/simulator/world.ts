@@ -93,6 +93,8 @@ export class World implements ProcessWorld {
   holdRequest: ProcessWorld['holdRequest'];
   /** Set by a scenario that wants no further compression dictionaries. */
   isTrainingStopped = false;
+  /** When the faults ended. */
+  healedAtMs = Infinity;
   /** The evaluation that the leader has last published. */
   health = NO_HEALTH;
   /** By host, the primaries that the leader last reported as unreachable from it. */
