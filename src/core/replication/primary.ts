@@ -543,7 +543,9 @@ export class Primary {
     const isAllAwaited = pressure !== 'none' || !this.learners.isEmpty || this.releasedEpoch >= this.epoch;
     // Cluster versions never decrease.
     this.sendsNotices ||= this.deps.supportsNotices?.() === true;
-    return isAllAwaited || !this.sendsNotices ? Infinity : this.awaitedIndex;
+    // Near the limit, cleaning and eviction are paced by the applied indexes that replies report.
+    const isPaced = this.deps.memory.isLimited && !(this.memory.mayClean && this.memory.hasHeadroom);
+    return isAllAwaited || isPaced || !this.sendsNotices ? Infinity : this.awaitedIndex;
   }
 
   private flushLearners(nowMs: number): void {
