@@ -8,6 +8,7 @@ import { pathToFileURL } from 'node:url';
 import { renderChartFiles } from './generate/chart.mjs';
 import { renderChartSettings } from './generate/chart-settings.mjs';
 import { generateDescriptors } from './generate/descriptors.mjs';
+import { renderExamplePlan } from './generate/example-plan.mjs';
 import { GENERATED_FOLDER, generateGrpc } from './generate/grpc.mjs';
 import { renderInvariants } from './generate/invariants.mjs';
 import { loadManifest, renderManifest } from './generate/manifest.mjs';
@@ -56,7 +57,14 @@ async function generate(args) {
     present: (await compiled('redis/commands/command-table.js')).COMMANDS,
     absent: (await compiled('redis/spec/unsupported-commands.js')).UNSUPPORTED_COMMANDS,
   });
-  const pages = await renderPages({ manifest, errors: ERRORS, exitCodes: EXIT_CODES, metrics: METRICS, redisCommands });
+  const pages = await renderPages({
+    manifest,
+    errors: ERRORS,
+    exitCodes: EXIT_CODES,
+    metrics: METRICS,
+    redisCommands,
+    examplePlan: () => renderExamplePlan(compiled),
+  });
   stale.push(...reconcile(renderInvariants(), [], check));
   // Helm reads these when it renders the manifest.
   stale.push(...reconcile(await renderChartSettings(compiled), [], check));

@@ -1,7 +1,8 @@
 /**
  * Generates the sections of README.md and docs/ that derive from the code: commands and configuration (from the
  * manifest), errors and exit-codes (both from src/base/errors.ts), metrics (src/base/metrics.ts), redis-commands and
- * redis-absent (command-table.ts and unsupported-commands.ts in src/redis/). Each section lies between <!-- name -->
+ * redis-absent (command-table.ts and unsupported-commands.ts in src/redis/), and those of example-plan.mjs.
+ * Each section lies between <!-- name -->
  * and <!-- namestop -->; a section whose markers are missing is skipped.
  */
 import { existsSync, readFileSync } from 'node:fs';
@@ -187,6 +188,7 @@ export function renderAbsentCommands(absent) {
   return ['| Feature | Reason | Commands |', '| --- | --- | --- |', ...rows].join('\n');
 }
 
+const PLAN_PAGE = 'docs/operations/planning.md';
 const REDIS_PAGE = 'docs/reference/redis-commands.md';
 /** The pages that may contain generated sections. */
 const PAGES = [
@@ -196,13 +198,16 @@ const PAGES = [
   'docs/reference/errors.md',
   'docs/reference/metrics.md',
   REDIS_PAGE,
+  PLAN_PAGE,
+  'docs/operations/sizing.md',
 ];
 
 /**
  * @param redisCommands Loads the supported and unsupported commands, if a page needs them.
+ * @param examplePlan Renders the sections that follow from `dcache estimate`, likewise.
  * @returns {Promise<Map<string, string>>} The expected contents of the existing pages.
  */
-export async function renderPages({ manifest, errors, exitCodes, metrics, redisCommands }) {
+export async function renderPages({ manifest, errors, exitCodes, metrics, redisCommands, examplePlan }) {
   const pages = PAGES.filter((path) => existsSync(join(ROOT, path)));
   const redis = pages.includes(REDIS_PAGE) ? await redisCommands() : { present: new Map(), absent: [] };
   const sections = {
@@ -213,6 +218,7 @@ export async function renderPages({ manifest, errors, exitCodes, metrics, redisC
     metrics: renderMetrics(metrics),
     'redis-commands': renderRedisCommands(redis.present),
     'redis-absent': renderAbsentCommands(redis.absent),
+    ...(pages.includes(PLAN_PAGE) && (await examplePlan())),
   };
   const renderPage = (path) =>
     Object.entries(sections).reduce(

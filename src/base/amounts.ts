@@ -24,6 +24,12 @@ export function amount(value: number): string {
   return value.toLocaleString('en-US', value >= 100 ? { maximumFractionDigits: 0 } : { maximumSignificantDigits: 3 });
 }
 
+/** Formats a sum of money, such as "$0.02" or "$1,200". */
+export function dollars(value: number): string {
+  const digits = Number.isInteger(value) || value >= 10 ? 0 : 2;
+  return `$${value.toLocaleString('en-US', { minimumFractionDigits: digits, maximumFractionDigits: digits })}`;
+}
+
 /** The duration units, longest first, which is the order in which they must be written. */
 const UNITS: readonly (readonly [RegExp, number])[] = [
   [/^(?:w|weeks?)$/, 7 * 86_400_000],

@@ -38,6 +38,13 @@ export function slotOf(key: Uint8Array): number {
   return (tagged ? crc16(key, open + 1, close) : crc16(key)) % SLOT_COUNT;
 }
 
+/** Returns a view of the bytes that `slotOf` hashes in place of the whole key, if there are any. */
+export function hashTagOf(key: Uint8Array): Uint8Array | undefined {
+  const open = key.indexOf(OPEN_BRACE);
+  const close = open < 0 ? -1 : key.indexOf(CLOSE_BRACE, open + 1);
+  return close > open + 1 ? key.subarray(open + 1, close) : undefined;
+}
+
 /** Returns the partition number of a slot. Slots are split evenly and in order among the partitions. */
 export function partitionNumber(slot: number, partitions: number): number {
   return Math.floor((slot * partitions) / SLOT_COUNT);

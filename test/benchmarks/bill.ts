@@ -30,8 +30,9 @@ import { readSockets } from '../../src/bench/measure/node-sampler.js';
 import { versionOf } from '../../src/bench/rivals/rival.js';
 import { untilStopped } from '../../src/bench/run/stop-signals.js';
 import { checkValueBytes } from '../../src/bench/workload/entries.js';
+import { DEFAULT_PRICES } from '../../src/transfer/estimate/pricing.js';
 import { type MeasurePlan, measureSize } from './bill/measure.js';
-import { type Assumptions, priceWorkloads, summarize, totalOf } from './bill/pricing.js';
+import { type Assumptions, priceWorkloads, summarize } from './bill/pricing.js';
 import { parseUnitCosts, type SizeCosts, type UnitCosts } from './bill/unit-costs.js';
 import { parseWorkloads, type Workload } from './bill/workload-table.js';
 import { Generator, runBenchmark } from './redis/generator.js';
@@ -60,9 +61,9 @@ function readPlan(): Plan {
     seconds: '20',
     valkey: process.env.VALKEY_9_SERVER ?? 'valkey-server',
     program: undefined,
-    'memory-price': '2.3',
-    'core-price': '20',
-    'traffic-price': '0.02',
+    'memory-price': String(DEFAULT_PRICES.memoryPrice),
+    'core-price': String(DEFAULT_PRICES.corePrice),
+    'traffic-price': String(DEFAULT_PRICES.trafficPrice),
     gib: '4',
     stored: '1',
     fill: '0.8',
@@ -169,7 +170,7 @@ function printBills(workloads: readonly Workload[], { results }: UnitCosts, { as
       ['Workload', 'dcache, $ a month', 'Valkey, $ a month', 'Ratio'],
       priced.map(({ name, dcache, valkey, ratio }) => [
         name,
-        ...[totalOf(dcache), totalOf(valkey), ratio].map((figure) => figure.toFixed(2)),
+        ...[dcache.total, valkey.total, ratio].map((figure) => figure.toFixed(2)),
       ]),
     );
   const { cheaper, medianRatio, shares } = summarize(priced);

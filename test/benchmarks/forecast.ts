@@ -100,11 +100,15 @@ async function compare(url: string, { plan, shapes: [shape] }: Estimate): Promis
         const [before, cpuBefore] = [await sentBytes(pids), cpuSecondsOf(pids)];
         const rates = { ...NO_REQUESTS, ...(await serve(clients, seconds)) };
         const [cpuAfter, after] = [cpuSecondsOf(pids), await sentBytes(pids)];
-        const load = forecastLoad({ rates, valueBytes, storedShare: 1 }, code, {
-          machines,
-          workers: 1,
-          zones: ZONES,
-        });
+        const load = forecastLoad(
+          { rates, keyBytes: `key:${keys}`.length, valueBytes, storedShare: 1, clients: 'plain' },
+          code,
+          {
+            machines,
+            workers: 1,
+            zones: ZONES,
+          },
+        );
         print(
           `Busy cores at ${amount(rates.reads + rates.writes)} requests/s`,
           load.busyCores,

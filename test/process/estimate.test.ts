@@ -73,25 +73,65 @@ describe('dcache estimate', needsServer(PROGRAM), () => {
   });
 
   test('reads a dump, also gzipped from stdin, and compares the usual shapes with Redis', async () => {
-    expect(ofDump).toMatchObject({ keys: SMALL_KEYS + 7, notes: [] });
+    expect(ofDump).toMatchObject({ keys: SMALL_KEYS + 7, notes: [expect.stringContaining('the plan evicts nothing')] });
     expect(ofDump.shapes.map(({ redisBytes }) => Number(redisBytes) / Number(ofDump.sourceBytes))).toEqual([
       2, 3, 3, 2,
     ]);
     expect(await estimate(['-'], { input: gzipSync(readFileSync(dump)) })).toEqual(ofDump);
     expect((await runInProcess(['estimate', dump, '--k', '4', '--m', '2'])).stdout).toContain(
-      'dcache would NOT save memory with RS(4,2) on 6 nodes: the data set is too small',
+      'for as many failures, because the data set is too small',
     );
   });
 
   test('plans for zones and rates, as flags and as Helm values', async () => {
-    const args = [dump, ...'--zones 3 --eviction allkeys-lfu --reads 30000 --value-size 1kb'.split(' ')];
-    const { plan, valkey, sourceBytes } = await estimate([...args, '--valkey-headroom', '50']);
+    const args = [dump, ...'--zones 3 --eviction allkeys-lfu --reads 60k --value-size 1kb'.split(' ')];
+    const { plan, valkey, sourceBytes } = await estimate([...args, '--valkey-headroom', '50%']);
     expect(plan).toMatchObject({ machinesByZone: [2, 2, 2], survivesZone: true, choice: 'valkey' });
     expect(valkey.map(({ purchaseBytes }) => purchaseBytes / Number(sourceBytes))).toEqual([4, 6]);
     const { stdout } = await runInProcess(['estimate', ...args, '--compression', 'off', '--helm']);
     expect(stdout).toMatch(/--k 4 --m 2 --workers 2 --max-memory \d+mb --eviction lru --compression off/);
     expect(stdout).toContain('Valkey is the better choice');
-    expect(parse(stdout, { version: '1.1' })).toEqual(plan.helmValues);
+    expect(parse(stdout, { version: '1.1' })).toEqual({ ...plan.helmValues, zones: 3 });
+  });
+
+  test('plans without a source, at the given prices', async () => {
+    const args = '--data-size 200GB --value-size 300 --reads 50,000 --writes 5k --zones 3'.split(' ');
+    const [usual, free] = [
+      await estimate(args),
+      await estimate([...args, '--traffic-price', '0', '--core-price', '$10']),
+    ];
+    expect(usual).toMatchObject({ sourceBytes: 200 * 2 ** 30, plan: { workload: { clients: 'cluster' } } });
+    expect(free.plan.bill).toMatchObject({ memory: usual.plan.bill.memory, cpu: usual.plan.bill.cpu / 2, traffic: 0 });
+    expect(free.plan.choice).toBe('dcache');
+    expect((await estimate([...args, '--clients', 'plain'])).plan.bill.traffic).toBeGreaterThan(
+      usual.plan.bill.traffic,
+    );
+  });
+
+  test('scales a sample', async () => {
+    const { keys, storedBytes } = await estimate([dump, '--data-size', '1gb']);
+    expect(storedBytes / 2 ** 30).toSatisfy((share: number) => share > 0.5 && share < 1.5);
+    expect(keys / ofDump.keys / (storedBytes / ofDump.storedBytes)).toBeCloseTo(1);
+  });
+
+  test("takes over a server's eviction policy, of which migrate --check reminds", async () => {
+    const { port } = await startServer('--dbfilename', 'lfu.rdb', '--maxmemory-policy', 'allkeys-lfu');
+    const url = `redis://127.0.0.1:${port}`;
+    const policyWith = async (...args: string[]) =>
+      (await estimate([url, '--observe', '1ms', ...args])).plan.settings['eviction'];
+    expect([await policyWith(), await policyWith('--eviction', 'noeviction')]).toEqual(['lru', 'noeviction']);
+    const [unused] = await freePorts(1);
+    const { stdout } = await runInProcess([
+      'migrate',
+      '--from',
+      url,
+      '--check',
+      '-e',
+      `127.0.0.1:${unused}`,
+      '--timeout',
+      '1s',
+    ]);
+    expect(stdout).toContain('allkeys-lfu, so start the nodes with --eviction lru');
   });
 
   test('takes the rates from a busy server, without its own reads', async () => {
@@ -120,9 +160,9 @@ describe('dcache estimate', needsServer(PROGRAM), () => {
   });
 
   test.each([
-    ['INFO', [], /denies INFO memory, so the memory of Redis is the sum of MEMORY USAGE/],
+    ['INFO', [], /denies INFO memory, so the memory of the source is the sum of MEMORY USAGE/],
     ['INFO and DUMP', ['-dump'], /denies DUMP/],
-    ['INFO and MEMORY', ['-memory'], /denies MEMORY USAGE.*the memory of Redis is unknown/],
+    ['INFO and MEMORY', ['-memory'], /denies MEMORY USAGE.*the memory of the source is unknown/],
   ])('works for a user who may only read, without %s', async (_, rules, note) => {
     const allowed = ['reset', 'on', '>secret', '~*', '+@read', '+select', '-@dangerous'];
     await primary.client.call('ACL', 'SETUSER', 'reader', ...allowed, ...rules);
@@ -170,6 +210,13 @@ describe('dcache estimate', needsServer(PROGRAM), () => {
 
   test.each([
     [['missing.rdb'], 'cannot be read'],
+    [[], 'like --data-size 200gb --value-size 300'],
+    [['200GB'], 'give --data-size 200GB'],
+    [['--data-size', '200', '--value-size', '300'], 'a size like 200gb'],
+    [[dump, dump], 'given twice'],
+    [[dump, 'redis://127.0.0.1:1'], 'either files or one address'],
+    [[dump, '--key-size', '20'], 'its own keys'],
+    [[dump, '--nodes', '2', '--helm'], 'at least 3 machines'],
     [['127.0.0.1:6379'], 'write a Redis address as redis://host:port'],
     [[import.meta.filename], 'is not an RDB or AOF file'],
     [[dump, '--k', '3'], 'together with --m'],

@@ -5,13 +5,22 @@ import { invalid } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { nearestPolicyHint, POLICY_NAMES, policyNamed } from '../../core/store/reclaim/eviction-policy.js';
 import { resolveConfig } from '../../node/config/config.js';
-import { parseBytes } from '../../node/config/option-checks.js';
 import { resolveWorkers } from '../../node/workers/worker-options.js';
 import type { Shape } from '../../transfer/estimate/cluster-memory.js';
 import { type PlanOptions, USUAL_SHAPES } from '../../transfer/estimate/estimate.js';
-import { VALKEY_HEADROOM_PERCENT } from '../../transfer/estimate/purchase.js';
+import { USUAL_KEY_BYTES } from '../../transfer/estimate/described-sample.js';
+import { DEFAULT_PRICES, type Prices, VALKEY_HEADROOM_PERCENT } from '../../transfer/estimate/pricing.js';
+import { CLIENT_KINDS } from '../../transfer/estimate/request-costs.js';
 import { codeForZones, MIN_ZONES } from '../../transfer/estimate/zones.js';
 import { codeFlags, compressionFlags, nodeOptions, shapeFlags } from './node-flags.js';
+import { parsePercentage, parsePrice, parseRate, parseSize } from './typed-numbers.js';
+
+/** The lower bound catches a size without its unit. */
+const DATA_BYTES = { min: 1024 ** 2, max: 1024 ** 5 } as const;
+const MAX_HEADROOM_PERCENT = 90;
+
+const priceFlag = (unit: string, byDefault: number): Interfaces.OptionFlag<string | undefined> =>
+  Flags.string({ description: `dollars per ${unit} [default: ${byDefault}]`, helpValue: 'PRICE' });
 
 export const planFlags = {
   mode: shapeFlags.mode,
@@ -25,22 +34,38 @@ export const planFlags = {
     helpValue: 'N',
   }),
   workers: Flags.integer({ description: 'workers per machine [default: as many as needed]', min: 1, helpValue: 'N' }),
-  eviction: Flags.string({ description: 'eviction policy; lru needs the least headroom', helpValue: 'POLICY' }),
+  eviction: Flags.string({
+    description: "eviction policy [default: a server's own, or noeviction]",
+    helpValue: 'POLICY',
+  }),
   persist: Flags.string({
     description: 'persistence, which decides the disk space',
     helpValue: 'off|stop|everysec|always',
   }),
-  reads: Flags.integer({ description: 'peak reads per second [default: those of a server]', min: 0, helpValue: 'N' }),
-  writes: Flags.integer({ description: 'peak writes per second [default: those of a server]', min: 0, helpValue: 'N' }),
+  'data-size': Flags.string({
+    description: 'memory of the data in one Valkey, like 200gb; scales the source, or replaces it with --value-size',
+    helpValue: 'SIZE',
+  }),
   'value-size': Flags.string({
     description: 'bytes per request, like 2kb [default: the mean value]',
     helpValue: 'SIZE',
   }),
-  'valkey-headroom': Flags.integer({
+  'key-size': Flags.string({
+    description: `bytes per key, without a source [default: ${USUAL_KEY_BYTES}]`,
+    helpValue: 'SIZE',
+  }),
+  reads: Flags.string({ description: 'peak reads per second, like 20k [default: those of a server]', helpValue: 'N' }),
+  writes: Flags.string({ description: 'peak writes per second [default: those of a server]', helpValue: 'N' }),
+  clients: Flags.option({
+    description: "whether clients reach each key's primary, or use the plain Redis port [default: cluster]",
+    options: CLIENT_KINDS,
+  })(),
+  'memory-price': priceFlag('GiB and month', DEFAULT_PRICES.memoryPrice),
+  'core-price': priceFlag('core and month', DEFAULT_PRICES.corePrice),
+  'traffic-price': priceFlag('GB between zones', DEFAULT_PRICES.trafficPrice),
+  'valkey-headroom': Flags.string({
     description: 'share of a Valkey machine that stays free for fragmentation, forks and buffers',
-    default: VALKEY_HEADROOM_PERCENT,
-    min: 0,
-    max: 90,
+    default: String(VALKEY_HEADROOM_PERCENT),
     helpValue: 'PERCENT',
   }),
 };
@@ -50,6 +75,7 @@ type PlanFlags = Omit<Interfaces.InferredFlags<typeof planFlags>, 'json'>;
 export interface PlanRequest extends PlanOptions {
   readonly shapes: readonly Shape[];
   readonly rules: CompressionRules;
+  readonly given: Readonly<Record<'reads' | 'writes' | 'dataBytes' | 'keyBytes', number | undefined>>;
 }
 
 /** Rejects with CONFIG_INVALID or INVALID_ARGUMENT. */
@@ -70,6 +96,14 @@ export async function planRequestOf(flags: PlanFlags): Promise<PlanRequest> {
   }
   const common = { zones, workers, eviction: evictionOf(flags) };
   const isOnly = [mode, nodes, k, m, zones, workers].some((flag) => flag !== undefined);
+  const rateOf = (flag: 'reads' | 'writes'): number | undefined =>
+    flags[flag] === undefined ? undefined : parseRate(flag, flags[flag]);
+  const sizeOf = (
+    flag: `${'data' | 'value' | 'key'}-size`,
+    example: string,
+    min: number,
+    max: number,
+  ): number | undefined => (flags[flag] === undefined ? undefined : parseSize(flag, flags[flag], example, min, max));
   return {
     shapes: (isOnly ? [chosen] : USUAL_SHAPES).map((shape) => ({ ...shape, ...common })),
     planned: { ...chosen, ...common },
@@ -78,8 +112,16 @@ export async function planRequestOf(flags: PlanFlags): Promise<PlanRequest> {
     settings: Object.fromEntries(
       Object.entries(passedOn).flatMap(([name, value]) => (value === undefined ? [] : [[name, value]])),
     ),
-    valueBytes: valueBytesOf(flags),
-    valkeyHeadroomPercent: flags['valkey-headroom'],
+    given: {
+      reads: rateOf('reads'),
+      writes: rateOf('writes'),
+      dataBytes: sizeOf('data-size', '200gb', DATA_BYTES.min, DATA_BYTES.max),
+      keyBytes: sizeOf('key-size', '40', 1, LIMITS.maxKeyBytes),
+    },
+    valueBytes: sizeOf('value-size', '2kb', 0, LIMITS.maxValueBytes),
+    clients: flags.clients,
+    prices: pricesOf(flags),
+    valkeyHeadroomPercent: parsePercentage('valkey-headroom', flags['valkey-headroom'], MAX_HEADROOM_PERCENT),
   };
 }
 
@@ -92,9 +134,14 @@ function evictionOf({ eviction }: PlanFlags): Shape['eviction'] {
   );
 }
 
-function valueBytesOf({ 'value-size': text }: PlanFlags): number | undefined {
-  if (text === undefined) return undefined;
-  const bytes = parseBytes(text);
-  if (bytes !== undefined && bytes <= LIMITS.maxValueBytes) return bytes;
-  throw invalid(`--value-size is "${text}"; it must be a size like 2kb, of at most ${LIMITS.maxValueBytes} bytes`);
+function pricesOf(flags: PlanFlags): Prices {
+  const priceOf = (flag: `${'memory' | 'core' | 'traffic'}-price`, byDefault: number): number =>
+    parsePrice(flag, flags[flag] ?? String(byDefault));
+  const prices = {
+    memoryPrice: priceOf('memory-price', DEFAULT_PRICES.memoryPrice),
+    corePrice: priceOf('core-price', DEFAULT_PRICES.corePrice),
+    trafficPrice: priceOf('traffic-price', DEFAULT_PRICES.trafficPrice),
+  };
+  if (prices.memoryPrice + prices.corePrice === 0) throw invalid('--memory-price or --core-price must be above 0');
+  return prices;
 }

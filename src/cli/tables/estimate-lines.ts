@@ -1,17 +1,20 @@
-/** Formats an estimate for people: the data, a table of shapes, and in words where dcache would and would not win. */
-import { amount, formatBytes } from '../../base/amounts.js';
+/** Formats an estimate for people: the data, the machines and bills of all shapes, the plan, and the recommendation. */
+import { amount, dollars, formatBytes } from '../../base/amounts.js';
 import { counted, type OmissionReport } from '../../base/omission-report.js';
-import { PEAK_OVERHEAD_BYTES } from '../../node/memory/memory-limit.js';
-import { purchaseLines } from './purchase-lines.js';
+import type { Estimate, ShapeEstimate } from '../../transfer/estimate/estimate.js';
+import type { Bill } from '../../transfer/estimate/pricing.js';
+import type { ValkeyPlan } from '../../transfer/estimate/purchase.js';
+import { purchaseLines, recommendationLines } from './purchase-lines.js';
 import { narrowTable } from './tables.js';
-import type { Estimate, ShapeEstimate, ValkeyEstimate } from '../../transfer/estimate/estimate.js';
 
-const HEAD = ['Cluster', 'Failures', 'In use', '--max-memory', 'Per machine', 'To buy', 'Ratio'];
-const MIB = 1024 ** 2;
-const CONJUNCTION = new Intl.ListFormat('en-GB');
+const HEAD = ['Cluster', 'Failures', 'Machines', 'In use', 'Per machine', 'To buy', 'Cores'];
+const BILL_HEAD = ['Monthly bill', 'Memory', 'Cores', 'Traffic', 'Total'];
 
 export function estimateLines(estimate: Estimate, leftOut: OmissionReport): readonly string[] {
-  const { shapes, valkey, valkeyHeadroomPercent, expiredKeys, keysExpiredSinceSave, sourceBytes } = estimate;
+  const { shapes, valkey, plan, expiredKeys, keysExpiredSinceSave, sourceBytes } = estimate;
+  const { rival } = plan;
+  const rivals =
+    rival === null || valkey.some(({ replicas }) => replicas === rival.replicas) ? valkey : [...valkey, rival];
   const omissions = leftOut.lines();
   const notes = [...estimate.notes];
   if (expiredKeys > 0)
@@ -23,18 +26,26 @@ export function estimateLines(estimate: Estimate, leftOut: OmissionReport): read
   return [
     ...dataLines(estimate),
     '',
-    narrowTable(HEAD, [...shapes.map(rowOf), ...valkey.map(valkeyRowOf)]),
+    narrowTable(HEAD, [...shapes.map(rowOf), ...rivals.map(valkeyRowOf)]),
+    ...shapes.flatMap((shape) =>
+      shape.problem === null ? [] : [`The data would NOT fit ${nameOf(shape, ' on ')}, because ${shape.problem}.`],
+    ),
     '',
-    `A dcache machine has --max-memory, which allows for overwrites, ${PEAK_OVERHEAD_BYTES / MIB} MiB per worker, and 10% free.`,
-    `A Valkey machine has ${valkeyHeadroomPercent}% free. The ratio compares the memory to buy for as many failures.`,
-    ...verdictLines(estimate),
+    narrowTable(BILL_HEAD, [
+      ...shapes.filter(({ problem }) => problem === null).map((shape) => billRowOf(nameOf(shape), shape.bill)),
+      ...rivals.map((rival) => billRowOf(valkeyNameOf(rival), rival.bill)),
+    ]),
+    '',
+    ...assumptionLines(estimate),
     '',
     ...purchaseLines(estimate),
+    '',
+    ...recommendationLines(estimate),
     ...notes.map((note) => `note: ${note}`),
     ...(omissions.length === 0
       ? []
       : [
-          `note: dcache cannot hold the following${sourceBytes === null ? '' : ', which only the figure for Redis includes'}:`,
+          `note: dcache cannot hold the following${sourceBytes === null ? '' : ', which only the figures for Valkey include'}:`,
         ]),
     ...omissions.map((line) => `  ${line}`),
   ];
@@ -42,11 +53,12 @@ export function estimateLines(estimate: Estimate, leftOut: OmissionReport): read
 
 function dataLines(estimate: Estimate): readonly string[] {
   const { keys, sampledKeys, sourceBytes, storedBytes, uncompressedBytes, compression } = estimate;
-  const inRedis = sourceBytes === null ? '' : ` Redis uses ${formatBytes(sourceBytes)}, without replicas.`;
+  const sampled = sampledKeys === 0 ? '' : `, ${sampledKeys < keys ? amount(sampledKeys) : 'all'} sampled`;
+  const inValkey = sourceBytes === null ? '' : ` Valkey takes ${formatBytes(sourceBytes)}, without replicas.`;
   const savedPercent = uncompressedBytes === 0 ? 0 : Math.round(100 * (1 - storedBytes / uncompressedBytes));
   const saving = compression === 'off' ? 'is off' : savedPercent > 0 ? `saves ${savedPercent}%` : 'saves nothing';
   return [
-    `${keysText(keys)}, ${sampledKeys < keys ? amount(sampledKeys) : 'all'} sampled.${inRedis}`,
+    `${keysText(keys)}${sampled}.${inValkey}`,
     `One copy takes ${formatBytes(storedBytes)} in dcache, where compression ${saving}.`,
     ...Object.entries(estimate.types).map(
       ([type, each]) =>
@@ -57,83 +69,34 @@ function dataLines(estimate: Estimate): readonly string[] {
 
 const keysText = (count: number): string => `${amount(count)} ${count === 1 ? 'key' : 'keys'}`;
 
-function nameOf({ nodes, k, m }: ShapeEstimate): string {
-  return `${k === null ? 'raft' : `RS(${k},${m})`} on ${counted(nodes, 'node', 'nodes')}`;
-}
+const nameOf = ({ nodes, k, m }: ShapeEstimate, joint = ', '): string =>
+  `${k === null ? 'raft' : `RS(${k},${m})`}${joint}${counted(nodes, 'node', 'nodes')}`;
 
 function rowOf(shape: ShapeEstimate): readonly string[] {
-  const {
-    toleratedFailures,
-    totalBytes,
-    maxMemoryBytes,
-    machineBytes,
-    purchaseBytes,
-    purchaseRatio: ratio,
-    problem,
-  } = shape;
+  const { nodes, toleratedFailures, totalBytes, machineBytes, purchaseBytes, cores } = shape;
+  const sizes = [totalBytes, machineBytes, purchaseBytes].map(formatBytes);
+  return [nameOf(shape), String(toleratedFailures), String(nodes), ...sizes, String(nodes * cores)];
+}
+
+function valkeyRowOf(valkey: ValkeyPlan): readonly string[] {
+  const { replicas, machines, totalBytes, machineBytes, purchaseBytes, cores } = valkey;
+  const sizes = [totalBytes, machineBytes, purchaseBytes].map(formatBytes);
+  return [valkeyNameOf(valkey), String(replicas), String(machines), ...sizes, String(machines * cores)];
+}
+
+const valkeyNameOf = ({ replicas }: ValkeyPlan): string => `Valkey, ${counted(replicas, 'replica', 'replicas')}`;
+
+function billRowOf(name: string, { memory, cpu, traffic, total }: Bill): readonly string[] {
+  return [name, ...[memory, cpu, traffic, total].map(dollars)];
+}
+
+function assumptionLines({ prices, valkeyHeadroomPercent, plan }: Estimate): readonly string[] {
+  const { memoryPrice, corePrice, trafficPrice } = prices;
   return [
-    nameOf(shape).replace(' on ', ', '),
-    String(toleratedFailures),
-    formatBytes(totalBytes),
-    problem === null ? `${maxMemoryBytes / MIB}mb` : 'too large',
-    formatBytes(machineBytes),
-    formatBytes(purchaseBytes),
-    ratio === null ? '-' : ratio < 10 ? ratio.toFixed(2) : '>10',
+    `Assumed prices: $${memoryPrice} per GiB and month (--memory-price), $${corePrice} per core and month (--core-price),`,
+    `and $${trafficPrice} per GB between zones (--traffic-price). A Valkey machine has ${valkeyHeadroomPercent}% free (--valkey-headroom).`,
+    (plan.machinesByZone?.length ?? 1) === 1
+      ? 'All machines are assumed to be in one zone, where traffic is free; otherwise give --zones.'
+      : 'The request rates are assumed to last all month. Traffic with clients is left out on both sides.',
   ];
-}
-
-function valkeyRowOf({ replicas, totalBytes, machineBytes, purchaseBytes }: ValkeyEstimate): readonly string[] {
-  const name = `Valkey, ${counted(replicas, 'replica', 'replicas')}`;
-  return [
-    name,
-    String(replicas),
-    formatBytes(totalBytes),
-    '-',
-    formatBytes(machineBytes),
-    formatBytes(purchaseBytes),
-    '-',
-  ];
-}
-
-/** Shapes with the same verdict and reason share a sentence. */
-function verdictLines(estimate: Estimate): readonly string[] {
-  const sentences = new Map<string, { readonly parts: readonly [string, string]; readonly names: string[] }>();
-  for (const shape of estimate.shapes) {
-    const parts = sentenceAround(shape, estimate);
-    if (parts === undefined) continue;
-    const { names = [] } = sentences.get(parts.join()) ?? {};
-    sentences.set(parts.join(), { parts, names: [...names, nameOf(shape)] });
-  }
-  const lines = [...sentences.values()].map(({ parts, names }) => parts.join(CONJUNCTION.format(names)));
-  return estimate.sourceBytes === null ? [...lines, 'There is no figure for Redis to compare with.'] : lines;
-}
-
-/** Returns the words before and after the shape's name. */
-function sentenceAround(shape: ShapeEstimate, estimate: Estimate): readonly [string, string] | undefined {
-  switch (shape.purchaseVerdict) {
-    case 'smaller':
-      return ['dcache would save memory with ', '.'];
-    case 'similar':
-      return ['dcache would take about as much as Redis with ', '.'];
-    case 'larger':
-      return ['dcache would NOT save memory with ', `: ${reasonOf(shape, estimate)}.`];
-    case 'does-not-fit':
-      return ['The data would NOT fit ', `, because ${shape.problem}.`];
-    case 'unknown':
-      return undefined;
-  }
-}
-
-function reasonOf({ dataBytes, totalBytes, redisBytes, mode }: ShapeEstimate, estimate: Estimate): string {
-  const { storedBytes, sourceBytes, types } = estimate;
-  // An empty cluster has some bytes of data too.
-  if (dataBytes < (redisBytes ?? 0) || storedBytes < (totalBytes - dataBytes) / 100)
-    return 'the data set is too small to make up for the overhead of the processes';
-  const isLargerCopy = storedBytes > (sourceBytes ?? 0);
-  if (isLargerCopy && (types.zset?.storedBytes ?? 0) > storedBytes / 2)
-    return 'most of the data is sorted sets, which Redis stores more compactly';
-  if (isLargerCopy) return 'Redis stores this data more compactly';
-  return mode === 'raft'
-    ? 'every node holds a full copy'
-    : 'parity and indexes outweigh the saving, as they do for tiny keys, or if much data shares a hash slot';
 }

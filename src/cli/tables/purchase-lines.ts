@@ -1,39 +1,33 @@
 /** Formats the plan of an estimate: what to buy, how to configure it, and whether Valkey is the better choice. */
-import { amount, formatBytes } from '../../base/amounts.js';
+import { amount, dollars, formatBytes } from '../../base/amounts.js';
 import { counted } from '../../base/omission-report.js';
 import { quoted } from '../../base/shell-words.js';
 import type { Estimate } from '../../transfer/estimate/estimate.js';
-import { MARGIN, type Purchase } from '../../transfer/estimate/purchase.js';
+import type { Purchase } from '../../transfer/estimate/purchase.js';
 
 const SECONDS_PER_DAY = 86_400;
 const CHOICES = {
-  dcache: 'dcache suits this data',
+  dcache: 'dcache is cheaper',
   valkey: 'Valkey is the better choice',
   unknown: 'There is no recommendation',
 };
+const CLIENTS = { cluster: 'from cluster clients', plain: 'at the plain ports' };
 
 const row = (name: string, text: string): string => `  ${name.padEnd(15)}${text}`;
 const daily = (bytesPerSecond: number): string => formatBytes(bytesPerSecond * SECONDS_PER_DAY);
+const percent = (share: number): string => `${amount(Number((100 * share).toPrecision(2)))}%`;
 
-export function purchaseLines({ plan, valkey: [oneReplica] }: Estimate): readonly string[] {
-  const { machines, machineBytes, cores, diskBytes, machinesByZone, settings, problem, choice } = plan;
+export function purchaseLines({ plan }: Estimate): readonly string[] {
+  const { machines, machineBytes, cores, diskBytes, machinesByZone, survivesZone, settings, problem } = plan;
   const each = `${formatBytes(machineBytes)} of memory, ${cores} cores and ${formatBytes(diskBytes)} of disk`;
   const lines = [`Plan: ${counted(machines, 'machine', 'machines')}, each with ${each}.`];
   if (machinesByZone !== null)
     lines.push(
-      row(
-        'Zones',
-        `${machinesByZone.join(' + ')} machines; ${plan.survivesZone === true ? 'one' : 'NO'} zone may fail`,
-      ),
+      row('Zones', `${machinesByZone.join(' + ')} machines; ${survivesZone === true ? 'one' : 'NO'} zone may fail`),
     );
   lines.push(...loadLines(plan));
   const flags = Object.entries(settings).map(([name, value]) => `--${name} ${quoted(String(value))}`);
-  lines.push(problem === null ? row('Settings', flags.join(' ')) : row('Problem', problem));
-  lines.push('', `${CHOICES[choice]}: ${plan.reason}.`);
-  if (choice === 'dcache' && oneReplica && machines * machineBytes >= (1 - MARGIN) * oneReplica.purchaseBytes)
-    lines.push('If tolerating one failure is enough, Valkey with one replica is the better choice than this plan.');
-  if (choice === 'dcache' && plan.load !== null && plan.load.zoneBytes > plan.load.valkeyZoneBytes)
-    lines.push('If you pay for traffic between zones, that may cost more than the memory saves.');
+  if (problem === null) lines.push(row('Settings', flags.join(' ')));
   return lines;
 }
 
@@ -45,11 +39,48 @@ function loadLines({ workload, load, machinesByZone, settings }: Purchase): read
   const rates = Object.entries(workload.rates)
     .filter(([, rate]) => rate > 0)
     .map(([kind, rate]) => `${amount(rate)} ${kind}`);
-  const zones = `${daily(load.zoneBytes)} a day (Valkey: ${daily(load.valkeyZoneBytes)}), and ${daily(load.clientZoneBytes)} of clients`;
+  const requests = `${rates.join(', ')} a second ${CLIENTS[workload.clients]}, with values of ${formatBytes(workload.valueBytes)}`;
+  const zones = `${daily(load.zoneBytes)} a day between servers (Valkey: ${daily(load.valkeyZoneBytes)})`;
   return [
-    row('Requests', `${rates.join(', ') || 'none'} a second, with values of ${formatBytes(workload.valueBytes)}`),
+    row('Requests', rates.length === 0 ? 'none' : requests),
     row('Busy cores', `${amount(load.busyCores)} in all (Valkey: ${amount(load.valkeyBusyCores)})`),
     row('Network', `${formatBytes(load.networkBytes)}/s between machines`),
     ...(machinesByZone === null ? [] : [row('Between zones', zones)]),
   ];
+}
+
+export function recommendationLines({ plan, valkey: [oneReplica] }: Estimate): readonly string[] {
+  const { choice, reason, bill, rival, breakEven, cheaperShape, costlySlot, settings } = plan;
+  const lines = [`${CHOICES[choice]}: ${reason}.`];
+  if (breakEven !== null) {
+    const { requestsPerSecond, writeShare } = breakEven;
+    lines.push(
+      `This shape is cheaper than Valkey up to ${amount(requestsPerSecond)} requests a second, of which ${percent(writeShare)} are writes.`,
+    );
+  } else if (rival !== null && settings['mode'] !== 'raft') {
+    lines.push('This shape is not cheaper than Valkey even without requests.');
+  }
+  if (
+    choice !== 'valkey' &&
+    oneReplica !== undefined &&
+    (rival?.replicas ?? 0) > 1 &&
+    oneReplica.bill.total < bill.total
+  )
+    lines.push(
+      `If tolerating one failure is enough, Valkey with one replica costs less: ${dollars(oneReplica.bill.total)}.`,
+    );
+  if (costlySlot !== null) {
+    const { name, share, evenPurchaseBytes } = costlySlot;
+    lines.push(
+      `Splitting ${name} with ${percent(share)} of the data would lower the memory to buy to ${formatBytes(evenPurchaseBytes)}.`,
+    );
+  }
+  if (cheaperShape !== null) {
+    const { machines, k, m, bill: its } = cheaperShape;
+    const beats = choice === 'valkey' && its.total < (rival?.bill.total ?? 0) ? ', which is less than Valkey' : '';
+    lines.push(
+      `With ${counted(machines, 'machine', 'machines')}, dcache tolerates as much for ${dollars(its.total)}${beats}: --nodes ${machines} --k ${k} --m ${m}`,
+    );
+  }
+  return lines;
 }

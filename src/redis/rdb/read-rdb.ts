@@ -55,6 +55,8 @@ interface KeyPrefix {
 
 export class RdbReader {
   readonly aux = new Map<string, Buffer>();
+  /** Whether the file has announced the size of a hash slot, as only a node of a Redis Cluster does. */
+  hasSlotInfo = false;
   private readonly input: RdbInput;
   private readonly scratch: ScratchSpace;
   private readonly indexesGroups: boolean;
@@ -179,6 +181,7 @@ export class RdbReader {
         yield* input.skipLengths(2);
         break;
       case OPCODE.slotInfo:
+        this.hasSlotInfo = true;
         yield* input.skipLengths(3);
         break;
       case LIBRARY_OPCODE:
@@ -198,6 +201,7 @@ export class RdbReader {
   private onAux(name: string, value: Buffer): void {
     if (name === FIELD_EXPIRY_AUX) (this.prefix.fieldExpiry ??= new Scratch(this.scratch)).append(value);
     else this.aux.set(name, value);
+    this.hasSlotInfo ||= name === 'slot-info';
   }
 
   private *readModuleAux(): Parse<RdbEntry | undefined> {

@@ -10,7 +10,7 @@ import { partitionNumber } from '../../base/slots.js';
 import type { Code } from '../../core/cluster/code-layout.js';
 import { defaultGroups, defaultNode, GROUPS_PER_NODE } from '../../core/cluster/default-layout.js';
 import { plannedTolerance } from '../../core/cluster/placement/layout.js';
-import { reserveBytes, slackBytes } from '../../core/replication/memory/memory-reserve.js';
+import { usableBytesWith } from '../../core/replication/memory/memory-reserve.js';
 import type { EvictionPolicy } from '../../core/store/reclaim/eviction-policy.js';
 import { MAX_STORE_BYTES, STANDARD_LAYOUT } from '../../core/store/segments/layout.js';
 import { segmentCharge } from '../../core/store/segments/segment.js';
@@ -18,6 +18,7 @@ import { MIN_MAX_MEMORY_BYTES, RAFT_LIMIT_REASON } from '../../node/config/confi
 import { minMemoryBytes } from '../../node/config/ecc-config.js';
 import { machineBytesFor } from '../../node/memory/memory-limit.js';
 import type { DataSize, Stored } from './measure.js';
+import { PLANNED_FILL } from './unit-costs.js';
 import { zoneSkew } from './zones.js';
 
 const MIB = 1024 ** 2;
@@ -31,8 +32,6 @@ const SEGMENT_SLACK = 1.01;
 const METADATA_SHARE = segmentCharge(STANDARD_LAYOUT.largestBytes) / STANDARD_LAYOUT.largestBytes - 1 + 1 / 256;
 /** An open segment is half full on average. */
 const OPEN_SHARE = 1 / 2;
-/** The share of the memory limit that the data may fill. Overwrites and cleaning need the rest. */
-const USABLE_SHARE = 0.8;
 /** Clients write about this much uncompressed, in the few seconds until the first dictionary is trained. */
 const UNTRAINED_BYTES = 128 * MIB;
 /** A partition refuses to grow into the last sixteenth of its address space. */
@@ -102,7 +101,7 @@ function fullCopyBytes(data: Stored, openShare = OPEN_SHARE): number {
 
 function inRaft(nodes: number, data: Placed): Placement {
   const bytes = fullCopyBytes(data);
-  const maxMemoryBytes = Math.max(MIN_MAX_MEMORY_BYTES, bytes / USABLE_SHARE);
+  const maxMemoryBytes = Math.max(MIN_MAX_MEMORY_BYTES, bytes / PLANNED_FILL.raft);
   return {
     bytesByNode: Array.from({ length: nodes }, () => bytes),
     maxMemoryBytes,
@@ -135,22 +134,24 @@ export function bytesByHolder(
   return bytesByNode;
 }
 
-function inEcc({ nodes: machines, workers = 1, zones = 1, eviction }: Shape, { k, m }: Code, data: Placed): Placement {
+function inEcc(shape: Shape, { k, m }: Code, data: Placed): Placement {
+  const { nodes: machines, workers = 1, zones = 1, eviction = 'noeviction' } = shape;
   const nodes = machines * workers;
   const nodeIds = Array.from({ length: nodes }, (_, i) => defaultNode(i + 1).nodeId);
   const groups = defaultGroups(nodeIds, k, m, GROUPS_PER_NODE * nodes);
   const bytesByNode = bytesByHolder(groups, k, data);
-  const usableBytes = (zoneSkew(machines, { k, m }, zones) * Math.max(...bytesByNode.values())) / USABLE_SHARE;
+  const fill = eviction === 'lru' ? PLANNED_FILL.lru : PLANNED_FILL.refusing;
+  const neededBytes = (zoneSkew(machines, { k, m }, zones) * Math.max(...bytesByNode.values())) / fill;
   const shardCounts = { data: GROUPS_PER_NODE * k, parity: GROUPS_PER_NODE * m };
-  const node = { k, m, layout: STANDARD_LAYOUT, shardCounts };
-  // The reserve grows with the limit that includes it.
-  const limitBytes = usableBytes + reserveBytes(usableBytes + reserveBytes(usableBytes, node), node);
-  // `USABLE_SHARE` allows for the usual slack, and the policy may need less or more.
-  const extraSlackBytes = slackBytes(limitBytes, node, eviction) - slackBytes(limitBytes, node);
+  const usableBytes = usableBytesWith(STANDARD_LAYOUT, eviction);
+  const shortfallAt = (limit: number): number => neededBytes - Math.max(0, usableBytes(limit, { k, m }, shardCounts));
+  // The reserve and the slack grow with the limit that includes them.
+  let limitBytes = minMemoryBytes({ k, m });
+  while (shortfallAt(limitBytes) > 0) limitBytes = Math.ceil((limitBytes + shortfallAt(limitBytes)) / MIB) * MIB;
   const largestBytes = Math.max(...partitionsOf(data, groups.length * k).map(({ bytes }) => bytes));
   return {
     bytesByNode: [...bytesByNode.values()],
-    maxMemoryBytes: Math.max(minMemoryBytes({ k, m }), limitBytes + extraSlackBytes),
+    maxMemoryBytes: limitBytes,
     problem:
       largestBytes > MAX_PARTITION_BYTES
         ? `one partition would have ${formatBytes(largestBytes)}, and is full at ${formatBytes(MAX_PARTITION_BYTES)}: ` +

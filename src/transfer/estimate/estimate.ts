@@ -1,21 +1,27 @@
-/** Compares the memory of a sampled data set on some cluster shapes with that of Redis. */
+/** Compares the memory and the monthly bill of a sampled data set on some cluster shapes with those on Valkey. */
 import type { CompressionRules } from '../../actors/compression/compressed-writes.js';
 import { assert } from '../../base/assert.js';
 import type { Mode } from '../../base/ids.js';
 import { type DataType, asDocument } from '../../core/store/data-types.js';
-import { type ClusterMemory, memoryOn, PROCESS_BYTES, type Shape } from './cluster-memory.js';
+import { type ClusterMemory, PROCESS_BYTES, type Shape } from './cluster-memory.js';
+import { USUAL_KEY_BYTES } from './described-sample.js';
+import { busiestSlotOf, largestSlotOf } from './hot-slots.js';
 import { measure } from './measure.js';
+import { type Bill, DEFAULT_PRICES, type Prices, VALKEY_HEADROOM_PERCENT } from './pricing.js';
 import {
-  MARGIN,
-  planPurchase,
-  planWorkers,
+  type Cluster,
+  planCluster,
+  planValkey,
   type Purchase,
-  type PurchaseInput,
+  purchaseOf,
   type Settings,
-  VALKEY_HEADROOM_PERCENT,
+  type ValkeyCopy,
+  type ValkeyPlan,
 } from './purchase.js';
-import type { Rates } from './request-costs.js';
-import type { DataSample } from './sample.js';
+import { type Comparison, recommend, type Recommendation } from './recommendation.js';
+import type { ClientKind, Rates } from './request-costs.js';
+import type { DataSample, SampledKey } from './sample.js';
+import { policyNotes, policyOf } from './source-policy.js';
 
 export const USUAL_SHAPES: readonly Shape[] = [
   { nodes: 3, code: { k: 2, m: 1 } },
@@ -27,17 +33,22 @@ export const USUAL_SHAPES: readonly Shape[] = [
 /** A request for a collection is assumed to carry at most this much of it. */
 const COLLECTION_REQUEST_BYTES = 1024;
 
+/** A smaller difference in memory is within the error of the estimate. */
+const MARGIN = 0.1;
+
 export interface PlanOptions {
   /** The shape to plan a purchase for, which is one of those compared. The default is the first. */
   readonly planned?: Shape | undefined;
   readonly rates?: Rates | undefined;
   /** The default is the mean of the sample. */
   readonly valueBytes?: number | undefined;
+  readonly clients?: ClientKind | undefined;
+  readonly prices?: Prices;
   readonly settings?: Settings;
   readonly valkeyHeadroomPercent?: number;
 }
 
-/** How dcache compares with Redis. It is `unknown` without the memory of Redis. */
+/** How the memory of dcache compares with that of Redis. It is `unknown` without the memory of Redis. */
 export type Verdict = 'smaller' | 'similar' | 'larger' | 'does-not-fit' | 'unknown';
 
 /** Null marks what is unknown or does not apply, so that --json always has the same fields. */
@@ -56,14 +67,9 @@ export interface ShapeEstimate extends Omit<ClusterMemory, 'problem'> {
   readonly purchaseBytes: number;
   readonly purchaseRatio: number | null;
   readonly purchaseVerdict: Verdict;
-}
-
-export interface ValkeyEstimate {
-  readonly replicas: number;
-  readonly totalBytes: number;
-  /** The memory to buy for each copy of the data, and for all. */
-  readonly machineBytes: number;
-  readonly purchaseBytes: number;
+  /** Per machine. */
+  readonly cores: number;
+  readonly bill: Bill;
 }
 
 export interface TypeEstimate {
@@ -85,9 +91,10 @@ export interface Estimate {
   readonly processBytesPerNode: number;
   readonly shapes: readonly ShapeEstimate[];
   /** With one and with two replicas. It is empty without `sourceBytes`. */
-  readonly valkey: readonly ValkeyEstimate[];
+  readonly valkey: readonly ValkeyPlan[];
   readonly valkeyHeadroomPercent: number;
-  readonly plan: Purchase;
+  readonly prices: Prices;
+  readonly plan: Purchase & Recommendation;
   readonly expiredKeys: number;
   readonly keysExpiredSinceSave: number;
   readonly notes: readonly string[];
@@ -101,18 +108,32 @@ export async function estimate(
 ): Promise<Estimate> {
   const size = await measure(sample, rules);
   const { counts, redisBytes, expired } = sample;
-  const { planned = shapes[0], rates, settings = {}, valkeyHeadroomPercent = VALKEY_HEADROOM_PERCENT } = options;
+  const { planned = shapes[0], rates, settings = {}, clients = 'cluster', prices = DEFAULT_PRICES } = options;
+  const { valkeyHeadroomPercent = VALKEY_HEADROOM_PERCENT } = options;
   assert(planned !== undefined, 'there is a shape');
-  const valkeyBytes = redisBytes && Math.ceil(redisBytes / (1 - valkeyHeadroomPercent / 100));
-  const workload = rates && {
-    rates,
-    valueBytes: options.valueBytes ?? meanValueBytes(sample),
+  const valkey =
+    redisBytes === undefined
+      ? undefined
+      : { usedBytes: redisBytes, machineBytes: Math.ceil(redisBytes / (1 - valkeyHeadroomPercent / 100)) };
+  const requests = {
+    clients,
+    keyBytes: meanOf(sample, ({ key }) => key.length) ?? USUAL_KEY_BYTES,
+    valueBytes: options.valueBytes ?? meanOf(sample, requestBytesOf) ?? 0,
     storedShare: size.uncompressedBytes === 0 ? 1 : size.bytes / size.uncompressedBytes,
   };
-  const inputOf = (given: Shape): PurchaseInput => {
-    const shape = { ...given, workers: planWorkers(given, size, workload) };
-    return { shape, memory: memoryOn(shape, size), workload, settings, valkeyBytes };
+  const comparison: Comparison = {
+    data: size,
+    requests,
+    workload: rates && { rates, ...requests },
+    prices,
+    valkey,
+    busiestSlot: busiestSlotOf(sample.keys, size),
+    largestSlot: largestSlotOf(sample.keys, size),
+    sortedSetBytes: size.bytesByType.get('zset'),
   };
+  const inherited = policyOf(sample);
+  const withPolicy = (shape: Shape): Shape =>
+    shape.eviction !== undefined || inherited === 'noeviction' ? shape : { ...shape, eviction: inherited };
   const types = [...counts]
     .map(([type, keys]): [DataType, TypeEstimate] => {
       const bytes = size.bytesByType.get(type);
@@ -121,47 +142,45 @@ export async function estimate(
     .sort(([, a], [, b]) => (b.storedBytes ?? 0) - (a.storedBytes ?? 0));
   return {
     keys: [...counts.values()].reduce((sum, count) => sum + count, 0),
-    sampledKeys: sample.keys.length,
+    sampledKeys: sample.isMadeUp === true ? 0 : sample.keys.length,
     storedBytes: Math.round(size.bytes),
     types: Object.fromEntries(types),
     uncompressedBytes: Math.round(size.uncompressedBytes),
     compression: rules.isOn ? 'on' : 'off',
     sourceBytes: redisBytes ?? null,
     processBytesPerNode: PROCESS_BYTES,
-    shapes: shapes.map((shape) => compare(inputOf(shape), redisBytes)),
+    shapes: shapes.map((shape) => compare(planCluster(withPolicy(shape), comparison), valkey)),
     valkey:
-      redisBytes === undefined || valkeyBytes === undefined
-        ? []
-        : [1, 2].map((replicas) => ({
-            replicas,
-            totalBytes: (replicas + 1) * redisBytes,
-            machineBytes: valkeyBytes,
-            purchaseBytes: (replicas + 1) * valkeyBytes,
-          })),
+      valkey === undefined ? [] : [1, 2].map((replicas) => planValkey(replicas, valkey, planned.zones, comparison)),
     valkeyHeadroomPercent,
-    plan: planPurchase(inputOf(planned)),
+    prices,
+    plan: {
+      ...purchaseOf(planCluster(withPolicy(planned), comparison), comparison.workload, settings),
+      ...recommend(withPolicy(planned), comparison),
+    },
     expiredKeys: expired.before,
     keysExpiredSinceSave: expired.since,
-    notes: sample.notes,
+    notes: [...sample.notes, ...policyNotes(sample, planned.eviction)],
   };
 }
 
-function meanValueBytes({ keys }: DataSample): number {
-  let [bytes, count] = [0, 0];
-  for (const { item, weight } of keys) {
-    const isWhole = item.type === 'string' || asDocument(item.type) !== undefined;
-    bytes += weight * Math.min(item.bytes.length * item.scale, isWhole ? Infinity : COLLECTION_REQUEST_BYTES);
-    count += weight;
-  }
-  return count === 0 ? 0 : Math.round(bytes / count);
+function requestBytesOf({ type, bytes, scale }: SampledKey): number {
+  const isWhole = type === 'string' || asDocument(type) !== undefined;
+  return Math.min(bytes.length * scale, isWhole ? Infinity : COLLECTION_REQUEST_BYTES);
 }
 
-function compare({ shape, memory, valkeyBytes }: PurchaseInput, sourceBytes: number | undefined): ShapeEstimate {
-  const { nodes, code, workers = 1 } = shape;
+function meanOf({ keys }: DataSample, bytesOf: (key: SampledKey) => number): number | undefined {
+  const count = keys.reduce((sum, { weight }) => sum + weight, 0);
+  const bytes = keys.reduce((sum, { item, weight }) => sum + weight * bytesOf(item), 0);
+  return count === 0 ? undefined : Math.round(bytes / count);
+}
+
+function compare({ shape, memory, cores, bill }: Cluster, valkey: ValkeyCopy | undefined): ShapeEstimate {
+  const { nodes, code, workers } = shape;
+  const copies = memory.toleratedFailures + 1;
   const purchaseBytes = nodes * memory.machineBytes;
-  const purchaseRatio =
-    valkeyBytes === undefined ? null : purchaseBytes / (valkeyBytes * (memory.toleratedFailures + 1));
-  const redisBytes = sourceBytes === undefined ? null : sourceBytes * (memory.toleratedFailures + 1);
+  const purchaseRatio = valkey === undefined ? null : purchaseBytes / (valkey.machineBytes * copies);
+  const redisBytes = valkey === undefined ? null : valkey.usedBytes * copies;
   const ratio = redisBytes === null ? null : memory.totalBytes / redisBytes;
   return {
     mode: code === undefined ? 'raft' : 'ecc',
@@ -177,6 +196,8 @@ function compare({ shape, memory, valkeyBytes }: PurchaseInput, sourceBytes: num
     purchaseBytes,
     purchaseRatio,
     purchaseVerdict: memory.problem === undefined ? verdictOf(purchaseRatio) : 'does-not-fit',
+    cores,
+    bill,
   };
 }
 

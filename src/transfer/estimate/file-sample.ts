@@ -1,10 +1,10 @@
 /**
- * Samples an RDB file, or the snapshot of an AOF, in one pass that decodes only the sampled values.
+ * Samples RDB files, or the snapshots of AOFs, in one pass that decodes only the sampled values.
  *
  * Expiry is judged as of the time when the file was saved. Otherwise the keys of an old file would be missing from the
  * estimate, but not from the memory that Redis has recorded in it.
  */
-import { formatBytes } from '../../base/amounts.js';
+import { amount, formatBytes } from '../../base/amounts.js';
 import { concatBytes } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { featuresOf } from '../../base/features.js';
@@ -12,6 +12,7 @@ import { groupsOf } from '../../base/groups.js';
 import { LIMITS } from '../../base/limits.js';
 import { counted, OmissionReport } from '../../base/omission-report.js';
 import { finished } from '../../base/paced.js';
+import { SLOT_COUNT, slotOf } from '../../base/slots.js';
 import type { Progress } from '../../admin/progress.js';
 import { NEWEST_CLUSTER_VERSION } from '../../core/cluster/cluster-version.js';
 import { encodeFields, fieldBytes } from '../../core/store/collections/fields.js';
@@ -22,7 +23,7 @@ import { isFraming } from '../migrate/log-forms.js';
 import { contentOf, mayExceedLimit } from '../records/encoded-records.js';
 import { patchesOf } from '../records/long-strings.js';
 import { storableOf } from '../restore/load-rdb.js';
-import { type Input, visitFiles } from '../restore/redis-files.js';
+import { type Input, sizeOf, visitFiles } from '../restore/redis-files.js';
 import { PrioritySample } from './priority-sample.js';
 import { type DataSample, KEY_COST_BYTES, partOf, SAMPLE_BYTES, type SampledKey } from './sample.js';
 
@@ -32,15 +33,57 @@ const RECORD_BYTES = 32;
 /** Parts of this size take about as much memory together as their whole value. */
 const MEASURED_BYTES = 1024 * 1024;
 const KEYS_PER_UPDATE = 1024;
+/** A large cluster has keys in nearly every slot. */
+const MIN_COVERED_SHARE = 0.99;
 const BACKLOG_NOTE =
-  'the memory of Redis includes its replication backlog; to exclude that, give the address of the server';
+  'the memory of the source includes its replication backlog; to exclude that, give the address of the server';
 const AOF_REMEDY = 'run BGREWRITEAOF first, or give an RDB file or the address of the server';
 
-/** Rejects with a DcacheError if the input is damaged, or has commands but no snapshot. */
-export async function sampleFiles(input: Input, scratch: ScratchSpace, progress: Progress): Promise<DataSample> {
+/**
+ * Samples the inputs as the shards of one cluster. Rejects with a DcacheError if one is damaged, or has commands but no
+ * snapshot.
+ */
+export async function sampleFiles(
+  inputs: readonly Input[],
+  scratch: ScratchSpace,
+  progress: Progress,
+): Promise<DataSample> {
   const keys = new FileKeys();
-  const notes: string[] = [];
-  let redisBytes: number | undefined;
+  const shards: Shard[] = [];
+  for (const [i, input] of inputs.entries()) {
+    const doneBytes = sizeOf(inputs.slice(0, i).flatMap(({ files }) => files)) ?? 0;
+    shards.push(await readShard(input, keys, scratch, (bytes, note) => progress.update(doneBytes + bytes, note)));
+  }
+  const usedBytes = shards.reduce((sum, { usedBytes: bytes = NaN }) => sum + bytes, 0);
+  const { sample, counts, expired, leftOut } = keys;
+  return {
+    keys: sample.weighted(),
+    counts,
+    unsampledBytes: 0,
+    redisBytes: Number.isNaN(usedBytes) ? undefined : usedBytes,
+    expired,
+    leftOut,
+    notes: [...new Set(shards.flatMap(({ notes }) => notes)), ...coverageNotes(shards)],
+  };
+}
+
+interface Shard {
+  readonly name: string;
+  usedBytes: number | undefined;
+  /** The slots that have keys, if the file is from a Redis Cluster. */
+  readonly slots: Set<number>;
+  readonly notes: string[];
+}
+
+async function readShard(
+  input: Input,
+  keys: FileKeys,
+  scratch: ScratchSpace,
+  update: Progress['update'],
+): Promise<Shard> {
+  const shard: Shard = { name: input.name, usedBytes: undefined, slots: new Set(), notes: [] };
+  const { notes } = shard;
+  const seenBefore = keys.seen;
   let [commands, commandBytes] = [0, 0];
   await visitFiles(input.files, {
     onRdb: async (chunks, position) => {
@@ -49,12 +92,13 @@ export async function sampleFiles(input: Input, scratch: ScratchSpace, progress:
       for await (const entry of reader.read(chunks)) {
         if (entry.type === 'metadata') keys.leftOut.add('metadata', entry.name, entry.description);
         if (entry.type !== 'key') continue;
+        if (reader.hasSlotInfo) shard.slots.add(slotOf(entry.name));
         keys.add(entry, (savedAtMs ??= 1000 * (numberIn(reader, 'ctime') ?? Date.now() / 1000)));
-        if (keys.seen % KEYS_PER_UPDATE === 0) progress.update(position + reader.offset, `${keys.seen} keys`);
+        if (keys.seen % KEYS_PER_UPDATE === 0) update(position + reader.offset, `${keys.seen} keys`);
       }
-      redisBytes = numberIn(reader, 'used-mem');
+      shard.usedBytes = numberIn(reader, 'used-mem');
       // Only a server that takes part in replication writes this field.
-      if (redisBytes !== undefined && reader.aux.has('repl-id')) notes.push(BACKLOG_NOTE);
+      if (shard.usedBytes !== undefined && reader.aux.has('repl-id')) notes.push(BACKLOG_NOTE);
       return reader.rest;
     },
     onCommands: (batch, position) => {
@@ -62,23 +106,42 @@ export async function sampleFiles(input: Input, scratch: ScratchSpace, progress:
         commands++;
         commandBytes += args.reduce((sum, { length }) => sum + length, 0);
       }
-      progress.update(position, `${commands} commands`);
+      update(position, `${commands} commands`);
     },
     onTruncated: ({ name }) => notes.push(`${name} ends within a command or transaction`),
   });
 
   if (commands > 0) {
     const tail = `${counted(commands, 'command', 'commands')} (${formatBytes(commandBytes)})`;
-    if (keys.seen === 0) {
+    if (keys.seen === seenBefore) {
       const problem = `${input.name} has ${tail} but no snapshot with keys, and an estimate does not replay commands`;
       throw new DcacheError('INVALID_ARGUMENT', `${problem}; ${AOF_REMEDY}`);
     }
     notes.push(`the estimate is for the AOF's snapshot, without the ${tail} after it; to include them, ${AOF_REMEDY}`);
   }
-  if (redisBytes === undefined)
-    notes.push('the file has no used-mem field, so the memory of Redis is unknown; give the address of the server');
-  const { sample, counts, expired, leftOut } = keys;
-  return { keys: sample.weighted(), counts, unsampledBytes: 0, redisBytes, expired, leftOut, notes };
+  if (shard.usedBytes === undefined)
+    notes.push(
+      `${input.name} has no used-mem field, so the memory of the source is unknown; give the address of the server, or --data-size`,
+    );
+  return shard;
+}
+
+/** Points out files of a Redis Cluster that may be missing, or that hold the same keys. */
+function coverageNotes(shards: readonly Shard[]): readonly string[] {
+  const owners = new Map<number, string>();
+  const notes = new Set<string>();
+  for (const { name, slots } of shards)
+    for (const slot of slots) {
+      const other = owners.get(slot);
+      if (other === undefined) owners.set(slot, name);
+      else
+        notes.add(`${other} and ${name} have keys of the same slots, and both count; leave out the files of replicas`);
+    }
+  if (owners.size > 0 && owners.size < MIN_COVERED_SHARE * SLOT_COUNT) {
+    const covered = `has keys in ${amount(owners.size)} of ${amount(SLOT_COUNT)} slots`;
+    notes.add(`the data is from a Redis Cluster, and ${covered}; be sure to give the files of all primaries`);
+  }
+  return [...notes];
 }
 
 function numberIn({ aux }: RdbReader, field: string): number | undefined {

@@ -1,23 +1,24 @@
-/** Plans the machines and settings of one cluster, and decides whether Valkey is the better choice. Pure. */
-import { amount } from '../../base/amounts.js';
+/** Plans the machines of a dcache cluster and of a Valkey for the same demand, and prices both. Pure. */
 import { LIMITS } from '../../base/limits.js';
 import { heapBoundOf } from '../../node/memory/usable-memory.js';
 import { type ClusterMemory, memoryOn, type Placed, type Shape } from './cluster-memory.js';
-import { busyCores, forecastLoad, type LoadForecast, type Workload } from './request-costs.js';
+import type { HotSlot } from './hot-slots.js';
+import { type Bill, billOf, MAX_UTILIZATION, type Prices } from './pricing.js';
+import {
+  busyCores,
+  forecastLoad,
+  forecastValkey,
+  type LoadForecast,
+  primaryCores,
+  scaledRates,
+  type Workload,
+} from './request-costs.js';
 import { spread, survivesZone } from './zones.js';
 
 const MIB = 1024 ** 2;
 const GIB = 1024 ** 3;
-/** A smaller difference from Valkey is within the error of the estimate. */
-export const MARGIN = 0.1;
-/** The percentage of a Valkey machine that is assumed to stay free for fragmentation, forks and buffers. */
-export const VALKEY_HEADROOM_PERCENT = 25;
-/** Background jobs, such as a resync, take up to half of a worker's time. */
-const MAX_UTILIZATION = 0.5;
-/** The cores of a machine beyond its workers, for their other threads and the kernel. */
+/** The cores of a machine beyond those that serve requests, for other threads and the kernel. */
 const SPARE_CORES = 1;
-/** The assumed memory per core of a general-purpose machine. */
-const GIB_PER_CORE = 4;
 /** Node's default on a large machine. */
 const HEAP_LIMIT_BYTES = 4 * GIB;
 /** The disk space per byte of the memory limit, and per worker for its logs (docs/operations/sizing.md#disk). */
@@ -27,6 +28,111 @@ const LOG_BYTES = 512 * MIB;
 
 /** Node settings by flag name. */
 export type Settings = Readonly<Record<string, string | number>>;
+
+/** What a cluster must hold and serve, and at which prices. */
+export interface Demand {
+  readonly data: Placed;
+  /** The slot with the most keys. Requests are assumed to be spread as the keys are. */
+  readonly busiestSlot?: HotSlot | undefined;
+  readonly workload: Workload | undefined;
+  readonly prices: Prices;
+}
+
+export interface Cluster {
+  readonly shape: Shape & { readonly workers: number };
+  readonly memory: ClusterMemory;
+  /** Per machine. */
+  readonly cores: number;
+  /** Undefined without request rates, and in raft mode. */
+  readonly load: LoadForecast | undefined;
+  readonly bill: Bill;
+  /** Why this cluster cannot hold the data or serve the load. */
+  readonly problem: string | undefined;
+}
+
+const maxWorkersOn = (machines: number): number => Math.floor(LIMITS.maxNodes / machines);
+
+/** Judges only the load that more workers would spread. */
+function isOverloaded({ nodes, code }: Shape, workers: number, { workload, busiestSlot }: Demand): boolean {
+  if (code === undefined || workload === undefined) return false;
+  const rates = scaledRates(workload.rates, 1 - (busiestSlot?.share ?? 0));
+  return busyCores({ ...workload, rates }, code, nodes * workers) > MAX_UTILIZATION * nodes * workers;
+}
+
+function exceedsHeap({ code }: Shape, workers: number, { maxMemoryBytes }: ClusterMemory): boolean {
+  return code !== undefined && maxMemoryBytes > workers * heapBoundOf(HEAP_LIMIT_BYTES, code);
+}
+
+/** Returns a function that gives the memory of a shape for a number of workers, and computes each only once. */
+export function memoryByWorkers(shape: Shape, data: Placed): (workers: number) => ClusterMemory {
+  const known: ClusterMemory[] = [];
+  return (workers) => (known[workers] ??= memoryOn({ ...shape, workers }, data));
+}
+
+/** Plans the given number of workers, or else the fewest that serve the load and hold the data, or the most. */
+export function planCluster(given: Shape, demand: Demand, memoryFor = memoryByWorkers(given, demand.data)): Cluster {
+  const { nodes: machines, code, zones = 1 } = given;
+  const maxWorkers = code === undefined ? 1 : (given.workers ?? maxWorkersOn(machines));
+  let workers = Math.min(given.workers ?? 1, maxWorkers);
+  while (
+    workers < maxWorkers &&
+    (isOverloaded(given, workers, demand) || exceedsHeap(given, workers, memoryFor(workers)))
+  )
+    workers++;
+  const [shape, memory, cores] = [{ ...given, workers }, memoryFor(workers), workers + SPARE_CORES];
+  const load = code && demand.workload && forecastLoad(demand.workload, code, { machines, workers, zones });
+  const memoryBytes = machines * memory.machineBytes;
+  const bill = billOf({ memoryBytes, cores: machines * cores, zoneBytes: load?.zoneBytes ?? 0 }, demand.prices);
+  return { shape, memory, cores, load, bill, problem: problemOf(shape, memory, demand) };
+}
+
+function problemOf(shape: Cluster['shape'], memory: ClusterMemory, demand: Demand): string | undefined {
+  const { nodes, code, workers } = shape;
+  const { workload, busiestSlot: slot } = demand;
+  if (memory.problem !== undefined) return memory.problem;
+  if (code && workload && slot && slot.share * primaryCores(workload) > MAX_UTILIZATION) {
+    const keys = `${slot.name} has ${Math.round(100 * slot.share)}% of the keys`;
+    return `${keys}, and the one core that serves it would be more than half busy; split it`;
+  }
+  const remedy = workers < maxWorkersOn(nodes) ? 'raise --workers' : `a cluster has at most ${LIMITS.maxNodes} workers`;
+  if (isOverloaded(shape, workers, demand)) return `the workers would be more than half busy; ${remedy}`;
+  if (exceedsHeap(shape, workers, memory)) return `a worker would outgrow its JavaScript heap; ${remedy}`;
+  return undefined;
+}
+
+/** One copy of the data in Valkey. */
+export interface ValkeyCopy {
+  readonly usedBytes: number;
+  /** It includes the headroom. */
+  readonly machineBytes: number;
+}
+
+export interface ValkeyPlan {
+  readonly replicas: number;
+  readonly machines: number;
+  readonly totalBytes: number;
+  /** The memory to buy for each copy of the data, and for all. */
+  readonly machineBytes: number;
+  readonly purchaseBytes: number;
+  /** Per machine. */
+  readonly cores: number;
+  readonly bill: Bill;
+}
+
+/** Gives each copy a machine. A load that needs several cores is sharded, with the primaries spread over the machines. */
+export function planValkey(
+  replicas: number,
+  { usedBytes, machineBytes }: ValkeyCopy,
+  zones: number | undefined,
+  { workload, prices }: Pick<Demand, 'workload' | 'prices'>,
+): ValkeyPlan {
+  const machines = replicas + 1;
+  const { busyCores: busy = 0, zoneBytes = 0 } = workload ? forecastValkey(workload, replicas, zones ?? 1) : {};
+  const cores = Math.max(1, Math.ceil(busy / MAX_UTILIZATION / machines)) + SPARE_CORES;
+  const purchaseBytes = machines * machineBytes;
+  const bill = billOf({ memoryBytes: purchaseBytes, cores: machines * cores, zoneBytes }, prices);
+  return { replicas, machines, totalBytes: machines * usedBytes, machineBytes, purchaseBytes, cores, bill };
+}
 
 export interface Purchase {
   readonly machines: number;
@@ -39,65 +145,27 @@ export interface Purchase {
   readonly machineBytes: number;
   readonly diskBytes: number;
   readonly workload: Workload | null;
-  /** Null without request rates, and in raft mode. */
   readonly load: LoadForecast | null;
+  readonly bill: Bill;
   readonly settings: Settings;
   readonly helmValues: object;
-  /** Why this cluster cannot hold the data or serve the load. */
   readonly problem: string | null;
-  readonly choice: 'dcache' | 'valkey' | 'unknown';
-  readonly reason: string;
 }
 
-const maxWorkersOn = (machines: number): number => Math.floor(LIMITS.maxNodes / machines);
-
-function isOverloaded({ nodes, code }: Shape, workers: number, workload: Workload | undefined): boolean {
-  if (code === undefined || workload === undefined) return false;
-  return busyCores(workload, code, nodes * workers) > MAX_UTILIZATION * nodes * workers;
-}
-
-function exceedsHeap({ code }: Shape, workers: number, { maxMemoryBytes }: ClusterMemory): boolean {
-  return code !== undefined && maxMemoryBytes > workers * heapBoundOf(HEAP_LIMIT_BYTES, code);
-}
-
-/** Returns the given number of workers, or else the fewest that serve the load and hold the data, or the most. */
-export function planWorkers(shape: Shape, data: Placed, workload: Workload | undefined): number {
-  if (shape.code === undefined) return 1;
-  if (shape.workers !== undefined) return shape.workers;
-  const max = maxWorkersOn(shape.nodes);
-  for (let workers = 1; workers < max; workers++) {
-    if (isOverloaded(shape, workers, workload)) continue;
-    if (!exceedsHeap(shape, workers, memoryOn({ ...shape, workers }, data))) return workers;
-  }
-  return max;
-}
-
-export interface PurchaseInput {
-  readonly shape: Shape;
-  readonly memory: ClusterMemory;
-  readonly workload: Workload | undefined;
-  /** The settings that are passed on, such as `persist`. */
-  readonly settings: Settings;
-  /** The memory to buy for one copy of the data in Valkey. */
-  readonly valkeyBytes: number | undefined;
-}
-
-export function planPurchase(input: PurchaseInput): Purchase {
-  const { shape, memory, workload } = input;
-  const { nodes: machines, code, zones, eviction, workers = 1 } = shape;
+/** @param passedOn Further settings, such as `persist`. */
+export function purchaseOf(cluster: Cluster, workload: Workload | undefined, passedOn: Settings): Purchase {
+  const { shape, memory, cores, load, bill, problem } = cluster;
+  const { nodes: machines, code, zones, eviction, workers } = shape;
   const { machineBytes, maxMemoryBytes } = memory;
-  const cores = workers + SPARE_CORES;
-  const diskFactor = code === undefined ? RAFT_DISK_FACTOR : (DISK_FACTORS[input.settings['persist'] ?? 'stop'] ?? 1);
+  const diskFactor = code === undefined ? RAFT_DISK_FACTOR : (DISK_FACTORS[passedOn['persist'] ?? 'stop'] ?? 1);
   const diskGib = Math.ceil((diskFactor * maxMemoryBytes + workers * LOG_BYTES) / GIB);
-  const load = code && workload && forecastLoad(workload, code, { machines, workers, zones: zones ?? 1 });
   const layout = { mode: code === undefined ? 'raft' : 'ecc', ...code };
   const settings = {
     ...(workers > 1 && { workers }),
     'max-memory': `${maxMemoryBytes / MIB}mb`,
     ...(eviction !== undefined && { eviction }),
-    ...input.settings,
+    ...passedOn,
   };
-  const problem = problemOf(input);
   return {
     machines,
     machinesByZone: zones === undefined ? null : spread(machines, zones),
@@ -108,46 +176,16 @@ export function planPurchase(input: PurchaseInput): Purchase {
     diskBytes: diskGib * GIB,
     workload: workload ?? null,
     load: load ?? null,
+    bill,
     settings: { ...layout, ...settings },
     helmValues: {
       ...layout,
       founders: machines,
+      ...(zones !== undefined && zones > 1 && { zones: Math.min(zones, machines) }),
       settings,
       resources: { requests: { cpu: String(cores) }, limits: { memory: `${machineBytes / MIB}Mi` } },
       storage: { size: `${diskGib}Gi` },
     },
     problem: problem ?? null,
-    ...choose(input, load, problem),
   };
-}
-
-function problemOf({ shape, memory, workload }: PurchaseInput): string | undefined {
-  const { nodes, workers = 1 } = shape;
-  if (memory.problem !== undefined) return memory.problem;
-  const remedy = workers < maxWorkersOn(nodes) ? 'raise --workers' : `a cluster has at most ${LIMITS.maxNodes} workers`;
-  if (isOverloaded(shape, workers, workload)) return `the workers would be more than half busy; ${remedy}`;
-  if (exceedsHeap(shape, workers, memory)) return `a worker would outgrow its JavaScript heap; ${remedy}`;
-  return undefined;
-}
-
-function choose(
-  { shape, memory, valkeyBytes }: PurchaseInput,
-  load: LoadForecast | undefined,
-  problem: string | undefined,
-): Pick<Purchase, 'choice' | 'reason'> {
-  if (problem !== undefined) return { choice: 'valkey', reason: 'this cluster would not suffice' };
-  if (valkeyBytes === undefined) return { choice: 'unknown', reason: 'the memory of the source is unknown' };
-  const rivalBytes = valkeyBytes * (memory.toleratedFailures + 1);
-  const ratio = (shape.nodes * memory.machineBytes) / rivalBytes;
-  if (ratio >= 1 - MARGIN) {
-    const needs = ratio > 1 + MARGIN ? 'less' : 'about as much';
-    return { choice: 'valkey', reason: `it tolerates as many failures with ${needs} memory, and takes less CPU time` };
-  }
-  const cores = (load?.busyCores ?? 0) / MAX_UTILIZATION;
-  if (cores * GIB_PER_CORE * GIB >= rivalBytes) {
-    const reason = `dcache needs ${amount(cores)} cores, and at ${GIB_PER_CORE} GiB per core those machines would hold Valkey's replicas too`;
-    return { choice: 'valkey', reason };
-  }
-  const saved = Math.round(100 * (1 - ratio));
-  return { choice: 'dcache', reason: `it tolerates as many failures as Valkey with ${saved}% less memory` };
 }

@@ -1,91 +1,86 @@
 /**
- * Forecasts the CPU time and the traffic of requests at the plain Redis ports of ecc mode. Pure.
+ * Forecasts the CPU time and the traffic of a workload in ecc mode and on Valkey, from the unit costs. Pure.
  *
- * The constants are the figures of docs/reference/performance.md and docs/operations/sizing.md, for five nodes with
- * RS(3,2) and for Valkey with two replicas. `npm run bench -- forecast` compares the result with real clusters.
+ * `npm run bench -- forecast` compares the result with real clusters.
  */
 import type { Code } from '../../core/cluster/code-layout.js';
+import { type EntrySize, requestCostsOf } from './pricing.js';
+import { BATCH_KEYS, BATCH_US, HOP, IDLE_NODE, MEASURED_COPIES, type SystemName, UNIT_COSTS } from './unit-costs.js';
 import { crossingShare } from './zones.js';
 
 /** Requests per second. */
 export type Rates = Readonly<Record<'reads' | 'writes' | 'mgets' | 'msets' | 'scripts', number>>;
 export const NO_REQUESTS: Rates = { reads: 0, writes: 0, mgets: 0, msets: 0, scripts: 0 };
 
-export interface Workload {
+/** A cluster client sends each request to the key's primary. At a plain port, most requests take a hop to it. */
+export const CLIENT_KINDS = ['cluster', 'plain'] as const;
+export type ClientKind = (typeof CLIENT_KINDS)[number];
+
+export interface Workload extends EntrySize {
   readonly rates: Rates;
-  readonly valueBytes: number;
-  /** The share of a value that remains after compression. */
-  readonly storedShare: number;
+  readonly clients: ClientKind;
 }
 
 const KIB = 1024;
-const SIZES = [KIB, 16 * KIB, 128 * KIB, 2048 * KIB] as const;
-/** A figure for each of `SIZES`. */
-type BySize = readonly [number, number, number, number];
 
-/** The CPU time of all servers per request, in microseconds. */
-interface CpuCosts {
-  readonly read: BySize;
-  readonly write: BySize;
-  readonly mget: number;
-  readonly mset: number;
-  readonly script: number;
+export const totalRateOf = (rates: Rates): number => Object.values(rates).reduce((sum, rate) => sum + rate, 0);
+
+export function scaledRates({ reads, writes, mgets, msets, scripts }: Rates, by: number): Rates {
+  return { reads: reads * by, writes: writes * by, mgets: mgets * by, msets: msets * by, scripts: scripts * by };
 }
 
-const DCACHE: CpuCosts = {
-  read: [112, 198, 552, 9_405],
-  write: [581, 2_094, 7_241, 85_273],
-  mget: 502,
-  mset: 5_236,
-  script: 996,
-};
-const VALKEY: CpuCosts = { read: [21, 27, 84, 792], write: [58, 94, 430, 6_833], mget: 33, mset: 131, script: 77 };
-const MEASURED_COPIES = 3;
-/** A server's statistics do not say how many keys an MGET or MSET has. This many were measured. */
-export const BATCH_KEYS = 10;
-const COMPRESSED_READ_FACTOR: BySize = [1.1, 1.1, 1.9, 1.9];
-const COMPRESSED_WRITE_FACTOR = 1.4;
-/** The store leaves values as they are unless they shrink to this share. */
-const COMPRESSED_SHARE = 0.9;
-const IDLE_CORES_PER_NODE = 0.04;
+const writtenKeys = ({ writes, msets }: Rates): number => writes + BATCH_KEYS * msets;
 
-/** The bytes beside the value in a forwarded request with its reply, in a log entry, and in Valkey's replication. */
-const OVERHEAD_BYTES = { request: 24, entry: 88, valkey: 36 };
-/**
- * The bytes that each parity holder gets per byte of uniformly random overwrites, because cleaning moves other records
- * and updates their parity. They are from `npm run bench -- forecast`, whose nodes are as full as is advised, and the last
- * from `sizes`.
- */
-const WRITE_AMPLIFICATION: BySize = [5, 4.2, 2.6, 1.9];
-const IDLE_BYTES_PER_NODE = 5_800;
-
-/** Interpolates between the measured sizes, and takes the nearest figure outside them. */
-function atSize(figures: BySize, bytes: number): number {
-  let [fromBytes, from] = [0, figures[0]];
-  for (const i of [0, 1, 2, 3] as const) {
-    if (bytes <= SIZES[i]) return from + ((figures[i] - from) * (bytes - fromBytes)) / (SIZES[i] - fromBytes);
-    [fromBytes, from] = [SIZES[i], figures[i]];
-  }
-  return from;
-}
-
-function coresOf(costs: CpuCosts, { rates, valueBytes, storedShare }: Workload, copies: number): number {
-  const microsecondsOf = (single: BySize, singles: number, batch: number, batches: number): number => {
-    const each = atSize(single, valueBytes) * Math.max(1, valueBytes / SIZES[3]);
-    return singles * each + batches * (batch + BATCH_KEYS * (each - single[0]));
-  };
-  let reads = microsecondsOf(costs.read, rates.reads, costs.mget, rates.mgets);
-  let writes = microsecondsOf(costs.write, rates.writes, costs.mset, rates.msets);
-  if (storedShare < COMPRESSED_SHARE) {
-    reads *= atSize(COMPRESSED_READ_FACTOR, valueBytes);
-    writes *= COMPRESSED_WRITE_FACTOR;
-  }
-  return (reads + (writes * copies) / MEASURED_COPIES + rates.scripts * costs.script) / 1e6;
+/** Returns the cores that the requests keep busy on this many copies of each key. */
+function coresOf(system: SystemName, workload: Workload, copies: number): number {
+  const { rates, valueBytes, clients } = workload;
+  const { getUs, setUs } = requestCostsOf(system, workload, UNIT_COSTS);
+  const small = requestCostsOf(
+    system,
+    { ...workload, valueBytes: Math.min(valueBytes, KIB), storedShare: 1 },
+    UNIT_COSTS,
+  );
+  const { mget, mset, script } = BATCH_US[system];
+  const reads = rates.reads * getUs + rates.mgets * (mget + BATCH_KEYS * Math.max(0, getUs - small.getUs));
+  const writes = rates.writes * setUs + rates.msets * (mset + BATCH_KEYS * Math.max(0, setUs - small.setUs));
+  // Batches and scripts were measured at a plain port, so they include their hops.
+  const hopUs = system === 'dcache' && clients === 'plain' ? HOP.us + (HOP.usPerKib * valueBytes) / KIB : 0;
+  const hops = (rates.reads + rates.writes) * hopUs;
+  return (reads + (writes * copies) / MEASURED_COPIES + rates.scripts * script + hops) / 1e6;
 }
 
 /** Returns the cores that all nodes together keep busy. */
 export function busyCores(workload: Workload, { m }: Code, nodes: number): number {
-  return coresOf(DCACHE, workload, m + 1) + nodes * IDLE_CORES_PER_NODE;
+  return coresOf('dcache', workload, m + 1) + nodes * IDLE_NODE.cores;
+}
+
+/** Returns the part of `busyCores` that falls on the primaries of the keys. */
+export function primaryCores(workload: Workload): number {
+  return coresOf('dcache', { ...workload, clients: 'cluster' }, 1);
+}
+
+/** Returns the bytes per second that the writes send to this many replicas or parity holders. */
+function replicatedBytes(system: SystemName, workload: Workload, replicas: number): number {
+  const { setBytes } = requestCostsOf(system, workload, UNIT_COSTS);
+  return (writtenKeys(workload.rates) * setBytes * replicas) / (MEASURED_COPIES - 1);
+}
+
+/** Returns the share of the traffic within a group that goes to another machine or zone. */
+function peerShare(members: number, domains: number): number {
+  return members === 1 ? 0 : (crossingShare(members, domains) * members) / (members - 1);
+}
+
+/** Traffic is in bytes per second. */
+export interface ValkeyLoad {
+  readonly busyCores: number;
+  readonly zoneBytes: number;
+}
+
+export function forecastValkey(workload: Workload, replicas: number, zones: number): ValkeyLoad {
+  return {
+    busyCores: coresOf('valkey', workload, replicas + 1),
+    zoneBytes: Math.round(replicatedBytes('valkey', workload, replicas) * peerShare(replicas + 1, zones)),
+  };
 }
 
 /** The cost of a workload, and its cost on Valkey with m replicas. Traffic is in bytes per second. */
@@ -105,23 +100,20 @@ export function forecastLoad(
   code: Code,
   { machines, workers, zones }: Readonly<Record<'machines' | 'workers' | 'zones', number>>,
 ): LoadForecast {
-  const { rates, valueBytes, storedShare } = workload;
+  const { rates, valueBytes, clients } = workload;
   const { k, m } = code;
-  const writes = rates.writes + BATCH_KEYS * rates.msets;
-  const requestBytes = (writes + rates.reads + BATCH_KEYS * rates.mgets) * (valueBytes + OVERHEAD_BYTES.request);
-  const loggedBytes =
-    writes * (valueBytes * storedShare + OVERHEAD_BYTES.entry) * atSize(WRITE_AMPLIFICATION, valueBytes);
-  const peerBytes = m * loggedBytes + machines * workers * IDLE_BYTES_PER_NODE;
-  const peerShare = (members: number, domains: number): number =>
-    members === 1 ? 0 : (crossingShare(members, domains) * members) / (members - 1);
+  const requestBytes = (writtenKeys(rates) + rates.reads + BATCH_KEYS * rates.mgets) * (valueBytes + HOP.bytes);
+  const hopBytes = clients === 'plain' ? requestBytes : 0;
+  const peerBytes = replicatedBytes('dcache', workload, m) + machines * workers * IDLE_NODE.bytesPerSecond;
   const bytesBetween = (domains: number): number =>
-    Math.round(requestBytes * crossingShare(machines, domains) + peerBytes * peerShare(k + m, domains));
+    Math.round(hopBytes * crossingShare(machines, domains) + peerBytes * peerShare(k + m, domains));
+  const valkey = forecastValkey(workload, m, zones);
   return {
     busyCores: busyCores(workload, code, machines * workers),
-    valkeyBusyCores: coresOf(VALKEY, { ...workload, storedShare: 1 }, m + 1),
+    valkeyBusyCores: valkey.busyCores,
     networkBytes: bytesBetween(machines),
     zoneBytes: bytesBetween(zones),
-    valkeyZoneBytes: Math.round(writes * m * (valueBytes + OVERHEAD_BYTES.valkey) * peerShare(m + 1, zones)),
+    valkeyZoneBytes: valkey.zoneBytes,
     clientZoneBytes: Math.round(requestBytes * (1 - 1 / zones)),
   };
 }

@@ -38,6 +38,11 @@ export interface DataSample {
   readonly unsampledBytes: number;
   /** The memory of Redis without replicas, if the source reports it. A note says why it does not. */
   readonly redisBytes: number | undefined;
+  /** The `maxmemory-policy` and `maxmemory` of a server that reports them. A limit of 0 is none. */
+  readonly policyName?: string | undefined;
+  readonly maxMemoryBytes?: number | undefined;
+  /** Whether the keys stand for a description, and come from no source. */
+  readonly isMadeUp?: boolean;
   /** The number of keys that had expired when a file was saved, which are left out, and of those that have since. */
   readonly expired: { readonly before: number; readonly since: number };
   readonly leftOut: OmissionReport;

@@ -117,6 +117,7 @@ class ServerSampler {
       counts,
       unsampledBytes: this.missedBytes(memory) + unreadBytes,
       redisBytes: await this.redisBytesOf(memory),
+      ...(await this.fetchLimit()),
       expired: { before: 0, since: 0 },
       leftOut,
       notes,
@@ -175,17 +176,25 @@ class ServerSampler {
     return { usedBytes, datasetBytes, bufferBytes };
   }
 
+  private async fetchLimit(): Promise<Pick<DataSample, 'policyName' | 'maxMemoryBytes'>> {
+    const all = await Promise.all(this.source.primaries.connections.map((connection) => connection.info('memory')));
+    return {
+      policyName: all[0]?.get('maxmemory_policy'),
+      maxMemoryBytes: sumOf(all, (fields) => Number(fields.get('maxmemory') ?? 0)),
+    };
+  }
+
   private async redisBytesOf(memory: ServerMemory | string): Promise<number | undefined> {
     if (typeof memory !== 'string') {
       if (memory.bufferBytes >= MIN_NOTED_BUFFER_BYTES)
         this.notes.push(
-          `the memory of Redis excludes ${formatBytes(memory.bufferBytes)} in its replication backlog and its client and AOF buffers`,
+          `the memory of the source excludes ${formatBytes(memory.bufferBytes)} in its replication backlog and its client and AOF buffers`,
         );
       return memory.usedBytes;
     }
     if (!this.hasSizes || (await this.source.dcacheCluster()) !== undefined)
-      return void this.notes.push(`${memory}, so the memory of Redis is unknown`);
-    this.notes.push(`${memory}, so the memory of Redis is the sum of MEMORY USAGE, which omits its own overhead`);
+      return void this.notes.push(`${memory}, so the memory of the source is unknown`);
+    this.notes.push(`${memory}, so the memory of the source is the sum of MEMORY USAGE, which omits its own overhead`);
     return Math.round(this.extrapolatedBytes);
   }
 

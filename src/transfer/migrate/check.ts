@@ -15,6 +15,7 @@ import { memoryOn, type Shape } from '../estimate/cluster-memory.js';
 import { isSupportedType, type SizedKey } from '../estimate/key-scan.js';
 import { measure } from '../estimate/measure.js';
 import { sampleServer } from '../estimate/server-sample.js';
+import { policyMismatch, policyOf } from '../estimate/source-policy.js';
 import type { RedisConnection } from '../redis-source/connection.js';
 import { problemOf } from '../redis-source/read-entries.js';
 import type { RedisSource } from '../redis-source/redis-source.js';
@@ -99,8 +100,15 @@ export class SourceCheck {
       if (!isSupportedType(type)) problems.add(`${count} keys have the unsupported type ${type}`);
     if (this.refusedKeys > MAX_NAMED) problems.add(`${this.refusedKeys - MAX_NAMED} more keys exceed a limit`);
     for (const problem of redis.hidden.values()) problems.add(problem);
+    const mismatch = policyMismatch(sample, destination.eviction);
+    if (mismatch !== undefined) (mismatch.isProblem ? problems : notes).add(mismatch.text);
+    const eviction = destination.eviction ?? policyOf(sample);
     const size = await measure(sample, { isOn: compresses, exceptPrefixes: [] });
-    const { dataBytes: estimatedBytes, maxMemoryBytes: maxMemoryBytesPerNode, problem } = memoryOn(destination, size);
+    const {
+      dataBytes: estimatedBytes,
+      maxMemoryBytes: maxMemoryBytesPerNode,
+      problem,
+    } = memoryOn({ ...destination, eviction }, size);
     if (problem !== undefined) problems.add(problem);
     if (maxMemoryBytesPerNode > limitBytes)
       problems.add(`the memory limit of a node is only ${formatBytes(limitBytes)}`);

@@ -21,7 +21,7 @@ const WORKLOAD: Workload = { name: 'w', keyBytes: 16, valueBytes: 1_000, request
 
 const price = (workload: Partial<Workload>, assumed: Partial<Assumptions> = {}): PricedWorkload =>
   priceWorkloads([{ ...WORKLOAD, ...workload }], COSTS, { ...ASSUMED, ...assumed })[0]!;
-const about = (memory: number, cpu: number, traffic: number): unknown => ({
+const about = (memory: number, cpu: number, traffic: number): object => ({
   memory: expect.closeTo(memory) as unknown,
   cpu: expect.closeTo(cpu) as unknown,
   traffic: expect.closeTo(traffic) as unknown,
@@ -33,8 +33,8 @@ const getUs = (workload: Partial<Workload>): number =>
 test('prices memory, CPU time and traffic at a measured size', () => {
   const { dcache, valkey, ratio } = price({});
   // 10 GiB, 0.19 cores and 2,104 GB, beside 16 GiB, 0.022 cores and 526 GB.
-  expect(dcache).toEqual(about(20, 3.8, 21.04));
-  expect(valkey).toEqual(about(32, 0.44, 5.26));
+  expect(dcache).toMatchObject(about(20, 3.8, 21.04));
+  expect(valkey).toMatchObject(about(32, 0.44, 5.26));
   expect(ratio).toBeCloseTo(1.19);
 });
 
@@ -54,7 +54,7 @@ test('extrapolates no negative cost', () => {
 
 test('lets compression trade CPU time for memory and traffic, only in dcache and not for tiny values', () => {
   const { dcache, valkey } = price({}, { storedShare: 0.5 });
-  expect(dcache).toEqual(about((20 * 516) / 1_016, 4.78, 10.52));
+  expect(dcache).toMatchObject(about((20 * 516) / 1_016, 4.78, 10.52));
   expect(valkey).toEqual(price({}).valkey);
   expect(price({ valueBytes: 40 }, { storedShare: 0.5 })).toEqual(price({ valueBytes: 40 }));
 });

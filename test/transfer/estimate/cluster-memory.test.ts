@@ -1,5 +1,7 @@
 import { expect, test } from 'vitest';
 import { memoryOn, PROCESS_BYTES } from '../../../src/transfer/estimate/cluster-memory.js';
+import { usableBytesWith } from '../../../src/core/replication/memory/memory-reserve.js';
+import { MIN_WRITABLE_SHARE } from '../../../src/service/reports/status/writable-memory.js';
 import { minMemoryBytes } from '../../../src/node/config/ecc-config.js';
 
 const GIB = 1024 ** 3;
@@ -25,6 +27,16 @@ test.each([
   expect(memory.totalBytes).toBe(memory.dataBytes + shape.nodes * PROCESS_BYTES);
   expect(memory.nodeBytes / memory.totalBytes).toBeCloseTo(1 / shape.nodes);
   expect(memory.maxMemoryBytes).toBeGreaterThan((1.24 * memory.dataBytes) / shape.nodes);
+});
+
+test.each([0.05, 0.3, 30])('a planned node for %d GiB is clearly below the alert for its memory', (gib) => {
+  for (const eviction of ['noeviction', 'ttl', 'volatile-lru'] as const)
+    for (const { nodes, code } of [FIVE, { nodes: 3, code: { k: 2, m: 1 } }, { nodes: 10, code: { k: 8, m: 2 } }]) {
+      const { maxMemoryBytes, dataBytes } = memoryOn({ nodes, code, eviction }, spread(gib * GIB));
+      const shardCounts = { data: 4 * code.k, parity: 4 * code.m };
+      const capacityBytes = usableBytesWith(undefined, eviction)(maxMemoryBytes, code, shardCounts);
+      expect(1 - dataBytes / nodes / capacityBytes).toBeGreaterThan(1.25 * MIN_WRITABLE_SHARE);
+    }
 });
 
 test('data in one hash slot has m full copies as parity, and the limit is that of the fullest node', () => {

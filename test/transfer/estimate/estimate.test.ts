@@ -3,6 +3,9 @@ import { describe, expect, test } from 'vitest';
 import { SILENT } from '../../../src/admin/progress.js';
 import { type Estimate, estimate, USUAL_SHAPES } from '../../../src/transfer/estimate/estimate.js';
 import { estimateLines } from '../../../src/cli/tables/estimate-lines.js';
+import { describedSample, scaledSample } from '../../../src/transfer/estimate/described-sample.js';
+import { NO_REQUESTS } from '../../../src/transfer/estimate/request-costs.js';
+import type { Input } from '../../../src/transfer/restore/redis-files.js';
 import { sampleFiles } from '../../../src/transfer/estimate/file-sample.js';
 import { measure } from '../../../src/transfer/estimate/measure.js';
 import { type DataSample, PART_BYTES, partOfFields } from '../../../src/transfer/estimate/sample.js';
@@ -36,12 +39,15 @@ function expiring(atMs: number, entry: string): string {
   return `\xfc${time.toString('latin1')}${entry}`;
 }
 
-function sampleOf(entries: readonly string[], commands = ''): Promise<DataSample> {
+function inputOf(entries: readonly string[], commands = '', name = 'input'): Input {
   const content = Buffer.concat([rdbOf(entries), Buffer.from(commands)]);
   const head = content.toString('latin1', 0, 512);
-  const file = { name: 'input', head, size: content.length, open: () => inChunks(content, 1 << 18) };
-  return sampleFiles({ name: 'input', isRedisSource: true, files: [file] }, IN_MEMORY, SILENT);
+  const file = { name, head, size: content.length, open: () => inChunks(content, 1 << 18) };
+  return { name, isRedisSource: true, files: [file] };
 }
+
+const sampleOf = (entries: readonly string[], commands = ''): Promise<DataSample> =>
+  sampleFiles([inputOf(entries, commands)], IN_MEMORY, SILENT);
 
 const textOf = (result: Estimate, { leftOut }: DataSample): string => estimateLines(result, leftOut).join('\n');
 
@@ -136,24 +142,50 @@ test('the commands of an AOF are reported, or refused if they are all that it ha
   await expect(sampleOf([mark], command)).rejects.toThrow('run BGREWRITEAOF');
 });
 
-describe('the verdict', () => {
-  async function textFor(entry: string, weight: number, redisBytes: number): Promise<string> {
-    const one = await sampleOf([entry]);
-    const sample = { ...one, redisBytes, keys: one.keys.map(({ item }) => ({ item, weight })) };
-    return textOf(await estimate(sample, USUAL_SHAPES, ON), sample);
+test('several files count as one cluster, and missing or repeated slots are pointed out', async () => {
+  const shard = (name: string, key: string): Input =>
+    inputOf([aux('used-mem', 1_000), aux('slot-info', 1), set(key, 'v')], '', name);
+  const [a, b, replica] = [shard('a.rdb', 'a'), shard('b.rdb', 'b'), shard('r.rdb', 'a')];
+  const both = await sampleFiles([a, b], IN_MEMORY, SILENT);
+  expect(both).toMatchObject({ redisBytes: 2_000, counts: new Map([['string', 2]]) });
+  expect(both.notes).toEqual([expect.stringContaining('keys in 2 of 16,384 slots')]);
+  expect((await sampleFiles([a, replica], IN_MEMORY, SILENT)).notes[0]).toContain(
+    'a.rdb and r.rdb have keys of the same slots',
+  );
+  expect((await sampleFiles([a, inputOf([set('c', 'v')])], IN_MEMORY, SILENT)).redisBytes).toBeUndefined();
+});
+
+test('a description gives about the plan of a scaled sample of such data', async () => {
+  const real = await sampleOf(times(500, (i) => set(`key:${String(i).padStart(12, '0')}`, random(i, 1_000))));
+  const described = describedSample({ dataBytes: 200 * GIB, keyBytes: 16, valueBytes: 1_000 });
+  const [scaled, madeUp] = [
+    await estimate(scaledSample(real, 200 * GIB), USUAL_SHAPES, ON),
+    await estimate(described, USUAL_SHAPES, ON),
+  ];
+  expect(madeUp).toMatchObject({ sourceBytes: 200 * GIB, sampledKeys: 0, plan: { costlySlot: null } });
+  expect(scaled).toMatchObject({ sourceBytes: 200 * GIB, sampledKeys: 500, plan: { costlySlot: null } });
+  expect(madeUp.keys / scaled.keys).toBeCloseTo(1);
+  expect(madeUp.plan.machineBytes / scaled.plan.machineBytes).toBeCloseTo(1, 1);
+  expect(scaledSample({ ...real, redisBytes: GIB }, 3 * GIB).counts.get('string')).toBe(1_500);
+});
+
+describe('the recommendation', () => {
+  async function textFor(entries: readonly string[], weight: number, redisBytes: number): Promise<string> {
+    const few = await sampleOf(entries);
+    const sample = { ...few, redisBytes, keys: few.keys.map(({ item }) => ({ item, weight })) };
+    return textOf(await estimate(sample, USUAL_SHAPES, ON, { rates: { ...NO_REQUESTS, reads: 100 } }), sample);
   }
   const kib = set('key', random(1, 1024));
 
-  test('names the shapes that win, and those that the data does not fit', async () => {
-    const text = await textFor(kib, 20e6, 25 * GIB);
-    expect(text).toContain('would save memory with RS(2,1) on 3 nodes, RS(3,2) on 5 nodes and RS(8,2) on 10 nodes.');
+  test('states its assumptions, and names the shapes that the data does not fit', async () => {
+    const text = await textFor([kib], 20e6, 25 * GIB);
+    expect(text).toMatch(/\$2.3 per GiB and month.*\n.*\n.*assumed to be in one zone/);
+    expect(text).toMatch(/dcache is cheaper: it costs \$\d+ a month against .*\n.* up to [\d,]+ requests a second/);
     expect(text).toContain('The data would NOT fit raft on 3 nodes');
   });
 
-  test('blames the processes for a small data set', async () => {
-    expect(await textFor(kib, 10_000, 14e6)).toMatch(
-      /NOT save memory with RS\(2,1\) on 3 nodes, .*: the data set is too small/,
-    );
+  test('blames the size of a small data set', async () => {
+    expect(await textFor([kib], 10_000, 14e6)).toMatch(/Valkey is the better choice: .* the data set is too small/);
   });
 
   test('blames sorted sets where they are the cause', async () => {
@@ -162,8 +194,15 @@ describe('the verdict', () => {
       'key',
       times(100, (i) => string(random(i, 16)) + string(String(i))),
     );
-    expect(await textFor(zset, 1e6, 2 * GIB)).toMatch(
-      /NOT save memory with RS\(2,1\).*: most of the data is sorted sets/,
-    );
+    expect(await textFor([zset], 1e6, 2 * GIB)).toMatch(/better choice: .* most of the data is sorted sets/);
+  });
+
+  test.each([
+    ['the hash tag {shop}', (i: number) => set(`a{shop}${i}`, random(i, 1024))],
+    ['database 9', (i: number) => `\xfe\x09${set(`key${i}`, random(i, 1024))}`],
+  ])('blames %s', async (name, entry) => {
+    const text = await textFor(times(50, entry), 2e5, 12 * GIB);
+    expect(text).toContain(`because ${name}`);
+    expect(text).toContain(`Splitting ${name}`);
   });
 });

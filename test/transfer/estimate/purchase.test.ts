@@ -2,13 +2,24 @@ import { expect, test } from 'vitest';
 import { checkCode } from '../../../src/core/cluster/code-layout.js';
 import { derivedLimitBytes } from '../../../src/node/memory/memory-limit.js';
 import { memoryOn, type Shape } from '../../../src/transfer/estimate/cluster-memory.js';
-import { planPurchase, planWorkers, type Purchase, type Settings } from '../../../src/transfer/estimate/purchase.js';
-import { NO_REQUESTS, type Rates } from '../../../src/transfer/estimate/request-costs.js';
+import { DEFAULT_PRICES } from '../../../src/transfer/estimate/pricing.js';
+import {
+  type Cluster,
+  planCluster,
+  planValkey,
+  type Purchase,
+  purchaseOf,
+  type Settings,
+} from '../../../src/transfer/estimate/purchase.js';
+import { NO_REQUESTS, type Rates, type Workload } from '../../../src/transfer/estimate/request-costs.js';
+import { PLANNED_FILL, UNIT_COSTS } from '../../../src/transfer/estimate/unit-costs.js';
 import { codeForZones, survivesZone } from '../../../src/transfer/estimate/zones.js';
 
 const [MIB, GIB] = [1024 ** 2, 1024 ** 3];
 const FIVE = { nodes: 5, code: { k: 3, m: 2 } };
 const SIX = { nodes: 6, code: { k: 4, m: 2 }, zones: 3 };
+const REQUESTS = { keyBytes: 16, valueBytes: 1024, storedShare: 1, clients: 'cluster' } as const;
+const PLAIN = { clients: 'plain' } as const;
 const dataOf = (gib: number) => ({
   bytes: gib * GIB,
   uncompressedBytes: gib * GIB,
@@ -16,16 +27,15 @@ const dataOf = (gib: number) => ({
   bySlot: new Map(),
 });
 
-function plan(given: Shape, gib: number, rates?: Partial<Rates>, settings: Settings = {}, valueBytes = 1024): Purchase {
-  const workload = rates && { rates: { ...NO_REQUESTS, ...rates }, valueBytes, storedShare: 1 };
-  const shape = { ...given, workers: planWorkers(given, dataOf(gib), workload) };
-  return planPurchase({
-    shape,
-    memory: memoryOn(shape, dataOf(gib)),
-    workload,
-    settings,
-    valkeyBytes: 1.4 * gib * GIB,
-  });
+function plan(
+  shape: Shape,
+  gib: number,
+  rates?: Partial<Rates>,
+  settings: Settings = {},
+  requests: Partial<Workload> = {},
+): Purchase {
+  const workload = rates && { ...REQUESTS, ...requests, rates: { ...NO_REQUESTS, ...rates } };
+  return purchaseOf(planCluster(shape, { data: dataOf(gib), workload, prices: DEFAULT_PRICES }), workload, settings);
 }
 
 test.each([1, 4])('a container of the advised size derives the advised limit for %i workers', (workers) => {
@@ -36,7 +46,10 @@ test.each([1, 4])('a container of the advised size derives the advised limit for
 
 test('lru needs less memory, and a journal more disk', () => {
   const usual = plan(FIVE, 30);
-  expect(plan({ ...FIVE, eviction: 'lru' }, 30).machineBytes / usual.machineBytes).toBeCloseTo(0.91, 1);
+  expect(plan({ ...FIVE, eviction: 'lru' }, 30).machineBytes / usual.machineBytes).toBeCloseTo(
+    (0.9 * PLANNED_FILL.refusing) / PLANNED_FILL.lru,
+    1,
+  );
   expect(plan(FIVE, 30, undefined, { persist: 'always' }).diskBytes).toBeGreaterThan(2.3 * usual.diskBytes);
 });
 
@@ -57,14 +70,13 @@ test('a seventh machine in three zones does not make the others smaller', () => 
   expect(seven.machineBytes / plan(SIX, 30).machineBytes).toBeCloseTo(1, 1);
 });
 
-test.each([
-  ['reads', 1, 112],
-  ['writes', 16, 2_094],
-  ['writes', 128, 7_241],
-])('%s of %i KiB take the CPU time that was measured on five nodes', (kind, kib, microseconds) => {
-  const { load } = plan({ ...FIVE, workers: 1 }, 1, { [kind]: 1e6 }, {}, kib * 1024);
-  expect(load?.busyCores).toBeCloseTo(microseconds, 0);
-  expect(load?.zoneBytes).toBe(0);
+test.each(UNIT_COSTS)('requests of $size bytes cost what was measured on five nodes', ({ size, dcache, valkey }) => {
+  const loadOf = (rates: Partial<Rates>) => plan({ ...FIVE, workers: 1 }, 1, rates, {}, { valueBytes: size }).load!;
+  const [reads, writes] = [loadOf({ reads: 1e6 }), loadOf({ writes: 1e6 })];
+  expect([reads.busyCores, writes.busyCores].map(Math.round)).toEqual([dcache.getUs, dcache.setUs]);
+  expect([reads.valkeyBusyCores, writes.valkeyBusyCores].map(Math.round)).toEqual([valkey.getUs, valkey.setUs]);
+  expect([reads, writes].map(({ networkBytes }) => Math.round(networkBytes / 1e6))).toEqual([0, dcache.setBytes]);
+  expect(writes.zoneBytes).toBe(0);
 });
 
 test.each([
@@ -73,30 +85,62 @@ test.each([
   [16_384, 3_323, 88.6, SIX],
   [131_072, 826, 138, SIX],
 ])('values of %i bytes at %i requests a second cause the measured %d MiB/s', (valueBytes, rate, mib, shape) => {
-  const { load } = plan({ ...shape, workers: 1 }, 1, { reads: 0.9 * rate, writes: 0.1 * rate }, {}, valueBytes);
+  const { load } = plan(
+    { ...shape, workers: 1 },
+    1,
+    { reads: 0.9 * rate, writes: 0.1 * rate },
+    {},
+    { ...PLAIN, valueBytes },
+  );
   expect(Number(load?.networkBytes) / MIB / mib).toBeCloseTo(1, 1);
 });
 
-test('a read of 1 KiB sends the bytes that were measured on five nodes', () => {
-  expect(Number(plan({ ...FIVE, workers: 1 }, 1, { reads: 1e6 }).load?.networkBytes) / 1e6 / 838).toBeCloseTo(1, 1);
+test('a read of 1 KiB at a plain port costs what was measured on five nodes', () => {
+  const { load } = plan({ ...FIVE, workers: 1 }, 1, { reads: 1e6 }, {}, PLAIN);
+  expect(Number(load?.busyCores) / 112).toBeCloseTo(1, 1);
+  expect(Number(load?.networkBytes) / 1e6 / 838).toBeCloseTo(1, 1);
 });
 
-test('two of three reads cross one of three zones', () => {
-  expect(Number(plan(SIX, 1, { reads: 1e6 }).load?.zoneBytes) / 1e6 / 1024).toBeCloseTo(2 / 3, 1);
+test('two of three reads at a plain port cross one of three zones', () => {
+  expect(Number(plan(SIX, 1, { reads: 1e6 }, {}, PLAIN).load?.zoneBytes) / 1e6 / 1024).toBeCloseTo(2 / 3, 1);
 });
 
 test('workers follow the load and the heap, and too few are a problem', () => {
-  expect(plan(SIX, 30, { reads: 20_000, writes: 2_000 })).toMatchObject({ workers: 2, cores: 3, problem: null });
+  expect(plan(SIX, 30, { reads: 60_000 })).toMatchObject({ workers: 2, cores: 3, problem: null });
   expect(plan(FIVE, 600).workers).toBe(2);
-  expect(plan({ ...SIX, workers: 1 }, 30, { reads: 50_000 }).problem).toContain('raise --workers');
+  expect(plan({ ...SIX, workers: 1 }, 30, { reads: 60_000 }).problem).toContain('raise --workers');
   expect(plan(SIX, 30, { reads: 1e6 }).problem).toContain('at most 63 workers');
 });
 
-test.each([
-  [30, 10_000, 'dcache', '% less memory'],
-  [0.2, 100, 'valkey', 'with less memory'],
-  [30, 200_000, 'valkey', 'GiB per core'],
-  [30, 1e6, 'valkey', 'would not suffice'],
-])('for %d GiB and %i reads a second, the choice is %s', (gib, reads, choice, reason) => {
-  expect(plan(SIX, gib, { reads })).toMatchObject({ choice, reason: expect.stringContaining(reason) as string });
+test('a load that one hash tag takes gets no more workers, and is a problem beyond half a core', () => {
+  const planFor = (reads: number, share: number): Cluster =>
+    planCluster(SIX, {
+      data: dataOf(10),
+      busiestSlot: { name: 'the hash tag {shop}', share },
+      workload: { ...REQUESTS, rates: { ...NO_REQUESTS, reads } },
+      prices: DEFAULT_PRICES,
+    });
+  expect(planFor(200_000, 1)).toMatchObject({
+    shape: { workers: 1 },
+    problem: expect.stringContaining('{shop} has 100% of the keys') as string,
+  });
+  expect(planFor(200_000, 0.01).shape.workers).toBeGreaterThan(2);
+  expect(planFor(200_000, 0.01).problem).toBeUndefined();
+  expect(planFor(2_000, 1).problem).toBeUndefined();
+});
+
+test('both bills count whole machines, and traffic only between zones', () => {
+  const rates = { ...NO_REQUESTS, writes: 1_000 };
+  const { bill, machineBytes, load } = plan(SIX, 30, rates);
+  expect(bill.memory).toBeCloseTo((2.3 * 6 * machineBytes) / GIB);
+  expect(bill.cpu).toBe(12 * 20);
+  expect(bill.traffic).toBeCloseTo(load!.zoneBytes * 2.63e-3 * 0.02, 0);
+  expect(plan(FIVE, 30, rates).bill.traffic).toBe(0);
+
+  const valkey = (replicas: number, workload: Workload) =>
+    planValkey(replicas, { usedBytes: 3 * GIB, machineBytes: 4 * GIB }, 3, { workload, prices: DEFAULT_PRICES });
+  const [one, two] = [valkey(1, { ...REQUESTS, rates }), valkey(2, { ...REQUESTS, rates })];
+  expect(two).toMatchObject({ machines: 3, cores: 2, bill: { memory: 12 * 2.3, cpu: 120 } });
+  expect(one.bill.traffic / two.bill.traffic).toBeCloseTo(0.5);
+  expect(valkey(2, { ...REQUESTS, rates: { ...NO_REQUESTS, reads: 1e6 } }).cores).toBeGreaterThan(5);
 });

@@ -1,0 +1,63 @@
+/**
+ * Holds the measured and chosen figures on which `dcache estimate` plans. Pure.
+ *
+ * All were measured on five nodes with RS(3,2), and on Valkey with two replicas (docs/reference/performance.md).
+ */
+
+export type SystemName = 'dcache' | 'valkey';
+
+export interface RequestCosts {
+  /** The CPU time of all servers for a GET from a cluster client, and for an overwrite, in microseconds. */
+  readonly getUs: number;
+  readonly setUs: number;
+  /** The traffic between servers for an overwrite. */
+  readonly setBytes: number;
+}
+
+/** The costs for incompressible values of `size` bytes, whose keys have `MEASURED_KEY_BYTES`. */
+export type CostRow = { readonly size: number } & Readonly<Record<SystemName, RequestCosts>>;
+
+export const MEASURED_KEY_BYTES = 16;
+export const MEASURED_COPIES = 3;
+
+const KIB = 1024;
+const row = (size: number, dcache: RequestCosts, valkey: RequestCosts): CostRow => ({ size, dcache, valkey });
+
+/** The first three rows are from `npm run bench -- bill`, and the others from `sizes` and `forecast`. */
+export const UNIT_COSTS: readonly CostRow[] = [
+  row(224, { getUs: 37, setUs: 698, setBytes: 3_473 }, { getUs: 12, setUs: 40, setBytes: 572 }),
+  row(1_130, { getUs: 59, setUs: 987, setBytes: 12_919 }, { getUs: 16, setUs: 30, setBytes: 2_378 }),
+  row(9_000, { getUs: 58, setUs: 1_921, setBytes: 81_184 }, { getUs: 16, setUs: 70, setBytes: 18_061 }),
+  row(16 * KIB, { getUs: 135, setUs: 2_632, setBytes: 138_000 }, { getUs: 27, setUs: 94, setBytes: 32_800 }),
+  row(128 * KIB, { getUs: 420, setUs: 7_740, setBytes: 682_000 }, { getUs: 84, setUs: 430, setBytes: 262_000 }),
+  row(
+    2048 * KIB,
+    { getUs: 4_750, setUs: 82_000, setBytes: 7_970_000 },
+    { getUs: 792, setUs: 6_833, setBytes: 4_190_000 },
+  ),
+];
+
+/**
+ * The share of a node's capacity that the planned data takes. A node that may refuse writes must stay clearly below the
+ * fill at which it is reported as almost full (`MIN_WRITABLE_SHARE`). Under `lru`, the rest is only for dead records.
+ */
+export const PLANNED_FILL = { lru: 0.89, refusing: 0.8, raft: 0.8 } as const;
+
+/** The CPU time of an MGET and an MSET of `BATCH_KEYS` small values, and of a short script, in microseconds. */
+export const BATCH_US: Readonly<Record<SystemName, Readonly<Record<'mget' | 'mset' | 'script', number>>>> = {
+  dcache: { mget: 502, mset: 5_236, script: 996 },
+  valkey: { mget: 33, mset: 131, script: 77 },
+};
+/** A server's statistics do not say how many keys an MGET or MSET has. */
+export const BATCH_KEYS = 10;
+
+/** What a request at a plain Redis port adds for its hop to the primary: the difference between the ports for a GET. */
+export const HOP = { us: 53, usPerKib: 0.65, bytes: 24 } as const;
+
+/** The factors by which compression raises the CPU time. */
+export const COMPRESSION_COST = { get: 1.1, largeGet: 1.9, largeBytes: 100 * KIB, set: 1.4 } as const;
+
+export const IDLE_NODE = { cores: 0.04, bytesPerSecond: 5_800 } as const;
+
+/** The memory of a string in one Valkey, as a line through the three sizes of `npm run bench -- bill`. */
+export const VALKEY_MEMORY = { perKey: 40, perByte: 1.17 } as const;
