@@ -101,7 +101,7 @@ spec:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels: { app: dcache }
-      # Requiring this too would exclude every host without a zone label.
+      # Requiring this too excludes every host without a zone label.
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: topology.kubernetes.io/zone

@@ -21,6 +21,10 @@ m: 0
 # The number of pods beyond the founders. Announce each with `dcache cluster add` first.
 addedNodes: 0
 
+# The number of zones over which the pods must be spread evenly. A pod stays pending if they lack a host for it.
+# With 0, pods are spread where possible, and hosts need no zone label.
+zones: 0
+
 # Further node settings by flag name, such as `eviction: lru` (docs/reference/configuration.md).
 settings: {}
 

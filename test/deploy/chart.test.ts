@@ -153,6 +153,30 @@ describe('the chart', needs('Helm', HAS_HELM), () => {
     ]);
   });
 
+  it('scrapes every worker under its node ID', () => {
+    const find = render('settings: { workers: 2 }, serviceMonitor: { enabled: true }');
+    expect(find('ServiceMonitor').spec).toMatchObject({
+      endpoints: [
+        { port: 'http', relabelings: [{ replacement: '${1}' }] },
+        { port: 'http-w2', relabelings: [{ replacement: '${1}-w2' }] },
+      ],
+    });
+    expect(helm(['template', 'cache'], 'settings: { workers: 2 }').match(/name: http-w\d+, \w+: \d+/g)).toEqual([
+      'name: http-w2, port: 7402',
+      'name: http-w2, containerPort: 7402',
+    ]);
+  });
+
+  it('requires the spread over zones only if their number is given', () => {
+    const spreadWith = (values: string): unknown => render(values)('StatefulSet').spec.template?.spec;
+    expect(spreadWith('zones: 3')).toMatchObject({
+      topologySpreadConstraints: [{ minDomains: 3, whenUnsatisfiable: 'DoNotSchedule' }],
+    });
+    expect(spreadWith('zones: 0')).toMatchObject({
+      topologySpreadConstraints: [{ whenUnsatisfiable: 'ScheduleAnyway' }],
+    });
+  });
+
   it('passes numbers, switches and an unquoted off as nodes read them', () => {
     const find = render('settings: { max-memory: 1073741824, persist: off, redis-hang-up: true }');
     expect(

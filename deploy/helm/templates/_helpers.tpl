@@ -92,3 +92,8 @@ command: [tini, -g, --, sh, -ec]
     secretName: {{ include "dcache.secretName" . }}
     items: [{ key: cluster-secret, path: cluster-secret }]
 {{- end }}
+
+{{- /* The workers of a pod. Their ports follow those of the first. */ -}}
+{{- define "dcache.workers" -}}
+{{- get .Values.settings "workers" | default 1 | int -}}
+{{- end -}}

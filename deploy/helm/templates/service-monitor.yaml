@@ -22,18 +22,22 @@ spec:
   selector:
     matchLabels: { app: {{ $name }}, app.kubernetes.io/component: nodes }
   endpoints:
-    - port: http
-      interval: {{ .Values.serviceMonitor.interval }}
+    {{- /* Each worker has its own metrics, and is named by its node ID. */}}
+    {{- range untilStep 1 (include "dcache.workers" . | add1 | int) 1 }}
+    {{- $suffix := eq . 1 | ternary "" (printf "-w%d" .) }}
+    - port: http{{ $suffix }}
+      interval: {{ $.Values.serviceMonitor.interval }}
       basicAuth:
         username: { name: {{ $name }}-metrics-user, key: username }
-        password: { name: {{ include "dcache.secretName" . }}, key: metrics-password }
+        password: { name: {{ include "dcache.secretName" $ }}, key: metrics-password }
       relabelings:
-        - { action: replace, sourceLabels: [__meta_kubernetes_pod_name], targetLabel: instance }
-      {{- with .Values.tls.existingSecret }}
+        - { action: replace, sourceLabels: [__meta_kubernetes_pod_name], targetLabel: instance, replacement: '${1}{{ $suffix }}' }
+      {{- with $.Values.tls.existingSecret }}
       scheme: https
       tlsConfig:
         serverName: {{ $name }}.{{ $.Release.Namespace }}.svc
         ca:
           secret: { name: {{ . }}, key: ca.crt }
       {{- end }}
+    {{- end }}
 {{- end }}

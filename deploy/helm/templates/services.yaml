@@ -32,6 +32,9 @@ spec:
     - { name: control, port: 7201 }
     - { name: data, port: 7301 }
     - { name: http, port: 7401 }
+    {{- range untilStep 2 (include "dcache.workers" . | add1 | int) 1 }}
+    - { name: http-w{{ . }}, port: {{ add 7400 . }} }
+    {{- end }}
     - { name: redis, port: 7501 }
     - { name: redis-cluster, port: 7601 }
     - { name: sentinel, port: 7701 }

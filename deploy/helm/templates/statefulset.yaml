@@ -110,11 +110,16 @@ spec:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels: { app: {{ $name }} }
-      # Requiring this too would exclude every host without a zone label.
+      # Requiring this too excludes every host without a zone label.
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: topology.kubernetes.io/zone
+          {{- with .Values.zones }}
+          minDomains: {{ . }}
+          whenUnsatisfiable: DoNotSchedule
+          {{- else }}
           whenUnsatisfiable: ScheduleAnyway
+          {{- end }}
           labelSelector:
             matchLabels: { app: {{ $name }} }
       containers:
@@ -145,6 +150,9 @@ spec:
             - { name: control, containerPort: 7201 }
             - { name: data, containerPort: 7301 }
             - { name: http, containerPort: 7401 }
+            {{- range untilStep 2 (include "dcache.workers" . | add1 | int) 1 }}
+            - { name: http-w{{ . }}, containerPort: {{ add 7400 . }} }
+            {{- end }}
             - { name: redis, containerPort: 7501 }
             - { name: redis-cluster, containerPort: 7601 }
             - { name: sentinel, containerPort: 7701 }
