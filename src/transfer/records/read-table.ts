@@ -96,11 +96,19 @@ const ESCAPES: Ambiguity = {
   what: '\\n, \\t and \\\\ in values were loaded literally',
   advice: '; if they stand for line breaks and tabs, export the table as CSV',
 };
+const TOTAL: Ambiguity = {
+  what: 'the last row looks like a total, and was loaded as a key',
+  advice: '; if it is one, delete that key',
+};
+const TOTAL_LABEL = /^\s*(?:(?:grand |sub)?totals?|sum|summe|gesamt)\s*:?\s*$/i;
 
 /** Counts values that may have been misinterpreted, and reports them after everything is loaded. */
 class Ambiguities {
   private readonly header: Header;
   private readonly found = new Map<Ambiguity, { count: number; readonly line: number }>();
+  /** The line of the latest row, if it is labelled as a total of earlier rows. */
+  private totalLine: number | undefined;
+  private rows = 0;
 
   constructor(header: Header) {
     this.header = header;
@@ -108,6 +116,7 @@ class Ambiguities {
 
   /** Returns whether the row has a value. */
   mayLoad({ line, hasBlanks }: Row, { key, value, json }: Cells): boolean {
+    this.totalLine = this.rows++ > 0 && typeof key === 'string' && TOTAL_LABEL.test(key) ? line : undefined;
     if ((value ?? json) === '\\N') {
       this.count(NO_VALUE, line);
       return false;
@@ -122,6 +131,7 @@ class Ambiguities {
   }
 
   onNote(onNote: OnNote): void {
+    if (this.totalLine !== undefined) this.count(TOTAL, this.totalLine);
     for (const [{ what, advice = '', omission }, { count, line }] of this.found) {
       onNote(
         `${what} (${count === 1 ? `line ${line}` : `${count} rows, from line ${line} on`})${advice}`,

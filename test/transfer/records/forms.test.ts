@@ -48,6 +48,8 @@ test.each<[what: string, name: string, content: string, expected: readonly strin
     ['cart:7={apples: 2, pears: 1} for 3600000 ms', 'cart:8={apples: 5}'],
   ],
   ['another column of that name', 'a.csv', 'key,value,field\na,1,x\n', ['a=1', '- columns that are not loaded: field']],
+  ['a total', 'a.csv', 'key,value\na,1\nTotal,1\n', ['a=1', 'Total=1', '- the last row looks like a total, and was loaded as a key (line 3); if it is one, delete that key']], // prettier-ignore
+  ['a key named total', 'a.csv', 'key,value\na,1\ntotal,1\nb,2\n', ['a=1', 'total=1', 'b=2']], // prettier-ignore
   ['NULL of mysql', 'a.tsv', 'key\tvalue\na\tNULL\n', ['a=NULL', '- the value NULL was loaded as the literal text (line 2)']], // prettier-ignore
   ['\\N of PostgreSQL', 'a.tsv', 'key\tvalue\tttl\na\t\\N\t\\N\nb\t1\t\\N\n', ['b=1', '- rows without a value (NULL in a database export) were skipped (line 2)']], // prettier-ignore
   ['line breaks of databases', 'a.tsv', 'key\tvalue\na\tone\\ntwo\nb\t1\nc\t\\\\\n', ['a=one\\ntwo', 'b=1', 'c=\\\\', expect.stringMatching(/^- \\n, .* \(2 rows, from line 2 on\); if they stand for/) as string]], // prettier-ignore
