@@ -51,7 +51,7 @@ export async function renderExamplePlan(compiled) {
         row('Failures tolerated', ({ toleratedFailures }) => toleratedFailures),
         row('Memory to buy', ({ purchaseBytes }) => formatBytes(purchaseBytes)),
         row('CPU time, in busy cores', ({ busyCores }) => busyCores.toFixed(1)),
-        row('Traffic between zones, per day', ({ zoneBytes }) => `${amount((zoneBytes * SECONDS_PER_DAY) / 1e9)} GB`),
+        row('Traffic between zones, per day', ({ zoneBytes }) => formatBytes(zoneBytes * SECONDS_PER_DAY)),
       ],
     ),
   ];
