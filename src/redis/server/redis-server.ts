@@ -18,6 +18,7 @@ import { untilWritesEnd } from '../client/running-writes.js';
 import { COMMANDS } from '../commands/command-table.js';
 import type { Command } from '../definition/command.js';
 import { ReplyBuffer } from '../resp/reply-buffer.js';
+import type { ConnectionOutput, OutputOwner } from './connection-output.js';
 import { closeIdleConnections } from './idle-timeout.js';
 import { RedisConnection, type SharedConnectionState } from './redis-connection.js';
 
@@ -46,8 +47,8 @@ export class RedisServer {
   private readonly departed = new Set<RedisClient>();
   private readonly shared: SharedConnectionState;
   private readonly flushes = new WorkSequence(clientWork, 'replies');
-  private dueForFlush: RedisConnection[] = [];
-  private scheduledForFlush: RedisConnection[] = [];
+  private dueForFlush: OutputOwner[] = [];
+  private scheduledForFlush: ConnectionOutput[] = [];
   private readonly stats: CommandStats;
   private stopIdleTimeout: (() => void) | undefined;
   private onEmpty: (() => void) | undefined;
@@ -62,7 +63,7 @@ export class RedisServer {
       output: new ReplyBuffer(node.service.memory.buffers),
       inProgress: 0,
       flushLater: (connection) => this.flushLater(connection),
-      scheduleFlush: (connection) => this.scheduleFlush(connection),
+      scheduleFlush: (output) => this.scheduleFlush(output),
       onClosed: (connection) => this.onClosed(connection),
     };
     const accept = guard.watch((socket, identity) => this.onConnection(socket, identity));
@@ -161,8 +162,8 @@ export class RedisServer {
     if (this.connections.size === 0) this.onEmpty?.();
   }
 
-  private scheduleFlush(connection: RedisConnection): void {
-    if (this.scheduledForFlush.push(connection) > 1) return;
+  private scheduleFlush(output: ConnectionOutput): void {
+    if (this.scheduledForFlush.push(output) > 1) return;
     setTimeout(() => {
       const planned = this.scheduledForFlush;
       this.scheduledForFlush = [];
@@ -170,7 +171,7 @@ export class RedisServer {
     }, MAX_REPLY_DELAY_MS);
   }
 
-  private flushLater(connection: RedisConnection): void {
+  private flushLater(connection: OutputOwner): void {
     if (this.dueForFlush.push(connection) > 1) return;
     eventLoopScheduler.whenBatched(() => {
       const due = this.dueForFlush;

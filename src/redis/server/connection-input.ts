@@ -1,0 +1,155 @@
+/**
+ * Reads and parses the requests of one Redis connection, and accounts for their memory. A large value is read only when
+ * the node has memory for it.
+ */
+import type { Socket } from 'node:net';
+import { setImmediate as nextIteration } from 'node:timers/promises';
+import type { AwaitedClient } from '../../actors/data/working-memory.js';
+import { copyInto } from '../../base/bytes.js';
+import { LIMITS } from '../../base/limits.js';
+import { ReadAhead } from '../../net/link/read-ahead.js';
+import type { SocketReader } from '../../net/link/socket-reads.js';
+import { UNCLAIMED_BYTES } from '../client/connection-memory.js';
+import { DISCONNECTED, type RedisClient } from '../client/redis-client.js';
+import { copyQueued } from '../commands/transactions/transaction-commands.js';
+import { errorReply, type Reply } from '../resp/replies.js';
+import { ProtocolError, type RedisRequest, RequestParser } from '../resp/request-parser.js';
+import type { Batch, ReplySlot } from './reply-slot.js';
+
+const TOO_MUCH_BEHIND = errorReply(
+  'OOM too much input waits behind this blocked command; give it a connection of its own',
+);
+/** A socket's buffers are empty after this many reads, so a client that still delivers input is connected. */
+const MAX_CONFIRMING_READS = 64;
+
+interface InputOwner extends AwaitedClient {
+  readonly client: RedisClient;
+  readonly isClosing: boolean;
+  readonly output: { readonly slots: readonly ReplySlot[] };
+  /** Called when there may be a further request. */
+  advance(): void;
+  onProtocolError(error: ProtocolError): void;
+}
+
+export class ConnectionInput implements SocketReader {
+  readonly parser: RequestParser;
+  /** Pauses the socket, and holds what arrives meanwhile. */
+  readonly readAhead: ReadAhead;
+  /** The batch of the most recent read. */
+  batch: Batch = { pendingCount: 0 };
+  /** The number of commands since the connection was last idle. A transaction counts as one. */
+  pipelineLength = 0;
+  hasEnded = false;
+  waitsForMemory = false;
+  private readonly connection: InputOwner;
+  private readonly client: RedisClient;
+  private readonly socket: Socket;
+  private isConfirming = false;
+  private wasEndHidden = false;
+
+  constructor(connection: InputOwner, socket: Socket) {
+    const client = (this.client = connection.client);
+    this.connection = connection;
+    this.socket = socket;
+    this.parser = new RequestParser('client', client.node.service.memory.buffers);
+    this.readAhead = new ReadAhead({
+      source: socket,
+      isByteStream: true,
+      memory: client.node.service.memory,
+      client: connection,
+      authContext: client.authContext,
+      logger: client.logger,
+      isOutputBlocked: () => socket.writableNeedDrain,
+      mustSeeEnd: () => this.isConfirming || client.wait !== undefined,
+      onEndHidden: () => {
+        this.wasEndHidden = true;
+        client.wait?.stop(TOO_MUCH_BEHIND);
+      },
+    });
+  }
+
+  /** Copies the bytes out of the inbox, because arguments are views of them for as long as their requests run. */
+  onInbox(inbox: Buffer, count: number): void {
+    if (count > LIMITS.borrowedValueBytes && !this.readAhead.isPaused && this.parser.expectsValues) {
+      // The parser copies each argument instead.
+      this.onBytes(inbox.subarray(0, count), true);
+      return this.parser.endBorrowing();
+    }
+    const bytes = Buffer.allocUnsafe(count);
+    copyInto(bytes, 0, inbox, 0, count);
+    this.onBytes(bytes);
+  }
+
+  onBytes(bytes: Buffer, isBorrowed = false): void {
+    if (this.connection.isClosing) return;
+    this.client.stats.inputBytes += bytes.length;
+    const isIdle = this.connection.output.slots.length === 0 && !this.hasBytes;
+    if (isIdle && this.client.transaction === undefined) this.pipelineLength = 0;
+    if (this.readAhead.isPaused) return this.readAhead.add(bytes);
+    this.parse(bytes, isBorrowed);
+    this.connection.advance();
+  }
+
+  get hasBytes(): boolean {
+    return this.parser.heldBytes + this.readAhead.bytes > 0;
+  }
+
+  /** Passes the oldest chunk that was read ahead to the parser. Returns false if none may be parsed now. */
+  tryParseAhead(): boolean {
+    const chunk = this.waitsForMemory ? undefined : this.readAhead.take();
+    if (chunk !== undefined) this.parse(chunk);
+    return chunk !== undefined;
+  }
+
+  private parse(bytes: Buffer, isBorrowed = false): void {
+    this.parser.push(bytes, isBorrowed);
+    if (this.batch.pendingCount > 0) this.batch = { pendingCount: 0 };
+  }
+
+  nextRequest(): RedisRequest | undefined {
+    try {
+      const request = this.parser.next();
+      if (request !== undefined) return request;
+      if (this.parser.heldBytes > LIMITS.maxClientMessageBytes && this.client.authContext.needsLogin)
+        throw new ProtocolError('too big request before authentication');
+      this.account();
+      return undefined;
+    } catch (error) {
+      if (!(error instanceof ProtocolError)) throw error;
+      this.connection.onProtocolError(error);
+      return undefined;
+    }
+  }
+
+  /** Claims memory for an incomplete request or transaction, and stops reading until it is granted. */
+  private account(): void {
+    const { parser, client } = this;
+    if (client.transaction !== undefined) copyQueued(client.transaction);
+    client.memory.onBuffered(parser.heldBytes, this.socket.writableLength);
+    const bytes = parser.heldBytes + (client.transaction?.bytes ?? 0);
+    if (bytes <= UNCLAIMED_BYTES) return client.memory.releaseInput();
+    this.waitsForMemory = !client.memory.onInput(bytes, parser.missingBytes, () => {
+      this.waitsForMemory = false;
+      this.connection.advance();
+    });
+    if (this.waitsForMemory) this.readAhead.pause();
+  }
+
+  /** Waits for the earlier requests, and reads what has arrived. Resolves with a refusal if the input may have ended. */
+  async confirmOpen(): Promise<Reply | undefined> {
+    await this.client.requests.runAsBarrier(() => Promise.resolve());
+    this.isConfirming = true;
+    this.wasEndHidden = false;
+    this.readAhead.onOutput();
+    // The event loop polls the socket between two immediates, but not always before the first.
+    await nextIteration();
+    for (let reads = 0, bytes = -1; bytes !== this.socket.bytesRead && reads < MAX_CONFIRMING_READS; reads++) {
+      bytes = this.socket.bytesRead;
+      await nextIteration();
+    }
+    this.isConfirming = false;
+    this.readAhead.onOutput();
+    if (this.hasEnded || this.connection.isClosing || this.socket.destroyed) return DISCONNECTED;
+    return this.wasEndHidden ? TOO_MUCH_BEHIND : undefined;
+  }
+}
