@@ -145,6 +145,12 @@ module.exports = {
       to: { path: '^src/actors/ecc/' },
     },
     {
+      name: 'transfer-leaves-signals-to-its-host',
+      severity: 'error',
+      from: { path: '^src/transfer/' },
+      to: { path: '^src/platform/system/(stop-signals|terminal)\\.ts$' },
+    },
+    {
       name: 'client-does-not-load-the-server',
       severity: 'error',
       comment: 'This follows indirect imports too. It reads the compiled code, which has no imports of types.',

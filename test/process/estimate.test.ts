@@ -8,7 +8,7 @@ import { Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { openRedis } from '../../src/cli/flags/redis-flags.js';
-import { SILENT } from '../../src/admin/progress.js';
+import { SILENT } from '../../src/base/progress-bar.js';
 import type { Estimate } from '../../src/transfer/estimate/estimate.js';
 import { sampleServer } from '../../src/transfer/estimate/server-sample.js';
 import { needsServer, NEWER_SERVERS } from '../redis-clients/newer-servers.js';

@@ -22,6 +22,7 @@ const { Requester } = await import(`${dist}/client/requester.js`);
 const { EntryWriter } = await import(`${dist}/core/replication/codecs/entry-codec.js`);
 const { Link } = await import(`${dist}/net/link/link.js`);
 const { RdbWriter } = await import(`${dist}/redis/rdb/rdb-writer.js`);
+const { terminalHost } = await import(`${dist}/cli/output/terminal-host.js`);
 const { IN_MEMORY } = await import(`${dist}/redis/scratch/scratch.js`);
 const { openRedisInput } = await import(`${dist}/transfer/restore/redis-files.js`);
 const { restoreFiles } = await import(`${dist}/transfer/restore/restore-files.js`);
@@ -42,7 +43,7 @@ for (const { valueBytes, keys } of FILES) {
     mode: 'merge',
     leftOut: new OmissionReport(),
     allowed: [],
-    showsProgress: false,
+    host: terminalHost(false),
     scratch: IN_MEMORY,
   });
   if (loaded !== keys) throw new Error(`${loaded} of ${keys} keys were loaded`);

@@ -7,7 +7,8 @@ import { RDB_FORMATS } from '../../redis/rdb/write-rdb.js';
 import { convertCapture } from '../../node/backup/convert-capture.js';
 import { BaseCommand, connectionFlags } from '../base-command.js';
 import { OutputFile } from '../output/output-file.js';
-import { type Progress, progressFactory } from '../../admin/progress.js';
+import type { Progress } from '../../base/progress-bar.js';
+import { progressFactory } from '../output/progress.js';
 import { openCapture } from '../../transfer/backup/open-capture.js';
 
 const CONSISTENCY_LABELS = {

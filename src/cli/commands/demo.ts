@@ -2,7 +2,8 @@ import { Flags } from '@oclif/core';
 import type { DemoEvents, DemoMemory, DemoResult } from '../../bench/demo/demo.js';
 import { BaseCommand } from '../base-command.js';
 import { inRange } from '../flags/bench-flags.js';
-import { progressFactory, type Progress } from '../../admin/progress.js';
+import type { Progress } from '../../base/progress-bar.js';
+import { progressFactory } from '../output/progress.js';
 import { formatBytes } from '../../base/amounts.js';
 
 const MAX_VALUES = 10_000_000;

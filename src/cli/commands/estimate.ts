@@ -13,7 +13,7 @@ import { planFlags, type PlanRequest, planRequestOf } from '../flags/plan-flags.
 import { masterNameFlag, openRedis } from '../flags/redis-flags.js';
 import { scratchOf, tempDirFlag } from '../flags/temp-dir-flag.js';
 import { sizeIn } from '../flags/typed-numbers.js';
-import { startProgress } from '../../admin/progress.js';
+import { startProgress } from '../output/progress.js';
 import { estimate } from '../../transfer/estimate/estimate.js';
 import { estimateLines } from '../tables/estimate-lines.js';
 import { sampleFiles } from '../../transfer/estimate/file-sample.js';
@@ -21,6 +21,7 @@ import type { DataSample } from '../../transfer/estimate/sample.js';
 import { sampleServer } from '../../transfer/estimate/server-sample.js';
 import { isUrl } from '../../transfer/redis-source/address.js';
 import { type Input, openRedisInput, sizeOf } from '../../transfer/restore/redis-files.js';
+import { inputSourceOf } from '../output/terminal-host.js';
 
 type EstimateFlags = Interfaces.InferredFlags<typeof Estimate.flags>;
 type Source = DataSample & { readonly observed?: ObservedRates };
@@ -108,7 +109,7 @@ export default class Estimate extends BaseCommand {
           `there is no file ${path}; to plan for that much data, give --data-size ${quoted(path)} and --value-size`,
         );
       if (paths.slice(0, i).some((other) => resolve(other) === resolve(path))) throw invalid(`${path} is given twice`);
-      inputs.push(await openRedisInput(path));
+      inputs.push(await openRedisInput(inputSourceOf(path)));
     }
     const progress = await startProgress(sizeOf(inputs.flatMap(({ files }) => files)), !this.jsonEnabled());
     return sampleFiles(inputs, scratchOf(flags), progress).finally(() => progress.stop());

@@ -6,7 +6,8 @@ import { BaseCommand, connectionFlags } from '../base-command.js';
 import { allowFlag } from '../flags/allow-flag.js';
 import { masterNameFlag, openRedis } from '../flags/redis-flags.js';
 import { scratchOf } from '../flags/temp-dir-flag.js';
-import { startProgress, type Progress } from '../../admin/progress.js';
+import type { Progress } from '../../base/progress-bar.js';
+import { startProgress } from '../output/progress.js';
 import { fetchReport } from '../../admin/report-source.js';
 import { openCapture } from '../../transfer/backup/open-capture.js';
 import { checkLines, DEFAULT_DESTINATION, destinationOf, SourceCheck } from '../../transfer/migrate/check.js';
@@ -17,6 +18,8 @@ import { verdictLines, Verifier } from '../../transfer/migrate/verify.js';
 import { isUrl, REDIS_ADDRESS_FORM } from '../../transfer/redis-source/address.js';
 import type { RedisSource } from '../../transfer/redis-source/redis-source.js';
 import { watchEvictions } from '../../transfer/restore/evictions.js';
+import { MigrationView } from '../output/migration-view.js';
+import { terminalHost } from '../output/terminal-host.js';
 
 type MigrateFlags = Interfaces.InferredFlags<typeof Migrate.flags>;
 
@@ -103,13 +106,16 @@ export default class Migrate extends BaseCommand {
 
   private async copyIn(redis: RedisSource, flags: MigrateFlags): Promise<object> {
     const reportEvictions = await watchEvictions(flags);
+    const view = new MigrationView(redis.count());
     const { leftOut, ...result } = await copyFromRedis(redis, {
       connection: flags,
       mode: flags.replace ? 'replace' : flags.merge ? 'merge' : 'empty',
       allowed: flags.allow,
       follows: flags.follow,
       tempDir: flags['temp-dir'] ?? tmpdir(),
-    });
+      host: terminalHost(true, (text) => view.note(text)),
+      onStatus: (status, omissions) => view.show(status, omissions),
+    }).finally(() => view.clear());
     await reportEvictions(leftOut);
     const followed = flags.follow ? `, and ${counted(result.writes, 'later write', 'later writes')} applied` : '';
     return this.finish(`${counted(result.loaded, 'key', 'keys')} copied${followed}`, result, leftOut, flags);

@@ -8,6 +8,7 @@ import { isUrl } from '../../transfer/redis-source/address.js';
 import { watchEvictions } from '../../transfer/restore/evictions.js';
 import { openRedisInput } from '../../transfer/restore/redis-files.js';
 import { restoreFiles } from '../../transfer/restore/restore-files.js';
+import { inputSourceOf, terminalHost } from '../output/terminal-host.js';
 
 export default class Restore extends BaseCommand {
   static override summary = 'Restore a backup, or an RDB or AOF file of Redis';
@@ -45,18 +46,17 @@ export default class Restore extends BaseCommand {
         'INVALID_ARGUMENT',
         'restore reads a file or stdin; dcache migrate --from copies a running Redis',
       );
-    const input = await openRedisInput(args.file);
+    const input = await openRedisInput(inputSourceOf(args.file));
     const startedAtMs = performance.now();
     const leftOut = new OmissionReport();
     const mode = flags.replace ? 'replace' : flags.merge ? 'merge' : 'empty';
-    const showsProgress = !this.jsonEnabled();
     const reportEvictions = await watchEvictions(flags);
     const restored = await restoreFiles(input, {
       connection: flags,
       mode,
       leftOut,
       allowed: flags.allow,
-      showsProgress,
+      host: terminalHost(!this.jsonEnabled()),
       scratch: scratchOf(flags),
     });
     await reportEvictions(leftOut);

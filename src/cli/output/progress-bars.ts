@@ -1,6 +1,6 @@
 /** Shows several stacked progress bars on stderr, only if it is a terminal. */
 import type { MultiBar, SingleBar } from 'cli-progress';
-import { TERMINAL_OPTIONS, progressLine } from '../../admin/progress.js';
+import { TERMINAL_OPTIONS, progressLine } from './progress.js';
 
 export interface ProgressBars {
   /**

@@ -13,7 +13,7 @@ import { LIMITS } from '../../base/limits.js';
 import { counted, OmissionReport } from '../../base/omission-report.js';
 import { finished } from '../../base/paced.js';
 import { SLOT_COUNT, slotOf } from '../../base/slots.js';
-import type { Progress } from '../../admin/progress.js';
+import type { Progress } from '../../base/progress-bar.js';
 import { NEWEST_CLUSTER_VERSION } from '../../core/cluster/cluster-version.js';
 import { encodeFields, fieldBytes } from '../../core/store/collections/fields.js';
 import type { DataType } from '../../core/store/data-types.js';

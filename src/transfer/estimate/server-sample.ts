@@ -10,7 +10,7 @@ import { DcacheError } from '../../base/errors.js';
 import { groupsOf } from '../../base/groups.js';
 import { LIMITS } from '../../base/limits.js';
 import { OmissionReport } from '../../base/omission-report.js';
-import type { Progress } from '../../admin/progress.js';
+import type { Progress } from '../../base/progress-bar.js';
 import type { DataType } from '../../core/store/data-types.js';
 import { DATABASES, keyIn } from '../../core/store/databases.js';
 import { problemOf } from '../redis-source/read-entries.js';

@@ -2,7 +2,7 @@
 import { formatBytes } from '../../base/amounts.js';
 import { formatLine } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
-import type { Progress } from '../../admin/progress.js';
+import type { Progress } from '../../base/progress-bar.js';
 import { asDocument } from '../../core/store/data-types.js';
 import { DATABASES } from '../../core/store/databases.js';
 import { policyNamed } from '../../core/store/reclaim/eviction-policy.js';

@@ -5,9 +5,7 @@ import { withClient } from '../../admin/with-client.js';
 import { Backoff } from '../../base/backoff.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import type { Omission, OmissionReport } from '../../base/omission-report.js';
-import { exitBySignal, handleStopSignals } from '../../platform/system/stop-signals.js';
 import { scratchIn } from '../../redis/scratch/scratch.js';
-import { startProgress } from '../../admin/progress.js';
 import { fetchCaughtUpReport } from '../../admin/report-source.js';
 import { sampleServer } from '../estimate/server-sample.js';
 import { ImportPacer } from '../records/import-pacer.js';
@@ -19,10 +17,10 @@ import { refuseOmissions } from '../restore/omission-forecast.js';
 import { checkFollowable } from './follow-probe.js';
 import { ResyncNeeded } from './replica-link.js';
 import { PsyncDenied } from './replica-socket.js';
-import { Replication } from './replication.js';
+import { Replication, type Status } from './replication.js';
 import { replicaCountWarning } from './source-watch.js';
-import { StatusView } from './status-view.js';
 import { isTransient } from './target.js';
+import type { TransferHost } from '../host.js';
 
 /** The number of snapshots in a row that may fail to get dcache in sync. */
 const MAX_ATTEMPTS = 6;
@@ -37,6 +35,8 @@ export interface ImportOptions {
   readonly allowed: readonly Omission[];
   readonly follows: boolean;
   readonly tempDir: string;
+  readonly host: TransferHost;
+  readonly onStatus: (status: Status, leftOut: OmissionReport) => void;
 }
 
 export interface Imported {
@@ -49,11 +49,10 @@ export interface Imported {
 }
 
 export async function copyFromRedis(source: RedisSource, options: ImportOptions): Promise<Imported> {
-  const { connection, mode, follows, tempDir } = options;
+  const { connection, host, mode, follows, tempDir } = options;
   // A snapshot costs the source a fork, so the cluster is checked first.
   await prepareTarget(connection, mode === 'empty' ? 'empty' : 'merge');
   if (mode === 'replace') await checkSource(source, options);
-  const view = new StatusView(source.count());
   const cutOver = new AbortController();
   let hasWritten = false;
   const begin = (): Replication =>
@@ -68,23 +67,20 @@ export async function copyFromRedis(source: RedisSource, options: ImportOptions)
           const { connections } = source.primaries;
           await checkFollowable(connections);
           for (const warning of await Promise.all(connections.map(replicaCountWarning)))
-            if (warning !== undefined) view.note(warning);
+            if (warning !== undefined) host.note(warning);
         }
         await prepareTarget(connection, hasWritten && mode === 'empty' ? 'replace' : mode);
         hasWritten = true;
       },
-      onStatus: (status) => view.show(status, attempt.leftOut),
-      onNote: (note) => view.note(note),
+      onStatus: (status) => options.onStatus(status, attempt.leftOut),
+      host,
     });
   let attempt = begin();
-  const abandon = (signal: NodeJS.Signals): void => {
-    view.note(hasWritten ? `stopped: ${INCOMPLETE}` : 'stopped');
-    exitBySignal(signal);
+  const tryCutOver = (): boolean => {
+    if (attempt.wasInSync) cutOver.abort();
+    return attempt.wasInSync;
   };
-  const stopHandling = handleStopSignals({
-    onStop: (signal) => (attempt.wasInSync ? cutOver.abort() : abandon(signal)),
-    onForce: abandon,
-  });
+  const stopHandling = host.handleStop(tryCutOver, () => (hasWritten ? `stopped: ${INCOMPLETE}` : 'stopped'));
   try {
     const backoff = new Backoff({ initialDelayMs: 500, maxDelayMs: 30_000 });
     for (let attempts = 1; ; attempts++) {
@@ -93,7 +89,7 @@ export async function copyFromRedis(source: RedisSource, options: ImportOptions)
         return { method: 'psync', ...attempt.counts, leftOut: attempt.leftOut };
       } catch (error) {
         if (error instanceof PsyncDenied && !hasWritten) {
-          view.note(`${error.message}, so its keys are scanned. ${SCAN_WARNING}`);
+          host.note(`${error.message}, so its keys are scanned. ${SCAN_WARNING}`);
           source.checkDatabases();
           await prepareTarget(connection, mode);
           hasWritten = true;
@@ -107,7 +103,7 @@ export async function copyFromRedis(source: RedisSource, options: ImportOptions)
         // After Ctrl-C the clients may have been switched, and a new snapshot would erase their writes.
         if (attempts === MAX_ATTEMPTS || cutOver.signal.aborted)
           throw new DcacheError('UNREACHABLE', error.message, { cause: error });
-        view.note(`${error.message}; starting again with a new snapshot`);
+        host.note(`${error.message}; starting again with a new snapshot`);
         attempt = begin();
         await sleep(backoff.next());
       }
@@ -117,35 +113,34 @@ export async function copyFromRedis(source: RedisSource, options: ImportOptions)
     throw hasWritten && mode !== 'merge' ? new DcacheError(code, `${message}; ${INCOMPLETE}`, { cause: error }) : error;
   } finally {
     stopHandling();
-    view.clear();
   }
 }
 
 /** Refuses to replace the cluster's keys with a copy that would be incomplete or too large. */
-async function checkSource(source: RedisSource, { connection, allowed }: ImportOptions): Promise<void> {
+async function checkSource(source: RedisSource, { connection, host, allowed }: ImportOptions): Promise<void> {
   const cluster = await fetchCaughtUpReport(connection);
   const deletesKeys = (await countKeys(connection)) > 0;
   if (!deletesKeys && limitedNodes(cluster, allowed).length === 0) return;
-  const progress = await startProgress(source.count(), true);
+  const progress = await host.startProgress(source.count());
   const sample = await sampleServer(source, { scansAll: deletesKeys, progress })
     .finally(() => progress.stop())
     .catch((error: unknown) => {
       if (!(error instanceof DcacheError) || error.retryable) throw error;
       // A user that may only replicate can still migrate.
-      process.stderr.write(`whether the data fits is unknown, because it cannot be sampled: ${error.message}\n`);
+      host.note(`whether the data fits is unknown, because it cannot be sampled: ${error.message}`);
     });
   if (sample === undefined) return;
   for (const problem of sample.unreadableEncodings) sample.leftOut.add('type', Buffer.from('some keys'), problem);
-  if (deletesKeys) refuseOmissions(sample.leftOut, allowed);
-  await checkFit(sample.keys, cluster, allowed, await ImportPacer.open(connection));
+  if (deletesKeys) refuseOmissions(sample.leftOut, allowed, host);
+  await checkFit(sample.keys, cluster, allowed, await ImportPacer.open(connection, host));
 }
 
-async function scan(source: RedisSource, { connection, follows, tempDir }: ImportOptions): Promise<Imported> {
+async function scan(source: RedisSource, { connection, host, follows, tempDir }: ImportOptions): Promise<Imported> {
   const { leftOut } = source;
-  const pacer = await ImportPacer.open(connection);
-  const progress = await startProgress(source.count(), true, 'keys');
+  const pacer = await ImportPacer.open(connection, host);
+  const progress = await host.startProgress(source.count(), 'keys');
   const { loaded } = await withClient(connection, (client) =>
-    setRecords(client, source.batches(scratchIn(tempDir)), progress, { pacer }),
+    setRecords(client, source.batches(scratchIn(tempDir)), progress, { host, pacer }),
   );
   await loadLibraries([...(await source.primaries.libraries()).values()], { connection, leftOut });
   source.reportHidden();

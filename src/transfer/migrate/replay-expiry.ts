@@ -6,7 +6,6 @@ import type { Connection } from '../../admin/connection.js';
 import { DcacheError } from '../../base/errors.js';
 import { featuresOf } from '../../base/features.js';
 import type { OmissionReport } from '../../base/omission-report.js';
-import { finishBeforeSignalExit } from '../../platform/system/stop-signals.js';
 import { RESUME_EXPIRY } from '../../service/reports/status/settings.js';
 import { fetchReport } from '../../admin/report-source.js';
 import { Retries } from '../retries.js';
@@ -15,6 +14,7 @@ import { SettingLease } from '../setting-lease.js';
 import type { MapExpiry } from './legacy/rewrite-expiry.js';
 import { ShiftedExpiry } from './legacy/shifted-expiry.js';
 import type { Target } from './target.js';
+import type { TransferHost } from '../host.js';
 
 const SETTING = 'pause-expiry';
 /** How long the cluster may be unavailable, which covers a failover. */
@@ -44,16 +44,16 @@ export interface ReplayExpiryDeps {
   readonly connection: Connection;
   readonly target: Target;
   readonly leftOut: OmissionReport;
-  readonly onNote: (note: string) => void;
+  readonly host: TransferHost;
 }
 
-export async function suspendExpiry({ connection, target, leftOut, onNote }: ReplayExpiryDeps): Promise<ReplayExpiry> {
+export async function suspendExpiry({ connection, target, leftOut, host }: ReplayExpiryDeps): Promise<ReplayExpiry> {
   const cluster = await retrying(() => fetchReport(connection));
   let obstacle = 'cluster version 10';
   if (featuresOf(cluster.clusterVersion).expiryPause) {
     try {
-      const pause = await PausedExpiry.begin(connection, new SettingLease(SETTING, connection, cluster));
-      onNote('No key in the cluster expires until this command ends.');
+      const pause = await PausedExpiry.begin(connection, host, new SettingLease(SETTING, connection, cluster));
+      host.note('No key in the cluster expires until this command ends.');
       return pause;
     } catch (error) {
       // Release 0.4.0 let any user who may write load an AOF.
@@ -61,7 +61,7 @@ export async function suspendExpiry({ connection, target, leftOut, onNote }: Rep
       obstacle = 'the admin role';
     }
   }
-  onNote(
+  host.note(
     `Pausing expiry needs ${obstacle}, so expiry times are shifted far ahead, and a scan of all keys restores them at ` +
       'the end. If this command does not finish, its keys never expire: repeat it.',
   );
@@ -71,18 +71,21 @@ export async function suspendExpiry({ connection, target, leftOut, onNote }: Rep
 /** The cluster's pause. One that is already in effect is shared. */
 class PausedExpiry implements ReplayExpiry {
   private readonly connection: Connection;
+  private readonly host: TransferHost;
   private readonly lease: SettingLease;
   /** The value of the setting, which identifies the pause. It is undefined before and after it. */
   private since: string | undefined;
-  private readonly stopWatching = finishBeforeSignalExit(() => this.close());
+  private readonly stopWatching: () => void;
 
-  private constructor(connection: Connection, lease: SettingLease) {
+  private constructor(connection: Connection, host: TransferHost, lease: SettingLease) {
     this.lease = lease;
     this.connection = connection;
+    this.host = host;
+    this.stopWatching = host.finishBeforeExit(() => this.close());
   }
 
-  static async begin(connection: Connection, lease: SettingLease): Promise<PausedExpiry> {
-    const pause = new PausedExpiry(connection, lease);
+  static async begin(connection: Connection, host: TransferHost, lease: SettingLease): Promise<PausedExpiry> {
+    const pause = new PausedExpiry(connection, host, lease);
     try {
       await retrying(async () => {
         await lease.acquire('renew');
@@ -113,7 +116,7 @@ class PausedExpiry implements ReplayExpiry {
     try {
       if (this.since !== undefined && (await this.values())[0] === this.since) await this.lease.release();
     } catch {
-      process.stderr.write(`expiry may still be paused; to resume it: ${RESUME_EXPIRY}\n`);
+      this.host.note(`expiry may still be paused; to resume it: ${RESUME_EXPIRY}`);
     } finally {
       await this.lease.stopRenewing();
       this.stopWatching();

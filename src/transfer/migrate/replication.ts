@@ -13,6 +13,7 @@ import { ExpiryResumed, type ReplayExpiry, suspendExpiry } from './replay-expiry
 import { ReplicaLink, ResyncNeeded } from './replica-link.js';
 import { CAUGHT_UP_MS, ShardFollower } from './shard-follower.js';
 import { isTransient, Target } from './target.js';
+import type { TransferHost } from '../host.js';
 
 const POLL_MS = 50;
 const TOPOLOGY_MS = 2_000;
@@ -40,7 +41,7 @@ export interface ReplicationDeps {
   /** Is called once all primaries have accepted the replica. */
   readonly prepare: () => Promise<void>;
   readonly onStatus: (status: Status) => void;
-  readonly onNote: (note: string) => void;
+  readonly host: TransferHost;
 }
 
 export class Replication {
@@ -100,7 +101,7 @@ export class Replication {
   }
 
   private async copy(): Promise<void> {
-    const { connection, topology, tempDir, cutOver, onNote, onStatus } = this.deps;
+    const { connection, topology, tempDir, cutOver, host, onStatus } = this.deps;
     const {
       timeoutMs,
       address: { database: onlyDatabase },
@@ -113,15 +114,15 @@ export class Replication {
     this.shards = await topology.shards();
     this.links = this.shards.map(({ address }, i) => {
       const locate = async (): Promise<RedisAddress> => (await this.currentShards())[i]?.address ?? address;
-      return new ReplicaLink(address, { timeoutMs, tempDir, signal, locate, onNote });
+      return new ReplicaLink(address, { timeoutMs, tempDir, signal, locate, onNote: host.note });
     });
     await Promise.all(this.links.map(async (link) => this.start((await link.attach())(cutOver !== undefined))));
     await this.deps.prepare();
-    const expiry = (this.expiry = target && (await suspendExpiry({ connection, target, leftOut, onNote })));
+    const expiry = (this.expiry = target && (await suspendExpiry({ connection, target, leftOut, host })));
     const shift = expiry?.shift;
     // The deletion of a library may have been missed.
     if (this.deps.isResync) await target?.ask(0, [['call', 'FUNCTION', 'FLUSH']]);
-    const pacer = await ImportPacer.open(connection);
+    const pacer = await ImportPacer.open(connection, host);
     const databases: number[] = [];
     for (const [i, link] of this.links.entries()) {
       const onProgress = (_: number, keys: number): void => {
@@ -130,6 +131,7 @@ export class Replication {
       };
       const options = {
         connection,
+        host,
         leftOut,
         pacer,
         scratch: scratchIn(tempDir),

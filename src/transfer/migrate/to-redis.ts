@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { DcacheError } from '../../base/errors.js';
 import type { OmissionReport } from '../../base/omission-report.js';
 import { finished } from '../../base/paced.js';
-import type { Progress } from '../../admin/progress.js';
+import type { Progress } from '../../base/progress-bar.js';
 import { crc64 } from '../../redis/rdb/crc64.js';
 import type { BackLengths } from '../../redis/rdb/packed-lists.js';
 import type { Capture, CapturedKey, RdbFormat } from '../../redis/rdb/write-rdb.js';

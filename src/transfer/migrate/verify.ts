@@ -1,7 +1,7 @@
 /** Compares all keys and function libraries of a Redis with those of the cluster, in both directions. */
 import { formatLine } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
-import type { Progress } from '../../admin/progress.js';
+import type { Progress } from '../../base/progress-bar.js';
 import { DATABASES } from '../../core/store/databases.js';
 import type { ScratchSpace } from '../../redis/scratch/scratch.js';
 import type { RedisCall } from '../redis-source/connection.js';

@@ -30,6 +30,7 @@ import {
 import { MAX_BULK_BYTES } from './bulk-sets.js';
 import type { KvRecord } from './record.js';
 import { isTransient } from './record-writer.js';
+import type { TransferHost } from '../host.js';
 
 const { minStoredBytes } = DICTIONARY_TIMINGS;
 /** An input that cannot be sampled ahead is trained on again whenever it has grown by this factor. */
@@ -75,13 +76,13 @@ export class ImportPacer {
     this.maxBulkBytes = bulkSets ? Math.min(MAX_BULK_BYTES, BULK_SHARE * limitBytes) : 0;
   }
 
-  static async open(connection: Connection): Promise<ImportPacer> {
+  static async open(connection: Connection, host: TransferHost): Promise<ImportPacer> {
     const pacer = new ImportPacer(connection, await fetchCaughtUpReport(connection));
     try {
       if (pacer.isActive) await pacer.drain();
     } catch (error) {
       if (!isDenied(error)) throw error;
-      process.stderr.write('Without the role admin, the data may need memory for its uncompressed size.\n');
+      host.note('Without the role admin, the data may need memory for its uncompressed size.');
       pacer.limitBytes = pacer.trainAtBytes = Infinity;
     }
     return pacer;

@@ -6,7 +6,7 @@ import { displayName } from '../../core/store/databases.js';
 import type { RequestOfType } from '../../core/store/keyspace.js';
 import { ALWAYS, NO_EXPIRY, type KeyRequest, type Lifetime, type SeenKey } from '../../core/store/requests.js';
 import type { Ask } from '../../service/ask.js';
-import { markPartial, PartialKeyError, unmarkPartial } from './partial-keys.js';
+import { PartialKeyError } from './partial-keys.js';
 import type { LargeString } from './record.js';
 
 const BLOCK = new Uint8Array(16 * 1024);
@@ -48,7 +48,6 @@ export async function writeLongString(
     for (const patches of groupsOf(patchesOf(key, value), PATCHES_PER_REQUEST, Infinity, () => 0)) await write(patches);
     await write([{ type: 'expire', key, lifetime }]);
   };
-  markPartial(key);
   try {
     await retry(() =>
       attempt().catch((error: unknown) => {
@@ -60,8 +59,6 @@ export async function writeLongString(
     const obstacle = state.mayHaveWritten ? await tryRemove(ask, key, unchanged) : undefined;
     if (obstacle === undefined) throw error;
     throw new PartialKeyError(error, key, obstacle);
-  } finally {
-    unmarkPartial(key);
   }
 }
 

@@ -1,8 +1,7 @@
 /** Names the keys that an import leaves half written, after a failure or when a signal ends the process. */
-import { formatLine, toLatin1 } from '../../base/bytes.js';
+import { formatLine } from '../../base/bytes.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { displayName } from '../../core/store/databases.js';
-import { cleanUpOnExit } from '../../platform/system/stop-signals.js';
 
 const ADVICE = 'delete it, or import it again';
 
@@ -18,22 +17,7 @@ export class PartialKeyError extends DcacheError {
   }
 }
 
-/** Maps each key to the function that cancels its warning. */
-const partial = new Map<string, () => void>();
-
-export function markPartial(key: Uint8Array): void {
-  const name = toLatin1(key);
-  if (partial.has(name)) return;
-  const warning = `warning: ${formatLine(displayName(key))} may be truncated: ${ADVICE}\n`;
-  partial.set(
-    name,
-    cleanUpOnExit(() => process.stderr.write(warning)),
-  );
-}
-
-export function unmarkPartial(key: Uint8Array): void {
-  if (partial.size === 0) return;
-  const name = toLatin1(key);
-  partial.get(name)?.();
-  partial.delete(name);
+/** Returns the warning for a command that ends while the key is being written. */
+export function partialKeyWarning(key: Uint8Array): string {
+  return `warning: ${formatLine(displayName(key))} may be truncated: ${ADVICE}`;
 }

@@ -18,9 +18,10 @@ import type { Ask } from '../../service/ask.js';
 import { Retries } from '../retries.js';
 import { type BulkSet, BulkSets } from './bulk-sets.js';
 import { writeLongString } from './long-strings.js';
-import { markPartial, PartialKeyError, unmarkPartial } from './partial-keys.js';
+import { PartialKeyError, partialKeyWarning } from './partial-keys.js';
 import type { KvRecord, LargeCollection, LargeString } from './record.js';
 import { writeCollection } from './write-collection.js';
+import type { TransferHost } from '../host.js';
 
 /** An import fails when no write has succeeded for this many request timeouts. */
 const TIMEOUTS_WITHOUT_PROGRESS = 6;
@@ -37,6 +38,8 @@ export function isTransient(error: unknown): error is DcacheError {
 }
 
 export interface WriterOptions {
+  /** Is told which keys are half written. */
+  readonly host?: Pick<TransferHost, 'noteOnExit'> | undefined;
   /** The TTL for records that have none of their own. */
   readonly ttlMs?: number | undefined;
   /** Whether to write what has expired by the local clock, for a cluster whose expiry is paused. */
@@ -57,6 +60,7 @@ export interface WriteCounts {
 
 export class RecordWriter {
   private readonly requests: ClientRequests;
+  private readonly host: WriterOptions['host'];
   private readonly maxBulkBytes: number;
   private readonly maxSetBytes: number;
   private readonly ask: Ask;
@@ -66,7 +70,7 @@ export class RecordWriter {
 
   constructor(
     client: DcacheClient<Buffer>,
-    { ttlMs, keepsExpired = false, pacer, maxSetBytes = Infinity, isKnownToFit = false }: WriterOptions = {},
+    { host, ttlMs, keepsExpired = false, pacer, maxSetBytes = Infinity, isKnownToFit = false }: WriterOptions = {},
   ) {
     const { ask, timeoutMs } = (this.requests = requestsOf(client));
     this.maxBulkBytes = pacer?.maxBulkBytes ?? 0;
@@ -79,6 +83,7 @@ export class RecordWriter {
       TIMEOUTS_WITHOUT_PROGRESS * timeoutMs,
       (error, hasSucceeded) => isTransient(error) && (hasSucceeded || error.outcome !== 'not-done'),
     );
+    this.host = host;
     this.ttlMs = ttlMs;
     this.keepsExpired = keepsExpired;
   }
@@ -167,7 +172,10 @@ export class RecordWriter {
     const prefersParts = content.length > this.maxSetBytes && key.length <= longestPatchedKey(STANDARD_LAYOUT);
     if (prefersParts || content.length > LIMITS.maxValueBytes) {
       const long = Buffer.isBuffer(content) ? { length: content.length, parts: () => [content] } : content;
-      return writeLongString(this.ask, key, long, lifetime, (attempt) => this.retries.run(attempt));
+      const cancelWarning = this.host?.noteOnExit(partialKeyWarning(key));
+      return writeLongString(this.ask, key, long, lifetime, (attempt) => this.retries.run(attempt)).finally(
+        cancelWarning,
+      );
     }
     const value = Buffer.isBuffer(content) ? content : joined(content);
     return this.retries.run(() => this.ask({ type: 'set', key, value, lifetime, condition: ALWAYS, returnOld: false }));
@@ -189,9 +197,10 @@ export class RecordWriter {
         throw error;
       }
     };
+    let cancelWarning: (() => void) | undefined;
     const onPartial = (): void => {
       state.isPartial = true;
-      markPartial(key);
+      cancelWarning ??= this.host?.noteOnExit(partialKeyWarning(key));
     };
     try {
       return await this.retries.run(() =>
@@ -211,7 +220,7 @@ export class RecordWriter {
       });
       throw error;
     } finally {
-      if (state.isPartial) unmarkPartial(key);
+      cancelWarning?.();
       content.close?.();
     }
   }

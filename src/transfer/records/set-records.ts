@@ -1,14 +1,14 @@
 /** Sets the records of a file or of another cache, batch by batch, with a progress bar. */
 import { asDcacheError, DcacheError } from '../../base/errors.js';
-import type { Progress } from '../../admin/progress.js';
+import type { Progress } from '../../base/progress-bar.js';
 import type { DcacheClient } from '../../client/client.js';
 import { DcacheBatchError } from '../../client/multi-key.js';
-import { exitBySignal, handleInterrupt } from '../../platform/system/stop-signals.js';
 import type { ImportPacer } from './import-pacer.js';
 import { PartialKeyError } from './partial-keys.js';
 import type { RecordBatch } from './record.js';
 import { RecordWriter, type WriteCounts, type WriterOptions } from './record-writer.js';
 import { writePipelined } from './write-pipeline.js';
+import type { TransferHost } from '../host.js';
 
 /**
  * Rejects with the failure and the number of keys set before it. Ctrl-C also reports that number.
@@ -18,15 +18,13 @@ export async function setRecords(
   client: DcacheClient<Buffer>,
   batches: AsyncIterable<RecordBatch>,
   progress: Pick<Progress, 'stop'> & { update(position: number, note: string, keys: number): void },
-  options: WriterOptions & { readonly pacer?: ImportPacer } = {},
+  options: WriterOptions & { readonly host: TransferHost; readonly pacer?: ImportPacer },
 ): Promise<{ readonly loaded: number; readonly expired: number }> {
   const counts: WriteCounts = { loaded: 0, expired: 0 };
-  const onInterrupt = (): void => {
+  const stopHandling = options.host.reportOnInterrupt(() => {
     progress.stop();
-    process.stderr.write(`\nstopped: ${describeKeyCount(counts.loaded)} set\n`);
-    exitBySignal('SIGINT');
-  };
-  const stopHandling = handleInterrupt(onInterrupt);
+    return `\nstopped: ${describeKeyCount(counts.loaded)} set`;
+  });
   const writer = new RecordWriter(client, options);
   try {
     await writePipelined(batches, {

@@ -23,8 +23,10 @@ import { BATCH_BYTES, BATCH_RECORDS } from '../records/read-records.js';
 import { type KvRecord, type RecordBatch, withRelativeExpiry } from '../records/record.js';
 import type { WriterOptions } from '../records/record-writer.js';
 import { setRecords } from '../records/set-records.js';
+import type { TransferHost } from '../host.js';
 
 export interface LoadOptions extends WriterOptions {
+  readonly host: TransferHost;
   readonly connection: Connection;
   readonly leftOut: OmissionReport;
   readonly pacer: ImportPacer;

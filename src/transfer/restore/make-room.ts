@@ -2,12 +2,12 @@
 import type { Connection } from '../../admin/connection.js';
 import { DcacheError } from '../../base/errors.js';
 import { pause } from '../../platform/system/pause.js';
-import { finishBeforeSignalExit } from '../../platform/system/stop-signals.js';
 import type { ClusterReport } from '../../service/reports/cluster-report.js';
 import { reportSource } from '../../admin/report-source.js';
 import { Retries } from '../retries.js';
 import { isTransient } from '../records/record-writer.js';
 import { SettingLease } from '../setting-lease.js';
+import type { TransferHost } from '../host.js';
 
 const SETTING = 'use-memory-slack';
 /** This covers a failover. */
@@ -52,14 +52,14 @@ export async function mayUseSlack(connection: Connection, cluster: ClusterReport
 export async function withSlack<Result>(
   connection: Connection,
   cluster: ClusterReport,
+  host: TransferHost,
   work: () => Promise<Result>,
 ): Promise<Result> {
   const retries = new Retries(MAX_WAIT_MS, isTransient);
   const lease = new SettingLease(SETTING, connection, cluster);
   const reset = (): Promise<void> => lease.release();
-  const warn = (): void =>
-    void process.stderr.write(`${SETTING} may still be on; to end it: dcache cluster config ${SETTING} no\n`);
-  const stopWatching = finishBeforeSignalExit(() => reset().catch(warn));
+  const warn = (): void => host.note(`${SETTING} may still be on; to end it: dcache cluster config ${SETTING} no`);
+  const stopWatching = host.finishBeforeExit(() => reset().catch(warn));
   try {
     await retries.run(() => lease.acquire('lease'));
     return await work();

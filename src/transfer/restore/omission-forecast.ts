@@ -9,6 +9,7 @@ import type { RdbEntry } from '../../redis/rdb/read-rdb.js';
 import { isFraming, isNoOp, toClientCommand, wordAt } from '../migrate/log-forms.js';
 import { WriterRules } from '../migrate/server-rules.js';
 import { recordOf } from './load-rdb.js';
+import type { TransferHost } from '../host.js';
 
 /** It cannot foresee the commands and functions that fail only when they run. */
 export class OmissionForecast {
@@ -44,12 +45,12 @@ export class OmissionForecast {
 }
 
 /** Ends an import before it deletes the cluster's keys, if it would leave out something that is not allowed. */
-export function refuseOmissions(foreseen: OmissionReport, allowed: readonly Omission[]): void {
+export function refuseOmissions(foreseen: OmissionReport, allowed: readonly Omission[], host: TransferHost): void {
   try {
     foreseen.check(allowed, false, { loaded: 0 });
   } catch (error) {
     const lines = ['Nothing was deleted or loaded, because the result would be incomplete:', ...foreseen.lines()];
-    process.stderr.write(`${lines.join('\n')}\n`);
+    host.note(lines.join('\n'));
     throw error;
   }
 }

@@ -51,11 +51,14 @@ export function sizeOf(files: readonly InputFile[]): number | undefined {
   return Number.isNaN(total) ? undefined : total;
 }
 
-/** @param path A file, a directory, or - for stdin. */
-export async function openInput(path: string): Promise<Input> {
+/** The path of a file or directory, or the content of stdin. */
+export type InputSource = string | AsyncIterable<Buffer>;
+
+export async function openInput(source: InputSource): Promise<Input> {
+  const path = typeof source === 'string' ? source : 'stdin';
   try {
-    if (path !== '-' && (await stat(path)).isDirectory()) return await openDirectory(path);
-    const file = await openFile(path);
+    if (source === path && (await stat(path)).isDirectory()) return await openDirectory(path);
+    const file = await openFile(source);
     if (MANIFEST_START.test(file.head)) {
       if (file.size !== undefined) return await openManifest(path);
       throw new DcacheError('INVALID_ARGUMENT', `${file.name} is an AOF manifest; name its directory instead`);
@@ -70,8 +73,8 @@ export async function openInput(path: string): Promise<Input> {
 }
 
 /** Works like `openInput`, and rejects anything but the files of Redis. */
-export async function openRedisInput(path: string): Promise<Input> {
-  const input = await openInput(path);
+export async function openRedisInput(source: InputSource): Promise<Input> {
+  const input = await openInput(source);
   if (input.isRedisSource) return input;
   if (input.files[0]?.head === '') throw new DcacheError('DATA_CORRUPT', `${input.name} is empty`);
   throw new DcacheError(
@@ -100,7 +103,7 @@ export async function withCopy<Result>(
 
 export async function isPipe(path: string): Promise<boolean> {
   try {
-    return path === '-' || (await stat(path)).isFIFO();
+    return (await stat(path)).isFIFO();
   } catch (error) {
     throw unreadable(path, error);
   }
@@ -123,8 +126,8 @@ function unreadable(path: string, error: unknown): unknown {
   return new DcacheError('INVALID_ARGUMENT', problem, { cause: error });
 }
 
-async function openFile(path: string): Promise<InputFile> {
-  const file = await openRawFile(path);
+async function openFile(source: InputSource): Promise<InputFile> {
+  const file = await (typeof source === 'string' ? openRawFile(source) : openPipe('stdin', source));
   if (!file.head.startsWith(GZIP_MAGIC)) return file;
   const { name } = file;
   const open = (): AsyncIterable<Buffer> => gunzip(name, file.open());
@@ -137,13 +140,14 @@ async function openFile(path: string): Promise<InputFile> {
   return { name, head, size, open };
 }
 
+async function openPipe(name: string, chunks: AsyncIterable<Buffer>): Promise<InputFile> {
+  const [head, all] = await withHead(chunks, HEAD_BYTES);
+  return { name, head: head.toString('latin1', 0, HEAD_BYTES), size: undefined, open: () => all };
+}
+
 async function openRawFile(path: string): Promise<InputFile> {
-  const stats = path === '-' ? undefined : await stat(path);
-  if (stats?.isFile() !== true) {
-    const [head, all] = await withHead(stats === undefined ? process.stdin : chunksOf(path, Infinity), HEAD_BYTES);
-    const name = stats === undefined ? 'stdin' : path;
-    return { name, head: head.toString('latin1', 0, HEAD_BYTES), size: undefined, open: () => all };
-  }
+  const stats = await stat(path);
+  if (!stats.isFile()) return openPipe(path, chunksOf(path, Infinity));
   let head = '';
   for await (const chunk of chunksOf(path, HEAD_BYTES)) head += chunk.toString('latin1');
   // A running server may append to the file, and every pass must read the same bytes.

@@ -16,7 +16,6 @@ import { DATABASES, keyIn } from '../../core/store/databases.js';
 import { type RdbEntry, RdbReader } from '../../redis/rdb/read-rdb.js';
 import type { ScratchSpace } from '../../redis/scratch/scratch.js';
 import type { ClusterReport } from '../../service/reports/cluster-report.js';
-import { startProgress } from '../../admin/progress.js';
 import { fetchCaughtUpReport } from '../../admin/report-source.js';
 import { allPartsOf, FileKeys } from '../estimate/file-sample.js';
 import type { SampledKey } from '../estimate/sample.js';
@@ -33,6 +32,7 @@ import { countKeys, loadRdb, prepareTarget, type TargetMode } from './load-rdb.j
 import { awaitReleases, mayUseSlack, withSlack } from './make-room.js';
 import { OmissionForecast, refuseOmissions } from './omission-forecast.js';
 import { type Input, isAof, sizeOf, visitFiles, type Visitor, withCopy } from './redis-files.js';
+import type { TransferHost } from '../host.js';
 
 const MAX_REPLAYS = 3;
 const DATABASE_COMMANDS: ReadonlySet<string> = new Set(['flushall', 'flushdb', 'swapdb']);
@@ -42,7 +42,7 @@ export interface RestoreOptions {
   readonly mode: TargetMode;
   readonly leftOut: OmissionReport;
   readonly allowed: readonly Omission[];
-  readonly showsProgress: boolean;
+  readonly host: TransferHost;
   readonly scratch: ScratchSpace;
   /** The TTL for the keys of an RDB file that have none. */
   readonly ttlMs?: number | undefined;
@@ -77,7 +77,7 @@ async function restoreInto(
   options: RestoreOptions,
   deletesKeys: boolean,
 ): Promise<Restored> {
-  const { connection, mode, leftOut, allowed } = options;
+  const { connection, host, mode, leftOut, allowed } = options;
   const hasCommands = input.files.some(isAof);
   const isSeekable = sizeOf(input.files) !== undefined;
   if (hasCommands && options.ttlMs !== undefined)
@@ -86,7 +86,7 @@ async function restoreInto(
   const fileKeys = limitedNodes(cluster, []).length > 0 ? new FileKeys() : undefined;
   const forecast = deletesKeys ? new OmissionForecast(featuresOf(cluster.clusterVersion)) : undefined;
   const { databaseCommand, commandBytes = 0 } = isSeekable ? await validate(input, options, fileKeys, forecast) : {};
-  if (forecast !== undefined) refuseOmissions(forecast.leftOut, allowed);
+  if (forecast !== undefined) refuseOmissions(forecast.leftOut, allowed, host);
   const sample = fileKeys?.sample.weighted() ?? [];
   const isMerged = hasCommands && mode === 'merge' && (await countKeys(connection)) > 0;
   if (isMerged && (!isSeekable || databaseCommand !== undefined)) {
@@ -98,7 +98,7 @@ async function restoreInto(
   }
   // Commands need the Redis port, so nothing is deleted unless it is reachable.
   if (hasCommands) (await Replayer.open(connection, leftOut)).close();
-  let pacer = await ImportPacer.open(connection);
+  let pacer = await ImportPacer.open(connection, host);
   const needsRoom = mode !== 'merge' && fileKeys !== undefined;
   const usesSlack = needsRoom && (await mayUseSlack(connection, cluster));
   if (mode === 'replace') {
@@ -117,7 +117,7 @@ async function restoreInto(
       try {
         if (attempt > 1 && databaseCommand !== undefined) await prepareTarget(connection, 'replace');
         else if (attempt > 1 || isMerged) await deleteNamedKeys(input, options);
-        if (attempt > 1) pacer = await ImportPacer.open(connection);
+        if (attempt > 1) pacer = await ImportPacer.open(connection, host);
         await pacer.beforeInput(sample);
         const restored = await (hasCommands ? replay : load)(input, { ...options, pacer, leftOut: attemptOmissions });
         leftOut.addAll(attemptOmissions);
@@ -127,7 +127,7 @@ async function restoreInto(
       }
     }
   };
-  return usesSlack ? withSlack(connection, cluster, write) : write();
+  return usesSlack ? withSlack(connection, cluster, host, write) : write();
 }
 
 const readRdb =
@@ -150,12 +150,12 @@ const readRdb =
 /** Decodes everything, and samples the keys. `databaseCommand` names a command that changes a whole database. */
 async function validate(
   { files }: Input,
-  { allowed, showsProgress, scratch }: RestoreOptions,
+  { allowed, host, scratch }: RestoreOptions,
   keys: FileKeys | undefined,
   forecast: OmissionForecast | undefined,
 ): Promise<{ readonly databaseCommand: string | undefined; readonly commandBytes: number }> {
   let commandBytes = 0;
-  const progress = await startProgress(sizeOf(files), showsProgress, 'bytes');
+  const progress = await host.startProgress(sizeOf(files), 'bytes');
   let found: string | undefined;
   try {
     await visitFiles(files, {
@@ -190,7 +190,7 @@ async function validate(
 }
 
 async function readParts({ files }: Input, options: PacedOptions, add: (part: SampledKey) => void): Promise<void> {
-  const progress = await startProgress(sizeOf(files), options.showsProgress, 'bytes');
+  const progress = await options.host.startProgress(sizeOf(files), 'bytes');
   await visitFiles(files, {
     onRdb: readRdb(
       options.scratch,
@@ -238,11 +238,11 @@ function deleteNamedKeys({ files }: Input, { connection, scratch }: RestoreOptio
 }
 
 async function replay(input: Input, options: PacedOptions): Promise<Restored> {
-  const { connection, leftOut } = options;
+  const { connection, host, leftOut } = options;
   const target = await Target.open(connection);
   let expiry: ReplayExpiry | undefined;
   try {
-    expiry = await suspendExpiry({ connection, target, leftOut, onNote: (note) => process.stderr.write(`${note}\n`) });
+    expiry = await suspendExpiry({ connection, target, leftOut, host });
     const restored = await load(input, options, target, expiry);
     await expiry.resume();
     return restored;
@@ -254,7 +254,7 @@ async function replay(input: Input, options: PacedOptions): Promise<Restored> {
 
 async function load(
   { files }: Input,
-  { connection, mode, leftOut, ttlMs, showsProgress, scratch, pacer }: PacedOptions,
+  { connection, mode, leftOut, ttlMs, host, scratch, pacer }: PacedOptions,
   target?: Target,
   expiry?: ReplayExpiry,
 ): Promise<Restored> {
@@ -262,13 +262,14 @@ async function load(
   const rules = new WriterRules(leftOut);
   const replayer = target && Replayer.forFile(target, leftOut, expiry?.shift, rules);
   const ofFile = new FileLibraries();
-  const progress = await startProgress(sizeOf(files), showsProgress, 'bytes');
+  const progress = await host.startProgress(sizeOf(files), 'bytes');
   try {
     await visitFiles(files, {
       onRdb: async (chunks, position) => {
         const onProgress = (bytes: number, keys: number): void => progress.update(position + bytes, `${keys} keys`);
         const { loaded, expired, libraries, aux, rest } = await loadRdb(chunks, {
           connection,
+          host,
           leftOut,
           scratch,
           pacer,

@@ -1,6 +1,6 @@
 /** Estimates RDB files and AOFs that are built here. test/process/estimate.test.ts has those of real servers. */
 import { describe, expect, test } from 'vitest';
-import { SILENT } from '../../../src/admin/progress.js';
+import { SILENT } from '../../../src/base/progress-bar.js';
 import { type Estimate, estimate, USUAL_SHAPES } from '../../../src/transfer/estimate/estimate.js';
 import { estimateLines } from '../../../src/cli/tables/estimate-lines.js';
 import { describedSample, scaledSample } from '../../../src/transfer/estimate/described-sample.js';

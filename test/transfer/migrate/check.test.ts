@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.js';
-import { SILENT } from '../../../src/admin/progress.js';
+import { SILENT } from '../../../src/base/progress-bar.js';
 import { DEFAULT_DESTINATION, SourceCheck } from '../../../src/transfer/migrate/check.js';
 import { parseRedisAddress } from '../../../src/transfer/redis-source/address.js';
 import { RedisSource } from '../../../src/transfer/redis-source/redis-source.js';

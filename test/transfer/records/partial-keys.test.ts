@@ -8,6 +8,7 @@ import type { DcacheClient } from '../../../src/client/client.js';
 import type { KvReply } from '../../../src/core/store/replies.js';
 import type { KvRequest } from '../../../src/core/store/requests.js';
 import { EmptyCache } from '../../redis/scripts/empty-cache.js';
+import { terminalHost } from '../../../src/cli/output/terminal-host.js';
 
 /** Returns what the process would print if it ended now. */
 function exitWarnings(): string {
@@ -36,7 +37,7 @@ function importInto(cache: EmptyCache, onRequest: (request: KvRequest, count: nu
     large: { fields: () => FIELDS },
   }));
   const progress = { update: () => undefined, stop: () => undefined };
-  return setRecords(client, Readable.from([{ records, position: 0 }]), progress);
+  return setRecords(client, Readable.from([{ records, position: 0 }]), progress, { host: terminalHost(false) });
 }
 
 function statesIn(cache: EmptyCache): readonly KvReply[] {

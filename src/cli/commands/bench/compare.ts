@@ -16,7 +16,7 @@ import {
 } from '../../flags/bench-flags.js';
 import { compareTables } from '../../tables/compare-table.js';
 import { codeFlags } from '../../flags/node-flags.js';
-import { startProgress } from '../../../admin/progress.js';
+import { startProgress } from '../../output/progress.js';
 import { checkOutput, replaceFiles } from '../../output/output-file.js';
 
 const MIN_ROUND_MS = 100;

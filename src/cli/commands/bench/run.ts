@@ -11,7 +11,8 @@ import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { clientsFlag, loadOf, workloadFlags, workloadOf } from '../../flags/bench-flags.js';
 import { codeFlags } from '../../flags/node-flags.js';
 import { checkOutput, replaceFiles } from '../../output/output-file.js';
-import { progressFactory, type Progress } from '../../../admin/progress.js';
+import type { Progress } from '../../../base/progress-bar.js';
+import { progressFactory } from '../../output/progress.js';
 import { runTables } from '../../tables/bench-tables.js';
 
 const DEFAULT_WINDOW_MS = 1_000;

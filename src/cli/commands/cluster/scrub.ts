@@ -5,7 +5,7 @@ import { scrubNode } from '../../../net/grpc/scrub-client.js';
 import type { NodeReport } from '../../../service/reports/cluster-report.js';
 import type { ScrubProgress } from '../../../service/scrub-run.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
-import { startProgress } from '../../../admin/progress.js';
+import { startProgress } from '../../output/progress.js';
 import { fetchReport } from '../../../admin/report-source.js';
 import { scrubTable, totalOf, verdictOf, type ScrubbedNode } from '../../tables/scrub-table.js';
 

@@ -6,7 +6,7 @@ import { pagesToDelete } from '../../../client/databases.js';
 import { BaseCommand } from '../../base-command.js';
 import { NegativeAnswer } from '../../failure.js';
 import { databaseFlags, patternHint, prefixArg, withDatabase } from '../../flags/kv-flags.js';
-import { startProgress } from '../../../admin/progress.js';
+import { startProgress } from '../../output/progress.js';
 import { confirmWithOperator } from '../../recover/accept-loss.js';
 
 export default class KvClear extends BaseCommand {

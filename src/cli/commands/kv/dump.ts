@@ -8,7 +8,7 @@ import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { DB_RANGE, patternHint, prefixArg } from '../../flags/kv-flags.js';
 import { isStdoutClosed, writeStdout } from '../../output/output.js';
 import { OutputFile } from '../../output/output-file.js';
-import { startProgress } from '../../../admin/progress.js';
+import { startProgress } from '../../output/progress.js';
 import { writeJsonLine } from '../../../transfer/records/record.js';
 import { dumpMarks } from '../../../transfer/records/trailer.js';
 

@@ -11,7 +11,7 @@ import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { allowFlag } from '../../flags/allow-flag.js';
 import { DB_RANGE, ttlFlag, ttlOf } from '../../flags/kv-flags.js';
 import { scratchOf, tempDirFlag } from '../../flags/temp-dir-flag.js';
-import { type ProgressUnit, startProgress } from '../../../admin/progress.js';
+import type { ProgressUnit } from '../../../base/progress-bar.js';
 import { fetchCaughtUpReport, fetchReport } from '../../../admin/report-source.js';
 import { FORMATS, type RecordFormat, type OnNote } from '../../../transfer/records/fields.js';
 import { ImportPacer } from '../../../transfer/records/import-pacer.js';
@@ -25,6 +25,7 @@ import { loadLibraries } from '../../../transfer/restore/load-rdb.js';
 import { type Input, type InputFile, isPipe, openInput, sizeOf } from '../../../transfer/restore/redis-files.js';
 import { type Restored, restoreFiles } from '../../../transfer/restore/restore-files.js';
 import { missingFeatureError } from '../../../service/version-gate.js';
+import { inputSourceOf, terminalHost } from '../../output/terminal-host.js';
 
 export default class KvLoad extends BaseCommand {
   static override summary = 'Import keys from files or from a running Redis';
@@ -88,7 +89,7 @@ export default class KvLoad extends BaseCommand {
     const ttlMs = ttlOf(flags);
     const notes: string[] = [];
     const startedAtMs = performance.now();
-    const showsProgress = !this.jsonEnabled();
+    const host = terminalHost(!this.jsonEnabled());
     const sum: Restored = { loaded: 0, expired: 0, commands: 0 };
     const add = ({ loaded = 0, expired = 0, commands = 0 }: Partial<Restored>): void => {
       sum.loaded += loaded;
@@ -100,10 +101,14 @@ export default class KvLoad extends BaseCommand {
       total: number | undefined,
       unit: ProgressUnit,
     ): Promise<void> => {
-      const pacer = await ImportPacer.open(flags);
-      const progress = await startProgress(total, showsProgress, unit);
+      const pacer = await ImportPacer.open(flags, host);
+      const progress = await host.startProgress(total, unit);
       const moved = flags.db === undefined ? batches : intoDatabase(flags.db, batches);
-      add(await withClient(flags, (client) => setRecords(client, supported(moved, flags), progress, { ttlMs, pacer })));
+      add(
+        await withClient(flags, (client) =>
+          setRecords(client, supported(moved, flags), progress, { host, ttlMs, pacer }),
+        ),
+      );
     };
     const reportEvictions = flags.strict ? await watchEvictions(flags) : undefined;
     const finish = async (omissions: OmissionReport, isRedisSource: boolean): Promise<object> => {
@@ -127,7 +132,7 @@ export default class KvLoad extends BaseCommand {
         leftOut,
         allowed: flags.allow,
         ttlMs,
-        showsProgress,
+        host,
         scratch: scratchOf(flags),
       } as const;
       let isRedisSource = false;
@@ -172,13 +177,13 @@ export default class KvLoad extends BaseCommand {
 /** Opens all files before any is loaded, but a pipe only when it is next, since one program may fill several in order. */
 async function* inputsOf(paths: readonly string[]): AsyncGenerator<Input> {
   const opened: (Input | string)[] = [];
-  for (const path of paths) opened.push((await isPipe(path)) ? path : await openInput(path));
+  for (const path of paths) opened.push(path === '-' || (await isPipe(path)) ? path : await openInput(path));
   const files: Input[] = [];
   for (const each of opened) {
     if (typeof each !== 'string') files.push(each);
     else {
       yield* joinTextFiles(files.splice(0));
-      yield await openInput(each);
+      yield await openInput(inputSourceOf(each));
     }
   }
   yield* joinTextFiles(files);

@@ -1,7 +1,7 @@
 /** Tests the text of progress bars, and that they leave the terminal usable when a signal terminates the command. */
 import { afterEach, expect, test, vi } from 'vitest';
-import { startBars } from '../../src/cli/output/progress-bars.js';
-import { progressLine, RateEstimate, startProgress } from '../../src/admin/progress.js';
+import { startBars } from '../../../src/cli/output/progress-bars.js';
+import { progressLine, RateEstimate, startProgress } from '../../../src/cli/output/progress.js';
 
 const wasTerminal = process.stderr.isTTY;
 afterEach(() => {

@@ -1,18 +1,7 @@
 /** Shows a progress bar for long work on stderr, only if it is a terminal. */
 import type { Params, SingleBar } from 'cli-progress';
-import { amount, formatBytes, formatDuration } from '../base/amounts.js';
-
-/** What a bar's total counts. A bar with a unit shows its rate and the time that remains. */
-export type ProgressUnit = 'bytes' | 'keys';
-
-export interface Progress {
-  /**
-   * @param done The amount completed, in the unit of the total.
-   * @param note The text after the bar.
-   */
-  update(done: number, note: string): void;
-  stop(): void;
-}
+import { amount, formatBytes, formatDuration } from '../../base/amounts.js';
+import { type Progress, type ProgressUnit, SILENT } from '../../base/progress-bar.js';
 
 /**
  * Options that leave nothing to restore if a signal terminates the command: the cursor stays visible, and cli-progress
@@ -39,8 +28,6 @@ export function progressLine(
 }
 
 const joined = (...parts: readonly string[]): string => parts.filter((part) => part !== '').join(' ');
-
-export const SILENT: Progress = { update: () => undefined, stop: () => undefined };
 
 /** The rate is that of this recent period, so that a slow start or a stall does not distort it for long. */
 const RATE_WINDOW_MS = 10_000;

@@ -1,14 +1,14 @@
 /** Shows the state of a migration on stderr: in one line on a terminal, and otherwise as a log. */
 import { formatBytes } from '../../base/amounts.js';
 import type { OmissionReport } from '../../base/omission-report.js';
-import { progressLine, RateEstimate } from '../../admin/progress.js';
-import type { Status } from './replication.js';
+import { progressLine, RateEstimate } from './progress.js';
+import type { Status } from '../../transfer/migrate/replication.js';
 
 const REDRAW_MS = 200;
 const LOG_MS = 10_000;
 const CLEAR_LINE = '\r\x1b[K';
 
-export class StatusView {
+export class MigrationView {
   private readonly totalKeys: number | undefined;
   private readonly rate: RateEstimate | undefined;
   private shown = { phase: '', atMs: 0 };
