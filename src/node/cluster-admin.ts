@@ -17,20 +17,14 @@ import type { RegistryChange } from '../core/cluster/membership/registry.js';
 import { describeOldVersion, type ReshapePlan, type ReshapeRequest } from '../core/cluster/reshape/shape-plan.js';
 import { requireUsers, type UserChange, type Users } from '../core/cluster/users/users.js';
 import type { ScriptKind } from '../core/store/scripts.js';
+import type { CallName, RequestOf } from '../net/grpc/cluster-calls.js';
 import {
   acceptLosses,
-  acknowledgeLosses,
-  addNode,
+  callNode,
+  changeRegistry,
   fetchLosses,
   listUsers,
-  readmitNode,
-  removeNode,
-  removeUser,
   reshape,
-  restartNode,
-  setPersist,
-  awaitRegistry,
-  changeRegistry,
   setUser,
 } from '../net/grpc/cluster-client.js';
 import { protectsNodes } from '../net/security/node-security.js';
@@ -113,30 +107,25 @@ export class NodeAdmin implements ClusterAdmin {
   }
 
   async addNode(nodeId: string): Promise<void> {
-    await this.atLeader(
-      (control) => control.expectNode(nodeId),
-      (address) => addNode(address, nodeId, CHANGE_TIMEOUT_MS, this.deps.dialer),
-    );
+    await this.atLeader((control) => control.expectNode(nodeId), this.forwarded('addNode', { nodeId }));
   }
 
   async removeNode(nodeId: string): Promise<void> {
-    await this.atLeader(
-      (control) => control.removeNode(nodeId),
-      (address) => removeNode(address, nodeId, CHANGE_TIMEOUT_MS, this.deps.dialer),
-    );
+    await this.atLeader((control) => control.removeNode(nodeId), this.forwarded('removeNode', { nodeId }));
   }
 
   async readmitNode(nodeId: string): Promise<boolean> {
     return this.atLeader(
       (control) => control.readmit(this.requireMember(nodeId).nodeId),
-      (address) => readmitNode(address, nodeId, CHANGE_TIMEOUT_MS, this.deps.dialer),
+      async (address) =>
+        (await callNode(address, 'readmitNode', { nodeId }, CHANGE_TIMEOUT_MS, this.deps.dialer)).readmitted,
     );
   }
 
   async restartNode(nodeId: string): Promise<void> {
     const { config, dialer } = this.deps;
     if (nodeId === config.nodeId) return this.stops.restart();
-    return restartNode(this.requireMember(nodeId).clientAddress, nodeId, PEER_TIMEOUT_MS, dialer);
+    await callNode(this.requireMember(nodeId).clientAddress, 'restartNode', { nodeId }, PEER_TIMEOUT_MS, dialer);
   }
 
   checkSave(isLocal: boolean): Promise<readonly SaveCheck[]> {
@@ -159,10 +148,7 @@ export class NodeAdmin implements ClusterAdmin {
     }
     if (!isPersist(persist)) throw new DcacheError('INVALID_ARGUMENT', `the setting must be ${PERSIST_CHOICE}`);
     this.requireFeature('resume', 'persistence settings');
-    await this.atLeader(
-      (control) => control.setPersist(persist),
-      (address) => setPersist(address, persist, CHANGE_TIMEOUT_MS, this.deps.dialer),
-    );
+    await this.atLeader((control) => control.setPersist(persist), this.forwarded('setPersist', { persist }));
   }
 
   changeSettings(changes: SettingChanges): Promise<void> {
@@ -196,10 +182,7 @@ export class NodeAdmin implements ClusterAdmin {
   }
 
   async acknowledgeLosses(): Promise<void> {
-    await this.atLeader(
-      (control) => control.acknowledgeLosses(),
-      (address) => acknowledgeLosses(address, CHANGE_TIMEOUT_MS, this.deps.dialer),
-    );
+    await this.atLeader((control) => control.acknowledgeLosses(), this.forwarded('acknowledgeLoss', {}));
   }
 
   async reshape(request: ReshapeRequest): Promise<ReshapePlan> {
@@ -237,7 +220,7 @@ export class NodeAdmin implements ClusterAdmin {
   async removeUser(name: string): Promise<void> {
     await this.atLeaderWithUsers(
       (control) => control.removeUser(name),
-      (address) => removeUser(address, name, USER_CHANGE_TIMEOUT_MS, this.deps.dialer),
+      this.forwarded('removeUser', { name }, USER_CHANGE_TIMEOUT_MS),
     );
     await this.cutOffUser();
   }
@@ -302,7 +285,7 @@ export class NodeAdmin implements ClusterAdmin {
     const { dialer, isDown } = this.deps;
     await Promise.allSettled(
       this.peerAddresses().map((address) =>
-        abandonWhen(() => isDown(address), awaitRegistry(address, revision, timeoutMs, dialer)),
+        abandonWhen(() => isDown(address), callNode(address, 'awaitRegistry', { revision }, timeoutMs, dialer)),
       ),
     );
   }
@@ -343,6 +326,15 @@ export class NodeAdmin implements ClusterAdmin {
     if (this.deps.service.features[feature]) return;
     const needed = `${what} need ${releaseOnAllNodes(feature)}`;
     throw new DcacheError('INVALID_ARGUMENT', `${needed}: dcache cluster status lists the older nodes`);
+  }
+
+  /** Returns how to pass on a change whose response has no fields. */
+  private forwarded<Name extends CallName>(
+    name: Name,
+    request: RequestOf<Name>,
+    timeoutMs = CHANGE_TIMEOUT_MS,
+  ): (address: string) => Promise<void> {
+    return async (address) => void (await callNode(address, name, request, timeoutMs, this.deps.dialer));
   }
 
   /** Checks the cluster version first, because a leader of an earlier release could only report an unknown request. */

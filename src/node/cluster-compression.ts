@@ -4,7 +4,7 @@ import type { DataPlane } from '../actors/data/data-plane.js';
 import { appliedVersion, featuresOf } from '../base/features.js';
 import { LIMITS } from '../base/limits.js';
 import type { NodeSample } from '../core/store/compression/sample-values.js';
-import { awaitCompression, fetchSample, trainDictionary } from '../net/grpc/cluster-client.js';
+import { callNode, trainDictionary } from '../net/grpc/cluster-client.js';
 import type { Dialer } from '../net/security/dialer.js';
 import { pause } from '../platform/system/pause.js';
 import type { CompressionAdmin, TrainingRequest } from '../service/cluster-admin.js';
@@ -32,7 +32,9 @@ export class ClusterCompression implements CompressionAdmin, TrainingPeers {
   }
 
   samplers(): ReturnType<TrainingPeers['samplers']> {
-    return this.peers.map((address) => (maxBytes) => fetchSample(address, maxBytes, TIMEOUT_MS, this.deps.dialer));
+    return this.peers.map(
+      (address) => (maxBytes) => callNode(address, 'sampleValues', { maxBytes }, TIMEOUT_MS, this.deps.dialer),
+    );
   }
 
   async requestTrial(): Promise<void> {
@@ -59,7 +61,9 @@ export class ClusterCompression implements CompressionAdmin, TrainingPeers {
     const { plane, dialer } = this.deps;
     // A node that fails compresses nothing, so there is nothing to wait for.
     const others = Promise.allSettled(
-      isLocal ? [] : this.peers.map((address) => awaitCompression(address, true, TIMEOUT_MS, dialer)),
+      isLocal
+        ? []
+        : this.peers.map((address) => callNode(address, 'awaitCompression', { isLocal: true }, TIMEOUT_MS, dialer)),
     );
     const deadlineMs = performance.now() + MAX_WAIT_MS;
     const isBehind = (): boolean => plane.stores.some(({ values }) => values.compression?.isUrgent === true);

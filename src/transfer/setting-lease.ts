@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { type Connection, splitEndpoints } from '../admin/connection.js';
 import { featuresOf } from '../base/features.js';
-import { changeSettings } from '../net/grpc/cluster-client.js';
+import { callNode } from '../net/grpc/cluster-client.js';
 import { LEASE_MS, type LeasedSetting } from '../service/live-settings.js';
 import type { ClusterReport } from '../service/reports/cluster-report.js';
 import { callCluster } from '../admin/call-cluster.js';
@@ -56,7 +56,7 @@ export class SettingLease {
     const plain = action === 'release' ? 'no' : 'yes';
     const value = this.isSupported ? `${action}:${this.holder}` : plain;
     await callCluster({ ...this.connection, endpoints: this.endpoints.join(',') }, (address, ...rest) =>
-      changeSettings(address, { [this.name]: value }, ...rest),
+      callNode(address, 'changeSettings', { changes: { [this.name]: value } }, ...rest),
     );
   }
 }

@@ -5,7 +5,7 @@ import { callCluster } from '../../src/admin/call-cluster.js';
 import { portHint } from '../../src/admin/port-hint.js';
 import { UnresponsiveAddress } from '../../src/net/grpc/channel.js';
 import { ClientServer } from '../../src/net/grpc/client-server.js';
-import { addNode } from '../../src/net/grpc/cluster-client.js';
+import { callNode } from '../../src/net/grpc/cluster-client.js';
 import { FakeCache, NO_ADMIN } from '../support/fake-cache.js';
 import { heldPort } from '../support/held-port.js';
 
@@ -26,7 +26,8 @@ test('a change that may have been applied is not retried on the next node, and i
   });
   const other = await startNode(() => Promise.resolve(void calls++));
   const flags = { endpoints: `${dying.address},${other.address}`, timeout: '20s' };
-  const ask = (): Promise<void> => callCluster(flags, (address, timeoutMs) => addNode(address, 'n4', timeoutMs));
+  const ask = (): Promise<unknown> =>
+    callCluster(flags, (address, timeoutMs) => callNode(address, 'addNode', { nodeId: 'n4' }, timeoutMs));
   await expect(ask()).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN', outcome: 'unknown' });
   expect(calls).toBe(0);
   // Nothing listens at that address now, so the request has no effect.

@@ -1,7 +1,7 @@
 /** Follows a flapping node from its exclusion to its readmission, as operators and clients see it. */
 import { Redis } from 'ioredis';
 import { expect, onTestFinished } from 'vitest';
-import { readmitNode } from '../../src/net/grpc/cluster-client.js';
+import { callNode } from '../../src/net/grpc/cluster-client.js';
 import { eccScenario, untilRedundant } from './ecc-scenario.js';
 import type { Scenario } from './harness.js';
 
@@ -51,7 +51,9 @@ eccScenario('a flapping node is excluded and named, sends its clients away, and 
   expect(await run('status', '--check')).toMatch(new RegExp(`${verdict}[^]*DEGRADED[^]*exit 1`));
   expect(await run('recover', '--wait', '0s')).toMatch(new RegExp(`${verdict}[^]*exit 3`));
   expect(await (await get(other, 'metrics')).text()).toContain(`dcache_peer_suspect{peer="${sick}"`);
-  await expect(readmitNode(cluster.planOf(other).client, 'n9', 10_000)).rejects.toThrow('no node named n9');
+  await expect(callNode(cluster.planOf(other).client, 'readmitNode', { nodeId: 'n9' }, 10_000)).rejects.toThrow(
+    'no node named n9',
+  );
   expect(await run('recover', '--readmit', sick, '--wait', '0s')).toContain(`${sick}: readmitted`);
   await cluster.until('the status shows the readmission', async () =>
     (await run('status')).includes('an operator has readmitted it'),

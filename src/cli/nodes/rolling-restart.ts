@@ -8,7 +8,7 @@ import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { graceMsFor } from '../../core/cluster/map/planned-restarts.js';
 import { judgeTolerance, type LayoutGroup, type ToleranceVerdict } from '../../core/cluster/placement/layout.js';
 import { hasRejoined, rejoinProgress } from '../../core/cluster/redundancy.js';
-import { restartNode } from '../../net/grpc/cluster-client.js';
+import { callNode } from '../../net/grpc/cluster-client.js';
 import type { Dialer } from '../../net/security/dialer.js';
 import { pause } from '../../platform/system/pause.js';
 import type { ClusterReport, NodeReport } from '../../service/reports/cluster-report.js';
@@ -92,10 +92,12 @@ export async function restartOne(nodeId: string, { fetchReport, dialer, onEvent,
 
   const { node: before, report: seen } = await untilTolerable(nodeId, poll, onEvent, check);
   if (before.supervised) {
-    await restartNode(before.clientAddress, nodeId, REQUEST_TIMEOUT_MS, dialer).catch((error: unknown) => {
-      // The node may have exited before it replied, which the next check detects.
-      if (asDcacheError(error).outcome !== 'unknown') throw error;
-    });
+    await callNode(before.clientAddress, 'restartNode', { nodeId }, REQUEST_TIMEOUT_MS, dialer).catch(
+      (error: unknown) => {
+        // The node may have exited before it replied, which the next check detects.
+        if (asDcacheError(error).outcome !== 'unknown') throw error;
+      },
+    );
     onEvent({ event: 'restarting', node: nodeId });
   } else onEvent({ event: 'restart-it-now', node: nodeId, commands: commandsFor(before, seen) });
 

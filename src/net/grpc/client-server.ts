@@ -13,21 +13,14 @@ import type {
 import type { DataPeer } from '../../actors/ecc/ports.js';
 import type { RpcServer } from '../../actors/rpc-server.js';
 import { assert } from '../../base/assert.js';
-import { toLatin1 } from '../../base/bytes.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { errorFields, type Logger } from '../../base/log.js';
-import type { GroupLossReport } from '../../core/cluster/loss/loss-report.js';
-import type { MapReport } from '../../core/cluster/map/map-report.js';
-import type { Role } from '../../core/cluster/users/users.js';
 import type { KvReply } from '../../core/store/replies.js';
 import type { KvRequest } from '../../core/store/requests.js';
 import { type Access, type Identity, AuthContext } from '../../service/access.js';
-import { CAPTURE_STEPS } from '../../service/capture-messages.js';
 import type { ClusterAdmin } from '../../service/cluster-admin.js';
 import type { Connected } from '../../service/reports/activity/connected-clients.js';
-import { type NodeActivity, visibleTo } from '../../service/reports/activity/node-activity.js';
-import type { ClusterReport, EccNodeReport, NodeReport } from '../../service/reports/cluster-report.js';
 import type { ScrubProgress, ScrubRun } from '../../service/scrub-run.js';
 import { readAfterMismatch } from '../../service/text-reads.js';
 import { ClientLinks } from '../protocols/forwarding/client-links.js';
@@ -36,39 +29,8 @@ import { authContextWith } from '../security/basic-login.js';
 import { OPEN_PORT, type PortGuard } from '../security/port-guard.js';
 import { encodeCaptureReply } from './capture-reply.js';
 import { createGrpcServer } from './channel.js';
-import {
-  type AcceptLossRequest,
-  type ActivityRequest,
-  type AddNodeRequest,
-  type CaptureRequest,
-  ClusterDefinition,
-  type EccStatus,
-  type FindScriptRequest,
-  type GroupLoss,
-  type KillScriptsRequest,
-  type MapResponse,
-  type NodeActivityRequest,
-  type NodeActivityResponse,
-  type NodeStatusResponse,
-  type ReadmitNodeRequest,
-  type RemoveNodeRequest,
-  type RemoveUserRequest,
-  type ReshapeRequest,
-  type RestartNodeRequest,
-  type AwaitCompressionRequest,
-  type AwaitRegistryRequest,
-  type ChangeRegistryRequest,
-  type ChangeSettingsRequest,
-  type CheckSaveRequest,
-  type SetPersistRequest,
-  type StopClusterRequest,
-  type TrainDictionaryRequest,
-  type SampleValuesRequest,
-  type ScrubRequest,
-  type ScrubResponse,
-  type SetUserRequest,
-  type StatusResponse,
-} from './generated/dcache/v1/cluster.js';
+import { type CallName, CLUSTER_CALLS, type RequestOf as ClusterRequest } from './cluster-calls.js';
+import { ClusterDefinition, type ScrubRequest, type ScrubResponse } from './generated/dcache/v1/cluster.js';
 import { KvDefinition, type SessionResponse } from './generated/dcache/v1/kv.js';
 import { bindGrpcServer, closeGrpcServer, identityOf, stopListening } from './server-connections.js';
 import { decodeRequest, serviceDefinition, undecodedDefinition } from './service-definition.js';
@@ -77,7 +39,6 @@ import { readRequest, type WireRequest } from './session/kv-requests.js';
 import { SessionServer } from './session/session-server.js';
 import { toGrpcStatus } from './status.js';
 import { addToolServices } from './tool-services.js';
-import { readUserSetting, writeUserReport } from './user-messages.js';
 
 type Unary<Request, Response> = (call: ServerUnaryCall<Request, Response>, answer: sendUnaryData<Response>) => void;
 
@@ -185,128 +146,11 @@ export class ClientServer {
 
   private addCluster(): void {
     const { admin } = this;
-    const cluster =
-      <Request, Response>(
-        rpc: string,
-        role: Role,
-        work: (request: Request, authContext: AuthContext | undefined) => Promise<Response>,
-      ): Unary<Request, Response> =>
-      (call, answer) =>
-        this.serve(rpc, answer, () =>
-          this.service.counts.run(rpc, async () => {
-            // The status can be queried even without a leader.
-            const isAsked = this.service.access.isKnown || role !== 'read';
-            const authContext = isAsked ? await this.authContextOf(call) : undefined;
-            authContext?.requireRole(role);
-            return work(call.request, authContext);
-          }),
-        );
-
     const methods = serviceDefinition(ClusterDefinition);
     methods.capture.responseSerialize = encodeCaptureReply;
+    const names = Object.keys(CLUSTER_CALLS) as CallName[];
     this.server.addService(methods, {
-      status: cluster('status', 'read', async () => writeClusterReport(await admin.clusterReport())),
-      nodeStatus: cluster('node-status', 'read', async () => writeNodeReport(await admin.nodeReport())),
-      activity: cluster('activity', 'read', async ({ withinMs }: ActivityRequest, authContext) => ({
-        nodes: (await admin.clusterActivity(withinMs)).map((node) => writeActivity(visibleTo(authContext, node))),
-      })),
-      nodeActivity: cluster('node-activity', 'read', ({ withinMs }: NodeActivityRequest, authContext) =>
-        Promise.resolve(writeActivity(visibleTo(authContext, admin.nodeActivity(withinMs)))),
-      ),
-      map: cluster('map', 'read', () => Promise.resolve(writeMap(admin.clusterMap()))),
-      addNode: cluster('add-node', 'admin', async ({ nodeId }: AddNodeRequest) => {
-        await admin.addNode(nodeId);
-        return {};
-      }),
-      removeNode: cluster('remove-node', 'admin', async ({ nodeId }: RemoveNodeRequest) => {
-        await admin.removeNode(nodeId);
-        return {};
-      }),
-      readmitNode: cluster('readmit-node', 'admin', async ({ nodeId }: ReadmitNodeRequest) => ({
-        readmitted: await admin.readmitNode(nodeId),
-      })),
-      checkSave: cluster('check-save', 'admin', async ({ isLocal }: CheckSaveRequest) => ({
-        checks: [...(await admin.checkSave(isLocal))],
-      })),
-      stopCluster: cluster('stop-cluster', 'admin', async (request: StopClusterRequest) => {
-        const { unreached, outcomes } = await admin.stopCluster(request);
-        return { unreached: [...unreached], outcomes: [...outcomes] };
-      }),
-      setPersist: cluster('set-persist', 'admin', async ({ persist }: SetPersistRequest) => {
-        await admin.setPersist(persist);
-        return {};
-      }),
-      changeSettings: cluster('change-settings', 'admin', async ({ changes }: ChangeSettingsRequest) => {
-        // A new cluster reaches the required version in a moment.
-        await this.service.untilFeature('liveSettings');
-        await admin.changeSettings(changes);
-        return {};
-      }),
-      changeRegistry: cluster('change-registry', 'admin', async ({ entries, ...rest }: ChangeRegistryRequest) => {
-        const change = {
-          ...rest,
-          entries: entries.map(({ name, value }) => [toLatin1(name), toLatin1(value)] as const),
-        };
-        return { applied: await admin.changeRegistry(change) };
-      }),
-      awaitRegistry: cluster('await-registry', 'admin', async ({ revision }: AwaitRegistryRequest) => {
-        await admin.awaitRegistry(revision);
-        return {};
-      }),
-      restartNode: cluster('restart-node', 'admin', async ({ nodeId }: RestartNodeRequest) => {
-        await admin.restartNode(nodeId);
-        return {};
-      }),
-      acceptLoss: cluster('accept-loss', 'admin', async ({ dryRun, losses }: AcceptLossRequest) => {
-        if (dryRun) return { losses: (await admin.previewLosses()).map(writeLoss) };
-        await admin.acceptLosses(losses);
-        return { losses: [] };
-      }),
-      acknowledgeLoss: cluster('acknowledge-loss', 'admin', async () => {
-        await admin.acknowledgeLosses();
-        return {};
-      }),
-      reshape: cluster('reshape', 'admin', async (request: ReshapeRequest) => {
-        const plan = await admin.reshape(request);
-        return { ...plan, nodes: [...plan.nodes], refusal: plan.refusal };
-      }),
-      setUser: cluster('set-user', 'admin', async (request: SetUserRequest) => {
-        await admin.setUser(readUserSetting(request));
-        return {};
-      }),
-      removeUser: cluster('remove-user', 'admin', async ({ name }: RemoveUserRequest) => {
-        await admin.removeUser(name);
-        return {};
-      }),
-      listUsers: cluster('list-users', 'admin', async () => ({
-        users: (await admin.listUsers()).map(writeUserReport),
-      })),
-      findScript: cluster('find-script', 'admin', ({ digest }: FindScriptRequest) =>
-        Promise.resolve({ text: admin.findScript(digest) }),
-      ),
-      killScripts: cluster('kill-scripts', 'admin', ({ functions }: KillScriptsRequest) =>
-        Promise.resolve({ killed: admin.killScripts(functions ? 'function' : 'script') }),
-      ),
-      capture: cluster('capture', 'admin', (request: CaptureRequest, authContext) => {
-        authContext?.requireBackupAccess();
-        const step = CAPTURE_STEPS.find((known) => known === request.step);
-        if (step === undefined)
-          throw new DcacheError('INVALID_ARGUMENT', `a capture has the steps ${CAPTURE_STEPS.join(', ')}`);
-        return admin.capture({ ...request, step });
-      }),
-      sampleValues: cluster('sample-values', 'admin', ({ maxBytes }: SampleValuesRequest, authContext) => {
-        authContext?.requireBackupAccess();
-        const { storedBytes, values } = admin.compression.sampleValues(maxBytes);
-        return Promise.resolve({ storedBytes, values: [...values] });
-      }),
-      trainDictionary: cluster('train-dictionary', 'admin', async (request: TrainDictionaryRequest) => {
-        await admin.compression.trainDictionary(request);
-        return {};
-      }),
-      awaitCompression: cluster('await-compression', 'admin', async ({ isLocal }: AwaitCompressionRequest) => {
-        await admin.compression.awaitCompression(isLocal);
-        return {};
-      }),
+      ...Object.fromEntries(names.map((name) => [name, this.clusterHandler(name)])),
       scrub: (call: ServerWritableStream<ScrubRequest, ScrubResponse>) => {
         this.admit(call, (authContext) => {
           authContext.requireRole('admin');
@@ -314,6 +158,23 @@ export class ClientServer {
         });
       },
     });
+  }
+
+  private clusterHandler<Name extends CallName>(name: Name): Unary<ClusterRequest<Name>, object> {
+    const { kind, serve } = CLUSTER_CALLS[name];
+    const { service, admin } = this;
+    const rpc = name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
+    return (call, answer) =>
+      this.serve(rpc, answer, () =>
+        service.counts.run(rpc, async () => {
+          // The status can be queried even without a leader.
+          const authContext = service.access.isKnown || kind !== 'status' ? await this.authContextOf(call) : undefined;
+          authContext?.requireRole(kind === 'status' ? 'read' : 'admin');
+          // A new cluster reaches the required version in a moment.
+          if (name === 'changeSettings') await service.untilFeature('liveSettings');
+          return (await Promise.resolve(serve(admin, call.request, authContext))) ?? {};
+        }),
+      );
   }
 
   get clients(): readonly Connected[] {
@@ -406,67 +267,6 @@ function authContextOf(access: Access, identity: Identity, call: Call): AuthCont
   // A caller's port differs for each connection.
   const from = call.getPeer().replace(/:\d+$/, '');
   return authContextWith(access, { identity, from, authorization: authorization?.toString() });
-}
-
-/**
- * Converts a cluster report to its message. Clients use the message directly, since its type is compatible with the
- * report's.
- */
-function writeClusterReport(report: ClusterReport): StatusResponse {
-  const { nodes, heldBackBy, map, catchingUp = false } = report;
-  return {
-    ...report,
-    catchingUp,
-    nodes: nodes.map(writeNodeReport),
-    heldBackBy: [...heldBackBy],
-    map: map && writeMap(map),
-  };
-}
-
-function writeNodeReport(report: NodeReport): NodeStatusResponse {
-  const snapshots = report.snapshots.map((snapshot) => ({ ...snapshot }));
-  const jobs = [...(report.jobs ?? [])];
-  return { ...report, bytesFor: { ...report.bytesFor }, ecc: report.ecc && writeEcc(report.ecc), snapshots, jobs };
-}
-
-function writeEcc(ecc: EccNodeReport): EccStatus {
-  return {
-    ...ecc,
-    persistence: ecc.persistence,
-    lostGroups: [...ecc.lostGroups],
-    transfers: ecc.transfers.map((transfer) => ({ ...transfer })),
-  };
-}
-
-function writeLoss(loss: GroupLossReport): GroupLoss {
-  const { over, silent, survivors, fates, missing } = loss;
-  const lists = { over: [...over], silent: [...silent], survivors: [...survivors] };
-  return { ...loss, ...lists, fates: [...fates], missing: [...missing], copies: [...loss.copies] };
-}
-
-function writeMap(map: MapReport): MapResponse {
-  return { ...map, groups: map.groups.map(writeGroup), reshape: map.reshape, restarts: [...(map.restarts ?? [])] };
-}
-
-function writeGroup(group: MapReport['groups'][number]): MapResponse['groups'][number] {
-  return { ...group, positions: group.positions.map((position) => ({ ...position })) };
-}
-
-/** Converts a node's activity to its message. Clients use the message directly, since its type is compatible. */
-function writeActivity(activity: NodeActivity): NodeActivityResponse {
-  const { nodeId, nowMs, samples, slow, busiest, spanning, largest, clients, events, evicted } = activity;
-  return {
-    nodeId,
-    nowMs,
-    samples: samples.map((sample) => ({ ...sample, latencies: [...sample.latencies] })),
-    slow: slow.map((request) => ({ ...request })),
-    spanning: spanning.map((key) => ({ ...key })),
-    busiest: busiest.map((key) => ({ ...key })),
-    evicted: evicted && { ...evicted, named: [...evicted.named] },
-    largest: largest.map((value) => ({ ...value })),
-    clients: clients.map((client) => ({ ...client })),
-    events: events.map((event) => ({ ...event })),
-  };
 }
 
 const PROGRESS_INTERVAL_MS = 200;

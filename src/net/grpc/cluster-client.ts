@@ -1,5 +1,5 @@
 /** Implements the client side of the Cluster service. Each call opens and closes its own connection. */
-import type { Client, MethodDefinition } from '@grpc/grpc-js';
+import type { Client } from '@grpc/grpc-js';
 import { fromLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
@@ -8,15 +8,13 @@ import type { MapReport } from '../../core/cluster/map/map-report.js';
 import type { AcceptedLoss } from '../../core/cluster/map/observations.js';
 import type { RegistryChange } from '../../core/cluster/membership/registry.js';
 import type { ReshapePlan, ReshapeRequest } from '../../core/cluster/reshape/shape-plan.js';
-import type { NodeSample } from '../../core/store/compression/sample-values.js';
-import type { ScriptKind } from '../../core/store/scripts.js';
 import type { TrainingRequest, UserReport, UserSetting } from '../../service/cluster-admin.js';
-import type { SettingChanges } from '../../service/live-settings.js';
 import type { NodeActivity } from '../../service/reports/activity/node-activity.js';
 import type { ClusterReport, NodeReport } from '../../service/reports/cluster-report.js';
 import type { SaveCheck, StopRequest, StopResult } from '../../service/stop-safety.js';
 import type { Dialer } from '../security/dialer.js';
 import { openChannel, waitUntilReady, unsafeErrorOf } from './channel.js';
+import { type CallMethods, type CallName, CLUSTER_CALLS, type RequestOf, type ResponseOf } from './cluster-calls.js';
 import {
   ClusterDefinition,
   type MapResponse,
@@ -29,7 +27,7 @@ import { isUnknownRequest } from './status.js';
 import { callUnary } from './unary.js';
 import { readUserReport, writeUserSetting } from './user-messages.js';
 
-const METHODS = serviceDefinition(ClusterDefinition);
+const METHODS: CallMethods = serviceDefinition(ClusterDefinition);
 /**
  * The connect timeout. It allows a busy node more than one round trip, without waiting long for one that is off or
  * paused.
@@ -39,20 +37,30 @@ const CONNECT_TIMEOUT_MS = 2_000;
 const TRAINING_TIMEOUT_MS = 60_000;
 
 /**
- * Fetches the cluster report. All functions here reject with a DcacheError and take the host:port of a client port.
- * Without a dialer, connections are plaintext.
+ * Makes a call. All functions here reject with a DcacheError and take the host:port of a client port. Without a dialer,
+ * connections are plaintext. A change rejects with UNREACHABLE only if it was not sent: the connection is established
+ * first, and any later failure leaves the outcome unknown.
  */
+export function callNode<Name extends CallName>(
+  address: string,
+  name: Name,
+  request: RequestOf<Name>,
+  timeoutMs: number,
+  dialer?: Dialer,
+): Promise<ResponseOf<Name>> {
+  const { kind } = CLUSTER_CALLS[name];
+  const call = (client: Client): Promise<ResponseOf<Name>> =>
+    callUnary(client, METHODS[name], request, { peer: address, timeoutMs, changes: kind === 'change' });
+  return kind === 'status' ? withChannel(address, dialer, call) : withConnection(address, timeoutMs, dialer, call);
+}
+
 export async function fetchClusterReport(address: string, timeoutMs: number, dialer?: Dialer): Promise<ClusterReport> {
-  const report = await withChannel(address, dialer, (client) =>
-    callUnary(client, METHODS.status, {}, { peer: address, timeoutMs }),
-  );
+  const report = await callNode(address, 'status', {}, timeoutMs, dialer);
   return { ...report, map: report.map && readMap(report.map) };
 }
 
 export function fetchNodeReport(address: string, timeoutMs: number, dialer?: Dialer): Promise<NodeReport> {
-  return withChannel(address, dialer, (client) =>
-    callUnary(client, METHODS.nodeStatus, {}, { peer: address, timeoutMs }),
-  );
+  return callNode(address, 'nodeStatus', {}, timeoutMs, dialer);
 }
 
 /** @param withinMs Returns only samples from the last this many ms, or all if 0. */
@@ -62,9 +70,7 @@ export async function fetchActivity(
   timeoutMs: number,
   dialer?: Dialer,
 ): Promise<readonly NodeActivity[]> {
-  const { nodes } = await withChannel(address, dialer, (client) =>
-    callUnary(client, METHODS.activity, { withinMs }, { peer: address, timeoutMs }),
-  );
+  const { nodes } = await callNode(address, 'activity', { withinMs }, timeoutMs, dialer);
   return nodes;
 }
 
@@ -75,15 +81,11 @@ export function fetchNodeActivity(
   timeoutMs: number,
   dialer?: Dialer,
 ): Promise<NodeActivity> {
-  return withChannel(address, dialer, (client) =>
-    callUnary(client, METHODS.nodeActivity, { withinMs }, { peer: address, timeoutMs }),
-  );
+  return callNode(address, 'nodeActivity', { withinMs }, timeoutMs, dialer);
 }
 
 export async function fetchMap(address: string, timeoutMs: number, dialer?: Dialer): Promise<MapReport> {
-  return readMap(
-    await withChannel(address, dialer, (client) => callUnary(client, METHODS.map, {}, { peer: address, timeoutMs })),
-  );
+  return readMap(await callNode(address, 'map', {}, timeoutMs, dialer));
 }
 
 function readMap({ reshape: running, restarts, ...rest }: MapResponse): MapReport {
@@ -105,28 +107,7 @@ export async function reshape(
   timeoutMs: number,
   dialer?: Dialer,
 ): Promise<ReshapePlan> {
-  return withShapes(await change(address, METHODS.reshape, request, timeoutMs, dialer));
-}
-
-export async function addNode(address: string, nodeId: string, timeoutMs: number, dialer?: Dialer): Promise<void> {
-  await change(address, METHODS.addNode, { nodeId }, timeoutMs, dialer);
-}
-
-export async function removeNode(address: string, nodeId: string, timeoutMs: number, dialer?: Dialer): Promise<void> {
-  await change(address, METHODS.removeNode, { nodeId }, timeoutMs, dialer);
-}
-
-export async function readmitNode(
-  address: string,
-  nodeId: string,
-  timeoutMs: number,
-  dialer?: Dialer,
-): Promise<boolean> {
-  return (await change(address, METHODS.readmitNode, { nodeId }, timeoutMs, dialer)).readmitted;
-}
-
-export async function restartNode(address: string, nodeId: string, timeoutMs: number, dialer?: Dialer): Promise<void> {
-  await change(address, METHODS.restartNode, { nodeId }, timeoutMs, dialer);
+  return withShapes(await callNode(address, 'reshape', request, timeoutMs, dialer));
 }
 
 /** Resolves with undefined if the node runs release 0.9.0 or earlier. */
@@ -137,9 +118,7 @@ export async function checkSave(
   dialer?: Dialer,
 ): Promise<readonly SaveCheck[] | undefined> {
   try {
-    const { checks } = await withConnection(address, timeoutMs, dialer, (client) =>
-      callUnary(client, METHODS.checkSave, { isLocal }, { peer: address, timeoutMs }),
-    );
+    const { checks } = await callNode(address, 'checkSave', { isLocal }, timeoutMs, dialer);
     return checks;
   } catch (error) {
     if (isUnknownRequest(error)) return undefined;
@@ -166,19 +145,6 @@ export function stopCluster(
   });
 }
 
-export async function setPersist(address: string, persist: string, timeoutMs: number, dialer?: Dialer): Promise<void> {
-  await change(address, METHODS.setPersist, { persist }, timeoutMs, dialer);
-}
-
-export async function changeSettings(
-  address: string,
-  changes: SettingChanges,
-  timeoutMs: number,
-  dialer?: Dialer,
-): Promise<void> {
-  await change(address, METHODS.changeSettings, { changes }, timeoutMs, dialer);
-}
-
 export async function changeRegistry(
   address: string,
   { entries, ...rest }: RegistryChange,
@@ -189,27 +155,7 @@ export async function changeRegistry(
     ...rest,
     entries: entries.map(([name, value]) => ({ name: fromLatin1(name), value: fromLatin1(value) })),
   };
-  return (await change(address, METHODS.changeRegistry, request, timeoutMs, dialer)).applied;
-}
-
-export async function awaitRegistry(
-  address: string,
-  revision: number,
-  timeoutMs: number,
-  dialer?: Dialer,
-): Promise<void> {
-  await change(address, METHODS.awaitRegistry, { revision }, timeoutMs, dialer);
-}
-
-export function fetchSample(
-  address: string,
-  maxBytes: number,
-  timeoutMs: number,
-  dialer?: Dialer,
-): Promise<NodeSample> {
-  return withConnection(address, timeoutMs, dialer, (client) =>
-    callUnary(client, METHODS.sampleValues, { maxBytes }, { peer: address, timeoutMs }),
-  );
+  return (await callNode(address, 'changeRegistry', request, timeoutMs, dialer)).applied;
 }
 
 export async function trainDictionary(
@@ -217,16 +163,7 @@ export async function trainDictionary(
   { isImport, values }: TrainingRequest,
   dialer?: Dialer,
 ): Promise<void> {
-  await change(address, METHODS.trainDictionary, { isImport, values: [...values] }, TRAINING_TIMEOUT_MS, dialer);
-}
-
-export async function awaitCompression(
-  address: string,
-  isLocal: boolean,
-  timeoutMs: number,
-  dialer?: Dialer,
-): Promise<void> {
-  await change(address, METHODS.awaitCompression, { isLocal }, timeoutMs, dialer);
+  await callNode(address, 'trainDictionary', { isImport, values: [...values] }, TRAINING_TIMEOUT_MS, dialer);
 }
 
 export async function fetchLosses(
@@ -251,11 +188,7 @@ export async function acceptLosses(
     dryRun: false,
     losses: losses.map(({ group, epoch, rollBackTo = [] }) => ({ group, epoch, rollBackTo: [...rollBackTo] })),
   };
-  await change(address, METHODS.acceptLoss, request, timeoutMs, dialer);
-}
-
-export async function acknowledgeLosses(address: string, timeoutMs: number, dialer?: Dialer): Promise<void> {
-  await change(address, METHODS.acknowledgeLoss, {}, timeoutMs, dialer);
+  await callNode(address, 'acceptLoss', request, timeoutMs, dialer);
 }
 
 export async function setUser(
@@ -264,44 +197,12 @@ export async function setUser(
   timeoutMs: number,
   dialer?: Dialer,
 ): Promise<void> {
-  await change(address, METHODS.setUser, writeUserSetting(setting), timeoutMs, dialer);
-}
-
-export async function removeUser(address: string, name: string, timeoutMs: number, dialer?: Dialer): Promise<void> {
-  await change(address, METHODS.removeUser, { name }, timeoutMs, dialer);
+  await callNode(address, 'setUser', writeUserSetting(setting), timeoutMs, dialer);
 }
 
 export async function listUsers(address: string, timeoutMs: number, dialer?: Dialer): Promise<readonly UserReport[]> {
-  const { users } = await withConnection(address, timeoutMs, dialer, (client) =>
-    callUnary(client, METHODS.listUsers, {}, { peer: address, timeoutMs }),
-  );
+  const { users } = await callNode(address, 'listUsers', {}, timeoutMs, dialer);
   return users.map(readUserReport);
-}
-
-/** Fetches a script by its digest. Resolves with undefined if that node does not have it. */
-export async function findScript(
-  address: string,
-  digest: string,
-  timeoutMs: number,
-  dialer?: Dialer,
-): Promise<Uint8Array | undefined> {
-  const { text } = await withConnection(address, timeoutMs, dialer, (client) =>
-    callUnary(client, METHODS.findScript, { digest }, { peer: address, timeoutMs }),
-  );
-  return text;
-}
-
-/** Stops the scripts that run on a node, and resolves with whether there were any. */
-export async function killScripts(
-  address: string,
-  kind: ScriptKind,
-  timeoutMs: number,
-  dialer?: Dialer,
-): Promise<boolean> {
-  const { killed } = await withConnection(address, timeoutMs, dialer, (client) =>
-    callUnary(client, METHODS.killScripts, { functions: kind === 'function' }, { peer: address, timeoutMs }),
-  );
-  return killed;
 }
 
 /** Gives nodes that have missed the connect timeout all of `timeoutMs`, and returns the first to complete a handshake. */
@@ -322,22 +223,6 @@ export async function firstToConnect(
   const first = await Promise.any(handshakes).catch(() => undefined);
   for (const { client } of channels) client.close();
   return first;
-}
-
-/**
- * Makes a call that changes state. It rejects with UNREACHABLE only if the call was not sent: the connection is
- * established first, and any later failure leaves the outcome unknown.
- */
-function change<Request, Response>(
-  address: string,
-  method: MethodDefinition<Request, Response>,
-  request: Request,
-  timeoutMs: number,
-  dialer: Dialer | undefined,
-): Promise<Response> {
-  return withConnection(address, timeoutMs, dialer, (client) =>
-    callUnary(client, method, request, { peer: address, timeoutMs, changes: true }),
-  );
 }
 
 /**

@@ -3,7 +3,7 @@
  * therefore need no agreed list of scripts.
  */
 import type { ScriptKind } from '../../core/store/scripts.js';
-import { findScript, killScripts } from '../../net/grpc/cluster-client.js';
+import { callNode } from '../../net/grpc/cluster-client.js';
 import type { Dialer } from '../../net/security/dialer.js';
 import type { TopologyUpdates } from '../../service/topology.js';
 import { abandonWhen } from '../abandon.js';
@@ -49,10 +49,13 @@ export class PeerScripts {
   readonly kill = async (kind: ScriptKind): Promise<boolean> => {
     const outcomes = await Promise.allSettled(
       this.addresses.map((address) =>
-        abandonWhen(() => this.isDown(address), killScripts(address, kind, KILL_TIMEOUT_MS, this.dialer)),
+        abandonWhen(
+          () => this.isDown(address),
+          callNode(address, 'killScripts', { functions: kind === 'function' }, KILL_TIMEOUT_MS, this.dialer),
+        ),
       ),
     );
-    return outcomes.some((outcome) => outcome.status === 'fulfilled' && outcome.value === true);
+    return outcomes.some((outcome) => outcome.status === 'fulfilled' && outcome.value?.killed === true);
   };
 
   private get addresses(): readonly string[] {
@@ -63,7 +66,7 @@ export class PeerScripts {
     const { excluded = [] } = this.topology.current;
     const asked = this.addresses.filter((address) => !excluded.includes(address));
     const answers = asked.map(async (clientAddress) => {
-      const text = await findScript(clientAddress, digest, TIMEOUT_MS, this.dialer);
+      const { text } = await callNode(clientAddress, 'findScript', { digest }, TIMEOUT_MS, this.dialer);
       // `Promise.any` skips rejections.
       if (text === undefined) throw new Error(`${clientAddress} does not have the script`);
       return text;

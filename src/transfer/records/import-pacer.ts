@@ -11,7 +11,7 @@ import { LIMITS } from '../../base/limits.js';
 import { looksCompressible } from '../../core/compression/compressibility.js';
 import { type Field, fieldBytes } from '../../core/store/collections/fields.js';
 import { requestBytes } from '../../core/store/request-sizes.js';
-import { awaitCompression, trainDictionary } from '../../net/grpc/cluster-client.js';
+import { callNode, trainDictionary } from '../../net/grpc/cluster-client.js';
 import type { Dialer } from '../../net/security/dialer.js';
 import type { Ask } from '../../service/ask.js';
 import type { ClusterReport } from '../../service/reports/cluster-report.js';
@@ -149,7 +149,9 @@ export class ImportPacer {
 
   private drain(): Promise<void> {
     return (this.draining ??= Promise.allSettled(this.inFlight)
-      .then(() => this.call((address, dialer) => awaitCompression(address, false, MAX_WAIT_MS, dialer)))
+      .then(() =>
+        this.call((address, dialer) => callNode(address, 'awaitCompression', { isLocal: false }, MAX_WAIT_MS, dialer)),
+      )
       .finally(() => {
         this.windowBytes = 0;
         this.draining = undefined;
@@ -164,8 +166,8 @@ export class ImportPacer {
     await this.call((address, dialer) => trainDictionary(address, { isImport: true, values: values ?? [] }, dialer));
   }
 
-  private call(ask: (address: string, dialer: Dialer) => Promise<void>): Promise<void> {
-    return new Retries(MAX_WAIT_MS, isTransient).run(() =>
+  private async call(ask: (address: string, dialer: Dialer) => Promise<unknown>): Promise<void> {
+    await new Retries(MAX_WAIT_MS, isTransient).run(() =>
       callCluster(this.connection, (address, _, dialer) => ask(address, dialer)),
     );
   }

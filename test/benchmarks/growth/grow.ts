@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { MapReport } from '../../../src/core/cluster/map/map-report.js';
 import { isFullyRedundant } from '../../../src/core/cluster/redundancy.js';
-import { addNode, fetchMap } from '../../../src/net/grpc/cluster-client.js';
+import { callNode, fetchMap } from '../../../src/net/grpc/cluster-client.js';
 import type { ClusterReport } from '../../../src/service/reports/cluster-report.js';
 import type { BenchCluster } from '../shared/bench-cluster.js';
 
@@ -28,7 +28,7 @@ export async function growBy(cluster: BenchCluster, count: number, onStarted: ()
   const planned = cluster.plans.size;
   const added = Array.from({ length: count }, (_, i) => `n${planned + i + 1}`);
   const before = await fetchMap(queried, REQUEST_TIMEOUT_MS);
-  for (const id of added) await addNode(queried, id, REQUEST_TIMEOUT_MS);
+  for (const id of added) await callNode(queried, 'addNode', { nodeId: id }, REQUEST_TIMEOUT_MS);
   await cluster.plan(...added);
   await Promise.all(added.map((id) => cluster.start(id)));
   onStarted();

@@ -8,7 +8,7 @@ import { inBatches } from '../../../src/bench/run/requests.js';
 import { plainTable } from '../../../src/cli/tables/tables.js';
 import { isFullyRedundant } from '../../../src/core/cluster/redundancy.js';
 import { type DcacheClient, DcacheError } from '../../../src/index.js';
-import { setPersist } from '../../../src/net/grpc/cluster-client.js';
+import { callNode } from '../../../src/net/grpc/cluster-client.js';
 import { fill, keyOf, valueOf } from '../ecc/entries.js';
 import { eccShape, RS_3_2 } from '../ecc/shapes.js';
 import { BenchCluster } from '../shared/bench-cluster.js';
@@ -30,7 +30,7 @@ class Trial {
   }
 
   async set(persist: string): Promise<void> {
-    await setPersist(this.cluster.endpoints[0] ?? '', persist, 10_000);
+    await callNode(this.cluster.endpoints[0] ?? '', 'setPersist', { persist }, 10_000);
     await this.untilSaved(persist);
   }
 

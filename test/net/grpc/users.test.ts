@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import { ClientServer } from '../../../src/net/grpc/client-server.js';
-import { listUsers, removeUser, setUser } from '../../../src/net/grpc/cluster-client.js';
+import { callNode, listUsers, setUser } from '../../../src/net/grpc/cluster-client.js';
 import { readUserSetting, writeUserSetting } from '../../../src/net/grpc/user-messages.js';
 import { reportUser, type UserSetting } from '../../../src/service/cluster-admin.js';
 import { user } from '../../core/cluster/some-users.js';
@@ -40,7 +40,7 @@ test.each<UserSetting>([
 });
 
 test('a user is removed by name, and listed without its password hashes', async () => {
-  await removeUser(address, 'app', 5_000);
+  await callNode(address, 'removeUser', { name: 'app' }, 5_000);
   expect(calls.pop()).toBe('app');
   expect(await listUsers(address, 5_000)).toEqual([
     { name: 'app', role: 'write', prefixes: [PREFIX], passwords: 1, needsNoPassword: false },

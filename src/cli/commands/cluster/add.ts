@@ -2,7 +2,7 @@ import { Args, Flags } from '@oclif/core';
 import { DcacheError } from '../../../base/errors.js';
 import { quoted } from '../../../base/shell-words.js';
 import { refuseNewMember } from '../../../core/cluster/membership/admission.js';
-import { addNode } from '../../../net/grpc/cluster-client.js';
+import { callNode } from '../../../net/grpc/cluster-client.js';
 import { minMemoryBytes, resolveZone } from '../../../node/config/ecc-config.js';
 import { invalid, parseBytes } from '../../../node/config/option-checks.js';
 import type { ClusterReport } from '../../../service/reports/cluster-report.js';
@@ -48,7 +48,10 @@ export default class ClusterAdd extends BaseCommand {
     if (isDryRun) {
       const refusal = refuseNewMember(node, report.nodes);
       if (refusal !== undefined) throw refusal;
-    } else await callCluster(flags, (address, timeoutMs, dialer) => addNode(address, node, timeoutMs, dialer));
+    } else
+      await callCluster(flags, (address, timeoutMs, dialer) =>
+        callNode(address, 'addNode', { nodeId: node }, timeoutMs, dialer),
+      );
 
     const forecast = forecastAddition(report, node, { limitBytes, zone: stated });
     if (forecast !== undefined) this.log(`${layoutTable(forecast)}\n`);

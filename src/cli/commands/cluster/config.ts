@@ -1,7 +1,7 @@
 import { Args, Flags } from '@oclif/core';
 import type { Connection } from '../../../admin/connection.js';
 import { asDcacheError, DcacheError } from '../../../base/errors.js';
-import { changeSettings } from '../../../net/grpc/cluster-client.js';
+import { callNode } from '../../../net/grpc/cluster-client.js';
 import { LIVE_SETTINGS } from '../../../service/live-settings.js';
 import { summarizeSettings } from '../../../service/reports/status/settings.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
@@ -54,8 +54,10 @@ export default class ClusterConfig extends BaseCommand {
 
 /** During an upgrade, the node that is asked may not know a setting that others do. */
 async function change(flags: Connection, name: string, value: string): Promise<void> {
-  const changeAt = (endpoints: string): Promise<void> =>
-    callCluster({ ...flags, endpoints }, (address, ...rest) => changeSettings(address, { [name]: value }, ...rest));
+  const changeAt = (endpoints: string): Promise<unknown> =>
+    callCluster({ ...flags, endpoints }, (address, ...rest) =>
+      callNode(address, 'changeSettings', { changes: { [name]: value } }, ...rest),
+    );
   try {
     await changeAt(flags.endpoints);
   } catch (error) {

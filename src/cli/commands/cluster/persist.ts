@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Args } from '@oclif/core';
 import { DcacheError } from '../../../base/errors.js';
 import { PERSIST_CHOICE } from '../../../core/cluster/membership/members.js';
-import { setPersist } from '../../../net/grpc/cluster-client.js';
+import { callNode } from '../../../net/grpc/cluster-client.js';
 import type { ClusterReport } from '../../../service/reports/cluster-report.js';
 import { diskProblems } from '../../../service/reports/status/sentences.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
@@ -32,7 +32,9 @@ export default class ClusterPersist extends BaseCommand {
     const { args, flags } = await this.parse(ClusterPersist);
     const wanted = args.setting?.toLowerCase();
     if (wanted !== undefined) {
-      await callCluster(flags, (address, timeoutMs, dialer) => setPersist(address, wanted, timeoutMs, dialer));
+      await callCluster(flags, (address, timeoutMs, dialer) =>
+        callNode(address, 'setPersist', { persist: wanted }, timeoutMs, dialer),
+      );
       if (wanted === 'everysec' || wanted === 'always') await this.untilSaved(wanted, () => fetchReport(flags));
       return this.print(wanted);
     }

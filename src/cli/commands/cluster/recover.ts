@@ -3,7 +3,7 @@ import { parseDuration, type Connection } from '../../../admin/connection.js';
 import { formatDuration } from '../../../base/amounts.js';
 import { EXIT_DATA, EXIT_OK, EXIT_UNAVAILABLE } from '../../../base/errors.js';
 import { removedHolders } from '../../../core/cluster/redundancy.js';
-import { acknowledgeLosses, addNode, readmitNode } from '../../../net/grpc/cluster-client.js';
+import { callNode } from '../../../net/grpc/cluster-client.js';
 import { handleInterrupt } from '../../../platform/system/stop-signals.js';
 import type { ClusterReport } from '../../../service/reports/cluster-report.js';
 import { describeExplanation } from '../../../service/reports/status/explanation.js';
@@ -154,7 +154,7 @@ export default class ClusterRecover extends BaseCommand {
   }
 
   private async acknowledge(flags: Connection, source: ReportSource): Promise<object> {
-    await callCluster(flags, acknowledgeLosses);
+    await callCluster(flags, (address, ...rest) => callNode(address, 'acknowledgeLoss', {}, ...rest));
     const report = await source.fetch();
     this.printNotice(summary(report));
     return report;
@@ -163,7 +163,9 @@ export default class ClusterRecover extends BaseCommand {
   /** Readmits nodes that were permanently removed and whose shard positions no other node has taken. */
   private async readmitRemoved(flags: Connection, requested: readonly string[], report: ClusterReport): Promise<void> {
     for (const node of removedHolders(report).filter((nodeId) => requested.includes(nodeId))) {
-      await callCluster(flags, (address, timeoutMs, dialer) => addNode(address, node, timeoutMs, dialer));
+      await callCluster(flags, (address, timeoutMs, dialer) =>
+        callNode(address, 'addNode', { nodeId: node }, timeoutMs, dialer),
+      );
       this.printEvent({ event: 're-admitted', node, command: joinCommand(node, report) });
     }
   }
@@ -172,10 +174,10 @@ export default class ClusterRecover extends BaseCommand {
     // During an upgrade, other nodes may be unable to forward the request.
     const leaders = nodes.filter(({ role }) => role === 'leader').map(({ clientAddress }) => clientAddress);
     const endpoints = [...leaders, flags.endpoints].join();
-    const wasSuspect = await callCluster({ ...flags, endpoints }, (address, ...rest) =>
-      readmitNode(address, node, ...rest),
+    const { readmitted } = await callCluster({ ...flags, endpoints }, (address, ...rest) =>
+      callNode(address, 'readmitNode', { nodeId: node }, ...rest),
     );
-    this.printEvent({ event: wasSuspect ? 'exclusion-ended' : 'not-suspect', node });
+    this.printEvent({ event: readmitted ? 'exclusion-ended' : 'not-suspect', node });
   }
 
   private printEvent(event: RecoveryEvent): void {

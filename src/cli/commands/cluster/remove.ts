@@ -1,7 +1,7 @@
 import { Args, Flags } from '@oclif/core';
 import type { Connection } from '../../../admin/connection.js';
 import { DcacheError } from '../../../base/errors.js';
-import { removeNode } from '../../../net/grpc/cluster-client.js';
+import { callNode } from '../../../net/grpc/cluster-client.js';
 import type { ClusterReport } from '../../../service/reports/cluster-report.js';
 import { faultToleranceOf, serviceStateOf } from '../../../service/reports/status/cluster-state.js';
 import { forecastRemoval } from '../../../service/reports/status/layout-change.js';
@@ -94,7 +94,8 @@ export default class ClusterRemove extends BaseCommand {
     const leaving = withWorkers(before, node);
     for (let seen = before; ;) {
       try {
-        return await callCluster(flags, (address, timeoutMs, dialer) => removeNode(address, node, timeoutMs, dialer));
+        await callCluster(flags, (address, ...rest) => callNode(address, 'removeNode', { nodeId: node }, ...rest));
+        return;
       } catch (error) {
         if (!(error instanceof DcacheError)) throw error;
         const now = await newestOf(source, seen);

@@ -1,5 +1,5 @@
 import { Args } from '@oclif/core';
-import { listUsers, removeUser } from '../../../net/grpc/cluster-client.js';
+import { callNode, listUsers } from '../../../net/grpc/cluster-client.js';
 import { BaseCommand } from '../../base-command.js';
 import { callCluster } from '../../../admin/call-cluster.js';
 import { userChangeFlags } from '../../users/change-flags.js';
@@ -18,7 +18,9 @@ export default class UserRemove extends BaseCommand {
     const { args, flags } = await this.parse(UserRemove);
     const { name } = args;
     const before = await callCluster(flags, listUsers);
-    await callCluster(flags, (address, timeoutMs, dialer) => removeUser(address, name, timeoutMs, dialer));
+    await callCluster(flags, (address, timeoutMs, dialer) =>
+      callNode(address, 'removeUser', { name }, timeoutMs, dialer),
+    );
     this.printNotice(`${name} is no longer a user`);
     const note = anonymousAccessNote(
       before,
