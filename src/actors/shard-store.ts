@@ -9,7 +9,7 @@
  * The cluster map drives everything here. A new map is first applied to the groups, then a lease that depends on it
  * becomes usable, and then requests are routed by it. Only then is the control side told that it has been applied.
  */
-import { assert, assertNever } from '../base/assert.js';
+import { assert } from '../base/assert.js';
 import { ByteSlab } from '../base/bytes.js';
 import { asDcacheError, DcacheError } from '../base/errors.js';
 import { appliedVersion, featuresOf } from '../base/features.js';
@@ -50,6 +50,7 @@ import { Leave } from './ecc/leave.js';
 import type { LocalGroups } from './ecc/local-groups.js';
 import { MapLog } from './ecc/map-log.js';
 import { statsOf, writableOf } from './ecc/memory-stats.js';
+import { onControlEvent } from './ecc/on-control-event.js';
 import { openCheckpoints, openGroups, type StoreParts } from './ecc/open-groups.js';
 import type { PartitionService } from './ecc/partition/partition-service.js';
 import { numberingOf, partitionsToCut } from './ecc/partition/partitions-to-cut.js';
@@ -70,7 +71,7 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
   readonly unavailableGroups = new UnavailableGroups();
   readonly roomRequests = new RoomRequests();
   readonly router: EccRouter;
-  private readonly mapLog: MapLog;
+  readonly mapLog: MapLog;
   private readonly reporter: Reporter;
   readonly leaving: Leave;
   readonly compression: Compression;
@@ -207,7 +208,7 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
   onEvents(events: readonly ControlEvent[]): void {
     this.ticks.wake();
     this.guarded(() => {
-      for (const event of events) this.onEvent(event);
+      for (const event of events) onControlEvent(this, event);
       this.groups?.applyMemoryRules();
     });
   }
@@ -380,59 +381,13 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
 
   // ------------------------------------------------------------------ control side
 
-  private onEvent(event: ControlEvent): void {
-    switch (event.type) {
-      case 'view':
-        this.router.onView(event.view);
-        this.peers.connect(this.map, this.currentView);
-        this.maybeOpenGroups();
-        return;
-      case 'connection-refused':
-      case 'discovery':
-      case 'unreachable':
-        return; // The node handles it.
-      case 'obstacle':
-        return this.router.onObstacle(event.message);
-      case 'committed':
-        return this.mapLog.onCommitted(event.entries);
-      case 'restore':
-        return this.mapLog.onRestore(event.index, event.term);
-      case 'map':
-        return this.onMap(event.index, event.map);
-      case 'let-go':
-        for (const { group, epoch } of event.groups) this.groups?.letGo(group, epoch);
-        return this.report();
-      case 'hand-over':
-        for (const { group, epoch } of event.groups) this.groups?.handOver(group, epoch);
-        return;
-      case 'leave-refused':
-        return this.leaving.onRefused();
-      case 'unavailable-groups':
-        this.unavailableGroups.onUnavailableGroups(event.unavailableGroups);
-        return this.router.onUnavailableGroups();
-      case 'awaiting-room':
-        return this.roomRequests.onAwaitingRoom(event.groups);
-      case 'snapshot-due':
-        void this.mapLog.cut();
-        return;
-      case 'users':
-        return; // The listeners handle it.
-      case 'dictionaries':
-        this.compression.onDictionaries(event.index, event.dictionaries);
-        return this.checkpoints?.recordDictionaries();
-      case 'health':
-        return this.checkpoints?.onHealth(event.health);
-      case 'proposed':
-      case 'not-proposed':
-      case 'read-ready':
-      case 'read-refused':
-        return; // The shard store makes no proposals and no reads.
-      default:
-        assertNever(event, 'control event');
-    }
+  onView(view: ClusterView): void {
+    this.router.onView(view);
+    this.peers.connect(this.map, this.currentView);
+    this.maybeOpenGroups();
   }
 
-  private onMap(index: number, map: ClusterMap): void {
+  onMap(index: number, map: ClusterMap): void {
     const hasChanged = map !== this.map;
     this.map = map;
     this.newestIndex = index;
