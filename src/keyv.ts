@@ -30,7 +30,7 @@ export interface KeyvDcacheEntry {
 
 /**
  * Stores the entries of one Keyv instance under `namespace::key`. Its methods reject with a DcacheError, and Keyv
- * decides whether its caller sees that. A bulk call rejects only if all keys fail; otherwise the failed keys get
+ * decides whether its caller sees that. A multi-key call rejects only if all keys fail; otherwise the failed keys get
  * `undefined` or `false`, and the store emits `error`. That event needs no listener.
  */
 export class KeyvDcache extends EventEmitter {
@@ -171,7 +171,7 @@ function isClient(source: unknown): source is DcacheClient | DcacheClient<JsonVa
   return typeof source === 'object' && source !== null && 'getWithVersion' in source && 'mdel' in source;
 }
 
-/** Returns the outcome of each key of a bulk call. The failed keys share the call's error. */
+/** Returns the outcome of each key of a multi-key call. The failed keys share the call's error. */
 async function outcomesOf<Result>(call: Promise<Result[]>): Promise<Outcome<Result>[]> {
   try {
     return (await call).map((value) => ({ status: 'fulfilled', value }));

@@ -450,7 +450,7 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
     );
     this.stopped = this.hasFailed = true;
     this.restoredImages.onStale(what);
-    void Promise.resolve(this.checkpoints?.discardJournal()).then(() => this.fail(error));
+    void Promise.resolve(this.checkpoints?.removeJournal()).then(() => this.fail(error));
   }
 
   // ------------------------------------------------------------------ time

@@ -303,13 +303,13 @@ export const LIMITS = {
   /** While all Redis connections together have this many requests in flight, each may have only one. */
   maxRedisRequestsInFlight: 4_096,
   /** The bytes of unread replies above which no further request of that client is started. */
-  maxRedisBacklogBytes: 1 * MIB,
+  maxRedisUnsentBytes: 1 * MIB,
   /** Limits the bytes of names in one KEYS reply. */
   maxRedisKeysReplyBytes: 64 * MIB,
   /** Limits the bytes of values in one MGET reply. */
   maxRedisValuesReplyBytes: 256 * MIB,
   /** Limits the bytes queued on a data link that its socket has not accepted. Above this, the connection is closed. */
-  maxLinkBacklogBytes: 128 * MIB,
+  maxLinkUnsentBytes: 128 * MIB,
   /**
    * Limits the incoming connections to the data port: two per node, their replacements, and unknown peers that are
    * being disconnected.
@@ -349,9 +349,9 @@ export const LIMITS = {
    * Limits the bytes queued for the socket of a forwarding link. Above this, requests are refused and replies with
    * values take another route.
    */
-  maxForwardBacklogBytes: 32 * MIB,
-  /** The corresponding backlog limit for replies to one client. It is lower because there are many clients. */
-  maxClientBacklogBytes: 8 * MIB,
+  maxForwardUnsentBytes: 32 * MIB,
+  /** The corresponding limit for replies to one client. It is lower because there are many clients. */
+  maxClientUnsentBytes: 8 * MIB,
 } as const;
 
 assert(LIMITS.maxClientMessageBytes >= LIMITS.maxValueBytes + LIMITS.maxKeyBytes + KIB, 'a value fits its message');
@@ -405,7 +405,7 @@ assert(
 assert(LIMITS.maxLargeChangeBytes < LIMITS.maxValueBytes, 'a write of large elements fits a client message');
 assert(LIMITS.maxEntryBytes >= 4 * LIMITS.maxKeyBytes, 'an entry holds records of the longest key');
 assert(LIMITS.maxDataFrameBytes <= LIMITS.maxDataMessageBytes, 'the largest frame holds a single message');
-assert(LIMITS.maxLinkBacklogBytes >= 2 * LIMITS.maxDataMessageBytes, 'a message can wait behind another');
+assert(LIMITS.maxLinkUnsentBytes >= 2 * LIMITS.maxDataMessageBytes, 'a message can wait behind another');
 assert(
   LIMITS.maxIncomingLinks >= 4 * LIMITS.maxNodes,
   'every node can reconnect before its old connections are closed',
@@ -423,7 +423,7 @@ assert(
   'a transaction, or its answer, fits a forwarding link',
 );
 assert(
-  LIMITS.maxForwardBacklogBytes < LIMITS.maxLinkBacklogBytes,
+  LIMITS.maxForwardUnsentBytes < LIMITS.maxLinkUnsentBytes,
   'a forwarding link refuses requests before it is closed',
 );
 assert(LIMITS.maxForwardsInFlight < LIMITS.maxRequestsInFlight, 'one node cannot use all request slots');

@@ -13,7 +13,7 @@ import { DcacheError } from '../base/errors.js';
 import type { RequestOf } from '../core/store/operations/command.js';
 import { ALWAYS, NO_EXPIRY } from '../core/store/requests.js';
 import { textGet } from '../service/text-reads.js';
-import { countPrefix, flushPrefix, submitEach } from './bulk-calls.js';
+import { countPrefix, flushPrefix, submitEach } from './compound-calls.js';
 import { ClientChannels, listenerOf } from './channels.js';
 import { bufferCodec, type Codec, decodeReply, kindOf, stringCodec } from './codec.js';
 import { type ClientEvents, type EventListener, Events } from './events.js';
@@ -40,7 +40,7 @@ import {
   timeOf,
   toBigInteger,
 } from './options.js';
-import type { BulkCall } from './order/call-order.js';
+import type { CompoundCall } from './order/call-order.js';
 import { Requester } from './requester.js';
 import { type BytesKeys, keyOf, scanEntries, type ScanItem, type ScanOptions } from './scan.js';
 import { Transaction } from './transaction.js';
@@ -349,7 +349,7 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     return submitEach(this.requester, listOf('keys', keys), {
       effect: 'reads',
       keyOf: (key) => this.keyspace.tryWithPrefix(key),
-      submit: (key, bulk) => time.run((rest) => this.read(key, rest, bulk)),
+      submit: (key, compound) => time.run((rest) => this.read(key, rest, compound)),
     });
   }
 
@@ -369,12 +369,12 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     return submitEach(this.requester, listOf('entries', entries), {
       effect: 'creates',
       keyOf: (entry) => this.keyspace.tryWithPrefix(entry?.[0]),
-      submit: async (entry, bulk) => {
+      submit: async (entry, compound) => {
         if (!isIterable(entry))
           throw new DcacheError('INVALID_ARGUMENT', `an entry is ${kindOf(entry)}; it must be [key, value]`);
         const [key, value] = entry;
         const request = this.setRequest(key, value as V, options);
-        return (await time.run((rest) => this.requester.execute(request, rest, bulk))).version;
+        return (await time.run((rest) => this.requester.execute(request, rest, compound))).version;
       },
     });
   }
@@ -389,9 +389,9 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     return submitEach(this.requester, listOf('keys', keys), {
       effect: 'deletes',
       keyOf: (key) => this.keyspace.tryWithPrefix(key),
-      submit: async (key, bulk) => {
+      submit: async (key, compound) => {
         const request = { type: 'delete', key: this.keyspace.key(key), condition: conditionOf(options ?? {}) } as const;
-        return (await time.run((rest) => this.requester.execute(request, rest, bulk))).deleted;
+        return (await time.run((rest) => this.requester.execute(request, rest, compound))).deleted;
       },
     });
   }
@@ -523,10 +523,10 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     return this.close();
   }
 
-  private async read(key: Key, options?: CallOptions, bulk?: BulkCall): Promise<V | undefined> {
+  private async read(key: Key, options?: CallOptions, compound?: CompoundCall): Promise<V | undefined> {
     checkCallOptions('read', options);
     if (this.near !== undefined) return this.near.read(this.keyspace.withPrefix(key), options, identity);
-    const { value } = await this.requester.execute(textGet(this.keyspace.key(key)), options, bulk);
+    const { value } = await this.requester.execute(textGet(this.keyspace.key(key)), options, compound);
     return value === null ? undefined : this.keyspace.decode(value);
   }
 

@@ -22,7 +22,7 @@ import type { Events } from './events.js';
 import type { NodeClient } from './node-client.js';
 import { type CallOptions, type CheckedClientOptions, checkTimeout, encodeKey, type Key } from './options.js';
 import { type CallOutcome, mismatchError } from './order/batches.js';
-import { type BulkCall, CallOrder, type Submission } from './order/call-order.js';
+import { type CompoundCall, CallOrder, type Submission } from './order/call-order.js';
 import { isTracing, traced } from './tracing.js';
 
 export type ReplyTo<Request extends KvRequest> = Extract<KvReply, { type: Request['type'] }>;
@@ -94,8 +94,8 @@ export class Requester {
    * Validates a request locally, and throws if it cannot succeed on any cluster.
    * @returns The request's timeout in ms.
    */
-  check(request: KvRequest, call: CallOptions, bulk?: BulkCall): number {
-    if (bulk === undefined) this.checkOpen();
+  check(request: KvRequest, call: CallOptions, compound?: CompoundCall): number {
+    if (compound === undefined) this.checkOpen();
     checkRequest(request);
     return call.timeoutMs === undefined ? this.options.timeoutMs : checkTimeout(call.timeoutMs);
   }
@@ -107,18 +107,20 @@ export class Requester {
   execute<Request extends KvRequest>(
     request: Request,
     call: CallOptions = {},
-    bulk?: BulkCall,
+    compound?: CompoundCall,
   ): Promise<ReplyTo<Request>> {
-    return isTracing() ? traced(request, () => this.submit(request, call, bulk)) : this.submit(request, call, bulk);
+    return isTracing()
+      ? traced(request, () => this.submit(request, call, compound))
+      : this.submit(request, call, compound);
   }
 
   private submit<Request extends KvRequest>(
     request: Request,
     call: CallOptions,
-    bulk?: BulkCall,
+    compound?: CompoundCall,
   ): Promise<ReplyTo<Request>> {
     return new Promise((resolve, reject) => {
-      const timeoutMs = this.check(request, call, bulk);
+      const timeoutMs = this.check(request, call, compound);
       const signal = call.signal ?? undefined;
       if (signal?.aborted === true) throw abortError({ request, mayHaveApplied: false });
       const onComplete = this.onRequest(request);
@@ -130,29 +132,29 @@ export class Requester {
         this.onEnded();
       };
       this.inProgress++;
-      this.order.submit({ request, timeoutMs, signal, onSettled }, bulk);
+      this.order.submit({ request, timeoutMs, signal, onSettled }, compound);
     });
   }
 
   /** Runs a call with many keys. `work` passes its argument to `execute` with each request. */
-  async executeBulk<Result>(
-    options: Omit<BulkCall, 'serial'>,
-    work: (bulk: BulkCall) => Promise<Result>,
+  async executeCompound<Result>(
+    options: Omit<CompoundCall, 'serial'>,
+    work: (compound: CompoundCall) => Promise<Result>,
   ): Promise<Result> {
     this.checkOpen();
-    const bulk = this.order.beginBulk(options);
+    const compound = this.order.beginCompound(options);
     this.inProgress++;
     try {
-      return await work(bulk);
+      return await work(compound);
     } finally {
-      this.order.endBulk(bulk);
+      this.order.endCompound(compound);
       this.onEnded();
     }
   }
 
-  /** Submits the writes that bulk calls still owe a key. Call it before answering from a local copy or computation. */
+  /** Submits the writes that compound calls still owe a key. Call it before answering from a local copy or computation. */
   expedite(key: Key): void {
-    if (this.order.hasBulkCalls) this.order.expedite(toLatin1(encodeKey(key)), false);
+    if (this.order.hasCompoundCalls) this.order.expedite(toLatin1(encodeKey(key)), false);
   }
 
   /** Resolves once no write with an unknown outcome can take effect any more. */

@@ -189,7 +189,7 @@ export class EccPlane implements NodePlane {
    */
   async save(): Promise<void> {
     const { persistence } = this;
-    if (!persistence.savesAtShutdown) return this.store.checkpoints?.discardJournal();
+    if (!persistence.savesAtShutdown) return this.store.checkpoints?.removeJournal();
     this.deps.control()?.stopHeartbeats().catch(this.deps.onFailure);
     await Promise.all([this.forwardingServer?.close(FORWARDING_GRACE_MS), persistence.stop()]);
     await persistence.write(this.store.exportImages());

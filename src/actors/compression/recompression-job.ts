@@ -1,6 +1,6 @@
 /**
  * Paces the passes of a recompression as a background job, in both modes. Rewrites can be planned only after the
- * previous ones are applied, so a step of the job *grants* a step of the pass, which is taken as soon as that holds.
+ * previous ones are applied, so a step of the job gives the pass a *turn*, which is taken as soon as that holds.
  */
 import type { JobHandle, JobState } from '../../base/scheduling/jobs.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
@@ -13,29 +13,29 @@ export class RecompressionJob {
   readonly recompression: Recompression;
   private readonly scheduler: Scheduler;
   private readonly handle: JobHandle;
-  private isGranted = false;
+  private hasTurn = false;
 
   /**
-   * @param onGranted Calls `plan` and applies the result, if that is possible now.
+   * @param onTurn Calls `plan` and applies the result, if that is possible now.
    * @param isPaused Returns whether the pass must wait. A later `plan` resumes it.
    */
-  constructor(recompression: Recompression, scheduler: Scheduler, onGranted: () => void, isPaused?: () => boolean) {
+  constructor(recompression: Recompression, scheduler: Scheduler, onTurn: () => void, isPaused?: () => boolean) {
     this.recompression = recompression;
     this.scheduler = scheduler;
     this.handle = scheduler.background.add({
       name: 'recompression',
-      step: () => (isPaused?.() === true ? 'idle' : this.step(onGranted)),
+      step: () => (isPaused?.() === true ? 'idle' : this.step(onTurn)),
       progress: () => (recompression.passTag === undefined ? undefined : progressAt(recompression.passTag)),
     });
   }
 
   /** See `Recompression.step`. */
   plan(store: SegmentStore, nowMs: number, headroomBytes?: number): readonly Rewrite[] {
-    const { isGranted, recompression, handle } = this;
-    this.isGranted = false;
-    const rewrites = recompression.step(store, nowMs, headroomBytes, isGranted);
-    if (isGranted) handle.chargeElapsed(this.scheduler.nowMs() - nowMs);
-    if (isGranted || recompression.passTag !== undefined) handle.wake();
+    const { hasTurn, recompression, handle } = this;
+    this.hasTurn = false;
+    const rewrites = recompression.step(store, nowMs, headroomBytes, hasTurn);
+    if (hasTurn) handle.chargeElapsed(this.scheduler.nowMs() - nowMs);
+    if (hasTurn || recompression.passTag !== undefined) handle.wake();
     return rewrites;
   }
 
@@ -43,10 +43,10 @@ export class RecompressionJob {
     this.handle.end();
   }
 
-  private step(onGranted: () => void): JobState {
+  private step(onTurn: () => void): JobState {
     if (this.recompression.passTag === undefined) return 'idle';
-    this.isGranted = true;
-    onGranted();
-    return this.isGranted ? 'throttled' : 'busy';
+    this.hasTurn = true;
+    onTurn();
+    return this.hasTurn ? 'throttled' : 'busy';
   }
 }

@@ -7,7 +7,7 @@ import type { Liveness } from '../../base/progress.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import type { EccTimings } from '../../core/cluster/leases/ecc-timings.js';
 import type { SavedIncarnation } from '../../core/cluster/leases/heartbeat.js';
-import type { LeaseGrant } from '../../core/cluster/leases/lease-holder.js';
+import type { HeldLease } from '../../core/cluster/leases/lease-holder.js';
 import type { LossPolicy } from '../../core/cluster/loss/losses.js';
 import type { Founder, NodeIdentity } from '../../core/cluster/membership/node-identity.js';
 import type { UsableBytes } from '../../core/cluster/placement/layout.js';
@@ -107,7 +107,7 @@ export interface ControlDeps {
   /** Returns whether the main thread runs or waits for a CPU. */
   readonly isMainRunnable?: (() => boolean) | undefined;
   /** Publishes to the main thread the lease under which this node may reply from local state (ecc mode). */
-  readonly publishLease: (grant: LeaseGrant) => void;
+  readonly publishLease: (lease: HeldLease) => void;
   /** Closes the log and the transport. Called last. */
   readonly close: () => Promise<void>;
 }

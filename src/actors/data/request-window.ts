@@ -7,7 +7,7 @@ import type { PendingRequest } from './pending-request.js';
 /** The rest of the link's capacity is left to transaction messages and resolutions, for which requests may be waiting. */
 const LINK_SHARE = 0.75;
 export const WINDOW_REQUESTS = LINK_SHARE * LIMITS.maxForwardsInFlight;
-export const PEER_WINDOW_BYTES = LIMITS.maxForwardBacklogBytes / 4;
+export const PEER_WINDOW_BYTES = LIMITS.maxForwardUnsentBytes / 4;
 /** Requests up to this weight are limited only in number. */
 export const LIGHT_BYTES = 4 * 1024;
 /** Writing a field or key takes as long as writing this many bytes. */

@@ -20,7 +20,7 @@ import type { SegmentLayout } from '../../core/store/segments/layout.js';
 import type { KeyWatch } from '../../core/store/watch/key-watch.js';
 import type { CompressionOptions } from '../compression/compression.js';
 import type { ControlRequests } from '../control/control-options.js';
-import type { PublishedGrant } from '../control/ecc/lease-memory.js';
+import type { PublishedLease } from '../control/ecc/lease-memory.js';
 import type { PieceSizes } from '../data/piece-sizes.js';
 import type { Forwarder } from '../data/request-router.js';
 import type { WorkingMemory } from '../data/working-memory.js';
@@ -106,7 +106,7 @@ export interface ShardStoreDeps extends ShardStoreEvents {
   readonly forwarder: Forwarder;
   readonly issuer?: IssuerDeps | undefined;
   /** Reads the lease that the control thread publishes. Its times are on the scheduler's clock. */
-  readonly readGrant: () => PublishedGrant;
+  readonly readGrant: () => PublishedLease;
   /** Returns the CPU time that this process has used so far. */
   readonly cpuTimeMs: () => number;
   /** If undefined, values are stored uncompressed. */

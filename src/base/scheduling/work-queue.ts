@@ -54,7 +54,7 @@ export class WorkQueue implements ClientWork {
   private running: CommandQueue | undefined;
   private isTurnUnused = false;
   private isScheduled = false;
-  private backlogSinceMs: number | undefined;
+  private queuedSinceMs: number | undefined;
 
   constructor(deps: WorkQueueDeps) {
     this.deps = deps;
@@ -134,8 +134,8 @@ export class WorkQueue implements ClientWork {
     this.running = undefined;
     this.isTurnUnused = false;
     this.turnEndMs = this.budgetEndMs;
-    this.saturatedMs += nowMs - (this.backlogSinceMs ?? nowMs);
-    this.backlogSinceMs = this.length > 0 ? nowMs : undefined;
+    this.saturatedMs += nowMs - (this.queuedSinceMs ?? nowMs);
+    this.queuedSinceMs = this.length > 0 ? nowMs : undefined;
     if (next === undefined) this.queues.clear();
     // Acknowledgements and replies are flushed at the end of an iteration, and must not wait for a slow step.
     else this.schedule(next.isSlow ? () => this.deps.nextIteration(this.onIteration) : undefined);

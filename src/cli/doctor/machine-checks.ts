@@ -100,8 +100,8 @@ export async function checkDataDir(
   } catch (error) {
     const reason = reasonOf(error);
     const isDenied = error instanceof Error && 'code' in error && error.code === 'EACCES';
-    const grant = `sudo install -d -m 700 -o "$(id -u)" ${quoted(path)}, or `;
-    const fix = `${isDenied ? grant : ''}choose another with --data-dir`;
+    const create = `sudo install -d -m 700 -o "$(id -u)" ${quoted(path)}, or `;
+    const fix = `${isDenied ? create : ''}choose another with --data-dir`;
     return problem(check, `cannot be used: ${reason}`, fix);
   }
 }

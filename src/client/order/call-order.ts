@@ -33,11 +33,11 @@ export interface CallOrderDeps {
 }
 
 /** A call with too many keys to submit them at once. All its requests take its position in call order. */
-export interface BulkCall {
+export interface CompoundCall {
   readonly serial: number;
   readonly effect: 'reads' | 'creates' | 'deletes';
   /** Submits its remaining requests for a key now, because a later call needs that key. */
-  expedite(name: string, self: BulkCall): void;
+  expedite(name: string, self: CompoundCall): void;
 }
 
 interface Call extends Submission, RpcCall {
@@ -61,11 +61,11 @@ export class CallOrder {
   private readonly queues = new Map<string, KeyQueue<Call>>();
   /** The deadlines of waiting and batched calls. `send` enforces that of a call which is sent alone. */
   private readonly deadlines: RpcChannel<Call>;
-  /** The bulk calls in progress, oldest first. */
-  private readonly bulkCalls: BulkCall[] = [];
+  /** The compound calls in progress, oldest first. */
+  private readonly compoundCalls: CompoundCall[] = [];
   /** The oldest unfinished flush. */
   private flush: Call | undefined;
-  /** The calls that wait for that flush or for a bulk call. */
+  /** The calls that wait for that flush or for a compound call. */
   private readonly held = new Set<Call>();
   /** The queues whose first call may have become ready. */
   private readonly changed: KeyQueue<Call>[] = [];
@@ -79,13 +79,14 @@ export class CallOrder {
     this.deadlines = new RpcChannel({ scheduler: deps.scheduler, sweepMs: 20, reusesIds: true, onTimeout });
   }
 
-  /** @param bulk The bulk call to which the request belongs. */
-  submit(submission: Submission, bulk?: BulkCall): void {
+  /** @param compound The compound call to which the request belongs. */
+  submit(submission: Submission, compound?: CompoundCall): void {
     const { request, timeoutMs, signal, onSettled } = submission;
     const names = namesOf(request);
-    if (names.length === 0 && request.type !== 'flush' && bulk === undefined) return this.deps.send(submission, false);
-    const serial = bulk?.serial ?? this.nextSerial++;
-    if (this.hasBulkCalls) for (const name of names) this.expedite(name, isWrite(request), serial);
+    if (names.length === 0 && request.type !== 'flush' && compound === undefined)
+      return this.deps.send(submission, false);
+    const serial = compound?.serial ?? this.nextSerial++;
+    if (this.hasCompoundCalls) for (const name of names) this.expedite(name, isWrite(request), serial);
     const call: Call = {
       id: 0,
       sequence: 0,
@@ -110,24 +111,24 @@ export class CallOrder {
     call.removeAbortListener = signal && onAbort(signal, () => this.end(call, abortOf(call)));
   }
 
-  get hasBulkCalls(): boolean {
-    return this.bulkCalls.length > 0;
+  get hasCompoundCalls(): boolean {
+    return this.compoundCalls.length > 0;
   }
 
-  /** Makes the bulk calls before `serial` submit their requests for a key. Reads need no order among themselves. */
+  /** Makes the compound calls before `serial` submit their requests for a key. Reads need no order among themselves. */
   expedite(name: string, isForWrite: boolean, serial = Infinity): void {
-    for (const bulk of this.bulkCalls)
-      if (bulk.serial < serial && (isForWrite || bulk.effect !== 'reads')) bulk.expedite(name, bulk);
+    for (const compound of this.compoundCalls)
+      if (compound.serial < serial && (isForWrite || compound.effect !== 'reads')) compound.expedite(name, compound);
   }
 
-  beginBulk(options: Omit<BulkCall, 'serial'>): BulkCall {
-    const bulk = { ...options, serial: this.nextSerial++ };
-    this.bulkCalls.push(bulk);
-    return bulk;
+  beginCompound(options: Omit<CompoundCall, 'serial'>): CompoundCall {
+    const compound = { ...options, serial: this.nextSerial++ };
+    this.compoundCalls.push(compound);
+    return compound;
   }
 
-  endBulk(bulk: BulkCall): void {
-    this.bulkCalls.splice(this.bulkCalls.indexOf(bulk), 1);
+  endCompound(compound: CompoundCall): void {
+    this.compoundCalls.splice(this.compoundCalls.indexOf(compound), 1);
     this.mayReleaseHeld = true;
     this.advance();
   }
@@ -148,10 +149,13 @@ export class CallOrder {
     }
   }
 
-  /** The scan of a bulk call must find the keys that earlier ones have yet to create. */
+  /** The scan of a compound call must find the keys that earlier ones have yet to create. */
   private mustHold({ serial, request }: Call): boolean {
     if (this.flush !== undefined && this.flush.serial < serial) return true;
-    return request.type === 'scan' && this.bulkCalls.some((bulk) => bulk.effect === 'creates' && bulk.serial < serial);
+    return (
+      request.type === 'scan' &&
+      this.compoundCalls.some((compound) => compound.effect === 'creates' && compound.serial < serial)
+    );
   }
 
   private queueOf(name: string): KeyQueue<Call> {
@@ -190,7 +194,8 @@ export class CallOrder {
   private maybeSendFlush(): void {
     const { flush } = this;
     if (flush?.state !== 'waiting' || this.queues.size > 0) return;
-    if (!this.bulkCalls.some(({ serial }) => serial < flush.serial) && !this.endIfOverdue(flush)) this.sendAlone(flush);
+    if (!this.compoundCalls.some(({ serial }) => serial < flush.serial) && !this.endIfOverdue(flush))
+      this.sendAlone(flush);
   }
 
   private advanceQueue(queue: KeyQueue<Call>): void {

@@ -176,12 +176,12 @@ export class CountedBTree extends TreeReader {
         page.removeAll(later);
         this.addToCounts(path, -later.length);
       }
-      this.discardAt(path, leaf, rankAt(path, leaf), 1);
+      this.eraseAt(path, leaf, rankAt(path, leaf), 1);
     }
   }
 
   removeAt(rank: number): void {
-    this.discardFromPage(rank, 1);
+    this.eraseFromPage(rank, 1);
   }
 
   /** Removes and returns the element at a rank, which must exist. */
@@ -189,22 +189,22 @@ export class CountedBTree extends TreeReader {
     const path: Step[] = [];
     const leaf = this.descend(rank, path);
     const element = leaf.page.element(leaf.index);
-    this.discardAt(path, leaf, rank, 1);
+    this.eraseAt(path, leaf, rank, 1);
     return element;
   }
 
   /** Removes a range of elements and returns them. */
   *remove(from: number, to: number): Paced<Uint8Array[]> {
     const removed = yield* this.slice(from, to);
-    yield* this.discard(from, to);
+    yield* this.erase(from, to);
     return removed;
   }
 
   /** Like `remove`, but does not read pages that are removed entirely. Returns the number of elements removed. */
-  *discard(from: number, to: number): Paced<number> {
+  *erase(from: number, to: number): Paced<number> {
     const count = Math.max(0, Math.min(to, this.count) - from);
     for (let left = count, pages = 1; left > 0; pages++) {
-      left -= this.discardFromPage(from, left);
+      left -= this.eraseFromPage(from, left);
       if (pages % PAGES_PER_PIECE === 0) yield;
     }
     return count;
@@ -391,12 +391,12 @@ export class CountedBTree extends TreeReader {
   }
 
   /** Removes up to `max` elements from rank `from` on, as far as they are on one page, and returns their number. */
-  private discardFromPage(from: number, max: number): number {
+  private eraseFromPage(from: number, max: number): number {
     const path: Step[] = [];
-    return this.discardAt(path, this.descend(from, path, max), from, max);
+    return this.eraseAt(path, this.descend(from, path, max), from, max);
   }
 
-  private discardAt(path: readonly Step[], { page, number, index }: Step, from: number, max: number): number {
+  private eraseAt(path: readonly Step[], { page, number, index }: Step, from: number, max: number): number {
     this.maybeSavePages();
     const above = path.at(-1);
     const removed = Math.min(max, (above?.page.countAt(above.index) ?? this.count) - index);

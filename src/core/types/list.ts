@@ -154,7 +154,7 @@ export class List implements OpenCollection {
   }
 
   removeAt(index: number): void {
-    if (this.discardBuffered(index, index + 1) === 0) this.tree.removeAt(index - this.treeStart);
+    if (this.eraseBuffered(index, index + 1) === 0) this.tree.removeAt(index - this.treeStart);
   }
 
   /** Removes and returns the element at one end, or undefined if the list is empty. */
@@ -171,17 +171,17 @@ export class List implements OpenCollection {
   *popMany(end: End, count: number): Paced<Uint8Array[]> {
     const from = end === 'left' ? 0 : Math.max(0, this.length - count);
     const popped = yield* this.read(from, from + count);
-    yield* this.discard(from, from + count);
+    yield* this.erase(from, from + count);
     return end === 'left' ? popped : popped.reverse();
   }
 
-  *discard(from: number, to: number): Paced<number> {
+  *erase(from: number, to: number): Paced<number> {
     const { treeStart } = this;
-    const buffered = this.discardBuffered(from, to);
-    return buffered + (yield* this.tree.discard(Math.max(0, from - treeStart), to - treeStart));
+    const buffered = this.eraseBuffered(from, to);
+    return buffered + (yield* this.tree.erase(Math.max(0, from - treeStart), to - treeStart));
   }
 
-  private discardBuffered(from: number, to: number): number {
+  private eraseBuffered(from: number, to: number): number {
     const count = this.inBuffer(to) - this.inBuffer(from);
     if (count <= 0) return 0;
     this.tree.header.buffer?.splice(this.inBuffer(from), count);

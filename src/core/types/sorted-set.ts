@@ -242,7 +242,7 @@ export class SortedSet implements OpenCollection {
   /** Removes distinct members from the tree, and leaves their fields. */
   private *deleteAll(members: readonly ScoredMember[]): Paced<void> {
     const { tree } = this;
-    if (members.length === tree.count) return void (yield* tree.discard(0, tree.count));
+    if (members.length === tree.count) return void (yield* tree.erase(0, tree.count));
     const sorted = yield* sortPaced(members, inOrder);
     yield* forEachSlice(sorted, MEMBERS_PER_SLICE, (some) => tree.deleteAll(some.map(elementOf)));
   }

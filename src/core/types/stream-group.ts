@@ -237,11 +237,11 @@ export class Group {
   /** Deletes all fields. The object is not used afterwards. */
   *clear(): Paced<void> {
     const { fields, pending, index } = this.deps;
-    if (index.count === pending.count) yield* pending.discard(0, pending.count);
+    if (index.count === pending.count) yield* pending.erase(0, pending.count);
     for (const element of yield* pending.remove(0, pending.count)) {
       if (isBareId(element)) fields.delete(this.deliveryName(element));
     }
-    yield* index.discard(0, index.count);
+    yield* index.erase(0, index.count);
     yield* this.consumers.clear();
     pending.save();
     index.save();

@@ -200,7 +200,7 @@ export class Stream implements OpenCollection {
   }
 
   removeFirst(count: number): Paced<number> {
-    return this.tree.discard(0, count);
+    return this.tree.erase(0, count);
   }
 
   /** Removes an entry. Returns false if it did not exist. */

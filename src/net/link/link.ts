@@ -1,6 +1,6 @@
 /**
  * This module implements a link: one TCP connection that carries frames in both directions, for both the dialing and
- * the accepting end. It performs the handshake, schedules batches, bounds the backlog, and detects a peer that has
+ * the accepting end. It performs the handshake, schedules batches, bounds what is unsent, and detects a peer that has
  * silently disappeared, which takes the kernel minutes to report. A LinkProtocol gives the frames their meaning.
  *
  * The dialing end reads large payloads directly into their final memory. Nodes therefore dial the data links on which
@@ -51,8 +51,8 @@ export interface LinkLimits {
   readonly maxPayloadBytes: number;
   /** The size at which a batch is sent without waiting for more. */
   readonly batchBytes: number;
-  /** The backlog above which the peer counts as too slow, and the link is dropped. */
-  readonly maxBacklogBytes: number;
+  /** The unsent bytes above which the peer counts as too slow, and the link is dropped. */
+  readonly maxUnsentBytes: number;
   /** Whether batches wait for the end of the event-loop iteration even on an idle thread (flush-policy.ts). */
   readonly awaitsIteration?: boolean;
 }
@@ -130,7 +130,7 @@ export class Link {
   private protocol: LinkProtocol | undefined;
   private phase: 'handshake' | 'admitting' | 'established' = 'handshake';
   private batchBytes = Infinity;
-  private maxBacklogBytes = Infinity;
+  private maxUnsentBytes = Infinity;
   private flushLater: () => void = () => undefined;
   private refusal: Refusal | undefined;
   /** The frames queued for the socket. */
@@ -196,7 +196,7 @@ export class Link {
   }
 
   /** The frame bytes that the operating system has not accepted yet. */
-  get backlogBytes(): number {
+  get unsentBytes(): number {
     return this.waitingBytes + this.socket.writableLength;
   }
 
@@ -270,9 +270,9 @@ export class Link {
     this.waiting.push({ bytes, onSent });
     this.waitingBytes += bytes.length;
     this.writeQueued();
-    const { backlogBytes } = this;
-    if (backlogBytes > this.maxBacklogBytes)
-      this.fail(new LinkFault('backlog', `the backlog reached ${backlogBytes} bytes`));
+    const { unsentBytes } = this;
+    if (unsentBytes > this.maxUnsentBytes)
+      this.fail(new LinkFault('backlog', `the backlog reached ${unsentBytes} bytes`));
   }
 
   /** Stops or resumes reading at the accepting end, for backpressure. */
@@ -308,12 +308,12 @@ export class Link {
   }
 
   private use(protocol: LinkProtocol): void {
-    const { maxPayloadBytes, batchBytes, maxBacklogBytes, awaitsIteration = false } = protocol.limits;
+    const { maxPayloadBytes, batchBytes, maxUnsentBytes, awaitsIteration = false } = protocol.limits;
     this.protocol = protocol;
     this.reader.maxPayloadBytes = maxPayloadBytes;
     if (protocol.buffers !== undefined) this.reader.buffers = protocol.buffers;
     this.batchBytes = batchBytes;
-    this.maxBacklogBytes = maxBacklogBytes;
+    this.maxUnsentBytes = maxUnsentBytes;
     this.flushLater = deferredFlush(
       (task) => (awaitsIteration ? this.scheduler.nextIteration(task) : this.scheduler.whenBatched(task)),
       () => protocol.flush?.(),
@@ -408,7 +408,7 @@ export class Link {
     const { type } = frame;
     if (type === 'pong' || !this.open) return true;
     if (type === 'ping') {
-      // If the socket has a backlog, that is a sign of life as soon as the peer reads it.
+      // If the socket has unsent bytes, that is a sign of life as soon as the peer reads it.
       if (this.socket.writableLength === 0) this.socket.write(PONG);
     } else if (type === 'refusal') {
       this.recordRefusal(readRefusal(frame.payload));

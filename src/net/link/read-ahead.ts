@@ -91,7 +91,7 @@ export class ReadAhead {
   }
 
   /** Drops the buffered input, and lets the source flow. */
-  discard(): void {
+  dropAll(): void {
     [this.oldest, this.newest] = [[], []];
     this.isThrottled = false;
     this.shrinkTo(0);

@@ -77,7 +77,7 @@ export class RequestIntake {
   }
 
   private get isOverLimit(): boolean {
-    return this.length > LIMITS.maxRequestsPerSession || (this.length > 0 && this.bytes > LIMITS.maxClientBacklogBytes);
+    return this.length > LIMITS.maxRequestsPerSession || (this.length > 0 && this.bytes > LIMITS.maxClientUnsentBytes);
   }
 
   private get hasSpace(): boolean {

@@ -12,7 +12,7 @@ export const UNCLAIMED_BYTES = 64 * 1024;
 const INPUT_COPIES = 2;
 /** The memory of an idle connection, and of one whose buffers are too small for a claim. */
 const IDLE_BYTES = 8 * 1024;
-export const MAX_CONNECTION_BYTES = IDLE_BYTES + UNCLAIMED_BYTES + LIMITS.maxRedisBacklogBytes;
+export const MAX_CONNECTION_BYTES = IDLE_BYTES + UNCLAIMED_BYTES + LIMITS.maxRedisUnsentBytes;
 /** How long a client has to read its messages while the node has too many. */
 const UNREAD_GRACE_MS = 1_000;
 
@@ -68,7 +68,7 @@ export class ConnectionMemory {
 
   /** Counts the part of the buffers that needs no claim. */
   onBuffered(inputBytes: number, outputBytes: number): void {
-    const bytes = Math.min(inputBytes, UNCLAIMED_BYTES) + Math.min(outputBytes, LIMITS.maxRedisBacklogBytes);
+    const bytes = Math.min(inputBytes, UNCLAIMED_BYTES) + Math.min(outputBytes, LIMITS.maxRedisUnsentBytes);
     if (bytes !== this.bufferedBytes) this.retain('connections', IDLE_BYTES + bytes);
     this.bufferedBytes = bytes;
   }
@@ -171,7 +171,7 @@ export class ConnectionMemory {
   onOutput(bytes: number): void {
     const { memory, output } = this;
     // The connection starts no request from this size on, so the claim ends once the client reads.
-    if (bytes >= LIMITS.maxRedisBacklogBytes) {
+    if (bytes >= LIMITS.maxRedisUnsentBytes) {
       this.output ??= memory.open('reply', this);
       memory.awaitClient(this.output, this.client);
       memory.charge(this.output, bytes);

@@ -7,12 +7,12 @@ import { LIMITS } from '../../base/limits.js';
 
 export interface ReplyTurnsDeps {
   /** Returns the bytes of the replies that wait only for the client, and of all that exist. */
-  backlog(): readonly [unread: number, total: number];
+  replyBytes(): readonly [unread: number, total: number];
   /** Returns the oldest command without a reply. */
   nextCommand(): object | undefined;
   /** Returns the number of requests that have passed the connection's ordering, including those that wait here. */
   runningCount(): number;
-  /** Returns whether a reply is being built, and so is not part of the backlog yet. */
+  /** Returns whether a reply is being built, and so does not count in `replyBytes` yet. */
   isAssembling(): boolean;
   /** Returns whether a turn would let writes start during CLIENT PAUSE. */
   isPaused(): boolean;
@@ -61,7 +61,7 @@ export class ReplyTurns {
     try {
       return await work();
     } finally {
-      // By then the reply is part of the backlog.
+      // By then the reply counts in `replyBytes`.
       setImmediate(() => {
         this.isTaken = false;
         this.advance();
@@ -77,7 +77,7 @@ export class ReplyTurns {
     let at = waiters.findIndex(({ command }) => command === next);
     if (at < 0) {
       // Another reply would only pile up behind the next one, unless that depends on it.
-      if (deps.backlog()[1] >= LIMITS.maxRedisBacklogBytes && !this.areAllWaiting) return;
+      if (deps.replyBytes()[1] >= LIMITS.maxRedisUnsentBytes && !this.areAllWaiting) return;
       at = waiters.findIndex(({ command }) => command === undefined);
     }
     this.isTaken = true;
@@ -90,7 +90,7 @@ export class ReplyTurns {
   }
 
   private get mayStart(): boolean {
-    return this.deps.backlog()[0] < LIMITS.maxRedisBacklogBytes && !this.deps.isPaused();
+    return this.deps.replyBytes()[0] < LIMITS.maxRedisUnsentBytes && !this.deps.isPaused();
   }
 
   private get areAllWaiting(): boolean {

@@ -185,7 +185,7 @@ function isPush({ command: { group, flags } }: SingleCommand): boolean {
 const NEEDS_OVERLAY = new Error('the command needs an overlay');
 
 const QUOTA: CommandContext['quota'] = {
-  grant(wanted) {
+  allow(wanted) {
     if (wanted > MAX_ELEMENTS) throw NEEDS_OVERLAY;
     return wanted;
   },

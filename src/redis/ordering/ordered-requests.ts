@@ -155,7 +155,7 @@ class Job implements Gated {
     this.missing++;
   }
 
-  readonly grant = (): void => {
+  readonly unblock = (): void => {
     if (--this.missing === 0) this.onReady(this);
   };
 }
@@ -302,7 +302,7 @@ export class OrderedRequests {
   change<Result>(key: Uint8Array, kind: AccessKind, work: (ask: Ask) => Promise<Result>): Promise<Result> {
     return new Promise((resolve, reject) => {
       const run = (ask: Ask): Promise<void> => work(ask).then(resolve);
-      this.enqueue(key, kind, { mayBeReordered: true, run, fail: reject }).grant();
+      this.enqueue(key, kind, { mayBeReordered: true, run, fail: reject }).unblock();
     });
   }
 
@@ -346,8 +346,8 @@ export class OrderedRequests {
     const job = this.enqueue(key, kind, batch);
     job.batch = batch;
     if (isDeferred || job.isBlocked) this.lastForKey.set(keyHash(key), job);
-    if (isDeferred) queueMicrotask(job.grant);
-    else job.grant();
+    if (isDeferred) queueMicrotask(job.unblock);
+    else job.unblock();
   }
 
   /**
@@ -397,10 +397,10 @@ export class OrderedRequests {
       if (lane !== undefined && keepsOrder) writeOrder.leave(lane);
     };
     this.enterKey(job, caller.hash, caller.mode);
-    job.grant();
+    job.unblock();
   }
 
-  /** Returns the job, which starts no sooner than the caller grants it. */
+  /** Returns the job, which starts no sooner than the caller unblocks it. */
   private enqueue(key: Uint8Array, kind: AccessKind, batch: Batch): Job {
     const { writeOrder, keyOrder } = this;
     const job = new Job(this.onReady);
@@ -446,7 +446,7 @@ export class OrderedRequests {
     this.openBarrier = undefined;
     job.hashes = appended(job.hashes, hash);
     job.addCondition();
-    this.keyOrder.enter(hash, mode, job.grant);
+    this.keyOrder.enter(hash, mode, job.unblock);
   }
 
   private close(job: Job): void {

@@ -19,7 +19,7 @@ export interface Gated {
   /** Adds a condition. */
   addCondition(): void;
   /** Reports that one condition is met. */
-  grant(): void;
+  unblock(): void;
 }
 
 export interface Generation {
@@ -67,7 +67,7 @@ export class WriteOrder<Work extends Gated> {
     const queue = this.lanes.get(lane);
     queue?.shift();
     if (queue?.[0] === undefined) this.lanes.delete(lane);
-    else queue[0].grant();
+    else queue[0].unblock();
   }
 
   /** Counts a data write. The result must be passed to `onAnswered`. */
@@ -79,7 +79,7 @@ export class WriteOrder<Work extends Gated> {
 
   onAnswered(generation: Generation): void {
     generation.open--;
-    while (this.closed[0]?.open === 0) for (const push of this.closed.shift()?.pushes ?? []) push.grant();
+    while (this.closed[0]?.open === 0) for (const push of this.closed.shift()?.pushes ?? []) push.unblock();
   }
 
   /** Returns whether a push to the lane must wait for data writes to other lanes. */

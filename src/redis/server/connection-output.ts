@@ -52,7 +52,7 @@ export class ConnectionOutput {
    * The recent reply size, or a guess before the first reply. It determines how many requests may start before the
    * client has read their replies.
    */
-  typicalReplyBytes = LIMITS.maxRedisBacklogBytes / INITIAL_IN_FLIGHT;
+  typicalReplyBytes = LIMITS.maxRedisUnsentBytes / INITIAL_IN_FLIGHT;
   /** The bytes of the replies that have bypassed the socket's counters. */
   directBytes = 0;
   /** Undefined until the first large reply. */
@@ -194,7 +194,7 @@ export class ConnectionOutput {
 
   get isFull(): boolean {
     const bytes = this.bytes + this.assemblingCount * LARGE_BYTES;
-    return bytes >= LIMITS.maxRedisBacklogBytes;
+    return bytes >= LIMITS.maxRedisUnsentBytes;
   }
 
   /** Replies behind an unanswered request do not count, because that request may be waiting for memory. */
@@ -220,7 +220,7 @@ export class ConnectionOutput {
   private createTurns(): ReplyTurns {
     const { requests } = this.client;
     const turns = new ReplyTurns({
-      backlog: () => (this.socket.destroyed ? [0, 0] : [this.unreadBytes, this.bytes]),
+      replyBytes: () => (this.socket.destroyed ? [0, 0] : [this.unreadBytes, this.bytes]),
       nextCommand: () => this.slots.find(({ reply }) => reply === undefined),
       runningCount: () => requests.runningCount,
       isAssembling: () => this.assemblingCount > 0,
@@ -250,7 +250,7 @@ export class ConnectionOutput {
 
   /** The arguments of a write that is behind an unread reply can be parked like that reply (I68 f). */
   accountInputsBehind(): void {
-    const isAwaited = this.turns.hasWaiters && this.unreadBytes >= LIMITS.maxRedisBacklogBytes;
+    const isAwaited = this.turns.hasWaiters && this.unreadBytes >= LIMITS.maxRedisUnsentBytes;
     const { memory } = this.client.node.service;
     for (const { input } of this.slots)
       if (input !== undefined) memory.awaitClient(input, isAwaited ? this.connection : undefined);

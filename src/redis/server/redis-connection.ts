@@ -275,12 +275,13 @@ export class RedisConnection implements ClientConnection {
 
   private get mayDispatch(): boolean {
     if (this.isHeld || this.waitsForTurn || this.inFlight >= LIMITS.maxRequestsPerRedisConnection) return false;
-    const backlog = this.socket.writableLength + this.output.readyBytes;
+    const unsentBytes = this.socket.writableLength + this.output.readyBytes;
     // Claimed input must not wait for the client to read (I68 g). It adds one reply, and QUEUED for each command.
     const holdsClaim = this.client.memory.input !== undefined && this.client.transaction?.isBroken !== true;
-    const isBusy = (backlog > 0 || this.inFlight > 0) && !(holdsClaim && backlog < LIMITS.maxPipelineBytes);
-    if (isBusy && backlog + this.inFlight * this.output.typicalReplyBytes >= LIMITS.maxRedisBacklogBytes) return false;
-    // I90 b: its own replies resume the connection, so it never waits for the backlog of others.
+    const isBusy = (unsentBytes > 0 || this.inFlight > 0) && !(holdsClaim && unsentBytes < LIMITS.maxPipelineBytes);
+    if (isBusy && unsentBytes + this.inFlight * this.output.typicalReplyBytes >= LIMITS.maxRedisUnsentBytes)
+      return false;
+    // I90 b: its own replies resume the connection, so it never waits for the requests of others.
     return this.inFlight === 0 || this.shared.inProgress < LIMITS.maxRedisRequestsInFlight;
   }
 
@@ -386,7 +387,7 @@ export class RedisConnection implements ClientConnection {
     this.output.flush();
     this.socket.end();
     // Further input is discarded, because closing with unread input would reset the connection and lose the last reply.
-    this.input.readAhead.discard();
+    this.input.readAhead.dropAll();
     const linger = (): void => {
       const timer = setTimeout(() => this.socket.destroy(), LINGER_MS).unref();
       // The timer would keep the state of a closed connection alive.
@@ -400,7 +401,7 @@ export class RedisConnection implements ClientConnection {
   private onClosed(): void {
     this.isClosing = true;
     this.cancelWait();
-    this.input.readAhead.discard();
+    this.input.readAhead.dropAll();
     this.client.memory.onClosed();
     this.output.account();
     if (this.client.isSubscribed) this.client.listening.removeAll();

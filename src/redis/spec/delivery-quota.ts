@@ -14,9 +14,9 @@ export class DeliveryTooLarge extends Error {}
 export class DeliveryQuota {
   /** The most elements that one command may deliver from one key. */
   readonly limit: number;
-  /** Whether a command was granted fewer elements than it wanted. */
+  /** Whether a command was allowed fewer elements than it wanted. */
   isReached = false;
-  /** The largest single grant. */
+  /** The largest single delivery. */
   largest = 0;
   /** The size of the replies of all consumer commands. */
   bytes = 0;
@@ -31,14 +31,14 @@ export class DeliveryQuota {
   /**
    * Returns how many elements the command may deliver.
    * @param wanted The smaller of the requested count and the number available.
-   * @throws DeliveryTooLarge if the grant exceeds the maximum for an atomic delivery.
+   * @throws DeliveryTooLarge if the allowed number exceeds the maximum for an atomic delivery.
    */
-  grant(wanted: number): number {
-    const granted = Math.min(wanted, this.limit);
-    this.isReached ||= granted < wanted;
-    this.largest = Math.max(this.largest, granted);
-    if (granted > LIMITS.maxDeliveredElements && !this.isStaged) throw new DeliveryTooLarge();
-    return granted;
+  allow(wanted: number): number {
+    const allowed = Math.min(wanted, this.limit);
+    this.isReached ||= allowed < wanted;
+    this.largest = Math.max(this.largest, allowed);
+    if (allowed > LIMITS.maxDeliveredElements && !this.isStaged) throw new DeliveryTooLarge();
+    return allowed;
   }
 
   /** @throws DeliveryTooLarge if the replies exceed the maximum size for an atomic delivery. */

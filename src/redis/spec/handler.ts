@@ -20,7 +20,7 @@ export interface CommandContext extends StreamWriter {
   readonly nowMs: number;
   /** Expiry times up to this one have passed. It is `nowMs`, except on an overlay while expiry is paused. */
   readonly expiredUpToMs: number;
-  readonly quota: Pick<DeliveryQuota, 'grant'>;
+  readonly quota: Pick<DeliveryQuota, 'allow'>;
   /** Whether the command is part of a staged program, where the limits of one step do not apply. */
   readonly isStaged?: boolean;
   /** Whether the command runs on an overlay in a cluster that stages it if it is large. */
@@ -96,7 +96,7 @@ export function remoteContext(keyspace: Keyspace): CommandContext {
     get expiredUpToMs() {
       return Date.now();
     },
-    quota: { grant: (wanted) => wanted },
+    quota: { allow: (wanted) => wanted },
     indexesGroups: false,
     allowsCompactTrees: false,
     allowsLargeElements: false,

@@ -29,7 +29,7 @@ const CERTAIN_SHARE = 1 / 2;
  * The share of the slack that data may need, with and without `use-memory-slack`. Both stay below what the nodes admit,
  * because the same records do not always take the same memory.
  */
-const SLACK_SHARES = { granted: 1 / 2, denied: -1 / 4 } as const;
+const SLACK_SHARES = { allowed: 1 / 2, denied: -1 / 4 } as const;
 /** In ecc mode a write needs this multiple of its size to be free, for the log, new segments and enlarged grants. */
 const ENTRY_COST = 4;
 const ARGUMENT_OVERHEAD_BYTES = 16;
@@ -64,7 +64,7 @@ export async function checkFit(
   if (nodes.length === 0) return;
   const demandsOf = (data: DataSize): readonly Demand[] =>
     // A node that evicts would take the slack back afterwards.
-    demands(cluster, nodes, data, (node) => (mayEvict(node) ? 0 : SLACK_SHARES[usesSlack ? 'granted' : 'denied']));
+    demands(cluster, nodes, data, (node) => (mayEvict(node) ? 0 : SLACK_SHARES[usesSlack ? 'allowed' : 'denied']));
   const excepted = new Set(cluster.nodes.flatMap(({ compression }) => compression?.exceptPrefixes ?? []));
   const rules = { isOn: pacer.isActive, exceptPrefixes: [...excepted].map((prefix) => Buffer.from(prefix)) };
   let data = await measure({ keys: keys.map(withoutHoles), unsampledBytes: 0 }, rules);

@@ -11,7 +11,7 @@ import { NULL_LOGGER } from '../../../src/base/log.js';
 import type { Directory } from '../../../src/core/cluster/discovery/directory.js';
 import { DEFAULT_ECC_TIMINGS } from '../../../src/core/cluster/leases/ecc-timings.js';
 import { EMPTY_REPORT, type DataReport, type GroupEpoch } from '../../../src/core/cluster/leases/heartbeat.js';
-import type { LeaseGrant } from '../../../src/core/cluster/leases/lease-holder.js';
+import type { HeldLease } from '../../../src/core/cluster/leases/lease-holder.js';
 import { EMPTY_MAP, type ClusterMap, type GroupMember } from '../../../src/core/cluster/map/cluster-map.js';
 import type { ClusterView } from '../../../src/core/cluster/view.js';
 import { EMPTY_CONF_STATE } from '../../../src/core/raft/types.js';
@@ -37,7 +37,7 @@ export class EccNode {
   directory: Directory | undefined;
   map: ClusterMap = EMPTY_MAP;
   mapIndex = 0;
-  grant: LeaseGrant = { leaseEndMs: 0, mapIndex: 0, exceptGroups: [] };
+  lease: HeldLease = { leaseEndMs: 0, mapIndex: 0, exceptGroups: [] };
   mainHangs = false;
   restored = 0;
   private pulse = 0;
@@ -69,7 +69,7 @@ export class EccNode {
         logger: NULL_LOGGER,
         newClusterId: () => CLUSTER,
         mainLiveness: () => Int32Array.of(this.mainHangs ? this.pulse : ++this.pulse, 0),
-        publishLease: (grant) => (this.grant = grant),
+        publishLease: (lease) => (this.lease = lease),
         close: () => Promise.resolve(),
       },
       { emit: (event) => this.onEvent(event), fail: (error) => this.failures.push(error) },
@@ -78,7 +78,7 @@ export class EccNode {
 
   /** Whether its main thread may serve local reads. */
   get holdsLease(): boolean {
-    return this.grant.mapIndex <= this.mapIndex && this.cluster.scheduler.nowMs() < this.grant.leaseEndMs;
+    return this.lease.mapIndex <= this.mapIndex && this.cluster.scheduler.nowMs() < this.lease.leaseEndMs;
   }
 
   /** Sets the report of its main thread. */

@@ -1,5 +1,5 @@
 /** Runs the data sides of several nodes on one virtual clock, with fake links and a fake control side. */
-import type { PublishedGrant } from '../../../src/actors/control/ecc/lease-memory.js';
+import type { PublishedLease } from '../../../src/actors/control/ecc/lease-memory.js';
 import type { ControlEvent } from '../../../src/actors/control/events.js';
 import { WorkingMemory } from '../../../src/actors/data/working-memory.js';
 import { DISK_RULES } from '../../../src/actors/ecc/disk/value-disk.js';
@@ -44,7 +44,7 @@ export class VirtualNode {
   readonly written: unknown[] = [];
   /** The reasons for which the node has asked to set its files aside. */
   readonly quarantined: string[] = [];
-  lease: PublishedGrant = { leaseEndMs: Infinity, leaseMapIndex: 0, exceptGroups: [] };
+  lease: PublishedLease = { leaseEndMs: Infinity, leaseMapIndex: 0, exceptGroups: [] };
   /** The number of lease checks: one per tick, and those for replies. */
   checks = 0;
   peers: readonly NodeId[] = [];

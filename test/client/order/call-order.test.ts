@@ -143,7 +143,7 @@ test('a batched call has its own timeout and signal, and is not sent again once 
 test('only a write makes a wide read submit its key early', () => {
   const fixture = new Fixture();
   const expedited: string[] = [];
-  fixture.order.beginBulk({ effect: 'reads', expedite: (name) => void expedited.push(name) });
+  fixture.order.beginCompound({ effect: 'reads', expedite: (name) => void expedited.push(name) });
   fixture.submit(STEPS.get(A));
   fixture.submit(STEPS.delete(fromLatin1('b')));
   expect(expedited).toEqual(['b']);

@@ -13,7 +13,7 @@ import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-versio
 import type { Code } from '../../../src/core/cluster/code-layout.js';
 import { DEFAULT_ECC_TIMINGS as TIMINGS } from '../../../src/core/cluster/leases/ecc-timings.js';
 import type { DataReport, Heartbeat, HeartbeatReply } from '../../../src/core/cluster/leases/heartbeat.js';
-import { LeaseHolder, type LeaseGrant } from '../../../src/core/cluster/leases/lease-holder.js';
+import { LeaseHolder, type HeldLease } from '../../../src/core/cluster/leases/lease-holder.js';
 import { applyMapCommand, positionsToDeclare } from '../../../src/core/cluster/map/apply-map-command.js';
 import {
   EMPTY_MAP,
@@ -61,8 +61,8 @@ class Process {
   leaving = false;
   answeredIn = 0;
   /** The pending grants, and the usable ones. */
-  private pending: LeaseGrant[] = [];
-  private usable: LeaseGrant[] = [];
+  private pending: HeldLease[] = [];
+  private usable: HeldLease[] = [];
 
   constructor(member: GroupMember, clockRate: number) {
     this.member = member;

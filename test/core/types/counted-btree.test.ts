@@ -111,7 +111,7 @@ test('with a hundred thousand elements a change reads and writes a few pages, an
   expect(fields.writes / 1_000).toBeLessThan(2.1);
   fields.reads = 0;
   const pages = fields.fields.size;
-  expect(run(fields, options, (ordered) => finished(ordered.discard(10, 90_010)))).toBe(90_000);
+  expect(run(fields, options, (ordered) => finished(ordered.erase(10, 90_010)))).toBe(90_000);
   // Only the branches are read, of which there is one for about 45 leaves.
   expect(fields.reads).toBeLessThan(pages / 40);
 });
@@ -127,7 +127,7 @@ test('sorted elements are found in a deep tree that loses ranges anywhere, inclu
       expect(ordered.rankOf(Buffer.from(key))).toBe(rank);
       if (prng.chance(1, 12)) {
         const [from, count] = [prng.pick([0, rank, rank]), prng.below(20)];
-        expect(finished(ordered.discard(from, from + count))).toBe(plain.splice(from, count).length);
+        expect(finished(ordered.erase(from, from + count))).toBe(plain.splice(from, count).length);
       } else if (plain[rank]?.startsWith(key) !== true) {
         ordered.insert(rank, Buffer.from(`${key} more`));
         plain.splice(rank, 0, `${key} more`);

@@ -26,7 +26,7 @@ function change(list: List, model: string[], prng: Prng, grows: boolean): void {
       model.splice(at, 0, text());
       return list.insert(at, fromLatin1(model[at] ?? ''));
     case 1:
-      return expect(finished(list.discard(at, at + count))).toBe(model.splice(at, count).length);
+      return expect(finished(list.erase(at, at + count))).toBe(model.splice(at, count).length);
     case 2:
       return expect(finished(list.popMany(end, count)).map(toLatin1)).toEqual(
         end === 'left' ? model.splice(0, count) : model.splice(-count).reverse(),
@@ -60,7 +60,7 @@ test('a list behaves like an array while it grows, shrinks and changes its form'
       const [found = -1] = finished(stored.find(fromLatin1('7'), { from: 'right', count: 1 }));
       expect([found, new TreeRoot(fields.get('r')).length]).toEqual([model.lastIndexOf('7'), model.length]);
     }
-    finished(list.discard(0, model.length));
+    finished(list.erase(0, model.length));
     list.save();
     expect(fields.fields.size).toBe(0);
   }

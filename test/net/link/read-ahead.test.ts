@@ -64,7 +64,7 @@ test('many pipelines share one budget, and each is read in its turn', async () =
     expect(memory.usedBytes).toBeLessThan(LIMITS.maxPipelineBytes + LIMITS.clientBufferBytes + CHUNK.length);
     const complete = connections.findIndex(({ input }) => input.bytes > LIMITS.maxPipelineBytes);
     expect(complete).not.toBe(-1);
-    connections.splice(complete, 1)[0]?.input.discard();
+    connections.splice(complete, 1)[0]?.input.dropAll();
     await scheduler.settle();
   }
   expect(memory.usedBytes).toBe(0);

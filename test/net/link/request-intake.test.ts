@@ -34,7 +34,7 @@ test('a full node starts a few requests of each client, and the others later, in
 
 test('the waiting requests of a client are bounded in bytes', () => {
   const { started, send } = onFullNode();
-  for (let id = 0; id < 10; id++) send(id, LIMITS.maxClientBacklogBytes / 2);
+  for (let id = 0; id < 10; id++) send(id, LIMITS.maxClientUnsentBytes / 2);
   expect(started).toHaveLength(8);
 });
 

@@ -101,7 +101,7 @@ test('a write waits for the earlier read of its key that waits for memory', asyn
 test('a value for a connection whose backlog is full is read again when there is memory', async () => {
   const free = fill('reply');
   client.send(Buffer.concat(['a', 'b', 'c'].map((key) => request('GET', key))));
-  await answer(2, valueOf(LIMITS.maxRedisBacklogBytes));
+  await answer(2, valueOf(LIMITS.maxRedisUnsentBytes));
   await answer(1, valueOf(MIB / 2));
   await answer(0, valueOf(1));
   await untilWaiting(1);

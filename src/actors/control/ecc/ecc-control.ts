@@ -71,7 +71,7 @@ export class EccControl {
       maxDelayMs: this.maxDelayMs,
       leader: () => this.softState.leader,
       send: (leader, heartbeat) => this.sendHeartbeat(leader, heartbeat),
-      publishLease: (grant) => deps.publishLease(grant),
+      publishLease: (lease) => deps.publishLease(lease),
       onReleased: (groups) => deps.emit({ type: 'let-go', groups }),
       onHandOver: (groups) => deps.emit({ type: 'hand-over', groups }),
       onLeaveRefused: () => deps.emit({ type: 'leave-refused' }),

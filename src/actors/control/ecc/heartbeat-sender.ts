@@ -18,7 +18,7 @@ import {
   type Heartbeat,
   type HeartbeatReply,
 } from '../../../core/cluster/leases/heartbeat.js';
-import { LeaseHolder, type LeaseGrant } from '../../../core/cluster/leases/lease-holder.js';
+import { LeaseHolder, type HeldLease } from '../../../core/cluster/leases/lease-holder.js';
 import type { GroupMember } from '../../../core/cluster/map/cluster-map.js';
 import { MainWatchdog } from '../main-watchdog.js';
 import { PiggybackTimer } from '../piggyback-timer.js';
@@ -42,7 +42,7 @@ export interface HeartbeatSenderDeps {
   readonly leader: () => number;
   /** Sends a heartbeat, which may be lost. */
   send(leader: number, heartbeat: Heartbeat): void;
-  publishLease(grant: LeaseGrant): void;
+  publishLease(lease: HeldLease): void;
   onReleased(groups: readonly GroupEpoch[]): void;
   onHandOver(groups: readonly GroupEpoch[]): void;
   onLeaveRefused(): void;
@@ -126,8 +126,8 @@ export class HeartbeatSender {
   }
 
   onReply(reply: HeartbeatReply): void {
-    const grant = this.leases.onReply(reply);
-    if (grant !== undefined) this.deps.publishLease(grant);
+    const lease = this.leases.onReply(reply);
+    if (lease !== undefined) this.deps.publishLease(lease);
     if (reply.letGo.length > 0) this.deps.onReleased(reply.letGo);
     if (reply.handOver.length > 0) this.deps.onHandOver(reply.handOver);
     if (reply.leaveRefused) this.deps.onLeaveRefused();

@@ -2,23 +2,23 @@
  * Holds this node's lease in shared memory. The control thread publishes it, and the main thread reads it before every
  * reply (I4(e)).
  */
-import type { LeaseGrant } from '../../../core/cluster/leases/lease-holder.js';
+import type { HeldLease } from '../../../core/cluster/leases/lease-holder.js';
 import { GROUP_ID_MODULUS } from '../../../core/cluster/reshape/reshape.js';
 import { newPublishedNumbers, type Numbers, NumbersReader, NumbersWriter } from '../../runtime/published-numbers.js';
 
 const WORD_BITS = 32;
-/** The bitmap of the groups that a grant excludes, by their IDs modulo its size. */
+/** The bitmap of the groups that a lease excludes, by their IDs modulo its size. */
 const EXCEPTIONS = Array.from({ length: GROUP_ID_MODULUS / WORD_BITS }, (_, word) => `except${word}` as const);
 const NAMES = ['leaseEndMs', 'leaseMapIndex', ...EXCEPTIONS] as const;
 
 type LeaseNumbers = Numbers<(typeof NAMES)[number]>;
 
-/** A lease grant as the main thread reads it. */
-export interface PublishedGrant {
+/** A lease as the main thread reads it. */
+export interface PublishedLease {
   readonly leaseEndMs: number;
-  /** The grant is usable once the map has been applied up to this index. */
+  /** The lease is usable once the map has been applied up to this index. */
   readonly leaseMapIndex: number;
-  /** The groups that the grant does not cover. */
+  /** The groups that the lease does not cover. */
   readonly exceptGroups: readonly number[];
 }
 
@@ -30,7 +30,7 @@ export function newLeaseMemory(): SharedArrayBuffer {
   return newPublishedNumbers(NAMES);
 }
 
-export function leasePublisher(memory: SharedArrayBuffer): (grant: LeaseGrant) => void {
+export function leasePublisher(memory: SharedArrayBuffer): (lease: HeldLease) => void {
   const writer = new NumbersWriter(memory, NAMES);
   return ({ leaseEndMs, mapIndex, exceptGroups }) => {
     const words: Record<string, number> = Object.fromEntries(EXCEPTIONS.map((name) => [name, 0]));
@@ -43,22 +43,22 @@ export function leasePublisher(memory: SharedArrayBuffer): (grant: LeaseGrant) =
 }
 
 /**
- * Returns a function that reads the latest grant, and returns the same object until the grant changes. A grant that is
+ * Returns a function that reads the latest lease, and returns the same object until the lease changes. A lease that is
  * not yet usable, because the main thread has not applied the map far enough, does not cancel an earlier one: the
  * caller must keep that.
  */
-export function leaseReader(memory: SharedArrayBuffer): () => PublishedGrant {
+export function leaseReader(memory: SharedArrayBuffer): () => PublishedLease {
   const reader = new NumbersReader(memory, NAMES);
   let numbers: LeaseNumbers | undefined;
-  let grant: PublishedGrant = { leaseEndMs: 0, leaseMapIndex: 0, exceptGroups: [] };
+  let lease: PublishedLease = { leaseEndMs: 0, leaseMapIndex: 0, exceptGroups: [] };
   return () => {
     const latest = reader.read();
     if (latest !== numbers) {
       numbers = latest;
       const { leaseEndMs, leaseMapIndex } = latest;
-      grant = { leaseEndMs, leaseMapIndex, exceptGroups: groupsIn(latest) };
+      lease = { leaseEndMs, leaseMapIndex, exceptGroups: groupsIn(latest) };
     }
-    return grant;
+    return lease;
   };
 }
 
@@ -74,25 +74,25 @@ function groupsIn(numbers: LeaseNumbers): readonly number[] {
 }
 
 export interface LeaseReaderDeps {
-  /** Returns the latest grant. */
-  readonly readGrant: () => PublishedGrant;
+  /** Returns the latest lease. */
+  readonly readGrant: () => PublishedLease;
   /** Reads the clock that `leaseEndMs` refers to. */
   readonly nowMs: () => number;
 }
 
 /**
  * The main thread's view of the lease that the control thread holds for this node (docs/internals/replication.md, I4).
- * A grant carries a map index and becomes usable once this thread has applied the map up to that index. A grant that is
+ * A lease carries a map index and becomes usable once this thread has applied the map up to that index. A lease that is
  * not yet usable does not cancel an earlier one.
  *
- * A grant may exclude groups (I4 f). For those, the earlier grant runs until its own expiry.
+ * A lease may exclude groups (I4 f). For those, the earlier lease runs until its own expiry.
  */
 export class LeaseReader {
   private readonly deps: LeaseReaderDeps;
   private mapIndex = 0;
-  /** The latest expiry among the grants that have become usable. It never decreases, because grants are not revoked. */
+  /** The latest expiry among the leases that have become usable. It never decreases, because leases are not revoked. */
   private endMs = 0;
-  /** The earlier expiry of each group that the latest grant excludes, by group. */
+  /** The earlier expiry of each group that the latest lease excludes, by group. */
   private earlierExpiriesMs: ReadonlyMap<number, number> = new Map();
 
   constructor(deps: LeaseReaderDeps) {
@@ -113,7 +113,7 @@ export class LeaseReader {
     return Math.max(0, this.expiryOf(group) - this.deps.nowMs());
   }
 
-  /** The remaining lease time for groups that the grant does not exclude, or 0 without a lease. */
+  /** The remaining lease time for groups that the lease does not exclude, or 0 without a lease. */
   get leftMs(): number {
     this.check();
     return Math.max(0, this.endMs - this.deps.nowMs());
@@ -126,8 +126,8 @@ export class LeaseReader {
   }
 
   /**
-   * Adopts the latest grant if it is usable. Call it more often than grants arrive. Otherwise an idle node would miss
-   * the usable grants and, when a map change makes it a primary, find only a grant that requires the following change.
+   * Adopts the latest lease if it is usable. Call it more often than leases arrive. Otherwise an idle node would miss
+   * the usable leases and, when a map change makes it a primary, find only a lease that requires the following change.
    */
   check(): void {
     const { leaseEndMs, leaseMapIndex, exceptGroups } = this.deps.readGrant();

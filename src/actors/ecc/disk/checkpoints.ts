@@ -304,7 +304,7 @@ export class Checkpoints {
   }
 
   /** Removes the journal, so that no process resumes from this disk. Never rejects. */
-  async discardJournal(): Promise<void> {
+  async removeJournal(): Promise<void> {
     this.stop();
     await this.journal?.end().catch((error: unknown) => this.onFailure(error));
   }

@@ -7,7 +7,7 @@ import { DcacheError } from '../../../base/errors.js';
 export interface EccTimings {
   /** The interval between a node's heartbeats. */
   readonly heartbeatMs: number;
-  /** The duration of a grant, measured on the node's clock from when its heartbeat was sent. */
+  /** The duration of a lease, measured on the node's clock from when its heartbeat was sent. */
   readonly leaseMs: number;
   /** The maximum amount by which one clock may run slower than another. */
   readonly driftPercent: number;

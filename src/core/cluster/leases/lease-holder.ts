@@ -1,5 +1,5 @@
 /**
- * This module is a node's side of its lease (docs/internals/replication.md, I4). A grant counts from when its heartbeat
+ * This module is a node's side of its lease (docs/internals/replication.md, I4). A lease counts from when its heartbeat
  * was *sent*, so a delayed reply shortens the lease rather than extending it. Only the sender knows that time, and
  * records it here.
  */
@@ -7,12 +7,12 @@ import { assert } from '../../../base/assert.js';
 import type { Incarnation } from '../../../base/ids.js';
 import type { HeartbeatReply } from './heartbeat.js';
 
-export interface LeaseGrant {
+export interface HeldLease {
   /** The end of the lease, on the clock of {@link LeaseHolder.begin}. */
   readonly leaseEndMs: number;
-  /** The index up to which the main thread must have applied the map before it uses the grant. */
+  /** The index up to which the main thread must have applied the map before it uses the lease. */
   readonly mapIndex: number;
-  /** The groups that the grant does not cover. */
+  /** The groups that the lease does not cover. */
   readonly exceptGroups: readonly number[];
 }
 
@@ -24,14 +24,14 @@ export class LeaseHolder {
   /** The send time of each of the newest MAX_TRACKED_HEARTBEATS heartbeats, by sequence number. */
   private readonly sentMs = new Map<number, number>();
   private lastSequence = 0;
-  private current: LeaseGrant = { leaseEndMs: Number.NEGATIVE_INFINITY, mapIndex: 0, exceptGroups: [] };
+  private current: HeldLease = { leaseEndMs: Number.NEGATIVE_INFINITY, mapIndex: 0, exceptGroups: [] };
 
   constructor(incarnation: Incarnation) {
     this.incarnation = incarnation;
   }
 
-  /** The grant that expires last. */
-  get grant(): LeaseGrant {
+  /** The lease that expires last. */
+  get lease(): HeldLease {
     return this.current;
   }
 
@@ -47,15 +47,15 @@ export class LeaseHolder {
     return sequence;
   }
 
-  /** Returns the new grant, or undefined if the reply does not extend the previous one. */
-  onReply(reply: HeartbeatReply): LeaseGrant | undefined {
+  /** Returns the new lease, or undefined if the reply does not extend the previous one. */
+  onReply(reply: HeartbeatReply): HeldLease | undefined {
     const isForOtherIncarnation = reply.incarnation !== this.incarnation;
     if (isForOtherIncarnation) return undefined;
     const sentMs = this.sentMs.get(reply.sequence);
     const isUnknown = sentMs === undefined;
     if (isUnknown) return undefined;
-    const grantsNothing = reply.leaseMs <= 0;
-    if (grantsNothing) return undefined;
+    const extendsNothing = reply.leaseMs <= 0;
+    if (extendsNothing) return undefined;
     const leaseEndMs = sentMs + reply.leaseMs;
     const isOlder = leaseEndMs <= this.current.leaseEndMs;
     if (isOlder) return undefined;

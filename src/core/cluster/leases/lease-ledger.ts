@@ -1,7 +1,7 @@
 /**
  * This module is the Raft leader's side of leases (docs/internals/replication.md, I4 b and c). It decides for each
  * heartbeat whether to grant a lease, tracks until when each incarnation may hold one, and asks primaries to relinquish
- * groups. The ledger starts empty in every term. It does not contain an earlier leader's grants, which is why
+ * groups. The ledger starts empty in every term. It does not contain an earlier leader's leases, which is why
  * map-planner.ts observes a quiet period (I4 d).
  *
  * A lease covers all groups except those that it lists (I4 f): a group with too few members to continue, and a group
@@ -23,11 +23,11 @@ export interface ReleaseRequest {
 export interface Lease {
   readonly member: GroupMember;
   /**
-   * The end of the lease on the leader's clock, including drift. After it, the node serves nothing under any grant of
+   * The end of the lease on the leader's clock, including drift. After it, the node serves nothing under any lease of
    * this leader.
    */
   readonly endMs: number;
-  /** For each group that the latest grant excluded, the end of the last grant that covered it. */
+  /** For each group that the latest lease excluded, the end of the last lease that covered it. */
   readonly earlierExpiriesMs: ReadonlyMap<number, number>;
 }
 
@@ -37,7 +37,7 @@ export function leaseEndMs({ endMs, earlierExpiriesMs }: Lease, group: number): 
 }
 
 /** What the leader knows when it answers a heartbeat. */
-export interface GrantContext {
+export interface LeaseContext {
   readonly nowMs: number;
   /** Latest T such that a quorum has acknowledged a message sent at or after T. */
   readonly quorumContactMs: number;
@@ -103,7 +103,7 @@ export class LeaseLedger {
   }
 
   /** Returns the reply to a heartbeat, and records any lease that it grants. */
-  answer(heartbeat: Heartbeat, context: GrantContext): LeaseAnswer {
+  answer(heartbeat: Heartbeat, context: LeaseContext): LeaseAnswer {
     const senderRequests = this.refreshPending(heartbeat, context.nowMs);
     const { incarnation, sequence } = heartbeat;
     const letGo = senderRequests.map(({ request: { group, epoch } }) => ({ group, epoch }));
@@ -133,7 +133,7 @@ export class LeaseLedger {
     const running = this.leases(nowMs);
     const before = running.find((lease) => sameMember(lease.member, member));
     const earlierExpiriesMs = new Map(exceptGroups.map((group) => [group, before ? leaseEndMs(before, group) : 0]));
-    // The clock does not go back, so the newest grant ends last.
+    // The clock does not go back, so the newest lease ends last.
     const endMs = nowMs + withDrift(this.timings, this.timings.leaseMs);
     this.running = [...running.filter((lease) => lease !== before), { member, endMs, earlierExpiriesMs }];
   }
@@ -144,7 +144,7 @@ export class LeaseLedger {
  * group, because a node that holds nothing needs no lease.
  * @param overdue The groups that the sender has not relinquished in time.
  */
-function exceptionsFor({ aliveNodes, held }: GrantContext, overdue: readonly number[]): readonly number[] | undefined {
+function exceptionsFor({ aliveNodes, held }: LeaseContext, overdue: readonly number[]): readonly number[] | undefined {
   const alive = (holders: readonly NodeId[]): number => holders.filter((holder) => aliveNodes.has(holder)).length;
   const isExcluded = (group: Group): boolean => alive(group.holders) < kOf(group) || overdue.includes(group.id);
   if (held.every(isExcluded)) return undefined;

@@ -35,7 +35,7 @@ const RECEIVER_LIMITS: LinkLimits = {
   maxPayloadBytes: LIMITS.maxPeerMessageBytes + BATCH_BYTES,
   batchBytes: BATCH_BYTES,
   // The sender drops appends well before this (peer-link.ts).
-  maxBacklogBytes: LIMITS.maxInflightAppendBytes + 3 * LIMITS.maxPeerMessageBytes,
+  maxUnsentBytes: LIMITS.maxInflightAppendBytes + 3 * LIMITS.maxPeerMessageBytes,
 };
 const SENDER_LIMITS: LinkLimits = { ...RECEIVER_LIMITS, maxPayloadBytes: MAX_HANDSHAKE_BYTES };
 const MAX_IDENTITY_BYTES = 16 * 1024;
@@ -72,7 +72,7 @@ export class ControlSendQueue implements PeerQueue, LinkProtocol {
   }
 
   get unsentBytes(): number {
-    return this.link.backlogBytes;
+    return this.link.unsentBytes;
   }
 
   send(message: PeerMessage): void {

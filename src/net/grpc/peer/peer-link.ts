@@ -57,7 +57,7 @@ export interface PeerLinkListener {
 
 interface PeerQueues {
   readonly urgent: PeerQueue;
-  readonly bulk: PeerQueue;
+  readonly ordinary: PeerQueue;
 }
 
 const EMPTY_BATCH: RaftMessages = { speaker: undefined, messages: [], control: [], controlMessages: [] };
@@ -92,13 +92,13 @@ export class PeerLink {
     const { queues } = this;
     if (queues === undefined) return;
     if (isUrgent(message)) queues.urgent.send(message);
-    else if (queues.bulk.unsentBytes <= MAX_UNSENT_BYTES) queues.bulk.send(message);
+    else if (queues.ordinary.unsentBytes <= MAX_UNSENT_BYTES) queues.ordinary.send(message);
   }
 
   sendControl(message: ControlMessage): void {
     // In ecc mode the queue for entries is nearly idle, and a padded probe that gets stuck there delays no heartbeat.
-    const isBulk = message.type === 'probe' && this.listener.nodeIdentity().mode === 'ecc';
-    this.queues?.[isBulk ? 'bulk' : 'urgent'].sendControl(message);
+    const isOrdinary = message.type === 'probe' && this.listener.nodeIdentity().mode === 'ecc';
+    this.queues?.[isOrdinary ? 'ordinary' : 'urgent'].sendControl(message);
   }
 
   resetBackoff(incarnation: number): void {
@@ -148,7 +148,7 @@ export class PeerLink {
     if (parseAddress(controlAddress) === undefined) return undefined;
     const open = (): ControlSendQueue =>
       new ControlSendQueue(controlAddress, this.listener.nodeIdentity(), this.dialer);
-    const queues = { urgent: open(), bulk: open() };
+    const queues = { urgent: open(), ordinary: open() };
     const links = Object.values(queues);
     this.opened = links;
     await Promise.all(links.map(({ made }) => made));
@@ -167,7 +167,7 @@ export class PeerLink {
   private openStreams(client: Client): PeerQueues {
     const nodeIdentity = (): NodeIdentity => this.listener.nodeIdentity();
     const open = (): PeerQueue => new StreamSendQueue(client, nodeIdentity, (error) => this.onBroken(client, error));
-    const queues = { urgent: open(), bulk: open() };
+    const queues = { urgent: open(), ordinary: open() };
     this.opened = Object.values(queues);
     return queues;
   }

@@ -52,7 +52,7 @@ export class SessionReplies {
   private blocked = false;
   /** The piece that the stream has not accepted yet. */
   private sending: TakenPiece | undefined;
-  private isDiscarding = false;
+  private isDropping = false;
   private closed = false;
 
   /**
@@ -74,7 +74,7 @@ export class SessionReplies {
       scheduler: eventLoopScheduler,
       onRefused: (id, error) => {
         // The request has already ended, and only its last piece keeps the value.
-        if (this.isDiscarding && this.sending?.id === id) return;
+        if (this.isDropping && this.sending?.id === id) return;
         this.drop(id);
         this.addError(id, writeError(error));
       },
@@ -129,7 +129,7 @@ export class SessionReplies {
   /** Drops the value of a reply that the client no longer wants. */
   drop(id: number): void {
     this.cancelTimer(id);
-    if (this.sending?.id === id && this.sending.isBorrowed) this.isDiscarding = true;
+    if (this.sending?.id === id && this.sending.isBorrowed) this.isDropping = true;
     else this.values.drop(id);
     this.flushLater();
   }
@@ -205,10 +205,10 @@ export class SessionReplies {
     const { id, data, isLast } = piece;
     this.sending = piece;
     if (isLast && !piece.isBorrowed) this.values.drop(id);
-    this.isDiscarding = false;
+    this.isDropping = false;
     this.sink.write({ ...EMPTY_RESPONSE, pieces: [{ id, data, givenUp: false }] }, () => {
       this.sending = undefined;
-      if (isLast || this.isDiscarding) this.drop(id);
+      if (isLast || this.isDropping) this.drop(id);
       this.writePieces();
     });
   }

@@ -332,7 +332,7 @@ export class SessionServer {
   private close(): void {
     this.closed = true;
     this.intake.clear();
-    this.input.discard();
+    this.input.dropAll();
     this.uploads.dropAll();
     this.replies.close();
     this.unsubscribeTopology();

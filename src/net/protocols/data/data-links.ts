@@ -117,7 +117,7 @@ export class SocketDataLinks implements DataLinks {
   }
 
   backlogBytes(to: NodeId): number {
-    return this.outbound.get(to)?.backlogBytes ?? 0;
+    return this.outbound.get(to)?.unsentBytes ?? 0;
   }
 
   connectedTo(nodeId: NodeId): Incarnation | undefined {

@@ -25,7 +25,7 @@ import { MAX_PAYLOAD_BYTES, decodeMessages } from './message-frames.js';
 
 export type DataLinkTimings = LinkTimings & BackoffRange;
 
-const INBOUND_LIMITS: LinkLimits = { maxPayloadBytes: MAX_PAYLOAD_BYTES, batchBytes: 0, maxBacklogBytes: 0 };
+const INBOUND_LIMITS: LinkLimits = { maxPayloadBytes: MAX_PAYLOAD_BYTES, batchBytes: 0, maxUnsentBytes: 0 };
 
 /** The dependencies that all links of a node share. */
 export interface LinkDeps {

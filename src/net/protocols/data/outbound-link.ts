@@ -21,7 +21,7 @@ const OUTBOUND_LIMITS: LinkLimits = {
   maxPayloadBytes: MAX_HANDSHAKE_BYTES,
   // The receiver handles a frame in one piece.
   batchBytes: 128 * 1024,
-  maxBacklogBytes: LIMITS.maxLinkBacklogBytes,
+  maxUnsentBytes: LIMITS.maxLinkUnsentBytes,
 };
 
 export class OutboundLink implements LinkProtocol {
@@ -44,8 +44,8 @@ export class OutboundLink implements LinkProtocol {
     this.onClosed = onClosed;
   }
 
-  get backlogBytes(): number {
-    return this.link.isOpen ? this.outboxBytes + this.link.backlogBytes : 0;
+  get unsentBytes(): number {
+    return this.link.isOpen ? this.outboxBytes + this.link.unsentBytes : 0;
   }
 
   send(message: DataMessage): void {

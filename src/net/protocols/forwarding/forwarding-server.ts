@@ -256,8 +256,8 @@ class ResponderLink implements LinkProtocol {
   }
 
   private fits(valueBytes: number): boolean {
-    const max = this.requester.forwards ? LIMITS.maxForwardBacklogBytes : LIMITS.maxClientBacklogBytes;
-    return valueBytes <= LIMITS.largeValueBytes && this.answers.bytes + this.link.backlogBytes + valueBytes <= max;
+    const max = this.requester.forwards ? LIMITS.maxForwardUnsentBytes : LIMITS.maxClientUnsentBytes;
+    return valueBytes <= LIMITS.largeValueBytes && this.answers.bytes + this.link.unsentBytes + valueBytes <= max;
   }
 
   private addPinned(id: number, value: PinnedValue, version: number): void {

@@ -29,7 +29,7 @@ export const KV_LINK_LIMITS: LinkLimits = {
   // A frame ends with the request or reply that fills its batch.
   maxPayloadBytes: LIMITS.maxSessionBatchBytes + LIMITS.maxForwardedBytes,
   batchBytes: LIMITS.maxSessionBatchBytes,
-  maxBacklogBytes: LIMITS.maxLinkBacklogBytes,
+  maxUnsentBytes: LIMITS.maxLinkUnsentBytes,
 };
 
 export interface FramedRequest {

@@ -144,10 +144,10 @@ export class RpcClient implements LinkProtocol {
     const wholeBytes = requestBytes(request) + REQUEST_OVERHEAD_BYTES;
     const upload = wholeBytes > LIMITS.largeValueBytes ? largeValueOf(request) : undefined;
     const bytes = wholeBytes - (upload?.length ?? 0);
-    const waitingBytes = this.queueBytes + this.link.backlogBytes;
-    if (this.calls.pending >= LIMITS.maxRequestsInFlight || waitingBytes + bytes > LIMITS.maxForwardBacklogBytes) {
+    const waitingBytes = this.queueBytes + this.link.unsentBytes;
+    if (this.calls.pending >= LIMITS.maxRequestsInFlight || waitingBytes + bytes > LIMITS.maxForwardUnsentBytes) {
       const message = `${this.calls.pending} requests to ${this.name} are in flight and ${waitingBytes} bytes are queued`;
-      const limits = `the limits are ${LIMITS.maxRequestsInFlight} and ${LIMITS.maxForwardBacklogBytes}`;
+      const limits = `the limits are ${LIMITS.maxRequestsInFlight} and ${LIMITS.maxForwardUnsentBytes}`;
       return caller.onFailure(new DcacheError('OVERLOADED', `${message}, ${limits}; retry shortly`));
     }
     this.usedMs = this.deps.scheduler.nowMs();
@@ -211,7 +211,7 @@ export class RpcClient implements LinkProtocol {
     let taken = 0;
     // A frame that is sent at once must not schedule a flush for its own requests.
     this.queue = NO_ITEMS;
-    while (taken < queue.length && this.mayWrite && link.isOpen && link.backlogBytes < SOCKET_SHARE_BYTES) {
+    while (taken < queue.length && this.mayWrite && link.isOpen && link.unsentBytes < SOCKET_SHARE_BYTES) {
       for (let isLone = false; taken < queue.length && this.mayWrite && !frames.isFull && !isLone; taken++) {
         const next = queue[taken]!;
         isLone = next.bytes >= LONE_VALUE_BYTES || next.upload !== undefined;

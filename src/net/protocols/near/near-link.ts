@@ -20,7 +20,7 @@ const NEAR_LIMITS: LinkLimits = {
   // The largest message is a renewal that releases every key that a node can have promised.
   maxPayloadBytes: BATCH_BYTES + 8 * LIMITS.maxHeldPairs,
   batchBytes: BATCH_BYTES,
-  maxBacklogBytes: LIMITS.maxLinkBacklogBytes,
+  maxUnsentBytes: LIMITS.maxLinkUnsentBytes,
   awaitsIteration: true,
 };
 

@@ -94,7 +94,7 @@ export const PUBSUB_LIMITS: LinkLimits = {
   // A frame holds one message plus whatever was batched before it.
   maxPayloadBytes: 2 * LIMITS.maxPublishedBytes,
   batchBytes: LIMITS.maxSessionBatchBytes,
-  maxBacklogBytes: LIMITS.maxLinkBacklogBytes + LIMITS.maxPublishedBytes,
+  maxUnsentBytes: LIMITS.maxLinkUnsentBytes + LIMITS.maxPublishedBytes,
   awaitsIteration: true,
 };
 

@@ -70,8 +70,8 @@ export class CodecPool implements RebuildPool, FoldPool {
   readonly foldRules = FOLD_RULES;
   private readonly options: CodecPoolOptions;
   private piscina: Promise<CodecPiscina> | undefined;
-  /** Resolves when the threads that were last discarded have exited, and so no longer write to the buffers of their jobs. */
-  private discarded: Promise<void> | undefined;
+  /** Resolves when the threads that were last destroyed have exited, and so no longer write to the buffers of their jobs. */
+  private destroyed: Promise<void> | undefined;
   private waiting: Task[] = [];
   private batchesInFlight = 0;
   private isClosed = false;
@@ -180,11 +180,11 @@ export class CodecPool implements RebuildPool, FoldPool {
     try {
       this.piscina ??= this.start();
       const piscina = await this.piscina;
-      const timer = setTimeout(() => this.discard(piscina), this.options.batchTimeoutMs ?? BATCH_TIMEOUT_MS);
+      const timer = setTimeout(() => this.destroy(piscina), this.options.batchTimeoutMs ?? BATCH_TIMEOUT_MS);
       const outcomes = await piscina.run(jobs, { name }).finally(() => clearTimeout(timer));
       return outcomes as WorkerTasks[Name]['outcome'][]; // Piscina has one result type for all functions.
     } catch (cause) {
-      await this.discarded;
+      await this.destroyed;
       if (this.isClosed) throw closedError();
       throw new DcacheError('CODEC_WORKER_LOST', 'a codec thread crashed or hung while running a batch', { cause });
     }
@@ -222,20 +222,20 @@ export class CodecPool implements RebuildPool, FoldPool {
     });
     // Piscina never settles the batch of a thread that dies during startup, and emits a different event for each kind
     // of death.
-    const onWorkerExit = (): void => queueMicrotask(() => this.discardIfStuck(piscina));
+    const onWorkerExit = (): void => queueMicrotask(() => this.destroyIfStuck(piscina));
     piscina.on('error', onWorkerExit);
     piscina.on('workerDestroy', onWorkerExit);
     return piscina;
   }
 
-  private discardIfStuck(piscina: CodecPiscina): void {
-    if (piscina.threads.length === 0 && piscina.queueSize > 0) this.discard(piscina);
+  private destroyIfStuck(piscina: CodecPiscina): void {
+    if (piscina.threads.length === 0 && piscina.queueSize > 0) this.destroy(piscina);
   }
 
   /** Terminates the threads, which fails their batches. The next batch starts new ones. */
-  private discard(piscina: CodecPiscina): void {
+  private destroy(piscina: CodecPiscina): void {
     this.piscina = undefined;
-    this.discarded = piscina.destroy();
+    this.destroyed = piscina.destroy();
   }
 }
 

@@ -85,7 +85,7 @@ const popHandler =
     const key = arg(args, 0);
     if (args.length === 2) return popCount(context, key, end, positive(arg(args, 1)));
     const list = List.open(context.keyspace, key);
-    if (list.length === 0 || context.quota.grant(1) === 0) return null;
+    if (list.length === 0 || context.quota.allow(1) === 0) return null;
     const element = list.pop(end) ?? null;
     list.save();
     notifyRemoval(context, 'l', POP_EVENTS[end], key, list.length);
@@ -100,9 +100,9 @@ function* popCount(context: CommandContext, key: Buffer, end: End, count: number
 function* popFrom(context: CommandContext, key: Uint8Array, end: End, count: number): Paced<Uint8Array[] | undefined> {
   const list = List.open(context.keyspace, key);
   if (list.length === 0) return undefined;
-  const granted = context.quota.grant(Math.min(count, list.length));
-  if (granted === 0) return [];
-  const elements = granted === 1 ? [list.pop(end) ?? EMPTY_BYTES] : yield* list.popMany(end, granted);
+  const allowed = context.quota.allow(Math.min(count, list.length));
+  if (allowed === 0) return [];
+  const elements = allowed === 1 ? [list.pop(end) ?? EMPTY_BYTES] : yield* list.popMany(end, allowed);
   list.save();
   notifyRemoval(context, 'l', POP_EVENTS[end], key, list.length);
   return elements;
@@ -136,8 +136,8 @@ function* trim(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   if (from === to) context.keyspace.ask({ type: 'delete', key, condition: ALWAYS });
   else {
     yield* yieldUpFront(list.length - (to - from));
-    yield* list.discard(to, list.length);
-    yield* list.discard(0, from);
+    yield* list.erase(to, list.length);
+    yield* list.erase(0, from);
     // As in Redis, WATCH sees a change even if nothing was removed.
     list.touch();
     list.save();

@@ -99,8 +99,8 @@ function* pop(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const key = arg(args, 0);
   const count = args.length < 2 ? undefined : positive(arg(args, 1));
   const { fieldCount = 0 } = context.keyspace.ask({ type: 'inspect', key });
-  const granted = count === undefined ? 1 : context.quota.grant(Math.min(count, fieldCount));
-  const popped = (yield* distinctRandomFields(context, key, 'set', granted)).map(({ name }) => name);
+  const allowed = count === undefined ? 1 : context.quota.allow(Math.min(count, fieldCount));
+  const popped = (yield* distinctRandomFields(context, key, 'set', allowed)).map(({ name }) => name);
   if (popped.length > 0) yield* remove(context, 'spop', key, popped);
   return count === undefined ? (popped[0] ?? null) : setOf(popped);
 }

@@ -141,11 +141,11 @@ function* claim(context: CommandContext, args: readonly Buffer[]): Paced<Reply> 
   consumer.seenMs = nowMs;
   if (options.lastId > group.lastId) group.lastId = options.lastId;
   const claimed: StoredEntry[] = [];
-  const granted = context.quota.grant(options.ids.length);
+  const allowed = context.quota.allow(options.ids.length);
   let bytes = 0;
   for (const [i, id] of options.ids.entries()) {
     if ((i + 1) % ITEMS_PER_SLICE === 0) yield;
-    if (claimed.length === granted || bytes >= LIMITS.maxGroupReadBytes) break;
+    if (claimed.length === allowed || bytes >= LIMITS.maxGroupReadBytes) break;
     const old = group.pendingOf(id);
     const entry = stream.find(id);
     if (entry === undefined) {
@@ -184,15 +184,15 @@ function* autoClaim(context: CommandContext, args: readonly Buffer[]): Paced<Rep
   const { nowMs } = context;
   const consumer = consumerOf(context, stream, group, arg(args, 2));
   consumer.seenMs = nowMs;
-  const granted = context.quota.grant(Math.min(count, group.pendingCount, maxGroupEntries(context)));
+  const allowed = context.quota.allow(Math.min(count, group.pendingCount, maxGroupEntries(context)));
   const claimed: StoredEntry[] = [];
   const deleted: bigint[] = [];
-  let attempts = SCAN_FACTOR * granted;
+  let attempts = SCAN_FACTOR * allowed;
   let bytes = 0;
   let [next] = yield* group.findPending({ from, count: 1 });
   while (next !== undefined && attempts-- > 0) {
     if (attempts % ITEMS_PER_SLICE === ITEMS_PER_SLICE - 1) yield;
-    if (claimed.length + deleted.length === granted || bytes >= LIMITS.maxGroupReadBytes) break;
+    if (claimed.length + deleted.length === allowed || bytes >= LIMITS.maxGroupReadBytes) break;
     const { id, deliveredMs, deliveries } = next;
     const entry = stream.find(id);
     if (entry === undefined) {

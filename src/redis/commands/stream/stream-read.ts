@@ -151,7 +151,7 @@ function* read(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
     const after = yield* startOf(stream, id);
     const available = after < MAX_ID ? stream.length - stream.rankOf(after + 1n) : 0;
     if (available === 0) continue;
-    const entries = yield* stream.range(after + 1n, MAX_ID, context.quota.grant(Math.min(count, available)));
+    const entries = yield* stream.range(after + 1n, MAX_ID, context.quota.allow(Math.min(count, available)));
     found.push([key, yield* mapPaced(entries, entryReply)]);
   }
   return byStream(found);
@@ -243,7 +243,7 @@ function* deliverNew(
 ): Paced<Reply[]> {
   if (group.lastId >= stream.lastId) return [];
   const first = stream.rankOf(group.lastId + 1n);
-  const entries = yield* stream.entriesAt(first, quota.grant(Math.min(count, stream.length - first)), maxBytes);
+  const entries = yield* stream.entriesAt(first, quota.allow(Math.min(count, stream.length - first)), maxBytes);
   const firstId = stream.firstId();
   const ids = yield* mapPaced(entries, ({ id }) => id);
   yield* forEachPaced(ids, (id) => countRead(stream, group, id, firstId));
@@ -269,10 +269,10 @@ function* redeliver(
   after: bigint,
 ): Paced<Reply[]> {
   if (after >= MAX_ID) return [];
-  const granted = quota.grant(Math.min(count, consumer.pending));
+  const allowed = quota.allow(Math.min(count, consumer.pending));
   const replies: Reply[] = [];
   let bytes = 0;
-  for (const one of yield* group.findPending({ from: after + 1n, count: granted, consumer })) {
+  for (const one of yield* group.findPending({ from: after + 1n, count: allowed, consumer })) {
     const entry = stream.find(one.id);
     replies.push(entry === undefined ? [idText(one.id), { type: 'null-array' }] : entryReply(entry));
     if (replies.length % ITEMS_PER_SLICE === 0) yield;

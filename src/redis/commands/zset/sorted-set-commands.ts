@@ -190,10 +190,10 @@ export type ScoreEnd = 'min' | 'max';
 /** Removes up to `count` members from one end and returns them, outermost first. */
 function* popFrom(context: CommandContext, key: Uint8Array, end: ScoreEnd, count: number): Paced<ScoredMember[]> {
   const set = SortedSet.open(context.keyspace, key);
-  const granted = context.quota.grant(Math.min(count, set.count));
-  if (granted === 0) return [];
-  const from = end === 'min' ? 0 : set.count - granted;
-  const taken = yield* set.remove(from, from + granted);
+  const allowed = context.quota.allow(Math.min(count, set.count));
+  if (allowed === 0) return [];
+  const from = end === 'min' ? 0 : set.count - allowed;
+  const taken = yield* set.remove(from, from + allowed);
   set.save();
   notifyRemoval(context, 'z', `zpop${end}`, key, set.count);
   return end === 'min' ? taken : taken.reverse();

@@ -49,7 +49,7 @@ test('a silent node loses its lease before the others remove it', async () => {
   await cluster.scheduler.advance(quietAfterElectionMs(DEFAULT_ECC_TIMINGS));
   const [lost, other] = cluster.followers;
   if (lost === undefined || other === undefined) throw new Error('three nodes have two followers');
-  const lastLeaseEndMs = (): number => lost.grant.leaseEndMs;
+  const lastLeaseEndMs = (): number => lost.lease.leaseEndMs;
   silence(lost);
   await cluster.until('the node is removed', () => !isInSync(other, lost));
   expect(lost.holdsLease).toBe(false);
@@ -117,7 +117,7 @@ test('a leader partitioned from the quorum grants no more leases, not even to it
   const partitionedAtMs = cluster.scheduler.nowMs();
   silence(leader);
   await cluster.scheduler.advance(3_000);
-  expect(leader.grant.leaseEndMs).toBeLessThan(partitionedAtMs + minElectionTimeoutMs + leaseMs);
+  expect(leader.lease.leaseEndMs).toBeLessThan(partitionedAtMs + minElectionTimeoutMs + leaseMs);
 });
 
 test('after the leader dies, the next one grants leases immediately and removes it after the quiet period', async () => {
@@ -131,7 +131,7 @@ test('after the leader dies, the next one grants leases immediately and removes 
   const leaderSinceMs = cluster.scheduler.nowMs();
   const living = cluster.nodes.filter((node) => node !== dead);
   await cluster.until('the others hold its leases', () =>
-    living.every(({ grant }) => grant.leaseEndMs > leaderSinceMs + leaseMs),
+    living.every(({ lease }) => lease.leaseEndMs > leaderSinceMs + leaseMs),
   );
   expect(cluster.scheduler.nowMs() - leaderSinceMs).toBeLessThanOrEqual(2 * heartbeatMs);
 
@@ -173,7 +173,7 @@ test('a primary that does not release its group gets no more leases for it', asy
   faulty.setReport({ unacknowledged: peers.map(({ self }) => ({ nodeId: self.nodeId, ageMs: linkTimeoutMs + 1 })) });
   await cluster.until('the request is made', () => faulty.letGo.length > 0);
   const { group } = faulty.letGo[0] as GroupEpoch;
-  await cluster.until('its lease excludes the group', () => faulty.grant.exceptGroups.includes(group));
+  await cluster.until('its lease excludes the group', () => faulty.lease.exceptGroups.includes(group));
   expect(isMember(cluster.leader.map.groups[group], faulty)).toBe(true);
   await cluster.until('the node has left the group', () => !isMember(cluster.leader.map.groups[group], faulty));
 });

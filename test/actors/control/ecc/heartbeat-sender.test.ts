@@ -10,7 +10,7 @@ import {
   type Heartbeat,
   type HeartbeatReply,
 } from '../../../../src/core/cluster/leases/heartbeat.js';
-import type { LeaseGrant } from '../../../../src/core/cluster/leases/lease-holder.js';
+import type { HeldLease } from '../../../../src/core/cluster/leases/lease-holder.js';
 import { incarnationOf } from '../../../core/cluster/some-maps.js';
 import { VirtualScheduler } from '../../../support/virtual-scheduler.js';
 
@@ -21,7 +21,7 @@ let scheduler: VirtualScheduler;
 let leader: number;
 let mainHangs: boolean;
 let sent: { readonly to: number; readonly heartbeat: Heartbeat; readonly atMs: number }[];
-let grants: LeaseGrant[];
+let grants: HeldLease[];
 let letGo: GroupEpoch[];
 let handOver: GroupEpoch[];
 let refusals: number;

@@ -1,8 +1,8 @@
 import { beforeEach, expect, test } from 'vitest';
-import { LeaseReader, type PublishedGrant } from '../../../../src/actors/control/ecc/lease-memory.js';
+import { LeaseReader, type PublishedLease } from '../../../../src/actors/control/ecc/lease-memory.js';
 
 let nowMs: number;
-let grant: PublishedGrant;
+let grant: PublishedLease;
 let lease: LeaseReader;
 
 beforeEach(() => {

@@ -30,11 +30,11 @@ test('a lease counts from when its heartbeat was sent', () => {
   holder.begin(1_000);
   holder.begin(1_100);
   expect(holder.onReply(reply(1))).toEqual({ leaseEndMs: 1_500, mapIndex: 3, exceptGroups: [] });
-  expect(holder.grant).toEqual({ leaseEndMs: 1_500, mapIndex: 3, exceptGroups: [] });
+  expect(holder.lease).toEqual({ leaseEndMs: 1_500, mapIndex: 3, exceptGroups: [] });
 });
 
 test('without a reply there is no lease', () => {
-  expect(new LeaseHolder(SELF).grant.leaseEndMs).toBe(Number.NEGATIVE_INFINITY);
+  expect(new LeaseHolder(SELF).lease.leaseEndMs).toBe(Number.NEGATIVE_INFINITY);
 });
 
 test('a reply to an older heartbeat does not shorten the lease', () => {
@@ -42,7 +42,7 @@ test('a reply to an older heartbeat does not shorten the lease', () => {
   const [first, second] = [holder.begin(0), holder.begin(100)];
   holder.onReply(reply(second));
   expect(holder.onReply(reply(first, { mapIndex: 9 }))).toBeUndefined();
-  expect(holder.grant).toEqual({ leaseEndMs: 600, mapIndex: 3, exceptGroups: [] });
+  expect(holder.lease).toEqual({ leaseEndMs: 600, mapIndex: 3, exceptGroups: [] });
 });
 
 test.each<[string, HeartbeatReply]>([
@@ -53,7 +53,7 @@ test.each<[string, HeartbeatReply]>([
   const holder = new LeaseHolder(SELF);
   holder.begin(0);
   expect(holder.onReply(given)).toBeUndefined();
-  expect(holder.grant.leaseEndMs).toBe(Number.NEGATIVE_INFINITY);
+  expect(holder.lease.leaseEndMs).toBe(Number.NEGATIVE_INFINITY);
 });
 
 test('a reply to a very old heartbeat grants no lease', () => {

@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
-import { leaseEndMs, LeaseLedger, type GrantContext } from '../../../../src/core/cluster/leases/lease-ledger.js';
+import { leaseEndMs, LeaseLedger, type LeaseContext } from '../../../../src/core/cluster/leases/lease-ledger.js';
 import { applyAll, incarnationOf, newMap, nodes } from '../some-maps.js';
 import { heartbeatOf, NOW, TIMINGS } from '../some-observations.js';
 
 const MAP = newMap(3, 2);
-const at = (nowMs: number, changed: Partial<GrantContext> = {}): GrantContext => ({
+const at = (nowMs: number, changed: Partial<LeaseContext> = {}): LeaseContext => ({
   nowMs,
   quorumContactMs: nowMs - 50,
   lastLogIndex: 42,
@@ -42,7 +42,7 @@ describe('granting', () => {
     expect(ledger.leases(NOW + 600)).toMatchObject([{ member: incarnationOf(1, 2), endMs: NOW + 850 }]);
   });
 
-  test.each<[string, Partial<GrantContext>]>([
+  test.each<[string, Partial<LeaseContext>]>([
     ['the quorum contact is as old as the minimum election timeout', { quorumContactMs: NOW - 300 }],
     ['fewer than k holders heartbeat', { aliveNodes: new Set(nodes(2)) }],
     ['k is reached only by counting spares', { aliveNodes: new Set([...nodes(2), incarnationOf(6).nodeId]) }],
@@ -70,7 +70,7 @@ describe('groups with other holders', () => {
   if (first === undefined || second === undefined || third === undefined) throw new Error('expected more groups');
   const map = { ...MAP, groups: [first, second, { ...third, holders: otherNodes }] };
 
-  const heldBy = (number: number): Partial<GrantContext> => {
+  const heldBy = (number: number): Partial<LeaseContext> => {
     return { map, held: map.groups.filter(({ holders }) => holders.includes(incarnationOf(number).nodeId)) };
   };
 

@@ -231,8 +231,8 @@ describe('a peer that does not read', () => {
     const a = await LinkPeer.open(linkSelf('n1'));
     await stalledPeer(a);
     const largest = await sendUntilDropped(a);
-    expect(largest).toBeGreaterThan(LIMITS.maxLinkBacklogBytes - 4 * PIECE.length);
-    expect(largest).toBeLessThanOrEqual(LIMITS.maxLinkBacklogBytes);
+    expect(largest).toBeGreaterThan(LIMITS.maxLinkUnsentBytes - 4 * PIECE.length);
+    expect(largest).toBeLessThanOrEqual(LIMITS.maxLinkUnsentBytes);
     expect(a.links.backlogBytes(N2)).toBe(0);
     await waitFor('the close is reported', () => a.events.length === 2);
     await stalledPeer(a);

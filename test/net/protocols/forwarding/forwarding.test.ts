@@ -426,7 +426,7 @@ describe('a misbehaving peer', () => {
       return sender.by('link') > 0;
     });
     const value = new Uint8Array(LIMITS.largeValueBytes);
-    const fitting = Math.floor(LIMITS.maxForwardBacklogBytes / value.length) - 1;
+    const fitting = Math.floor(LIMITS.maxForwardUnsentBytes / value.length) - 1;
     const outcomes = Array.from({ length: fitting }, () =>
       failureOf(forward(sender.forwarder, node.address, { ...SET, value }, 60_000)),
     );

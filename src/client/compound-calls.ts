@@ -8,15 +8,15 @@ import { LIMITS } from '../base/limits.js';
 import { ALWAYS, type ScanEffect } from '../core/store/requests.js';
 import { CallDeadline, forEachKey, MAX_CONCURRENCY } from './multi-key.js';
 import type { CallOptions, Key } from './options.js';
-import type { BulkCall } from './order/call-order.js';
+import type { CompoundCall } from './order/call-order.js';
 import type { Requester } from './requester.js';
 
 export interface EachKey<Item, Result> {
-  readonly effect: BulkCall['effect'];
+  readonly effect: CompoundCall['effect'];
   /** Returns the key with the client's prefix, or undefined for an invalid item, which `submit` refuses. */
   keyOf(item: Item): Key | undefined;
   /** Submits its request before it returns. */
-  submit(item: Item, bulk?: BulkCall): Promise<Result>;
+  submit(item: Item, compound?: CompoundCall): Promise<Result>;
 }
 
 /** Works like `forEachKey`, and keeps the call's position for all its keys. */
@@ -30,19 +30,19 @@ export function submitEach<Item, Result>(
   let started = 0;
   /** It is built only if another call is made meanwhile. */
   let byName: Map<string, [number, Item][]> | undefined;
-  const expedite = (name: string, bulk: BulkCall): void => {
+  const expedite = (name: string, compound: CompoundCall): void => {
     byName ??= indexByName(items, started, each);
     for (const [position, item] of byName.get(name) ?? []) {
       if (position < started) continue;
-      const result = each.submit(item, bulk);
+      const result = each.submit(item, compound);
       // A failure is reported when its position is reached.
       result.catch(asDcacheError);
       expedited.set(position, result);
     }
     byName.delete(name);
   };
-  return requester.executeBulk({ effect: each.effect, expedite }, (bulk) =>
-    forEachKey(items, (item) => expedited.get(started++) ?? each.submit(item, bulk)),
+  return requester.executeCompound({ effect: each.effect, expedite }, (compound) =>
+    forEachKey(items, (item) => expedited.get(started++) ?? each.submit(item, compound)),
   );
 }
 
@@ -70,7 +70,7 @@ export async function* pagesOfKeys(
   prefix: Uint8Array,
   time: Pick<CallDeadline<CallOptions>, 'run'>,
   effect?: ScanEffect,
-  bulk?: BulkCall,
+  compound?: CompoundCall,
 ): AsyncGenerator<Uint8Array[]> {
   let cursor = EMPTY_BYTES;
   do {
@@ -82,7 +82,7 @@ export async function* pagesOfKeys(
       withValues: false,
       ...effect,
     } as const;
-    const page = await time.run((rest) => requester.execute(request, rest, bulk));
+    const page = await time.run((rest) => requester.execute(request, rest, compound));
     yield page.entries.map(({ key }) => key);
     cursor = page.cursor;
   } while (cursor.length > 0);
@@ -108,27 +108,27 @@ export function flushPrefix(requester: Requester, prefix: Uint8Array, options: C
   const onFailure = (error: unknown): void => {
     if (failure?.outcome !== 'unknown') failure = asDcacheError(error);
   };
-  const remove = (key: Uint8Array, bulk: BulkCall): void => {
-    const reply = time.run((rest) => requester.execute({ type: 'delete', key, condition: ALWAYS }, rest, bulk));
+  const remove = (key: Uint8Array, compound: CompoundCall): void => {
+    const reply = time.run((rest) => requester.execute({ type: 'delete', key, condition: ALWAYS }, rest, compound));
     deletes.push(reply.then(({ deleted }) => (removed += Number(deleted)), onFailure));
   };
-  const expedite = (name: string, bulk: BulkCall): void => {
+  const expedite = (name: string, compound: CompoundCall): void => {
     if (!isScanning || !name.startsWith(start) || expedited.has(name)) return;
     expedited.add(name);
-    remove(fromLatin1(name), bulk);
+    remove(fromLatin1(name), compound);
   };
-  const scan = async (bulk: BulkCall): Promise<void> => {
+  const scan = async (compound: CompoundCall): Promise<void> => {
     await time.run((rest) => requester.fenceAll(rest));
-    for await (const keys of pagesOfKeys(requester, prefix, time, { invalidates: true }, bulk)) {
-      for (const key of keys) if (!expedited.has(toLatin1(key))) remove(key, bulk);
+    for await (const keys of pagesOfKeys(requester, prefix, time, { invalidates: true }, compound)) {
+      for (const key of keys) if (!expedited.has(toLatin1(key))) remove(key, compound);
       await Promise.all(deletes.splice(0));
       if (failure !== undefined) return;
     }
   };
-  return requester.executeBulk({ effect: 'deletes', expedite }, async (bulk) => {
+  return requester.executeCompound({ effect: 'deletes', expedite }, async (compound) => {
     // The scan might miss the keys that earlier calls are about to create.
-    for (const name of requester.busyNames()) expedite(name, bulk);
-    await scan(bulk).catch(onFailure);
+    for (const name of requester.busyNames()) expedite(name, compound);
+    await scan(compound).catch(onFailure);
     isScanning = false;
     await Promise.all(deletes);
     if (failure === undefined) return removed;
