@@ -187,6 +187,8 @@ export const FEATURE_VERSIONS = {
   stringTails: 15,
   /** A commit index that nothing waits for is sent as a notice, which gets no reply (I155). */
   commitNotices: 15,
+  /** In ecc mode records may be plugged into the holes of sealed segments (I156). */
+  plugs: 15,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

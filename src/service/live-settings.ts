@@ -14,6 +14,7 @@ export const LIVE_SETTINGS = [
   'cluster-port-events',
   'use-memory-slack',
   'protect-collections',
+  'reuse-holes',
 ] as const;
 export type LiveSetting = (typeof LIVE_SETTINGS)[number];
 

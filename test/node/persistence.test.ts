@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { beforeEach, expect, test, vi } from 'vitest';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import type { GroupImage } from '../../src/core/replication/group-image.js';
-import { SegmentCandidates } from '../../src/core/replication/resync/reusable-segments.js';
+import { SegmentCandidates } from '../../src/core/replication/resync/segment-candidates.js';
 import { Persistence } from '../../src/node/persistence.js';
 import { diskShortage } from '../../src/service/reports/status/sentences.js';
 import { incarnationOf } from '../core/cluster/some-maps.js';

@@ -16,7 +16,7 @@ export const NEWEST_RULES: MemoryRules = { ...NO_LIMIT, ...NEWEST_FORMATS };
 export function withNewestFormats(store: SegmentStore): SegmentStore {
   Object.assign(store.limiter, NEWEST_FORMATS);
   const { partition } = store;
-  partition.logsRenewals = partition.logsSparseReleases = partition.logsOverrides = true;
+  partition.logsRenewals = partition.logsSparseReleases = partition.logsOverrides = partition.logsPlugs = true;
   store.evictor.adoptRules();
   return store;
 }

@@ -53,4 +53,6 @@ export interface NodeDeps extends Pick<ShardStoreDeps, Services | Settings>, Pic
 export interface GroupDeps extends NodeDeps, Omit<RecoveryDeps, keyof NodeDeps> {
   readonly spec: ReplicaSpec;
   readonly steps: GroupSteps;
+  /** Has the scrubber rebuild the segments that this node lacks as a data holder. */
+  repairMissing(): void;
 }

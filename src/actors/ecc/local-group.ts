@@ -20,7 +20,7 @@ import {
 } from '../../core/cluster/map/cluster-map.js';
 import { ownedSlots, rangeCode, shareOfSlots } from '../../core/cluster/map/slot-table.js';
 import { positionReserveBytes } from '../../core/replication/memory/memory-reserve.js';
-import type { DataMessage, GroupPort, ShardRequest } from '../../core/replication/messages.js';
+import type { DataShard, DataMessage, GroupPort, ShardRequest } from '../../core/replication/messages.js';
 import type { PrimaryPartition, Replica } from '../../core/replication/replica.js';
 import { PartitionClock } from '../../core/store/log/log-clock.js';
 import { tracksReads } from '../../core/store/reclaim/eviction-policy.js';
@@ -406,6 +406,8 @@ export class LocalGroup implements GroupPort {
     logger.info({ group: this.id, position }, 'became primary of a partition');
     const store = this.replica.state(position)?.store;
     if (store !== undefined) store.onDamaged = (stripe) => this.onDamaged(position, stripe);
+    // As a learner, this node may have dropped a corrupt segment.
+    if (!primary.isActing && store?.table.droppedCount !== 0) this.deps.repairMissing();
     return new PartitionService({
       position,
       isImporting: this.isImporting,
@@ -486,12 +488,17 @@ export class LocalGroup implements GroupPort {
   /** Replies immediately, so that a degraded read on another node never waits for entries to be applied here. */
   private serveShards(from: GroupMember, { requestId, stripe }: ShardRequest): void {
     const { id: group, replica } = this;
+    const { data, parity } = replica.shardsOf(stripe);
+    const isFirstOfPosition = (shard: DataShard): boolean =>
+      data.find(({ position }) => position === shard.position) === shard;
     this.deps.links.send(from.nodeId, {
       type: 'shard-reply',
       group,
       requestId,
       epoch: replica.epoch,
-      ...replica.shardsOf(stripe),
+      // Earlier releases refuse a second segment of a position.
+      data: featuresOf(this.deps.clusterVersion()).plugs ? data : data.filter(isFirstOfPosition),
+      parity,
     });
   }
 }

@@ -123,6 +123,7 @@ export class LocalGroups {
       links: this.resync,
       buffers: new ShardBuffers(),
       turns: new RebuildScheduler(memory, () => memory.groupNodes, scheduler),
+      repairMissing: () => this.scrubber.repairMissing(),
       suspect: (group, stripe) => this.scrubber.suspect(group, stripe),
       onRebuiltForLearner: (group) => this.resync.cutRebuilt(() => this.stepNow([group])),
       pumpLater: (group) => this.pumpLater(this.groups.get(group)),

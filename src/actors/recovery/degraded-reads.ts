@@ -141,6 +141,7 @@ export class DegradedReads implements SegmentRebuilder {
       const mayBeKnown = view.recorded.some(
         (other) => other.position !== position && isHeld(other.position) && !view.bytesOf(other),
       );
+      if (view.hasDisagreement({ position, checksum: segment.checksum })) return 'unclear';
       return found === 'not determined' && replica.epoch === epoch && !mayBeKnown ? 'undecodable' : 'unclear';
     });
   }

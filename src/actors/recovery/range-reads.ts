@@ -14,6 +14,7 @@ import { addTerm, isVerified, planRange, type RangeSource, xorWords } from '../.
 import { MAX_REPLY_WORDS, replyWords, TERM_HEADER_WORDS } from '../../core/replication/codecs/range-codec.js';
 import type { DataMessage, RangeReply, RangeRequest, ShardRange } from '../../core/replication/messages.js';
 import type { Replica } from '../../core/replication/replica.js';
+import type { PartitionStore } from '../../core/store/segments/partition-store.js';
 import type { Segment } from '../../core/store/segments/segment.js';
 
 /** After this time without a reply, other shards are tried. */
@@ -129,13 +130,12 @@ export class RangeReads {
   /** Replies immediately, so that a read on another node never waits for entries to be applied here. */
   onRequest(from: GroupMember, { group, requestId, position, ranges }: RangeRequest): void {
     const { replica, code } = this.deps;
-    const table = position < code.k ? replica.state(position)?.store.table : undefined;
+    const store = position < code.k ? replica.state(position)?.store : undefined;
     const parity = replica.parity?.parityIndex === position - code.k ? replica.parity : undefined;
     const terms = new Int32Array(replyWords(ranges));
     let at = 0;
     for (const range of ranges) {
-      const segment = table?.maybe(range.stripe);
-      const shard = segment?.isRaw === true && segment.state !== 'open' ? segment : parity?.contentOf(range.stripe);
+      const shard = (store && dataShardOf(store, range)) ?? parity?.contentOf(range.stripe);
       if (shard !== undefined && shard.checksum === range.checksum) {
         terms[at] = 1;
         terms[at + 1] = addTerm(shard.words, this.packetWords(shard), range, terms, at + TERM_HEADER_WORDS);
@@ -295,6 +295,18 @@ export class RangeReads {
     read.excluded = withPosition(read.excluded, position);
     this.tryAttempt(read);
   }
+}
+
+/** Returns the local segment of a range's stripe, or its predecessor if the range names that (I156 a). */
+function dataShardOf(
+  { table, predecessors }: PartitionStore,
+  { stripe, checksum }: ShardRange,
+): Pick<Segment, 'words' | 'sizeBytes' | 'checksum'> | undefined {
+  const predecessor = predecessors.get(stripe);
+  if (predecessor?.segment.checksum === checksum)
+    return { words: predecessor.words, sizeBytes: predecessor.segment.sizeBytes, checksum };
+  const segment = table.maybe(stripe);
+  return segment?.isRaw === true && segment.isShard ? segment : undefined;
 }
 
 function complete({ read, decoded, pieces }: Attempt): void {

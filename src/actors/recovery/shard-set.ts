@@ -64,6 +64,12 @@ export class ShardSet {
     return this.parities.filter(({ isCurrent }) => isCurrent).flatMap(({ contributions }) => contributions);
   }
 
+  /** Returns whether in-sync members record another version of a segment than each other, or than `wanted` (I156). */
+  hasDisagreement(wanted: NamedSegment): boolean {
+    const segments = [wanted, ...this.recorded];
+    return segments.some((a) => segments.some((b) => a.position === b.position && a.checksum !== b.checksum));
+  }
+
   /**
    * Copies the shards into the set, ignoring any that cannot belong to this stripe.
    * @param isCurrent Whether the sender is in sync.

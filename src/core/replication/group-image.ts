@@ -11,7 +11,7 @@ import type { EntryHeader } from './codecs/entry-codec.js';
 import type { ImageHistory } from './image-history.js';
 import type { LogEntry } from './messages.js';
 import type { DetachedShards, ParityShards } from './parity-shards.js';
-import type { SegmentCandidates } from './resync/reusable-segments.js';
+import type { SegmentCandidates } from './resync/segment-candidates.js';
 
 /** A partition's state, in the form in which a replica holds it. */
 export interface PartitionImage {

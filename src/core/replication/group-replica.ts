@@ -8,6 +8,7 @@
  * time is an argument, and effects go through the port.
  */
 import { assertNever } from '../../base/assert.js';
+import { LIMITS } from '../../base/limits.js';
 import type { DataReport } from '../cluster/leases/heartbeat.js';
 import type { Group, GroupMember } from '../cluster/map/cluster-map.js';
 import type { CompletionTable } from '../store/completions/completion-table.js';
@@ -357,17 +358,20 @@ export class GroupReplica {
    * and must be copied before anything else runs.
    */
   shardsOf(stripe: number): Shards {
-    const data: DataShard[] = [];
+    const held: DataShard[] = [];
     for (let position = 0; position < this.deps.k; position++) {
       const store = this.state(position)?.store ?? this.roles.retained.storeAt(position);
       const segment = store?.table.maybe(stripe);
-      if (segment === undefined || segment.state === 'open' || !segment.isRaw) continue;
-      const { checksum, length } = segment;
-      data.push({ position, checksum, bytes: segment.bytes.subarray(0, length) });
+      if (segment?.isShard === true && segment.isRaw)
+        held.push({ position, checksum: segment.checksum, bytes: segment.bytes.subarray(0, segment.length) });
+      const predecessor = store?.predecessors.get(stripe);
+      if (predecessor !== undefined)
+        held.push({ position, checksum: predecessor.segment.checksum, bytes: predecessor.bytes });
     }
-    const retained = this.roles.retainedShard(stripe);
-    // The segment number may have been reused since.
-    if (retained !== undefined && data.every(({ position }) => position !== retained.position)) data.push(retained);
+    // The segment number may have been reused or plugged since. A record may also return to its own hole.
+    const data = [...held, ...this.roles.retainedShards(stripe)]
+      .filter((a, i, all) => all.findIndex((b) => a.position === b.position && a.checksum === b.checksum) === i)
+      .slice(0, LIMITS.maxDataPositions);
     const bytes = this.parity?.shard(stripe);
     if (this.parity === undefined || bytes === undefined) return { data, parity: null };
     const index = this.parity.parityIndex;

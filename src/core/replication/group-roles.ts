@@ -45,7 +45,7 @@ import { MemorySumsCache } from './resync/memory-sums-cache.js';
 import { MissingStripes } from './resync/missing-stripes.js';
 import { appliedPoint } from './resync/replay.js';
 import type { ResyncNeed } from './resync/resync-space.js';
-import { SegmentCandidates } from './resync/reusable-segments.js';
+import { SegmentCandidates } from './resync/segment-candidates.js';
 import { SegmentPasses } from './resync/segment-passes.js';
 import { TransferPace } from './resync/transfer-pace.js';
 import { RetainedCopy } from './retained-copy.js';
@@ -99,7 +99,7 @@ export class GroupRoles {
   private readonly folds: readonly (ParityFolds | undefined)[];
   readonly passes: SegmentPasses;
   private readonly missing: MissingStripes;
-  /** At a data position, the segments that were being released when a parity holder was removed (I64 d). */
+  /** At a data position, the segments that were being released or plugged when a parity holder was removed (I64 d). */
   readonly released = new SegmentCandidates();
   /** The predecessor's partition images, kept until this incarnation has taken up its roles. */
   private inherited: readonly PartitionImage[] = [];
@@ -177,10 +177,10 @@ export class GroupRoles {
     return [{ group: this.group.id, partitions: retained.report, readyJoinIndex }];
   }
 
-  /** Returns a segment from before this node left the group, if it still has the raw bytes. They are borrowed. */
-  retainedShard(stripe: number): DataShard | undefined {
-    const retained = this.retained.candidates.find(stripe);
-    return retained && { position: this.shardPosition, ...retained };
+  /** Returns the segments from before this node left the group, if it still has the raw bytes. They are borrowed. */
+  retainedShards(stripe: number): readonly DataShard[] {
+    const position = this.shardPosition;
+    return this.retained.candidates.at(stripe).map(({ checksum, bytes }) => ({ position, checksum, bytes }));
   }
 
   *receivers(): IterableIterator<Receiver> {
@@ -293,8 +293,10 @@ export class GroupRoles {
     const store = this.state(shardPosition)?.store;
     const { length } = membersOf(next, k, shardPosition);
     if (length > m || roleIn(next, k, shardPosition, self) !== 'primary') this.released.clear();
-    else if (store !== undefined && length < membersOf(group, k, shardPosition).length)
+    else if (store !== undefined && length < membersOf(group, k, shardPosition).length) {
       for (const segment of store.table.inState('releasing')) this.released.keep(segment);
+      for (const predecessor of store.predecessors.all()) this.released.keepPredecessor(predecessor.retain());
+    }
   }
 
   /** Frees the memory that this node, while out of the group, retains only to avoid a transfer. */
@@ -478,6 +480,7 @@ export class GroupRoles {
       versionFloor: group.versionFloor,
       undone: group.undone,
       hasFormerMembers: group.former !== undefined,
+      hasAbsences: this.hasAbsences,
       movedBelow: movedBelowIn(group, position),
     };
   }

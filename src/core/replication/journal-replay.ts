@@ -23,7 +23,7 @@ import { ParityFolds } from './parity-folds.js';
 import { ParityShards } from './parity-shards.js';
 import { PartitionLog } from './partition-log.js';
 import { applierTo, applyThrough, type EntryApplier, imageOfState, type PartitionState } from './partition-state.js';
-import { SegmentCandidates } from './resync/reusable-segments.js';
+import { SegmentCandidates } from './resync/segment-candidates.js';
 
 export interface ReplayDeps extends ImageMemory {
   codecOf(k: number, m: number): ErasureCodec;

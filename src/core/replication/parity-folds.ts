@@ -2,10 +2,13 @@
  * Folds one partition's sealed segments into a parity holder's shards, and unfolds its released ones
  * (docs/internals/replication.md, I8 and I111).
  */
+import { checksumOfDelta, spreadDelta } from '../store/holes/delta.js';
+import { addLineSums } from '../store/segments/line-sums.js';
 import type { PartitionStore } from '../store/segments/partition-store.js';
 import type { SegmentImage } from '../store/segments/segment-image.js';
 import type { Segment } from '../store/segments/segment.js';
 import { visitEntry } from './codecs/entry-codec.js';
+import type { LoggedPlug } from './codecs/plug-codec.js';
 import type { SegmentListing } from './messages.js';
 import type { ParityShards } from './parity-shards.js';
 
@@ -64,6 +67,22 @@ export class ParityFolds {
 
   unfold(number: number, bytes: Uint8Array, checksum: number): void {
     this.shards.unfold(this.position, number, bytes, checksum);
+  }
+
+  /** Exchanges the target of a plug for its successor in the shard, and returns the successor's line sums, if known. */
+  plug(store: PartitionStore, plug: LoggedPlug): Uint16Array | undefined {
+    const target = store.table.get(plug.target);
+    // I156 f: these bytes were a cache.
+    if (target.isRaw) store.dropBytes(target.number);
+    if (checksumOfDelta(plug) !== plug.deltaChecksum) {
+      this.forgetLost(target.number, plug.checksum);
+      this.markMissing(target.number, plug.successorChecksum);
+      return undefined;
+    }
+    const delta = spreadDelta(plug, target.sizeBytes);
+    // This also completes a deferred fold of the target, which sets its line sums.
+    this.shards.exchange(this.position, target.number, plug.checksum, plug.successorChecksum, delta);
+    return target.lineSums && addLineSums(target.lineSums, delta.subarray(0, target.length));
   }
 
   /** Marks as owed a sealed segment whose bytes are not local. */

@@ -206,6 +206,23 @@ export class ParityShards {
     else this.xorInto(position, segment, stripe.block, 'unfold');
   }
 
+  /**
+   * Replaces a recorded or owed segment by its successor (I156).
+   * @param delta The XOR of the two, at the size of the shard. It is only read.
+   */
+  exchange(position: number, number: number, checksum: number, successorChecksum: number, delta: Uint8Array): void {
+    this.lazyCopy?.before(number);
+    this.catchUp(number);
+    if (this.isMissing(position, number, checksum)) {
+      this.settle(position, number);
+      return this.markMissing(position, number, successorChecksum);
+    }
+    const stripe = this.stripes.get(number);
+    assert(stripe?.checksums.get(position) === checksum, 'only a recorded segment is plugged');
+    this.record(number, stripe, position, undefined);
+    this.foldIn(position, number, delta, successorChecksum);
+  }
+
   /** Marks as owed a segment that belongs in its stripe's shard but whose bytes are not local. */
   markMissing(position: number, number: number, checksum: number): void {
     assert(this.isEmptyAt(position, number), 'a segment is owed at an empty position');

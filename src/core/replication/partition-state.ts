@@ -7,12 +7,13 @@
  */
 import { assert } from '../../base/assert.js';
 import { copyBytes } from '../../base/bytes.js';
+import { applyPlug } from '../store/holes/plug.js';
 import { hashWords } from '../store/segments/byte-hash.js';
 import { clearRecords } from '../store/segments/clear-records.js';
 import { type Location, segmentOf } from '../store/segments/layout.js';
 import type { PartitionStore } from '../store/segments/partition-store.js';
 import { RecordRefs } from '../store/segments/record.js';
-import type { Head } from '../store/segments/segment.js';
+import type { Head, Segment } from '../store/segments/segment.js';
 import {
   decodeHeader,
   type EntryHeader,
@@ -21,6 +22,7 @@ import {
   visitEntry,
   VisitLists,
 } from './codecs/entry-codec.js';
+import type { LoggedPlug } from './codecs/plug-codec.js';
 import type { PartitionImage } from './group-image.js';
 import { type Notes, completionsChange, type NoteChange } from './notes.js';
 import type { ParityFolds } from './parity-folds.js';
@@ -93,10 +95,12 @@ export function applierTo(
   store: PartitionStore,
   folds: ParityFolds | undefined,
   awaited: SegmentNumbers,
-  onShardReset?: () => void,
+  { onShardReset, onPlugged }: { readonly onShardReset?: () => void } & Pick<ApplyHooks, 'onPlugged'> = {},
 ): EntryApplier {
   return new EntryApplier(store, {
     awaited,
+    onPlugged,
+    foldPlug: folds && ((plug) => folds.plug(store, plug)),
     defersFold: (number) => folds?.requestDeferral(number) === true,
     onSealed: (number, isDeferred) => {
       if (folds === undefined) return;
@@ -156,6 +160,10 @@ export interface ApplyHooks {
   onLost(number: number, checksum: number): void;
   /** Called before a segment is released without its bytes, which then counts as lost. */
   onDiscarding?(number: number, checksum: number): void;
+  /** Set at a parity holder, and called before a plug changes the store. Returns the successor's line sums, if known. */
+  readonly foldPlug?: ((plug: LoggedPlug) => Uint16Array | undefined) | undefined;
+  /** Called when a segment has been replaced by a successor whose bytes are local and verified. */
+  readonly onPlugged?: ((predecessor: Segment, successor: Segment, plug: LoggedPlug) => void) | undefined;
 }
 
 /**
@@ -199,6 +207,24 @@ export class EntryApplier implements EntryVisitor {
     this.append(to, record);
     if (this.isAwaited(from)) this.store.moveIn(to, from, tag, record.length);
     else this.store.move(to, from, tag, record.length, isRenewed);
+  }
+
+  plug(plug: LoggedPlug): void {
+    const { store, hooks } = this;
+    assert(hooks.awaited.size === 0, 'I156 c: a learner that still lacks segments gets no plug');
+    const target = store.table.get(plug.target);
+    assert(target.checksum === plug.checksum, 'a member plugs the same segment as the primary');
+    const lineSums = hooks.foldPlug?.(plug);
+    const successor = applyPlug(store, plug);
+    if (!successor.isRaw) {
+      store.table.setChecksum(successor, plug.successorChecksum);
+      store.table.setLineSums(successor, lineSums);
+    } else if (successor.checksum === plug.successorChecksum) hooks.onPlugged?.(target, successor, plug);
+    else store.adoptSeal(plug.target, plug.successorChecksum);
+  }
+
+  drop(number: number): void {
+    this.store.drop(number);
   }
 
   remove(records: RecordRefs): void {

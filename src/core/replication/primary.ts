@@ -28,7 +28,8 @@ import { decodeHeader, encodeHeader, type EntryHeader } from './codecs/entry-cod
 import { Discards, type DiscardsDeps } from './discard/discards.js';
 import type { GroupJournal } from './group-journal.js';
 import type { NodeMemory } from './memory/node-memory.js';
-import { PrimaryMemory, ReleaseQueue } from './memory/primary-memory.js';
+import { PrimaryMemory } from './memory/primary-memory.js';
+import { ReleaseQueue } from './memory/release-queue.js';
 import type { AppendReply, TransferOffer, TransferRetained, TransferAck } from './messages.js';
 import { movedKeysIn } from './moved-keys.js';
 import { MOVED_KEYS_NOTE, type Note, type Notes, COMPLETIONS_NOTE, type NoteChange } from './notes.js';
@@ -61,6 +62,8 @@ export interface PartitionConfiguration {
   readonly undone?: number | undefined;
   /** Whether the map lists former members of the group, in which case nothing new may be committed (I35). */
   readonly hasFormerMembers?: boolean;
+  /** Whether a holder of the group is out of sync. */
+  readonly hasAbsences?: boolean;
   /** See `PartitionStore.movedBelow`. Defaults to 0. */
   readonly movedBelow?: number;
 }
@@ -128,6 +131,7 @@ export class Primary {
     });
     this.memory = new PrimaryMemory({
       awaitsDiscards: () => this.discards.isPending,
+      hasAbsences: () => this.configuration.hasAbsences === true,
       memory: deps.memory,
       state,
       releases: this.releases,
@@ -244,9 +248,10 @@ export class Primary {
       this.append(recorder.takePieces());
       if (hasChanged) {
         this.changes.add(this.lastIndex, recorder.takeTags());
-        const released = recorder.takeReleased();
-        this.releases.add(this.lastIndex, released);
-        if (recorder.takeSealed() || released.length > 0) this.awaitedIndex = this.lastIndex;
+        const [released, plugged] = [recorder.takeReleased(), recorder.takePlugged()];
+        const isReleasing = released.length + plugged.length > 0;
+        if (isReleasing) this.releases.add(this.lastIndex, released, plugged);
+        if (recorder.takeSealed() || isReleasing) this.awaitedIndex = this.lastIndex;
         if (this.isSoleMember || recorder.openBytes >= FULL_ENTRY_BYTES) this.closeEntry();
       }
       this.deps.sums.end();
@@ -473,6 +478,7 @@ export class Primary {
     this.newest = undefined;
     // Pending releases are committed, so a replica treats them as finished.
     for (const number of store.releasingNumbers()) store.finishRelease(number);
+    store.predecessors.clear();
   }
 
   // ------------------------------------------------------------------ messages

@@ -8,8 +8,11 @@ import type { BufferPool } from '../../base/buffer-pool.js';
 import { ByteWriter } from '../../base/byte-writer.js';
 import { LIMITS } from '../../base/limits.js';
 import { ValueCompressor } from '../compression/value-compressor.js';
+import { checksumOfDelta } from '../store/holes/delta.js';
+import { applyPlug, type Plug } from '../store/holes/plug.js';
+import { Predecessor } from '../store/holes/predecessors.js';
 import { clearRecords } from '../store/segments/clear-records.js';
-import { type Location, offsetOf, segmentOf, STANDARD_LAYOUT } from '../store/segments/layout.js';
+import { type Location, locationAt, offsetOf, segmentOf, STANDARD_LAYOUT } from '../store/segments/layout.js';
 import type { LocationCommands, RecordObserver, RemoveReason } from '../store/segments/location-commands.js';
 import type { PartitionStore } from '../store/segments/partition-store.js';
 import { isNumbered, RECORD_HEAD, RecordRefs, RecordView } from '../store/segments/record.js';
@@ -24,6 +27,7 @@ import {
   LOG_ENTRY_BYTES,
   OverrideCosts,
 } from './codecs/entry-codec.js';
+import { PLUGGED_RECORD_BYTES } from './codecs/plug-codec.js';
 import { changeBytes, changeCost, type NoteChange, type Notes, completionsChange } from './notes.js';
 import type { PartitionState } from './partition-state.js';
 import { undoEntry } from './undo-entry.js';
@@ -135,6 +139,7 @@ export class EntryRecorder implements LocationCommands {
   private pieces: readonly Uint8Array[] = NO_ITEMS;
   private changedTags: readonly number[] = NO_ITEMS;
   private releasedNumbers: readonly number[] = NO_ITEMS;
+  private pluggedNumbers: readonly number[] = NO_ITEMS;
   private hasSealed = false;
   /** The changes to notes that are not yet in an entry, and their size. */
   private notes: readonly NoteChange[] = NO_ITEMS;
@@ -210,6 +215,13 @@ export class EntryRecorder implements LocationCommands {
   takeReleased(): readonly number[] {
     const numbers = this.releasedNumbers;
     this.releasedNumbers = NO_ITEMS;
+    return numbers;
+  }
+
+  /** Like `takeReleased`, for the segments that have got a predecessor. */
+  takePlugged(): readonly number[] {
+    const numbers = this.pluggedNumbers;
+    this.pluggedNumbers = NO_ITEMS;
     return numbers;
   }
 
@@ -297,6 +309,30 @@ export class EntryRecorder implements LocationCommands {
     // I150 b: a learner may lack the source's segment, and no entry may end between the two commands.
     const expiresAtMs = this.store.table.overrideAt(to);
     if (expiresAtMs !== undefined) this.logOverride(to, expiresAtMs, undefined);
+  }
+
+  plug(plug: Plug): void {
+    const { store } = this;
+    const target = store.table.get(plug.target);
+    this.makeSpace(plug.words.byteLength + plug.records.length * PLUGGED_RECORD_BYTES);
+    const successor = applyPlug(store, plug);
+    store.table.computeLineSums(successor);
+    store.predecessors.add(new Predecessor(target, successor, plug, store.pool));
+    this.pluggedNumbers = appended(this.pluggedNumbers, plug.target);
+    const checksums = { checksum: target.checksum, successorChecksum: successor.checksum };
+    this.writer.plug({ ...plug, ...checksums, deltaChecksum: checksumOfDelta(plug) });
+    // The members are charged for the overrides as for those of a move.
+    for (const { to } of successor.overrides === undefined ? NO_ITEMS : plug.records) {
+      const expiresAtMs = successor.overrides?.get(to);
+      if (expiresAtMs !== undefined) this.logOverride(locationAt(plug.target, to), expiresAtMs, undefined);
+    }
+  }
+
+  drop(number: number): void {
+    this.makeSpace(0);
+    this.store.beginRelease(number);
+    this.releasedNumbers = appended(this.releasedNumbers, number);
+    this.writer.drop(number);
   }
 
   override(location: Location, expiresAtMs: number, tag: number): void {

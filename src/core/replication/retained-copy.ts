@@ -10,6 +10,7 @@
  */
 import type { Paced } from '../../base/paced.js';
 import type { RetainedPartition } from '../cluster/leases/heartbeat.js';
+import { Predecessor } from '../store/holes/predecessors.js';
 import { segmentOf } from '../store/segments/layout.js';
 import type { PartitionStore } from '../store/segments/partition-store.js';
 import { RecordRefs } from '../store/segments/record.js';
@@ -18,8 +19,9 @@ import type { PartitionImage } from './group-image.js';
 import type { SegmentListing } from './messages.js';
 import type { ParityFolds } from './parity-folds.js';
 import type { ParityShards } from './parity-shards.js';
-import { applierTo, applyThrough, imageOfState, type PartitionState } from './partition-state.js';
-import { type ReusableSegments, ReusableShards, type SegmentCandidates } from './resync/reusable-segments.js';
+import { applierTo, type ApplyHooks, applyThrough, imageOfState, type PartitionState } from './partition-state.js';
+import { type ReusableSegments, ReusableShards } from './resync/reusable-segments.js';
+import type { SegmentCandidates } from './resync/segment-candidates.js';
 import type { SegmentPasses } from './resync/segment-passes.js';
 
 interface Retained {
@@ -174,7 +176,12 @@ export class RetainedCopy {
       const { store, log } = state;
       const folds = this.deps.folds[position];
       if (folds === undefined) this.keepReleased(state);
-      applyThrough(state, log.lastIndex, applierTo(store, folds, new Set()));
+      // I156 e: other members may have either version, and a later entry may release the successor.
+      const onPlugged: ApplyHooks['onPlugged'] = (predecessor, successor, plug) => {
+        this.candidates.keepPredecessor(new Predecessor(predecessor, successor, plug, store.pool));
+        this.candidates.keep(successor);
+      };
+      applyThrough(state, log.lastIndex, applierTo(store, folds, new Set(), { onPlugged }));
       log.dropThrough(log.lastIndex);
       log.durableIndex = log.lastIndex;
       this.keepBytesOf(store);

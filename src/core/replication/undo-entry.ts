@@ -1,5 +1,6 @@
 /** Rolls back log entries that a primary has applied and that were never committed. */
 import { assert } from '../../base/assert.js';
+import { type Plug, undoPlug } from '../store/holes/plug.js';
 import { decodeHeadValue } from '../store/segments/fragments.js';
 import { type Location, offsetOf, segmentOf } from '../store/segments/layout.js';
 import type { PartitionStore } from '../store/segments/partition-store.js';
@@ -93,6 +94,14 @@ class Inverter implements EntryVisitor {
 
   release(segment: number): void {
     this.inverses.push(() => this.store.table.undoRelease(segment));
+  }
+
+  plug(plug: Plug): void {
+    this.inverses.push(() => undoPlug(this.store, plug));
+  }
+
+  drop(segment: number): void {
+    this.inverses.push(() => this.store.table.undoRelease(segment, 'open'));
   }
 
   lose(segment: number, _checksum: number, liveBytes: number, records: RecordRefs): void {

@@ -57,6 +57,7 @@ class LiveMemoryRules implements MemoryRules {
   ceilingBytes: number | undefined;
   usesSlack = false;
   evictsCollections = false;
+  reusesHoles = true;
   /** The limit that is set for the cluster, if any. */
   overrideBytes: number | undefined;
   private readonly own: MemoryRules;
@@ -142,6 +143,7 @@ export class NodeSettings implements LiveSettings {
       'cluster-port-events': this.hasLocalEvents ? 'local' : 'all',
       'use-memory-slack': this.overrides['use-memory-slack'] ?? 'no',
       'protect-collections': this.memory.evictsCollections ? 'no' : 'yes',
+      'reuse-holes': this.overrides['reuse-holes'] ?? 'yes',
     };
   }
 
@@ -182,6 +184,7 @@ export class NodeSettings implements LiveSettings {
     if (maxmemory === undefined) memory.overrideBytes = undefined;
     else memory.overrideBytes = maxmemory === '0' ? Infinity : Math.min(this.shareOf(Number(maxmemory)), ceilingBytes);
     memory.usesSlack = overrides['use-memory-slack'] === 'yes';
+    memory.reusesHoles = overrides['reuse-holes'] !== 'no';
     memory.policy = policyNamed(policy) ?? own.memoryRules.policy;
     this.compressionRules.isOn = this.isCompressing;
     for (const listener of this.listeners) listener();
@@ -287,6 +290,7 @@ export class NodeSettings implements LiveSettings {
         if (text === 'no' && this.lacksKeyUse) return { problem: `ending the protection ${NEEDS_UPGRADE}` };
         return parseYesOrNo(text);
       case 'remove-slow-nodes':
+      case 'reuse-holes':
         return parseYesOrNo(text);
       case 'cluster-port-events':
         return text === 'all' || text === 'local' ? text : { problem: 'argument must be all or local' };

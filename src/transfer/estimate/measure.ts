@@ -29,7 +29,10 @@ import { type DataSample, PART_BYTES, type SampledKey } from './sample.js';
 
 /** The formats of a new cluster. The type makes a format that is added later a compile error here. */
 const FORMATS: Required<
-  Omit<MemoryRules, 'maxBytes' | 'policy' | 'ceilingBytes' | 'usesSlack' | 'keepsLarge' | 'evictsCollections'>
+  Omit<
+    MemoryRules,
+    'maxBytes' | 'policy' | 'ceilingBytes' | 'usesSlack' | 'reusesHoles' | 'keepsLarge' | 'evictsCollections'
+  >
 > = {
   supportsCollections: true,
   hasSmallRecords: true,

@@ -3,7 +3,7 @@ import { ByteWriter } from '../../../src/base/byte-writer.js';
 import { EMPTY_HEADER } from '../../../src/core/replication/codecs/entry-codec.js';
 import { type JournalRecord, writeRecord } from '../../../src/core/replication/codecs/journal-codec.js';
 import type { GroupImage } from '../../../src/core/replication/group-image.js';
-import { SegmentCandidates } from '../../../src/core/replication/resync/reusable-segments.js';
+import { SegmentCandidates } from '../../../src/core/replication/resync/segment-candidates.js';
 import { seedOfCluster, SipKeyHash } from '../../../src/core/store/index/key-hash.js';
 import { incarnationOf } from '../cluster/some-maps.js';
 import { CLUSTER } from '../cluster/some-members.js';

@@ -1,5 +1,6 @@
 /** Provides stores so small that a few hundred writes cause sealing, cleaning, fragmentation and eviction. */
 import { bytesEqual } from '../../../src/base/bytes.js';
+import type { Plug } from '../../../src/core/store/holes/plug.js';
 import { type HashSeed, type KeyHash, SipKeyHash } from '../../../src/core/store/index/key-hash.js';
 import { SegmentLayout, offsetOf, segmentOf } from '../../../src/core/store/segments/layout.js';
 import type { LocationCommands } from '../../../src/core/store/segments/location-commands.js';
@@ -83,6 +84,16 @@ export class Mirror implements LocationCommands {
     if (!bytesEqual(source, target)) throw new Error('a move copies the record byte for byte');
     this.copy.move(to, from, tag, sizeBytes);
     this.primary.move(to, from, tag, sizeBytes);
+  }
+
+  plug(plug: Plug): void {
+    this.copy.plug(plug);
+    this.primary.plug(plug);
+  }
+
+  drop(segment: number): void {
+    this.copy.drop(segment);
+    this.primary.drop(segment);
   }
 
   override(location: number, expiresAtMs: number): void {

@@ -101,6 +101,8 @@ function visitorCalls(bytes: Uint8Array): unknown[] {
     lose: record('lose'),
     clear: record('clear'),
     discard: record('discard'),
+    plug: (plug) => void reported.push(['plug', { ...plug, words: [...plug.words] }]),
+    drop: record('drop'),
   };
   reported.push(visitEntry(bytes, visitor));
   return reported;

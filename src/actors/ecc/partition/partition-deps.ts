@@ -114,6 +114,7 @@ export function adoptFormats(deps: PartitionServiceDeps): void {
   partition.logsRenewals = features.keyUse;
   partition.logsSparseReleases = features.sparseReleases;
   partition.logsOverrides = features.expiryOverrides;
+  partition.logsPlugs = features.plugs;
   limiter.supportsCollections ||= features.collections;
   limiter.hasSmallRecords ||= features.smallRecords;
   limiter.hasLargeElements ||= features.largeElements;

@@ -15,7 +15,9 @@
  *   lose     7 segment, checksum, bytes of live records, records (of size 0)
  *   clear    14 index of the entry; from cluster version 14 on, like the next
  *   discard  15 segment, checksum
- *   override 16 location, expiry time, the override before plus 1 or 0 for none; from cluster version 15 on
+ *   override 16 location, expiry time, the override before plus 1 or 0 for none; from cluster version 15 on, like the rest
+ *   plug     17 its operands (plug-codec.ts)
+ *   drop     18 segment
  *
  * Superseded and removed records carry their tag and size, because a member that has folded a segment cannot read them
  * from it. `adopted`, the fragments' version and the override before are needed only to roll an entry back (recorded-store.ts).
@@ -34,6 +36,7 @@ import { RecordRefs } from '../../store/segments/record.js';
 import { type Head, segmentCharge } from '../../store/segments/segment.js';
 import type { SegmentStore } from '../../store/segments/segment-store.js';
 import { changeCost, type NoteChange } from '../notes.js';
+import { type LoggedPlug, readPlug, writePlug } from './plug-codec.js';
 import { MovedRecords, readSparseSegment } from './sparse-segment.js';
 
 /** The store's counters after the entry, from which a new primary continues. */
@@ -73,6 +76,10 @@ export interface EntryVisitor {
   clear(index: number): void;
   /** Releases a segment that no member has in a parity shard any more, so that its bytes are not needed (I147). */
   discard(segment: number, checksum: number): void;
+  /** Moves records into the holes of a sealed segment (I156). Only the words of the delta are borrowed. */
+  plug(plug: LoggedPlug): void;
+  /** Frees an open segment that has no live records. */
+  drop(segment: number): void;
 }
 
 export const EMPTY_HEADER: EntryHeader = {
@@ -97,6 +104,8 @@ const SPARSE_RELEASE = 13;
 const CLEAR = 14;
 const DISCARD = 15;
 const OVERRIDE = 16;
+const PLUG = 17;
+const DROP = 18;
 /** The markers of the optional header fields. */
 const LIVE_FROM = 8;
 const OTHER_DB_KEYS = 9;
@@ -278,6 +287,14 @@ export class EntryWriter implements EntryVisitor {
     this.writer.uint8(DISCARD).varint(segment).int32(checksum);
   }
 
+  plug(plug: LoggedPlug): void {
+    writePlug(this.writer.uint8(PLUG), plug);
+  }
+
+  drop(segment: number): void {
+    this.writer.uint8(DROP).varint(segment);
+  }
+
   /** Returns the entry, which the caller then owns, and empties the writer. */
   finish(header: EntryHeader, notes = header.notes): Uint8Array {
     const { length } = writeHeader(this.header, header, notes);
@@ -399,6 +416,16 @@ function visitCommand(
     case DISCARD: {
       const [segment, checksum] = [reader.varint(), reader.int32()];
       visitor.discard?.(segment, checksum);
+      return;
+    }
+    case PLUG: {
+      const plug = readPlug(reader, visitor.plug !== undefined);
+      if (plug !== undefined) visitor.plug?.(plug);
+      return;
+    }
+    case DROP: {
+      const segment = reader.varint();
+      visitor.drop?.(segment);
       return;
     }
     default:

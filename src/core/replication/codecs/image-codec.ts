@@ -34,7 +34,7 @@ import type { SlabPool } from '../../store/segments/slab-pool.js';
 import { discard, type GroupImage, type ImageHead, type PartitionImage } from '../group-image.js';
 import { readHistory } from '../image-history.js';
 import type { DetachedShard, MissingSegment } from '../parity-shards.js';
-import { SegmentCandidates } from '../resync/reusable-segments.js';
+import { SegmentCandidates } from '../resync/segment-candidates.js';
 import { decodeHeader } from './entry-codec.js';
 import { readBeginPaced, readMetadata, readLineSums } from './transfer-codec.js';
 

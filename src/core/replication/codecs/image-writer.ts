@@ -19,7 +19,7 @@ import type { CutName, GroupImage, ImageHead, LiveHoldings, PartitionImage } fro
 import { writeHistory } from '../image-history.js';
 import { isBatchNote } from '../notes.js';
 import type { DetachedShard, MissingSegment } from '../parity-shards.js';
-import type { RetainedSegment } from '../resync/reusable-segments.js';
+import type { RetainedSegment } from '../resync/segment-candidates.js';
 import { openImages } from '../resync/transfer-stream.js';
 import { encodeHeader } from './entry-codec.js';
 import { FORMAT, FORMAT_OF_DEPARTED, FRAME_HEAD_BYTES, WITH_BATCHES, writeHead } from './image-codec.js';

@@ -411,7 +411,6 @@ function readShardReply(reader: ByteReader): ShardReply {
   const requestId = reader.varint();
   const epoch = reader.varint();
   const data = readList(reader, () => readShard(reader), LIMITS.maxDataPositions);
-  rejectDuplicates(data);
   const parity = readBelow(reader, 2, 'number of parity shards') === 1 ? readParity(reader) : null;
   return { type: 'shard-reply', group, requestId, epoch, data, parity };
 }

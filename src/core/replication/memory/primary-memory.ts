@@ -13,7 +13,6 @@
  */
 import type { EvictionPolicy } from '../../store/reclaim/eviction-policy.js';
 import type { SharedMemory } from '../../store/reclaim/memory-limiter.js';
-import type { PartitionStore } from '../../store/segments/partition-store.js';
 import { segmentCharge } from '../../store/segments/segment.js';
 import type { ParityFolds } from '../parity-folds.js';
 import type { PartitionState } from '../partition-state.js';
@@ -21,6 +20,7 @@ import type { PeerProgress } from '../peers.js';
 import type { EntryRecorder } from '../recorded-store.js';
 import { AddressSpace } from './address-space.js';
 import { type NodeMemory, type Pressure, PRESSURES } from './node-memory.js';
+import type { ReleaseQueue } from './release-queue.js';
 
 /** The minimum interval between memory requests to a member. */
 const RETRY_MS = 5;
@@ -57,6 +57,8 @@ export interface PrimaryMemoryDeps {
   readonly isPrimaryOf: (position: number) => boolean;
   /** Returns whether flushed segments are about to be released without their bytes. */
   readonly awaitsDiscards: () => boolean;
+  /** Returns whether a holder of the group is out of sync. */
+  readonly hasAbsences: () => boolean;
 }
 
 export class PrimaryMemory implements SharedMemory {
@@ -282,6 +284,12 @@ export class PrimaryMemory implements SharedMemory {
     return this.deps.awaitsDiscards() && !this.isTight && !this.deps.memory.isShort && !this.isReclaimRequested;
   }
 
+  /** I156 c and f: a group without absences has no learner and no retained copy. */
+  get mayPlug(): boolean {
+    const { folds, memory, hasAbsences } = this.deps;
+    return folds === undefined && !hasAbsences() && memory.rules.reusesHoles !== false;
+  }
+
   get mayClean(): boolean {
     return this.hasAmpleAllowance || this.unappliedBytes < this.deps.memory.unitBytes * PACE_SHARE;
   }
@@ -320,47 +328,5 @@ export class PrimaryMemory implements SharedMemory {
   private get unappliedBytes(): number {
     const { state, minAppliedIndex, recorder } = this.deps;
     return state.log.bytesBetween(minAppliedIndex(), state.log.lastIndex) + (recorder()?.openBytes ?? 0);
-  }
-}
-
-/**
- * The segments that a primary has released in its log, kept until every member has applied the release
- * (docs/internals/replication.md, I9).
- */
-export class ReleaseQueue {
-  private readonly store: PartitionStore;
-  /** The pending releases in index order. */
-  private waiting: { readonly number: number; readonly index: number; readonly bytes: number }[] = [];
-  private waitingBytes = 0;
-
-  constructor(store: PartitionStore) {
-    this.store = store;
-  }
-
-  get isEmpty(): boolean {
-    return this.waiting.length === 0;
-  }
-
-  /** The memory of the queued segments. */
-  get bytes(): number {
-    return this.waitingBytes;
-  }
-
-  /** The entry at `index` released these segments. */
-  add(index: number, numbers: readonly number[]): void {
-    for (const number of numbers) {
-      const bytes = this.store.table.get(number).heldBytes;
-      this.waiting.push({ number, index, bytes });
-      this.waitingBytes += bytes;
-    }
-  }
-
-  /** Frees the segments released up to `index`, which every member has applied. Their numbers may then be reused. */
-  free(index: number): void {
-    while (this.waiting[0] !== undefined && this.waiting[0].index <= index) {
-      const [{ number, bytes } = { number: 0, bytes: 0 }] = this.waiting.splice(0, 1);
-      this.waitingBytes -= bytes;
-      this.store.finishRelease(number);
-    }
   }
 }

@@ -305,7 +305,7 @@ export class IncomingStream {
   }
 
   private applyThrough(state: PartitionState, index: number): void {
-    this.applier ??= applierTo(state.store, this.deps.folds, this.awaited, () => this.onShardReset());
+    this.applier ??= applierTo(state.store, this.deps.folds, this.awaited, { onShardReset: () => this.onShardReset() });
     const segments = this.owner.joinIndex > 0 ? this.awaited.size + state.store.table.count : 0;
     applyThrough(state, index, this.applier);
     if (segments > 0 && this.awaited.size + state.store.table.count < segments) this.deps.memory.resync.onNeedChanged();

@@ -5,6 +5,8 @@
  * the written bytes is below a target or the memory limit is near. There is therefore no pause, and no work while there
  * is nothing to gain.
  *
+ * A data holder in ecc mode first puts those records into the holes of other segments (holes/plugger.ts).
+ *
  * In ecc mode, a segment whose bytes are not local is skipped until they are fetched; `segmentToFetch` names the one
  * that is worth fetching. A segment is also verified against its checksum there, before its records are copied and
  * before its bytes are sent to the other members. A flipped bit must neither survive in a copy nor reach a parity
@@ -12,6 +14,7 @@
  *
  * I1: a moved record is the newest of its key, because only the newest is live when this runs.
  */
+import type { Plugger } from '../holes/plugger.js';
 import { locationAt } from '../segments/layout.js';
 import type { LocationCommands } from '../segments/location-commands.js';
 import type { PartitionStore } from '../segments/partition-store.js';
@@ -68,6 +71,17 @@ const RELEASE_COST = 1 / 4;
  */
 const WHOLE_VICTIM_BUDGET = 5 / 4;
 
+export interface CleanerDeps {
+  readonly store: PartitionStore;
+  readonly commands: LocationCommands;
+  readonly limiter: MemoryLimiter;
+  readonly placement: Placement;
+  readonly use: KeyUse;
+  readonly plugger: Plugger;
+  /** Whether to tolerate more dead bytes while there are writes, leaving the rest to `stepInOne`. */
+  readonly finishesWhenIdle?: boolean | undefined;
+}
+
 export class Cleaner {
   /** In ecc mode, this store's share of its node's allowance (memory/dead-byte-budget.ts). */
   toleratedDeadBytes = 0;
@@ -76,6 +90,7 @@ export class Cleaner {
   private readonly limiter: MemoryLimiter;
   private readonly placement: Placement;
   private readonly use: KeyUse;
+  private readonly plugger: Plugger;
   private readonly finishesWhenIdle: boolean;
   private readonly view = new RecordView();
   /** The segment being cleaned, by number and serial; 0 for none. */
@@ -89,23 +104,14 @@ export class Cleaner {
   /** The table's count of opened segments when `victimBesideFlushed` last found none. */
   private searchedAtOpened = -1;
 
-  /**
-   * @param finishesWhenIdle Whether to tolerate more dead bytes while there are writes, leaving the rest to `stepInOne`.
-   */
-  constructor(
-    store: PartitionStore,
-    commands: LocationCommands,
-    limiter: MemoryLimiter,
-    placement: Placement,
-    use: KeyUse,
-    finishesWhenIdle = false,
-  ) {
+  constructor({ store, commands, limiter, placement, use, plugger, finishesWhenIdle = false }: CleanerDeps) {
     this.store = store;
     this.use = use;
     this.finishesWhenIdle = finishesWhenIdle;
     this.commands = commands;
     this.limiter = limiter;
     this.placement = placement;
+    this.plugger = plugger;
   }
 
   /** The bytes of records moved since the store was created, which is the cost of cleaning. */
@@ -419,7 +425,11 @@ export class Cleaner {
     const view = this.view;
     const minBudget = this.cleansWholeVictims ? WHOLE_VICTIM_BUDGET * this.store.table.layout.largestBytes : 0;
     const budget = Math.max(budgetBytes, minBudget);
-    let spent = MOVE_COST_BYTES;
+    const pluggedBytes = this.offset === 0 ? this.plugger.plugVictim(victim) : 0;
+    this.movedBytesTotal += pluggedBytes;
+    // Planning has found the victim corrupt.
+    if (!victim.isRaw) return -1;
+    let spent = MOVE_COST_BYTES + pluggedBytes;
     while (victim.liveBytes > 0) {
       if (spent >= budget) return spent;
       const offset = this.offset;

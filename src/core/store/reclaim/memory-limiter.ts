@@ -49,6 +49,8 @@ export interface MemoryRules {
   readonly ceilingBytes?: number | undefined;
   /** Whether data may grow into the slack (I78 e). It is not logged: a Raft leader logs `limitWithSlack` instead. */
   readonly usesSlack?: boolean;
+  /** In ecc mode, whether records go into the holes of sealed segments (I156), as they do by default. It is not logged. */
+  readonly reusesHoles?: boolean;
   /**
    * With `lru`, multi-record values stay while they are in use (legacy/eviction-orders.ts). This is a flag because replicas must
    * decide alike, and those of release 0.2.0 lack the behaviour.
@@ -170,6 +172,8 @@ export interface SharedMemory {
   readonly awaitsDiscards?: boolean;
   /** Whether memory is about to be freed, so that there will be space for moves even if there is none now. */
   readonly isReleasing: boolean;
+  /** Whether records may be put into the holes of sealed segments now (I156). */
+  readonly mayPlug?: boolean;
   /** Whether a segment of `sizeBytes` may be opened to move records to. */
   mayOpenForMoves(sizeBytes: number): boolean;
   /** Returns whether releasing sealed segment `number` frees memory at this node. */
@@ -310,6 +314,11 @@ export class MemoryLimiter {
   /** Whether cleaning may continue now. */
   get mayClean(): boolean {
     return this.shared?.mayClean !== false;
+  }
+
+  /** See `SharedMemory.mayPlug`. */
+  get mayPlug(): boolean {
+    return this.store.logsPlugs && this.shared?.mayPlug === true;
   }
 
   /** See `SharedMemory.awaitsDiscards`. */

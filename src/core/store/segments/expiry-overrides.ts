@@ -5,7 +5,7 @@
  *
  *   overrides := (offset / 4 (2 bytes) expiry time (6 bytes, 0 for none))*      little-endian, in ascending order of offset
  *
- * The override of a dead record stays until the segment is released, so that a rollback can revive the record.
+ * The override of a dead record stays until the segment is released or plugged, so that a rollback can revive the record.
  */
 import { UNIT_BYTES } from './layout.js';
 import { read48, write48 } from './record.js';
@@ -53,6 +53,17 @@ export class ExpiryOverrides {
   /** Returns a copy in the stored form, or undefined if there are no overrides. */
   encode(): Uint8Array | undefined {
     return this.length === 0 ? undefined : this.bytes.slice(0, this.length);
+  }
+
+  /** Returns the overrides whose offsets are accepted, or undefined if there are none. */
+  filter(accepts: (offset: number) => boolean): ExpiryOverrides | undefined {
+    const kept = new Uint8Array(this.length);
+    let length = 0;
+    for (let at = 0; at < this.length; at += OVERRIDE_BYTES) {
+      if (!accepts(offsetIn(this.bytes, at))) continue;
+      for (let i = 0; i < OVERRIDE_BYTES; i++) kept[length++] = this.bytes[at + i]!;
+    }
+    return length === 0 ? undefined : new ExpiryOverrides(kept.subarray(0, length));
   }
 
   /** Returns the position of the first override whose offset is not below this one. */

@@ -32,6 +32,13 @@ export function lineSumsOf(bytes: Uint8Array): Uint16Array {
   return sums;
 }
 
+/** Returns the sums of a segment to which `delta`, of the same length, has been added. */
+export function addLineSums(sums: Uint16Array, delta: Uint8Array): Uint16Array {
+  const added = lineSumsOf(delta);
+  for (let line = 0; line < added.length; line++) added[line]! ^= sums[line]!;
+  return added;
+}
+
 /** Returns whether the lines that cover `sizeBytes` from `offset` are unchanged. `words` consists of whole lines. */
 export function matchesLineSums(sums: Uint16Array, words: Int32Array, offset: number, sizeBytes: number): boolean {
   const end = Math.min(lineCount(offset + sizeBytes), sums.length);

@@ -3,6 +3,7 @@
  * and PartitionStore executes them. In raft mode the two are wired together directly. In ecc mode the primary's log
  * lies between them, and every member executes the same commands.
  */
+import type { Plug } from '../holes/plug.js';
 import type { Location } from './layout.js';
 import type { RecordRefs } from './record.js';
 import type { Head } from './segment.js';
@@ -37,6 +38,8 @@ export interface LocationCommands {
   put(to: Location, tag: number, supersedes: RecordRefs): void;
   /** Redirects a record from `from` to its byte-for-byte copy at `to` (I1). It keeps its expiry override, and its age unless `isRenewed`. */
   move(to: Location, from: Location, tag: number, sizeBytes: number, isRenewed?: boolean): void;
+  /** In ecc mode, moves records into the holes of a sealed segment, which its successor replaces (I156). */
+  plug(plug: Plug): void;
   /** Changes the expiry time of the key whose first record is at `location` under `tag`, where 0 means never (I150). */
   override(location: Location, expiresAtMs: number, tag: number): void;
   /** Removes these records. The list is borrowed. */
@@ -45,6 +48,8 @@ export interface LocationCommands {
   seal(segment: number, stripe: number): void;
   /** Releases a sealed segment that has no live records, and frees its number. */
   release(segment: number): void;
+  /** In ecc mode, frees an open segment that has no live records, and its number. */
+  drop(segment: number): void;
   /**
    * In ecc mode, abandons a sealed segment whose bytes no node has any more. `records` lists everything that it held;
    * it is borrowed, and its sizes are unknown.

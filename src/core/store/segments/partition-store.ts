@@ -13,6 +13,8 @@ import type { Paced } from '../../../base/paced.js';
 import { ValueCompressor } from '../../compression/value-compressor.js';
 import { RecordContents } from '../compression/record-contents.js';
 import { sweepDueMs } from '../collections/hash-head.js';
+import { applyPlug, type Plug } from '../holes/plug.js';
+import { Predecessors } from '../holes/predecessors.js';
 import { FIRST_TAG, HashIndex, IndexCursor } from '../index/hash-index.js';
 import type { KeyHash } from '../index/key-hash.js';
 import { hashBytes } from './byte-hash.js';
@@ -62,6 +64,8 @@ export class PartitionStore implements LocationCommands {
   readonly hash: KeyHash;
   index = new HashIndex();
   readonly headless = new HeadlessFragments();
+  /** Empty except at a primary. They are not part of the state. */
+  readonly predecessors = new Predecessors();
   /**
    * A lower bound on the earliest expiry time of every segment. It is lowered here whenever a record is placed, and
    * raised by the search for due segments. It is not part of the state: a value of 0 only costs a search.
@@ -95,6 +99,8 @@ export class PartitionStore implements LocationCommands {
   logsSparseReleases = false;
   /** Whether a TTL change may be an override, as in ecc mode from cluster version 15 on (I150). */
   logsOverrides = false;
+  /** Whether records may be plugged into holes, as in ecc mode from cluster version 15 on (I156). */
+  logsPlugs = false;
   /** Called when a segment has failed verification and its bytes have been dropped. */
   onDamaged: (number: number) => void = () => undefined;
   /** Called when a fragment or bucket of the value with this version is found not to exist. */
@@ -263,6 +269,11 @@ export class PartitionStore implements LocationCommands {
     this.table.release(number);
   }
 
+  drop(number: number): void {
+    assert(this.table.get(number).state === 'open', 'a dropped segment is open');
+    this.table.release(number);
+  }
+
   /**
    * Starts a release at the node that decides it, in ecc mode. The bytes and number are retained until `finishRelease`.
    */
@@ -415,6 +426,7 @@ export class PartitionStore implements LocationCommands {
 
   /** Resets the store to empty. It must not be called while a SegmentStore decides for it. */
   clear(): void {
+    this.predecessors.clear();
     this.table.clear();
     this.headless.clear();
     this.index = new HashIndex();
@@ -468,9 +480,13 @@ export class PartitionStore implements LocationCommands {
     if (this.headless.count > 0) this.headless.moved(from, to);
   }
 
+  plug(plug: Plug): void {
+    applyPlug(this, plug);
+  }
+
   override(location: Location, expiresAtMs: number): void {
     this.table.setOverride(location, expiresAtMs);
-    if (expiresAtMs > 0) this.noteDue(location, expiresAtMs);
+    if (expiresAtMs > 0) this.noteDue(this.table.get(segmentOf(location)), expiresAtMs);
   }
 
   remove(records: RecordRefs): void {
@@ -607,16 +623,19 @@ export class PartitionStore implements LocationCommands {
   }
 
   private trackExpiry(location: Location, record: RecordView): void {
-    if (this.isFlushed(record)) {
-      this.flushedIn.add(segmentOf(location));
-      this.nothingDueBeforeMs = 0;
-    }
+    if (this.isFlushed(record)) this.noteFlushed(segmentOf(location));
     if (record.expiresAtMs === 0 && !record.hasExpiringFields) return;
-    this.noteDue(location, Math.min(record.expiresAtMs || Infinity, sweepDueMs(record)));
+    this.noteDue(this.table.get(segmentOf(location)), dueMsOf(record));
   }
 
-  private noteDue(location: Location, dueMs: number): void {
-    const segment = this.table.get(segmentOf(location));
+  /** Makes the expirer search a segment for flushed records. */
+  noteFlushed(number: number): void {
+    this.flushedIn.add(number);
+    this.nothingDueBeforeMs = 0;
+  }
+
+  /** Makes the expirer search a segment at `dueMs` at the latest. */
+  noteDue(segment: Segment, dueMs: number): void {
     if (dueMs < segment.soonestExpiryMs) this.table.setSoonestExpiry(segment, dueMs);
     if (dueMs < this.nothingDueBeforeMs) this.nothingDueBeforeMs = dueMs;
   }
@@ -630,4 +649,9 @@ export class PartitionStore implements LocationCommands {
     for (let number = 0; number < count; number++) tags.add(this.hash.fragmentTag(keyTag, version, number));
     this.headless.adopt(version, tags);
   }
+}
+
+/** Returns the time at which the expirer must visit a live record, or Infinity. */
+export function dueMsOf(record: RecordView): number {
+  return Math.min(record.expiresAtMs || Infinity, sweepDueMs(record));
 }

@@ -80,6 +80,15 @@ export class Placement {
     return number === 0 || !this.limiter.mayOpen(this.store.table.layout.sizeBytes(number), true);
   }
 
+  /** Lets `empty` move records out of the open segment of `head`, which is then dropped, or sealed if some remain. */
+  retire(head: Head, empty: () => void): void {
+    const segment = this.store.table.get(this.heads[head]);
+    this.heads[head] = 0;
+    empty();
+    if (segment.liveBytes === 0) this.commands.drop(segment.number);
+    else this.commands.seal(segment.number, NO_STRIPE);
+  }
+
   /** Seals the open segment of `head`, if there is one and it holds records. */
   seal(head: Head): boolean {
     const number = this.heads[head];

@@ -7,7 +7,7 @@
  * marks a compressed value (compression/value-compressor.ts). Head records are never compressed. Integers are
  * little-endian. Without an expiry, the header takes at most 12 bytes for keys below 16 KiB and values below 2 MiB. A
  * record takes a multiple of 4 bytes, and at least 16. Flags are never 0, so the zeros after the last record read as
- * the end. Records are never changed in place, because sealed segments are checksummed and erasure-coded.
+ * the end. Live records are never changed in place, because sealed segments are checksummed and erasure-coded.
  */
 import { assert } from '../../../base/assert.js';
 import { EMPTY_BYTES, setBytes } from '../../../base/bytes.js';
@@ -131,6 +131,16 @@ export function writeRecord(
   copyBytes(key, target, cursor);
   copyBytes(value, target, cursor + keyBytes);
   return size;
+}
+
+/** The bytes that `writeDeadHeader` writes. */
+export const DEAD_HEADER_BYTES = 12;
+
+/** Writes the header of a record of `sizeBytes` that is never live, so that a traversal skips whatever follows it. */
+export function writeDeadHeader(target: Uint8Array, sizeBytes: number): void {
+  target.fill(0, 0, DEAD_HEADER_BYTES)[0] = RECORD_VALUE;
+  // The header takes 9 to 11 bytes, and the size is rounded up.
+  writeVarint(target, 2, sizeBytes - 11);
 }
 
 /**

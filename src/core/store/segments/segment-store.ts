@@ -15,6 +15,7 @@ import { CollectionStore } from '../collections/collection-store.js';
 import { isPacked, originalLength, storedBytesOf, unpackBlocks } from '../compression/blocks.js';
 import { RecordContents } from '../compression/record-contents.js';
 import { NO_OTHER_DB_KEYS } from '../databases.js';
+import { Plugger } from '../holes/plugger.js';
 import { earliestExpiry, type ExpiryPause } from '../log/expiry-pause.js';
 import { Cleaner } from '../reclaim/cleaner.js';
 import type { EvictionPolicy } from '../reclaim/eviction-policy.js';
@@ -65,6 +66,7 @@ export class SegmentStore {
   /** The result of the last successful lookup. It is valid until the next lookup or change. */
   readonly entry: StoredEntry;
   readonly pool: SlabPool;
+  private readonly plugger: Plugger;
   private readonly maxKeyBytes: number;
   private readonly maxValueBytes: number;
   private readonly refs = new RecordRefs();
@@ -84,6 +86,8 @@ export class SegmentStore {
    */
   defersCleaning = false;
   private cleaningDebtBytes = 0;
+  /** The bytes still to be written before a merge is considered again. */
+  private untilMergeBytes = 0;
   /** The number of times that segments were abandoned as lost here. It is not part of the state. */
   losses = 0;
 
@@ -106,15 +110,16 @@ export class SegmentStore {
     this.limiter.restore(options.maxBytes ?? Infinity, options.policy ?? 'noeviction', 0);
     this.placement = new Placement(this.partition, commands, this.limiter);
     this.values = new Values(this.partition, commands, this.placement, this.limiter);
-    this.cleaner = new Cleaner(
-      this.partition,
-      commands,
-      this.limiter,
-      this.placement,
-      this.values.use,
-      options.cleansWhenIdle,
-    );
     const partialDeletes = new PartialDeletes(this.partition, this.values);
+    const parts = {
+      store: this.partition,
+      commands,
+      limiter: this.limiter,
+      placement: this.placement,
+      use: this.values.use,
+    };
+    this.plugger = new Plugger({ ...parts, partialDeletes, move: (...record) => this.cleaner.moveRecord(...record) });
+    this.cleaner = new Cleaner({ ...parts, plugger: this.plugger, finishesWhenIdle: options.cleansWhenIdle });
     this.expirer = new Expirer(this.partition, partialDeletes, this.values);
     const { partition, limiter, placement, cleaner, values } = this;
     this.evictor = new Evictor({ partition, commands, limiter, placement, cleaner, values, partialDeletes });
@@ -624,6 +629,7 @@ export class SegmentStore {
 
   /** Does some of the deferred cleaning, about `budgetBytes` of moves. */
   catchUp(budgetBytes: number): void {
+    if (this.untilMergeBytes < 0) this.untilMergeBytes = this.plugger.maybeMerge();
     const bytes = Math.min(this.cleaningDebtBytes, budgetBytes / CLEANING_PER_BYTE);
     this.cleaningDebtBytes = this.cleaner.step(bytes * CLEANING_PER_BYTE) ? this.cleaningDebtBytes - bytes : 0;
     this.limiter.settle();
@@ -632,7 +638,9 @@ export class SegmentStore {
   /** Does the cleaning and expiry that accompany a change which has written this many bytes. */
   maintain(writtenBytes: number): void {
     this.recentBytes += writtenBytes;
+    this.untilMergeBytes -= writtenBytes;
     if (this.defersCleaning) return void (this.cleaningDebtBytes += writtenBytes + CHANGE_BYTES);
+    if (this.untilMergeBytes < 0) this.untilMergeBytes = this.plugger.maybeMerge();
     this.cleaner.step((writtenBytes + CHANGE_BYTES) * CLEANING_PER_BYTE);
     this.expirer.step(this.clock, EXPIRY_PER_WRITE_BYTES);
     this.limiter.settle();

@@ -10,7 +10,7 @@ import { ExpiryOverrides } from './expiry-overrides.js';
 import { type Location, offsetOf, PAGE_BYTES, type SegmentLayout, segmentOf } from './layout.js';
 import { lineSumsOf } from './line-sums.js';
 import { SealedQueues } from './sealed-queues.js';
-import type { SegmentImage, SegmentMetadata } from './segment-image.js';
+import { metadataOf, type SegmentImage, type SegmentMetadata } from './segment-image.js';
 import { SegmentSearch } from './segment-search.js';
 import { type Head, NO_STRIPE, Segment, SEGMENT_OBJECT_BYTES, type SegmentClock } from './segment.js';
 import type { SlabPool } from './slab-pool.js';
@@ -128,7 +128,7 @@ export class SegmentTable {
     return this.layout.addressBytes - this.largestCount * this.layout.largestBytes;
   }
 
-  /** The number of segments ever opened, which is the largest serial. */
+  /** The number of segments ever opened or plugged, which is the largest serial. */
   get opened(): number {
     return this.openCount;
   }
@@ -356,12 +356,33 @@ export class SegmentTable {
     this.recharge(segment, () => (segment.lineSums = sums));
   }
 
+  /** Returns a copy of a sealed segment with the next serial and without line sums, which is not yet in the table. */
+  successorOf(segment: Segment): Segment {
+    const { bytes, length, isRaw } = segment;
+    const metadata = { ...metadataOf(segment), serial: this.openCount + 1, overrides: undefined };
+    const successor = this.newSegment(metadata, length, (copy) =>
+      isRaw ? copy.fillWith(bytes.subarray(0, length)) : copy.reserveBits(length),
+    );
+    successor.overrides = segment.overrides?.filter((offset) => segment.isLive(offset));
+    successor.head = segment.head;
+    successor.usedAt = segment.usedAt;
+    return successor;
+  }
+
+  /** Replaces a sealed segment by its successor, or by its predecessor for a rollback. It drops the replaced one's bytes. */
+  exchange(current: Segment, other: Segment): void {
+    this.chargedTotal += other.chargedBytes - current.chargedBytes;
+    this.liveTotal += other.liveBytes - current.liveBytes;
+    this.droppedTotal += Number(current.isRaw) - Number(other.isRaw);
+    this.openCount += other.serial > current.serial ? 1 : -1;
+    this.remove(current);
+    this.put(other);
+  }
+
+  /** Frees an empty segment and its number. An open one is dropped without ever being sealed. */
   release(number: number): void {
     const segment = this.get(number);
-    assert(
-      segment.state === 'sealed' && segment.liveBytes === 0,
-      'a released segment is sealed and holds nothing live',
-    );
+    assert(segment.state !== 'releasing' && segment.liveBytes === 0, 'a released segment holds nothing live');
     if (!segment.isRaw) this.droppedTotal--;
     this.chargedTotal -= segment.chargedBytes;
     this.writtenTotal -= segment.length;
@@ -372,10 +393,11 @@ export class SegmentTable {
   beginRelease(number: number): void {
     const segment = this.get(number);
     assert(
-      segment.state === 'sealed' && segment.liveBytes === 0 && segment.isRaw,
-      'a segment whose release begins is sealed, raw and holds nothing live',
+      segment.state !== 'releasing' && segment.liveBytes === 0 && segment.isRaw,
+      'a segment whose release begins is raw and holds nothing live',
     );
     this.recharge(segment, () => (segment.state = 'releasing'));
+    this.openSegments.delete(segment);
     this.writtenTotal -= segment.length;
     segment.soonestExpiryMs = Infinity;
   }
@@ -417,12 +439,13 @@ export class SegmentTable {
     this.remove(segment);
   }
 
-  /** Rolls back `beginRelease`. */
-  undoRelease(number: number): void {
+  /** Rolls back `beginRelease` of a segment that had this state. */
+  undoRelease(number: number, state: 'open' | 'sealed' = 'sealed'): void {
     const segment = this.get(number);
     assert(segment.state === 'releasing', 'an undone release was begun');
     this.setSoonestExpiry(segment, 0);
-    this.recharge(segment, () => (segment.state = 'sealed'));
+    this.recharge(segment, () => (segment.state = state));
+    if (state === 'open') this.openSegments.add(segment);
     this.writtenTotal += segment.length;
   }
 
@@ -520,8 +543,18 @@ export class SegmentTable {
     this.openCount = opened;
   }
 
-  /** @param reserve Allocates memory for `length` bytes of any content, or only for their bitmaps. */
   private restoreMetadata(metadata: SegmentMetadata, length: number, reserve: (segment: Segment) => void): Segment {
+    const segment = this.newSegment(metadata, length, reserve);
+    // Until their ages are known, segments that are restored together are ordered by their serials.
+    segment.usedAt = this.restoredAt ??= this.clock.openings;
+    this.put(segment);
+    this.liveTotal += metadata.liveBytes;
+    this.writtenTotal += length;
+    return segment;
+  }
+
+  /** @param reserve Allocates memory for `length` bytes of any content, or only for their bitmaps. */
+  private newSegment(metadata: SegmentMetadata, length: number, reserve: (segment: Segment) => void): Segment {
     const segment = new Segment(
       this.pool,
       metadata.number,
@@ -531,8 +564,6 @@ export class SegmentTable {
       this.clock,
       this.clears,
     );
-    // Until their ages are known, segments that are restored together are ordered by their serials.
-    segment.usedAt = this.restoredAt ??= this.clock.openings;
     reserve(segment);
     segment.restoreBits(metadata.live, metadata.touched);
     segment.overrides = metadata.overrides && new ExpiryOverrides(metadata.overrides);
@@ -542,9 +573,6 @@ export class SegmentTable {
     segment.stripe = metadata.stripe;
     segment.checksum = metadata.checksum;
     segment.soonestExpiryMs = metadata.soonestExpiryMs;
-    this.put(segment);
-    this.liveTotal += metadata.liveBytes;
-    this.writtenTotal += length;
     return segment;
   }
 

@@ -144,6 +144,15 @@ export class Segment {
     else assert(bytes === 0, 'a cleared segment stays empty');
   }
 
+  get liveRecordCount(): number {
+    return this.seenClears === this.clears.count ? this.liveCount : 0;
+  }
+
+  /** Whether it is a data shard of its stripe. A segment that is being dropped has never been one. */
+  get isShard(): boolean {
+    return this.stripe !== NO_STRIPE;
+  }
+
   /** The size of the block, or 0 if the segment's bytes were dropped. */
   get heldBytes(): number {
     return this.bytes.length;
@@ -290,15 +299,20 @@ export class Segment {
     return this.block;
   }
 
+  /** Whether a backup or an image would have to copy the bytes if they were dropped. */
+  get isBorrowed(): boolean {
+    return this.beforeDrop !== undefined || this.block?.loan !== undefined;
+  }
+
   /** Lends the bytes of a sealed, local segment. */
   lend(): Loan {
     assert(this.block !== undefined, 'a borrowed segment is local');
     return new Loan(this.block, this.length);
   }
 
-  /** Records that the segment's last `sizeBytes` were last used at `usedAt`. */
-  recordUse(usedAt: number, sizeBytes: number): void {
-    this.usedAt += ((usedAt - this.usedAt) * sizeBytes) / this.length;
+  /** Records that `sizeBytes` of the segment's `totalBytes` are new, and were last used at `usedAt`. */
+  recordUse(usedAt: number, sizeBytes: number, totalBytes = this.length): void {
+    this.usedAt += ((usedAt - this.usedAt) * sizeBytes) / totalBytes;
   }
 
   /** Reads the record at `offset` of a local segment, with its present expiry time. */
@@ -364,6 +378,12 @@ export class Segment {
     if (!this.isTouched(offset)) return;
     clearBit(this.touchedBits, offset);
     if (bitAt(this.liveBits, offset)) this.touchedCount--;
+  }
+
+  /** Clears the count of uses for a record of `sizeBytes` that is about to become live at `offset`. */
+  clearUses(offset: number, sizeBytes: number): void {
+    const end = offset + Math.min(sizeBytes - SPAN_BYTES, (MAX_USES - 1) * SPAN_BYTES);
+    for (let at = offset; at <= end; at += SPAN_BYTES) this.clearTouched(at);
   }
 
   setTouched(offset: number): void {

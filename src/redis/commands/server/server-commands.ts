@@ -173,7 +173,7 @@ export function serverCommands(table: ReadonlyMap<string, Command>): readonly Co
       summary:
         'Reads settings. SET changes `maxmemory`, `maxmemory-policy`, `slowlog-log-slower-than`, `timeout`, ' +
         '`min-replicas-to-write`, `pause-expiry`, `remove-slow-nodes`, `cluster-port-events`, `use-memory-slack`, ' +
-        '`protect-collections`, `tcp-keepalive`, ' +
+        '`protect-collections`, `reuse-holes`, `tcp-keepalive`, ' +
         '`compression` and `notify-keyspace-events` for the whole cluster, permanently. Encoding settings, like ' +
         '`hash-max-listpack-entries`, are accepted and have no effect. RESETSTAT resets the statistics of INFO',
       isBarrier: true,

@@ -125,6 +125,8 @@ export class FakePartition implements PrimaryPartition {
         this.touched.push(tag);
         partition.move(to, from, tag, sizeBytes);
       },
+      plug: (plug) => partition.plug(plug),
+      drop: (segment) => partition.drop(segment),
       override: (location, expiresAtMs, tag) => {
         this.touched.push(tag);
         partition.override(location, expiresAtMs);

@@ -1,0 +1,222 @@
+/**
+ * This module empties segments into the holes of others (docs/internals/holes.md). It chooses the targets, lets the planner
+ * fill them, and issues the commands. Only a data holder in ecc mode uses it.
+ */
+import { tracksReads } from '../reclaim/eviction-policy.js';
+import type { PartialDeletes } from '../reclaim/expirer.js';
+import type { KeyUse } from '../reclaim/key-use.js';
+import type { MemoryLimiter } from '../reclaim/memory-limiter.js';
+import { locationAt } from '../segments/layout.js';
+import type { LocationCommands } from '../segments/location-commands.js';
+import { dueMsOf, type PartitionStore } from '../segments/partition-store.js';
+import type { Placement } from '../segments/placement.js';
+import { RecordView } from '../segments/record.js';
+import type { Segment } from '../segments/segment.js';
+import { computeDelta } from './delta.js';
+import { type Extent, type Placed, PlugPlanner } from './plan-plugs.js';
+
+/** A merge starts once a segment has this share of usable dead bytes. With more, there are fewer targets per byte. */
+const MERGED_SHARE = { ample: 1 / 5, scarce: 1 / 8 } as const;
+/** A target has at least half the dead share of the victim or of the best target, within these bounds. */
+const TARGET_SHARE = { min: 1 / 32, max: 1 / 8 } as const;
+/** A target that would take less than this share of its length is not worth the passes over it. */
+const MIN_PLUGGED_SHARE = 1 / 64;
+/** The search ends after this many such targets. */
+const MAX_MISSES = 4;
+/** The bounds on one step: the length of its targets in units of the largest segment, and the records of its source. */
+const MAX_TARGETS = 16;
+const MAX_RECORDS = 8_192;
+/** It bounds what a lagging member is sent after its removal (I156 e). */
+const MAX_PREDECESSORS = 32;
+/** The open segment is merged once it is this full. The rest is for the writes that come before the next check. */
+const RIPE_SHARE = 3 / 4;
+const CHECKS_PER_SEGMENT = 16;
+/** Moving this share of the open segment is cheaper than sending its dead bytes later. */
+const MAX_MOVED_SHARE = 1 / 4;
+
+export interface PluggerDeps {
+  readonly store: PartitionStore;
+  readonly commands: LocationCommands;
+  readonly limiter: MemoryLimiter;
+  readonly placement: Placement;
+  readonly use: KeyUse;
+  readonly partialDeletes: Pick<PartialDeletes, 'isInProgress'>;
+  /** Moves a record to an open segment, or returns false if there is no space. */
+  move(from: Segment, offset: number, view: RecordView): boolean;
+}
+
+interface SourceRecord extends Extent {
+  readonly tag: number;
+  readonly dueMs: number;
+}
+
+interface Plan {
+  readonly targets: ReadonlyMap<Segment, readonly Placed<SourceRecord>[]>;
+  readonly planner: PlugPlanner<SourceRecord>;
+}
+
+export class Plugger {
+  private readonly deps: PluggerDeps;
+  private readonly view = new RecordView();
+  /** An estimate of the dead bytes in holes that are too small, by segment. */
+  private readonly unusableBytes = new WeakMap<Segment, number>();
+  /** The sources that have had their plan. */
+  private readonly planned = new WeakSet<Segment>();
+
+  constructor(deps: PluggerDeps) {
+    this.deps = deps;
+  }
+
+  /** Plugs the records of a verified segment that is being cleaned, as far as there are holes. Returns their size. */
+  plugVictim(victim: Segment): number {
+    const { liveBytes } = victim;
+    if (!this.mayPlug || liveBytes === 0 || this.planned.has(victim)) return 0;
+    const first = this.bestTarget(targetShareBeside(victim), (segment) => segment !== victim);
+    const plan = first && this.plan(victim, first, targetShareBeside(victim));
+    if (plan !== undefined) this.execute(victim, plan);
+    return liveBytes - victim.liveBytes;
+  }
+
+  /** Merges the open segment for writes if that is due. Returns after how many written bytes to call it again. */
+  maybeMerge(): number {
+    const { store, limiter, placement } = this.deps;
+    const head = store.table.maybe(placement.headOf('write'));
+    const checkBytes = (head?.sizeBytes ?? store.table.nextSegmentBytes) / CHECKS_PER_SEGMENT;
+    if (head === undefined || head.length < RIPE_SHARE * head.sizeBytes || this.planned.has(head)) return checkBytes;
+    if (this.mayPlug && !tracksReads(limiter.policy) && limiter.mayClean) this.merge(head);
+    return checkBytes;
+  }
+
+  private merge(head: Segment): void {
+    const { limiter, placement } = this.deps;
+    const maxMovedBytes = MAX_MOVED_SHARE * head.length;
+    const share = MERGED_SHARE[limiter.isAmple || limiter.hasRoomForDead ? 'ample' : 'scarce'];
+    const first = this.bestTarget(share, () => true);
+    if (first === undefined && head.liveBytes > maxMovedBytes) return;
+    const plan = this.plan(head, first, first === undefined ? Infinity : targetShareBeside(first));
+    if (plan === undefined || plan.planner.waitingBytes > Math.max(maxMovedBytes, head.liveBytes / 2)) return;
+    placement.retire('write', () => {
+      this.execute(head, plan);
+      for (const { offset } of plan.planner.waiting) {
+        head.read(offset, this.view);
+        if (!this.deps.move(head, offset, this.view)) return;
+      }
+    });
+  }
+
+  /** A partial delete would lose track of its head if that segment were replaced. */
+  private get mayPlug(): boolean {
+    return this.deps.limiter.mayPlug && !this.deps.partialDeletes.isInProgress;
+  }
+
+  /** Changes nothing in the store, except that it drops corrupt targets. Returns undefined if the source is unsuitable. */
+  private plan(source: Segment, first: Segment | undefined, minShare: number): Plan | undefined {
+    const { store } = this.deps;
+    this.planned.add(source);
+    const records = this.liveRecordsOf(source);
+    if (records === undefined) return undefined;
+    const planner = new PlugPlanner(records);
+    const targets = new Map<Segment, readonly Placed<SourceRecord>[]>();
+    const visited = new Set([source]);
+    let [budgetBytes, misses] = [MAX_TARGETS * store.table.layout.largestBytes, 0];
+    for (let target = first; target !== undefined; target = this.bestTarget(minShare, (each) => !visited.has(each))) {
+      if (store.predecessors.size + targets.size >= MAX_PREDECESSORS) break;
+      const minBytes = MIN_PLUGGED_SHARE * target.length;
+      if (planner.waitingBytes < minBytes) break;
+      visited.add(target);
+      const placed = store.isIntact(target) ? planner.fill(this.holesOf(target), minBytes) : [];
+      if (placed.length > 0) targets.set(target, placed);
+      else this.unusableBytes.set(target, (this.unusableBytesOf(target) + target.length - target.liveBytes) / 2);
+      budgetBytes -= target.length;
+      if (budgetBytes <= 0 || (placed.length === 0 && ++misses === MAX_MISSES)) break;
+    }
+    return { targets, planner };
+  }
+
+  private execute(source: Segment, { targets }: Plan): void {
+    const { store, commands, use } = this.deps;
+    for (const [target, placed] of targets) {
+      const credits = use.isTracked
+        ? placed.map(({ record }) => use.creditOf(locationAt(source.number, record.offset)))
+        : [];
+      commands.plug({
+        source: source.number,
+        target: target.number,
+        dueMs: placed.reduce((soonest, { record }) => Math.min(soonest, record.dueMs), Infinity),
+        records: placed.map(({ record: { offset, sizeBytes, tag }, to, restBytes }) => ({
+          to,
+          sizeBytes,
+          hasRest: restBytes > 0,
+          from: offset,
+          tag,
+        })),
+        words: computeDelta(source.words, target.words, placed),
+      });
+      for (const [i, credit] of credits.entries()) use.grant(locationAt(target.number, placed[i]!.to), credit);
+      // Some of the remaining holes will join new ones.
+      const successor = store.table.get(target.number);
+      this.unusableBytes.set(successor, (successor.length - successor.liveBytes) / 2);
+    }
+  }
+
+  /** Returns the segment with the most dead bytes that may be a target, if more than `minShare` of it is usable. */
+  private bestTarget(minShare: number, accepts: (segment: Segment) => boolean): Segment | undefined {
+    const { store, limiter } = this.deps;
+    const needsProtected = tracksReads(limiter.policy);
+    if (store.predecessors.size >= MAX_PREDECESSORS) return undefined;
+    return store.table.sparsest.best(minShare, (segment) => {
+      const { number, length, liveBytes } = segment;
+      if (!segment.isCleanable || (needsProtected && !segment.isProtected) || !accepts(segment)) return false;
+      // I156 a to c.
+      if (store.predecessors.get(number) !== undefined) return false;
+      if (liveBytes === 0) return false;
+      if (segment.isBorrowed) return false;
+      return length - liveBytes - this.unusableBytesOf(segment) > minShare * length;
+    });
+  }
+
+  private unusableBytesOf(segment: Segment): number {
+    return this.unusableBytes.get(segment) ?? 0;
+  }
+
+  /** Returns undefined if there are too many, or if they are not what the index has, because a bit has flipped. */
+  private liveRecordsOf(source: Segment): readonly SourceRecord[] | undefined {
+    const { store } = this.deps;
+    const { view } = this;
+    if (source.liveRecordCount > MAX_RECORDS || (source.state === 'sealed' && !store.isIntact(source)))
+      return undefined;
+    const records: SourceRecord[] = [];
+    let liveBytes = 0;
+    for (let offset = 0; offset < source.length; offset += view.sizeBytes) {
+      source.read(offset, view);
+      if (!view.endsWithin(source.length)) return undefined;
+      if (!source.isLive(offset)) continue;
+      const tag = store.tagOf(view);
+      if (!store.index.has(tag, locationAt(source.number, offset))) return undefined;
+      records.push({ offset, sizeBytes: view.sizeBytes, tag, dueMs: dueMsOf(view) });
+      liveBytes += view.sizeBytes;
+    }
+    return liveBytes === source.liveBytes ? records : undefined;
+  }
+
+  /** Returns no hole if the records do not add up, because a bit had flipped before the segment was sealed. */
+  private holesOf(target: Segment): readonly Extent[] {
+    const { view } = this;
+    const holes: Extent[] = [];
+    let [start, liveBytes] = [0, 0];
+    for (let offset = 0; offset < target.length; offset += view.sizeBytes) {
+      view.read(target.bytes, offset);
+      if (!view.endsWithin(target.length)) return [];
+      if (!target.isLive(offset)) continue;
+      if (offset > start) holes.push({ offset: start, sizeBytes: offset - start });
+      start = offset + view.sizeBytes;
+      liveBytes += view.sizeBytes;
+    }
+    if (target.length > start) holes.push({ offset: start, sizeBytes: target.length - start });
+    return liveBytes === target.liveBytes ? holes : [];
+  }
+}
+
+function targetShareBeside({ deadShare }: Segment): number {
+  return Math.min(TARGET_SHARE.max, Math.max(TARGET_SHARE.min, deadShare / 2));
+}
