@@ -330,7 +330,7 @@ export class EntryRecorder implements LocationCommands {
 
   drop(number: number): void {
     this.makeSpace(0);
-    this.store.beginRelease(number);
+    this.store.table.beginRelease(number, 'open');
     this.releasedNumbers = appended(this.releasedNumbers, number);
     this.writer.drop(number);
   }

@@ -411,6 +411,8 @@ function readShardReply(reader: ByteReader): ShardReply {
   const requestId = reader.varint();
   const epoch = reader.varint();
   const data = readList(reader, () => readShard(reader), LIMITS.maxDataPositions);
+  // A position may have a segment and its predecessor (I156 a).
+  rejectDuplicates(data.map(({ position, checksum }) => `${position} ${checksum}`));
   const parity = readBelow(reader, 2, 'number of parity shards') === 1 ? readParity(reader) : null;
   return { type: 'shard-reply', group, requestId, epoch, data, parity };
 }
@@ -424,7 +426,7 @@ function writeParity(writer: ByteWriter, { index, contributions, bytes }: Parity
 function readParity(reader: ByteReader): Parity {
   const index = readBelow(reader, LIMITS.maxParityPositions, 'parity index');
   const contributions = readList(reader, () => readContribution(reader), LIMITS.maxDataPositions);
-  rejectDuplicates(contributions);
+  rejectDuplicates(contributions.map(({ position }) => position));
   return { index, contributions, bytes: readBlock(reader) };
 }
 
@@ -437,11 +439,8 @@ function readContribution(reader: ByteReader): Contribution {
   return { position, checksum: readChecksum(reader) };
 }
 
-/** Throws MalformedBytes if a position occurs more than once. */
-function rejectDuplicates(shards: readonly Contribution[]): void {
-  if (new Set(shards.map(({ position }) => position)).size < shards.length) {
-    throw new MalformedBytes('a position is given twice');
-  }
+function rejectDuplicates(names: readonly (string | number)[]): void {
+  if (new Set(names).size < names.length) throw new MalformedBytes('a position is given twice');
 }
 
 function readShard(reader: ByteReader): DataShard {

@@ -270,8 +270,7 @@ export class PartitionStore implements LocationCommands {
   }
 
   drop(number: number): void {
-    assert(this.table.get(number).state === 'open', 'a dropped segment is open');
-    this.table.release(number);
+    this.table.release(number, 'open');
   }
 
   /**

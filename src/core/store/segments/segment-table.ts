@@ -379,10 +379,10 @@ export class SegmentTable {
     this.put(other);
   }
 
-  /** Frees an empty segment and its number. An open one is dropped without ever being sealed. */
-  release(number: number): void {
+  /** Frees an empty segment and its number. Only a merge frees an open one. */
+  release(number: number, state: 'open' | 'sealed' = 'sealed'): void {
     const segment = this.get(number);
-    assert(segment.state !== 'releasing' && segment.liveBytes === 0, 'a released segment holds nothing live');
+    assert(segment.state === state && segment.liveBytes === 0, `a released segment is ${state} and holds nothing live`);
     if (!segment.isRaw) this.droppedTotal--;
     this.chargedTotal -= segment.chargedBytes;
     this.writtenTotal -= segment.length;
@@ -390,11 +390,11 @@ export class SegmentTable {
   }
 
   /** Starts a release. The segment holds nothing any more, but its bytes and number are retained. */
-  beginRelease(number: number): void {
+  beginRelease(number: number, state: 'open' | 'sealed' = 'sealed'): void {
     const segment = this.get(number);
     assert(
-      segment.state !== 'releasing' && segment.liveBytes === 0 && segment.isRaw,
-      'a segment whose release begins is raw and holds nothing live',
+      segment.state === state && segment.liveBytes === 0 && segment.isRaw,
+      `a segment whose release begins is ${state}, raw and holds nothing live`,
     );
     this.recharge(segment, () => (segment.state = 'releasing'));
     this.openSegments.delete(segment);
