@@ -5,6 +5,7 @@
 import { checksumOfDelta, spreadDelta } from '../store/holes/delta.js';
 import { addLineSums } from '../store/segments/line-sums.js';
 import type { PartitionStore } from '../store/segments/partition-store.js';
+import { restoreCoded } from '../store/segments/restore-segments.js';
 import type { SegmentImage } from '../store/segments/segment-image.js';
 import type { Segment } from '../store/segments/segment.js';
 import { visitEntry } from './codecs/entry-codec.js';
@@ -62,7 +63,9 @@ export class ParityFolds {
    * the store. Returns false if it is already folded or is not intact, after which the store must not be used.
    */
   install(store: PartitionStore, image: SegmentImage): boolean {
-    return this.shards.maybeFold(this.position, image.number, image.bytes, image.checksum) && store.restoreCoded(image);
+    return (
+      this.shards.maybeFold(this.position, image.number, image.bytes, image.checksum) && restoreCoded(store, image)
+    );
   }
 
   unfold(number: number, bytes: Uint8Array, checksum: number): void {

@@ -7,7 +7,7 @@
  * I8: a fold or unfold updates the contribution table in one synchronous call. Only an empty position is folded into,
  * only a recorded (segment, checksum) is unfolded, and the bytes are verified both times.
  *
- * I111: the change to the shard's bytes may be deferred (fold-queue.ts). Every other access to them catches up first.
+ * I111: the change to the shard's bytes may be deferred (deferred-folds.ts). Every other access to them catches up first.
  *
  * A shard that is corrupt, or contains a segment that cannot be unfolded, is `reset`. It restarts from zeros, and each
  * segment that it recorded is *owed* until it is folded in again (`refold`), released, or given up (`forget`). A shard
@@ -23,15 +23,12 @@ import { avalanche, digestTerm, hashBytes } from '../store/segments/byte-hash.js
 import type { SegmentLayout } from '../store/segments/layout.js';
 import type { PartitionStore } from '../store/segments/partition-store.js';
 import { type Block, clearBlock, type SlabPool } from '../store/segments/slab-pool.js';
+import { DeferredFolds, type FoldDeferral, type ShardMemory } from './deferred-folds.js';
 import { DiscardedSegments } from './discard/discarded-segments.js';
-import { applyChange, type ChangeResult, type FoldType, paddedTo } from './fold-job.js';
-import type { DeferredChange, FoldQueue, ShardBacklog } from './fold-queue.js';
+import { type FoldType, paddedTo, type ShardChange } from './fold-job.js';
+import type { DeferredChange } from './fold-queue.js';
 import type { Contribution, SegmentListing } from './messages.js';
-
-/** A segment that belongs in the shard of its stripe but is not folded in. */
-export interface MissingSegment extends SegmentListing {
-  readonly position: number;
-}
+import { type MissingSegment, OwedSegments } from './owed-segments.js';
 
 export interface DetachedShard {
   readonly number: number;
@@ -56,16 +53,7 @@ export interface ParityContent {
   readonly checksum: number;
 }
 
-export interface FoldDeferral {
-  readonly queue: FoldQueue;
-  /** Called when deferred changes have been applied, which changes the memory of line sums and stripes. */
-  onApplied(): void;
-}
-
-interface ParityStripe {
-  block: Block;
-  /** The changes that `checksums` has and `block` still lacks, if any. */
-  backlog: ShardBacklog | undefined;
+interface ParityStripe extends ShardMemory {
   /** The checksum of each folded segment, by data position. Never empty. */
   readonly checksums: Map<number, number>;
 }
@@ -84,12 +72,9 @@ export class ParityShards {
   readonly parityIndex: number;
   private readonly layout: SegmentLayout;
   private readonly pool: SlabPool;
-  private readonly deferral: FoldDeferral | undefined;
   private readonly stripes = new Map<number, ParityStripe>();
-  /** The checksums of the segments still to be folded in, by stripe number and data position. No inner map is empty. */
-  private readonly missingByStripe = new Map<number, Map<number, number>>();
-  /** The stripes with deferred changes. */
-  private readonly lagging = new Set<number>();
+  private readonly missing = new OwedSegments();
+  private readonly deferred: DeferredFolds;
   /** The running digest of the folded segments, by data position. */
   private readonly digests: Int32Array;
   /** Its parts are stripe numbers. */
@@ -118,7 +103,13 @@ export class ParityShards {
     this.parityIndex = parityIndex;
     this.layout = layout;
     this.pool = pool;
-    this.deferral = deferral;
+    this.deferred = new DeferredFolds({
+      codec,
+      parityIndex,
+      pool,
+      deferral,
+      onApplied: (number, corrupt) => this.onApplied(number, corrupt),
+    });
   }
 
   /** The memory of all shards. */
@@ -153,13 +144,13 @@ export class ParityShards {
   /** Like `fold`, for bytes that were verified in this event-loop iteration. Zeros may follow them. */
   foldVerified(position: number, number: number, bytes: Uint8Array, checksum: number): void {
     assert(this.isEmptyAt(position, number), 'a segment is folded into an empty position');
-    this.catchUp(number);
+    this.deferred.catchUp(number);
     this.foldIn(position, number, paddedTo(this.layout.sizeBytes(number), bytes), checksum);
   }
 
   /** Counts a change to the shard of stripe `number`, and returns whether it may be deferred. */
   requestDeferral(number: number): boolean {
-    return this.deferral?.queue.admit(this.layout.sizeBytes(number)) === true;
+    return this.deferred.admit(this.layout.sizeBytes(number));
   }
 
   /** Records a fold that `requestDeferral` has allowed. The segment becomes owed if it turns out to be corrupt. */
@@ -169,7 +160,7 @@ export class ParityShards {
     assert(this.isEmptyAt(change.position, number), 'a segment is folded into an empty position');
     const stripe = this.stripes.get(number) ?? this.addStripe(number);
     this.record(number, stripe, change.position, change.checksum);
-    this.defer(number, stripe, deferred);
+    this.deferred.add(number, stripe, deferred);
   }
 
   /**
@@ -178,7 +169,7 @@ export class ParityShards {
    */
   maybeFold(position: number, number: number, bytes: Uint8Array, checksum: number): boolean {
     if (!this.isEmptyAt(position, number)) return false;
-    this.catchUp(number);
+    this.deferred.catchUp(number);
     const segment = this.verified(number, bytes, checksum);
     if (segment !== undefined) this.foldIn(position, number, segment, checksum);
     return segment !== undefined;
@@ -192,9 +183,9 @@ export class ParityShards {
     if (this.discarded.delete(position, number, checksum)) return;
     this.lazyCopy?.before(number);
     if (this.tryUnfoldLater(position, number, bytes, checksum)) return;
-    this.catchUp(number);
+    this.deferred.catchUp(number);
     if (this.isMissing(position, number, checksum)) {
-      this.settle(position, number);
+      this.missing.delete(position, number);
       return;
     }
     const stripe = this.stripes.get(number);
@@ -212,9 +203,9 @@ export class ParityShards {
    */
   exchange(position: number, number: number, checksum: number, successorChecksum: number, delta: Uint8Array): void {
     this.lazyCopy?.before(number);
-    this.catchUp(number);
+    this.deferred.catchUp(number);
     if (this.isMissing(position, number, checksum)) {
-      this.settle(position, number);
+      this.missing.delete(position, number);
       return this.markMissing(position, number, successorChecksum);
     }
     const stripe = this.stripes.get(number);
@@ -226,30 +217,25 @@ export class ParityShards {
   /** Marks as owed a segment that belongs in its stripe's shard but whose bytes are not local. */
   markMissing(position: number, number: number, checksum: number): void {
     assert(this.isEmptyAt(position, number), 'a segment is owed at an empty position');
-    this.missingByStripe.set(
-      number,
-      (this.missingByStripe.get(number) ?? new Map<number, number>()).set(position, checksum),
-    );
+    this.missing.add(position, number, checksum);
   }
 
   /** Drops the shard of stripe `number`, if there is one, and marks the segments that it recorded as owed. */
   reset(number: number): void {
-    this.catchUp(number);
+    this.deferred.catchUp(number);
     const stripe = this.stripes.get(number);
     if (stripe === undefined) return;
-    const missing = this.missingByStripe.get(number) ?? new Map<number, number>();
-    for (const [position, checksum] of stripe.checksums) missing.set(position, checksum);
-    this.missingByStripe.set(number, missing);
+    for (const [position, checksum] of stripe.checksums) this.missing.add(position, number, checksum);
     this.dropStripe(number, stripe);
   }
 
   /** Drops the shard of a stripe that has only empty segments, which are then neither recorded nor owed (I147). */
   discard(number: number): void {
     const stripe = this.stripes.get(number);
-    const segments = [...(stripe?.checksums ?? []), ...(this.missingByStripe.get(number) ?? [])];
-    for (const [position, checksum] of segments) this.discarded.add(position, number, checksum);
+    const segments = [...this.contributions(number), ...this.missing.ofStripe(number)];
+    for (const { position, checksum } of segments) this.discarded.add(position, number, checksum);
     if (stripe !== undefined) this.dropStripe(number, stripe);
-    this.missingByStripe.delete(number);
+    this.missing.deleteStripe(number);
   }
 
   /**
@@ -258,10 +244,10 @@ export class ParityShards {
    */
   refold(position: number, number: number, bytes: Uint8Array, checksum: number): boolean {
     if (!this.isMissing(position, number, checksum)) return false;
-    this.catchUp(number);
+    this.deferred.catchUp(number);
     const segment = this.verified(number, bytes, checksum);
     if (segment === undefined) return false;
-    this.settle(position, number);
+    this.missing.delete(position, number);
     this.foldIn(position, number, segment, checksum);
     return true;
   }
@@ -273,34 +259,26 @@ export class ParityShards {
   forget(position: number, number: number, checksum: number): void {
     this.discarded.delete(position, number, checksum);
     if (this.has(position, number, checksum)) this.reset(number);
-    if (this.isMissing(position, number, checksum)) this.settle(position, number);
+    if (this.isMissing(position, number, checksum)) this.missing.delete(position, number);
   }
 
   /** Returns whether exactly this segment is owed. */
   isMissing(position: number, number: number, checksum: number): boolean {
-    return this.missingByStripe.get(number)?.get(position) === checksum;
+    return this.missing.checksumAt(position, number) === checksum;
   }
 
   /** Returns all owed segments, ordered by number and position. */
   owed(): MissingSegment[] {
-    const found: MissingSegment[] = [];
-    for (const [number, checksums] of this.missingByStripe) {
-      for (const [position, checksum] of checksums) found.push({ position, number, checksum });
-    }
-    return found.sort((a, b) => a.number - b.number || a.position - b.position);
+    return this.missing.all();
   }
 
   owedAt(number: number): MissingSegment[] {
-    return [...(this.missingByStripe.get(number) ?? [])].map(([position, checksum]) => ({
-      position,
-      number,
-      checksum,
-    }));
+    return this.missing.ofStripe(number);
   }
 
   /** Yields the stripes that owe segments. The iterator follows later changes. */
   incompleteStripes(): Iterable<number> {
-    return this.missingByStripe.keys();
+    return this.missing.stripes();
   }
 
   has(position: number, number: number, checksum: number): boolean {
@@ -313,7 +291,7 @@ export class ParityShards {
 
   /** Returns whether the shard of stripe `number` has deferred changes. */
   hasBacklog(number: number): boolean {
-    return this.stripes.get(number)?.backlog !== undefined;
+    return this.deferred.has(number);
   }
 
   /** Returns the contributions to the shard of stripe `number` by ascending position, or none if there is no shard. */
@@ -328,12 +306,12 @@ export class ParityShards {
    * Returns the shard of stripe `number`, borrowed until the next fold, unfold or task, or undefined if there is none.
    */
   shard(number: number): Uint8Array | undefined {
-    this.catchUp(number);
+    this.deferred.catchUp(number);
     return this.stripes.get(number)?.block.bytes;
   }
 
   contentOf(number: number): ParityContent | undefined {
-    this.catchUp(number);
+    this.deferred.catchUp(number);
     const stripe = this.stripes.get(number);
     if (stripe === undefined) return undefined;
     const { block, checksums } = stripe;
@@ -353,8 +331,8 @@ export class ParityShards {
 
   /** Returns whether any segment is owed or discarded, once all deferred changes are applied. */
   owesAny(): boolean {
-    this.catchUpAll();
-    return this.missingByStripe.size > 0 || !this.discarded.isEmpty;
+    this.deferred.catchUpAll();
+    return !this.missing.isEmpty || !this.discarded.isEmpty;
   }
 
   /** The segments of a data position that are folded in, in order of number. */
@@ -372,14 +350,14 @@ export class ParityShards {
    * resyncs.
    */
   clearMissing(): void {
-    this.catchUpAll();
-    this.missingByStripe.clear();
+    this.deferred.catchUpAll();
+    this.missing.clear();
     this.discarded.clear();
   }
 
   /** Drops every shard that contains a segment rejected by `isKept`. Returns the remaining numbers of each position. */
   *retainOnly(isKept: (position: number, listing: SegmentListing) => boolean): Paced<readonly number[][]> {
-    this.catchUpAll();
+    this.deferred.catchUpAll();
     const kept = Array.from(this.digests, (): number[] => []);
     for (let number = 1; number <= this.highest; number++) {
       const stripe = this.stripes.get(number);
@@ -394,7 +372,7 @@ export class ParityShards {
 
   /** Returns all shards and owed segments. The shards are borrowed. */
   all(): DetachedShards {
-    this.catchUpAll();
+    this.deferred.catchUpAll();
     const shards = [...this.stripes].map(([number, { block }]) => ({
       number,
       block,
@@ -405,7 +383,7 @@ export class ParityShards {
 
   /** Starts to pass the current shards to `take`, each before it next changes. They are borrowed. */
   beginCopy(take: (shard: DetachedShard) => void): LazyCopy {
-    this.catchUpAll();
+    this.deferred.catchUpAll();
     return new LazyCopy(this, this.highest + 1, (number) => {
       const block = this.stripes.get(number)?.block;
       if (block !== undefined) take({ number, block, contributions: this.contributions(number) });
@@ -417,7 +395,7 @@ export class ParityShards {
     const all = this.all();
     this.stripes.clear();
     this.digests.fill(0);
-    this.missingByStripe.clear();
+    this.missing.clear();
     this.discarded.clear();
     this.shardBytes = this.highest = 0;
     return all;
@@ -438,14 +416,15 @@ export class ParityShards {
 
   /** Drops all shards and owed segments. */
   clear(): void {
-    this.missingByStripe.clear();
+    this.missing.clear();
     this.discarded.clear();
     for (const [number, stripe] of this.stripes) this.dropStripe(number, stripe);
   }
 
   /** Returns whether the shard contains no segment of this position and none is still to be folded in. */
   private isEmptyAt(position: number, number: number): boolean {
-    return this.stripes.get(number)?.checksums.has(position) !== true && !this.isMissingAt(position, number);
+    const isRecorded = this.stripes.get(number)?.checksums.has(position) === true;
+    return !isRecorded && this.missing.checksumAt(position, number) === undefined;
   }
 
   /**
@@ -456,17 +435,6 @@ export class ParityShards {
     if (bytes.length > this.layout.sizeBytes(number) || bytes.length % 4 !== 0) return undefined;
     const segment = paddedTo(this.layout.sizeBytes(number), bytes);
     return hashBytes(segment, bytes.length, 0) === checksum ? segment : undefined;
-  }
-
-  private isMissingAt(position: number, number: number): boolean {
-    return this.missingByStripe.get(number)?.has(position) === true;
-  }
-
-  /** Marks the segment of this position as no longer owed. */
-  private settle(position: number, number: number): void {
-    const missing = this.missingByStripe.get(number);
-    missing?.delete(position);
-    if (missing?.size === 0) this.missingByStripe.delete(number);
   }
 
   private foldIn(position: number, number: number, segment: Uint8Array, checksum: number): void {
@@ -487,85 +455,30 @@ export class ParityShards {
   /** Folds the segment in or out, which is the same operation. */
   private xorInto(position: number, segment: Uint8Array, shard: Block, type: FoldType = 'fold'): void {
     shard.loan?.detach();
-    const fold = (): void => this.codec.fold(position, segment, this.parityIndex, shard.bytes);
-    if (this.deferral === undefined) fold();
-    else this.queue.runInline(type, fold);
-  }
-
-  private get queue(): FoldQueue {
-    assert(this.deferral !== undefined, 'changes are deferred only with a queue');
-    return this.deferral.queue;
+    this.deferred.runInline(type, () => this.codec.fold(position, segment, this.parityIndex, shard.bytes));
   }
 
   private tryUnfoldLater(position: number, number: number, segment: Uint8Array, checksum: number): boolean {
     const stripe = this.stripes.get(number);
     // The last segment frees the shard, and a segment whose fold is deferred may yet turn out to be owed.
     if (stripe?.checksums.get(position) !== checksum || stripe.checksums.size === 1) return false;
-    if (stripe.backlog?.deferred.some(({ change }) => change.position === position) === true) return false;
-    if (!this.requestDeferral(number)) return false;
-    const { bytes, unpin } = this.queue.share(segment, stripe.block.bytes.length);
+    if (this.deferred.hasPosition(number, position) || !this.requestDeferral(number)) return false;
     this.record(number, stripe, position, undefined);
-    this.defer(number, stripe, {
-      change: { type: 'unfold', position, bytes, length: segment.length, checksum },
-      unpin,
-    });
+    this.deferred.addUnfold(number, stripe, position, segment, checksum);
     return true;
   }
 
-  private defer(number: number, stripe: ParityStripe, deferred: DeferredChange): void {
-    stripe.backlog ??= {
-      deferred: [],
-      parityIndex: this.parityIndex,
-      shard: () => stripe.block.bytes,
-      applyInline: () => this.catchUp(number),
-      swapIn: (block, results) => {
-        this.pool.free(stripe.block);
-        stripe.block = block;
-        this.onApplied(number, stripe, results);
-      },
-    };
-    this.lagging.add(number);
-    this.queue.add(stripe.backlog, deferred);
-  }
-
-  /** Applies the deferred changes of a shard in place, which voids a worker's result for it. */
-  private catchUp(number: number): void {
+  /** Called when deferred changes of a shard have been applied. Those in `corrupt` had bytes that failed their checksum. */
+  private onApplied(number: number, corrupt: readonly ShardChange[]): void {
     const stripe = this.stripes.get(number);
-    if (stripe?.backlog === undefined) return;
-    const { block, backlog } = stripe;
-    block.loan?.detach();
-    const results = backlog.deferred.map(({ change }) =>
-      this.queue.runInline(change.type, () => applyChange(this.codec, this.parityIndex, change, block.bytes)),
-    );
-    this.onApplied(number, stripe, results);
-  }
-
-  private catchUpAll(): void {
-    for (const number of this.lagging) this.catchUp(number);
-  }
-
-  /** Completes the oldest deferred changes of a shard, which have these results. */
-  private onApplied(number: number, stripe: ParityStripe, results: readonly ChangeResult[]): void {
-    const { backlog, checksums } = stripe;
-    assert(backlog !== undefined, 'I111 c: results belong to changes that are still deferred');
-    let hasResidue = false;
-    for (const [i, { change, onLineSums }] of this.queue.remove(backlog, results.length).entries()) {
-      const { isIntact, lineSums } = results[i]!;
-      if (lineSums !== undefined) onLineSums?.(lineSums);
-      if (isIntact) continue;
-      if (change.type === 'unfold') hasResidue = true;
-      else {
-        this.record(number, stripe, change.position, undefined);
-        this.markMissing(change.position, number, change.checksum);
-      }
+    assert(stripe !== undefined, 'a dropped shard has no deferred changes');
+    for (const { type, position, checksum } of corrupt) {
+      if (type === 'unfold') continue;
+      this.record(number, stripe, position, undefined);
+      this.markMissing(position, number, checksum);
     }
-    if (backlog.deferred.length === 0) {
-      stripe.backlog = undefined;
-      this.lagging.delete(number);
-    }
-    if (checksums.size === 0) this.dropStripe(number, stripe);
-    else if (hasResidue) this.reset(number);
-    this.deferral?.onApplied();
+    if (stripe.checksums.size === 0) this.dropStripe(number, stripe);
+    else if (corrupt.some(({ type }) => type === 'unfold')) this.reset(number);
   }
 
   private addStripe(number: number): ParityStripe {
@@ -575,7 +488,7 @@ export class ParityShards {
   }
 
   private putStripe(number: number, block: Block): ParityStripe {
-    const stripe = { block, backlog: undefined, checksums: new Map<number, number>() };
+    const stripe = { block, checksums: new Map<number, number>() };
     this.stripes.set(number, stripe);
     this.shardBytes += block.bytes.length;
     this.highest = Math.max(this.highest, number);
@@ -583,13 +496,12 @@ export class ParityShards {
     return stripe;
   }
 
-  private dropStripe(number: number, { block, backlog, checksums }: ParityStripe): void {
+  private dropStripe(number: number, { block, checksums }: ParityStripe): void {
     this.lazyCopy?.before(number);
-    if (backlog !== undefined) this.queue.remove(backlog);
+    this.deferred.abandon(number);
     this.shardBytes -= block.bytes.length;
     this.pool.free(block);
     this.stripes.delete(number);
-    this.lagging.delete(number);
     for (const [position, checksum] of checksums) this.digests[position]! ^= digestTerm(number, checksum);
     this.onShard(number, -1);
     while (this.highest > 0 && !this.stripes.has(this.highest)) this.highest--;

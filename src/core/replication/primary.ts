@@ -15,30 +15,27 @@
  */
 import { assert } from '../../base/assert.js';
 import { LIMITS } from '../../base/limits.js';
-import { type GroupMember, type JoiningMember, sameMember, UNDONE_VERSIONS } from '../cluster/map/cluster-map.js';
+import { type GroupMember, sameMember, UNDONE_VERSIONS } from '../cluster/map/cluster-map.js';
 import type { Declaration } from '../cluster/map/map-commands.js';
 import { type CompletionTable, writeChange } from '../store/completions/completion-table.js';
 import { encodeRecordedReply, encodeReply, isApplied } from '../store/completions/completions.js';
 import type { WriteAttempt, WriteId } from '../store/completions/write-ids.js';
-import { subtractTotals } from '../store/migration/key-totals.js';
 import type { KvReply } from '../store/replies.js';
 import type { RecordObserver } from '../store/segments/location-commands.js';
 import type { SegmentStore } from '../store/segments/segment-store.js';
 import { decodeHeader, encodeHeader, type EntryHeader } from './codecs/entry-codec.js';
-import { Discards, type DiscardsDeps } from './discard/discards.js';
-import type { GroupJournal } from './group-journal.js';
-import type { NodeMemory } from './memory/node-memory.js';
+import { Discards } from './discard/discards.js';
 import { PrimaryMemory } from './memory/primary-memory.js';
 import { ReleaseQueue } from './memory/release-queue.js';
 import type { AppendReply, TransferOffer, TransferRetained, TransferAck } from './messages.js';
-import { movedKeysIn } from './moved-keys.js';
-import { MOVED_KEYS_NOTE, type Note, type Notes, COMPLETIONS_NOTE, type NoteChange } from './notes.js';
-import type { ParityFolds } from './parity-folds.js';
+import { KeyVersions } from './key-versions.js';
+import { forgetMovedKeys } from './moved-keys.js';
+import { type Note, type Notes, COMPLETIONS_NOTE, type NoteChange } from './notes.js';
 import { advance, applierTo, applyThrough, lastHeader, unappliedCost, withAllNotes } from './partition-state.js';
 import { AppendSender, PeerProgress } from './peers.js';
+import type { PartitionConfiguration, PrimaryDeps } from './primary-deps.js';
 import type { RecordedStore } from './recorded-store.js';
-import { Learners, type LearnersDeps } from './resync/learners.js';
-import type { MemorySumsCache } from './resync/memory-sums-cache.js';
+import { Learners } from './resync/learners.js';
 import type { LearnerProgress } from './resync/transfer-stream.js';
 
 /** I66 e: the first Append of a new group may have to wait for a link between processes that have just started. */
@@ -49,40 +46,6 @@ const FULL_ENTRY_BYTES = 64 * 1024;
 /** The retry delay for a peer whose map is behind. */
 const NOT_YET_PAUSE_MS = 10;
 const NO_PEERS: readonly PeerProgress[] = [];
-
-/** The part of a group's configuration that concerns one partition. */
-export interface PartitionConfiguration {
-  readonly epoch: number;
-  /** All members except the primary itself. */
-  readonly replicas: readonly GroupMember[];
-  readonly learners: readonly JoiningMember[];
-  /** The bound above which no index is assigned. */
-  readonly versionFloor: number;
-  /** See `Group.undone`. Defaults to 0. */
-  readonly undone?: number | undefined;
-  /** Whether the map lists former members of the group, in which case nothing new may be committed (I35). */
-  readonly hasFormerMembers?: boolean;
-  /** Whether a holder of the group is out of sync. */
-  readonly hasAbsences?: boolean;
-  /** See `PartitionStore.movedBelow`. Defaults to 0. */
-  readonly movedBelow?: number;
-}
-
-export interface PrimaryDeps extends LearnersDeps, Pick<DiscardsDeps, 'discardOwnShards'> {
-  /** Set at a parity position, where an acting primary folds committed segments like any other parity holder. */
-  readonly folds: ParityFolds | undefined;
-  /** Returns whether this node is also primary of that other position of the group. */
-  readonly isPrimaryOf: (position: number) => boolean;
-  /** Creates the store that executes requests on `state`, which by then is applied to the end of its log. */
-  readonly newStore: () => RecordedStore;
-  /** The node's memory accounting. */
-  readonly memory: NodeMemory;
-  /** The group's cached memory sums. */
-  readonly sums: MemorySumsCache;
-  /** Returns whether the cluster version has the feature `commitNotices`. */
-  readonly supportsNotices?: (() => boolean) | undefined;
-  readonly journal?: Pick<GroupJournal, 'quiescingSinceMs' | 'abandonImage'> | undefined;
-}
 
 export class Primary {
   /** The epoch of the configuration. Read-only for other classes. */
@@ -95,7 +58,7 @@ export class Primary {
   private readonly releases: ReleaseQueue;
   readonly memory: PrimaryMemory;
   readonly discards: Discards;
-  private readonly changes = new NewestChanges();
+  readonly versions: KeyVersions;
   /** The last log index when this node became primary. */
   private readonly inheritedIndex: number;
   /**
@@ -116,6 +79,8 @@ export class Primary {
     this.configuration = configuration;
     this.epoch = configuration.epoch;
     this.inheritedIndex = state.log.lastIndex;
+    this.versions = new KeyVersions(state);
+    this.versions.undone = configuration.undone ?? 0;
     this.learners = new Learners(deps);
     this.sender = new AppendSender(name, state, this.learners, port);
     this.releases = new ReleaseQueue(state.store);
@@ -247,7 +212,7 @@ export class Primary {
       hasChanged = recorder.openBytes !== before || recorder.pieceCount > piecesBefore;
       this.append(recorder.takePieces());
       if (hasChanged) {
-        this.changes.add(this.lastIndex, recorder.takeTags());
+        this.versions.onChanged(this.lastIndex, recorder.takeTags());
         const [released, plugged] = [recorder.takeReleased(), recorder.takePlugged()];
         const isReleasing = released.length + plugged.length > 0;
         if (isReleasing) this.releases.add(this.lastIndex, released, plugged);
@@ -317,11 +282,11 @@ export class Primary {
     newest.recorder.observer?.onAllChanged('the keys were flushed');
     // The buckets that a staged batch has written for another database have no head yet.
     const clears = mayClear && newest.notes.batchBytes === 0;
-    const removed = clears ? newest.clear(index) : newest.segments.flush(this.versionAt(index));
+    const removed = clears ? newest.clear(index) : newest.segments.flush(this.versions.versionAt(index));
     if (id !== undefined) writeChange(newest.recorder.completions, id, encodeReply({ type: 'flush', removed }), 0);
     this.append(newest.recorder.openBytes > 0 ? newest.recorder.takeEntry() : [encodeHeader(newest.header())]);
     if (clears) this.discards.onCleared();
-    this.changes.addAll(index);
+    this.versions.onAllChanged(index);
     // The seals of a clear are awaited with it, and not with the next change.
     newest.recorder.takeSealed();
     this.awaitedIndex = this.lastIndex;
@@ -356,31 +321,6 @@ export class Primary {
     this.deps.sums.end();
   }
 
-  /**
-   * Returns the version for a new value of the key with this tag: the index of its entry, which contains no other value
-   * of that key.
-   */
-  nextVersion(tag: number): number {
-    const { log } = this.deps.state;
-    const recorder = this.newest?.recorder;
-    if (recorder === undefined) return this.versionAt(log.lastIndex + 1);
-    if (this.changes.indexOf(tag) > log.lastIndex + recorder.pieceCount) recorder.cut();
-    return this.versionAt(log.lastIndex + recorder.pieceCount + 1);
-  }
-
-  /** Leaves versions unused, at the start of `change`, and returns the one that follows them. */
-  skipVersions(count: number): number {
-    assert(this.newest !== undefined, 'only a primary that serves changes its partition');
-    const { recorder } = this.newest;
-    recorder.skip(count);
-    return this.versionAt(this.deps.state.log.lastIndex + recorder.pieceCount + 1);
-  }
-
-  /** Returns the version of the values in the entry at `index`. */
-  versionAt(index: number): number {
-    return index + (this.configuration.undone ?? 0) * UNDONE_VERSIONS;
-  }
-
   private append(entries: readonly Uint8Array[]): void {
     const { log } = this.deps.state;
     for (const bytes of entries) log.push({ index: log.lastIndex + 1, epoch: this.epoch, bytes });
@@ -393,17 +333,6 @@ export class Primary {
     this.maybeCommit();
   }
 
-  /** Returns the index that a reply about this tag must wait for (I7), or 0 if all its changes are committed. */
-  uncommittedIndexOf(tag: number): number {
-    const index = this.changes.indexOf(tag);
-    return index > this.commitIndex ? index : 0;
-  }
-
-  /** Returns a number that rises when a key with this tag is created, and is at least the index of its last change. */
-  lastChangeOf(tag: number): number {
-    return this.changes.indexOf(tag);
-  }
-
   // ------------------------------------------------------------------ configuration
 
   onConfiguration(configuration: PartitionConfiguration): void {
@@ -411,6 +340,7 @@ export class Primary {
     const isNewEpoch = configuration.epoch > this.epoch;
     this.configuration = configuration;
     this.epoch = configuration.epoch;
+    this.versions.undone = configuration.undone ?? 0;
     if (isNewEpoch) this.openEpoch(this.replicas);
     else this.learners.onJoining(configuration);
     this.maybeCommit();
@@ -432,23 +362,10 @@ export class Primary {
     this.adoptSlots();
   }
 
-  /** I75: forgets the keys that a switch has given to other partitions, before anything is served. */
   private adoptSlots(): void {
-    const { newest } = this;
+    const { newest, configuration } = this;
     if (!this.serving || newest === undefined || newest.recorder.observer !== undefined) return;
-    const { movedBelow = 0 } = this.configuration;
-    const note = newest.notes.all.get(MOVED_KEYS_NOTE);
-    if (note === undefined && movedBelow === newest.segments.partition.movedBelow) return;
-    const { store } = this;
-    const moved = note && movedKeysIn(note, movedBelow);
-    this.change(() => {
-      if (moved !== undefined) subtractTotals(store.values, moved);
-      if (note !== undefined) this.setNote(MOVED_KEYS_NOTE, undefined);
-    });
-    if (movedBelow === store.partition.movedBelow) return;
-    store.onSlotsMoved(movedBelow);
-    // The uploads of the service before the switch have no owner.
-    this.change(() => store.dropHeadless());
+    forgetMovedKeys(this, newest.segments.partition.movedBelow, configuration.movedBelow ?? 0);
   }
 
   /** Stops serving in epochs up to `epoch`. */
@@ -475,7 +392,7 @@ export class Primary {
     this.learners.close();
     if (this.newest !== undefined) this.append(this.newest.recorder.takeEntry());
     this.newest?.rollBack();
-    this.newest = undefined;
+    this.newest = this.versions.recorder = undefined;
     // Pending releases are committed, so a replica treats them as finished.
     for (const number of store.releasingNumbers()) store.finishRelease(number);
     store.predecessors.clear();
@@ -662,6 +579,7 @@ export class Primary {
     const { newStore, port } = this.deps;
     if (this.newest !== undefined || this.commitIndex < this.inheritedIndex) return;
     this.newest = newStore();
+    this.versions.recorder = this.newest.recorder;
     this.newest.segments.limiter.share(this.memory);
     // The previous primary may have left incomplete large values.
     if (this.deps.state.store.headless.count > 0) this.change(() => this.store.dropHeadless());
@@ -679,32 +597,5 @@ export class Primary {
     let index = this.commitIndex;
     for (const peer of this.replicas) index = Math.min(index, peer.applied);
     return index;
-  }
-}
-
-/** The number of buckets for tags. It must be a power of two. */
-const TAG_BUCKETS = 4_096;
-
-/**
- * Tracks, per tag, the index up to which the log must be committed for that tag's data to be committed
- * (docs/internals/replication.md, I7). Tags with equal low bits share a bucket, so a reply about one may wait for
- * another, which is harmless.
- */
-class NewestChanges {
-  private readonly indexes = new Float64Array(TAG_BUCKETS);
-
-  /** Records that the newest entry, at `index`, changes the keys with these tags. */
-  add(index: number, tags: readonly number[]): void {
-    for (const tag of tags) this.indexes[tag & (TAG_BUCKETS - 1)] = index;
-  }
-
-  /** Records that the newest entry, at `index`, changes all keys. */
-  addAll(index: number): void {
-    this.indexes.fill(index);
-  }
-
-  /** Returns the index of the last change under the tag, or 0 if there has been none since this node became primary. */
-  indexOf(tag: number): number {
-    return this.indexes[tag & (TAG_BUCKETS - 1)] ?? 0;
   }
 }

@@ -53,12 +53,7 @@ export interface PrimaryPartition extends Pick<Primary, 'recorded' | 'completion
   removeAllKeys(mayClear: boolean, id?: WriteId): { readonly removed: number; readonly index: number };
   /** Logs only the store's time and clock offset. Call it only while serving. */
   logTime(): void;
-  /** Returns the version for a new value of a key with this tag, which exceeds all of the key's earlier versions. */
-  nextVersion(tag: number): number;
-  /** Returns the index of the last uncommitted change with this tag, or 0 if there is none. */
-  uncommittedIndexOf(tag: number): number;
-  /** Returns a number that rises when a key with this tag is created, and is at least the index of its last change. */
-  lastChangeOf(tag: number): number;
+  readonly versions: Pick<Primary['versions'], 'nextVersion' | 'skipVersions' | 'uncommittedIndexOf' | 'lastChangeOf'>;
   /** The newest notes, which only `setNote` changes. */
   readonly notes: Notes;
   /** Whether a learner's stream cannot start before staged batches have ended. */
@@ -66,7 +61,6 @@ export interface PrimaryPartition extends Pick<Primary, 'recorded' | 'completion
   /** Sets or removes a note, inside `change`. It is logged even if it changes nothing. */
   setNote(name: string, note: Note | undefined): void;
   /** See the methods of `Primary`. */
-  skipVersions(count: number): number;
   observe(observer: RecordObserver | undefined): void;
   delaysLargeWrite(key: Uint8Array): boolean;
   setFenced(isFenced: boolean): void;

@@ -173,7 +173,9 @@ export class LargeNodeModel {
       for (let i = 0; primary !== undefined && i < count; i++) {
         const { store } = primary;
         const key = fromLatin1(`key ${store.values.keyCount}`);
-        primary.change(() => store.set(key, VALUE, primary.nextVersion(store.partition.keyTag(key)), store.clockMs));
+        primary.change(() =>
+          store.set(key, VALUE, primary.versions.nextVersion(store.partition.keyTag(key)), store.clockMs),
+        );
       }
       replica.flush(this.cluster.scheduler.nowMs());
       await this.cluster.scheduler.settle();

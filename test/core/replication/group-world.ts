@@ -316,5 +316,5 @@ export class GroupSimulation {
 }
 
 function versionOf(primary: Primary, key: Uint8Array): number {
-  return primary.nextVersion(primary.store.partition.hash.keyTag(key, 0, key.length));
+  return primary.versions.nextVersion(primary.store.partition.hash.keyTag(key, 0, key.length));
 }

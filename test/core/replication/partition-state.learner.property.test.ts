@@ -3,6 +3,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { EntryApplier, type ApplyHooks } from '../../../src/core/replication/partition-state.js';
 import type { PartitionStore } from '../../../src/core/store/segments/partition-store.js';
+import { beginTransfer, restoreSegment } from '../../../src/core/store/segments/restore-segments.js';
 import { copyOfSegment, type SegmentImage } from '../../../src/core/store/segments/segment-image.js';
 import { hashOfPartition } from '../../../src/core/store/snapshot/state-hash.js';
 import { runs } from '../../support/effort.js';
@@ -20,7 +21,7 @@ class Learner {
     this.store = emptyPartition(primary.hash);
     const open = [...primary.table.all()].filter(({ state }) => state === 'open').map(copyOfSegment);
     this.awaited = new Set(primary.sealedListings().map(({ number }) => number));
-    expect(this.store.beginTransfer({ opened: primary.table.opened, open, headless: primary.headless.list() })).toBe(
+    expect(beginTransfer(this.store, { opened: primary.table.opened, open, headless: primary.headless.list() })).toBe(
       true,
     );
     this.hooks = {
@@ -41,7 +42,7 @@ class Learner {
 
   take(image: SegmentImage): void {
     this.awaited.delete(image.number);
-    expect(this.store.restoreSegment(image)).toBe(true);
+    expect(restoreSegment(this.store, image)).toBe(true);
   }
 }
 
@@ -85,6 +86,6 @@ describe('a learner', () => {
     const [sealed] = primary.store.partition.sealedListings();
     const image = copyOfSegment(primary.store.partition.table.get(sealed?.number ?? 0));
     image.bytes[50] = (image.bytes[50] ?? 0) ^ 1;
-    expect(emptyPartition().restoreSegment(image)).toBe(false);
+    expect(restoreSegment(emptyPartition(), image)).toBe(false);
   });
 });

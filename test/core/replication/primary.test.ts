@@ -157,10 +157,10 @@ describe('a change', () => {
   test('delays replies about its key until it is committed (I7)', () => {
     const tag = primary.store.partition.hash.keyTag(KEY, 0, KEY.length);
     const index = set();
-    expect(primary.uncommittedIndexOf(tag)).toBe(index);
+    expect(primary.versions.uncommittedIndexOf(tag)).toBe(index);
     reply(b, index);
     reply(c, index);
-    expect(primary.uncommittedIndexOf(tag)).toBe(0);
+    expect(primary.versions.uncommittedIndexOf(tag)).toBe(0);
   });
 
   test('is committed by the remaining members when one leaves', () => {

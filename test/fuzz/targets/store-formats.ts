@@ -25,6 +25,7 @@ import { decodePosition, encodePosition } from '../../../src/core/store/scan/sca
 import { hashBytes } from '../../../src/core/store/segments/byte-hash.js';
 import { locationAt, SPAN_BYTES } from '../../../src/core/store/segments/layout.js';
 import { RecordRefs } from '../../../src/core/store/segments/record.js';
+import { restoreSegment } from '../../../src/core/store/segments/restore-segments.js';
 import type { SegmentStore } from '../../../src/core/store/segments/segment-store.js';
 import { copyOfSegment } from '../../../src/core/store/segments/segment-image.js';
 import { SlabPool } from '../../../src/core/store/segments/slab-pool.js';
@@ -276,7 +277,7 @@ export const STORE_TARGETS: readonly Target[] = [
       // The enclosing message checks that there are no more bits than the segment has spans.
       const live = IMAGE.live.slice(0, Math.ceil(aligned.length / (SPAN_BYTES * 32)) * 4);
       const image = { ...IMAGE, bytes: aligned, live, touched: live };
-      if (!smallStore().partition.restoreSegment(image)) throw new MalformedBytes('the segment is not taken');
+      if (!restoreSegment(smallStore().partition, image)) throw new MalformedBytes('the segment is not taken');
     },
     isRefusal: isMalformed,
   },

@@ -174,7 +174,7 @@ export const FLUSH_SCENARIOS: Record<string, Scenario> = {
     await clear(sim, 0, 1, 2);
     await sim.pass(500);
     addHalf();
-    primary.change(() => store.setRun(run, primary.nextVersion(run.tag), store.clockMs, 0));
+    primary.change(() => store.setRun(run, primary.versions.nextVersion(run.tag), store.clockMs, 0));
     await sim.fill(A);
     await expectSurvival(sim, A);
     sim.expect('I23: a flush keeps the fragments of a later value', (await get(sim, A)) === FILLER.repeat(20));

@@ -53,7 +53,7 @@ async function deposeWithUncommitted(sim: Director): Promise<() => void> {
   const [primary, key] = [replicaAt(sim, 0).primary(0), fromLatin1(A)];
   primary?.change(() => {
     const { store } = primary;
-    store.set(key, fromLatin1('uncommitted'), primary.nextVersion(store.partition.keyTag(key)), store.clockMs);
+    store.set(key, fromLatin1('uncommitted'), primary.versions.nextVersion(store.partition.keyTag(key)), store.clockMs);
   });
   replicaAt(sim, 0).flush(sim.world.time.nowMs);
   await sim.pass();

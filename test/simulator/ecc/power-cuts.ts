@@ -156,7 +156,7 @@ export class PowerCuts {
       const primary = replica.primary(position);
       if (primary?.serving !== true) continue;
       const undone = proc.group(group)?.undone ?? 0;
-      const version = primary.versionAt(state.log.lastIndex + 1);
+      const version = primary.versions.versionAt(state.log.lastIndex + 1);
       const before = this.versions.get(name);
       if (before !== undefined && before.undone < undone && version <= before.version) {
         this.deps.cluster.fail('I32: no version is given twice', `${name}: ${version} after ${before.version}`);

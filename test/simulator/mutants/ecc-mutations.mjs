@@ -99,7 +99,7 @@ export const ECC_MUTATIONS = [
     world: 'group',
     breaks: 'I23: what a flush has ended is cleared away wherever it is moved to',
     file: 'src/core/store/segments/partition-store.ts',
-    find: 'this.flushedIn.add(segmentOf(location));',
+    find: 'if (this.isFlushed(record)) this.noteFlushed(segmentOf(location));',
     put: '',
   },
   {
@@ -151,8 +151,8 @@ export const ECC_MUTATIONS = [
   {
     name: 'two-values-of-a-key-in-one-entry',
     breaks: 'a version names one value of a key: a second one begins another entry',
-    file: 'src/core/replication/primary.ts',
-    find: 'if (this.changes.indexOf(tag) > log.lastIndex + recorder.pieceCount) recorder.cut();',
+    file: 'src/core/replication/key-versions.ts',
+    find: 'if (this.lastChangeOf(tag) > log.lastIndex + recorder.pieceCount) recorder.cut();',
     put: '',
   },
   {
@@ -259,8 +259,8 @@ export const ECC_MUTATIONS = [
     name: 'answer-from-uncommitted-state',
     scenario: 'an uncommitted write is read and then lost',
     breaks: 'I7: an answer waits until all that it looked at is committed',
-    file: 'src/core/replication/primary.ts',
-    find: 'return index > this.commitIndex ? index : 0;',
+    file: 'src/core/replication/key-versions.ts',
+    find: 'return index > this.state.appliedIndex ? index : 0;',
     put: 'return 0 * index;',
   },
   {
@@ -349,7 +349,7 @@ export const ECC_MUTATIONS = [
     name: 'reads-not-checked',
     scenario: 'a record with a flipped bit is read',
     breaks: 'a read whose record is not as it was sealed is answered from the other nodes',
-    file: 'src/core/store/segments/partition-store.ts',
+    file: 'src/core/store/segments/record-lookup.ts',
     find: 'if (segment.matchesSums(offset, sizeBytes ?? this.scratch.sizeBytes)) return true;',
     put: 'if (segment.length > 0) return true;',
   },

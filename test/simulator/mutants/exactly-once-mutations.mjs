@@ -182,7 +182,7 @@ export const EXACTLY_ONCE_MUTATIONS = [
     name: 'batched-sets-reuse-versions',
     breaks: 'I98: each value has its own version',
     scenario: 'a client batches sets and reads in ecc mode',
-    file: 'src/core/replication/primary.ts',
+    file: 'src/core/replication/key-versions.ts',
     find: 'recorder.skip(count);',
     put: '',
   },

@@ -16,8 +16,8 @@ export const FOLD_MUTATIONS = [
     name: 'shard-read-without-backlog',
     breaks: 'I111 b: deferred changes are applied before a shard is read',
     scenario,
-    file: 'src/core/replication/parity-shards.ts',
-    find: 'if (stripe?.backlog === undefined) return;',
-    put: 'if (stripe?.backlog === undefined || this.queue.targetBytes > 0) return;',
+    file: 'src/core/replication/deferred-folds.ts',
+    find: 'this.byStripe.get(number)?.applyInline();',
+    put: 'if (this.has(number) && this.queue.targetBytes === 0) this.byStripe.get(number)?.applyInline();',
   },
 ];

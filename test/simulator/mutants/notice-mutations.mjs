@@ -10,7 +10,7 @@ export const NOTICE_MUTATIONS = [
     breaks: 'I155 a: a release is announced by an Append, whose reply frees the segment',
     scenario: 'a seal and a release are the last entries',
     file: primary,
-    find: 'recorder.takeSealed() || released.length > 0',
+    find: 'recorder.takeSealed() || isReleasing',
     put: 'recorder.takeSealed()',
   },
   {
@@ -18,8 +18,8 @@ export const NOTICE_MUTATIONS = [
     breaks: 'I155 a: a seal is announced by an Append',
     scenario: 'a seal and a release are the last entries',
     file: primary,
-    find: 'recorder.takeSealed() || released.length > 0',
-    put: 'released.length > 0',
+    find: 'recorder.takeSealed() || isReleasing',
+    put: 'isReleasing',
   },
   {
     name: 'notice-held-for-good',

@@ -277,7 +277,7 @@ export const TRANSACTION_MUTATIONS = [
     breaks: 'I96: a stamp reveals that a key was created and deleted',
     scenario: 'a key is created and deleted during an optimistic read',
     file: 'src/actors/ecc/partition/fast-path.ts',
-    find: 'this.primary.lastChangeOf(this.tag)',
+    find: 'this.primary.versions.lastChangeOf(this.tag)',
     put: "this.primary.store.peek(key) === 'hit' ? this.primary.store.entry.version : 0",
   },
   {

@@ -38,7 +38,7 @@ export class Decisions {
     this.misses = new NotedMisses(epoch);
     this.decisions = new KvDecisions({
       segments: () => primary.store,
-      nextVersion: (key) => primary.nextVersion(primary.store.partition.keyTag(key)),
+      nextVersion: (key) => primary.versions.nextVersion(primary.store.partition.keyTag(key)),
       // Only the primary tracks recency. Its evictions are logged as deletes.
       onHit: () => primary.store.touchTag(primary.store.entry.tag),
       removesExpired: true,
@@ -83,7 +83,7 @@ export class Decisions {
     if (before === undefined && store.partition.index.first(tag) !== 0) return this.write(request);
     this.misses.invalidate(key);
     if (before !== undefined) store.touchTag(tag);
-    const version = this.primary.nextVersion(tag);
+    const version = this.primary.versions.nextVersion(tag);
     writeEdit(store, prepared, plan, version);
     return { type: 'change-hash', count: result.count, value: result.value, version };
   }

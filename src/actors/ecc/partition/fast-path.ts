@@ -64,7 +64,7 @@ export class FastPath implements StampedReader {
     if (this.slowPath.locks.blocks(key, true)) return false;
     const tag = (this.tag = primary.store.partition.keyTag(key));
     if (holds?.recalls.affects(tag) === true) return false;
-    return primary.uncommittedIndexOf(tag) <= primary.commitIndex;
+    return primary.versions.uncommittedIndexOf(tag) <= primary.commitIndex;
   }
 
   /** Returns whether the write could be logged at once, given the memory. */
@@ -105,7 +105,7 @@ export class FastPath implements StampedReader {
     if (!this.mayRead(key) || this.deps.watch?.reservedMs(key) !== undefined) return undefined;
     if (this.primary.store.values.expiringBytes > 0 && this.mayHaveExpired(key)) return undefined;
     const { partition, epoch } = this.deps.transactions;
-    return { partition, epoch, changeIndex: this.primary.lastChangeOf(this.tag) };
+    return { partition, epoch, changeIndex: this.primary.versions.lastChangeOf(this.tag) };
   }
 
   trySnapshot(key: Uint8Array, maxBytes: number): KeySnapshot | null | undefined {
@@ -190,7 +190,7 @@ export class FastPath implements StampedReader {
       this.service.respond(
         pending,
         done,
-        primary.uncommittedIndexOf(primary.store.partition.keyTag(request.key)),
+        primary.versions.uncommittedIndexOf(primary.store.partition.keyTag(request.key)),
         false,
       );
       return true;
@@ -278,7 +278,7 @@ export class FastPath implements StampedReader {
     const write = (): WriteReply => {
       const timeMs = store.advanceClock(nowMs);
       const expiresAtMs = lifetime.type === 'ttl' ? storedExpiry(timeMs + lifetime.ttlMs) : keptExpiry;
-      const next = primary.nextVersion(store.entry.tag);
+      const next = primary.versions.nextVersion(store.entry.tag);
       store.setFast(key, stored, next, expiresAtMs, isCompressed, as);
       return done ?? { type: 'set', applied: true, version: next, old: null };
     };

@@ -34,7 +34,7 @@ export class NearReads {
   whenSettled(key: Uint8Array, then: () => void): boolean {
     const { primary, holds, confirmation } = this.deps;
     if (!this.service.mayGrantHolds || confirmation !== undefined) return false;
-    const index = primary.uncommittedIndexOf(primary.store.partition.keyTag(key));
+    const index = primary.versions.uncommittedIndexOf(primary.store.partition.keyTag(key));
     const recalls = holds?.invalidationsOf([{ key }]) ?? NO_INVALIDATIONS;
     if (index === 0 && areComplete(recalls)) return false;
     this.deferred.push({ index, recalls, then });

@@ -299,7 +299,7 @@ export class SlowPath {
 
   /** Skips versions now, and returns `execute` with these versions in its reply. */
   private versioned(request: KeyWrite, count: number, execute: () => KvReply | undefined): () => KvReply | undefined {
-    const version = this.deps.primary.skipVersions(count);
+    const version = this.deps.primary.versions.skipVersions(count);
     return () => {
       const reply = execute();
       if (request.type !== 'transaction' || reply?.type !== 'transaction' || reply.replies === null) return reply;
@@ -311,7 +311,7 @@ export class SlowPath {
   newestOf(request: KeyedRequest): number {
     const { primary } = this.deps;
     const newest = ({ key }: { readonly key: Uint8Array }): number =>
-      primary.uncommittedIndexOf(primary.store.partition.keyTag(key));
+      primary.versions.uncommittedIndexOf(primary.store.partition.keyTag(key));
     if (request.type !== 'transaction') return newest(request);
     return [...request.unchanged, ...request.requests].reduce((index, part) => Math.max(index, newest(part)), 0);
   }

@@ -176,7 +176,7 @@ export class Participant {
 
   private lastChangeOf(key: Uint8Array): number {
     const { primary } = this.deps.partition;
-    return primary.lastChangeOf(primary.store.partition.keyTag(key));
+    return primary.versions.lastChangeOf(primary.store.partition.keyTag(key));
   }
 
   private onValidate(pending: PendingRequest, grant: Grant): void {

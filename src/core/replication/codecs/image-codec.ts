@@ -30,10 +30,12 @@ import { adoptUse, readSegmentUse } from '../../store/reclaim/segment-use.js';
 import { hashBytes } from '../../store/segments/byte-hash.js';
 import type { SegmentLayout } from '../../store/segments/layout.js';
 import { PartitionStore } from '../../store/segments/partition-store.js';
+import { beginTransfer, restoreFolded, restoreSegment } from '../../store/segments/restore-segments.js';
 import type { SlabPool } from '../../store/segments/slab-pool.js';
 import { discard, type GroupImage, type ImageHead, type PartitionImage } from '../group-image.js';
 import { readHistory } from '../image-history.js';
-import type { DetachedShard, MissingSegment } from '../parity-shards.js';
+import type { MissingSegment } from '../owed-segments.js';
+import type { DetachedShard } from '../parity-shards.js';
 import { SegmentCandidates } from '../resync/segment-candidates.js';
 import { decodeHeader } from './entry-codec.js';
 import { readBeginPaced, readMetadata, readLineSums } from './transfer-codec.js';
@@ -168,7 +170,7 @@ class ImageReader {
       header: decodeHeader(new Uint8Array(begin.header)),
       entries,
     });
-    if (!store.beginTransfer(begin)) throw new MalformedBytes('an open segment does not match its header');
+    if (!beginTransfer(store, begin)) throw new MalformedBytes('an open segment does not match its header');
     const indexed = new EntryList();
     yield* store.index.beginCopy(indexed).complete();
     for (let left = begin.sealed.length; left > 0; left--) {
@@ -202,8 +204,8 @@ class ImageReader {
     const lineSums = reader.remaining > 0 && reader.uint8() === 1 ? readLineSums(reader, length) : undefined;
     const isIn =
       length === 0
-        ? store.restoreSegment({ ...facts, bytes: EMPTY_BYTES })
-        : store.restoreFolded(facts, length, records, lineSums, indexed);
+        ? restoreSegment(store, { ...facts, bytes: EMPTY_BYTES })
+        : restoreFolded(store, facts, length, records, lineSums, indexed);
     if (!isIn) throw new MalformedBytes('a sealed segment does not match its header');
     if (!isRaw || length === 0) return;
     const { number, checksum } = facts;

@@ -15,6 +15,7 @@ import { LIMITS } from '../../../base/limits.js';
 import type { Paced } from '../../../base/paced.js';
 import type { GroupMember, PartitionName } from '../../cluster/map/cluster-map.js';
 import type { PartitionStore } from '../../store/segments/partition-store.js';
+import { beginTransfer, restoreSegment } from '../../store/segments/restore-segments.js';
 import { segmentCharge } from '../../store/segments/segment.js';
 import { decodeHeader } from '../codecs/entry-codec.js';
 import { digestOfListings } from '../codecs/transfer-codec.js';
@@ -198,7 +199,7 @@ export class IncomingStream {
       case 'transfer-segment': {
         const { index, image } = message;
         return this.install(from, index, image.number, segmentCharge(image.bytes.length), (store) =>
-          folds === undefined ? store.restoreSegment(image) : folds.install(store, image),
+          folds === undefined ? restoreSegment(store, image) : folds.install(store, image),
         );
       }
       case 'transfer-facts':
@@ -211,7 +212,7 @@ export class IncomingStream {
   private onBegin(from: GroupMember, begin: TransferBegin): void {
     if (this.state !== undefined) return this.abort();
     const store = this.deps.newStore();
-    if (!store.beginTransfer(begin)) return this.abort();
+    if (!beginTransfer(store, begin)) return this.abort();
     const log = this.deps.newLog(begin.index, begin.indexEpoch);
     const header = decodeHeader(begin.header);
     this.state = { store, log, appliedIndex: begin.index, header, notes: new Notes(header.notes) };

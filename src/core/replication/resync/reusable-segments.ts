@@ -10,6 +10,7 @@
 import { finished, type Paced } from '../../../base/paced.js';
 import { hashBytes } from '../../store/segments/byte-hash.js';
 import type { PartitionStore } from '../../store/segments/partition-store.js';
+import { restoreFolded } from '../../store/segments/restore-segments.js';
 import type { SegmentListing, TransferMetadata, TransferReleased } from '../messages.js';
 import type { ParityShards } from '../parity-shards.js';
 
@@ -122,6 +123,6 @@ export class ReusableShards {
     { facts, length, records, lineSums }: TransferMetadata,
   ): boolean {
     if (!this.shards.has(position, facts.number, facts.checksum)) return false;
-    return store.restoreFolded(facts, length, records, lineSums);
+    return restoreFolded(store, facts, length, records, lineSums);
   }
 }

@@ -13,6 +13,7 @@ import type { Predecessor } from '../../store/holes/predecessors.js';
 import { hashBytes } from '../../store/segments/byte-hash.js';
 import { PAGE_BYTES } from '../../store/segments/layout.js';
 import type { PartitionStore } from '../../store/segments/partition-store.js';
+import { restoreSegment } from '../../store/segments/restore-segments.js';
 import type { Segment } from '../../store/segments/segment.js';
 import type { SlabPool } from '../../store/segments/slab-pool.js';
 import type { SegmentListing, TransferMetadata } from '../messages.js';
@@ -132,7 +133,7 @@ export class SegmentCandidates implements ReusableSegments {
     const { bytes } = candidate;
     const isSame = candidate.serial === serial && bytes.length === length;
     const isRight =
-      isSame && hashBytes(bytes, length, 0) === checksum && store.restoreSegment({ ...facts, bytes }, true);
+      isSame && hashBytes(bytes, length, 0) === checksum && restoreSegment(store, { ...facts, bytes }, true);
     if (!isRight) this.refused.add(number);
     this.drop(number);
     return isRight;

@@ -15,6 +15,7 @@ import { LIMITS } from '../../../base/limits.js';
 import type { Paced } from '../../../base/paced.js';
 import type { GroupMember, PartitionName } from '../../cluster/map/cluster-map.js';
 import type { PartitionStore } from '../../store/segments/partition-store.js';
+import { liveRecords } from '../../store/segments/restore-segments.js';
 import type { Segment } from '../../store/segments/segment.js';
 import { copyOfSegment, metadataOf, imageOf, type SegmentImage } from '../../store/segments/segment-image.js';
 import { encodeHeader, type EntryHeader } from '../codecs/entry-codec.js';
@@ -351,7 +352,7 @@ export class TransferStream {
       this.hold({ type: 'transfer-segment', ...name, joinIndex, index, image });
       linkBytes += length;
     } else {
-      const records = retainedAs === 'folded' ? store.liveRecords(number) : new Int32Array(0);
+      const records = retainedAs === 'folded' ? liveRecords(store, number) : new Int32Array(0);
       if (retainedAs === 'folded' && segment.lineSums === undefined) store.table.computeLineSums(segment);
       const lineSums = retainedAs === 'folded' ? segment.lineSums : undefined;
       const facts = metadataOf(segment);

@@ -1,5 +1,5 @@
 /**
- * This module holds the records of one store: the segments, the index over them, and the commands that change both.
+ * This module has the commands that change the segments and the index of one store, which record-lookup.ts reads.
  * Every location is given by the caller, and nothing is decided here. Replicas that execute the same commands hold
  * byte-identical stores with the same `hashOfPartition`, although their underlying memory, index growth phase and pins
  * differ.
@@ -8,7 +8,7 @@
  * `move`) are two steps, because in ecc mode a log lies between them. `rewind` rolls back an uncommitted suffix.
  */
 import { assert } from '../../../base/assert.js';
-import { EMPTY_BYTES, setBytes } from '../../../base/bytes.js';
+import { setBytes } from '../../../base/bytes.js';
 import type { Paced } from '../../../base/paced.js';
 import { ValueCompressor } from '../../compression/value-compressor.js';
 import { RecordContents } from '../compression/record-contents.js';
@@ -16,37 +16,23 @@ import { sweepDueMs } from '../collections/hash-head.js';
 import { applyPlug, type Plug } from '../holes/plug.js';
 import { Predecessors } from '../holes/predecessors.js';
 import { FIRST_TAG, HashIndex, IndexCursor } from '../index/hash-index.js';
-import type { KeyHash } from '../index/key-hash.js';
-import { hashBytes } from './byte-hash.js';
 import type { Clearing } from './clearing.js';
-import { decodeHeadValue, hasExtents, type HeadlessFragment, HeadlessFragments } from './fragments.js';
-import { type Location, type SegmentLayout, locationAt, offsetOf, segmentOf } from './layout.js';
+import { decodeHeadValue, hasExtents, HeadlessFragments } from './fragments.js';
+import { type Location, locationAt, offsetOf, segmentOf } from './layout.js';
 import type { LocationCommands } from './location-commands.js';
 import {
   isDeadKey,
-  isKeyRecord,
   copyWords,
-  isNumbered,
   RECORD_FRAGMENT,
   RECORD_HEAD,
   type RecordKind,
   type RecordRefs,
-  RecordView,
+  type RecordView,
   writeRecord,
 } from './record.js';
-import { countBits, type Head, type Segment, type SegmentClock } from './segment.js';
-import type { SegmentMetadata, SegmentImage } from './segment-image.js';
-import { type SealedListing, SegmentTable } from './segment-table.js';
-import type { SlabPool } from './slab-pool.js';
-
-/**
- * The initial state of a transfer. `opened` is the largest serial, and `headless` lists the fragments without a head.
- */
-export interface TransferStart {
-  readonly opened: number;
-  readonly open: readonly SegmentImage[];
-  readonly headless: readonly HeadlessFragment[];
-}
+import { RecordLookup } from './record-lookup.js';
+import type { Head, Segment } from './segment.js';
+import type { SealedListing, SegmentTable } from './segment-table.js';
 
 /** What is needed to read a large value. The spool of a backup offers it too. */
 export interface RecordSource extends Readonly<
@@ -58,11 +44,7 @@ export interface RecordSource extends Readonly<
   readonly table: Pick<SegmentTable, 'layout'>;
 }
 
-export class PartitionStore implements LocationCommands {
-  readonly table: SegmentTable;
-  readonly pool: SlabPool;
-  readonly hash: KeyHash;
-  index = new HashIndex();
+export class PartitionStore extends RecordLookup implements LocationCommands {
   readonly headless = new HeadlessFragments();
   /** Empty except at a primary. They are not part of the state. */
   readonly predecessors = new Predecessors();
@@ -71,28 +53,14 @@ export class PartitionStore implements LocationCommands {
    * raised by the search for due segments. It is not part of the state: a value of 0 only costs a search.
    */
   nothingDueBeforeMs = 0;
-  /** The record that the last lookup found. It is valid until the next lookup or change. */
-  readonly found = new RecordView();
   /** Decompresses records. The SegmentStore that decides for this store provides it, since replicas never read values. */
   contents = new RecordContents(new ValueCompressor());
-  /** After a failed lookup, the location of a non-local record with the same tag, or 0 if there is none. */
-  unsettled: Location = 0;
-  /**
-   * Keys whose value has a lower version have been flushed: no lookup finds them, and they are not counted. Their
-   * records stay until the expirer reaches them.
-   */
-  liveFrom = 0;
   /** Keys in lower slots have moved to another partition, and are treated as flushed (I75). A primary sets it. */
   movedBelow = 0;
   /** Set from the first clear that is applied here (clear-records.ts). */
   clearing: Clearing | undefined = undefined;
   /** The numbers of the segments that may hold flushed records. */
   readonly flushedIn = new Set<number>();
-  /**
-   * Whether sealed data is verified before it is read, moved or released. This is set at a primary in ecc mode, where
-   * the data can be rebuilt.
-   */
-  verifiesBytes = false;
   /** Whether the other members can be told that a moved record is renewed, as from cluster version 13 on. */
   logsRenewals = false;
   /** Whether a release may omit the records that its entry has moved, as from cluster version 14 on (I146). */
@@ -101,109 +69,6 @@ export class PartitionStore implements LocationCommands {
   logsOverrides = false;
   /** Whether records may be plugged into holes, as in ecc mode from cluster version 15 on (I156). */
   logsPlugs = false;
-  /** Called when a segment has failed verification and its bytes have been dropped. */
-  onDamaged: (number: number) => void = () => undefined;
-  /** Called when a fragment or bucket of the value with this version is found not to exist. */
-  onFragmentMissing: (version: number) => void = () => undefined;
-  private readonly scratch = new RecordView();
-  private lastKey: Uint8Array = EMPTY_BYTES;
-  private lastTag = 0;
-
-  constructor(pool: SlabPool, layout: SegmentLayout, hash: KeyHash, clock?: SegmentClock) {
-    this.pool = pool;
-    this.table = new SegmentTable(pool, layout, clock);
-    this.hash = hash;
-  }
-
-  /**
-   * Returns the tag of `key`, whose bytes must never change. The last key's tag is cached, because a request looks its
-   * key up several times in a row and hashing is most of the cost of a lookup.
-   */
-  keyTag(key: Uint8Array): number {
-    if (key !== this.lastKey) {
-      this.lastTag = this.hash.keyTag(key, 0, key.length);
-      this.lastKey = key;
-    }
-    return this.lastTag;
-  }
-
-  /**
-   * Returns the location of the record for `key[start..end)` and describes it in `found`. Returns 0 if there is none;
-   * see `unsettled`.
-   */
-  find(tag: number, key: Uint8Array, start: number, end: number): Location {
-    const { index, found } = this;
-    this.unsettled = 0;
-    for (let location = index.first(tag); location !== 0; location = index.next(tag)) {
-      if (!this.tryReadAt(location, found)) {
-        this.unsettled = location;
-        continue;
-      }
-      if (!isKeyRecord(found.kind) || found.version < this.liveFrom) continue;
-      if (found.keyEquals(key, start, end)) return location;
-    }
-    return 0;
-  }
-
-  /**
-   * Returns the location of fragment or bucket `number` of the value that `key` received at `version`, and describes it
-   * in `found`. Returns 0 if there is none.
-   */
-  findFragment(key: Uint8Array, keyTag: number, version: number, number: number): Location {
-    const tag = this.hash.fragmentTag(keyTag, version, number);
-    const found = this.found;
-    this.unsettled = 0;
-    for (let location = this.index.first(tag); location !== 0; location = this.index.next(tag)) {
-      if (!this.tryReadAt(location, found)) this.unsettled = location;
-      else if (found.isPartOf(key, version, number)) return location;
-    }
-    if (this.unsettled === 0) this.onFragmentMissing(version);
-    return 0;
-  }
-
-  /** Reads the local record at `location` into `view`. */
-  readAt(location: Location, view: RecordView): void {
-    if (!this.tryReadAt(location, view)) view.read(EMPTY_BYTES, 0);
-  }
-
-  /** Returns false if the record is not local, which means that neither its segment nor a decoded copy is. */
-  tryReadAt(location: Location, view: RecordView): boolean {
-    const segment = this.table.get(segmentOf(location));
-    if (segment.bytes.length > 0) {
-      // Every request passes here, so `segment.read` is inlined.
-      view.read(segment.bytes, offsetOf(location));
-      if (segment.overrides !== undefined) segment.overrideIn(view, offsetOf(location));
-      return true;
-    }
-    const decoded = segment.decodedAt(offsetOf(location));
-    if (decoded === undefined) return false;
-    view.read(decoded.bytes, 0);
-    segment.overrideIn(view, offsetOf(location));
-    return true;
-  }
-
-  /**
-   * Reads a record into `view` and verifies it, like `isReadable`, but also accepts a decoded header. Only the first
-   * HEAD_VALUE_BYTES of the value may be accessed.
-   */
-  readHeader(location: Location, view: RecordView): boolean {
-    if (this.isReadable(location)) return this.tryReadAt(location, view);
-    const segment = this.table.get(segmentOf(location));
-    const header = segment.decodedAt(offsetOf(location), 'header');
-    if (header?.isIntact !== true) {
-      header?.remove();
-      return false;
-    }
-    view.read(header.bytes, 0);
-    segment.overrideIn(view, offsetOf(location));
-    return true;
-  }
-
-  /** Returns the tag under which the record in `view` is indexed. */
-  tagOf(view: RecordView): number {
-    const keyTag = this.hash.keyTag(view.bytes, view.keyStart, view.keyEnd);
-    return isNumbered(view.kind) ? this.hash.fragmentTag(keyTag, view.version, view.number) : keyTag;
-  }
 
   /**
    * Appends a record to an open segment that has space for it, copying the arguments. The record is not visible before
@@ -323,11 +188,6 @@ export class PartitionStore implements LocationCommands {
     return sealed.map(({ number, checksum }) => ({ number, checksum }));
   }
 
-  /** Drops the raw bytes of a sealed segment that has been folded. Its records stay in the index. */
-  dropBytes(number: number): void {
-    this.table.dropBytes(number);
-  }
-
   /** Drops the raw bytes of all sealed segments, and yields after each segment. */
   *dropSealedBytes(): Paced<void> {
     for (const { number, state, heldBytes } of this.table.all()) {
@@ -335,68 +195,6 @@ export class PartitionStore implements LocationCommands {
       if (state === 'sealed' && heldBytes > 0) this.dropBytes(number);
       yield;
     }
-  }
-
-  /**
-   * Returns whether a sealed segment's bytes match its checksum. If not, they are dropped and can be rebuilt. It is
-   * always true where bytes are not verified, as in raft mode, where replicas must decide alike and none can rebuild.
-   */
-  isIntact({ number, isRaw, bytes, length, checksum }: Segment): boolean {
-    if (!this.verifiesBytes) return true;
-    if (!isRaw) return false;
-    if (hashBytes(bytes, length, 0) === checksum) return true;
-    this.dropDamaged(number);
-    return false;
-  }
-
-  private dropDamaged(number: number): void {
-    this.dropBytes(number);
-    this.onDamaged(number);
-  }
-
-  /**
-   * Returns whether the record at `location` is local and intact. If one of its bits has flipped since the segment was
-   * sealed, the segment is dropped and can be rebuilt. An open segment has no checksum to verify against.
-   */
-  isReadable(location: Location): boolean {
-    if (this.isVerified(location)) return true;
-    const segment = this.table.get(segmentOf(location));
-    if (segment.isRaw) this.dropDamaged(segment.number);
-    segment.decodedAt(offsetOf(location))?.remove();
-    return false;
-  }
-
-  /**
-   * Works like `isReadable`, but drops nothing.
-   * @param sizeBytes The record's size, if it has just been read.
-   */
-  isVerified(location: Location, sizeBytes?: number): boolean {
-    const segment = this.table.get(segmentOf(location));
-    if (!segment.isRaw) return segment.decodedAt(offsetOf(location))?.isIntact === true;
-    if (!this.verifiesBytes || segment.state !== 'sealed') return true;
-    const offset = offsetOf(location);
-    if (sizeBytes === undefined) this.scratch.read(segment.bytes, offset);
-    if (segment.matchesSums(offset, sizeBytes ?? this.scratch.sizeBytes)) return true;
-    // A segment from another node has no line sums yet.
-    if (hashBytes(segment.bytes, segment.length, 0) !== segment.checksum) return false;
-    this.table.computeLineSums(segment);
-    return true;
-  }
-
-  /**
-   * Returns whether an intact record starts at `offset`, as read into `view`. A traversal that spans many event-loop
-   * iterations goes astray if a bit flips in a length after the segment was verified. The corrupt bytes are then
-   * dropped, unless they have been repaired since, and the caller restarts the segment.
-   */
-  isRecordAt(segment: Segment, offset: number, view: RecordView): boolean {
-    const location = locationAt(segment.number, offset);
-    const isOne =
-      view.endsWithin(segment.length) &&
-      (!segment.isLive(offset) || (this.index.has(this.tagOf(view), location) && this.isReadable(location)));
-    if (isOne) return true;
-    assert(segment.state === 'sealed' && this.verifiesBytes, 'the records of a segment are contiguous');
-    this.isIntact(segment);
-    return false;
   }
 
   /** Adopts the given checksum for a just-sealed segment whose local bytes do not match it, and drops those bytes. */
@@ -490,99 +288,6 @@ export class PartitionStore implements LocationCommands {
 
   remove(records: RecordRefs): void {
     this.removeFrom(records, 0);
-  }
-
-  /**
-   * Starts to fill an empty store with another replica's segments. The open ones are restored immediately, and sealed
-   * ones later by `restoreSegment`, in any order and interleaved with location commands. It copies everything, and
-   * returns false in the same cases as `restoreSegment`.
-   */
-  beginTransfer({ opened, open, headless }: TransferStart): boolean {
-    assert(this.table.opened === 0, 'a transfer fills an empty store');
-    for (const image of open) if (!this.restoreSegment(image)) return false;
-    this.restoreCounters(opened, headless);
-    return true;
-  }
-
-  /**
-   * Restores one segment of another replica: copies its bytes and indexes its live records. Returns false if the
-   * checksum does not match, a record extends beyond the segment, or the live records do not add up to `liveBytes`. The
-   * store must not be used after that.
-   * @param isVerified Whether the caller has already verified the bytes.
-   */
-  restoreSegment(image: SegmentImage, isVerified = false): boolean {
-    const segment = this.table.restore(image);
-    if (image.state === 'sealed' && !isVerified) {
-      if (hashBytes(segment.bytes, segment.length, 0) !== image.checksum) return false;
-    }
-    return this.indexLive(segment, image.bytes);
-  }
-
-  /**
-   * Like `restoreSegment`, for a sealed segment whose bytes are erasure-coded elsewhere. Returns false if the given
-   * records are not the live ones.
-   * @param records The records as `liveRecords` returns them.
-   * @param length The length of the segment in bytes.
-   * @param index Takes their index entries, if the caller builds the index later.
-   */
-  restoreFolded(
-    metadata: SegmentMetadata,
-    length: number,
-    records: Int32Array,
-    lineSums?: Uint16Array,
-    index: Pick<HashIndex, 'insert'> = this.index,
-  ): boolean {
-    const segment = this.table.restoreDropped(metadata, length);
-    this.table.setLineSums(segment, lineSums);
-    for (let i = 0; i < records.length; i += 2) {
-      const location = records[i + 1] ?? 0;
-      if (segmentOf(location) !== metadata.number || !segment.isLive(offsetOf(location))) return false;
-      index.insert(records[i] ?? 0, location);
-    }
-    return records.length === 2 * countBits(segment.live);
-  }
-
-  /**
-   * Like `restoreSegment`, for a sealed segment whose verified bytes came with it and are erasure-coded here. The bytes
-   * are only read from the image and are not kept. Returns false in the same cases.
-   */
-  restoreCoded(image: SegmentImage): boolean {
-    const segment = this.table.restoreDropped(image, image.bytes.length);
-    this.table.computeLineSums(segment, image.bytes);
-    return this.indexLive(segment, image.bytes);
-  }
-
-  /** Returns the tag and location of each live record of a local segment, as consecutive pairs in offset order. */
-  liveRecords(number: number): Int32Array<ArrayBuffer> {
-    const segment = this.table.get(number);
-    assert(segment.isRaw, 'records are read from local segments');
-    const found: number[] = [];
-    const record = this.scratch;
-    for (let offset = 0; offset < segment.length; offset += record.sizeBytes) {
-      record.read(segment.bytes, offset);
-      if (segment.isLive(offset)) found.push(this.tagOf(record), locationAt(number, offset));
-    }
-    return Int32Array.from(found);
-  }
-
-  /** Finishes a restore. `opened` is the largest serial, and `headless` lists the fragments without a head. */
-  restoreCounters(opened: number, headless: readonly HeadlessFragment[]): void {
-    this.table.restoreOpened(opened);
-    for (const fragment of headless) this.headless.add(fragment);
-  }
-
-  /** Indexes the live records in a segment's bytes. Returns false if they do not match the segment's metadata. */
-  private indexLive(segment: Segment, bytes: Uint8Array): boolean {
-    const record = this.scratch;
-    let liveBytes = 0;
-    for (let offset = 0; offset < bytes.length; offset += record.sizeBytes) {
-      record.read(bytes, offset);
-      if (!record.endsWithin(bytes.length)) return false;
-      if (!segment.isLive(offset)) continue;
-      this.index.insert(this.tagOf(record), locationAt(segment.number, offset));
-      liveBytes += record.sizeBytes;
-    }
-    return liveBytes === segment.liveBytes;
   }
 
   private removeFrom(records: RecordRefs, first: number): void {

@@ -12,6 +12,7 @@
  */
 import { assert } from '../../../base/assert.js';
 import type { HeadlessFragment } from '../segments/fragments.js';
+import { restoreCounters, restoreSegment } from '../segments/restore-segments.js';
 import type { Segment } from '../segments/segment.js';
 import type { SegmentStore } from '../segments/segment-store.js';
 import { imageOf, type SegmentImage } from '../segments/segment-image.js';
@@ -133,7 +134,7 @@ export class SnapshotLoader {
         if (this.expected === undefined) throw corrupt('it does not begin with its header');
         if (this.target.partition.table.maybe(frame.image.number) !== undefined)
           throw corrupt('a segment is duplicated');
-        if (!this.target.partition.restoreSegment(frame.image, true)) throw corrupt('live records do not add up');
+        if (!restoreSegment(this.target.partition, frame.image, true)) throw corrupt('live records do not add up');
         this.loaded++;
         return;
     }
@@ -144,7 +145,7 @@ export class SnapshotLoader {
     if (this.expected !== this.loaded) {
       throw corrupt(`${this.loaded} of ${this.expected ?? 'an unknown number of'} segments were received`);
     }
-    this.target.partition.restoreCounters(this.opened, this.headless);
+    restoreCounters(this.target.partition, this.opened, this.headless);
     restoreDecisionState(this.target, this.decisionState);
   }
 }

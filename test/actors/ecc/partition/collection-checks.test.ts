@@ -5,6 +5,7 @@ import { beforeEach, expect, test } from 'vitest';
 import { fieldsIn } from '../../../../src/core/store/collections/fields.js';
 import { ALWAYS, type KvRequest } from '../../../../src/core/store/requests.js';
 import { bytes, ServedPartition, type Tracked } from './served-partition.js';
+import { liveRecords } from '../../../../src/core/store/segments/restore-segments.js';
 
 const KEY = bytes('hash');
 const FIELDS = 6_000;
@@ -49,7 +50,7 @@ test('a flipped bit is detected, and its segment is rebuilt first', async () => 
   const sealed = [...partition.table.all()].filter(({ state }) => state === 'sealed');
   for (const segment of sealed) partition.table.computeLineSums(segment);
   const damaged = sealed.findLast(({ liveBytes }) => liveBytes > 0);
-  const [, location = 0] = partition.liveRecords(damaged?.number ?? 0);
+  const [, location = 0] = liveRecords(partition, damaged?.number ?? 0);
   partition.readAt(location, partition.found);
   partition.found.value().fill(8, 100, 101);
   const read = served.execute(ALL);

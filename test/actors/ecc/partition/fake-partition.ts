@@ -65,6 +65,7 @@ export class FakePartition implements PrimaryPartition {
     return this.commitIndex;
   }
 
+  readonly versions = this;
   readonly completions = new CompletionTable();
   readonly recorded: PrimaryPartition['recorded'] = (_id, _key, write) => write();
   readonly logCompletions = (changes: Uint8Array): void => this.completions.apply(changes);

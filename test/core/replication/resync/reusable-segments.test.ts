@@ -9,6 +9,7 @@ import { ReusableShards } from '../../../../src/core/replication/resync/reusable
 import { SegmentCandidates } from '../../../../src/core/replication/resync/segment-candidates.js';
 import { hashBytes } from '../../../../src/core/store/segments/byte-hash.js';
 import type { PartitionStore } from '../../../../src/core/store/segments/partition-store.js';
+import { liveRecords, restoreSegment } from '../../../../src/core/store/segments/restore-segments.js';
 import { copyOfSegment, metadataOf } from '../../../../src/core/store/segments/segment-image.js';
 import { SlabPool } from '../../../../src/core/store/segments/slab-pool.js';
 import { hashOfPartition } from '../../../../src/core/store/snapshot/state-hash.js';
@@ -28,7 +29,7 @@ function filled(): PartitionStore {
 /** Copies the metadata of a segment as a message would, so that the store may change afterwards. */
 function metadataMessage(store: PartitionStore, number: number, form: 'raw' | 'folded' = 'raw'): TransferMetadata {
   const { length } = store.table.get(number);
-  const records = form === 'folded' ? store.liveRecords(number) : new Int32Array(0);
+  const records = form === 'folded' ? liveRecords(store, number) : new Int32Array(0);
   const facts = metadataOf(store.table.get(number));
   return { type: 'transfer-facts', group: 0, position: 0, joinIndex: 1, index: 1, facts, length, records };
 }
@@ -75,7 +76,7 @@ describe('raw segments that a data holder has kept', () => {
   it('become the segments of another store, with the records that are live by then', () => {
     const messages = listed.map(({ number }) => metadataMessage(before, number));
     const sent = emptyPartition();
-    for (const { number } of listed) sent.restoreSegment(copyOfSegment(before.table.get(number)));
+    for (const { number } of listed) restoreSegment(sent, copyOfSegment(before.table.get(number)));
     before.clear();
     expect(decidedBy(candidates, listed)).toEqual(listed.map(({ number }) => number));
     const store = emptyPartition();
@@ -196,7 +197,7 @@ describe('shards that a parity holder has kept', () => {
     expect(hashBytes(primary.table.get(number).bytes, primary.table.get(number).length, 0)).toBe(checksum);
     for (const listing of listOf(0)) {
       const { bytes, length } = primary.table.get(listing.number);
-      raw.restoreSegment({ ...metadataOf(primary.table.get(listing.number)), bytes: bytes.slice(0, length) });
+      restoreSegment(raw, { ...metadataOf(primary.table.get(listing.number)), bytes: bytes.slice(0, length) });
       raw.dropBytes(listing.number);
     }
     expect(hashOfPartition(folded)).toBe(hashOfPartition(raw));

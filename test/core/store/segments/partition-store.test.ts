@@ -4,6 +4,7 @@ import { SipKeyHash } from '../../../../src/core/store/index/key-hash.js';
 import { locationAt, offsetOf, segmentOf } from '../../../../src/core/store/segments/layout.js';
 import { PartitionStore } from '../../../../src/core/store/segments/partition-store.js';
 import { RECORD_VALUE, recordBytes, RecordRefs } from '../../../../src/core/store/segments/record.js';
+import { restoreSegment } from '../../../../src/core/store/segments/restore-segments.js';
 import { NO_STRIPE } from '../../../../src/core/store/segments/segment.js';
 import { copyOfSegment } from '../../../../src/core/store/segments/segment-image.js';
 import { SlabPool } from '../../../../src/core/store/segments/slab-pool.js';
@@ -151,10 +152,10 @@ describe('the partition store', () => {
     store.open(1);
     put(store, 1, 'k', 'v');
     const image = copyOfSegment(store.table.get(1));
-    expect(emptyStore().restoreSegment(image)).toBe(true);
+    expect(restoreSegment(emptyStore(), image)).toBe(true);
     // The length of the key, as a varint: two billion bytes.
     image.bytes.set([0xff, 0xff, 0xff, 0xff, 0x07], 1);
-    expect(emptyStore().restoreSegment(image)).toBe(false);
+    expect(restoreSegment(emptyStore(), image)).toBe(false);
   });
 
   it('allocates an open segment in doubling steps, zeroed after the last record', () => {
