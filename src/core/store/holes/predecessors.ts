@@ -26,6 +26,9 @@ export class Predecessor {
     this.pool = pool;
     this.block = pool.allocate(sizeBytes);
     setBytes(this.block.bytes, bytesOfWords(words), 0);
+    // Like a retained segment, the block belongs to no table, so only a pin holds it.
+    pool.pin(this.block);
+    pool.free(this.block);
     this.delta = { records, words: this.block.words };
     this.successorWords = successor.words;
     this.unpinSuccessor = successor.pin();
@@ -55,7 +58,7 @@ export class Predecessor {
 
   release(): void {
     if (--this.holders > 0) return;
-    this.pool.free(this.block);
+    this.pool.unpin(this.block);
     this.unpinSuccessor();
   }
 }
