@@ -53,6 +53,8 @@ function featuresIn(message: DataMessage): readonly Feature[] {
       clear: () => features.push('clearedRecords'),
       discard: () => features.push('clearedRecords'),
       override: () => features.push('expiryOverrides'),
+      plug: () => features.push('plugs'),
+      drop: () => features.push('plugs'),
       // The bytes of a sparse release are assembled outside its entry.
       release: (_number, _checksum, bytes) => bytes.buffer !== entry.buffer && features.push('sparseReleases'),
     });

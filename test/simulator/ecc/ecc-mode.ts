@@ -43,12 +43,14 @@ import { MemoryChecker } from './invariants/memory-checker.js';
 import { MigrationChecker } from './invariants/migration-checker.js';
 import { checkMove } from './invariants/move-checker.js';
 import { ParityChecker } from './invariants/parity-checker.js';
+import { PlugChecker } from './invariants/plug-checker.js';
 import { ReleaseChecker } from './invariants/release-checker.js';
 import { SealedSegments } from './invariants/sealed-segments.js';
 import { ShardChecker } from './invariants/shard-checker.js';
 import { ReportedLimits } from './invariants/reported-limits.js';
 import { checkSuccessor, checkShares } from './invariants/share-checker.js';
 import { StateChecker } from './invariants/state-checker.js';
+import { StripeChecker } from './invariants/stripe-checker.js';
 import { LossOracle } from './loss-oracle.js';
 import { PowerCuts } from './power-cuts.js';
 import { Reshapes } from './reshapes.js';
@@ -117,6 +119,8 @@ export class EccMode implements SimMode, EccCluster {
   private readonly sealed = new SealedSegments();
   private readonly parity: ParityChecker;
   private readonly decodability: DecodabilityChecker;
+  private readonly plugs: PlugChecker;
+  private readonly stripes: StripeChecker;
   private readonly losses: DeclaredLosses;
   /** The commands that have changed the map, in their order. */
   readonly commands: MapCommand[] = [];
@@ -240,6 +244,9 @@ export class EccMode implements SimMode, EccCluster {
       segmentFlips,
       isStrict,
     });
+    this.stripes = new StripeChecker(this, this.logs, isStrict);
+    const onStripeChanged = (group: number, number: number): void => this.stripes.check(group, number);
+    this.plugs = new PlugChecker({ cluster: this, segmentFlips, onStripeChanged });
   }
 
   // ------------------------------------------------------------------ EccCluster
@@ -365,6 +372,7 @@ export class EccMode implements SimMode, EccCluster {
       this.logs.check(proc, partitions);
       this.powerCuts.check(proc);
       this.releases.check(proc, partitions);
+      this.plugs.check(proc, partitions);
       this.states.check(proc, partitions);
       this.parity.check(proc);
       this.segmentFlips.check(proc);
@@ -460,6 +468,7 @@ export class EccMode implements SimMode, EccCluster {
       'states compared at equal index': this.states.comparisons,
       'segments sealed': this.sealed.count,
       'parity shards computed anew': this.parity.checked,
+      'stripes checked while their parity shards disagreed': this.stripes.disagreements,
       'flipped bits mended': this.flips.repaired,
       'flipped bits of segments mended': this.segmentFlips.repaired,
       'segments freed': this.releases.releases,

@@ -14,6 +14,10 @@ export class EntryCounts {
     'entries of partitions with large values': 0,
     'records moved by cleaning': 0,
     'records moved while a member was out': 0,
+    'segments plugged': 0,
+    'segments plugged while a member was out': 0,
+    'segments plugged while a node learned': 0,
+    'open segments merged': 0,
     'records removed as expired': 0,
     'records removed as expired while a member was out': 0,
     'values evicted': 0,
@@ -36,12 +40,19 @@ export class EntryCounts {
     const group = groupOf(this.cluster.map, groupId);
     const isDegraded = group !== undefined && group.inSync.length < group.holders.length;
     if (isDegraded) known['entries committed while a member was out']++;
-    if (group !== undefined && group.joining.length > 0) known['entries committed while a node learned']++;
+    const isLearning = group !== undefined && group.joining.length > 0;
+    if (isLearning) known['entries committed while a node learned']++;
     const { largeValues } = visitEntry(entry, {
       move: () => {
         known['records moved by cleaning']++;
         if (isDegraded) known['records moved while a member was out']++;
       },
+      plug: () => {
+        known['segments plugged']++;
+        if (isDegraded) known['segments plugged while a member was out']++;
+        if (isLearning) known['segments plugged while a node learned']++;
+      },
+      drop: () => known['open segments merged']++,
       remove: (records, reason) => {
         if (reason === 'evict') known['values evicted']++;
         if (reason === 'evict' && isDegraded) known['values evicted while a member was out']++;

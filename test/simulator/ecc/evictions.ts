@@ -10,7 +10,7 @@
  */
 import { visitEntry } from '../../../src/core/replication/codecs/entry-codec.js';
 import { decodeHeadValue } from '../../../src/core/store/segments/fragments.js';
-import type { Location } from '../../../src/core/store/segments/layout.js';
+import { type Location, locationAt } from '../../../src/core/store/segments/layout.js';
 import {
   isNumbered,
   RECORD_HEAD,
@@ -55,6 +55,12 @@ export class Evictions {
     visitEntry(entry, {
       put: (to, _tag, _supersedes, record) => store(to, record),
       move: (to, _from, _tag, record) => store(to, record),
+      plug: ({ source, target, records }) => {
+        for (const record of records) {
+          const [moved, to] = [placed.get(locationAt(source, record.from)), locationAt(target, record.to)];
+          if (moved !== undefined) placed.set(to, { ...moved, index, before: placed.get(to) });
+        }
+      },
       remove: (records, reason) => {
         if (reason === 'evict') this.onEvicted(name, placed, records);
       },

@@ -28,6 +28,8 @@ const LENGTHS_BYTES = 4;
 
 export class SegmentFlips {
   private readonly flips = new Set<SegmentFlip>();
+  /** Includes those that are repaired. */
+  private readonly history: SegmentFlip[] = [];
   private readonly view = new RecordView();
   private repairedCount = 0;
 
@@ -62,6 +64,7 @@ export class SegmentFlips {
     const isCache = proc.replicas.get(group)?.parity !== undefined;
     const flip = { proc, group, position, number, checksum, isCache, at, wrong };
     this.flips.add(flip);
+    this.history.push(flip);
     return flip;
   }
 
@@ -75,6 +78,11 @@ export class SegmentFlips {
       if (flip.proc === proc && flip.group === group && flip.number === number) return true;
     }
     return false;
+  }
+
+  /** Returns whether a bit has ever flipped in a node's part of the stripe. */
+  hasHit(proc: EccProcess, group: number, number: number): boolean {
+    return this.history.some((flip) => flip.proc === proc && flip.group === group && flip.number === number);
   }
 
   /** Runs after each event-loop iteration of the node. */

@@ -29,7 +29,7 @@ export const DAMAGE_MUTATIONS = [
         put: 'this.retained.add({ number, serial, checksum, bytes: bytes.fill(0, 100, 101) }, pool);',
       },
       {
-        file: 'src/core/replication/resync/reusable-segments.ts',
+        file: 'src/core/replication/resync/segment-candidates.ts',
         find: 'isSame && hashBytes(bytes, length, 0) === checksum && ',
         put: 'isSame && ',
       },
@@ -39,8 +39,8 @@ export const DAMAGE_MUTATIONS = [
     name: 'corrupt-fold-recorded',
     breaks: 'I111 d: a segment that fails its checksum is owed',
     scenario: 'a bit flips in a segment that a worker is to fold',
-    file: 'src/core/replication/parity-shards.ts',
-    find: 'if (isIntact) continue;',
-    put: "if (isIntact || change.type === 'fold') continue;",
+    file: 'src/core/replication/deferred-folds.ts',
+    find: 'if (!isIntact) corrupt.push(change);',
+    put: "if (!isIntact && change.type !== 'fold') corrupt.push(change);",
   },
 ];

@@ -79,8 +79,8 @@ export const JOURNAL_MUTATIONS = [
   {
     name: 'versions-given-again',
     breaks: 'I32: no version is given twice',
-    file: 'src/core/replication/primary.ts',
-    find: 'return index + (this.configuration.undone ?? 0) * UNDONE_VERSIONS;',
+    file: 'src/core/replication/key-versions.ts',
+    find: 'return index + this.undone * UNDONE_VERSIONS;',
     put: 'return index;',
   },
   {

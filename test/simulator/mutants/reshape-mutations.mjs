@@ -159,7 +159,7 @@ export const RESHAPE_MUTATIONS = [
     name: 'moved-keys-counted',
     breaks: 'I75: the counts of moved keys are subtracted',
     scenario: 'scans and counts run during a reshape',
-    file: 'src/core/replication/primary.ts',
+    file: 'src/core/replication/moved-keys.ts',
     find: 'if (moved !== undefined) subtractTotals(store.values, moved);',
     put: '',
   },

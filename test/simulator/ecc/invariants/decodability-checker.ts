@@ -1,7 +1,7 @@
 /**
  * Checks I10: after any loss of members that leaves k in sync, every sealed segment can be rebuilt from the survivors.
  * It inspects only quiescent groups, since a rebuild may have to wait for work in flight, and tries all sets of k
- * members by brute force.
+ * members by brute force. stripe-checker.ts covers the stripes whose plugs are in flight.
  */
 import { codeOf, type Group, kOf, primaryOf, sameMember } from '../../../../src/core/cluster/map/cluster-map.js';
 import { setOf } from '../../../../src/core/erasure/erasure-code.js';
@@ -203,7 +203,7 @@ function shardOf(proc: EccProcess, group: number, number: number): ParityShard[]
 }
 
 /** Returns all subsets of that size. */
-function subsets<T>(items: readonly T[], size: number): readonly (readonly T[])[] {
+export function subsets<T>(items: readonly T[], size: number): readonly (readonly T[])[] {
   if (size === 0) return [[]];
   return items.flatMap((item, i) => subsets(items.slice(i + 1), size - 1).map((rest) => [item, ...rest]));
 }

@@ -47,7 +47,7 @@ export class MemoryChecker {
       this.checkIndex(proc, name, state.store);
       this.checkCount++;
     }
-    // Retained segments are in the pool, but in no replica.
+    // Retained segments and the deltas of predecessors are in the pool, but in no table.
     const pool = proc.restoredImages.isSettled ? proc.memory?.pool : undefined;
     if (pool !== undefined) this.expect(proc, 'blocks of the pool', pool.blockBytes - pool.lingeringBytes, blockBytes);
   }

@@ -1,7 +1,7 @@
 /**
- * Checks I9: a primary frees the bytes and the number of a released segment only after every member has applied the
- * release. It inspects every primary after every event-loop iteration of its node. A segment whose release had begun
- * and that is now gone was freed in that iteration.
+ * Checks I9: a primary frees the bytes and the number of a released or dropped segment only after every member has
+ * applied that command. It inspects every primary after every event-loop iteration of its node. A segment whose release
+ * had begun and that is now gone was freed in that iteration.
  *
  * Checks I147: a member has discarded only empty segments, and no longer has one in a shard once its discard is logged.
  */
@@ -68,7 +68,7 @@ export class ReleaseChecker {
       const segment = table.maybe(number);
       if (segment?.state === 'releasing' && segment.serial === serial) continue;
       known.delete(number);
-      const isRolledBack = segment?.state === 'sealed' && segment.serial === serial;
+      const isRolledBack = segment?.serial === serial;
       if (!isRolledBack) this.onFreed(proc, partition, number, index);
     }
     for (const { number, serial, state: phase } of table.all()) {
@@ -103,7 +103,7 @@ function releaseOf({ log }: PartitionState, number: number): number | undefined 
     if (entry === undefined) return undefined;
     let found = false;
     const release = (segment: number): boolean => (found ||= segment === number);
-    visitEntry(entry.bytes, { release, discard: release });
+    visitEntry(entry.bytes, { release, discard: release, drop: release });
     if (found) return index;
   }
   return undefined;

@@ -1,10 +1,11 @@
 /**
- * Records the exact bytes of the segments that primaries have sealed. They are copied from the primary's memory, or
- * reconstructed from its committed entries if a segment was sealed, folded and dropped within one event-loop iteration.
+ * Records the exact bytes of the segments that primaries have sealed or plugged. They are copied from the primary's memory,
+ * or reconstructed from its committed entries if a segment was gone again within one event-loop iteration.
  */
 
 import { visitEntry } from '../../../../src/core/replication/codecs/entry-codec.js';
 import type { PartitionState } from '../../../../src/core/replication/partition-state.js';
+import { addDelta } from '../../../../src/core/store/holes/delta.js';
 import { hashBytes } from '../../../../src/core/store/segments/byte-hash.js';
 import { type Location, offsetOf, segmentOf } from '../../../../src/core/store/segments/layout.js';
 import type { PartitionView } from '../ecc-process.js';
@@ -31,9 +32,14 @@ export class SealedSegments {
       if (this.lastIndexSeen.get(state) === state.log.lastIndex) continue;
       this.lastIndexSeen.set(state, state.log.lastIndex);
       for (const segment of state.store.table.all()) {
-        if (segment.state === 'open' || !segment.isRaw) continue;
+        if (!segment.isShard || !segment.isRaw) continue;
         const key = keyOf(name, segment.number, segment.checksum);
         if (!this.copies.has(key)) this.copies.set(key, segment.bytes.slice(0, segment.length));
+      }
+      for (const predecessor of state.store.predecessors.all()) {
+        const { number, checksum } = predecessor.segment;
+        if (this.find(name, number, checksum) === undefined)
+          this.addIfIntact(name, number, checksum, predecessor.bytes);
       }
     }
   }
@@ -55,10 +61,21 @@ export class SealedSegments {
           if (offset + record.length <= length) bytes.set(record, offset);
         }
         this.open.delete(`${name}/${number}`);
-        const key = keyOf(name, number, expected);
-        if (!this.copies.has(key) && hashBytes(bytes, length, 0) === expected) this.copies.set(key, bytes);
+        this.addIfIntact(name, number, expected, bytes);
+      },
+      drop: (number) => void this.open.delete(`${name}/${number}`),
+      plug: (plug) => {
+        const bytes = this.find(name, plug.target, plug.checksum)?.slice();
+        if (bytes === undefined) return;
+        addDelta(new Int32Array(bytes.buffer), plug);
+        this.addIfIntact(name, plug.target, plug.successorChecksum, bytes);
       },
     });
+  }
+
+  private addIfIntact(name: string, number: number, checksum: number, bytes: Uint8Array): void {
+    const key = keyOf(name, number, checksum);
+    if (!this.copies.has(key) && hashBytes(bytes, bytes.length, 0) === checksum) this.copies.set(key, bytes);
   }
 
   /** Up to the segment's length; undefined if no primary was seen to seal it. */

@@ -1,0 +1,182 @@
+/**
+ * Checks I156 at the primaries: what each plug takes as its target and changes in it, and that the predecessor is served
+ * until every member has applied the plug. parity-checker.ts and state-checker.ts verify what the other members make of it.
+ */
+import { bytesEqual } from '../../../../src/base/bytes.js';
+import {
+  groupOf,
+  type GroupMember,
+  inSyncMember,
+  kOf,
+  membersOf,
+} from '../../../../src/core/cluster/map/cluster-map.js';
+import type { Primary } from '../../../../src/core/replication/primary.js';
+import { EntryRecorder } from '../../../../src/core/replication/recorded-store.js';
+import type { Plug } from '../../../../src/core/store/holes/plug.js';
+import { hashBytes } from '../../../../src/core/store/segments/byte-hash.js';
+import { RecordView } from '../../../../src/core/store/segments/record.js';
+import type { Segment } from '../../../../src/core/store/segments/segment.js';
+import { type EccCluster, processOf } from '../ecc-cluster.js';
+import type { EccProcess, PartitionView } from '../ecc-process.js';
+import type { SegmentFlips } from '../segment-flips.js';
+
+const MAX_PREDECESSORS = 32;
+
+/** A plug that some member may not have applied. */
+interface PendingPlug {
+  readonly index: number;
+  readonly checksum: number;
+  /** The predecessor's. */
+  readonly bytes: Uint8Array;
+  /** The members of its time, which include the primary, that had not applied it at the last check. */
+  lagging: readonly GroupMember[];
+}
+
+interface Watched {
+  readonly proc: EccProcess;
+  readonly partition: PartitionView;
+  /** By the number of the target. */
+  readonly pending: Map<number, PendingPlug>;
+}
+
+interface StoredRecord {
+  readonly bytes: Uint8Array;
+  readonly expiresAtMs: number;
+}
+
+export interface PlugCheckerDeps {
+  readonly cluster: EccCluster;
+  readonly segmentFlips: SegmentFlips;
+  /** Called each time that a member has applied a plug. */
+  readonly onStripeChanged: (group: number, number: number) => void;
+}
+
+export class PlugChecker {
+  private readonly deps: PlugCheckerDeps;
+  private readonly watched = new Map<Primary, Watched>();
+
+  constructor(deps: PlugCheckerDeps) {
+    this.deps = deps;
+  }
+
+  /** Runs after each event-loop iteration of the node. */
+  check(proc: EccProcess, partitions: readonly PartitionView[]): void {
+    for (const partition of partitions) {
+      const primary = partition.replica.primary(partition.position);
+      if (primary?.serving === true && !this.watched.has(primary))
+        this.watch(primary, { proc, partition, pending: new Map() });
+    }
+    for (const [primary, watched] of this.watched) {
+      const { group, position } = watched.partition;
+      const isPrimary = watched.proc.thread.alive && watched.proc.replicas.get(group)?.primary(position) === primary;
+      if (!isPrimary) this.watched.delete(primary);
+      else
+        for (const [number, plug] of watched.pending) this.checkPending(watched, number, plug, watched.proc === proc);
+    }
+  }
+
+  /** Only the moment of the command shows which records were live. */
+  private watch(primary: Primary, watched: Watched): void {
+    const recorder = primary.store.commands;
+    if (!(recorder instanceof EntryRecorder)) throw new TypeError('a primary records its commands');
+    const { table } = watched.partition.state.store;
+    const execute = recorder.plug.bind(recorder);
+    this.watched.set(primary, watched);
+    recorder.plug = (plug) => {
+      const target = table.get(plug.target);
+      const { checksum, length, currentBlock } = target;
+      const bytes = target.bytes.slice(0, length);
+      if (primary.isActing) this.fail(watched, plug.target, 'f: only a data holder issues plugs');
+      this.checkTarget(watched, target);
+      const expected = recordsAfter(plug, table.get(plug.source), target);
+      execute(plug);
+      const successor = table.get(plug.target);
+      if (successor === target || successor.currentBlock === currentBlock || successor.length !== length)
+        this.fail(watched, plug.target, 'a successor is a new segment of the same length');
+      if (!areSame(liveRecordsOf(successor), expected))
+        this.fail(watched, plug.target, 'a successor has the live records of its predecessor and the plugged ones');
+      const index = watched.partition.state.log.lastIndex + recorder.pieceCount + 1;
+      const group = watched.proc.group(watched.partition.group);
+      const lagging = group === undefined ? [] : membersOf(group, kOf(group), watched.partition.position);
+      watched.pending.set(plug.target, { index, checksum, bytes, lagging });
+    };
+  }
+
+  private checkTarget(watched: Watched, { number, bytes, length, checksum, liveBytes, beforeDrop }: Segment): void {
+    const unapplied = [...watched.pending].filter(([, plug]) => this.laggingOf(watched, plug).length > 0);
+    if (unapplied.some(([other]) => other === number))
+      this.fail(watched, number, 'a: a number is plugged again only when all members have applied its last plug');
+    if (unapplied.length >= MAX_PREDECESSORS) this.fail(watched, number, `a: at most ${MAX_PREDECESSORS} predecessors`);
+    if (hashBytes(bytes, length, 0) !== checksum) this.fail(watched, number, 'b: a target matches its checksum');
+    if (liveBytes === 0) this.fail(watched, number, 'b: a target has live records');
+    if (beforeDrop !== undefined) this.fail(watched, number, 'c: a segment that a backup has yet to send is no target');
+  }
+
+  private checkPending(watched: Watched, number: number, plug: PendingPlug, hasPrimaryRun: boolean): void {
+    const { proc, partition, pending } = watched;
+    const lagging = this.laggingOf(watched, plug);
+    if (lagging.length < plug.lagging.length) this.deps.onStripeChanged(partition.group, number);
+    plug.lagging = lagging;
+    if (lagging.length === 0) return void pending.delete(number);
+    if (!hasPrimaryRun) return;
+    const served = partition.replica.shardsOf(number).data.find(({ checksum }) => checksum === plug.checksum);
+    // The predecessor is computed from the successor, with any bit that has flipped there.
+    const mayDiffer = this.deps.segmentFlips.hasHit(proc, partition.group, number);
+    if (served === undefined || !(mayDiffer || bytesEqual(served.bytes, plug.bytes)))
+      this.fail(watched, number, 'a: the predecessor is served until all members have applied the plug');
+  }
+
+  /** A removed or dead member holds nothing that may be used. */
+  private laggingOf({ partition: { group, position } }: Watched, { lagging, index }: PendingPlug): GroupMember[] {
+    const { cluster } = this.deps;
+    const newest = groupOf(cluster.map, group);
+    return lagging.filter((member) => {
+      if (newest === undefined || inSyncMember(newest, member.nodeId)?.incarnation !== member.incarnation) return false;
+      return (processOf(cluster, member)?.state(group, position)?.appliedIndex ?? Infinity) < index;
+    });
+  }
+
+  private fail({ proc, partition }: Watched, number: number, rule: string): void {
+    const name = /^.:/.test(rule) ? `I156 ${rule}` : `I156: ${rule}`;
+    this.deps.cluster.fail(name, `${proc.host}, segment ${number} of partition ${partition.name}`);
+  }
+}
+
+/** Returns the live records that the successor must have, by offset. */
+function recordsAfter(
+  { records }: Plug,
+  source: Segment,
+  target: Segment,
+): ReadonlyMap<number, StoredRecord> | undefined {
+  const [kept, moved] = [liveRecordsOf(target), liveRecordsOf(source)];
+  for (const { from, to } of records) {
+    const record = moved?.get(from);
+    if (record === undefined || kept?.has(to) !== false) return undefined;
+    kept.set(to, record);
+  }
+  return kept;
+}
+
+/** Returns copies by offset, or undefined if the records do not fill the segment exactly. */
+function liveRecordsOf(segment: Segment): Map<number, StoredRecord> | undefined {
+  const records = new Map<number, StoredRecord>();
+  const view = new RecordView();
+  for (let offset = 0; offset < segment.length; offset += view.sizeBytes) {
+    segment.read(offset, view);
+    if (!view.endsWithin(segment.length)) return undefined;
+    if (segment.isLive(offset))
+      records.set(offset, {
+        bytes: segment.bytes.slice(offset, offset + view.sizeBytes),
+        expiresAtMs: view.expiresAtMs,
+      });
+  }
+  return records;
+}
+
+function areSame(a: ReadonlyMap<number, StoredRecord> | undefined, b: typeof a): boolean {
+  if (a === undefined || a.size !== b?.size) return false;
+  return [...a].every(([offset, { bytes, expiresAtMs }]) => {
+    const other = b.get(offset);
+    return other?.expiresAtMs === expiresAtMs && bytesEqual(other.bytes, bytes);
+  });
+}
