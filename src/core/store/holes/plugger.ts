@@ -71,7 +71,7 @@ export class Plugger {
   plugVictim(victim: Segment): number {
     const { liveBytes } = victim;
     if (!this.mayPlug || liveBytes === 0 || this.planned.has(victim)) return 0;
-    const first = this.bestTarget(targetShareBeside(victim), (segment) => segment !== victim);
+    const first = this.bestTarget(victim, targetShareBeside(victim));
     const plan = first && this.plan(victim, first, targetShareBeside(victim));
     if (plan !== undefined) this.execute(victim, plan);
     return liveBytes - victim.liveBytes;
@@ -91,7 +91,7 @@ export class Plugger {
     const { limiter, placement } = this.deps;
     const maxMovedBytes = MAX_MOVED_SHARE * head.length;
     const share = MERGED_SHARE[limiter.isAmple || limiter.hasRoomForDead ? 'ample' : 'scarce'];
-    const first = this.bestTarget(share, () => true);
+    const first = this.bestTarget(head, share);
     if (first === undefined && head.liveBytes > maxMovedBytes) return;
     const plan = this.plan(head, first, first === undefined ? Infinity : targetShareBeside(first));
     if (plan === undefined || plan.planner.waitingBytes > Math.max(maxMovedBytes, head.liveBytes / 2)) return;
@@ -117,9 +117,9 @@ export class Plugger {
     if (records === undefined) return undefined;
     const planner = new PlugPlanner(records);
     const targets = new Map<Segment, readonly Placed<SourceRecord>[]>();
-    const visited = new Set([source]);
+    const visited = new Set<Segment>();
     let [budgetBytes, misses] = [MAX_TARGETS * store.table.layout.largestBytes, 0];
-    for (let target = first; target !== undefined; target = this.bestTarget(minShare, (each) => !visited.has(each))) {
+    for (let target = first; target !== undefined; target = this.bestTarget(source, minShare, visited)) {
       if (store.predecessors.size + targets.size >= MAX_PREDECESSORS) break;
       const minBytes = MIN_PLUGGED_SHARE * target.length;
       if (planner.waitingBytes < minBytes) break;
@@ -160,13 +160,14 @@ export class Plugger {
   }
 
   /** Returns the segment with the most dead bytes that may be a target, if more than `minShare` of it is usable. */
-  private bestTarget(minShare: number, accepts: (segment: Segment) => boolean): Segment | undefined {
+  private bestTarget(source: Segment, minShare: number, visited?: ReadonlySet<Segment>): Segment | undefined {
     const { store, limiter } = this.deps;
-    const needsProtected = tracksReads(limiter.policy);
+    const needsProtected = tracksReads(limiter.policy) && source.isProtected;
     if (store.predecessors.size >= MAX_PREDECESSORS) return undefined;
     return store.table.sparsest.best(minShare, (segment) => {
       const { number, length, liveBytes } = segment;
-      if (!segment.isCleanable || (needsProtected && !segment.isProtected) || !accepts(segment)) return false;
+      if (segment === source || visited?.has(segment) === true) return false;
+      if (!segment.isCleanable || (needsProtected && !segment.isProtected)) return false;
       // I156 a to c.
       if (store.predecessors.get(number) !== undefined) return false;
       if (liveBytes === 0) return false;

@@ -283,7 +283,9 @@ export class Cleaner {
     const minBytes = Math.max(MIN_DEAD_SEGMENTS * layout.largestBytes, writtenBytes * (1 - BUSY_LIVE_SHARE));
     const maxBytes = Math.max(minBytes, writtenBytes * (1 - (isSmall ? SMALL_STORE_LIVE_SHARE : MIN_LIVE_SHARE)));
     // The limit is checked last, because that queries all groups of the node.
-    if (deadBytes > maxBytes || this.limiter.isTight) return true;
+    if (deadBytes > maxBytes) return true;
+    // A denser store has too few holes for the records of a victim.
+    if (this.limiter.isTight) return deadBytes > writtenBytes * MIN_DEAD_SHARE || !this.limiter.mayPlug;
     if (liveBytes >= writtenBytes * TARGET_LIVE_SHARE) return false;
     const exceedsAllowance = !isSmall && deadBytes > Math.max(minBytes, this.toleratedDeadBytes);
     return (exceedsAllowance || !this.limiter.isAmple) && !this.limiter.hasRoomForDead;

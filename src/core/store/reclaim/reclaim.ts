@@ -31,6 +31,8 @@ const DEAD_PER_EVICTABLE: Readonly<Record<Exclude<EvictionPolicy, 'noeviction'>,
   'volatile-lru': 1 / 8,
   ttl: 1 / 16,
 };
+/** The most that a store tolerates while it reuses holes, which makes cleaning cheap. About half as much stays dead. */
+const PLUGGED_DEAD_SHARE = 1 / 16;
 /** The share of free segment numbers above which a store compacts its stripes for members that are short of memory. */
 export const COMPACTED_GAP_SHARE = 1 / 32;
 /** The expiry budget in a segment that was fetched for expiry, which amounts to a pause of a few milliseconds. */
@@ -135,7 +137,8 @@ export class Reclaim {
 
   /** See `toleratedDeadShare`. */
   get minDeadShare(): number {
-    return toleratedDeadShare(this.deps.limiter.policy, this.evictableShare);
+    const { policy, mayPlug } = this.deps.limiter;
+    return Math.min(toleratedDeadShare(policy, this.evictableShare), mayPlug ? PLUGGED_DEAD_SHARE : 1);
   }
 
   /** The share of the live bytes that a policy other than `noeviction` may evict. */
