@@ -371,6 +371,12 @@ export const METRICS = {
     help: 'Bytes of records that this node rewrote as a primary during cleaning and eviction; ecc mode.',
     labels: [],
   },
+  pluggedBytes: {
+    type: 'counter',
+    name: 'dcache_plugged_bytes_total',
+    help: 'Bytes of records that this node put into the holes of sealed segments as a primary; ecc mode.',
+    labels: [],
+  },
   transactions: {
     type: 'counter',
     name: 'dcache_cross_partition_transactions_total',

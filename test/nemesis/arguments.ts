@@ -29,6 +29,8 @@ of all requests is judged by the checker of linearizability.
                       replies, with nearly full memory, compression, floods, lost disks, backups, reshapes and membership changes at once.
                       It needs redis-server, and defaults to 4 nodes, RS(2,1) and --reshape 3+1. Even seeds use --persist always
   --full              with --combined, fills the memory so far that nodes evict
+  --overwrites        in ecc mode, also fills the nodes as advised and overwrites that data; ends with a scrub, and reads all of it
+                      after killing m nodes
   --seed S            1 by default; even seeds run without compression, except with --combined
   --round R           begins with round R, 1 by default: what was drawn for it is drawn again, though the cluster is a new one
   --minutes M         how long, 1 by default; fractions too
@@ -65,6 +67,7 @@ export interface RunArguments {
   readonly hasChannels?: boolean;
   readonly isCombined?: boolean;
   readonly isFull?: boolean;
+  readonly hasOverwrites?: boolean;
   readonly reshapeTo?: Code | undefined;
   readonly seed: number;
   readonly firstRound: number;
@@ -139,6 +142,7 @@ function parse(args: readonly string[]): Arguments | string {
       combined: { type: 'boolean', default: false },
       gray: { type: 'boolean', default: false },
       full: { type: 'boolean', default: false },
+      overwrites: { type: 'boolean', default: false },
       seed: { type: 'string', default: '1' },
       round: { type: 'string', default: '1' },
       minutes: { type: 'string', default: '1' },
@@ -171,6 +175,8 @@ function parse(args: readonly string[]): Arguments | string {
   if (isCombined && (allAtOnce || values.channels || protocol !== 'grpc'))
     return '--combined excludes --all-at-once, --channels and --protocol';
   if (values.full && !isCombined) return '--full needs --combined';
+  if (values.overwrites && (isCombined || mode !== 'ecc' || values.reshape !== undefined))
+    return '--overwrites needs ecc mode, and excludes --combined and --reshape';
   if (isCombined && (values.nodes ?? values.k ?? values.m) === undefined) {
     values.nodes = '4';
     if (mode === 'ecc') [values.k, values.m, values.reshape] = ['2', '1', values.reshape ?? '3+1'];
@@ -191,6 +197,7 @@ function parse(args: readonly string[]): Arguments | string {
   const plan = {
     isCombined,
     isFull: values.full,
+    hasOverwrites: values.overwrites,
     reshapeTo,
     shape,
     protocol,

@@ -16,6 +16,7 @@ import { Memory, MEMORY_FLAGS } from './combined/memory.js';
 import { maintenanceCycle, topologyCycle } from './combined/operations.js';
 import { NamespaceNetwork } from './namespaces.js';
 import { Nemesis } from './nemesis.js';
+import { OVERWRITE_FLAGS, OverwriteRun } from './overwrite-run.js';
 import { describeRound, type RunReport } from './report.js';
 import { RetainedValues } from './retained-values.js';
 import { drawRound, runRound, type RoundReport } from './round.js';
@@ -51,6 +52,7 @@ export async function runNemesis(args: RunArguments, folder: string, out: (line:
   }
   await Promise.all(run.routines.map((routine) => routine.stop()));
   const combined = await run.combined?.stop().catch((error: unknown) => void (verdict = verdictOf(error)));
+  await run.overwrites?.stop();
   await run.cluster?.stop();
   writeFileSync(
     join(folder, 'health.jsonl'),
@@ -78,6 +80,7 @@ class Run {
   cluster: SpawnedCluster | undefined;
   nemesis: Nemesis | undefined;
   combined: CombinedLoad | undefined;
+  overwrites: OverwriteRun | undefined;
   readonly routines: Routine[] = [];
   readonly retained = new RetainedValues();
   readonly rounds: RoundReport[] = [];
@@ -97,7 +100,7 @@ class Run {
   async play(): Promise<void> {
     const { args, folder, retained, logLine } = this;
     const { shape, protocol, hasChannels = false, seed, firstRound, kinds, lengthMs, redundancyBoundMs } = args;
-    const { isCombined = false, reshapeTo } = args;
+    const { isCombined = false, hasOverwrites = false, reshapeTo } = args;
     const network = args.network === 'proxies' ? new LinkProxies() : new NamespaceNetwork(folder);
     const disks = kinds.includes('slow-disk') ? new HangingDisks(resolve(folder)) : undefined;
     const persists = kinds.includes('crash-all') || ((isCombined || disks !== undefined) && seed % 2 === 0);
@@ -109,6 +112,7 @@ class Run {
         // The values compress so well that only runs without compression fill segments and store fragments.
         ...(seed % 2 === 0 && !isCombined ? ['--compression', 'off'] : []),
         ...(isCombined ? MEMORY_FLAGS : []),
+        ...(hasOverwrites ? OVERWRITE_FLAGS : []),
       ],
       supervised: true,
       logDir: folder,
@@ -134,6 +138,8 @@ class Run {
     } else if (reshapeTo !== undefined && shape.code !== undefined) {
       repeat([reshape(reshapeTo), reshape(shape.code)]);
     }
+    this.overwrites = hasOverwrites ? new OverwriteRun(cluster) : undefined;
+    await this.overwrites?.start();
     const untilMs = performance.now() + lengthMs;
     for (let number = firstRound; performance.now() < untilMs; number++) {
       this.historyFile = join(folder, `history-${number}.jsonl`);
@@ -159,6 +165,7 @@ class Run {
     await Promise.all(this.routines.map((routine) => routine.finish(redundancyBoundMs)));
     await nemesis.checkNodes();
     await asking(cluster, (client) => retained.check(client));
+    if (this.overwrites !== undefined) this.out(await this.overwrites.finish(tolerated));
   }
 }
 

@@ -165,6 +165,12 @@ export class ProcessCluster {
     }
   }
 
+  /** Returns the concatenated metrics of these nodes. */
+  async metrics(...ids: readonly string[]): Promise<string> {
+    const texts = ids.map(async (id) => (await fetch(`http://${this.planOf(id).http}/metrics`)).text());
+    return (await Promise.all(texts)).join('\n');
+  }
+
   /** Waits until the named nodes, or all, report that they serve, and agree. Resolves with the report of the first. */
   async untilServing(...ids: string[]): Promise<ClusterReport> {
     const wanted = ids.length > 0 ? ids : [...this.plans.keys()];

@@ -439,9 +439,10 @@ export class LocalGroup implements GroupPort {
       },
       rebuilder: this.recovery,
       largestWriteBytes: () => spec.memory.largestWriteBytes,
-      onMemoryFreed: (movedBytes, evictions) => {
+      onMemoryFreed: ({ movedBytes, pluggedBytes, evicted }) => {
         metrics.counter('movedBytes', {}).add(movedBytes);
-        metrics.counter('evictions', {}).add(evictions);
+        metrics.counter('pluggedBytes', {}).add(pluggedBytes);
+        metrics.counter('evictions', {}).add(evicted);
       },
       onRefused: () => metrics.counter('refusedWrites', {}).add(),
       isImpaired: () => this.deps.isImpaired() || this.lacksReplicas,

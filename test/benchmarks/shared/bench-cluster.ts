@@ -53,12 +53,6 @@ export class BenchCluster extends ProcessCluster {
     });
   }
 
-  /** Returns the concatenated metrics of these nodes. */
-  async metrics(...ids: readonly string[]): Promise<string> {
-    const texts = ids.map(async (id) => (await fetch(`http://${this.planOf(id).http}/metrics`)).text());
-    return (await Promise.all(texts)).join('\n');
-  }
-
   untilFullyRedundant(deadlineMs?: number, queried = 'n1'): Promise<ClusterReport> {
     const check = () => this.status(queried).then((report) => isFullyRedundant(report) && report);
     return this.until('the cluster is fully redundant', check, deadlineMs);

@@ -7,7 +7,7 @@ import { IS_EXHAUSTIVE } from '../../support/effort.js';
 import { GroupSimulation } from './group-world.js';
 
 const SEED = 5;
-const INITIAL_WRITES = 60;
+const INITIAL_WRITES = 120;
 const MISSED_WRITES = 12;
 /** The step between the messages at which a crash is injected. */
 const STRIDE = IS_EXHAUSTIVE ? 1 : 4;

@@ -22,6 +22,7 @@ import type { ReadConfirmation } from '../read-confirmation.js';
 import type { TransactionDeps } from '../transactions/transaction-deps.js';
 import type { Decisions } from './decisions.js';
 import type { RequestRecords } from './request-records.js';
+import type { ReclaimWork } from './partition-maintenance.js';
 
 export interface PartitionServiceDeps {
   readonly position: number;
@@ -52,8 +53,8 @@ export interface PartitionServiceDeps {
   readonly clock: Pick<PartitionClock, 'timeMs' | 'maybeLogTime'>;
   /** Returns the largest cost that this node can ever admit for one write. */
   readonly largestWriteBytes: () => number;
-  /** Reports that cleaning has rewritten `movedBytes` and that `evictions` values were evicted to free memory. */
-  onMemoryFreed(movedBytes: number, evictions: number): void;
+  /** Reports what was done to free memory since the last call. */
+  onMemoryFreed(work: ReclaimWork): void;
   /** Called when a write is refused for lack of memory. */
   onRefused(): void;
   /** Returns whether `shortage`, `diskProblem` or `replicaRefusal` may report a problem. */

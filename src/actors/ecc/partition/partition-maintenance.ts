@@ -35,6 +35,8 @@ const UPKEEP_BYTES = 256 * 1024;
 const RECENT_MS = 3_000;
 const FOR_MEMBERS: ReclaimOptions = { isLastResort: true, isForMembers: true };
 
+export type ReclaimWork = Readonly<Record<'movedBytes' | 'pluggedBytes' | 'evicted', number>>;
+
 export interface PartitionMaintenanceDeps extends Omit<
   RemoteMaintenanceDeps,
   'mayChange' | 'isDeferred' | 'needsRoom'
@@ -43,8 +45,8 @@ export interface PartitionMaintenanceDeps extends Omit<
   features(): Features;
   /** See `PrimaryRecompressionDeps`. */
   isLocked(key: Uint8Array): boolean;
-  /** Reports that cleaning has rewritten `movedBytes` and that `evictions` values were evicted to free memory. */
-  onMemoryFreed(movedBytes: number, evictions: number): void;
+  /** Reports what was done to free memory since the last call. */
+  onMemoryFreed(work: ReclaimWork): void;
   /** Returns whether this node has ceased to be the primary. */
   hasEnded(): boolean;
   /** Returns whether the partition is being handed over, fenced or imported, and must not be changed. */
@@ -68,8 +70,7 @@ export class PartitionMaintenance {
   private readonly job: JobHandle;
   private readonly recompression: PrimaryRecompression;
   /** The number of bytes moved to free memory that have already been reported. */
-  private reportedMoved = 0;
-  private reportedEvicted = 0;
+  private reported: ReclaimWork = { movedBytes: 0, pluggedBytes: 0, evicted: 0 };
   private steppedAtMs = Infinity;
   private group: GroupCondition = { defersMaintenance: false, protectsRetained: false, needsRoom: false };
 
@@ -172,12 +173,15 @@ export class PartitionMaintenance {
   }
 
   private reportFreedMemory(): void {
-    const { movedBytes } = this.deps.primary.store.cleaner;
-    const { evicted } = this.deps.primary.store.evictor;
-    if (movedBytes === this.reportedMoved && evicted === this.reportedEvicted) return;
-    this.deps.onMemoryFreed(movedBytes - this.reportedMoved, evicted - this.reportedEvicted);
-    this.reportedMoved = movedBytes;
-    this.reportedEvicted = evicted;
+    const { cleaner, plugger, evictor } = this.deps.primary.store;
+    const [{ movedBytes }, { pluggedBytes }, { evicted }, before] = [cleaner, plugger, evictor, this.reported];
+    if (movedBytes === before.movedBytes && pluggedBytes === before.pluggedBytes && evicted === before.evicted) return;
+    this.reported = { movedBytes, pluggedBytes, evicted };
+    this.deps.onMemoryFreed({
+      movedBytes: movedBytes - before.movedBytes,
+      pluggedBytes: pluggedBytes - before.pluggedBytes,
+      evicted: evicted - before.evicted,
+    });
   }
 
   /** Performs an action with at most about `unitBytes` of work. Returns false if it can gain nothing here. */

@@ -56,6 +56,8 @@ interface Plan {
 }
 
 export class Plugger {
+  /** The size of all records that have been plugged. Read-only for other classes. */
+  pluggedBytes = 0;
   private readonly deps: PluggerDeps;
   private readonly view = new RecordView();
   /** An estimate of the dead bytes in holes that are too small, by segment. */
@@ -135,6 +137,7 @@ export class Plugger {
 
   private execute(source: Segment, { targets }: Plan): void {
     const { store, commands, use } = this.deps;
+    const { liveBytes } = source;
     for (const [target, placed] of targets) {
       const credits = use.isTracked
         ? placed.map(({ record }) => use.creditOf(locationAt(source.number, record.offset)))
@@ -157,6 +160,7 @@ export class Plugger {
       const successor = store.table.get(target.number);
       this.unusableBytes.set(successor, (successor.length - successor.liveBytes) / 2);
     }
+    this.pluggedBytes += liveBytes - source.liveBytes;
   }
 
   /** Returns the segment with the most dead bytes that may be a target, if more than `minShare` of it is usable. */

@@ -66,7 +66,7 @@ export class SegmentStore {
   /** The result of the last successful lookup. It is valid until the next lookup or change. */
   readonly entry: StoredEntry;
   readonly pool: SlabPool;
-  private readonly plugger: Plugger;
+  readonly plugger: Plugger;
   private readonly maxKeyBytes: number;
   private readonly maxValueBytes: number;
   private readonly refs = new RecordRefs();

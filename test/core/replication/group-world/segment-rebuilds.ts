@@ -94,8 +94,8 @@ export class SegmentRebuilds {
       .map((replica) => replica.shardsOf(number));
     for (const { data } of shards) {
       assert(
-        new Set(data.map((shard) => shard.position)).size === data.length,
-        'a node gives one segment of a position',
+        new Set(data.map((shard) => `${shard.position} ${shard.checksum}`)).size === data.length,
+        'a node gives each version of a segment once',
       );
     }
     const data = shards.flatMap((given) => given.data);
