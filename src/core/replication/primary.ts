@@ -372,6 +372,11 @@ export class Primary {
   letGo(epoch: number): void {
     this.releasedEpoch = Math.max(this.releasedEpoch, epoch);
     // A successor that did not know of a commit would have to give up the former members to repeat it (I35 b).
+    this.announceCommit();
+  }
+
+  /** Sends the commit index with the next flush, instead of waiting for an entry to carry it. */
+  private announceCommit(): void {
     for (const peer of this.replicas) if (peer.reportedCommit < this.commitIndex) peer.needsAppend = true;
   }
 
@@ -563,6 +568,7 @@ export class Primary {
 
   private commitThrough(index: number): void {
     const { state, folds, name, port } = this.deps;
+    const commitsAwaited = state.appliedIndex < this.awaitedIndex && index >= this.awaitedIndex;
     if (this.newest === undefined) applyThrough(state, index, applierTo(state.store, folds, new Set()));
     else {
       while (state.appliedIndex < index) {
@@ -572,6 +578,8 @@ export class Primary {
         if (state.store.clearing !== undefined) this.newest.clears.delete(state.appliedIndex);
       }
     }
+    // Cleaning for that member waits for these releases, and would add the next entry only after them.
+    if (commitsAwaited && this.memory.isMemberShort && this.memory.isReleasing) this.announceCommit();
     port.onCommitted(name.position, index);
   }
 
