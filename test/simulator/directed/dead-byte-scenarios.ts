@@ -5,6 +5,7 @@ import type { EvictionPolicy } from '../../../src/core/store/reclaim/eviction-po
 import { ECC, faultFreeEcc } from './calm-parameters.js';
 import { type Director, type Scenario, setOf, type Steps } from './director.js';
 import { countPresent, fillOf } from './healing-scenarios.js';
+import { setReuse } from './plug-steps.js';
 import { expectRejoin } from './replay-scenarios.js';
 import { P, pauseUntilRemoved, replicaAt } from './retained-steps.js';
 
@@ -37,12 +38,15 @@ async function fillWithDead(sim: Director): Promise<string[]> {
   const keys: string[] = [];
   const halfFull = (1 + fillOf(sim)) / 2;
   while (fillOf(sim) < halfFull) await addKeys(sim, keys);
+  // Merges would leave hardly any dead records.
+  await setReuse(sim, 0, 'no');
   for (let i = 0; i < 1.5 * keys.length; i += BATCH)
     await writeAll(
       sim,
       Array.from({ length: BATCH }, () => keyOf(sim.world.prng.below(keys.length))),
     );
   sim.expect('I151: dead records take the free memory', fillOf(sim) > 0.9);
+  await setReuse(sim, 1, 'yes');
   return keys;
 }
 

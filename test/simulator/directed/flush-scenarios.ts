@@ -9,6 +9,7 @@ import { atLeader } from '../administrator.js';
 import { backUp } from './backup-scenarios.js';
 import { withJournals } from './calm-parameters.js';
 import { A, B, C, type Director, FILLER, fillerKeys, type Scenario, type Steps } from './director.js';
+import { setReuse } from './plug-steps.js';
 import { fillAll, get, groupOf, holder, intercept, P, pauseUntilRemoved, Q, replicaAt, set } from './retained-steps.js';
 
 const KEYS = [A, B, C];
@@ -372,6 +373,7 @@ export const FLUSH_SCENARIOS: Record<string, Scenario> = {
   },
 
   'cleaning moves records before a failover': async (sim) => {
+    await setReuse(sim, 0, 'no');
     for (let i = 0; i < 60; i++) await set(sim, `${A}more${i}`, FILLER);
     await sim.fill(A);
     const received = countReceived(sim, P);
