@@ -60,7 +60,13 @@ export async function setReuse(sim: Director, revision: number, value: 'yes' | '
 /** Gives all three partitions segments in the same stripes. */
 export async function load(sim: Director): Promise<void> {
   await Promise.all(ALL_KEYS.map((key) => set(sim, key, valueOf(key))));
-  await sim.pass();
+  const isFolded = (position: number): boolean =>
+    [P, Q].every(
+      (each) =>
+        replicaAt(sim, each).state(position)?.store.table.sealedDigest ===
+        primaryAt(sim, position).store.partition.table.sealedDigest,
+    );
+  await sim.until('the segments are folded', () => [...TAGS.keys()].every(isFolded));
 }
 
 export async function expectLoaded(sim: Director, claim: string, keys = ALL_KEYS): Promise<void> {
@@ -108,6 +114,7 @@ export function tryPlug(sim: Director, position = 0, keys = scattered(TAGS[posit
 /** Works like `tryPlug`. No member receives anything before the scenario lets time pass. */
 export function logPlug(...parameters: Parameters<typeof tryPlug>): PendingPlug {
   const plug = tryPlug(...parameters);
+  parameters[0].expect('the overwrites cause a plug', plug !== undefined);
   assert(plug !== undefined, 'the overwrites cause a plug');
   return plug;
 }
@@ -155,6 +162,11 @@ export function versionsOf(sim: Director, plug: PendingPlug, holders = [P, Q], p
       replicaAt(sim, position).parity?.has(partition, plug.number, checksum) === true;
     return has(plug.checksum) ? 'predecessor' : has(plug.successorChecksum) ? 'successor' : 'neither';
   });
+}
+
+export function untilApplied(sim: Director, plug: PendingPlug, holders = [P, Q]): Promise<void> {
+  const isApplied = (): boolean => versionsOf(sim, plug, holders).every((version) => version === 'successor');
+  return sim.until('I156: the shards get the successor', isApplied);
 }
 
 /** Returns the keys of A whose records are in a segment. */

@@ -23,6 +23,8 @@ import { NOTICE_SCENARIOS } from './notice-scenarios.js';
 import { OPTIMISTIC_SCENARIOS } from './optimistic-scenarios.js';
 import { OVERLOAD_SCENARIOS } from './overload-scenarios.js';
 import { OVERRIDE_SCENARIOS } from './override-scenarios.js';
+import { PLUG_FAULT_SCENARIOS } from './plug-fault-scenarios.js';
+import { PLUG_SCENARIOS } from './plug-scenarios.js';
 import { RAFT_SCENARIOS } from './raft-scenarios.js';
 import { RANGE_SCENARIOS } from './range-scenarios.js';
 import { REPLAY_SCENARIOS } from './replay-scenarios.js';
@@ -54,6 +56,8 @@ export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
     ...GRAY_SCENARIOS,
     ...OVERLOAD_SCENARIOS,
     ...OVERRIDE_SCENARIOS,
+    ...PLUG_SCENARIOS,
+    ...PLUG_FAULT_SCENARIOS,
     ...RANGE_SCENARIOS,
     ...RAFT_SCENARIOS,
     ...REPLAY_SCENARIOS,

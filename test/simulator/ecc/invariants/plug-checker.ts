@@ -102,7 +102,8 @@ export class PlugChecker {
     };
   }
 
-  private checkTarget(watched: Watched, { number, bytes, length, checksum, liveBytes, beforeDrop }: Segment): void {
+  private checkTarget(watched: Watched, target: Segment): void {
+    const { number, bytes, length, checksum, liveBytes, beforeDrop } = target;
     const unapplied = [...watched.pending].filter(([, plug]) => this.laggingOf(watched, plug).length > 0);
     if (unapplied.some(([other]) => other === number))
       this.fail(watched, number, 'a: a number is plugged again only when all members have applied its last plug');
@@ -110,6 +111,8 @@ export class PlugChecker {
     if (hashBytes(bytes, length, 0) !== checksum) this.fail(watched, number, 'b: a target matches its checksum');
     if (liveBytes === 0) this.fail(watched, number, 'b: a target has live records');
     if (beforeDrop !== undefined) this.fail(watched, number, 'c: a segment that a backup has yet to send is no target');
+    if (target['block']?.loan !== undefined)
+      this.fail(watched, number, 'c: a segment that an image has borrowed is no target');
   }
 
   private checkPending(watched: Watched, number: number, plug: PendingPlug, hasPrimaryRun: boolean): void {
