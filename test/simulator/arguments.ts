@@ -21,6 +21,7 @@ Runs a whole cluster in one process on virtual time, everything about it drawn f
 (safety phase), everything heals, and the cluster has to recover within a bound (liveness phase).
 
   --mode raft|ecc   the mode of the cluster; drawn from the seed when left out
+  --overwrites      draws clusters of ecc mode whose overwrites are often plugged into holes
   --seed S          first seed, 1 by default
   --seeds N         how many seeds, 1 by default; stops at the first that fails
   --keep-going      does not stop there: lists all that fail
@@ -41,6 +42,7 @@ Exit codes:
 export interface Arguments {
   /** If it is undefined, each seed draws its own mode. */
   readonly mode: Mode | undefined;
+  readonly overwrites: boolean;
   readonly firstSeed: number;
   readonly seeds: number;
   readonly keepGoing: boolean;
@@ -66,6 +68,7 @@ function parse(args: readonly string[]): Arguments | string {
     args: [...args],
     options: {
       mode: { type: 'string' },
+      overwrites: { type: 'boolean', default: false },
       seed: { type: 'string', default: '1' },
       seeds: { type: 'string', default: '1' },
       'keep-going': { type: 'boolean', default: false },
@@ -79,9 +82,10 @@ function parse(args: readonly string[]): Arguments | string {
   const [firstSeed, seeds] = [Number(values.seed), Number(values.seeds)];
   if (!Number.isSafeInteger(firstSeed) || firstSeed < 0) return `--seed is a whole number, not "${values.seed}"`;
   if (!Number.isSafeInteger(seeds) || seeds < 1) return `--seeds is a whole number from 1, not "${values.seeds}"`;
-  const { mode, trace, history, minimize, help } = values;
+  const { mode, overwrites, trace, history, minimize, help } = values;
   if (mode !== undefined && !isMode(mode)) return `--mode is raft or ecc, not "${mode}"`;
+  if (overwrites && mode === 'raft') return '--overwrites is for ecc mode, leave --mode out';
   const cut = values.cut === undefined ? undefined : parseReduction(values.cut);
   if ((minimize || cut !== undefined) && seeds !== 1) return '--minimize and --cut are for one seed, leave --seeds out';
-  return { mode, firstSeed, seeds, keepGoing: values['keep-going'], trace, history, minimize, cut, help };
+  return { mode, overwrites, firstSeed, seeds, keepGoing: values['keep-going'], trace, history, minimize, cut, help };
 }

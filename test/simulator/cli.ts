@@ -7,10 +7,11 @@ import type { Mode } from '../../src/base/ids.js';
 import { kvCodec } from '../checker/history-codec.js';
 import { writeHistory } from '../checker/history-file.js';
 import { EXIT_CODES, HELP, parseArguments, COVERAGE_SEEDS, type Arguments } from './arguments.js';
-import { describeFailure, describeSchedule, describeSize } from './describe.js';
+import { commandOf, describeFailure, describeSchedule, describeSize } from './describe.js';
 import { minimize } from './minimize/minimize.js';
 import { applyReduction, NOTHING } from './minimize/reduction.js';
 import { runWith, type RunReport } from './run.js';
+import { drawOverwriteParameters } from './scenario/overwrite-parameters.js';
 import { drawParameters } from './scenario/parameters.js';
 import { Totals } from './totals.js';
 import { linePrinter } from './trace-logger.js';
@@ -43,12 +44,16 @@ export async function simulate(args: readonly string[], out: (line: string) => v
     if (!parsed.keepGoing) return exitCode;
   }
   for (const modeTotals of totals.values()) out(modeTotals.describe());
-  return exitCode === EXIT_CODES.passed ? checkCoverage(totals.values(), out) : exitCode;
+  // Runs with overwrites leave out some kinds of clients.
+  return exitCode === EXIT_CODES.passed && !parsed.overwrites ? checkCoverage(totals.values(), out) : exitCode;
 }
 
 async function runSeed(seed: number, parsed: Arguments, out: (line: string) => void): Promise<RunReport> {
-  const { mode, cut, trace, history, seeds } = parsed;
-  const parameters = applyReduction(drawParameters(seed, mode), cut ?? NOTHING);
+  const { mode, overwrites, cut, trace, history, seeds } = parsed;
+  const parameters = applyReduction(
+    overwrites ? drawOverwriteParameters(seed) : drawParameters(seed, mode),
+    cut ?? NOTHING,
+  );
   const report = await runWith(seed, parameters, trace ? linePrinter(out) : {});
   if (history !== undefined) writeFileSync(history, writeHistory(kvCodec, report.history));
   const earlyEnd = report.beyondTolerance === undefined ? '' : `; it ended early: ${report.beyondTolerance}`;
@@ -67,9 +72,7 @@ async function minimizeFailure(failed: RunReport, out: (line: string) => void): 
     maxRuns: MAX_MINIMIZING_RUNS,
   });
   out(`shortened in ${runs} runs:\n${describeSchedule(report)}`);
-  out(
-    `to see how: npm run simulate -- --mode ${report.mode} --seed ${seed} --trace --cut '${JSON.stringify(reduction)}'`,
-  );
+  out(`to see how: ${commandOf(failed)} --trace --cut '${JSON.stringify(reduction)}'`);
 }
 
 function checkCoverage(totals: Iterable<Totals>, out: (line: string) => void): number {

@@ -7,8 +7,13 @@ import type { Parameters } from './scenario/parameters.js';
 export function describeFailure({ seed, mode, verdict, parameters }: RunReport, traced = false): string {
   const what = `seed ${seed} (${mode}, ${parameters.nodes} nodes) failed: ${describeVerdict(verdict)}`;
   if (traced) return what;
-  const again = `npm run simulate -- --mode ${mode} --seed ${seed}`;
+  const again = commandOf({ seed, mode, parameters });
   return `${what}\nto see how: ${again} --trace --history history.jsonl\nto shorten it: ${again} --minimize`;
+}
+
+/** Returns the command that repeats a run. */
+export function commandOf({ seed, mode, parameters }: Pick<RunReport, 'seed' | 'mode' | 'parameters'>): string {
+  return `npm run simulate -- ${parameters.isOverwriting === true ? '--overwrites' : `--mode ${mode}`} --seed ${seed}`;
 }
 
 function describeVerdict(verdict: Verdict): string {

@@ -332,8 +332,12 @@ function drawOversizedWorkload(draw: Draw, { memoryRules }: Eviction, code: Code
 }
 
 /** Draws keys of all partitions, or of one group, whose few large partitions have segments that share stripes. */
-function drawKeyNames(draw: Draw, { k }: Code, groups: number, count: number): readonly string[] {
-  const chosen = draw.one('groups with keys', groups, 1, 1);
+function drawKeyNames(draw: Draw, code: Code, groups: number, count: number): readonly string[] {
+  return keyNamesIn(draw.one('groups with keys', groups, 1, 1), code, groups, count);
+}
+
+/** Returns keys of the first `chosen` groups. */
+export function keyNamesIn(chosen: number, { k }: Code, groups: number, count: number): readonly string[] {
   const names: string[] = [];
   for (let i = 0; names.length < count; i++) {
     const name = `k${i}`;

@@ -60,6 +60,8 @@ export interface Parameters {
   readonly detectsSlowNodes?: boolean;
   /** Whether nodes report no requests, and so probe at the low rate. Otherwise they always report some. */
   readonly isIdle?: boolean;
+  /** Whether overwrite-parameters.ts has drawn the run. */
+  readonly isOverwriting?: boolean;
   /** Set if some nodes start with an older release. */
   readonly mixedReleases?: MixedReleases | undefined;
   /** The parameters of ecc mode, or undefined in raft mode. */
