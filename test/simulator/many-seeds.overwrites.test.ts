@@ -26,8 +26,12 @@ if (HAS_FIXED_SEEDS || IS_EXHAUSTIVE)
     expect(counts.get('stripes checked while their parity shards disagreed')).toBeGreaterThan(SEEDS);
   });
 
-test.each(seedsOf(SEEDS))('seed %i keeps every acknowledged value through faults that follow a plug', async (seed) => {
-  const { verdict, beyondTolerance } = await runScenario(churnScenario(seed), seed);
-  expect(verdict).toEqual({ type: 'passed' });
-  expect(beyondTolerance).toBeUndefined();
-});
+// The first seed is among the directed scenarios.
+test.each(seedsOf(SEEDS, 2))(
+  'seed %i keeps every acknowledged value through faults that follow a plug',
+  async (seed) => {
+    const { verdict, beyondTolerance } = await runScenario(churnScenario(seed), seed);
+    expect(verdict).toEqual({ type: 'passed' });
+    expect(beyondTolerance).toBeUndefined();
+  },
+);

@@ -42,6 +42,12 @@ import {
 
 const DAY_MS = 86_400_000;
 
+/** Keeps the holder of A from committing anything in the present epoch. */
+function withholdReplies(sim: Director): void {
+  const { epoch } = groupOf(sim);
+  intercept(sim, 0, (message) => message.type !== 'append-reply' || message.epoch > epoch);
+}
+
 /** Leaves the shards of P and Q with different versions of a segment, until the returned function is called. */
 async function disagree(sim: Director): Promise<{ readonly plug: PendingPlug; readonly resume: () => void }> {
   await load(sim);
@@ -80,22 +86,24 @@ async function expectRangeReads(sim: Director, claim: string, keys: string[]): P
   sim.expect(claim, [shards.rangeReplies > rangeReplies, shards.replies], [true, replies]);
 }
 
-/** The holder of A is removed before it can commit a plug. Only Q and the holder of C then survive with it. */
-function salvageWith(version: 'predecessor' | 'successor', comparesSegments: boolean): Scenario {
+/**
+ * The holder of A is removed before it can commit a plug. Only Q and the holder of C then survive with it.
+ * @param releases Whether its next entry, which reaches no member, releases the successor.
+ */
+function salvageWith(version: 'predecessor' | 'successor', comparesSegments: boolean, releases = false): Scenario {
   return [
     faultFreeEcc({ loss: 'person', comparesSegments }),
     async (sim) => {
       await load(sim);
       const plug = logPlug(sim);
       if (version === 'predecessor') withholdEntries(sim, [P, Q]);
-      else
-        intercept(
-          sim,
-          0,
-          ({ type }) =>
-            type !== 'append-reply' || groupOf(sim).inSync.length < 5 || plug.index < primaryAt(sim, 0).commitIndex,
-        );
+      else withholdReplies(sim);
       await sim.pass();
+      if (releases) {
+        const primary = primaryAt(sim, 0);
+        withholdEntries(sim, [P, Q]);
+        sim.expect('the successor is emptied', primary.change(() => primary.store.cleaner.empty(plug.number)).result);
+      }
       const resume = await pauseUntilRemoved(sim, 0);
       sim.expect('the survivor has that version', versionsOf(sim, plug, [Q]), [version]);
       for (const position of [1, P]) restartEmpty(sim, position);
@@ -113,8 +121,7 @@ function salvageWith(version: 'predecessor' | 'successor', comparesSegments: boo
 async function deposeWithReplicatedPlug(sim: Director): Promise<{ plug: PendingPlug; resume: () => void }> {
   await load(sim);
   const plug = logPlug(sim);
-  const { epoch } = groupOf(sim);
-  intercept(sim, 0, (message) => message.type !== 'append-reply' || message.epoch > epoch);
+  withholdReplies(sim);
   await sim.pass();
   const resume = await pauseUntilRemoved(sim, 0);
   sim.expect('I156 f: an acting primary applies an inherited plug', versionsOf(sim, plug), ['successor', 'successor']);
@@ -206,6 +213,7 @@ export const PLUG_FAULT_SCENARIOS: Record<string, Scenario> = {
 
   'a salvage needs the predecessor of an uncommitted plug': salvageWith('predecessor', true),
   'a salvage needs the successor of an uncommitted plug': salvageWith('successor', true),
+  'a salvage needs a successor that its former primary has released': salvageWith('successor', true, true),
   'a salvage needs a plug that its former primary replays': salvageWith('successor', false),
 
   'both parity holders are removed before they get a plug, and another primary crashes': [
@@ -233,6 +241,16 @@ export const PLUG_FAULT_SCENARIOS: Record<string, Scenario> = {
     sim.expect('I156 c: no further plug outdates its shards', tryPlug(sim, 1) === undefined);
     await expectRejoin(sim, 'replays', resume);
     await expectSurvival(sim, 'I140: the replayed shard is right');
+  },
+
+  'a primary is removed before all members have applied its plug': async (sim) => {
+    const { plug, resume: resumeCommit } = await disagree(sim);
+    const store = storeAt(sim, 0);
+    const resume = await pauseUntilRemoved(sim, 0);
+    resumeCommit();
+    await untilApplied(sim, plug);
+    await expectRejoin(sim, 'replays', resume);
+    sim.expect('I156 a: it has freed the deltas', store.predecessors.size + store.pool.lingeringBytes, 0);
   },
 
   'a data holder replays its own plug': async (sim) => {

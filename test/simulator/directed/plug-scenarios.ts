@@ -7,6 +7,7 @@ import { faultFreeEcc, withJournals } from './calm-parameters.js';
 import { A, B, type Director, FILLER, type Scenario, setOf } from './director.js';
 import {
   ALL_KEYS,
+  crash,
   delay,
   delayCommit,
   expectLoaded,
@@ -166,6 +167,25 @@ export const PLUG_SCENARIOS: Record<string, Scenario> = {
     resume();
     await sim.until('I156 a: the predecessors are freed', () => predecessors.size + pool.lingeringBytes === 0);
     await expectLoaded(sim, 'nothing is lost', keys.slice(0, 100));
+  },
+
+  'a primary overwrites one segment while a member applies nothing': async (sim) => {
+    await load(sim);
+    const { index, number } = logPlug(sim);
+    const resume = delayCommit(sim, Q, index);
+    for (let round = 0; round < 4; round++) tryPlug(sim, 0, keysIn(sim, number).slice(0, 8));
+    await sim.pass();
+    resume();
+    await expectLoaded(sim, 'nothing is lost');
+  },
+
+  'an acting primary overwrites': async (sim) => {
+    await load(sim);
+    await crash(sim, 0);
+    const replica = replicaAt(sim, sim.primary(A) === holder(sim, P) ? P : Q);
+    await sim.until('it has rebuilt the segments', () => replica.state(0)?.store.table.droppedCount === 0);
+    for (const key of scattered(A)) await set(sim, key, valueOf(key));
+    sim.expect('I156 f: an acting primary issues no plug', sim.ecc.counts()['segments plugged'], 0);
   },
 
   'a primary overwrites while a learner awaits its segments': async (sim) => {

@@ -1,5 +1,6 @@
 /** Lists the directed scenarios by name. */
 import { BACKUP_SCENARIOS } from './backup-scenarios.js';
+import { churnScenario } from './churn-scenario.js';
 import { CLIENT_ORDER_SCENARIOS } from './client-order-scenarios.js';
 import { COMMIT_SCENARIOS } from './commit-scenarios.js';
 import { COMPRESSION_SCENARIOS } from './compression-scenarios.js';
@@ -58,6 +59,7 @@ export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
     ...OVERRIDE_SCENARIOS,
     ...PLUG_SCENARIOS,
     ...PLUG_FAULT_SCENARIOS,
+    'drawn events follow plugs': churnScenario(1),
     ...RANGE_SCENARIOS,
     ...RAFT_SCENARIOS,
     ...REPLAY_SCENARIOS,
