@@ -288,6 +288,8 @@ export class EntryWriter implements EntryVisitor {
   }
 
   plug(plug: LoggedPlug): void {
+    // The successor may have other bytes where the moved records were.
+    if (this.moved.segment === plug.target) this.moved.clear();
     writePlug(this.writer.uint8(PLUG), plug);
   }
 

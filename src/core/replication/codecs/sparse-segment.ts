@@ -33,7 +33,7 @@ export class MovedRecords {
     this.records.push({ offset, at, length });
   }
 
-  /** Must be called when the entry ends. */
+  /** Must be called when the entry ends, or the segment is replaced. */
   clear(): void {
     this.segment = this.records.length = 0;
   }

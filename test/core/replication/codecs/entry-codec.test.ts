@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { EMPTY_HEADER, EntryWriter, visitEntry } from '../../../../src/core/replication/codecs/entry-codec.js';
+import { locationAt } from '../../../../src/core/store/segments/layout.js';
 import { PoisoningBufferPool } from '../../../support/poisoning-buffer-pool.js';
 
 const SEGMENT_BYTES = 256 * 1024;
@@ -26,4 +27,15 @@ test('the writers of all partitions share their large buffers, and no entry refe
   expect(new Set(idleBytes).size).toBe(1);
   for (const { entry, segments } of written)
     expect(releasedIn(entry).map((bytes, i) => bytes.equals(segments[i]!))).toEqual([true, true]);
+});
+
+test('a release does not refer to a move whose hole the same entry has plugged', () => {
+  const [moved, successor] = [Buffer.alloc(16, 1), Buffer.alloc(64, 2)];
+  const writer = new EntryWriter();
+  writer.move(locationAt(9, 0), locationAt(5, 0), 1, moved);
+  const records = [{ to: 0, sizeBytes: 16, hasRest: false, from: 0, tag: 2 }];
+  const checksums = { checksum: 0, successorChecksum: 0, deltaChecksum: 0 };
+  writer.plug({ source: 6, target: 5, dueMs: Infinity, records, words: new Int32Array(4), ...checksums });
+  writer.release(5, 0, successor, true);
+  expect(releasedIn(writer.finish(EMPTY_HEADER))).toEqual([successor]);
 });
