@@ -25,6 +25,7 @@ export function countMemory(holdings: Holdings, parity: ParityShards | undefined
   let reservedBytes = 0;
   let transientBytes = 0;
   let liveBytes = 0;
+  let deadBytes = 0;
   let writtenBytes = 0;
   let backlogBytes = 0;
   for (const holding of holdings) {
@@ -38,6 +39,7 @@ export function countMemory(holdings: Holdings, parity: ParityShards | undefined
     transientBytes += state.log.heldBytes;
     backlogBytes += state.log.backlog.heldBytes;
     liveBytes = Math.max(liveBytes, table.liveBytes);
+    deadBytes = Math.max(deadBytes, table.writtenBytes - table.liveBytes);
     // A free number below the highest keeps its stripe until the partition is compacted.
     const spread = parity === undefined ? 1 : Math.max(1, table.highest / Math.max(1, table.count));
     writtenBytes = Math.max(writtenBytes, Math.min(parity?.heldBytes ?? Infinity, spread * table.writtenBytes));
@@ -49,7 +51,7 @@ export function countMemory(holdings: Holdings, parity: ParityShards | undefined
       transientBytes += holding.receiver.reservedBytes;
     }
   }
-  return { heldBytes, reservedBytes, transientBytes, backlogBytes, liveBytes, writtenBytes };
+  return { heldBytes, reservedBytes, transientBytes, backlogBytes, liveBytes, deadBytes, writtenBytes };
 }
 
 /** Returns the memory that a learner needs, or undefined if it awaits no segment. */

@@ -16,7 +16,9 @@ export interface MemorySums {
   readonly backlogBytes?: number;
   /** The live records of the partition. For parity it is those of the largest one, whose length the shards have. */
   readonly liveBytes?: number;
-  /** The same with the dead records, and for parity with the gaps between segments. */
+  /** The same for the dead records. */
+  readonly deadBytes?: number;
+  /** Both together, and for parity with the gaps between segments. */
   readonly writtenBytes?: number;
 }
 

@@ -78,6 +78,8 @@ export interface CleanerDeps {
   readonly placement: Placement;
   readonly use: KeyUse;
   readonly plugger: Plugger;
+  /** See `Reclaim.minDeadShare`. */
+  readonly minDeadShare: () => number;
   /** Whether to tolerate more dead bytes while there are writes, leaving the rest to `stepInOne`. */
   readonly finishesWhenIdle?: boolean | undefined;
 }
@@ -91,6 +93,7 @@ export class Cleaner {
   private readonly placement: Placement;
   private readonly use: KeyUse;
   private readonly plugger: Plugger;
+  private readonly minDeadShare: () => number;
   private readonly finishesWhenIdle: boolean;
   private readonly view = new RecordView();
   /** The segment being cleaned, by number and serial; 0 for none. */
@@ -104,7 +107,16 @@ export class Cleaner {
   /** The table's count of opened segments when `victimBesideFlushed` last found none. */
   private searchedAtOpened = -1;
 
-  constructor({ store, commands, limiter, placement, use, plugger, finishesWhenIdle = false }: CleanerDeps) {
+  constructor({
+    store,
+    commands,
+    limiter,
+    placement,
+    use,
+    plugger,
+    minDeadShare,
+    finishesWhenIdle = false,
+  }: CleanerDeps) {
     this.store = store;
     this.use = use;
     this.finishesWhenIdle = finishesWhenIdle;
@@ -112,6 +124,7 @@ export class Cleaner {
     this.limiter = limiter;
     this.placement = placement;
     this.plugger = plugger;
+    this.minDeadShare = minDeadShare;
   }
 
   /** The bytes of records moved since the store was created, which is the cost of cleaning. */
@@ -284,8 +297,8 @@ export class Cleaner {
     const maxBytes = Math.max(minBytes, writtenBytes * (1 - (isSmall ? SMALL_STORE_LIVE_SHARE : MIN_LIVE_SHARE)));
     // The limit is checked last, because that queries all groups of the node.
     if (deadBytes > maxBytes) return true;
-    // A denser store has too few holes for the records of a victim.
-    if (this.limiter.isTight) return deadBytes > writtenBytes * MIN_DEAD_SHARE || !this.limiter.mayPlug;
+    // Holes must accumulate, or there would be too few for the records of a victim.
+    if (this.limiter.isTight) return !this.limiter.mayPlug || deadBytes > (writtenBytes * this.minDeadShare()) / 2;
     if (liveBytes >= writtenBytes * TARGET_LIVE_SHARE) return false;
     const exceedsAllowance = !isSmall && deadBytes > Math.max(minBytes, this.toleratedDeadBytes);
     return (exceedsAllowance || !this.limiter.isAmple) && !this.limiter.hasRoomForDead;

@@ -119,7 +119,12 @@ export class SegmentStore {
       use: this.values.use,
     };
     this.plugger = new Plugger({ ...parts, partialDeletes, move: (...record) => this.cleaner.moveRecord(...record) });
-    this.cleaner = new Cleaner({ ...parts, plugger: this.plugger, finishesWhenIdle: options.cleansWhenIdle });
+    this.cleaner = new Cleaner({
+      ...parts,
+      plugger: this.plugger,
+      minDeadShare: () => this.reclaim.minDeadShare,
+      finishesWhenIdle: options.cleansWhenIdle,
+    });
     this.expirer = new Expirer(this.partition, partialDeletes, this.values);
     const { partition, limiter, placement, cleaner, values } = this;
     this.evictor = new Evictor({ partition, commands, limiter, placement, cleaner, values, partialDeletes });
