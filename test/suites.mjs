@@ -42,6 +42,7 @@ const MEDIUM = [
   'redis/requests/staged-request',
   'redis/scripts/staged-run',
   'simulator/arguments',
+  'simulator/many-seeds.overwrites',
   'simulator/mutants/planting',
   'simulator/simulator',
 ];

@@ -1,6 +1,6 @@
 /** Fails nodes while a plug is on its way to the members (docs/internals/holes.md, I156). */
 import { assert } from '../../../src/base/assert.js';
-import { fromLatin1 } from '../../../src/base/bytes.js';
+import { bytesEqual, fromLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { visitEntry } from '../../../src/core/replication/codecs/entry-codec.js';
 import { EntryRecorder } from '../../../src/core/replication/recorded-store.js';
@@ -265,13 +265,20 @@ export const PLUG_FAULT_SCENARIOS: Record<string, Scenario> = {
     const { plug, resume } = await deposeWithReplicatedPlug(sim);
     const { table } = storeAt(sim, 0);
     intercept(sim, 0, ({ type }) => {
-      if (type === 'transfer-resume') table.get(plug.number).bytes[3_500]! ^= 1;
+      if (type !== 'transfer-resume') return true;
+      table.get(plug.number).bytes[3_500]! ^= 1;
+      // The rollback has made the segment due, so the expirer would rebuild it too.
+      table.setSoonestExpiry(table.get(plug.number), Infinity);
       return true;
     });
     const isDropped = (): boolean => table.maybe(plug.number)?.isRaw === false;
     resume();
-    await sim.when('I156 d: a successor with another checksum is dropped', isDropped);
-    await sim.until('I156 d: it is repaired without a request', () => !isDropped());
+    await sim.when('the plug is rolled back', () => table.get(plug.number).checksum === plug.checksum);
+    await sim.when('the plug is replayed', () => table.get(plug.number).checksum !== plug.checksum);
+    sim.expect('I156 d: a successor with another checksum is dropped', isDropped());
+    await sim.when('the holder is the primary', () => replicaAt(sim, 0).primary(0)?.serving === true);
+    await sim.pass();
+    sim.expect('I156 d: it repairs the segment at once', !isDropped());
     await sim.untilHealthy();
     await expectLoaded(sim, 'nothing is lost');
   },
@@ -283,11 +290,16 @@ export const PLUG_FAULT_SCENARIOS: Record<string, Scenario> = {
       await sim.ask(sim.primary(A), { type: 'expire', key: fromLatin1(key), lifetime: { type: 'ttl', ttlMs: DAY_MS } });
     const store = storeAt(sim, 0);
     sim.expect('the TTLs are overrides', store.table.get(1).overrides !== undefined);
-    const before = hashOfPartition(store);
+    const [before, bytes] = [hashOfPartition(store), store.table.get(1).bytes.slice()];
     withholdEntries(sim, [P, Q]);
     logPlug(sim, 0, keys);
     const resume = await pauseUntilRemoved(sim, 0);
-    await expectRejoin(sim, 'replays', resume);
+    const checkBytes = (): void =>
+      sim.expect('I156 a: a rollback restores the bytes', bytesEqual(store.table.get(1).bytes, bytes));
+    await Promise.all([
+      sim.when('the holder resigns', () => replicaAt(sim, 0).primary(0) === undefined, checkBytes),
+      expectRejoin(sim, 'replays', resume),
+    ]);
     sim.expect('I156 a: a rollback restores the predecessor', hashOfPartition(storeAt(sim, 0)), before);
     sim.expect('it frees the deltas', store.predecessors.size + store.pool.lingeringBytes, 0);
     for (const key of keys) {

@@ -118,7 +118,8 @@ export const PLUG_SCENARIOS: Record<string, Scenario> = {
 
   'the delta of a plug is damaged at a parity holder': async (sim) => {
     await load(sim);
-    const folds = replicaAt(sim, P)['roles']['folds'][0]!;
+    const folds = sim.plane(holder(sim, P)).proc.replicas.get(0)?.['roles']['folds'][0];
+    assert(folds !== undefined, 'the node holds parity');
     const apply = folds.plug.bind(folds);
     folds.plug = (store, plug) => {
       folds.plug = apply;
@@ -202,7 +203,11 @@ export const PLUG_SCENARIOS: Record<string, Scenario> = {
       const { joining, inSync } = groupOf(sim);
       sim.expect('the first attempt succeeds', joining[0]?.joinIndex ?? joinIndex, joinIndex);
       sim.expect('I156 c: there is no plug before the promotion', storeAt(sim, 0).predecessors.size, 0);
-      if (inSync.length < 5 && primaryAt(sim, 0).serving && !primaryAt(sim, 0).isAhead)
+      if (
+        inSync.length < 5 &&
+        primaryAt(sim, 0).serving &&
+        primaryAt(sim, 0).lastIndex === primaryAt(sim, 0).commitIndex
+      )
         tryPlug(sim, 0, randomKeys(sim, 4));
       return inSync.length === 5;
     });
@@ -252,7 +257,7 @@ export const PLUG_SCENARIOS: Record<string, Scenario> = {
       'the record is plugged',
       targets.some((number) => keysIn(sim, number, [key]).length > 0),
     );
-    await sim.until('it expires without a request', () => storeAt(sim, P).index.size === keysOf(A).length);
+    await sim.until('it expires without a request', () => storeAt(sim, 0).index.size === keysOf(A).length);
   },
 
   'the operator turns plugs off and on again': async (sim) => {
