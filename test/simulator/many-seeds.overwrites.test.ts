@@ -11,7 +11,7 @@ import { Totals } from './totals.js';
 const SEEDS = IS_EXHAUSTIVE ? 40 : 1;
 const totals = new Totals('ecc');
 
-test.each(seedsOf(SEEDS))('seed %i keeps all invariants while overwrites are plugged (I156)', async (seed) => {
+test.each(seedsOf(SEEDS, 6))('seed %i keeps all invariants while overwrites are plugged (I156)', async (seed) => {
   const report = await runWith(seed, drawOverwriteParameters(seed));
   expect(report.verdict.type, describeFailure(report)).toBe('passed');
   totals.add(report);

@@ -31,7 +31,6 @@ import {
   BEYOND_M,
   decide,
   groupOf,
-  holder,
   intercept,
   P,
   pauseUntilRemoved,
@@ -215,6 +214,23 @@ export const PLUG_FAULT_SCENARIOS: Record<string, Scenario> = {
   'a salvage needs the successor of an uncommitted plug': salvageWith('successor', true),
   'a salvage needs a successor that its former primary has released': salvageWith('successor', true, true),
   'a salvage needs a plug that its former primary replays': salvageWith('successor', false),
+
+  'a salvage needs the shard of a parity holder that has missed a plug': [
+    BEYOND_M,
+    async (sim) => {
+      await load(sim);
+      withholdEntries(sim, [P]);
+      const plug = logPlug(sim);
+      const resume = await pauseUntilRemoved(sim, P);
+      sim.expect('it has missed the plug', versionsOf(sim, plug), ['predecessor', 'successor']);
+      for (const position of [0, 1]) restartEmpty(sim, position);
+      await sim.pass(1_000);
+      resume();
+      await sim.until('I61: the replayed plug makes the shards agree', () => groupOf(sim).inSync.length === 5);
+      await decide(sim, 'accept');
+      await expectLoaded(sim, 'I61: a salvage loses nothing');
+    },
+  ],
 
   'both parity holders are removed before they get a plug, and another primary crashes': [
     BEYOND_M,
