@@ -7,6 +7,7 @@
 const MEDIUM = [
   'actors/ecc/disk/checkpoints',
   'actors/ecc/large-node',
+  'actors/ecc/overwrite-eviction',
   'actors/ecc/shrink-at-rest',
   'actors/ecc/volatile-eviction',
   'actors/recovery/checked-reads',

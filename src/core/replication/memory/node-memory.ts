@@ -78,7 +78,7 @@ const RECLAIM_SHARE = 1 / 2;
 const WARMER_SHARE = 4 / 5;
 /** The share of the slack that stays free even with `MemoryRules.usesSlack`. */
 const KEPT_SLACK_SHARE = 1 / 8;
-/** The share of the slack that fragmentation may borrow under a `volatile` policy. */
+/** The share of the slack that fragmentation may borrow under an eviction policy. */
 const FRAGMENTATION_SLACK_SHARE = 3 / 4;
 /** The memory that a descending node frees at a time, in units. */
 const DESCENT_UNITS = 4;
@@ -158,7 +158,7 @@ export class NodeMemory {
   foldBytes = 0;
   /** The memory that was requested and could not be granted. Reclamation continues until that much is free. */
   private demandBytes = 0;
-  /** Under a `volatile` policy, the most live data that has fitted beside the whole slack since the node had headroom. */
+  /** Under an eviction policy, the most live data that has fitted beside the whole slack since the node had headroom. */
   private fittedBytes = 0;
   private canReclaim = true;
   private isRequestUnanswered = false;
@@ -377,7 +377,7 @@ export class NodeMemory {
   /** Returns whether cached segments of this kind may take another `bytes`, or keep what they have. */
   hasCacheSpace(kind: keyof typeof FREE_SLACK_SHARES, bytes = 0): boolean {
     if (this.isDescending && kind !== 'awaited') return false;
-    const slackBytes = this.slackBytes - this.borrowedBytes;
+    const slackBytes = this.slackBytes - Math.max(this.borrowedBytes, this.fragmentationBytes);
     return this.spareBytes - bytes >= Math.max(slackBytes * FREE_SLACK_SHARES[kind], this.demandBytes);
   }
 
@@ -448,9 +448,7 @@ export class NodeMemory {
   /** The part of the slack that dead records may take now. */
   private get borrowedBytes(): number {
     if (!this.defersCleaning || this.isDescending) return 0;
-    // Under `lru`, overwrites would otherwise evict keys for the dead records that are not worth cleaning.
-    const bytes = this.rules.policy === 'lru' ? this.sumOf('deadBytes') - this.unitBytes : this.cleanableBytes;
-    return Math.min(Math.max(0, bytes), BORROWED_SLACK_SHARE * this.keptSlackBytes);
+    return Math.min(this.cleanableBytes, BORROWED_SLACK_SHARE * this.keptSlackBytes);
   }
 
   private get keptSlackBytes(): number {
@@ -543,7 +541,7 @@ export class NodeMemory {
     this.canReclaim = true;
     this.isRequestUnanswered = false;
     this.demandBytes = 0;
-    if (!this.mayEvict || this.rules.policy === 'lru' || this.hasHeadroom) this.fittedBytes = 0;
+    if (!this.mayEvict || this.hasHeadroom) this.fittedBytes = 0;
     else if (this.hasSpareMemory(0)) this.fittedBytes = Math.max(this.fittedBytes, this.sumOf('liveBytes'));
   }
 
@@ -602,12 +600,22 @@ export class NodeMemory {
 
   /**
    * Returns the part of a deficit that live data causes, or that exceeds what fragmentation may borrow. Open segments,
-   * dead records and gaps vary by several segments per partition, which can be more than all keys with a TTL.
+   * dead records and gaps vary by several segments per partition. Overwrites would evict keys for them, and they can be
+   * more than all keys with a TTL.
    */
   private lessFragmentation(deficitBytes: number): number {
     if (this.fittedBytes === 0 || this.rules.policy === 'noeviction') return deficitBytes;
+    // Without overwrites, `lru` would only hold more keys than fit after a restart.
+    if (this.rules.policy === 'lru' && this.sumOf('deadBytes') < this.unitBytes) return deficitBytes;
     const unborrowedBytes = deficitBytes - FRAGMENTATION_SLACK_SHARE * this.slackBytes;
     return Math.min(deficitBytes, Math.max(this.sumOf('liveBytes') - this.fittedBytes, unborrowedBytes));
+  }
+
+  /** The part of the slack that fragmentation takes now. */
+  private get fragmentationBytes(): number {
+    if (this.fittedBytes === 0) return 0;
+    const deficitBytes = this.slackBytes - this.spareBytes - this.transientBytes;
+    return Math.max(0, deficitBytes - Math.max(0, this.lessFragmentation(deficitBytes)));
   }
 
   private sumOf(name: 'deadBytes' | 'liveBytes'): number {
