@@ -7,7 +7,7 @@ import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import type { MemoryReclaim } from './memory-reclaim.js';
 
 /** The part of LocalGroup that this module uses. */
-interface SteppingGroup {
+export interface SteppingGroup {
   /** Whether the group will step in this event-loop iteration. */
   isDue: boolean;
   /** Returns whether partition services were added or removed. */

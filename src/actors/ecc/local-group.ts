@@ -3,10 +3,8 @@
  * recovery actor. It feeds the pure core and implements the core's port. LocalGroups opens and closes it; requests and
  * messages come to it directly.
  */
-import { assert } from '../../base/assert.js';
 import { featuresOf } from '../../base/features.js';
 import type { NodeId } from '../../base/ids.js';
-import { LIMITS } from '../../base/limits.js';
 import type { JobHandle, JobState } from '../../base/scheduling/jobs.js';
 import { appended, NO_ITEMS } from '../../base/short-lists.js';
 import type { SlotRange } from '../../base/slots.js';
@@ -18,23 +16,21 @@ import {
   shardPositionOf,
   sameMember,
 } from '../../core/cluster/map/cluster-map.js';
-import { ownedSlots, rangeCode, shareOfSlots } from '../../core/cluster/map/slot-table.js';
+import { ownedSlots, shareOfSlots } from '../../core/cluster/map/slot-table.js';
 import { positionReserveBytes } from '../../core/replication/memory/memory-reserve.js';
 import type { DataShard, DataMessage, GroupPort, ShardRequest } from '../../core/replication/messages.js';
 import type { PrimaryPartition, Replica } from '../../core/replication/replica.js';
-import { PartitionClock } from '../../core/store/log/log-clock.js';
 import { tracksReads } from '../../core/store/reclaim/eviction-policy.js';
 import type { PartitionStore } from '../../core/store/segments/partition-store.js';
-import { NearHolds } from '../../service/near/near-holds.js';
 import { Recovery } from '../recovery.js';
 import type { GroupDeps } from './group-deps.js';
 import { HandOver } from './hand-over.js';
 import type { MeteredPosition } from './load-meter.js';
-import { Decisions } from './partition/decisions.js';
-import { PartitionService } from './partition/partition-service.js';
+import type { PartitionService } from './partition/partition-service.js';
 import { ReadConfirmation } from './read-confirmation.js';
+import { ServiceFactory } from './service-factory.js';
 import { UseReports } from './use-reports.js';
-import { lacksReplicas, replicaRefusal } from './write-redundancy.js';
+import { lacksReplicas } from './write-redundancy.js';
 
 /** Long enough for an orchestrator to stop the remaining nodes after the first one has handed over. */
 const DEFERRED_MAINTENANCE_MS = 30_000;
@@ -50,19 +46,19 @@ export class LocalGroup implements GroupPort {
   isDue = false;
   /** The cached report, set while ticks have no work in this group. */
   private idleReport: ReturnType<Replica['report']> | undefined;
-  private readonly confirmation: ReadConfirmation | undefined;
+  readonly confirmation: ReadConfirmation | undefined;
   private readonly useReports: UseReports;
   private readonly passesJob: JobHandle;
   private readonly deps: GroupDeps;
-  private group: Group;
+  /** The group as of the last map. Read-only for other classes. */
+  group: Group;
   /** The slots of each partition, or undefined for one that has none. */
   private slots: readonly (SlotRange | undefined)[] = [];
   /** The stores of the partitions, as `duplicateBytes` has found them since the last map. */
   private stores: readonly PartitionStore[] | undefined;
   /** Whether the group is the target of a migration. Read-only for other classes. */
   isImporting = false;
-  /** The near-cache holds of every partition for which this node has ever been primary, by position. */
-  private readonly holds = new Map<number, NearHolds>();
+  private readonly factory: ServiceFactory;
   /** Set while the core is sending. Events that it emits meanwhile are handled in the same step. */
   private isFlushing = false;
   // The core's outputs, which the next step processes.
@@ -79,6 +75,7 @@ export class LocalGroup implements GroupPort {
     this.id = group.id;
     this.group = group;
     this.deps = deps;
+    this.factory = new ServiceFactory(this, deps);
     const replica = (this.replica = newReplica(this));
     this.recovery = new Recovery(group, replica, { primary: (position) => this.services[position]?.primary }, deps);
     this.passesJob = scheduler.background.add({ name: 'resync-compare', step: () => this.stepPasses() });
@@ -334,7 +331,7 @@ export class LocalGroup implements GroupPort {
 
   letGo(epoch: number): void {
     this.replica.letGo(epoch);
-    if (epoch === this.replica.epoch) for (const holds of this.holds.values()) holds.recallAll();
+    if (epoch === this.replica.epoch) for (const holds of this.factory.holds.values()) holds.recallAll();
   }
 
   /**
@@ -344,13 +341,13 @@ export class LocalGroup implements GroupPort {
   report(nowMs: number): ReturnType<Replica['report']> {
     if (this.idleReport !== undefined && !this.isDue) return this.idleReport;
     const report = this.replica.report(nowMs);
-    const isHeld = report.letGo.length > 0 && [...this.holds.values()].some(({ isEmpty }) => !isEmpty);
+    const isHeld = report.letGo.length > 0 && [...this.factory.holds.values()].some(({ isEmpty }) => !isEmpty);
     return isHeld ? { ...report, letGo: [] } : report;
   }
 
   maintenance(): void {
     this.recovery.maintenance();
-    for (const [position, holds] of this.holds) {
+    for (const [position, holds] of this.factory.holds) {
       const primary = this.services[position]?.primary;
       if (holds.isEmpty || primary?.serving !== true) continue;
       const { store } = primary;
@@ -393,87 +390,13 @@ export class LocalGroup implements GroupPort {
   }
 
   private newService(position: number, primary: PrimaryPartition): PartitionService {
-    const { id } = this;
-    const { spec, lease: leases, scheduler, logger, metrics, pieceSizes, routes, gate, wallMs } = this.deps;
-    const slots = this.slots[position];
-    const lease = new GroupLease(leases, id);
-    const clock = new PartitionClock(primary, {
-      wallMs,
-      pausedSinceMs: this.deps.pausedSinceMs,
-      monotonicMs: () => scheduler.nowMs(),
-      mayLogOffset: () => featuresOf(this.deps.clusterVersion()).clockOffset,
-    });
+    const { logger } = this.deps;
     logger.info({ group: this.id, position }, 'became primary of a partition');
     const store = this.replica.state(position)?.store;
     if (store !== undefined) store.onDamaged = (stripe) => this.onDamaged(position, stripe);
     // As a learner, this node may have dropped a corrupt segment.
     if (!primary.isActing && store?.table.droppedCount !== 0) this.deps.repairMissing();
-    return new PartitionService({
-      position,
-      isImporting: this.isImporting,
-      primary,
-      lease,
-      scheduler,
-      pieceSizes,
-      logger,
-      clock,
-      deletesKeysAtomically: () => featuresOf(this.deps.clusterVersion()).atomicFlush,
-      features: () => featuresOf(this.deps.clusterVersion()),
-      recompression: this.deps.newRecompression(),
-      compress: this.deps.compress,
-      scripts: this.deps.scripts,
-      watch: this.deps.watch,
-      holds: this.holds.get(position) ?? this.newHolds(position),
-      confirmation: this.confirmation,
-      decisions: new Decisions(primary, this.replica.epoch, () => clock.timeMs()),
-      transactions: {
-        partition: slots === undefined ? -1 : rangeCode(slots),
-        epoch: this.replica.epoch,
-        routes,
-        gate,
-        shared: this.deps.coordinatorState,
-        memory: this.deps.workingMemory,
-        capacityBytes: () => spec.memory.capacityBytes,
-        metrics,
-        wallMs,
-      },
-      rebuilder: this.recovery,
-      largestWriteBytes: () => spec.memory.largestWriteBytes,
-      onMemoryFreed: ({ movedBytes, pluggedBytes, evicted }) => {
-        metrics.counter('movedBytes', {}).add(movedBytes);
-        metrics.counter('pluggedBytes', {}).add(pluggedBytes);
-        metrics.counter('evictions', {}).add(evicted);
-      },
-      onRefused: () => metrics.counter('refusedWrites', {}).add(),
-      isImpaired: () => this.deps.isImpaired() || this.lacksReplicas,
-      replicaRefusal: () =>
-        this.lacksReplicas ? replicaRefusal(this.group, spec.k, this.deps.minReplicas()) : undefined,
-      shortage: () => this.deps.shortage() ?? this.deps.unavailableGroups.withoutMember({ group: this.id, position }),
-      diskProblem: () => this.deps.diskProblem(),
-      isDiskStuck: () => this.deps.isDiskStuck(),
-      onChanged: () => this.deps.steps.later(this),
-      release: (pending) => this.deps.release(pending),
-    });
-  }
-
-  private newHolds(position: number): NearHolds {
-    const { id, services } = this;
-    const { nearRules: rules, scheduler, lease } = this.deps;
-    const holds = new NearHolds({
-      // Groups with different codes must not share a number, or clients would confuse their leases.
-      partition: id * LIMITS.maxDataPositions + position,
-      rules,
-      scheduler,
-      tagOf: (key) => {
-        const service = services[position];
-        assert(service !== undefined, 'only a primary decides requests for keys');
-        return service.primary.store.partition.keyTag(key);
-      },
-      leaseRemainingMs: () => (services[position]?.mayGrantHolds === true ? lease.remainingMsFor(id) : 0),
-      onRecalled: () => services[position]?.onProgress(),
-    });
-    this.holds.set(position, holds);
-    return holds;
+    return this.factory.create(position, primary, this.slots[position]);
   }
 
   /**
@@ -501,23 +424,5 @@ export class LocalGroup implements GroupPort {
       data: featuresOf(this.deps.clusterVersion()).plugs ? data : data.filter(isFirstOfPosition),
       parity,
     });
-  }
-}
-
-/**
- * A group's lease. It is a class because every read checks it, and object literals with their own accessors are slow to
- * access.
- */
-class GroupLease {
-  private readonly leases: GroupDeps['lease'];
-  private readonly group: number;
-
-  constructor(leases: GroupDeps['lease'], group: number) {
-    this.leases = leases;
-    this.group = group;
-  }
-
-  get isHeld(): boolean {
-    return this.leases.isHeldFor(this.group);
   }
 }

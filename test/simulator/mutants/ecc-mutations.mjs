@@ -145,8 +145,8 @@ export const ECC_MUTATIONS = [
     name: 'misses-named-alike-by-each-primary',
     scenario: 'a miss of an earlier primary is used after a delete',
     breaks: 'I14: a primary takes no miss of an earlier one for its own',
-    file: 'src/actors/ecc/local-group.ts',
-    find: 'new Decisions(primary, this.replica.epoch,',
+    file: 'src/actors/ecc/service-factory.ts',
+    find: 'new Decisions(primary, group.replica.epoch,',
     put: 'new Decisions(primary, 0,',
   },
   {

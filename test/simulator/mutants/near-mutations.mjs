@@ -17,7 +17,7 @@ export const NEAR_MUTATIONS = [
     name: 'promise-beyond-the-lease',
     world: 'near',
     breaks: 'I30 b: a promise ends before the lease of its group',
-    file: 'src/actors/ecc/local-group.ts',
+    file: 'src/actors/ecc/service-factory.ts',
     find: 'lease.remainingMsFor(id)',
     put: '1_000',
   },

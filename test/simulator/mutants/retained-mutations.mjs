@@ -166,8 +166,8 @@ export const RETAINED_MUTATIONS = [
     name: 'fast-path-without-replicas',
     breaks: 'I64 a: a refused write has no effect',
     scenario: 'writes are in flight when their group loses its redundancy',
-    file: 'src/actors/ecc/local-group.ts',
-    find: 'this.deps.isImpaired() || this.lacksReplicas',
+    file: 'src/actors/ecc/service-factory.ts',
+    find: 'this.deps.isImpaired() || group.lacksReplicas',
     put: 'this.deps.isImpaired()',
   },
   {
