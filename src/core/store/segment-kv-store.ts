@@ -14,11 +14,8 @@ import { LIMITS } from '../../base/limits.js';
 import { assert } from '../../base/assert.js';
 import { toLatin1 } from '../../base/bytes.js';
 import { Fnv32 } from '../../base/fnv.js';
-import { dictionaryOf, type ValueCompressor } from '../compression/value-compressor.js';
+import type { ValueCompressor } from '../compression/value-compressor.js';
 import { CompletionTable } from './completions/completion-table.js';
-import { originalValue } from './compression/blocks.js';
-import { usesOnly } from './compression/recompression.js';
-import type { Rewrite } from './compression/record-compression.js';
 import { applyRewrite } from './compression/rewrite.js';
 import { ALL_DATABASES } from './databases.js';
 import { TagWalk } from './index/database-tags.js';
@@ -26,6 +23,7 @@ import { FIRST_TAG } from './index/hash-index.js';
 import { type HashSeed, seedOfCluster, SipKeyHash } from './index/key-hash.js';
 import { KvDecisions } from './kv-decisions.js';
 import type { ExpiryPause } from './log/expiry-pause.js';
+import { LoggedCompression } from './log/logged-compression.js';
 import { type LoggedWrite, UPLOAD_GONE } from './log/logged-writes.js';
 import { ReadMarks } from './log/read-marks.js';
 import { Uploads } from './log/uploads.js';
@@ -34,11 +32,12 @@ import { FORMAT_RULES, formatLevelOf, formatRulesOf, type MemoryRules, sameRules
 import { resetAges } from './legacy/eviction-orders.js';
 import { ownKeysOf } from './reclaim/own-keys.js';
 import { type RemovedKeys, removeKeys } from './remove-keys.js';
-import type { ReadReply, Rejection, WriteReply } from './replies.js';
-import type { KeyWrite, ReadRequest, WriteRequest } from './requests.js';
+import type { ReadReply, WriteReply } from './replies.js';
+import type { ReadRequest, WriteRequest } from './requests.js';
 import type { SegmentLayout } from './segments/layout.js';
 import { SegmentStore } from './segments/segment-store.js';
 import { SlabPool } from './segments/slab-pool.js';
+import { accountOf } from './segments/store-account.js';
 import { type KvState, SegmentKvRestore, SegmentKvSnapshot } from './snapshot/segment-kv-snapshot.js';
 import { cutSnapshot } from './snapshot/snapshot.js';
 import { hashOfStore } from './snapshot/state-hash.js';
@@ -393,147 +392,5 @@ export class SegmentKvStore implements KvStore {
   private markAsRead(): void {
     const { limiter, entry, values } = this.segments;
     if (tracksReads(limiter.policy) && values.use.nextCount(entry.location) > 0) this.readMarks.add(entry.tag, false);
-  }
-}
-
-/**
- * A breakdown of a store's memory in bytes. Typed arrays are counted exactly, by their allocated size. The objects
- * around them (one per segment and one per index bucket) are estimated with constants.
- */
-interface StoreAccount {
-  /** The number of keys with a value, including expired keys that have not been removed yet. */
-  readonly keys: number;
-  /** The number of index entries: keys, and fragments of large values. */
-  readonly entries: number;
-  /** The size of the indexed records, including headers and padding. */
-  readonly liveBytes: number;
-  /** The part of `liveBytes` in fragments of values whose head is not written yet. */
-  readonly headlessBytes: number;
-  /** The size of the dead records in segments that have not been cleaned yet. */
-  readonly deadBytes: number;
-  /** The memory in segments after their last record. */
-  readonly unusedBytes: number;
-  /** The memory of the segments' bitmaps and objects, and of the ghost queue. */
-  readonly tableBytes: number;
-  readonly indexBytes: number;
-  /** The blocks of released segments that readers still pin. */
-  readonly lingeringBytes: number;
-  /** Pool memory that belongs to no segment. It is either untouched or kept for the next segment. */
-  readonly idleBytes: number;
-  /** The sum of all: live + dead + unused + table + index + lingering + idle. */
-  readonly totalBytes: number;
-  /** The amount that is compared with the memory limit `maxBytes`. */
-  readonly chargedBytes: number;
-}
-
-/**
- * Adds up the memory of one store. If stores share a pool, `lingeringBytes` and `idleBytes` are those of the whole
- * pool.
- */
-export function accountOf(store: SegmentStore): StoreAccount {
-  const partition = store.partition;
-  const { heldBytes: memoryBytes, length: lengths } = partition.table.raw;
-  const tableBytes = partition.table.overheadBytes;
-  const { pool } = store;
-  const liveBytes = partition.table.liveBytes;
-  const indexBytes = partition.index.heldBytes;
-  const lingeringBytes = pool.lingeringBytes;
-  const idleBytes = pool.slabBytes - pool.blockBytes;
-  return {
-    keys: store.values.keyCount,
-    entries: partition.index.size,
-    liveBytes,
-    headlessBytes: partition.headless.bytes,
-    deadBytes: lengths - liveBytes,
-    unusedBytes: memoryBytes - lengths,
-    tableBytes,
-    indexBytes,
-    lingeringBytes,
-    idleBytes,
-    totalBytes: memoryBytes + tableBytes + indexBytes + lingeringBytes + idleBytes,
-    chargedBytes: store.limiter.chargedBytes,
-  };
-}
-
-type SetRequest = Extract<KeyWrite, { readonly type: 'set' }>;
-type Piece = Extract<LoggedWrite, { readonly type: 'piece' }>;
-type CompressibleWrite = Extract<KeyWrite, { readonly type: 'set' | 'transaction' }>;
-
-/**
- * The rejection of a value compressed with a dropped dictionary, because its leader was far behind in applying the log.
- */
-const DICTIONARY_DROPPED: Rejection = {
-  type: 'rejected',
-  code: 'OVERLOADED',
-  message:
-    'the value was compressed with an obsolete dictionary, because the leader had fallen behind; nothing was ' +
-    'changed, send it again',
-};
-
-/**
- * Handles compressed values in the log of raft mode. The leader compresses with the dictionary that it knows as open,
- * which an earlier log entry may have replaced. What is stored depends only on the position in the log, so that
- * replicas agree (I22).
- */
-class LoggedCompression {
-  private readonly compressor: ValueCompressor | undefined;
-  /** The number of the dictionary that values are compressed with from this log position on, or 0 if none. */
-  private open = 0;
-  /**
-   * The dictionaries not yet dropped at this log position. The compressor may know more, or forget them at a different time
-   * than other nodes.
-   */
-  private known: ReadonlySet<number> = new Set();
-
-  constructor(compressor: ValueCompressor | undefined) {
-    this.compressor = compressor;
-  }
-
-  setDictionaries(open: number, known: ReadonlySet<number>): void {
-    this.open = open;
-    this.known = known;
-  }
-
-  /**
-   * Returns the write to decide. Values compressed with a closed dictionary are decompressed, so that none is stored
-   * after the closing.
-   */
-  asDecided(write: CompressibleWrite): KeyWrite | Rejection {
-    const sets = write.type === 'set' ? [write] : write.requests.filter((part) => part.type === 'set');
-    const dictionaryNumbers = sets
-      .filter(({ isCompressed }) => isCompressed === true)
-      .map(({ value }) => dictionaryOf(value, 0));
-    if (dictionaryNumbers.every((number) => number === this.open)) return write;
-    if (!dictionaryNumbers.every((number) => this.known.has(number))) return DICTIONARY_DROPPED;
-    if (write.type === 'set') return this.asStored(write);
-    return { ...write, requests: write.requests.map((part) => (part.type === 'set' ? this.asStored(part) : part)) };
-  }
-
-  /** Works like `asDecided`, for a piece of an upload. */
-  pieceAsDecided(piece: Piece): Piece | Rejection {
-    const { isCompressed, ...plain } = piece;
-    const number = dictionaryOf(piece.bytes, 0);
-    if (isCompressed !== true || number === this.open) return piece;
-    if (this.compressor === undefined || !this.known.has(number)) return DICTIONARY_DROPPED;
-    return { ...plain, bytes: originalValue(this.compressor, piece.bytes) };
-  }
-
-  /** Returns whether a value may be repacked in this form. */
-  accepts({ isCompressed, value }: Extract<LoggedWrite, { readonly type: 'repack' }>): boolean {
-    return !isCompressed || dictionaryOf(value, 0) === this.open;
-  }
-
-  acceptsRewrite(rewrite: Rewrite): boolean {
-    return usesOnly(rewrite, this.open);
-  }
-
-  private asStored(set: SetRequest): SetRequest {
-    const { compressor } = this;
-    if (set.isCompressed !== true || compressor === undefined || dictionaryOf(set.value, 0) === this.open) return set;
-    const { isCompressed: _packed, ...plain } = {
-      ...set,
-      value: originalValue(compressor, set.value),
-    };
-    return plain;
   }
 }

@@ -297,7 +297,7 @@ export const MUTATIONS = [
     name: 'value-kept-packed-with-a-closed-dictionary',
     scenario: 'dictionaries change while writes are in flight',
     breaks: 'I22: a value that comes packed with another dictionary than the open one is stored as it is',
-    file: 'src/core/store/segment-kv-store.ts',
+    file: 'src/core/store/log/logged-compression.ts',
     find: 'if (dictionaryNumbers.every((number) => number === this.open)) return write;',
     put: 'if (dictionaryNumbers.length >= 0) return write;',
   },

@@ -4,7 +4,7 @@ import { DcacheError } from '../../../../src/base/errors.js';
 import { Prng } from '../../../../src/base/prng.js';
 import { SipKeyHash } from '../../../../src/core/store/index/key-hash.js';
 import { POLICIES } from '../../../../src/core/store/reclaim/eviction-policy.js';
-import { accountOf } from '../../../../src/core/store/segment-kv-store.js';
+import { accountOf } from '../../../../src/core/store/segments/store-account.js';
 import type { SegmentStore } from '../../../../src/core/store/segments/segment-store.js';
 import { SnapshotLoader, cutSnapshot } from '../../../../src/core/store/snapshot/snapshot.js';
 import { hashOfStore } from '../../../../src/core/store/snapshot/state-hash.js';
