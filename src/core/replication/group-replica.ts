@@ -14,7 +14,8 @@ import type { Group, GroupMember } from '../cluster/map/cluster-map.js';
 import type { CompletionTable } from '../store/completions/completion-table.js';
 import { adoptUse, useBytes } from '../store/reclaim/segment-use.js';
 import type { GroupHoldings } from './group-image.js';
-import { GroupRoles, type GroupRolesDeps } from './group-roles.js';
+import { GroupRoles } from './group-roles.js';
+import type { GroupRolesDeps } from './group-roles-deps.js';
 import type { Append, DataMessage, DataShard, RecoveryMessage, ShardReply, TransferReleased } from './messages.js';
 import type { ParityShards } from './parity-shards.js';
 import type { PartitionState } from './partition-state.js';
@@ -193,7 +194,7 @@ export class GroupReplica {
     this.roles.sums.begin();
     this.take(from, message, nowMs);
     this.roles.sums.end();
-    if (this.roles.hasAbsences) this.roles.maybeTrimBacklogs();
+    if (this.roles.absences.isAny) this.roles.absences.maybeTrimBacklogs();
   }
 
   private take(from: GroupMember, message: PartitionMessage, nowMs: number): void {
@@ -264,7 +265,7 @@ export class GroupReplica {
     this.roles.sums.begin();
     for (const primary of this.roles.primaries) primary.flush(nowMs);
     this.roles.sums.end();
-    if (this.roles.hasAbsences) this.roles.maybeTrimBacklogs();
+    if (this.roles.absences.isAny) this.roles.absences.maybeTrimBacklogs();
   }
 
   stepPasses(): void {

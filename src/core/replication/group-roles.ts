@@ -18,22 +18,16 @@ import {
   roleIn,
   sameMember,
   type Group,
-  type GroupMember,
 } from '../cluster/map/cluster-map.js';
 import { movedBelowIn } from '../cluster/map/slot-table.js';
-import type { ValueCompressor } from '../compression/value-compressor.js';
-import type { ErasureCodec } from '../erasure/erasure-codec.js';
-import type { KeyHash } from '../store/index/key-hash.js';
-import { STANDARD_LAYOUT, type SegmentLayout } from '../store/segments/layout.js';
+import { STANDARD_LAYOUT } from '../store/segments/layout.js';
 import { cleanableParityBytes } from './cleanable-parity.js';
 import { discardShards } from './discard/flushed-shards.js';
-import type { FoldQueue } from './fold-queue.js';
 import { type GroupHoldings, heldPositions, type LiveHoldings, type PartitionImage } from './group-image.js';
-import type { GroupJournal } from './group-journal.js';
+import type { GroupRolesDeps } from './group-roles-deps.js';
 import { countMemory, type Holding, liveImages, resyncNeedOf, stateOf } from './holdings.js';
 import { emptyState, newLog, newStore, stateOfImage } from './initial-state.js';
-import type { NodeMemory } from './memory/node-memory.js';
-import type { DataShard, GroupPort, SegmentListing } from './messages.js';
+import type { DataShard, SegmentListing } from './messages.js';
 import { ParityFolds } from './parity-folds.js';
 import { ParityShards } from './parity-shards.js';
 import { imageOfState, type PartitionState } from './partition-state.js';
@@ -41,47 +35,15 @@ import type { PartitionConfiguration } from './primary-deps.js';
 import { Primary } from './primary.js';
 import { Receiver, type ReceiverConfiguration } from './receiver.js';
 import { RecordedStore } from './recorded-store.js';
+import { Absences } from './resync/absences.js';
 import type { Backlog } from './resync/backlog.js';
 import { MemorySumsCache } from './resync/memory-sums-cache.js';
 import { MissingStripes } from './resync/missing-stripes.js';
-import { appliedPoint } from './resync/replay.js';
 import type { ResyncNeed } from './resync/resync-space.js';
 import { SegmentCandidates } from './resync/segment-candidates.js';
 import { SegmentPasses } from './resync/segment-passes.js';
 import { TransferPace } from './resync/transfer-pace.js';
 import { RetainedCopy } from './retained-copy.js';
-
-export interface GroupRolesDeps {
-  readonly self: GroupMember;
-  readonly k: number;
-  readonly m: number;
-  readonly hash: KeyHash;
-  /** The codec for (k, m). */
-  readonly codec: ErasureCodec;
-  /** The node's queue for that code. Without it, all folds run inline. */
-  readonly foldQueue?: FoldQueue | undefined;
-  /** Defaults to the standard layout. */
-  readonly layout?: SegmentLayout;
-  /** The key size limit for layouts with small segments, in tests. */
-  readonly maxKeyBytes?: number;
-  /** The node's memory accounting: what it holds and may still allocate. */
-  readonly memory: NodeMemory;
-  /** The compressor, which knows the compression dictionaries. By default no value is compressed. */
-  readonly compressor?: ValueCompressor;
-  /** The transfer rate limiter shared by all groups of this node. Unlimited by default. */
-  readonly pace?: TransferPace;
-  /** Returns whether the cluster version has the feature `backlogReplay`. */
-  readonly supportsReplay: () => boolean;
-  /** Returns whether the cluster version has the feature `commitNotices`. By default it does not. */
-  readonly supportsNotices?: () => boolean;
-  /** Tests lower it, so that passes over few segments take several steps. */
-  readonly segmentsPerStep?: number | undefined;
-  /** The data that an earlier incarnation left for this shard position. Ownership of its memory is taken over. */
-  readonly inherited?: GroupHoldings | undefined;
-  /** Undefined if the node never has a journal. */
-  readonly journal?: GroupJournal | undefined;
-  readonly port: GroupPort;
-}
 
 export class GroupRoles {
   /** Set at a parity position. */
@@ -89,10 +51,7 @@ export class GroupRoles {
   readonly sums = new MemorySumsCache(() => countMemory(this.holdings, this.parity, this.retained));
   /** The primaries among the holdings. */
   primaries: readonly Primary[] = [];
-  /** Whether a holder is out of sync, so that there may be backlogs. Read-only for other classes. */
-  hasAbsences = false;
-  /** The memory of the backlogs when they were last checked. */
-  private checkedBacklogBytes = 0;
+  readonly absences: Absences;
   private readonly deps: GroupRolesDeps;
   private group: Group;
   /** The holdings by data position. Read-only for other classes. */
@@ -133,6 +92,7 @@ export class GroupRoles {
     if (this.parity !== undefined) this.parity.onShard = (number, change) => this.missing.onShard(number, change);
     this.passes = new SegmentPasses(parts.segmentsPerStep);
     this.holdings = Array.from({ length: k }, () => undefined);
+    this.absences = new Absences(parts, this.holdings);
     this.folds = Array.from({ length: k }, (_, position) =>
       this.parity === undefined ? undefined : new ParityFolds(this.parity, position),
     );
@@ -252,30 +212,12 @@ export class GroupRoles {
     this.deps.port.onRolesChanged();
   }
 
-  /** Tells each partition's backlog which of its other holders are out of sync. */
   markAbsences(): void {
-    const { self, k, memory, supportsReplay } = this.deps;
-    const { holders, inSync } = this.group;
-    this.hasAbsences = inSync.length < holders.length;
-    const serial = memory.backlogs.nextSerial();
-    const present = [self, ...inSync].map(({ nodeId }) => nodeId);
-    for (let position = 0; position < k && supportsReplay(); position++) {
-      const state = this.state(position);
-      const absent = holders.filter((holder, at) => (at === position || at >= k) && !present.includes(holder));
-      state?.log.backlog.setAbsent(absent, appliedPoint(state), serial);
-    }
+    this.absences.mark(this.group);
   }
 
   get backlogs(): readonly Backlog[] {
     return this.holdings.flatMap((holding) => stateOf(holding)?.log.backlog ?? []);
-  }
-
-  /** Trims the node's backlogs, which adds up the memory of all groups, if one of this group has taken or freed some. */
-  maybeTrimBacklogs(): void {
-    let bytes = 0;
-    for (const holding of this.holdings) bytes += stateOf(holding)?.log.backlog.heldBytes ?? 0;
-    if (bytes !== this.checkedBacklogBytes) this.deps.memory.backlogs.trim();
-    this.checkedBacklogBytes = bytes;
   }
 
   private get mayReplay(): boolean {
@@ -481,7 +423,7 @@ export class GroupRoles {
       versionFloor: group.versionFloor,
       undone: group.undone,
       hasFormerMembers: group.former !== undefined,
-      hasAbsences: this.hasAbsences,
+      hasAbsences: this.absences.isAny,
       movedBelow: movedBelowIn(group, position),
     };
   }
