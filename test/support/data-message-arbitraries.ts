@@ -1,5 +1,5 @@
 /** Generates data messages of every kind, for property tests of their transports. */
-import { PRESSURES } from '../../src/core/replication/memory/node-memory.js';
+import { PRESSURES } from '../../src/core/replication/memory/pressure.js';
 import fc from 'fast-check';
 import type { DataMessage, LogEntry, SegmentListing, ShardReply } from '../../src/core/replication/messages.js';
 import type { HeadlessFragment } from '../../src/core/store/segments/fragments.js';

@@ -61,7 +61,7 @@ export class MemoryReclaim {
     if ('partition' in action) return action.partition.reclaim(action.type, memory.unitBytes);
     if (action.type === 'trim-caches') this.deps.trimCaches();
     else if (action.type === 'end-shortage') memory.onShortageEnded();
-    else memory.evictedAt = action.rank < LAST_RANK ? action.rank : action.rank - LAST_RANK;
+    else memory.help.evictedAt = action.rank < LAST_RANK ? action.rank : action.rank - LAST_RANK;
     return false;
   };
 
@@ -75,13 +75,13 @@ export class MemoryReclaim {
         return memory.onReclaim(true);
       case 'ask-peers-to-clean':
         // Otherwise the node would ask partitions with colder values to evict.
-        memory.evictedAt = 0;
+        memory.help.evictedAt = 0;
         memory.onReclaim(true);
         return this.deps.reportPressure();
       case 'ask-largest-to-evict':
       case 'ask-all-to-evict':
         memory.onReclaim(false);
-        return memory.onReclaimRequested(verdict === 'ask-largest-to-evict');
+        return memory.help.onReclaimRequested(verdict === 'ask-largest-to-evict');
       default:
         assertNever(verdict, 'reclaim verdict');
     }

@@ -9,7 +9,7 @@ import type { PartitionName } from '../cluster/map/cluster-map.js';
 import type { SegmentUse } from '../store/reclaim/segment-use.js';
 import type { HeadlessFragment } from '../store/segments/fragments.js';
 import type { SegmentMetadata, SegmentImage } from '../store/segments/segment-image.js';
-import type { Pressure } from './memory/node-memory.js';
+import type { Pressure } from './memory/pressure.js';
 
 /**
  * One entry of a partition's log: the changes made by one request, including the cleaning and expiry that it triggered.

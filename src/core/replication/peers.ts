@@ -2,7 +2,7 @@
 import { LIMITS } from '../../base/limits.js';
 import type { GroupMember, PartitionName } from '../cluster/map/cluster-map.js';
 import { HeldGrant } from './memory/grants.js';
-import type { Pressure } from './memory/node-memory.js';
+import type { Pressure } from './memory/pressure.js';
 import type { GroupPort, LogEntry } from './messages.js';
 import type { PartitionState } from './partition-state.js';
 import type { TransferStream } from './resync/transfer-stream.js';

@@ -12,7 +12,7 @@
 import { assert } from '../../base/assert.js';
 import { sameMember, type GroupMember } from '../cluster/map/cluster-map.js';
 import { MemoryGrant } from './memory/grants.js';
-import type { Pressure } from './memory/node-memory.js';
+import type { Pressure } from './memory/pressure.js';
 import type { Append, AppendReply, CommitNotice } from './messages.js';
 import type { PartitionLog } from './partition-log.js';
 import { type PartitionState, unappliedCost } from './partition-state.js';
@@ -253,7 +253,9 @@ export class Receiver {
     if (!this.stream.isComplete) return memory.resync.pressureOf(this);
     if (!memory.isShort) return 'none';
     const coldestAt = this.stream.state?.store.table.coldest?.rank ?? Infinity;
-    return folds === undefined ? memory.pressure : memory.pressureFor(folds.heldBytes, folds.isInHighest, coldestAt);
+    return folds === undefined
+      ? memory.pressure
+      : memory.help.pressureFor(folds.heldBytes, folds.isInHighest, coldestAt);
   }
 }
 

@@ -14,7 +14,7 @@ import { assert } from '../../../base/assert.js';
 import { type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import type { ByteWriter } from '../../../base/byte-writer.js';
 import { LIMITS } from '../../../base/limits.js';
-import { PRESSURES } from '../memory/node-memory.js';
+import { PRESSURES } from '../memory/pressure.js';
 import type { Append, AppendReply, DataMessage, LogEntry } from '../messages.js';
 import { readDataMessage, readPressure, readStatus, STATUSES, writeDataMessage } from './message-codec.js';
 import { readBelow, readIndexAfter } from './transfer-codec.js';

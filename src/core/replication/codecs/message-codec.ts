@@ -14,7 +14,7 @@ import { readList, type ByteReader, MalformedBytes } from '../../../base/byte-re
 import type { ByteWriter } from '../../../base/byte-writer.js';
 import { LIMITS } from '../../../base/limits.js';
 import { readUse, useBytes, writeUse } from '../../store/reclaim/segment-use.js';
-import { type Pressure, PRESSURES } from '../memory/node-memory.js';
+import { type Pressure, PRESSURES } from '../memory/pressure.js';
 import type { Append, AppendReply, Contribution, DataMessage, DataShard, LogEntry, ShardReply } from '../messages.js';
 import { RANGE_BYTES, readRangeReply, readRangeRequest, writeRangeReply, writeRangeRequest } from './range-codec.js';
 import {

@@ -8,7 +8,7 @@
  * the slack to those that do not. Only segments of the largest size count, because every record fits them.
  */
 import type { SegmentTable } from '../../store/segments/segment-table.js';
-import type { Pressure } from './node-memory.js';
+import type { Pressure } from './pressure.js';
 
 /** The share of the address space that no write is admitted for, and the least number of segments in it. */
 const RESERVE_SHARE = 1 / 256;

@@ -35,20 +35,16 @@ import type { MemorySumsCache } from '../resync/memory-sums-cache.js';
 import { type ResyncNeed, ResyncSpace } from '../resync/resync-space.js';
 import { DeadByteBudget } from './dead-byte-budget.js';
 import { BORROWED_SLACK_SHARE, cleanableBytesOf, cleaningMarginBytes } from './dead-bytes.js';
+import { budgetOf, type MemoryBudget } from './memory-budget.js';
 import {
-  isSufficient,
-  minMemoryLimitBytes,
-  mostPlaces,
   partitionsHeld,
-  reserveBytes,
   RESHAPE_SLACK_SHARE,
-  slackBytes,
   standingBytes,
   sufficientLimitBytes,
-  unitBytes,
   defaultGrantBytes,
   type NodeShape,
 } from './memory-reserve.js';
+import { HelpRequests, type Pressure } from './pressure.js';
 
 /** A part of the data side that holds memory outside the pool and has promised more. */
 export interface MemoryUser extends BacklogOwner {
@@ -62,20 +58,9 @@ export interface MemoryUser extends BacklogOwner {
   readonly resyncNeed?: ResyncNeed | undefined;
 }
 
-/**
- * A node's memory pressure. With `none`, values may grow. With `relieving` they may not, but memory is being freed.
- * With `full` they may not, and no memory will be freed without help.
- */
-export const PRESSURES = ['none', 'relieving', 'full'] as const;
-export type Pressure = (typeof PRESSURES)[number];
-
 /** The largest fraction of the memory limit that the log retained for one learner may take. */
 const LEARNER_LOG_SHARE = 1 / 16;
 const LEARNER_SLACK_SHARE = 5 / 8;
-/** A full node asks the groups with at least this fraction of the largest group's parity memory to free memory. */
-const RECLAIM_SHARE = 1 / 2;
-/** A node asks other nodes for help if it keeps unused values for less than this fraction of the time that they do. */
-const WARMER_SHARE = 4 / 5;
 /** The share of the slack that stays free even with `MemoryRules.usesSlack`. */
 const KEPT_SLACK_SHARE = 1 / 8;
 /** The share of the slack that fragmentation may borrow under an eviction policy. */
@@ -88,35 +73,6 @@ const DESCENT_UNITS = 4;
  * keep one kind from displacing the next as soon as it is rebuilt. A `backlog` outlasts the cache, because it saves more.
  */
 const FREE_SLACK_SHARES = { new: 7 / 8, cached: 5 / 8, backlog: 4 / 8, ahead: 3 / 8, awaited: 1 / 8 } as const;
-
-interface MemoryBudget {
-  readonly reserveBytes: number;
-  readonly unitBytes: number;
-  readonly slackBytes: number;
-  readonly evictingSlackBytes: number;
-  readonly noEvictionSlackBytes: number;
-  readonly defaultGrantBytes: number;
-  readonly ampleGrantBytes: number;
-  readonly mostPlaces: number;
-  /** The minimum memory limit for the node's shard positions if its own limit is too low for them, otherwise 0. */
-  readonly requiredLimitBytes: number;
-}
-
-/** @param targetBytes Decides what the node takes on: grants and shard positions. */
-function budgetOf(maxBytes: number, shape: NodeShape, targetBytes = maxBytes): MemoryBudget {
-  const isLimited = maxBytes !== Infinity;
-  return {
-    reserveBytes: isLimited ? reserveBytes(maxBytes, shape) : 0,
-    unitBytes: unitBytes(maxBytes, shape),
-    slackBytes: isLimited ? slackBytes(maxBytes, shape) : 0,
-    evictingSlackBytes: isLimited ? slackBytes(maxBytes, shape, 'lru') : 0,
-    noEvictionSlackBytes: isLimited ? slackBytes(maxBytes, shape, 'noeviction') : 0,
-    defaultGrantBytes: defaultGrantBytes(targetBytes, shape),
-    ampleGrantBytes: defaultGrantBytes(targetBytes, shape, 'ample'),
-    mostPlaces: mostPlaces(targetBytes, shape),
-    requiredLimitBytes: isLimited && !isSufficient(maxBytes, shape) ? minMemoryLimitBytes(shape) : 0,
-  };
-}
 
 export class NodeMemory {
   readonly pool: SlabPool;
@@ -161,12 +117,11 @@ export class NodeMemory {
   /** Under an eviction policy, the most live data that has fitted beside the whole slack since the node had headroom. */
   private fittedBytes = 0;
   private canReclaim = true;
-  private isRequestUnanswered = false;
-  /**
-   * With `lru`, the last-use time of what this node is currently evicting, on the pool's clock. 0 means that it evicts
-   * nothing by LRU.
-   */
-  evictedAt = 0;
+  readonly help: HelpRequests = new HelpRequests({
+    memory: this,
+    partitionsHeld: () => partitionsHeld(this.shape),
+    largestParityBytes: () => Math.max(...this.users.map(({ parityBytes }) => parityBytes)),
+  });
   /** The value for `AppendReply.lacksHeadroom`, which is updated at each tick. */
   reportsNoHeadroom = false;
   /** Whether all primaries can return the surplus of a grant (I110). Read-only for other classes. */
@@ -489,31 +444,6 @@ export class NodeMemory {
     return this.canReclaim ? 'relieving' : 'full';
   }
 
-  /**
-   * Returns the memory pressure to report to the primary of a partition whose parity this node holds. With an eviction
-   * policy, a node that has nothing to evict itself reports `full` to the primaries that can free the most memory on it
-   * (primary-memory.ts). These are the primaries of the group with the largest parity that have data in its highest
-   * shard. The others are told to wait for that, but only as long as it helps.
-   *
-   * With `lru`, it also reports `full` to primaries whose values are colder than those that it evicts itself. Otherwise
-   * the parity of unread data would displace data that is read on this node.
-   * @param coldestAt When the partition's coldest segment was last used.
-   * @param groupBytes The local parity memory of the partition's group.
-   * @param isInHighest Whether the partition has data in the highest of those shards.
-   */
-  pressureFor(groupBytes: number, isInHighest: boolean, coldestAt = Infinity): Pressure {
-    const { pressure } = this;
-    if (pressure === 'relieving' && this.rules.policy === 'lru' && this.isMuchColder(coldestAt)) return 'full';
-    if (pressure !== 'full' || this.rules.policy === 'noeviction' || this.isRequestUnanswered) return pressure;
-    const max = Math.max(...this.users.map(({ parityBytes }) => parityBytes));
-    return groupBytes >= max * RECLAIM_SHARE && isInHighest ? 'full' : 'relieving';
-  }
-
-  private isMuchColder(usedAt: number): boolean {
-    const { openings } = this.pool;
-    return (openings - usedAt) * WARMER_SHARE > openings - this.evictedAt + partitionsHeld(this.shape);
-  }
-
   /** Whether memory must be reclaimed. */
   get isShort(): boolean {
     return this.isLimited && this.missingBytes > 0;
@@ -539,18 +469,10 @@ export class NodeMemory {
   /** Resets the reclamation state when no memory needs to be freed. */
   onShortageEnded(): void {
     this.canReclaim = true;
-    this.isRequestUnanswered = false;
+    this.help.onShortageEnded();
     this.demandBytes = 0;
     if (!this.mayEvict || this.hasHeadroom) this.fittedBytes = 0;
     else if (this.hasSpareMemory(0)) this.fittedBytes = Math.max(this.fittedBytes, this.sumOf('liveBytes'));
-  }
-
-  /**
-   * Records that this node cannot free memory itself.
-   * @param isHeard Whether the nodes that it asked for help are freeing memory.
-   */
-  onReclaimRequested(isHeard: boolean): void {
-    this.isRequestUnanswered = !isHeard;
   }
 
   /** Records whether a reclamation step found anything to do. */

@@ -19,7 +19,8 @@ import type { PartitionState } from '../partition-state.js';
 import type { PeerProgress } from '../peers.js';
 import type { EntryRecorder } from '../recorded-store.js';
 import { AddressSpace } from './address-space.js';
-import { type NodeMemory, type Pressure, PRESSURES } from './node-memory.js';
+import type { NodeMemory } from './node-memory.js';
+import { type Pressure, PRESSURES } from './pressure.js';
 import type { ReleaseQueue } from './release-queue.js';
 
 /** The minimum interval between memory requests to a member. */

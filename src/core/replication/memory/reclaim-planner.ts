@@ -64,7 +64,7 @@ export type NodeAction<Partition> =
   | { readonly type: ReclaimAction; readonly partition: Partition }
   | { readonly type: 'trim-caches' }
   | { readonly type: 'end-shortage' }
-  /** Lets the node ask partitions with much colder values than this rank to evict (`NodeMemory.pressureFor`). */
+  /** Lets the node ask partitions with much colder values than this rank to evict (`HelpRequests.pressureFor`). */
   | { readonly type: 'publish-coldest'; readonly rank: number };
 
 /** The result of a node's plan, which determines the pressure that it reports. */

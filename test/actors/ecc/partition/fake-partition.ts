@@ -1,6 +1,6 @@
 /** A fake primary on a real store. The test decides when its log commits. */
 import { ValueCompressor } from '../../../../src/core/compression/value-compressor.js';
-import type { Pressure } from '../../../../src/core/replication/memory/node-memory.js';
+import type { Pressure } from '../../../../src/core/replication/memory/pressure.js';
 import { type Note, Notes } from '../../../../src/core/replication/notes.js';
 import type { PrimaryPartition } from '../../../../src/core/replication/replica.js';
 import { CompletionTable } from '../../../../src/core/store/completions/completion-table.js';

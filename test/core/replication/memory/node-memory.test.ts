@@ -30,27 +30,27 @@ test.each(['lru', 'ttl'] as const)(
   (policy) => {
     const memory = full(policy, 20, 11, 1);
     expect(memory.pressure).toBe('full');
-    expect(memory.pressureFor(20 * MIB, true)).toBe('full');
-    expect(memory.pressureFor(11 * MIB, true)).toBe('full');
-    expect(memory.pressureFor(MIB, true)).toBe('relieving');
+    expect(memory.help.pressureFor(20 * MIB, true)).toBe('full');
+    expect(memory.help.pressureFor(11 * MIB, true)).toBe('full');
+    expect(memory.help.pressureFor(MIB, true)).toBe('relieving');
     // Their evictions would not free a shard.
-    expect(memory.pressureFor(20 * MIB, false)).toBe('relieving');
+    expect(memory.help.pressureFor(20 * MIB, false)).toBe('relieving');
   },
 );
 
 test('a full node notifies all primaries when those that it asked do not free memory', () => {
   const memory = full('lru', 31, 1);
-  memory.onReclaimRequested(true);
-  expect(memory.pressureFor(MIB, false)).toBe('relieving');
-  memory.onReclaimRequested(false);
-  expect(memory.pressureFor(MIB, false)).toBe('full');
+  memory.help.onReclaimRequested(true);
+  expect(memory.help.pressureFor(MIB, false)).toBe('relieving');
+  memory.help.onReclaimRequested(false);
+  expect(memory.help.pressureFor(MIB, false)).toBe('full');
   memory.onShortageEnded();
   memory.onReclaim(false);
-  expect(memory.pressureFor(MIB, false)).toBe('relieving');
+  expect(memory.help.pressureFor(MIB, false)).toBe('relieving');
 });
 
 test('without an eviction policy, a full node refuses writes of all primaries', () => {
-  expect(full('noeviction', 31, 1).pressureFor(MIB, false)).toBe('full');
+  expect(full('noeviction', 31, 1).help.pressureFor(MIB, false)).toBe('full');
 });
 
 test('with lru, a node that is low on memory asks primaries with much older values than its own to evict', () => {
@@ -58,8 +58,8 @@ test('with lru, a node that is low on memory asks primaries with much older valu
     const memory = full(policy, 20, 11, 1);
     memory.onReclaim(true);
     memory.pool.openings = 1_000;
-    memory.evictedAt = 500;
-    return memory.pressureFor(MIB, false, coldestAt);
+    memory.help.evictedAt = 500;
+    return memory.help.pressureFor(MIB, false, coldestAt);
   };
   expect(reported('lru', 100)).toBe('full');
   expect(reported('lru', 450)).toBe('relieving');
