@@ -94,10 +94,10 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
   hasFailed = false;
 
   constructor(deps: ShardStoreDeps) {
-    const { self, scheduler, forwarder, readGrant, files, logger, layout = STANDARD_LAYOUT } = deps;
+    const { self, scheduler, forwarder, readLease, files, logger, layout = STANDARD_LAYOUT } = deps;
     this.deps = deps;
     this.restoredImages = deps.restoredImages ?? new RestoredImages(self);
-    this.lease = new LeaseReader({ readGrant, nowMs: () => scheduler.nowMs() });
+    this.lease = new LeaseReader({ readLease, nowMs: () => scheduler.nowMs() });
     this.router = new EccRouter({
       self: self.nodeId,
       forwarder,

@@ -124,7 +124,7 @@ export class EccPlane implements NodePlane {
       scheduler: eventLoopScheduler,
       wallMs: Date.now,
       forwarder: this.forwarder,
-      readGrant: leaseReader(lease),
+      readLease: leaseReader(lease),
       cpuTimeMs,
       compression: compressionOf(deps.settings.compression, deps.zstandard),
       scripts,

@@ -13,7 +13,7 @@ import type { GroupMember } from '../core/cluster/map/cluster-map.js';
 import type { Persist } from '../core/cluster/membership/members.js';
 import { decodeImage, type ImageSource, type ReadImage } from '../core/replication/codecs/image-codec.js';
 import { encodeImage } from '../core/replication/codecs/image-writer.js';
-import { discard, type GroupImage, heldBytesOf } from '../core/replication/group-image.js';
+import { freeImage, type GroupImage, heldBytesOf } from '../core/replication/group-image.js';
 import { JournalReplay, type ReadJournal, type ReplayDeps } from '../core/replication/journal-replay.js';
 import { STANDARD_LAYOUT } from '../core/store/segments/layout.js';
 import type { SlabPool } from '../core/store/segments/slab-pool.js';
@@ -156,7 +156,7 @@ export class Persistence {
         bytes += image.cut === undefined ? more : 0;
         images.push(image);
       } else if (image.incarnations.length === 0 || (image.hasDeparted === true && !hasJournal)) {
-        discard(image, this.restoredImages.pool);
+        freeImage(image, this.restoredImages.pool);
         this.unread.push(group);
       } else this.refuseForMemory();
     }

@@ -59,8 +59,8 @@ export function openGroups(deps: ShardStoreDeps, parts: StoreParts, clusterId: C
   checkpoints?.applySetting();
   const shape = { k, m, layout: deps.layout ?? STANDARD_LAYOUT, shardCounts: shardCountsOf(map, self.nodeId) };
   const memory = new NodeMemory(restoredImages.pool, memoryRules, shape, deps.buffers);
-  const backlogBytes = (to: NodeId): number => peers.links?.backlogBytes(to) ?? 0;
-  const pace = new TransferPace({ bytesPerSecond: deps.recoveryRate, backlogBytes });
+  const unsentBytes = (to: NodeId): number => peers.links?.unsentBytes(to) ?? 0;
+  const pace = new TransferPace({ bytesPerSecond: deps.recoveryRate, unsentBytes });
   const near = nearRules(deps.driftPercent ?? DEFAULT_ECC_TIMINGS.driftPercent, memoryRules);
   const scheduler = guardedScheduler(deps.scheduler, (task) => parts.guarded(task));
   const supportsReplay = (): boolean => featuresOf(appliedVersion(router.currentView)).backlogReplay;

@@ -46,12 +46,12 @@ export interface DataLinks {
   setPeers(peers: readonly DataPeer[]): void;
   /**
    * Sends the message with all others of this event-loop iteration, or drops it if there is no connection. The bytes in
-   * `message` must never change afterwards, with two exceptions: those of a bulk message are borrowed until this call
+   * `message` must never change afterwards, with two exceptions: those of a `BorrowedMessage` are borrowed until this call
    * returns, and entries are borrowed until the link lets the node's buffer pool resume.
    */
   send(to: NodeId, message: DataMessage): void;
   /** Returns the bytes queued for `to` that its socket has not accepted yet. */
-  backlogBytes(to: NodeId): number;
+  unsentBytes(to: NodeId): number;
   /** Returns the incarnation that receives the messages sent to `nodeId`, or undefined if none is connected. */
   connectedTo(nodeId: NodeId): Incarnation | undefined;
   /** Returns whether both directions are connected and the peer answers keepalives, also while the links are idle. */
@@ -106,7 +106,7 @@ export interface ShardStoreDeps extends ShardStoreEvents {
   readonly forwarder: Forwarder;
   readonly issuer?: IssuerDeps | undefined;
   /** Reads the lease that the control thread publishes. Its times are on the scheduler's clock. */
-  readonly readGrant: () => PublishedLease;
+  readonly readLease: () => PublishedLease;
   /** Returns the CPU time that this process has used so far. */
   readonly cpuTimeMs: () => number;
   /** If undefined, values are stored uncompressed. */

@@ -16,7 +16,7 @@ import {
 } from '../../core/cluster/map/cluster-map.js';
 import type { ReadImage } from '../../core/replication/codecs/image-codec.js';
 import {
-  discard,
+  freeImage,
   fitsPosition,
   type GroupImage,
   hasRestartedEmpty,
@@ -133,7 +133,7 @@ export class RestoredImages {
       else if (hasRestartedEmpty(image, group)) listener?.onIrreplaceable(`group ${id} has started empty without them`);
       const fits = group !== undefined && fitsPosition(image, group);
       if (fits) useful.set(id, image);
-      else discard(image, this.pool);
+      else freeImage(image, this.pool);
       const isResumed = fits && inSyncMember(group, self.nodeId)?.incarnation === self.incarnation;
       if (isResumed) this.unused.delete(id);
       // An image with a journal is adopted by the code that replays the journal.

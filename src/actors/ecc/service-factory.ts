@@ -111,7 +111,7 @@ export class ServiceFactory {
         assert(service !== undefined, 'only a primary decides requests for keys');
         return service.primary.store.partition.keyTag(key);
       },
-      leaseRemainingMs: () => (services[position]?.mayGrantHolds === true ? lease.remainingMsFor(id) : 0),
+      leaseRemainingMs: () => (services[position]?.mayIssueHolds === true ? lease.remainingMsFor(id) : 0),
       onRecalled: () => services[position]?.onProgress(),
     });
     this.holds.set(position, holds);

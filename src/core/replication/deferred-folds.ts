@@ -6,7 +6,7 @@ import { assert } from '../../base/assert.js';
 import type { ErasureCodec } from '../erasure/erasure-codec.js';
 import type { Block, SlabPool } from '../store/segments/slab-pool.js';
 import { applyChange, type ChangeResult, type FoldType, type ShardChange } from './fold-job.js';
-import type { DeferredChange, FoldQueue, ShardBacklog } from './fold-queue.js';
+import type { DeferredChange, FoldQueue, PendingFolds } from './fold-queue.js';
 
 export interface FoldDeferral {
   readonly queue: FoldQueue;
@@ -30,7 +30,7 @@ export interface DeferredFoldsDeps {
 
 export class DeferredFolds {
   private readonly deps: DeferredFoldsDeps;
-  private readonly byStripe = new Map<number, ShardBacklog>();
+  private readonly byStripe = new Map<number, PendingFolds>();
 
   constructor(deps: DeferredFoldsDeps) {
     this.deps = deps;
@@ -86,9 +86,9 @@ export class DeferredFolds {
     return this.deps.deferral.queue;
   }
 
-  private begin(number: number, shard: ShardMemory): ShardBacklog {
+  private begin(number: number, shard: ShardMemory): PendingFolds {
     const { codec, parityIndex, pool } = this.deps;
-    const changes: ShardBacklog = {
+    const changes: PendingFolds = {
       deferred: [],
       parityIndex,
       shard: () => shard.block.bytes,

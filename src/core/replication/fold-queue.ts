@@ -19,7 +19,7 @@ export interface FoldRules {
   readonly batchBytes: number;
   readonly delayMs: number;
   /** The limit on a node's deferred segments. The new shards of a batch take about `batchBytes` more. */
-  readonly maxBacklogBytes: number;
+  readonly maxPendingBytes: number;
 }
 
 const MIB = 1024 * 1024;
@@ -28,7 +28,7 @@ export const FOLD_RULES: FoldRules = {
   sustainedBytes: 8 * MIB,
   batchBytes: 2 * MIB,
   delayMs: 250,
-  maxBacklogBytes: 6 * MIB,
+  maxPendingBytes: 6 * MIB,
 };
 
 /** The rate is averaged over this time, so that a short burst starts no thread. */
@@ -52,8 +52,8 @@ export interface DeferredChange {
 }
 
 /** The deferred changes of one shard. It ends when the shard is changed in place or dropped, and is never resumed. */
-export interface ShardBacklog {
-  /** The changes, oldest first. It is empty once the backlog has ended. */
+export interface PendingFolds {
+  /** The changes, oldest first. It is empty once nothing is pending. */
   readonly deferred: DeferredChange[];
   readonly parityIndex: number;
   /** Returns the shard without these changes. */
@@ -72,15 +72,15 @@ export interface FoldQueueDeps {
 }
 
 interface RunningJob {
-  readonly backlog: ShardBacklog;
+  readonly pending: PendingFolds;
   readonly target: Block;
 }
 
 export class FoldQueue {
   private readonly deps: FoldQueueDeps;
   private readonly rules: FoldRules;
-  /** The backlogs that have not ended, oldest first. */
-  private readonly backlogs = new Set<ShardBacklog>();
+  /** The shards with pending folds, oldest first. */
+  private readonly waiting = new Set<PendingFolds>();
   private deferredBytes = 0;
   private running: readonly RunningJob[] = [];
   private timer: { readonly delayMs: number; readonly cancel: () => void } | undefined;
@@ -112,7 +112,7 @@ export class FoldQueue {
     }
     this.windowBytes += sizeBytes;
     if (this.bytesPerSecond < rules.sustainedBytes || nowMs < this.pausedUntilMs) return false;
-    if (memory.foldBytes - this.targetBytes + sizeBytes > rules.maxBacklogBytes) return false;
+    if (memory.foldBytes - this.targetBytes + sizeBytes > rules.maxPendingBytes) return false;
     // Each deferred segment may need a new shard.
     return memory.hasCacheSpace('new', this.deferredBytes + 2 * sizeBytes);
   }
@@ -128,21 +128,21 @@ export class FoldQueue {
     return { bytes: block.bytes, unpin: () => pool.unpin(block) };
   }
 
-  add(backlog: ShardBacklog, deferred: DeferredChange): void {
-    backlog.deferred.push(deferred);
-    this.backlogs.add(backlog);
+  add(pending: PendingFolds, deferred: DeferredChange): void {
+    pending.deferred.push(deferred);
+    this.waiting.add(pending);
     this.count(deferred.change.bytes.length);
     this.schedule();
   }
 
-  /** Removes and returns the oldest changes of a backlog. Their bytes must not be used afterwards. */
-  remove(backlog: ShardBacklog, count = Infinity): readonly DeferredChange[] {
-    const removed = backlog.deferred.splice(0, count);
+  /** Removes and returns the oldest changes of a shard. Their bytes must not be used afterwards. */
+  remove(pending: PendingFolds, count = Infinity): readonly DeferredChange[] {
+    const removed = pending.deferred.splice(0, count);
     for (const { change, unpin } of removed) {
       this.count(-change.bytes.length);
       unpin();
     }
-    if (backlog.deferred.length === 0) this.backlogs.delete(backlog);
+    if (pending.deferred.length === 0) this.waiting.delete(pending);
     return removed;
   }
 
@@ -161,7 +161,7 @@ export class FoldQueue {
   }
 
   private schedule(): void {
-    if (this.running.length > 0 || this.backlogs.size === 0) return;
+    if (this.running.length > 0 || this.waiting.size === 0) return;
     const delayMs = this.deferredBytes >= this.rules.batchBytes ? 0 : this.rules.delayMs;
     if (this.timer !== undefined && this.timer.delayMs <= delayMs) return;
     this.timer?.cancel();
@@ -175,16 +175,16 @@ export class FoldQueue {
     const running: RunningJob[] = [];
     const jobs: FoldJob[] = [];
     let bytes = 0;
-    for (const backlog of this.backlogs) {
+    for (const pending of this.waiting) {
       if (bytes >= this.rules.batchBytes) break;
-      const { parityIndex, deferred } = backlog;
-      const shard = backlog.shard();
+      const { parityIndex, deferred } = pending;
+      const shard = pending.shard();
       bytes += shard.length * deferred.length;
       if (isWorthSending && memory.hasCacheSpace('cached', shard.length)) {
         const target = memory.pool.allocate(shard.length);
-        running.push({ backlog, target });
+        running.push({ pending, target });
         jobs.push({ parityIndex, shard, changes: deferred.map(({ change }) => change), target: target.bytes });
-      } else backlog.applyInline();
+      } else pending.applyInline();
     }
     this.running = running;
     memory.foldBytes += this.targetBytes;
@@ -199,9 +199,9 @@ export class FoldQueue {
       this.pausedUntilMs = scheduler.nowMs() + PAUSE_MS;
     }
     memory.foldBytes -= this.targetBytes;
-    for (const [i, { backlog, target }] of this.running.entries()) {
+    for (const [i, { pending, target }] of this.running.entries()) {
       const results = outcome instanceof Error ? undefined : outcome[i];
-      if (results !== undefined && this.backlogs.has(backlog)) backlog.swapIn(target, results);
+      if (results !== undefined && this.waiting.has(pending)) pending.swapIn(target, results);
       else memory.pool.free(target);
     }
     this.running = [];

@@ -120,7 +120,7 @@ export function heldBytesOf({ partitions, parity, retained }: GroupHoldings): nu
 }
 
 /** Frees the image's memory. */
-export function discard(
+export function freeImage(
   { partitions, parity, retained }: Pick<GroupHoldings, 'partitions' | 'parity' | 'retained'>,
   pool: SlabPool,
 ): void {

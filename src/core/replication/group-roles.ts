@@ -193,7 +193,7 @@ export class GroupRoles {
     if (hasRestartedEmpty || isOutOrRejoining) this.releaseRoles();
     // The state belongs to what was lost, in any role, or can no longer be used.
     const isObsolete = hasRestartedEmpty || shardPosition < 0;
-    if (isObsolete) this.retained.discard();
+    if (isObsolete) this.retained.dropAll();
     // The group continues without these states. Checksums still tell which shards are of use (I61 c).
     if (hasLost) this.retained.dropStates();
     if (joinIndex > 0 && joinIndex !== this.joinIndex && (orphans.length > 0 || !this.mayReplay)) {
@@ -246,7 +246,7 @@ export class GroupRoles {
   freeRetained(): void {
     this.released.clear();
     this.retained.dropReplaced();
-    if (!this.isInSync && !this.hasDeparted && this.joinIndex === 0 && !this.isRetainedNeeded) this.retained.discard();
+    if (!this.isInSync && !this.hasDeparted && this.joinIndex === 0 && !this.isRetainedNeeded) this.retained.dropAll();
   }
 
   /** Whether the group depends on what this node has retained, or would after one more failure (I60). */
@@ -255,11 +255,11 @@ export class GroupRoles {
     return spare < 0 ? this.retained.hasShards : spare === 0 && this.retained.hasStates;
   }
 
-  private tryDiscardRetained(position: number): boolean {
+  private tryDropRetained(position: number): boolean {
     this.retained.dropReplaced();
     if (this.isRetainedNeeded) return false;
     this.passes.finish();
-    this.retained.segmentsAt(position).discard();
+    this.retained.segmentsAt(position).dropAll();
     return true;
   }
 
@@ -392,7 +392,7 @@ export class GroupRoles {
         offered: this.retained.offer(position),
         missing: this.missing,
         passes: this.passes,
-        tryDiscardRetained: () => this.tryDiscardRetained(position),
+        tryDropRetained: () => this.tryDropRetained(position),
         newStore: () => {
           this.retained.onReplacing(position);
           if (!this.deps.memory.hasSpareMemory(this.retained.overheadBytes)) this.retained.dropReplaced();

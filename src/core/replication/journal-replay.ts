@@ -15,7 +15,7 @@ import { PartitionStore } from '../store/segments/partition-store.js';
 import { EMPTY_HEADER } from './codecs/entry-codec.js';
 import type { ImageMemory, ReadImage } from './codecs/image-codec.js';
 import { framesIn, type JournalIncarnation, type JournalRecord, recordsIn } from './codecs/journal-codec.js';
-import { discard, heldPositions, type ImageHead, nameOf } from './group-image.js';
+import { freeImage, heldPositions, type ImageHead, nameOf } from './group-image.js';
 import { type ImageHistory, NO_HISTORY } from './image-history.js';
 import type { LogEntry } from './messages.js';
 import { Notes } from './notes.js';
@@ -95,7 +95,7 @@ export class JournalReplay {
       // An image that the journal does not name is from a shutdown or from an earlier incarnation.
       const [used, unused] = other === undefined || firstFiles.has(group) ? [image, other] : [other, image];
       images.set(group, used);
-      if (unused !== undefined) discard(unused, this.deps.pool);
+      if (unused !== undefined) freeImage(unused, this.deps.pool);
     }
     return {
       images: [...images.values()],
@@ -154,7 +154,7 @@ export class JournalReplay {
 
   private begin(file: number, image: ReadImage): void {
     const before = this.groups.get(image.group);
-    if (before !== undefined) discard(before.finish(undefined), this.deps.pool);
+    if (before !== undefined) freeImage(before.finish(undefined), this.deps.pool);
     this.groups.set(image.group, new ReplayedGroup(image, this.otherM.get(image.group) ?? this.m, this.deps));
     this.firstFiles.set(image.group, file);
   }

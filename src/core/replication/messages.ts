@@ -326,7 +326,7 @@ export interface DiscardReply extends Omit<DiscardRequest, 'type'> {
  * Messages whose bytes are borrowed at both ends. The sending side copies them before anything else runs, and the
  * receiver consumes what it needs before it returns. They make up most of the traffic during a resync.
  */
-export type BulkMessage = TransferSegment | ShardReply;
+export type BorrowedMessage = TransferSegment | ShardReply;
 
 export type DataMessage =
   | Append
@@ -346,7 +346,7 @@ export type DataMessage =
   | DiscardReply
   | RecoveryMessage;
 
-export function isBulk(message: DataMessage): message is BulkMessage {
+export function isBorrowed(message: DataMessage): message is BorrowedMessage {
   return message.type === 'transfer-segment' || message.type === 'shard-reply';
 }
 

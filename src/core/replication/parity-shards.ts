@@ -290,7 +290,7 @@ export class ParityShards {
   }
 
   /** Returns whether the shard of stripe `number` has deferred changes. */
-  hasBacklog(number: number): boolean {
+  hasPendingFolds(number: number): boolean {
     return this.deferred.has(number);
   }
 

@@ -273,7 +273,7 @@ export class RetainedCopy {
   }
 
   /** Frees all memory at once. */
-  discard(): void {
+  dropAll(): void {
     this.deps.passes.finish();
     this.clear();
     this.deps.passes.finish();

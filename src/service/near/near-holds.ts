@@ -92,7 +92,7 @@ export class NearHolds implements CachedCopies {
    * Registers the holder for a key whose committed value it receives in this step. Returns the duration of the hold,
    * as `renew` does.
    */
-  grantHold(holder: Holder, tag: number): number {
+  issueHold(holder: Holder, tag: number): number {
     const { rules } = this.deps;
     const others = this.byTag.get(tag);
     if (rules.pairsLeft <= 0 || (others?.length ?? 0) >= LIMITS.maxHoldersOfKey) return 0;

@@ -159,15 +159,15 @@ export class NearSession implements Holder {
   private readResultFor(key: Uint8Array): ReadResult {
     const found = this.deps.read(key);
     if (found === undefined) return { type: 'declined' };
-    return { type: 'found', value: found.value, version: found.version, hold: this.grantHold(key) };
+    return { type: 'found', value: found.value, version: found.version, hold: this.issueHold(key) };
   }
 
-  private grantHold(key: Uint8Array): LeasedKey | undefined {
+  private issueHold(key: Uint8Array): LeasedKey | undefined {
     const holdable = this.isTrusted ? this.deps.holdable(key) : undefined;
     if (holdable === undefined) return undefined;
     const { holds, tag, ttlMs } = holdable;
     const { partition } = holds;
-    const durationMs = holds.grantHold(this, tag);
+    const durationMs = holds.issueHold(this, tag);
     this.partitions.set(partition, holds);
     return durationMs === 0 ? undefined : { partition, tag, durationMs, ttlMs };
   }

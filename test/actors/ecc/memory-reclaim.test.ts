@@ -151,7 +151,7 @@ test('with lru, a key in a near cache counts as read without any request', async
   await start(20);
   await all([set('held', 100), set('unread', 100)]);
   const [held] = cluster.nodes.flatMap(({ side }) => side.holdable(bytes('held')) ?? []);
-  expect(held?.holds.grantHold({ recall: () => undefined }, held.tag)).toBeGreaterThan(0);
+  expect(held?.holds.issueHold({ recall: () => undefined }, held.tag)).toBeGreaterThan(0);
   await cluster.scheduler.advance(600);
   const stores = cluster.nodes
     .flatMap(({ replicas }) => replicas)

@@ -28,7 +28,7 @@ import { STANDARD_LAYOUT } from '../../../src/core/store/segments/layout.js';
 import { MetricsRecorder } from '../../../src/platform/metrics/recorder.js';
 import { incarnationOf } from '../../core/cluster/some-maps.js';
 import { CLUSTER, member } from '../../core/cluster/some-members.js';
-import { copyOfBulk } from '../../support/copy-of-bulk.js';
+import { copyOfBorrowed } from '../../support/copy-of-borrowed.js';
 import { MemoryDisk, ValueFiles } from '../../support/memory-disk.js';
 import { MemorySnapshotFiles } from '../../support/memory-snapshot-files.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
@@ -84,7 +84,7 @@ export class VirtualNode {
         isResponsive: () => true,
         forward: (address, request, timeoutMs, caller) => nodes.forward(address, request, timeoutMs, caller),
       },
-      readGrant: () => {
+      readLease: () => {
         this.checks++;
         return this.lease;
       },
@@ -269,8 +269,8 @@ export class VirtualNodes {
       setPeers: (peers) => {
         node.peers = peers.map(({ nodeId }) => nodeId);
       },
-      send: (to, message) => this.deliver(node, to, copyOfBulk(message)),
-      backlogBytes: () => 0,
+      send: (to, message) => this.deliver(node, to, copyOfBorrowed(message)),
+      unsentBytes: () => 0,
       connectedTo: (nodeId) => this.nodes.find(({ self }) => self.nodeId === nodeId)?.self.incarnation,
       isResponsive: (nodeId) => this.nodes.some(({ self, isUp }) => self.nodeId === nodeId && isUp),
       close: () => Promise.resolve(),

@@ -15,7 +15,7 @@ import { patterned } from '../store/store-fixture.js';
 
 const codec = new ErasureCodec(erasureCode(3, 2), loopKernel);
 const SIZE = 4096;
-const RULES = { minShardBytes: SIZE, sustainedBytes: 0, batchBytes: 2 * SIZE, delayMs: 1, maxBacklogBytes: 5 * SIZE };
+const RULES = { minShardBytes: SIZE, sustainedBytes: 0, batchBytes: 2 * SIZE, delayMs: 1, maxPendingBytes: 5 * SIZE };
 const sumOf = (bytes: Uint8Array): number => hashBytes(bytes, bytes.length, 0);
 
 /** A parity holder whose timers and worker advance only by steps. */
@@ -72,7 +72,7 @@ class Holder {
 describe('deferred folds', () => {
   const [one, two] = [patterned(400, 1), patterned(SIZE, 2)];
 
-  it('give the same shards as inline ones, within their backlog, whenever the worker finishes or dies', () => {
+  it('give the same shards as inline ones, within their limit, whenever the worker finishes or dies', () => {
     const [prng, holder] = [new Prng(1), new Holder()];
     const { shards, memory, queue } = holder;
     const model = new ParityShards(codec, 1, STANDARD_LAYOUT, new SlabPool());
@@ -89,7 +89,7 @@ describe('deferred folds', () => {
       holder.nowMs += 2_000;
       holder.isWorkerDead = prng.chance(1, 20);
       holder.step(prng.below(2));
-      expect(memory.foldBytes - queue.targetBytes).toBeLessThanOrEqual(RULES.maxBacklogBytes);
+      expect(memory.foldBytes - queue.targetBytes).toBeLessThanOrEqual(RULES.maxPendingBytes);
       if (prng.chance(1, 8)) expect(sumOf(shards.shard(number) ?? one)).toBe(sumOf(model.shard(number) ?? one));
     }
     holder.step();

@@ -14,7 +14,7 @@ test('a burst ends with one invalidation of the partition for each holder, which
     return new Invalidation();
   };
   for (const holder of Array.from({ length: 100 }, () => ({ recall })))
-    for (let tag = 0; tag < 100; tag++) holds.grantHold(holder, tag);
+    for (let tag = 0; tag < 100; tag++) holds.issueHold(holder, tag);
   for (let tag = 0; tag < 100; tag++) holds.onChanged(Uint8Array.of(tag));
   expect([sent, rules.pairsLeft]).toEqual([{ keys: MAX_BURST_RECALLS, partitions: 100 }, 10_000]);
   expect(areComplete(holds.invalidationsOf([{ key: Uint8Array.of(99) }]))).toBe(false);

@@ -55,7 +55,7 @@ export const LOCK_SCENARIOS: Record<string, Scenario> = {
     const { history } = sim.world.transactions;
     const copy = sim.plane(sim.primary(C)).holdable(fromLatin1(C));
     let isRecalled = false;
-    const leaseMs = copy?.holds.grantHold({ recall: () => void (isRecalled = true) }, copy.tag) ?? 0;
+    const leaseMs = copy?.holds.issueHold({ recall: () => void (isRecalled = true) }, copy.tag) ?? 0;
     sim.expect('the copy outlasts the scenario', leaseMs > 100);
     await readAfterRelease(sim, () => isRecalled || history.onDone(history.begin([C], []), [null]));
   },

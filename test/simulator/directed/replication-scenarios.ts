@@ -23,7 +23,7 @@ function leaseCopy(sim: Director): number {
     time.at(untilMs, () => invalidation.end());
     return invalidation;
   };
-  return time.nowMs + copy.holds.grantHold({ recall }, copy.tag) * (1 + ECC.timings.driftPercent / 100);
+  return time.nowMs + copy.holds.issueHold({ recall }, copy.tag) * (1 + ECC.timings.driftPercent / 100);
 }
 
 async function cutPowerDuringFlush(sim: Director, node: SimNode): Promise<void> {

@@ -73,7 +73,7 @@ export class DataConnection {
   }
 
   /** Bytes that the sender's socket has not taken. */
-  get backlogBytes(): number {
+  get unsentBytes(): number {
     return Math.max(0, this.unreadBytes - this.net.parameters.socketBytes);
   }
 

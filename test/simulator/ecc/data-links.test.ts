@@ -109,7 +109,7 @@ describe('a simulated data link', () => {
     a.links.send(B, request(7));
     await runFor(200);
     expect(b.stripes).toEqual([]);
-    expect(a.links.backlogBytes(B)).toBe(0); // the socket has accepted these few bytes
+    expect(a.links.unsentBytes(B)).toBe(0); // the socket has accepted these few bytes
     net.restore(A, B);
     await runFor(100);
     expect(b.stripes).toEqual([7]);
@@ -138,11 +138,11 @@ describe('a simulated data link', () => {
     for (const stripe of [1, 2, 3]) a.links.send(B, request(stripe));
     await runFor(1_000);
     expect(b.stripes).toEqual([]);
-    expect(a.links.backlogBytes(B)).toBeGreaterThan(0);
+    expect(a.links.unsentBytes(B)).toBeGreaterThan(0);
     b.thread.resume();
     await runFor(100);
     expect(b.stripes).toEqual([1, 2, 3]);
-    expect(a.links.backlogBytes(B)).toBe(0);
+    expect(a.links.unsentBytes(B)).toBe(0);
   });
 
   test("closes when the peer's process exits", async () => {

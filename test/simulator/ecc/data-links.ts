@@ -18,7 +18,7 @@ import { sameMember, type GroupMember } from '../../../src/core/cluster/map/clus
 import { decodeMessageBatch, encodeMessageBatch } from '../../../src/core/replication/codecs/batch-codec.js';
 import { type DataMessage, isKept } from '../../../src/core/replication/messages.js';
 import type { LinkSelf } from '../../../src/net/link/handshake.js';
-import { copyOfBulk } from '../../support/copy-of-bulk.js';
+import { copyOfBorrowed } from '../../support/copy-of-borrowed.js';
 import { withOwnEntries } from '../../support/own-entries.js';
 import { POISON } from '../../support/poisoning-buffer-pool.js';
 import type { SimThread } from '../thread.js';
@@ -114,7 +114,7 @@ export class SimDataLinks implements DataLinks {
   send(to: NodeId, message: DataMessage): void {
     const link = this.links.get(to);
     if (link?.remote === undefined) return;
-    link.waiting.push(copyOfBulk(message));
+    link.waiting.push(copyOfBorrowed(message));
     if (link.waiting.length > 1) return;
     this.deps.buffers.pause();
     this.thread.soon(() => {
@@ -123,8 +123,8 @@ export class SimDataLinks implements DataLinks {
     });
   }
 
-  backlogBytes(to: NodeId): number {
-    return this.links.get(to)?.connection?.backlogBytes ?? 0;
+  unsentBytes(to: NodeId): number {
+    return this.links.get(to)?.connection?.unsentBytes ?? 0;
   }
 
   connectedTo(nodeId: NodeId): Incarnation | undefined {

@@ -144,7 +144,7 @@ export class EccSimPlane implements SimPlane {
     this.shutdownImages = restoredImages.incarnations
       .filter(({ isJournaled }) => !isJournaled)
       .map(({ group }) => group);
-    this.proc = new EccProcess({ host, self, thread, restoredImages, newestMap, readGrant: leaseReader(memory) });
+    this.proc = new EccProcess({ host, self, thread, restoredImages, newestMap, readLease: leaseReader(memory) });
     this.save = (isNeeded) => {
       if (this.isStopped) return folders.write(disk, values, this.checkpoints, this.side.exportImages(), isNeeded);
       // A dead process does nothing more.
@@ -162,7 +162,7 @@ export class EccSimPlane implements SimPlane {
       wallMs: () => clock.nowMs(),
       issuer: issuerIn(world, () => clock.nowMs()),
       forwarder: new RequestSender(world, { host, thread }, prng.fork(), pinTo(deps.clusterId)),
-      readGrant: leaseReader(memory),
+      readLease: leaseReader(memory),
       cpuTimeMs: () => thread.nowMs() * ecc.positionLoads.cpus,
       compression: world.parameters.compresses ? simCompression(thread, prng.fork(), world) : undefined,
       scripts: deps.scripts,

@@ -28,7 +28,7 @@ export interface EccProcessDeps {
   /** The newest map that is committed anywhere. */
   readonly newestMap: () => ClusterMap;
   /** The newest grant, as it is published. */
-  readonly readGrant: LeaseReaderDeps['readGrant'];
+  readonly readLease: LeaseReaderDeps['readLease'];
 }
 
 export class EccProcess {
@@ -50,13 +50,13 @@ export class EccProcess {
   /** The last result of `states` by group and position, cached because checkers call it after every iteration. */
   private readonly seen: (PartitionView | undefined)[] = [];
 
-  constructor({ host, self, thread, restoredImages, newestMap, readGrant }: EccProcessDeps) {
+  constructor({ host, self, thread, restoredImages, newestMap, readLease }: EccProcessDeps) {
     this.newestMap = newestMap;
     this.restoredImages = restoredImages;
     this.host = host;
     this.self = self;
     this.thread = thread;
-    this.lease = new LeaseReader({ readGrant, nowMs: () => thread.nowMs() });
+    this.lease = new LeaseReader({ readLease, nowMs: () => thread.nowMs() });
   }
 
   /** Returns whether the main thread's lease would let it serve that group now. */
@@ -65,7 +65,7 @@ export class EccProcess {
   }
 
   /** Takes note of the latest lease grant, as a read would. */
-  adoptGrant(): void {
+  adoptLease(): void {
     this.lease.check();
   }
 

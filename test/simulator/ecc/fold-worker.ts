@@ -10,7 +10,7 @@ const RULES: FoldRules = {
   sustainedBytes: 0,
   batchBytes: 16_384,
   delayMs: 5,
-  maxBacklogBytes: 65_536,
+  maxPendingBytes: 65_536,
 };
 const MAX_BATCH_MS = 20;
 

@@ -9,7 +9,7 @@ export const FOLD_MUTATIONS = [
     breaks: "I111 c: a worker's result replaces only an unchanged shard",
     scenario,
     file: 'src/core/replication/fold-queue.ts',
-    find: ' && this.backlogs.has(backlog)',
+    find: ' && this.waiting.has(pending)',
     put: '',
   },
   {

@@ -33,7 +33,7 @@ export const KEY_USE_MUTATIONS = [
     scenario: 'hot keys are reshaped',
     breaks: BREAKS,
     file: 'src/core/store/migration/record-import.ts',
-    find: 'if (use !== undefined) values.use.grant(to, use.credit);',
+    find: 'if (use !== undefined) values.use.setCredit(to, use.credit);',
     put: '',
   },
 ];

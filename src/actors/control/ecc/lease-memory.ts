@@ -75,7 +75,7 @@ function groupsIn(numbers: LeaseNumbers): readonly number[] {
 
 export interface LeaseReaderDeps {
   /** Returns the latest lease. */
-  readonly readGrant: () => PublishedLease;
+  readonly readLease: () => PublishedLease;
   /** Reads the clock that `leaseEndMs` refers to. */
   readonly nowMs: () => number;
 }
@@ -130,7 +130,7 @@ export class LeaseReader {
    * the usable leases and, when a map change makes it a primary, find only a lease that requires the following change.
    */
   check(): void {
-    const { leaseEndMs, leaseMapIndex, exceptGroups } = this.deps.readGrant();
+    const { leaseEndMs, leaseMapIndex, exceptGroups } = this.deps.readLease();
     if (leaseMapIndex > this.mapIndex || leaseEndMs <= this.endMs) return;
     const earlier = new Map<number, number>();
     for (const group of exceptGroups) earlier.set(group, this.expiryOf(group));

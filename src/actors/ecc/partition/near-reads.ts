@@ -33,7 +33,7 @@ export class NearReads {
   /** See DataPlane. */
   whenSettled(key: Uint8Array, then: () => void): boolean {
     const { primary, holds, confirmation } = this.deps;
-    if (!this.service.mayGrantHolds || confirmation !== undefined) return false;
+    if (!this.service.mayIssueHolds || confirmation !== undefined) return false;
     const index = primary.versions.uncommittedIndexOf(primary.store.partition.keyTag(key));
     const recalls = holds?.invalidationsOf([{ key }]) ?? NO_INVALIDATIONS;
     if (index === 0 && areComplete(recalls)) return false;

@@ -85,7 +85,7 @@ export interface Serving {
   readonly migrationStage: MigrationStage;
   /** Whether a backup is being cut, for which even a flush in progress waits. */
   readonly isPaused: boolean;
-  readonly mayGrantHolds: boolean;
+  readonly mayIssueHolds: boolean;
   readonly keyEvents: KeyEventBuffer;
   /** Like `PrimaryPartition.change`, but also notifies subscribers and schedules replication. */
   change<Result>(work: () => Result, isOneStep?: boolean): { readonly result: Result; readonly index: number };

@@ -21,7 +21,7 @@ export function onRecordRequest(deps: Deps, pending: PendingRequest, id: WriteId
   if (id.action === 'resolve' && !primary.completions.tryFence(id, timeMs))
     return pending.done(encodeResolution(undefined, 0));
   const isSame = (other: WriteId): boolean => other.stream === id.stream && other.sequence === id.sequence;
-  for (const { intent } of locks.table.grants.values())
+  for (const { intent } of locks.table.locksets.values())
     if (intent?.onCommit.completions?.some((each) => isSame(each.id)) === true) return steps.parkForRetry(pending);
   if (id.action === 'resolve') return answerAfter(deps, pending, id, log());
   if (primary.completions.hasStream(id) || primary.commitIndex < primary.lastIndex) log();

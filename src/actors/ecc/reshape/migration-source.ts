@@ -102,7 +102,7 @@ export class MigrationSource {
     if (this.stage === 'fenced') return this.deps.service.hasHolds ? 'copying' : 'fenced';
     if (this.lacksMemory) return 'memory';
     if (!this.isReady || this.stage !== 'copying') return 'copying';
-    const { hasHadLarge = false, largeBytes = 0 } = this.records?.backlog ?? {};
+    const { hasHadLarge = false, largeBytes = 0 } = this.records?.pending ?? {};
     // One large write just before the fence would outlast it.
     const mustSettle = this.phase === 'copying' ? hasHadLarge : largeBytes > 0;
     return mustSettle || this.deps.service.hasBatches ? 'batch' : 'ready';
@@ -155,7 +155,7 @@ export class MigrationSource {
     this.cancelTimer?.();
     this.cancelTimer = this.deps.scheduler.after(delayMs, () => {
       // Clients wait for a fence and may wait for the catching up, so only the traversal is background work.
-      if (this.stage === 'copying' && (this.records?.backlogBytes ?? Infinity) === Infinity) this.job.wake();
+      if (this.stage === 'copying' && (this.records?.pendingBytes ?? Infinity) === Infinity) this.job.wake();
       else this.takeStep();
     });
   }
@@ -188,12 +188,12 @@ export class MigrationSource {
     if (this.stage === 'draining' && !service.isDrained) return this.schedule(POLL_MS);
     records.writeRound();
     if (records.failure !== undefined) return this.fail(records.failure);
-    const { backlogBytes } = records;
-    const { hasCaughtUp, largeBytes } = records.backlog;
+    const { pendingBytes } = records;
+    const { hasCaughtUp, largeBytes } = records.pending;
     const readyBytes = this.deps.roundBytes * (this.isReady ? UNREADY_ROUNDS : READY_ROUNDS);
-    this.isReady = hasCaughtUp && backlogBytes - largeBytes <= readyBytes;
+    this.isReady = hasCaughtUp && pendingBytes - largeBytes <= readyBytes;
     if (this.stage === 'noting' && records.batches.some(({ isEmpty }) => !isEmpty)) this.stage = 'draining';
-    const isComplete = this.stage !== 'copying' && this.stage !== 'closing' && backlogBytes === 0 && service.isDrained;
+    const isComplete = this.stage !== 'copying' && this.stage !== 'closing' && pendingBytes === 0 && service.isDrained;
     if (isComplete) this.writeNotes(records);
     const sends = this.streams.flatMap((stream, i) => {
       const batch = records.batches[i]?.take() ?? EMPTY_BYTES;
@@ -202,7 +202,7 @@ export class MigrationSource {
     });
     if (sends.length > 0) return void this.sendRound(sends);
     if (isComplete && this.notes?.length === 0) this.finishFence();
-    this.schedule(backlogBytes > 0 || this.stage !== 'copying' ? POLL_MS : FOLLOW_MS);
+    this.schedule(pendingBytes > 0 || this.stage !== 'copying' ? POLL_MS : FOLLOW_MS);
   }
 
   /**
@@ -253,11 +253,11 @@ export class MigrationSource {
     const hasClients = service.requests > this.requestsBefore;
     this.requestsBefore = service.requests;
     if (this.stage !== 'copying') return this.schedule(bytes > 0 ? 0 : POLL_MS);
-    const backlogBytes = this.records?.backlogBytes ?? 0;
+    const pendingBytes = this.records?.pendingBytes ?? 0;
     // Imports from other sources count as client work on this node, so the queue cannot tell that a cluster is idle.
-    if (backlogBytes === Infinity && hasClients) this.job.chargeElapsed(Math.min(tookMs, MAX_REMOTE_MS));
-    const paceMs = backlogBytes === Infinity ? (1_000 * bytes) / bytesPerSecond - tookMs : 0;
-    this.schedule(backlogBytes < roundBytes ? FOLLOW_MS : Math.max(0, paceMs));
+    if (pendingBytes === Infinity && hasClients) this.job.chargeElapsed(Math.min(tookMs, MAX_REMOTE_MS));
+    const paceMs = pendingBytes === Infinity ? (1_000 * bytes) / bytesPerSecond - tookMs : 0;
+    this.schedule(pendingBytes < roundBytes ? FOLLOW_MS : Math.max(0, paceMs));
   }
 
   /** Repeats the batch until it is answered. The target applies it only once. */

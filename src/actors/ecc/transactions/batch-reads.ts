@@ -19,8 +19,8 @@ import {
   trySnapshotOfString,
   writeSnapshot,
 } from '../../locked-keys/key-snapshots.js';
-import { BatchGrant } from './batch-grant.js';
-import type { Grant } from './lock-table.js';
+import { BatchLockset } from './batch-lockset.js';
+import type { Lockset } from './lock-table.js';
 import { beginResponse, type MessageOf } from './messages.js';
 import { type ParticipantDeps, refuse, reply, respondAfter, PREFETCH_BYTES } from './participation.js';
 import { onBatchProgress } from './resolver.js';
@@ -42,19 +42,19 @@ export class BatchReads {
     return this.mayRead && this.deps.partition.primary.store.partition.table.droppedCount === 0;
   }
 
-  isGranted(id: string): boolean {
-    return this.deps.locks.table.grants.has(id);
+  holdsLocks(id: string): boolean {
+    return this.deps.locks.table.locksets.has(id);
   }
 
   /** See `KeySource`. */
   tryLock(id: string, key: Uint8Array, horizonMs: number): KeySnapshot | null | undefined {
     const { locks, partition } = this.deps;
-    const grant = locks.table.grants.get(id);
+    const lockset = locks.table.locksets.get(id);
     const read = { type: 'inspect', key } as const;
-    if (grant === undefined || !this.mayRead || !locks.isFreeFor(grant, key)) return undefined;
+    if (lockset === undefined || !this.mayRead || !locks.isFreeFor(lockset, key)) return undefined;
     const nowMs = partition.clock.timeMs();
     if (partition.decisions.recordsNeeded(read).length > 0 || this.isOver(read, nowMs)) return undefined;
-    const snapshot = this.lock(grant, key, { nowMs, maxBytes: 0, horizonMs });
+    const snapshot = this.lock(lockset, key, { nowMs, maxBytes: 0, horizonMs });
     // Only the response to a message can wait for near caches (I41).
     return areComplete(partition.holds?.invalidationsOf([read]) ?? NO_INVALIDATIONS) ? (snapshot ?? null) : undefined;
   }
@@ -62,7 +62,7 @@ export class BatchReads {
   /** See `KeySource`. */
   tryRead(id: string, read: GetRequest): ReadReply | undefined {
     const { decisions } = this.deps.partition;
-    const batch = this.deps.locks.table.grants.get(id)?.batch;
+    const batch = this.deps.locks.table.locksets.get(id)?.batch;
     if (batch === undefined || !this.mayRead) return undefined;
     if (decisions.recordsNeeded(read).length > 0 || decisions.refersToLostData(read)) return undefined;
     return decisions.read(read, batch.readTimeMs);
@@ -72,7 +72,7 @@ export class BatchReads {
     pending: PendingRequest,
     request: ScriptedTransaction,
     message: MessageOf<'lock'>,
-    held: Grant | undefined,
+    held: Lockset | undefined,
     nowMs: number,
   ): void {
     const { partition, service, steps, locks } = this.deps;
@@ -85,13 +85,13 @@ export class BatchReads {
     if (!isDivisible && !steps.hasRecords(pending, { ...request, requests: leading })) return;
     if (locks.delaysLock(pending, message, reads)) return;
     if (service.isDraining) return steps.parkForRetry(pending);
-    const grant = held ?? locks.table.open(message, new BatchGrant(nowMs));
-    const { batch } = grant;
+    const lockset = held ?? locks.table.open(message, new BatchLockset(nowMs));
+    const { batch } = lockset;
     if (batch === undefined) return refuse(pending);
-    onBatchProgress(grant, partition.scheduler.nowMs());
-    const response = beginResponse('yes', { epoch: transactions.epoch, serial: grant.serial });
+    onBatchProgress(lockset, partition.scheduler.nowMs());
+    const response = beginResponse('yes', { epoch: transactions.epoch, serial: lockset.serial });
     response.varint(nowMs - primary.store.clockOffsetMs);
-    const terms = { nowMs, maxBytes: PREFETCH_BYTES[grant.mode], horizonMs: message.horizonMs ?? 0 };
+    const terms = { nowMs, maxBytes: PREFETCH_BYTES[lockset.mode], horizonMs: message.horizonMs ?? 0 };
     let items = 0;
     if (isDivisible) response.varint(0);
     for (const read of isDivisible ? [] : reads) {
@@ -101,7 +101,7 @@ export class BatchReads {
       // The owner's clock decides what has expired, and the removal is logged (I2).
       if (this.isOver(read, nowMs)) service.change(() => decisions.removeIfExpired(read, nowMs));
       if (read.type !== 'get') {
-        writeSnapshot(response, this.lock(grant, read.key, terms));
+        writeSnapshot(response, this.lock(lockset, read.key, terms));
         continue;
       }
       const answer = decisions.read(read, batch.readTimeMs);
@@ -118,7 +118,7 @@ export class BatchReads {
     respondAfter(service, pending, response, 0, true);
   }
 
-  onReadRemainder(pending: PendingRequest, { largeReply }: BatchGrant, offset: number): void {
+  onReadRemainder(pending: PendingRequest, { largeReply }: BatchLockset, offset: number): void {
     if (largeReply === undefined || offset >= largeReply.length) return refuse(pending);
     reply(pending, beginResponse('yes').lengthAndBytes(largeReply.subarray(offset, offset + PART_BYTES)));
   }
@@ -136,13 +136,13 @@ export class BatchReads {
     );
   }
 
-  private lock(grant: Grant, key: Uint8Array, terms: Omit<SnapshotOptions, 'consumers'>): KeySnapshot | undefined {
+  private lock(lockset: Lockset, key: Uint8Array, terms: Omit<SnapshotOptions, 'consumers'>): KeySnapshot | undefined {
     const { primary, decisions, holds, watch } = this.deps.partition;
     const { limiter, allocator } = primary.store;
-    if (limiter.policy !== 'noeviction' && grant.batch?.locks(toLatin1(key)) === false)
-      grant.batch.protectedBytes += allocator.evictableBytesOf(key);
-    grant.batch?.add(key);
-    if (grant.mode === 'write') holds?.onChanged(key);
+    if (limiter.policy !== 'noeviction' && lockset.batch?.locks(toLatin1(key)) === false)
+      lockset.batch.protectedBytes += allocator.evictableBytesOf(key);
+    lockset.batch?.add(key);
+    if (lockset.mode === 'write') holds?.onChanged(key);
     const { nowMs, maxBytes, horizonMs } = terms;
     const consumers = watch?.consumersOf(key) ?? 0;
     return (

@@ -17,10 +17,10 @@ import { canSuspend, suspendTtl } from '../../../core/store/staged/suspended-ttl
 import { costOfWrite, type WriteCost } from '../../../core/store/write-cost.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import type { RecordHold } from '../../recovery/ports.js';
-import { type BatchGrant, batchNoteName, intentOfBatch } from './batch-grant.js';
+import { type BatchLockset, batchNoteName, intentOfBatch } from './batch-lockset.js';
 import { decompressPiece, RECORDS_FACTOR, usesNodeReserve } from './batch-memory.js';
 import { MAX_DECODED_RECORDS } from './batch-reads.js';
-import type { Grant } from './lock-table.js';
+import type { Lockset } from './lock-table.js';
 import { beginResponse } from './messages.js';
 import { asWrite, type ParticipantDeps, refuse, reply, respondAfter } from './participation.js';
 import type { Intent } from './records.js';
@@ -36,8 +36,8 @@ const COMPRESSION_WAIT_MS = 200;
 
 /** What only this primary knows about a batch that it applies. */
 interface ApplyState {
-  readonly grant: Grant;
-  readonly batch: BatchGrant;
+  readonly lockset: Lockset;
+  readonly batch: BatchLockset;
   readonly intent: Intent;
   step?: BatchStep | undefined;
   /** The fragments of the step's large string, and how many of its parts they hold. */
@@ -63,7 +63,7 @@ export class BatchWrites {
    * Answers whether a batch may begin staging, which would keep a resync, a scan or a backup waiting. The two sizes of
    * `PartitionDemand` follow, which coordinators of release 0.5.0 do not read.
    */
-  onAdmit(pending: PendingRequest, { batch }: Grant): void {
+  onAdmit(pending: PendingRequest, { batch }: Lockset): void {
     const { primary, transactions, scheduler } = this.deps.partition;
     const mustWait =
       primary.delaysResync || this.deps.locks.delaysScan || transactions.gate.defersBatches(scheduler.nowMs());
@@ -75,8 +75,8 @@ export class BatchWrites {
   onStage(
     pending: PendingRequest,
     key: Uint8Array,
-    grant: Grant,
-    batch: BatchGrant,
+    lockset: Lockset,
+    batch: BatchLockset,
     planned: PlannedPiece,
     nowMs: number,
   ): void {
@@ -101,12 +101,12 @@ export class BatchWrites {
     };
     if (!steps.tryAdmit(pending, planned.mayUseReserve ? { ...write, mayUseReserve: true } : write, nowMs, 0, cost))
       return;
-    const intent = (grant.intent ??= intentOfBatch(grant.homeKey, [key]));
-    const name = batchNoteName(grant.id, planned.number);
+    const intent = (lockset.intent ??= intentOfBatch(lockset.homeKey, [key]));
+    const name = batchNoteName(lockset.id, planned.number);
     const index = this.log(write.requests, nowMs, () => {
       primary.setNote(name, { bytes: planned.bytes, reservedBytes });
       batch.staged.add(primary.notes.all.get(name)?.bytes ?? planned.bytes, planned.isLast);
-      primary.setNote(batchNoteName(grant.id), batch.headNote(intent));
+      primary.setNote(batchNoteName(lockset.id), batch.headNote(intent));
     });
     partition.transactions.metrics.counter('stagedEntries', { phase: 'stage' }).add();
     if (planned.isLast && planned.mayUseReserve) steps.onConsumerWrite(planned.growthBytes);
@@ -116,12 +116,12 @@ export class BatchWrites {
     respondAfter(service, pending, beginResponse('yes'), index, true);
   }
 
-  /** Applies the batch in the background if its outcome is known, and then ends its grant. */
-  maybeApply(grant: Grant): void {
-    const { batch, intent } = grant;
+  /** Applies the batch in the background if its outcome is known, and then ends its lockset. */
+  maybeApply(lockset: Lockset): void {
+    const { batch, intent } = lockset;
     if (intent === undefined || batch?.staged.isResolved !== true || batch.isApplying) return;
     batch.isApplying = true;
-    this.scheduleApply({ grant, batch, intent, indexes: [], maxWrites: Infinity, growthBytes: 0 });
+    this.scheduleApply({ lockset, batch, intent, indexes: [], maxWrites: Infinity, growthBytes: 0 });
   }
 
   private scheduleApply(applying: ApplyState, delayMs = 0): void {
@@ -172,18 +172,19 @@ export class BatchWrites {
   ): void {
     const { partition, service, locks } = this.deps;
     const { primary } = partition;
-    const { grant, batch, intent, upload } = applying;
+    const { lockset, batch, intent, upload } = applying;
     const { staged } = batch;
     const recordPosition = (): void => {
       batch.appliedWrites += count;
       if (batch.appliedWrites === step.writes.length) {
-        for (let i = 0; i < step.pieceCount; i++) primary.setNote(batchNoteName(grant.id, staged.first + i), undefined);
+        for (let i = 0; i < step.pieceCount; i++)
+          primary.setNote(batchNoteName(lockset.id, staged.first + i), undefined);
         staged.onApplied(step);
         service.keyEvents.onEvents(step.events);
         batch.appliedWrites = 0;
         applying.step = applying.upload = undefined;
       }
-      primary.setNote(batchNoteName(grant.id), staged.pieces.size > 0 ? batch.headNote(intent) : undefined);
+      primary.setNote(batchNoteName(lockset.id), staged.pieces.size > 0 ? batch.headNote(intent) : undefined);
     };
     const { table } = primary.store.partition;
     const liveBytesBefore = table.liveBytes;
@@ -196,7 +197,7 @@ export class BatchWrites {
     if (staged.pieces.size > 0) return this.scheduleApply(applying);
     // Growth was charged to the consumers' reserve during staging. What a batch such as a large XACK frees returns to it.
     if (applying.growthBytes < 0) this.deps.steps.onConsumerWrite(applying.growthBytes);
-    locks.table.release(grant);
+    locks.table.release(lockset);
     locks.table.wake();
   }
 
@@ -224,7 +225,7 @@ export class BatchWrites {
     if (applying.indexes.push(index) > MAX_UNCOMMITTED_STEPS) applying.indexes.shift();
     releaseRecords(applying);
     applying.waitsForMemorySinceMs = undefined;
-    onBatchProgress(applying.grant, this.deps.partition.scheduler.nowMs());
+    onBatchProgress(applying.lockset, this.deps.partition.scheduler.nowMs());
   }
 
   private costOf(write: KeyWrite, nowMs: number): number {
@@ -233,7 +234,7 @@ export class BatchWrites {
   }
 
   /** The batch may have reserved only the compressed size of its writes (I80 c). */
-  private waitsForCompression({ progressAtMs }: BatchGrant): boolean {
+  private waitsForCompression({ progressAtMs }: BatchLockset): boolean {
     const { recompression, transactions, scheduler } = this.deps.partition;
     const isLate = scheduler.nowMs() - progressAtMs >= COMPRESSION_WAIT_MS;
     return recompression.isUrgent && !isLate && transactions.capacityBytes() < Infinity;

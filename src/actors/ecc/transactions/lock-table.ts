@@ -6,7 +6,7 @@
 import { toLatin1 } from '../../../base/bytes.js';
 import type { SeenKey } from '../../../core/store/requests.js';
 import type { PendingRequest } from '../../data/pending-request.js';
-import type { BatchGrant } from './batch-grant.js';
+import type { BatchLockset } from './batch-lockset.js';
 import type { LockMode } from './messages.js';
 import type { Intent } from './records.js';
 
@@ -16,21 +16,21 @@ export interface Contender {
   readonly ageMs: number;
 }
 
-export interface GrantedKey extends SeenKey {
+export interface LockedKey extends SeenKey {
   /** The partition's `lastChangeOf` at the time, which reveals that a missing key has been created and deleted. */
   readonly changeIndex: number;
 }
 
 /** One attempt of a transaction at this partition. */
-export interface Grant extends Contender {
+export interface Lockset extends Contender {
   readonly serial: number;
   readonly mode: LockMode;
   readonly homeKey: Uint8Array;
-  /** The keys by their names in Latin-1, as they were when granted. */
-  readonly keys: Map<string, GrantedKey>;
+  /** The keys by their names in Latin-1, as they were when locked. */
+  readonly keys: Map<string, LockedKey>;
   /** Set for a staged batch, whose locked keys are kept in this object instead of `keys`. */
-  readonly batch: BatchGrant | undefined;
-  /** Set once the transaction is prepared. Only its outcome then ends the grant. */
+  readonly batch: BatchLockset | undefined;
+  /** Set once the transaction is prepared. Only its outcome then ends the lockset. */
   intent: Intent | undefined;
   /** When to ask the home partition whether the attempt still runs, on the monotonic clock. */
   queryAtMs: number;
@@ -51,12 +51,12 @@ export function isOlder(a: Contender, b: Contender): boolean {
 }
 
 export class LockTable {
-  /** The grants by id. Callers only read it. */
-  readonly grants = new Map<string, Grant>();
-  /** The serial of the newest grant. */
+  /** The locksets by id. Callers only read it. */
+  readonly locksets = new Map<string, Lockset>();
+  /** The serial of the newest lockset. */
   lastSerial = 0;
-  private readonly holders = new Map<string, Grant>();
-  private batches: readonly Grant[] = [];
+  private readonly holders = new Map<string, Lockset>();
+  private batches: readonly Lockset[] = [];
   private released: Waiter[] = [];
   private isWaking = false;
 
@@ -64,9 +64,12 @@ export class LockTable {
     return this.holders.size + this.batches.length === 0;
   }
 
-  open({ id, ageMs, mode, homeKey }: Pick<Grant, 'id' | 'ageMs' | 'mode' | 'homeKey'>, batch?: BatchGrant): Grant {
+  open(
+    { id, ageMs, mode, homeKey }: Pick<Lockset, 'id' | 'ageMs' | 'mode' | 'homeKey'>,
+    batch?: BatchLockset,
+  ): Lockset {
     const serial = ++this.lastSerial;
-    const grant = {
+    const lockset = {
       id,
       ageMs,
       mode,
@@ -79,37 +82,37 @@ export class LockTable {
       waiters: [],
       contendedAtMs: undefined,
     };
-    this.grants.set(id, grant);
-    if (batch !== undefined) this.batches = [...this.batches, grant];
-    return grant;
+    this.locksets.set(id, lockset);
+    if (batch !== undefined) this.batches = [...this.batches, lockset];
+    return lockset;
   }
 
-  add(grant: Grant, granted: GrantedKey): void {
-    const name = toLatin1(granted.key);
-    grant.keys.set(name, granted);
-    if (grant.mode !== 'mark') this.holders.set(name, grant);
+  add(lockset: Lockset, locked: LockedKey): void {
+    const name = toLatin1(locked.key);
+    lockset.keys.set(name, locked);
+    if (lockset.mode !== 'mark') this.holders.set(name, lockset);
   }
 
-  /** Returns the grant that excludes an access to the key. */
-  blockerOf(key: Uint8Array, onlyReads: boolean): Grant | undefined {
+  /** Returns the lockset that excludes an access to the key. */
+  blockerOf(key: Uint8Array, onlyReads: boolean): Lockset | undefined {
     const holder = this.isEmpty ? undefined : this.holderOf(toLatin1(key));
     return onlyReads && holder?.mode === 'read' ? undefined : holder;
   }
 
-  /** Ends a grant. Its waiters resume with the next `wake`. */
-  release(grant: Grant): void {
-    if (this.grants.get(grant.id) !== grant) return;
-    this.grants.delete(grant.id);
-    if (grant.batch !== undefined) this.batches = this.batches.filter((each) => each !== grant);
-    if (grant.mode !== 'mark') for (const name of grant.keys.keys()) this.holders.delete(name);
-    this.releaseWaiters(grant);
+  /** Ends a lockset. Its waiters resume with the next `wake`. */
+  release(lockset: Lockset): void {
+    if (this.locksets.get(lockset.id) !== lockset) return;
+    this.locksets.delete(lockset.id);
+    if (lockset.batch !== undefined) this.batches = this.batches.filter((each) => each !== lockset);
+    if (lockset.mode !== 'mark') for (const name of lockset.keys.keys()) this.holders.delete(name);
+    this.releaseWaiters(lockset);
   }
 
-  releaseWaiters(grant: Grant): void {
-    for (const waiter of grant.waiters.splice(0)) this.released.push(waiter);
+  releaseWaiters(lockset: Lockset): void {
+    for (const waiter of lockset.waiters.splice(0)) this.released.push(waiter);
   }
 
-  /** Resumes the waiters of released grants, the oldest first. */
+  /** Resumes the waiters of released locksets, the oldest first. */
   wake(): void {
     if (this.isWaking) return;
     this.isWaking = true;
@@ -121,7 +124,7 @@ export class LockTable {
     this.isWaking = false;
   }
 
-  private holderOf(name: string): Grant | undefined {
+  private holderOf(name: string): Lockset | undefined {
     return this.holders.get(name) ?? this.batches.find(({ batch }) => batch?.locks(name));
   }
 }

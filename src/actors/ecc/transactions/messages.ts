@@ -15,7 +15,7 @@ import { type PlannedPiece, readPlannedPiece, writePlannedPiece } from '../../..
 export type LockMode = 'mark' | 'read' | 'write';
 const MODES = ['mark', 'read', 'write', 'blind'] as const;
 
-/** Names something that one primary has issued: a grant of locks, or a log index. Epoch 0 stands for none. */
+/** Names something that one primary has issued: a lockset, or a log index. Epoch 0 stands for none. */
 export interface Token {
   readonly epoch: number;
   readonly serial: number;
@@ -85,7 +85,7 @@ export type Verdict = (typeof VERDICTS)[number];
 export interface Response {
   readonly verdict: Verdict;
   readonly token: Token;
-  /** The rest of a grant (key-snapshots.ts). */
+  /** The rest of a lock reply (key-snapshots.ts). */
   readonly body: ByteReader;
 }
 
@@ -169,7 +169,7 @@ export function decodeMessage(program: Uint8Array): Message {
   return { type, id, token };
 }
 
-/** Returns the writer, to which a grant appends its body. */
+/** Returns the writer, to which a lock reply appends its body. */
 export function beginResponse(verdict: Verdict, { epoch, serial }: Token = NO_TOKEN): ByteWriter {
   return new ByteWriter(SLAB.take(INITIAL_BYTES)).uint8(VERDICTS.indexOf(verdict)).varint(epoch).varint(serial);
 }

@@ -21,7 +21,7 @@ import { snapshotOf, trySnapshotOfString, writeSnapshot } from '../../locked-key
 import { MigrationTarget } from '../reshape/migration-target.js';
 import type { BatchReads } from './batch-reads.js';
 import { BatchWrites } from './batch-writes.js';
-import type { Grant, GrantedKey } from './lock-table.js';
+import type { Lockset, LockedKey } from './lock-table.js';
 import { beginResponse, decodeMessage, type Message, type MessageOf } from './messages.js';
 import {
   asWrite,
@@ -36,7 +36,7 @@ import { effectsOfCommit, encodeRecord, type Intent, planIntent } from './record
 import { onBatchProgress, QUERY_AFTER_MS } from './resolver.js';
 
 const MAX_PREFETCH_BYTES = 256 * 1024;
-const MAX_GRANT_BYTES = LIMITS.maxForwardedBytes - 64 * 1024;
+const MAX_LOCK_REPLY_BYTES = LIMITS.maxForwardedBytes - 64 * 1024;
 
 export class Participant {
   private readonly deps: ParticipantDeps;
@@ -53,7 +53,7 @@ export class Participant {
 
   /** Continues the inherited batches whose outcome is known. Call it periodically while the partition may be changed. */
   step(): void {
-    for (const grant of this.deps.locks.table.grants.values()) this.batchWrites.maybeApply(grant);
+    for (const lockset of this.deps.locks.table.locksets.values()) this.batchWrites.maybeApply(lockset);
   }
 
   onMessage(pending: PendingRequest, request: ScriptedTransaction): void {
@@ -78,43 +78,43 @@ export class Participant {
   ): void {
     const { locks, partition, steps } = this.deps;
     const { type, id, token } = message;
-    const grant = locks.table.grants.get(id);
+    const lockset = locks.table.locksets.get(id);
     if (type === 'query') return this.onQuery(pending, id);
-    if (type === 'commit' || type === 'abort') return this.onOutcome(pending, request, message, grant, nowMs);
+    if (type === 'commit' || type === 'abort') return this.onOutcome(pending, request, message, lockset, nowMs);
     const isForOtherSlots = token.epoch === 0 && ![0, partition.transactions.partition].includes(token.serial);
     if (isForOtherSlots) return refuse(pending);
-    if (type === 'lock' && token.epoch === 0 && grant?.intent === undefined)
-      return this.onLock(pending, request, message, grant, nowMs);
-    const hasToken = token.epoch === partition.transactions.epoch && token.serial === grant?.serial;
-    if (grant === undefined || !hasToken || (grant.intent !== undefined && type !== 'decide' && type !== 'stage'))
+    if (type === 'lock' && token.epoch === 0 && lockset?.intent === undefined)
+      return this.onLock(pending, request, message, lockset, nowMs);
+    const hasToken = token.epoch === partition.transactions.epoch && token.serial === lockset?.serial;
+    if (lockset === undefined || !hasToken || (lockset.intent !== undefined && type !== 'decide' && type !== 'stage'))
       return refuse(pending);
-    if (type === 'lock') return this.onLock(pending, request, message, grant, nowMs);
-    onBatchProgress(grant, partition.scheduler.nowMs());
-    if (type === 'admit') return this.batchWrites.onAdmit(pending, grant);
+    if (type === 'lock') return this.onLock(pending, request, message, lockset, nowMs);
+    onBatchProgress(lockset, partition.scheduler.nowMs());
+    if (type === 'admit') return this.batchWrites.onAdmit(pending, lockset);
     if (type === 'rest' || type === 'stage') {
-      if (grant.batch === undefined) return refuse(pending);
-      if (type === 'rest') return this.batchReads.onReadRemainder(pending, grant.batch, message.offset);
-      return this.batchWrites.onStage(pending, request.key, grant, grant.batch, message.piece, nowMs);
+      if (lockset.batch === undefined) return refuse(pending);
+      if (type === 'rest') return this.batchReads.onReadRemainder(pending, lockset.batch, message.offset);
+      return this.batchWrites.onStage(pending, request.key, lockset, lockset.batch, message.piece, nowMs);
     }
     const effects = type === 'validate' ? NO_EFFECTS : message.effects;
     if (effects.completions?.some((each) => partition.primary.completions.isFenced(each.id)) === true)
       return pending.done(FENCED);
     // A locked key that has expired or been evicted counts as present until the transaction ends. That only matters to
     // a write that needs its old value.
-    const keys = grant.mode === 'mark' ? [...grant.keys.values()] : keysNeededBy(effects, grant);
+    const keys = lockset.mode === 'mark' ? [...lockset.keys.values()] : keysNeededBy(effects, lockset);
     const parts = keys.flatMap(({ key, version }): KeyRequest[] => (version === 0 ? [] : [{ type: 'inspect', key }]));
     if (!steps.hasRecords(pending, { ...request, requests: [...parts, ...effects.writes] })) return;
-    if (!keys.every((granted) => this.isUnchanged(grant, granted, nowMs))) return refuse(pending);
-    if (type === 'validate') this.onValidate(pending, grant);
-    else if (type === 'prepare') this.onPrepare(pending, request.key, grant, effects, nowMs);
-    else this.onDecide(pending, request.key, grant, message, nowMs);
+    if (!keys.every((locked) => this.isUnchanged(lockset, locked, nowMs))) return refuse(pending);
+    if (type === 'validate') this.onValidate(pending, lockset);
+    else if (type === 'prepare') this.onPrepare(pending, request.key, lockset, effects, nowMs);
+    else this.onDecide(pending, request.key, lockset, message, nowMs);
   }
 
   private onLock(
     pending: PendingRequest,
     request: ScriptedTransaction,
     message: MessageOf<'lock'>,
-    held: Grant | undefined,
+    held: Lockset | undefined,
     nowMs: number,
   ): void {
     if (message.horizonMs !== undefined) return this.batchReads.onLock(pending, request, message, held, nowMs);
@@ -131,41 +131,45 @@ export class Participant {
     );
     if (expired.length > 0 && service.isDraining) return steps.parkForRetry(pending);
     if (expired.length > 0) service.change(() => expired.forEach((read) => decisions.removeIfExpired(read, nowMs)));
-    const grant = held ?? locks.table.open(message);
-    grant.queryAtMs = scheduler.nowMs() + QUERY_AFTER_MS;
-    const response = beginResponse('yes', { epoch: transactions.epoch, serial: grant.serial });
+    const lockset = held ?? locks.table.open(message);
+    lockset.queryAtMs = scheduler.nowMs() + QUERY_AFTER_MS;
+    const response = beginResponse('yes', { epoch: transactions.epoch, serial: lockset.serial });
     response.varint(nowMs - store.clockOffsetMs);
     for (const read of reads) {
       const { key } = read;
-      const granted = held?.keys.get(toLatin1(key));
-      if (granted !== undefined && !this.isUnchanged(grant, granted, nowMs)) return refuse(pending);
+      const locked = held?.keys.get(toLatin1(key));
+      if (locked !== undefined && !this.isUnchanged(lockset, locked, nowMs)) return refuse(pending);
       if (read.type === 'get') {
         const reply = decisions.read(read, nowMs);
         if (reply.type === 'rejected') return pending.done(reply);
         if (reply.type !== 'get' || reply.value === null) return refuse(pending);
-        if (response.length + reply.value.length > MAX_GRANT_BYTES) return pending.failed(tooLarge('read'));
+        if (response.length + reply.value.length > MAX_LOCK_REPLY_BYTES) return pending.failed(tooLarge('read'));
         response.lengthAndBytes(reply.value);
         continue;
       }
       const maxBytes =
-        response.length < MAX_PREFETCH_BYTES && message.isBlind !== true ? PREFETCH_BYTES[grant.mode] : 0;
+        response.length < MAX_PREFETCH_BYTES && message.isBlind !== true ? PREFETCH_BYTES[lockset.mode] : 0;
       const consumers = watch?.consumersOf(key) ?? 0;
       const snapshot =
         trySnapshotOfString(store, key, maxBytes, consumers) ??
         snapshotOf(decisions, key, { nowMs, maxBytes, consumers, reservedMs: watch?.reservedMs(key) });
       writeSnapshot(response, snapshot, consumers > 0 && this.deps.partition.features().reservations);
       const { version = 0, expiresAtMs = null } = snapshot ?? {};
-      locks.table.add(grant, { key, version, expiresAtMs, changeIndex: this.lastChangeOf(key) });
-      if (grant.mode === 'write') holds?.onChanged(key);
+      locks.table.add(lockset, { key, version, expiresAtMs, changeIndex: this.lastChangeOf(key) });
+      if (lockset.mode === 'write') holds?.onChanged(key);
     }
     // Earlier releases ignore this byte.
     if (locks.contended.has(pending)) response.uint8(1);
-    // The grant waits only for near caches. The vote covers the lease and the commit of what was read.
+    // The reply waits only for near caches. The vote covers the lease and the commit of what was read.
     this.respond(pending, response, 0, true);
   }
 
   /** A lock does not prevent expiry, eviction or loss, and a mark prevents nothing. */
-  private isUnchanged({ mode }: Grant, { key, version, expiresAtMs, changeIndex }: GrantedKey, nowMs: number): boolean {
+  private isUnchanged(
+    { mode }: Lockset,
+    { key, version, expiresAtMs, changeIndex }: LockedKey,
+    nowMs: number,
+  ): boolean {
     const { partition, locks } = this.deps;
     if (mode === 'mark' && locks.blocks(key, true)) return false;
     if (version === 0) return mode !== 'mark' || this.lastChangeOf(key) === changeIndex;
@@ -179,40 +183,40 @@ export class Participant {
     return primary.versions.lastChangeOf(primary.store.partition.keyTag(key));
   }
 
-  private onValidate(pending: PendingRequest, grant: Grant): void {
-    let index = grant.batch === undefined ? 0 : this.deps.partition.primary.lastIndex;
-    for (const { changeIndex } of grant.keys.values()) index = Math.max(index, changeIndex);
-    this.deps.locks.table.release(grant);
+  private onValidate(pending: PendingRequest, lockset: Lockset): void {
+    let index = lockset.batch === undefined ? 0 : this.deps.partition.primary.lastIndex;
+    for (const { changeIndex } of lockset.keys.values()) index = Math.max(index, changeIndex);
+    this.deps.locks.table.release(lockset);
     this.respond(pending, beginResponse('yes'), index, false);
   }
 
-  private onPrepare(pending: PendingRequest, key: Uint8Array, grant: Grant, effects: Effects, nowMs: number): void {
+  private onPrepare(pending: PendingRequest, key: Uint8Array, lockset: Lockset, effects: Effects, nowMs: number): void {
     const { partition, service } = this.deps;
     const { primary, holds } = partition;
-    const { patchedKeys, onPrepare, onCommit, onAbort } = planIntent(effects, grant.keys);
+    const { patchedKeys, onPrepare, onCommit, onAbort } = planIntent(effects, lockset.keys);
     const write = asWrite(key, { ...onCommit, writes: [...onPrepare, ...onCommit.writes] });
-    const granted = [...grant.keys.values()];
-    const keys = granted.map((each) => each.key);
-    const intent: Intent = { type: 'intent', homeKey: grant.homeKey, keys, patchedKeys, onCommit, onAbort };
+    const locked = [...lockset.keys.values()];
+    const keys = locked.map((each) => each.key);
+    const intent: Intent = { type: 'intent', homeKey: lockset.homeKey, keys, patchedKeys, onCommit, onAbort };
     const bytes = encodeRecord(intent);
     // Members hold the intent in their log and as a note.
     if (!this.deps.steps.hasRecords(pending, write) || !this.tryAdmit(pending, write, nowMs, 2 * bytes.length)) return;
     const isLimited = primary.memory.allowanceBytes < Infinity;
     const reservedBytes = isLimited ? Math.ceil(costOfWrite(primary.store, write, nowMs).bytes) : 0;
     const index = this.logAnnounced(asWrite(key, { ...NO_EFFECTS, writes: onPrepare }), nowMs, () =>
-      primary.setNote(grant.id, { bytes, reservedBytes }),
+      primary.setNote(lockset.id, { bytes, reservedBytes }),
     );
-    grant.intent = intent;
+    lockset.intent = intent;
     // The client is answered before the effects are applied, so tracking clients must drop their copies now.
     if (service.keyEvents.isWanted) for (const written of effects.writes) service.keyEvents.onChanged(written.key);
-    holds?.invalidationsOf(granted);
+    holds?.invalidationsOf(locked);
     this.respond(pending, beginResponse('yes'), index, true);
   }
 
   private onDecide(
     pending: PendingRequest,
     key: Uint8Array,
-    grant: Grant,
+    lockset: Lockset,
     { id, effects, participants }: MessageOf<'decide'>,
     nowMs: number,
   ): void {
@@ -227,7 +231,7 @@ export class Participant {
     });
     if (bytes !== undefined) resolver.onRecord(id, participants, index);
     // The home of a staged batch applies its pieces like any participant.
-    if (grant.batch === undefined || grant.intent === undefined) locks.table.release(grant);
+    if (lockset.batch === undefined || lockset.intent === undefined) locks.table.release(lockset);
     this.respond(pending, beginResponse('yes'), index, true);
   }
 
@@ -235,19 +239,19 @@ export class Participant {
     pending: PendingRequest,
     { key }: ScriptedTransaction,
     { type, id, token }: Message,
-    grant: Grant | undefined,
+    lockset: Lockset | undefined,
     nowMs: number,
   ): void {
     const { partition, locks, steps, service } = this.deps;
     const { primary, transactions } = partition;
-    const intent = grant?.intent;
+    const intent = lockset?.intent;
     if (type === 'abort' && intent === undefined) {
-      if (grant !== undefined) locks.table.release(grant);
+      if (lockset !== undefined) locks.table.release(lockset);
       return reply(pending, beginResponse('yes'));
     }
-    if (grant?.batch !== undefined && intent !== undefined) {
-      grant.batch.staged.resolve(type === 'commit');
-      this.batchWrites.maybeApply(grant);
+    if (lockset?.batch !== undefined && intent !== undefined) {
+      lockset.batch.staged.resolve(type === 'commit');
+      this.batchWrites.maybeApply(lockset);
       // The commit is repeated, and is confirmed below once the batch is gone.
       return reply(pending, beginResponse('pending'));
     }
@@ -262,7 +266,7 @@ export class Participant {
         primary.setNote(intent === undefined ? NO_NOTE : id, undefined);
         this.logCompletions(effects ?? NO_EFFECTS);
       });
-      if (grant !== undefined) locks.table.release(grant);
+      if (lockset !== undefined) locks.table.release(lockset);
     }
     // A journal may take a second to make the entry durable, for which no request is kept open.
     const answer = (): void => {
@@ -336,7 +340,7 @@ export class Participant {
 
 type Write = RequestOf<'transaction'>;
 
-function keysNeededBy({ writes }: Effects, { keys }: Grant): readonly GrantedKey[] {
+function keysNeededBy({ writes }: Effects, { keys }: Lockset): readonly LockedKey[] {
   return writes.flatMap((write) => {
     if (write.type === 'set' || write.type === 'delete') return [];
     const key = write.type === 'change-hash' && write.change.type === 'rename' ? write.change.from : write.key;

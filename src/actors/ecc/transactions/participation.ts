@@ -9,7 +9,7 @@ import type { PartitionLocks } from './partition-locks.js';
 import type { Resolver } from './resolver.js';
 import type { RequestSteps } from './transaction-deps.js';
 
-/** The largest string that a grant includes unasked. A transaction that writes often replaces it without reading it. */
+/** The largest string that a lock reply includes unasked. A transaction that writes often replaces it without reading it. */
 export const PREFETCH_BYTES = { mark: 16 * 1024, read: 16 * 1024, write: 1024 } as const;
 
 /** No transaction has this id, so removing its note logs an entry without any effect. */

@@ -7,8 +7,8 @@ import { isWrite, type KeyRequest, type KvRequest } from '../../../core/store/re
 import { isScripted } from '../../../core/store/scripts.js';
 import { keyLocked, type PendingRequest } from '../../data/pending-request.js';
 import type { PartitionServiceDeps } from '../partition/partition-deps.js';
-import { inheritedBatches } from './batch-grant.js';
-import { type Grant, isOlder, LockTable, type Waiter } from './lock-table.js';
+import { inheritedBatches } from './batch-lockset.js';
+import { type Lockset, isOlder, LockTable, type Waiter } from './lock-table.js';
 import type { MessageOf } from './messages.js';
 import { decodeRecord } from './records.js';
 import type { RequestSteps } from './transaction-deps.js';
@@ -22,7 +22,7 @@ export class PartitionLocks {
   private readonly deps: PartitionServiceDeps;
   private readonly steps: RequestSteps;
   private restored: LockTable | undefined;
-  /** The serial of the newest grant when each request first met a lock. */
+  /** The serial of the newest lockset when each request first met a lock. */
   private readonly arrivals = new WeakMap<PendingRequest, number>();
   /** The flushes that have begun or wait for intents. They delay new locks. */
   private flushes: PendingRequest[] = [];
@@ -43,7 +43,7 @@ export class PartitionLocks {
   }
 
   /**
-   * Returns whether a request within this partition has been parked. It waits only for grants that preceded it or are
+   * Returns whether a request within this partition has been parked. It waits only for locksets that preceded it or are
    * prepared, so it cannot starve.
    */
   maybeDefer(pending: PendingRequest, request: KvRequest): boolean {
@@ -76,18 +76,18 @@ export class PartitionLocks {
     }
     if (table.isEmpty) return false;
     const blockers = reads.flatMap(({ key }) => table.blockerOf(key, mode === 'mark') ?? []);
-    const others = blockers.filter((grant) => grant.id !== id);
+    const others = blockers.filter((lockset) => lockset.id !== id);
     const { routes } = this.deps.transactions;
     if (others.some(({ homeKey }) => routes.primaryOf?.(homeKey) !== routes.primaryOf?.(message.homeKey)))
       this.contended.add(pending);
     // A small transaction would keep its other locks and its coordinator's slot for as long as the batch takes.
-    const isLongWait = (grant: Grant): boolean =>
-      this.isAdvancing(grant) && (grant.intent !== undefined || !isOlder(message, grant));
+    const isLongWait = (lockset: Lockset): boolean =>
+      this.isAdvancing(lockset) && (lockset.intent !== undefined || !isOlder(message, lockset));
     if (message.horizonMs === undefined && others.some(isLongWait)) {
       pending.failed(keyLocked());
       return true;
     }
-    return this.woundOrWait(pending, others, ageMs, (grant) => isOlder(message, grant));
+    return this.woundOrWait(pending, others, ageMs, (lockset) => isOlder(message, lockset));
   }
 
   /** Whether a scan or count waits for a batch that came after it. Further batches would starve it. */
@@ -96,26 +96,26 @@ export class PartitionLocks {
     return this.delayedScans.length > 0;
   }
 
-  /** Returns whether the grant may take the key without waiting or wounding. */
-  isFreeFor(grant: Grant, key: Uint8Array): boolean {
-    return (this.table.blockerOf(key, false) ?? grant) === grant && !this.isBusy(key);
+  /** Returns whether the lockset may take the key without waiting or wounding. */
+  isFreeFor(lockset: Lockset, key: Uint8Array): boolean {
+    return (this.table.blockerOf(key, false) ?? lockset) === lockset && !this.isBusy(key);
   }
 
   /** Call it periodically. */
   dropSettled(): void {
     if (this.flushes.length > 0) this.flushes = this.flushes.filter(({ settled }) => !settled);
-    for (const grant of this.restored?.grants.values() ?? []) {
-      if (grant.waiters.length === 0) continue;
-      grant.waiters = grant.waiters.filter(({ request }) => !request.settled);
+    for (const lockset of this.restored?.locksets.values() ?? []) {
+      if (lockset.waiters.length === 0) continue;
+      lockset.waiters = lockset.waiters.filter(({ request }) => !request.settled);
       const nowMs = this.deps.scheduler.nowMs();
-      for (const { request } of this.waitersThatMayRetry(grant, nowMs)) request.onLockWait(nowMs);
+      for (const { request } of this.waitersThatMayRetry(lockset, nowMs)) request.onLockWait(nowMs);
     }
   }
 
   /** Resumes all waiting requests, which then find that this node is no longer the primary. */
   end(): void {
     const table = this.restored;
-    for (const grant of table?.grants.values() ?? []) table?.release(grant);
+    for (const lockset of table?.locksets.values() ?? []) table?.release(lockset);
     table?.wake();
   }
 
@@ -124,31 +124,31 @@ export class PartitionLocks {
   }
 
   /**
-   * Returns the waiters that need not time out, because the grant is not stuck (I55). A coordinator could not tell a
+   * Returns the waiters that need not time out, because the lockset is not stuck (I55). A coordinator could not tell a
    * lock request that timed out from a partition that is down.
    */
-  private waitersThatMayRetry(grant: Grant, nowMs: number): readonly Waiter[] {
-    if (grant.batch !== undefined) return this.isAdvancing(grant) ? grant.waiters : [];
-    grant.contendedAtMs ??= nowMs;
-    if (nowMs - grant.contendedAtMs >= STALLED_MS || !this.deps.features().stagedBatches) return [];
-    return grant.waiters.filter(({ ageMs }) => ageMs > 0);
+  private waitersThatMayRetry(lockset: Lockset, nowMs: number): readonly Waiter[] {
+    if (lockset.batch !== undefined) return this.isAdvancing(lockset) ? lockset.waiters : [];
+    lockset.contendedAtMs ??= nowMs;
+    if (nowMs - lockset.contendedAtMs >= STALLED_MS || !this.deps.features().stagedBatches) return [];
+    return lockset.waiters.filter(({ ageMs }) => ageMs > 0);
   }
 
-  private isAdvancing({ batch }: Grant): boolean {
+  private isAdvancing({ batch }: Lockset): boolean {
     return batch !== undefined && this.deps.scheduler.nowMs() - batch.progressAtMs < STALLED_MS;
   }
 
-  private blockersOf(request: KvRequest, arrival: number): readonly Grant[] {
+  private blockersOf(request: KvRequest, arrival: number): readonly Lockset[] {
     const { table } = this;
     if (request.type === 'flush')
-      return [...table.grants.values()].filter(
+      return [...table.locksets.values()].filter(
         ({ keys, batch }) =>
           batch?.locksIn(request.database ?? 0) ?? [...keys.values()].some(({ key }) => covers(request, key)),
       );
     // A transaction that was acknowledged before a scan or count began may still be an intent here. A dump must not see
     // a suspended TTL either.
     if (request.type === 'scan' || request.type === 'count')
-      return [...table.grants.values()].filter(
+      return [...table.locksets.values()].filter(
         ({ intent, serial, batch }) =>
           intent !== undefined &&
           (serial <= arrival ||
@@ -162,16 +162,16 @@ export class PartitionLocks {
     return parts.flatMap(({ key }) => table.blockerOf(key, onlyReads) ?? []);
   }
 
-  /** Parks the request behind a grant that it must not wound. If there is none, it ends all of them and returns false. */
+  /** Parks the request behind a lockset that it must not wound. If there is none, it ends all of them and returns false. */
   private woundOrWait(
     pending: PendingRequest,
-    blockers: readonly Grant[],
+    blockers: readonly Lockset[],
     ageMs: number,
-    mayWound: (grant: Grant) => boolean,
+    mayWound: (lockset: Lockset) => boolean,
   ): boolean {
-    const awaited = blockers.find((grant) => grant.intent !== undefined || !mayWound(grant));
+    const awaited = blockers.find((lockset) => lockset.intent !== undefined || !mayWound(lockset));
     if (awaited === undefined) {
-      for (const grant of blockers) this.table.release(grant);
+      for (const lockset of blockers) this.table.release(lockset);
       return false;
     }
     this.deps.transactions.metrics.counter('lockWaits', {}).add();
@@ -185,23 +185,23 @@ export class PartitionLocks {
       if (!isTransactionNote(id)) continue;
       const intent = decodeRecord(bytes);
       if (intent.type !== 'intent') continue;
-      const grant = table.open({ id, ageMs: 0, mode: 'write', homeKey: intent.homeKey });
-      grant.intent = intent;
-      for (const key of intent.keys) table.add(grant, { key, version: 0, expiresAtMs: null, changeIndex: 0 });
+      const lockset = table.open({ id, ageMs: 0, mode: 'write', homeKey: intent.homeKey });
+      lockset.intent = intent;
+      for (const key of intent.keys) table.add(lockset, { key, version: 0, expiresAtMs: null, changeIndex: 0 });
     }
     for (const { id, intent, batch } of inheritedBatches(this.deps.primary.notes)) {
-      const grant = table.open({ id, ageMs: 0, mode: 'write', homeKey: intent.homeKey }, batch);
-      grant.intent = intent;
+      const lockset = table.open({ id, ageMs: 0, mode: 'write', homeKey: intent.homeKey }, batch);
+      lockset.intent = intent;
       batch.progressAtMs = this.deps.scheduler.nowMs();
-      this.restoreLocks(table, grant, batch.restoreLocks());
+      this.restoreLocks(table, lockset, batch.restoreLocks());
     }
     return table;
   }
 
-  private restoreLocks(table: LockTable, grant: Grant, work: Paced<void>): void {
+  private restoreLocks(table: LockTable, lockset: Lockset, work: Paced<void>): void {
     if (work.next().done !== true)
-      return this.deps.scheduler.nextIteration(() => this.restoreLocks(table, grant, work));
-    table.releaseWaiters(grant);
+      return this.deps.scheduler.nextIteration(() => this.restoreLocks(table, lockset, work));
+    table.releaseWaiters(lockset);
     table.wake();
   }
 }

@@ -1,17 +1,17 @@
 /**
  * Finishes transactions whatever has failed. As the home partition's primary, it repeats the commit until every
- * participant has made it durable. As a participant, it asks the home partition about each grant that has been idle.
+ * participant has made it durable. As a participant, it asks the home partition about each lockset that has been idle.
  */
 import { DcacheError } from '../../../base/errors.js';
 import { isTransactionNote } from '../../../core/replication/notes.js';
 import type { PartitionServiceDeps, Serving } from '../partition/partition-deps.js';
-import type { Grant } from './lock-table.js';
+import type { Lockset } from './lock-table.js';
 import { NO_TOKEN, requestWith, type Response, type Token } from './messages.js';
 import type { PartitionLocks } from './partition-locks.js';
 import { decodeRecord } from './records.js';
 import { exchange } from './transaction-deps.js';
 
-/** How long a grant may be idle before its home partition is asked about it. */
+/** How long a lockset may be idle before its home partition is asked about it. */
 export const QUERY_AFTER_MS = 300;
 /** Marks block no request. On a busy cluster, early queries about them would outnumber all other messages. */
 const MARK_DELAY_MS = 3_000;
@@ -32,10 +32,10 @@ interface Delivery {
 }
 
 /** Records that a staged batch is advancing, so that requests keep waiting for it. */
-export function onBatchProgress(grant: Grant, nowMs: number): void {
-  if (grant.batch === undefined) return;
-  grant.batch.progressAtMs = nowMs;
-  if (grant.queryAtMs < Infinity) grant.queryAtMs = nowMs + QUERY_AFTER_MS;
+export function onBatchProgress(lockset: Lockset, nowMs: number): void {
+  if (lockset.batch === undefined) return;
+  lockset.batch.progressAtMs = nowMs;
+  if (lockset.queryAtMs < Infinity) lockset.queryAtMs = nowMs + QUERY_AFTER_MS;
 }
 
 export class Resolver {
@@ -76,8 +76,8 @@ export class Resolver {
   step(): void {
     const { primary, scheduler } = this.deps;
     const nowMs = scheduler.nowMs();
-    for (const grant of this.locks.table.grants.values())
-      if (grant.queryAtMs + (grant.mode === 'mark' ? MARK_DELAY_MS : 0) <= nowMs) void this.query(grant);
+    for (const lockset of this.locks.table.locksets.values())
+      if (lockset.queryAtMs + (lockset.mode === 'mark' ? MARK_DELAY_MS : 0) <= nowMs) void this.query(lockset);
     for (const [id, { open, sendAtMs }] of this.records) {
       if (open.size === 0) {
         this.records.delete(id);
@@ -107,23 +107,23 @@ export class Resolver {
     record.sendAtMs = scheduler.nowMs() + RESEND_AFTER_MS;
   }
 
-  private async query(grant: Grant): Promise<void> {
-    const { id, homeKey } = grant;
+  private async query(lockset: Lockset): Promise<void> {
+    const { id, homeKey } = lockset;
     const startMs = this.deps.scheduler.nowMs();
-    grant.queryAtMs = Infinity;
+    lockset.queryAtMs = Infinity;
     const verdict = (await this.send('query', id, homeKey))?.verdict;
     const { table } = this.locks;
-    const key = grant.intent?.keys[0];
-    if (table.grants.get(id) !== grant) return;
-    if (verdict === 'pending') onBatchProgress(grant, this.deps.scheduler.nowMs());
+    const key = lockset.intent?.keys[0];
+    if (table.locksets.get(id) !== lockset) return;
+    if (verdict === 'pending') onBatchProgress(lockset, this.deps.scheduler.nowMs());
     // Unprepared locks may always be given up, so they do not wait for a home partition that is unavailable.
     if (key === undefined && verdict !== 'pending') {
-      table.release(grant);
+      table.release(lockset);
       table.wake();
     } else if (key !== undefined && (verdict === 'yes' || verdict === 'no'))
       await this.send(verdict === 'yes' ? 'commit' : 'abort', id, key);
     // A query that has timed out is repeated at once, so that it reaches home's next primary without delay.
-    grant.queryAtMs = (verdict === undefined ? startMs : this.deps.scheduler.nowMs()) + QUERY_AFTER_MS;
+    lockset.queryAtMs = (verdict === undefined ? startMs : this.deps.scheduler.nowMs()) + QUERY_AFTER_MS;
   }
 
   /** Resolves with undefined if the message has failed. A later step repeats it. */

@@ -53,7 +53,7 @@ export class StagedAttempt extends Attempt<StagedAttemptDeps> implements KeySour
   override async execute([request]: readonly ScriptedTransaction[]): Promise<readonly ScriptReply[]> {
     assert(request !== undefined, 'an attempt has a program');
     const { homeKey, gate } = this.deps;
-    // Contenders queue at the home partition, and its grant lets local keys be locked without messages.
+    // Contenders queue at the home partition, and its lockset lets local keys be locked without messages.
     await this.requestLocks(this.home, [{ type: 'inspect', key: homeKey }]);
     const { keys: declared, program } = await inSlices(splitStagedProgram(request.script.program), this);
     const slot = slotOf(homeKey);
@@ -121,7 +121,7 @@ export class StagedAttempt extends Attempt<StagedAttemptDeps> implements KeySour
   override async pause(): Promise<void> {
     const { nextTurn, isWanted, local, id } = this.deps;
     await nextTurn();
-    if (!isWanted() || (this.home.isOpen && !local.isGranted(id))) throw new Conflict();
+    if (!isWanted() || (this.home.isOpen && !local.holdsLocks(id))) throw new Conflict();
   }
 
   private isHome(key: Uint8Array): boolean {

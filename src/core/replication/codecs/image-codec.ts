@@ -32,7 +32,7 @@ import type { SegmentLayout } from '../../store/segments/layout.js';
 import { PartitionStore } from '../../store/segments/partition-store.js';
 import { beginTransfer, restoreFolded, restoreSegment } from '../../store/segments/restore-segments.js';
 import type { SlabPool } from '../../store/segments/slab-pool.js';
-import { discard, type GroupImage, type ImageHead, type PartitionImage } from '../group-image.js';
+import { freeImage, type GroupImage, type ImageHead, type PartitionImage } from '../group-image.js';
 import { readHistory } from '../image-history.js';
 import type { MissingSegment } from '../owed-segments.js';
 import type { DetachedShard } from '../parity-shards.js';
@@ -103,7 +103,7 @@ export function* decodeImage(source: ImageSource, memory: ImageMemory): Paced<Re
   try {
     return yield* reader.read();
   } catch (error) {
-    discard(reader, memory.pool);
+    freeImage(reader, memory.pool);
     throw error;
   }
 }

@@ -53,7 +53,7 @@ export interface IncomingStreamDeps {
   readonly missing: MissingStripes;
   readonly passes: SegmentPasses;
   /** Gives up `retained`, unless the group may depend on it (I60). Returns whether it has. */
-  readonly tryDiscardRetained: () => boolean;
+  readonly tryDropRetained: () => boolean;
   /** Creates an empty store for a new stream. */
   readonly newStore: () => PartitionStore;
   readonly newLog: (index: number, epoch: number) => PartitionLog;
@@ -177,7 +177,7 @@ export class IncomingStream {
   onCommitted(state: PartitionState, index: number): void {
     if (this.phase !== 'undecided') return this.applyThrough(state, index);
     this.reportedCommit = Math.max(this.reportedCommit, index);
-    if (state.log.bytes > LIMITS.maxUndecidedLogBytes && !this.deps.tryDiscardRetained()) this.abort();
+    if (state.log.bytes > LIMITS.maxUndecidedLogBytes && !this.deps.tryDropRetained()) this.abort();
   }
 
   /** Called when the journal has flushed more of the group, or is no longer waited for. */
@@ -278,7 +278,7 @@ export class IncomingStream {
     if (this.isBroken) return;
     const { memory } = this.deps;
     // Retained copies are dropped to free memory.
-    if (!memory.hasSpace(bytes)) this.deps.tryDiscardRetained();
+    if (!memory.hasSpace(bytes)) this.deps.tryDropRetained();
     memory.maybeExtendLimit(bytes);
     if (!memory.hasSpace(bytes)) return this.abort('short');
     if (!this.awaited.delete(number) || !restore(state.store)) return this.abort();

@@ -29,7 +29,7 @@ export interface ReusableSegments {
    * Gives up retained data. Before the decision, when waiting is too costly, it decides immediately and keeps nothing.
    * After the decision, when memory is short, it drops what it can without losing what has been installed.
    */
-  discard(): void;
+  dropAll(): void;
   /**
    * Installs a segment that was decided to be present. Returns false if it turns out not to match, in which case it is
    * not offered again.
@@ -73,7 +73,7 @@ export class ReusableShards {
     return {
       form: 'folded',
       onList: (listed, decide) => this.onList(position, listed, decide),
-      discard: () => this.discard(),
+      dropAll: () => this.dropAll(),
       restore: (store, message) => this.restore(position, store, message),
     };
   }
@@ -110,7 +110,7 @@ export class ReusableShards {
    * Does nothing once the decision has been made. By then the kept segments and those received since, of any position,
    * are mixed in the same shards, and each is needed for the rest of the transfer.
    */
-  private discard(): void {
+  private dropAll(): void {
     if (!this.undecided) return;
     this.undecided = false;
     this.shards.clear();

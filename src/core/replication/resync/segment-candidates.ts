@@ -113,7 +113,7 @@ export class SegmentCandidates implements ReusableSegments {
     yield* decide(kept);
   }
 
-  discard(): void {
+  dropAll(): void {
     for (const number of [...this.candidates.keys()]) this.drop(number);
   }
 
@@ -122,7 +122,7 @@ export class SegmentCandidates implements ReusableSegments {
    * lossGeneration.
    */
   clear(): void {
-    this.discard();
+    this.dropAll();
     this.refused.clear();
   }
 

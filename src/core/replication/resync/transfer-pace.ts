@@ -1,6 +1,6 @@
 /**
  * Limits the rate at which a node sends segments to learners, across all groups. It uses a token bucket, the link's
- * backlog, and a window per learner. Client-critical traffic (Appends, degraded reads) uses the same links and is not
+ * unsent bytes, and a window per learner. Client-critical traffic (Appends, degraded reads) uses the same links and is not
  * counted: transfers take the spare capacity of a link, up to the configured rate.
  *
  * Every stream cuts only within a `step`, which the node's background queue grants (I143).
@@ -18,7 +18,7 @@ import { LIMITS } from '../../../base/limits.js';
 import { LinkQueue } from './link-queue.js';
 
 /** No more segments are cut for a peer while this many bytes are queued for its socket. */
-const MAX_BACKLOG_BYTES = 1024 * 1024;
+const MAX_UNSENT_BYTES = 1024 * 1024;
 /** A step cuts this much for all learners together, or one segment of the largest size, in about a millisecond. */
 const STEP_BYTES = 192 * 1024;
 /** A smaller segment counts as this much of a step, for the cost of its message. */
@@ -28,7 +28,7 @@ export interface TransferPaceOptions {
   /** The maximum rate. Infinity means as fast as the links allow. */
   readonly bytesPerSecond: number;
   /** Returns the bytes queued on the link to a peer that its socket has not accepted yet. */
-  readonly backlogBytes: (to: NodeId) => number;
+  readonly unsentBytes: (to: NodeId) => number;
 }
 
 /** One stream's share of its learner's window. */
@@ -56,7 +56,7 @@ export class TransferPace {
   /** The bytes that the running step may still cut, or undefined between steps. */
   private stepBytes: number | undefined;
 
-  constructor(options: TransferPaceOptions = { bytesPerSecond: Infinity, backlogBytes: () => 0 }) {
+  constructor(options: TransferPaceOptions = { bytesPerSecond: Infinity, unsentBytes: () => 0 }) {
     this.options = options;
     this.allowed = new TokenBucket(options.bytesPerSecond);
   }
@@ -88,7 +88,7 @@ export class TransferPace {
       mayCut: (nowMs) =>
         (inProgress === 0 || window.hasSpace) &&
         this.allowed.hasTokens(nowMs) &&
-        this.options.backlogBytes(to) < MAX_BACKLOG_BYTES &&
+        this.options.unsentBytes(to) < MAX_UNSENT_BYTES &&
         this.hasStep(),
       onCut: (bytes, linkBytes = bytes) => {
         inProgress += bytes;

@@ -91,7 +91,7 @@ export class CollectionDraft implements HashCounts, OverflowSource {
   private convertedBytes = 0;
   /** The buckets that have changed since `begin`. */
   private touched: Set<number> | undefined;
-  /** During `inBulk`, the new fields of the field table by tag. They are counted, but are in no bucket yet. */
+  /** During `batched`, the new fields of the field table by tag. They are counted, but are in no bucket yet. */
   private deferred: Map<number, Field> | undefined;
 
   /** @param steps The result of `stepsFor`. */
@@ -146,7 +146,7 @@ export class CollectionDraft implements HashCounts, OverflowSource {
    * Runs `work`, which may only get and set fields. New fields are appended at the end, so that each bucket is built once
    * and no split hashes them again. The buckets get the same bytes and order as without it, as raft mode needs.
    */
-  inBulk<Result>(work: () => Result): Result {
+  batched<Result>(work: () => Result): Result {
     this.deferred = new Map();
     const result = work();
     this.appendDeferred();

@@ -219,7 +219,7 @@ export class CollectionStore {
       }
       const [to, size] = this.appendFirst(kind, key, value, version, expiresAtMs, number);
       values.replace(key, to, partition.keyTag(key), expiresAtMs > 0 ? size + storedBytes : 0);
-      values.use.grant(to, credit);
+      values.use.setCredit(to, credit);
     });
   }
 

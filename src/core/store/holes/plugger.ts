@@ -155,7 +155,7 @@ export class Plugger {
         })),
         words: computeDelta(source.words, target.words, placed),
       });
-      for (const [i, credit] of credits.entries()) use.grant(locationAt(target.number, placed[i]!.to), credit);
+      for (const [i, credit] of credits.entries()) use.setCredit(locationAt(target.number, placed[i]!.to), credit);
       // Some of the remaining holes will join new ones.
       const successor = store.table.get(target.number);
       this.unusableBytes.set(successor, (successor.length - successor.liveBytes) / 2);

@@ -21,7 +21,7 @@ import {
   RecordView,
 } from '../segments/record.js';
 import type { SegmentStore } from '../segments/segment-store.js';
-import { type BacklogSizes, ChangeBacklog, type ValueSize } from './change-backlog.js';
+import { type RoundSizes, PendingChanges, type ValueSize } from './pending-changes.js';
 import { BatchWriter } from './record-batch.js';
 import { RunCopy } from './run-copy.js';
 
@@ -33,7 +33,7 @@ const PARTS_PER_DROP = 256;
 /** Changed keys wait for the end of the traversal, which saves sending them twice, unless there are more than this. */
 const MAX_DEFERRED_KEYS = 4_096;
 
-export interface ExportOptions extends BacklogSizes {
+export interface ExportOptions extends RoundSizes {
   /** The slots that each partition of the target receives from this store, in ascending order. */
   readonly ranges: readonly SlotRange[];
   /** This store's index among all sources, and their number, which keep their runs distinct in the target. */
@@ -57,7 +57,7 @@ export class RecordExport implements RecordObserver {
   /** Set while the migration settles or is fenced. */
   isSettling = false;
   /** The keys that have changed since they were sent. */
-  readonly backlog: ChangeBacklog;
+  readonly pending: PendingChanges;
   /** The changes for each range since the caller last took them. */
   readonly batches: readonly BatchWriter[];
   private readonly store: SegmentStore;
@@ -80,22 +80,22 @@ export class RecordExport implements RecordObserver {
     this.store = store;
     this.options = options;
     this.clockOffsetMs = store.clockOffsetMs;
-    this.backlog = new ChangeBacklog(options);
+    this.pending = new PendingChanges(options);
     this.batches = options.ranges.map(() => new BatchWriter());
   }
 
   /** The estimated work that is left. It is Infinity during the traversal. */
-  get backlogBytes(): number {
+  get pendingBytes(): number {
     if (this.isTraversing) return Infinity;
-    return this.backlog.smallBytes + this.backlog.largeBytes + this.abandoned.length * RECORD_COST_BYTES;
+    return this.pending.smallBytes + this.pending.largeBytes + this.abandoned.length * RECORD_COST_BYTES;
   }
 
   get isBehind(): boolean {
-    return this.mayThrottle && this.backlog.delaysWrites;
+    return this.mayThrottle && this.pending.delaysWrites;
   }
 
   delaysLargeWrite(key: Uint8Array): boolean {
-    return (this.isSettling || (this.mayThrottle && this.backlog.delaysLargeWrites)) && this.streamOf(key) >= 0;
+    return (this.isSettling || (this.mayThrottle && this.pending.delaysLargeWrites)) && this.streamOf(key) >= 0;
   }
 
   private get isTraversing(): boolean {
@@ -114,14 +114,14 @@ export class RecordExport implements RecordObserver {
     this.check();
     this.budget = roundBytes;
     this.dropAbandoned();
-    if (this.isTraversing && this.backlog.smallCount > MAX_DEFERRED_KEYS) {
+    if (this.isTraversing && this.pending.smallCount > MAX_DEFERRED_KEYS) {
       this.budget -= roundBytes / 2;
-      this.backlog.sendSmall(this.sendChanged);
+      this.pending.sendSmall(this.sendChanged);
       this.budget += roundBytes / 2;
     }
     while (this.isTraversing && this.hasBudget) this.traverse();
-    if (!this.isTraversing) this.backlog.sendAll(this.sendChanged);
-    this.backlog.onRound(roundBytes - this.budget);
+    if (!this.isTraversing) this.pending.sendAll(this.sendChanged);
+    this.pending.onRound(roundBytes - this.budget);
   }
 
   onPut(to: Location, tag: number, supersedes: RecordRefs): void {
@@ -166,18 +166,18 @@ export class RecordExport implements RecordObserver {
    * @param isNewHead Whether it is the head of a value whose copy has not begun.
    */
   private onChanged(tag: number, isNewHead: boolean): void {
-    if (this.backlog.isOverflowing) return this.onAllChanged('the target has fallen too far behind');
+    if (this.pending.isOverflowing) return this.onAllChanged('the target has fallen too far behind');
     const { observed: record } = this;
     const bytes = RECORD_COST_BYTES + record.sizeBytes;
     if (isNumbered(record.kind)) {
       const copy = this.copies.get(record.version);
       // The head follows, because it makes new fragments part of the value.
       if (copy?.onChanged(record.number, record.kind === RECORD_BUCKET) === true)
-        this.backlog.add(toLatin1(copy.name.key ?? record.key()), bytes);
+        this.pending.add(toLatin1(copy.name.key ?? record.key()), bytes);
     } else if (isKeyRecord(record.kind) && tag < this.nextTag && this.streamOf(record.key()) >= 0) {
       const name = toLatin1(record.key());
-      if (isNewHead) this.backlog.addValue(name, valueUnder(record));
-      else if (!this.backlog.has(name)) this.backlog.add(name, bytes);
+      if (isNewHead) this.pending.addValue(name, valueUnder(record));
+      else if (!this.pending.has(name)) this.pending.add(name, bytes);
     }
   }
 
@@ -211,9 +211,9 @@ export class RecordExport implements RecordObserver {
     const { record } = this;
     const { partition } = this.store;
     this.found = this.found.filter((value) => {
-      if (!this.backlog.has(value.name)) return !this.sendChanged(value.name);
+      if (!this.pending.has(value.name)) return !this.sendChanged(value.name);
       // It may change faster than it is copied, and must not block the traversal.
-      this.backlog.addValue(value.name, value);
+      this.pending.addValue(value.name, value);
       return false;
     });
     if (this.found.length > 0 || this.nextTag === Infinity) return;

@@ -76,7 +76,7 @@ export class RecordImport {
     );
     commands.put(to, tag, refs);
     if (override !== undefined) commands.override(to, override, tag);
-    if (use !== undefined) values.use.grant(to, use.credit);
+    if (use !== undefined) values.use.setCredit(to, use.credit);
   }
 
   /** Fragments were cut to fit the segments of the source. With two open segments, they leave smaller gaps here. */

@@ -100,10 +100,10 @@ export function prepareChange(
 
 /** The operations that a change needs from a collection. */
 export type ChangedFields = Pick<CollectionDraft, 'fieldCount' | 'get' | 'expiryOf' | 'set' | 'delete'> &
-  Partial<Pick<CollectionDraft, 'sweep' | 'sweepStep' | 'inBulk'>>;
+  Partial<Pick<CollectionDraft, 'sweep' | 'sweepStep' | 'batched'>>;
 
 /** Fewer fields seldom share a bucket. */
-const MIN_BULK_FIELDS = 32;
+const MIN_BATCHED_FIELDS = 32;
 
 /** Returns the number of new fields. */
 function setEach(draft: ChangedFields, fields: readonly Field[], onlyNew: boolean): number {
@@ -112,13 +112,14 @@ function setEach(draft: ChangedFields, fields: readonly Field[], onlyNew: boolea
   return count;
 }
 
-function setInBulk(draft: ChangedFields, fields: readonly Field[], onlyNew: boolean): number | undefined {
-  return draft.inBulk?.(() => setEach(draft, fields, onlyNew));
+function setBatched(draft: ChangedFields, fields: readonly Field[], onlyNew: boolean): number | undefined {
+  return draft.batched?.(() => setEach(draft, fields, onlyNew));
 }
 
 function setAll(draft: ChangedFields, fields: readonly Field[], onlyNew = false): number {
   return (
-    (fields.length < MIN_BULK_FIELDS ? undefined : setInBulk(draft, fields, onlyNew)) ?? setEach(draft, fields, onlyNew)
+    (fields.length < MIN_BATCHED_FIELDS ? undefined : setBatched(draft, fields, onlyNew)) ??
+    setEach(draft, fields, onlyNew)
   );
 }
 

@@ -115,7 +115,7 @@ export class OverlayFields implements ChangedFields {
 
   /** Answers a field query as the store would (collections/hash-answers.ts). */
   answer(query: FieldQuery): Uint8Array | null {
-    if (query.type !== 'fields') return this.answerBulkQuery(query);
+    if (query.type !== 'fields') return this.answerWideQuery(query);
     this.readAhead(query.names);
     return encodeNamedFields(query.names.map((name) => this.fieldOf(toLatin1(name), name)));
   }
@@ -142,7 +142,7 @@ export class OverlayFields implements ChangedFields {
     return answer;
   }
 
-  private answerBulkQuery(query: Exclude<FieldQuery, { type: 'fields' }>): Uint8Array | null {
+  private answerWideQuery(query: Exclude<FieldQuery, { type: 'fields' }>): Uint8Array | null {
     const { stored, of } = this;
     if (stored !== undefined && this.changeCount === 0) return this.query(query);
     switch (query.type) {

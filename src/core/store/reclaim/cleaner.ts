@@ -478,7 +478,7 @@ export class Cleaner {
     const to = this.store.appendMove(target, source, size);
     const credit = renewal ?? this.use.creditOf(source);
     this.commands.move(to, source, this.store.tagOf(view), size, renewal !== undefined);
-    if (credit > 0) this.use.grant(to, credit);
+    if (credit > 0) this.use.setCredit(to, credit);
     this.movedBytesTotal += size;
     return true;
   }

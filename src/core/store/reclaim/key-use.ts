@@ -69,7 +69,7 @@ export class KeyUse {
   }
 
   /** Raises the credit of a live record. */
-  grant(location: Location, credit: number): void {
+  setCredit(location: Location, credit: number): void {
     const { table } = this.store;
     const uses = credit - Number(table.get(segmentOf(location)).isProtected);
     if (uses > 0) table.touch(location, uses);
@@ -80,7 +80,7 @@ export class KeyUse {
     if (!this.isTracked) return;
     const { index } = this.store;
     for (let location = index.first(tag); location !== 0; location = index.next(tag))
-      this.grant(location, READMISSION_CREDIT);
+      this.setCredit(location, READMISSION_CREDIT);
   }
 
   onCreated(tag: number): void {

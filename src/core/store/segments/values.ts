@@ -236,7 +236,7 @@ export class Values {
   putEquivalent(to: Location, tag: number, supersedes: RecordRefs, expiringBytes: number): void {
     const credit = supersedes.count > 0 ? this.use.creditOf(supersedes.location(0)) : 0;
     this.commands.put(to, tag, supersedes);
-    if (credit > 0) this.use.grant(to, credit);
+    if (credit > 0) this.use.setCredit(to, credit);
     this.expiringBytesTotal += expiringBytes;
   }
 

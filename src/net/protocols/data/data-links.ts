@@ -116,7 +116,7 @@ export class SocketDataLinks implements DataLinks {
     this.outbound.get(to)?.send(message);
   }
 
-  backlogBytes(to: NodeId): number {
+  unsentBytes(to: NodeId): number {
     return this.outbound.get(to)?.unsentBytes ?? 0;
   }
 

@@ -1,6 +1,6 @@
 /**
  * This module is the link on which this node sends to one peer, over a connection that the peer has dialed. All messages
- * of one event-loop iteration travel in one frame, or in a few if they are large. Bulk messages, whose bytes are
+ * of one event-loop iteration travel in one frame, or in a few if they are large. Messages whose bytes are
  * borrowed, are written immediately in their own frames.
  */
 import { appended, NO_ITEMS } from '../../../base/short-lists.js';
@@ -10,7 +10,7 @@ import { featuresOf } from '../../../base/features.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { GroupMember } from '../../../core/cluster/map/cluster-map.js';
 import { dataMessageBytes } from '../../../core/replication/codecs/message-codec.js';
-import { type DataMessage, isBulk } from '../../../core/replication/messages.js';
+import { type DataMessage, isBorrowed } from '../../../core/replication/messages.js';
 import { LinkFault } from '../../link/frame.js';
 import { MAX_HANDSHAKE_BYTES } from '../../link/handshake.js';
 import type { Link, LinkProtocol, LinkLimits, LinkEnd } from '../../link/link.js';
@@ -52,7 +52,7 @@ export class OutboundLink implements LinkProtocol {
     if (!this.link.isOpen) return;
     const sizeBytes = dataMessageBytes(message);
     assert(sizeBytes <= LIMITS.maxDataMessageBytes, 'a data message fits its bound');
-    if (isBulk(message)) {
+    if (isBorrowed(message)) {
       this.flush();
       this.transmit([message], sizeBytes);
       return;

@@ -8,7 +8,7 @@ let lease: LeaseReader;
 beforeEach(() => {
   nowMs = 1_000;
   grant = { leaseEndMs: 0, leaseMapIndex: 0, exceptGroups: [] };
-  lease = new LeaseReader({ readGrant: () => grant, nowMs: () => nowMs });
+  lease = new LeaseReader({ readLease: () => grant, nowMs: () => nowMs });
 });
 
 test('without a grant there is no lease', () => {

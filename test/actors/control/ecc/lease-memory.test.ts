@@ -19,7 +19,7 @@ test('there is no lease before one is published; then the latest is read, end, i
 
 test('a grant excludes a group whose ID exceeds the bitmap, as those of a reshaped cluster may', () => {
   const memory = newLeaseMemory();
-  const lease = new LeaseReader({ readGrant: leaseReader(memory), nowMs: () => 0 });
+  const lease = new LeaseReader({ readLease: leaseReader(memory), nowMs: () => 0 });
   leasePublisher(memory)({ leaseEndMs: 1234.5, mapIndex: 0, exceptGroups: [5_000] });
   expect([lease.isHeldFor(5_000), lease.isHeldFor(5_001)]).toEqual([false, true]);
 });

@@ -17,7 +17,7 @@ beforeEach(() => {
   invalidation = new Invalidation();
   served.committed(set('old', { lifetime: { type: 'ttl', ttlMs: 1_000 } }));
   const { holds, tag } = served.service.nearReads.holdable(bytes('k')) ?? expect.fail('it can be held');
-  holds.grantHold({ recall: () => invalidation }, tag);
+  holds.issueHold({ recall: () => invalidation }, tag);
 });
 
 /** Returns which requests are answered before the recall finishes. All are answered afterwards. */

@@ -26,11 +26,11 @@ const tokenIn = (sent?: Tracked): Response['token'] => (sent && responseTo(sent)
 
 const lock = (id: string, ageMs = 1, mode: LockMode = 'write'): Tracked =>
   served.execute(requestWith({ type: 'lock', id, token: NO_TOKEN, ageMs, mode, homeKey: key }, key));
-const send = (type: 'validate' | 'commit' | 'abort' | 'query', id: string, grant?: Tracked): Tracked =>
-  served.execute(requestWith({ type, id, token: tokenIn(grant) }, key));
-const prepare = (id: string, grant: Tracked, write = WRITE as KeyRequest): Tracked =>
+const send = (type: 'validate' | 'commit' | 'abort' | 'query', id: string, lockset?: Tracked): Tracked =>
+  served.execute(requestWith({ type, id, token: tokenIn(lockset) }, key));
+const prepare = (id: string, lockset: Tracked, write = WRITE as KeyRequest): Tracked =>
   served.execute(
-    requestWith({ type: 'prepare', id, token: tokenIn(grant), effects: { ...NO_EFFECTS, writes: [write] } }, key),
+    requestWith({ type: 'prepare', id, token: tokenIn(lockset), effects: { ...NO_EFFECTS, writes: [write] } }, key),
   );
 
 test('an older transaction preempts the lock of a younger one, whose token stays invalid', () => {
@@ -115,9 +115,9 @@ test.each([
 
 test('a key that has expired under its lock cannot get a longer TTL', () => {
   served.committed(set('v', { lifetime: { type: 'ttl', ttlMs: 100 } }));
-  const grant = lock('t');
+  const lockset = lock('t');
   served.wallMs += 500;
-  expect(verdictOn(prepare('t', grant, { type: 'expire', key, lifetime: NO_EXPIRY }))).toBe('no');
+  expect(verdictOn(prepare('t', lockset, { type: 'expire', key, lifetime: NO_EXPIRY }))).toBe('no');
 });
 
 test('a count and a flush wait for an intent, which therefore restores no key', () => {
@@ -134,7 +134,7 @@ test('a count and a flush wait for an intent, which therefore restores no key', 
 });
 
 test('a flush releases an unprepared lock', () => {
-  const grant = lock('t');
+  const lockset = lock('t');
   served.committed({ type: 'flush' });
-  expect(verdictOn(prepare('t', grant))).toBe('no');
+  expect(verdictOn(prepare('t', lockset))).toBe('no');
 });

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { MalformedBytes } from '../../../../src/base/byte-reader.js';
 import type { ReadImage } from '../../../../src/core/replication/codecs/image-codec.js';
-import { discard } from '../../../../src/core/replication/group-image.js';
+import { freeImage } from '../../../../src/core/replication/group-image.js';
 import { SlabPool } from '../../../../src/core/store/segments/slab-pool.js';
 import { hashOfPartition } from '../../../../src/core/store/snapshot/state-hash.js';
 import { fileOf, imageIn } from '../../../support/images.js';
@@ -33,7 +33,7 @@ test('a flipped bit costs one block or the file, and no memory', () => {
     try {
       const image = read(Uint8Array.from(FILE).with(at, (FILE[at] ?? 0) ^ 4), pool);
       outcomes.add(image.damaged);
-      discard(image, pool);
+      freeImage(image, pool);
     } catch (error) {
       if (!(error instanceof MalformedBytes)) throw error;
       outcomes.add('refused');

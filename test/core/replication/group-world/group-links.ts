@@ -6,7 +6,7 @@ import { assert } from '../../../../src/base/assert.js';
 import type { Prng } from '../../../../src/base/prng.js';
 import type { GroupMember } from '../../../../src/core/cluster/map/cluster-map.js';
 import type { DataMessage } from '../../../../src/core/replication/messages.js';
-import { copyOfBulk } from '../../../support/copy-of-bulk.js';
+import { copyOfBorrowed } from '../../../support/copy-of-borrowed.js';
 import type { GroupNode } from './group-nodes.js';
 
 interface Link {
@@ -63,7 +63,7 @@ export class GroupLinks {
   /** The message is lost if there is no connection. */
   send(from: GroupNode, to: GroupNode, message: DataMessage): void {
     const link = this.link(from, to);
-    if (link.up) link.queue.push(copyOfBulk(message));
+    if (link.up) link.queue.push(copyOfBorrowed(message));
   }
 
   /** Delivers one message from a random link. Returns false if there is none. */

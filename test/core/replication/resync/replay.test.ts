@@ -15,7 +15,7 @@ test.each([0, 50])('a replay takes its missed bytes at the recovery rate, beside
     log.dropThrough(log.lastIndex);
   };
   write(4_000);
-  const pace = new TransferPace({ bytesPerSecond: 1_000_000, backlogBytes: () => 0 });
+  const pace = new TransferPace({ bytesPerSecond: 1_000_000, unsentBytes: () => 0 });
   const replay = new BacklogReplay(log, pace.flowTo(LEARNER), 0);
   let nowMs = 0;
   for (; !replay.isDone && nowMs < 10_000; nowMs += 10) {

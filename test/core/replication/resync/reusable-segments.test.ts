@@ -117,7 +117,7 @@ describe('raw segments that a data holder has kept', () => {
   it('release their memory on request', () => {
     before.clear();
     expect(before.pool.blockBytes).toBe(candidates.heldBytes);
-    candidates.discard();
+    candidates.dropAll();
     expect(before.pool.blockBytes).toBe(0);
   });
 });
@@ -168,7 +168,7 @@ describe('shards that a parity holder has kept', () => {
   it('are discarded when waiting for the other lists times out', () => {
     let decided: readonly number[] | undefined;
     list(kept.at(0), listOf(0), (numbers) => (decided = numbers));
-    kept.at(0).discard();
+    kept.at(0).dropAll();
     expect(decided).toEqual([]);
     expect(shards.heldBytes).toBe(0);
     list(kept.at(1), listOf(1), (numbers) => (decided = [...numbers, -1]));
@@ -180,7 +180,7 @@ describe('shards that a parity holder has kept', () => {
     const taken = new Uint8Array(8);
     const [number, checksum] = [1 + Math.max(...listOf(1).map((listing) => listing.number)), hashBytes(taken, 8, 0)];
     shards.fold(1, number, taken, checksum);
-    kept.at(0).discard();
+    kept.at(0).dropAll();
     expect(shards.listings(0)).toEqual(listOf(0));
     expect(shards.listings(1)).toEqual([...listOf(1), { number, checksum }]);
   });

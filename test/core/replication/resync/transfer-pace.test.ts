@@ -11,7 +11,7 @@ describe('transfer pacing', () => {
     const sends = fc.array(fc.tuple(fc.nat(300), fc.integer({ min: 1, max: SEGMENT_BYTES })), { minLength: 1 });
     fc.assert(
       fc.property(fc.integer({ min: 1_000, max: 50_000_000 }), sends, (bytesPerSecond, list) => {
-        const flow = new TransferPace({ bytesPerSecond, backlogBytes: () => 0 }).flowTo(TO);
+        const flow = new TransferPace({ bytesPerSecond, unsentBytes: () => 0 }).flowTo(TO);
         let nowMs = 0;
         const cuts: { readonly atMs: number; readonly bytes: number }[] = [];
         for (const [pauseMs, bytes] of list) {
@@ -34,7 +34,7 @@ describe('transfer pacing', () => {
   });
 
   it('reaches its rate when there is always something to send', () => {
-    const flow = new TransferPace({ bytesPerSecond: 10_000_000, backlogBytes: () => 0 }).flowTo(TO);
+    const flow = new TransferPace({ bytesPerSecond: 10_000_000, unsentBytes: () => 0 }).flowTo(TO);
     let sent = 0;
     for (let nowMs = 0; nowMs < 10_000; nowMs += 10) {
       while (flow.mayCut(nowMs)) {
@@ -72,7 +72,7 @@ describe('transfer pacing', () => {
 
   it('sends nothing on a congested link', () => {
     let backlog = 0;
-    const flow = new TransferPace({ bytesPerSecond: Infinity, backlogBytes: () => backlog }).flowTo(TO);
+    const flow = new TransferPace({ bytesPerSecond: Infinity, unsentBytes: () => backlog }).flowTo(TO);
     expect(flow.mayCut(0)).toBe(true);
     backlog = 64 * 1024 * 1024;
     expect(flow.mayCut(1)).toBe(false);
@@ -113,7 +113,7 @@ describe('transfer pacing', () => {
 });
 
 it('counts segments that a learner has kept towards its window, but not towards the rate', () => {
-  const flow = new TransferPace({ bytesPerSecond: 100_000, backlogBytes: () => 0 }).flowTo(TO);
+  const flow = new TransferPace({ bytesPerSecond: 100_000, unsentBytes: () => 0 }).flowTo(TO);
   flow.onCut(SEGMENT_BYTES, 2_000);
   expect(flow.mayCut(0)).toBe(true);
   flow.onCut(SEGMENT_BYTES, 2_000);

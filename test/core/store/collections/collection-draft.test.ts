@@ -33,11 +33,11 @@ test.each(['hash', 'zset'] as const)(
         const sizes = prng.pick([[8], [8, 300], [3_000], [8, 8, 20_000]]);
         const fields = Array.from({ length: 1 + prng.below(400) }, () => randomField(prng, sizes, of === 'hash'));
         const onlyNew = prng.chance(1, 3);
-        const [plain, bulk] = [false, true].map((isBulk) => {
+        const [plain, bulk] = [false, true].map((isBatched) => {
           const stored = segmentStore.lookUp(key, 0) === 'hit' ? segmentStore.hashes.found(key) : undefined;
           const draft = segmentStore.hashes.draft(key, stored, 50, of);
           const work = (): boolean[] => fields.map((field) => !(onlyNew && draft.get(field.name)) && draft.set(field));
-          const added = isBulk ? draft.inBulk(work) : work();
+          const added = isBatched ? draft.batched(work) : work();
           const { buckets, pageBuckets, fieldCount, weight, sweep, isMixed } = draft;
           // The order of the buckets decides where their records are placed.
           const changed = Array.from(draft.changed, ([bucket, bytes]) => `${bucket} ${toLatin1(bytes)}`);

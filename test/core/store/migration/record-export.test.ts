@@ -125,7 +125,7 @@ test.each(Array.from({ length: runs(40) }, (_, seed) => seed + 1))(
     const sources = [newSource(prng, 0), newSource(prng, 1)];
     const targets = TARGETS.map(() => new Partition());
     const imports = targets.map(({ store }) => new RecordImport(store));
-    for (let round = 0; round < 60 || sources.some(({ records }) => records.backlogBytes > 0); round++) {
+    for (let round = 0; round < 60 || sources.some(({ records }) => records.pendingBytes > 0); round++) {
       for (const [i, source] of sources.entries()) {
         for (let left = round < 60 ? prng.below(4) : 0; left > 0; left--)
           source.partition.write(someWrite(prng, source.keys));
@@ -206,7 +206,7 @@ describe('an export', () => {
     const imports = [new RecordImport(target.store)];
     for (let round = 0; round < 4; round++) sendRound(copied, '0', imports);
     for (const { name } of small) source.write({ type: 'change-hash', key, change: { type: 'remove', names: [name] } });
-    while (copied.records.backlogBytes > 0) sendRound(copied, '0', imports);
+    while (copied.records.pendingBytes > 0) sendRound(copied, '0', imports);
     expect(target.describe(key)).toEqual(source.describe(key));
   });
 
@@ -218,7 +218,7 @@ describe('an export', () => {
     expect(records.isBehind).toBe(false);
     records.mayThrottle = true;
     expect(records.isBehind).toBe(true);
-    while (records.backlogBytes > ROUND_BYTES) records.writeRound();
+    while (records.pendingBytes > ROUND_BYTES) records.writeRound();
     expect(records.isBehind).toBe(false);
   });
 
@@ -228,7 +228,7 @@ describe('an export', () => {
     const records = exportOf(source);
     const imports = [new RecordImport(target.store)];
     records.mayThrottle = true;
-    for (let round = 0; records.backlogBytes > 0; round++) {
+    for (let round = 0; records.pendingBytes > 0; round++) {
       expect([round < 300, records.isBehind]).toEqual([true, false]);
       if (!records.delaysLargeWrite(text('hot'))) source.write(set('hot', 1_000_000 + round));
       sendRound({ partition: source, keys: [], records }, '0', imports);
@@ -250,7 +250,7 @@ describe('an export', () => {
     const records = exportOf(source);
     const imports = [new RecordImport(target.store)];
     records.mayThrottle = true;
-    for (let round = 0; records.backlogBytes > 0; round++) {
+    for (let round = 0; records.pendingBytes > 0; round++) {
       expect(round).toBeLessThan(500);
       for (let i = 0; i < 100 && !records.isBehind; i++) setFields([prng.below(10_000)]);
       sendRound({ partition: source, keys: [], records }, '0', imports);

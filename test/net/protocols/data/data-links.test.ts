@@ -214,7 +214,7 @@ test('messages sent without a connection are dropped', async () => {
   const { a, b } = await linkedPair();
   const stranger = nodeId('n9');
   a.links.send(stranger, append(1));
-  expect(a.links.backlogBytes(stranger)).toBe(0);
+  expect(a.links.unsentBytes(stranger)).toBe(0);
   a.links.setPeers([b.address]);
   b.links.send(a.self.nodeId, append(1));
   await waitFor('n1 receives from n2', () => b.links.connectedTo(a.self.nodeId) !== undefined);

@@ -221,7 +221,7 @@ describe('a peer that does not read', () => {
     let largest = 0;
     for (let index = 1; a.links.connectedTo(N2) !== undefined; index++) {
       a.links.send(N2, append(index, PIECE));
-      largest = Math.max(largest, a.links.backlogBytes(N2));
+      largest = Math.max(largest, a.links.unsentBytes(N2));
       await new Promise((resolve) => setImmediate(resolve));
     }
     return largest;
@@ -233,7 +233,7 @@ describe('a peer that does not read', () => {
     const largest = await sendUntilDropped(a);
     expect(largest).toBeGreaterThan(LIMITS.maxLinkUnsentBytes - 4 * PIECE.length);
     expect(largest).toBeLessThanOrEqual(LIMITS.maxLinkUnsentBytes);
-    expect(a.links.backlogBytes(N2)).toBe(0);
+    expect(a.links.unsentBytes(N2)).toBe(0);
     await waitFor('the close is reported', () => a.events.length === 2);
     await stalledPeer(a);
     expect(a.events).toEqual(['connected n2/22', 'disconnected n2/22', 'connected n2/22']);
@@ -251,16 +251,16 @@ describe('a peer that does not read', () => {
       a.links.send(c.self.nodeId, append(index));
     }
     await waitFor('all have arrived at n3', () => c.received.length === 30);
-    expect(a.links.backlogBytes(N2)).toBeGreaterThan(0);
+    expect(a.links.unsentBytes(N2)).toBeGreaterThan(0);
   });
 
   test('when it reads again, everything arrives in order', async () => {
     const a = await LinkPeer.open(linkSelf('n1'));
     const b = await stalledPeer(a);
     for (let index = 1; index <= 30; index++) a.links.send(N2, append(index, PIECE));
-    await waitFor('some waits', () => a.links.backlogBytes(N2) > 10 * PIECE.length);
+    await waitFor('some waits', () => a.links.unsentBytes(N2) > 10 * PIECE.length);
     b.socket.resume();
-    await waitFor('nothing waits', () => a.links.backlogBytes(N2) === 0);
+    await waitFor('nothing waits', () => a.links.unsentBytes(N2) === 0);
     const bytes = () => b.frames.reduce((sum, { payload }) => sum + payload.length, 0);
     await waitFor('all data has arrived', () => bytes() >= 30 * PIECE.length);
     expect(a.events).toEqual(['connected n2/22']);

@@ -53,7 +53,7 @@ export class LeaseChecker {
     let isServedTwice = false;
     for (const proc of this.cluster.incarnations) {
       const served = this.servedBy(proc);
-      if (served.length > 0) proc.adoptGrant();
+      if (served.length > 0) proc.adoptLease();
       for (const { group, position } of served) {
         const ofGroup = (this.servedInCheck[group] ??= []);
         isServedTwice ||= ofGroup[position] === check;

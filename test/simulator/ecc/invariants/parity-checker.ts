@@ -58,7 +58,7 @@ export class ParityChecker {
       if (isDue) lastChecks.atMs = this.cluster.nowMs;
       for (const number of stripesOf(parity, proc.kOf(group))) {
         // Reading the shard would take its changes away from the worker.
-        if (parity.hasBacklog(number)) {
+        if (parity.hasPendingFolds(number)) {
           lastChecks.progress = '';
           continue;
         }

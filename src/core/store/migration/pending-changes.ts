@@ -1,6 +1,6 @@
 /**
  * This module notes the keys that a migration has to send again, and decides when writes must wait for it
- * (docs/internals/reshaping.md). Writes incur a *debt*, of which each round repays half of its work, so the backlog
+ * (docs/internals/reshaping.md). Writes incur a *debt*, of which each round repays half of its work, so the queue
  * shrinks while writes without credit wait. Large values have their own queue and debt: they take many rounds, for which
  * only other large writes should wait.
  */
@@ -12,7 +12,7 @@ const MAX_HEAP_BYTES = 32 * 1024 ** 2;
 /** Writes slow down while more than this many rounds of changes are due. */
 const THROTTLE_ROUNDS = 2;
 
-export interface BacklogSizes {
+export interface RoundSizes {
   /** The budget of a round. It may be exceeded by one record. */
   readonly roundBytes: number;
   /** A string above this size is written in pieces, and can therefore be delayed separately. */
@@ -28,7 +28,7 @@ export interface ValueSize {
 /** Sends the newest state of a key, and returns false if it needs another round. */
 type Send = (name: string) => boolean;
 
-export class ChangeBacklog {
+export class PendingChanges {
   /** The estimated work for each queue. */
   smallBytes = 0;
   largeBytes = 0;
@@ -46,7 +46,7 @@ export class ChangeBacklog {
   /** The work after which the large values that changed during the traversal count as sent. */
   private catchUpBytes = Infinity;
 
-  constructor({ roundBytes, largeValueBytes }: BacklogSizes) {
+  constructor({ roundBytes, largeValueBytes }: RoundSizes) {
     this.limitBytes = THROTTLE_ROUNDS * roundBytes;
     this.largeValueBytes = Math.max(largeValueBytes, this.limitBytes);
   }

@@ -16,7 +16,7 @@ import { decodePiece } from '../../../core/store/staged/pieces.js';
 import { StagedBatch } from '../../../core/store/staged/staged-batch.js';
 import type { Intent } from './records.js';
 
-export class BatchGrant {
+export class BatchLockset {
   /** The log time as of which hash fields are read. */
   readonly readTimeMs: number;
   staged = new StagedBatch();
@@ -76,20 +76,20 @@ export function batchNoteName(id: string, number: number | '' = ''): string {
   return `${id}${BATCH_NOTE_TAG}${number}`;
 }
 
-/** Returns the intent that makes a grant with pieces count as prepared. Its one key routes the outcome. */
+/** Returns the intent that makes a lockset with pieces count as prepared. Its one key routes the outcome. */
 export function intentOfBatch(homeKey: Uint8Array, keys: readonly Uint8Array[]): Intent {
   return { type: 'intent', homeKey, keys, patchedKeys: [], onCommit: NO_EFFECTS, onAbort: NO_EFFECTS };
 }
 
 export function* inheritedBatches({
   all,
-}: Notes): Generator<{ readonly id: string; readonly intent: Intent; readonly batch: BatchGrant }, void> {
+}: Notes): Generator<{ readonly id: string; readonly intent: Intent; readonly batch: BatchLockset }, void> {
   for (const [name, { bytes }] of all) {
     if (!name.endsWith(BATCH_NOTE_TAG)) continue;
     const id = name.slice(0, -1);
     const reader = new ByteReader(bytes);
     const intent = intentOfBatch(reader.lengthAndBytes(), readByteStrings(reader));
-    const batch = new BatchGrant(0);
+    const batch = new BatchLockset(0);
     batch.staged.readPosition(reader);
     batch.appliedWrites = reader.varint();
     batch.isRestoring = true;

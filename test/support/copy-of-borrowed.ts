@@ -9,10 +9,10 @@ import {
   readDataMessage,
   writeDataMessage,
 } from '../../src/core/replication/codecs/message-codec.js';
-import { isBulk, type DataMessage } from '../../src/core/replication/messages.js';
+import { isBorrowed, type DataMessage } from '../../src/core/replication/messages.js';
 
-export function copyOfBulk(message: DataMessage): DataMessage {
-  if (!isBulk(message)) return message;
+export function copyOfBorrowed(message: DataMessage): DataMessage {
+  if (!isBorrowed(message)) return message;
   const writer = new ByteWriter(dataMessageBytes(message));
   writeDataMessage(writer, message);
   return readDataMessage(new ByteReader(writer.finish()));
