@@ -221,6 +221,18 @@ export class World implements ProcessWorld {
     this.snapshotsSent++;
   }
 
+  /** The others have formed the cluster at the newest version without this node, so only a restart lets it join. */
+  private upgradeLater(host: string): void {
+    const node = this.nodes.find((each) => each.host === host);
+    const proc = node?.proc;
+    const delayMs = Math.max(0, (this.parameters.mixedReleases?.upgradesFromMs ?? 0) - this.time.nowMs);
+    this.time.after(delayMs + 1, () => {
+      if (proc === undefined || node?.proc !== proc) return;
+      node.crash();
+      node.start();
+    });
+  }
+
   onEvent(host: string, event: ControlEvent): void {
     this.mode.onEvent(host, event);
     this.users.onEvent(host, event);
@@ -239,6 +251,8 @@ export class World implements ProcessWorld {
         return; // counted by the node
       case 'obstacle':
         this.trace.record(nowMs, host, 'obstacle', event.message);
+        if (event.message?.startsWith(`${host} runs a release of dcache that is too old`) === true)
+          this.upgradeLater(host);
         return;
       case 'restore':
         this.trace.record(nowMs, host, 'restore', event.index, event.term, event.file.bytes);
