@@ -1,6 +1,7 @@
 /**
  * Checks I10 as I156 states it, for a stripe whose plug is on its way. Any k members can decode the stripe once they have
- * applied their committed entries. They can at once if their parity shards record the same segments. It compares
+ * applied their committed entries. They can at once if their parity shards record the same segments, and they have applied
+ * what their primaries inherited. It compares
  * checksums, whose bytes the other checkers verify.
  */
 import { codeOf, type Group, groupOf } from '../../../../src/core/cluster/map/cluster-map.js';
@@ -43,11 +44,23 @@ export class StripeChecker {
     const recorded = holdings.flatMap(({ parity }) => parity?.now.contributions ?? []);
     if (recorded.some((a) => recorded.some((b) => a.position === b.position && a.checksum !== b.checksum)))
       this.disagreements++;
+    const isSettled = this.haveAllAppliedInherited(group);
     for (const survivors of subsets(holdings, codeOf(group).k)) {
       this.checkSurvivors(group, number, survivors, 'committed');
       const contents = survivors.flatMap(({ parity }) => (parity ? JSON.stringify(parity.now.contributions) : []));
-      if (new Set(contents).size === 1) this.checkSurvivors(group, number, survivors, 'now');
+      if (isSettled && new Set(contents).size === 1) this.checkSurvivors(group, number, survivors, 'now');
     }
+  }
+
+  /** A restarted primary has neither the predecessors nor the released segments of the entries that it has inherited. */
+  private haveAllAppliedInherited({ id, inSync }: Group): boolean {
+    const states = inSync
+      .flatMap((member) => processOf(this.cluster, member)?.states() ?? [])
+      .filter(({ group }) => group === id);
+    return states.every(({ replica, position }) => {
+      const inheritedIndex = replica.primary(position)?.['inheritedIndex'] ?? 0;
+      return states.every((other) => other.position !== position || other.state.appliedIndex >= inheritedIndex);
+    });
   }
 
   private checkSurvivors(group: Group, number: number, survivors: readonly Holding[], when: 'now' | 'committed'): void {
