@@ -184,7 +184,8 @@ export class NodeSettings implements LiveSettings {
     if (maxmemory === undefined) memory.overrideBytes = undefined;
     else memory.overrideBytes = maxmemory === '0' ? Infinity : Math.min(this.shareOf(Number(maxmemory)), ceilingBytes);
     memory.usesSlack = overrides['use-memory-slack'] === 'yes';
-    memory.reusesHoles = overrides['reuse-holes'] !== 'no';
+    // I156 e: such a cluster must be able to combine the shard of a removed parity holder with those of the others.
+    memory.reusesHoles = overrides['reuse-holes'] !== 'no' && this.minReplicas < 2;
     memory.policy = policyNamed(policy) ?? own.memoryRules.policy;
     this.compressionRules.isOn = this.isCompressing;
     for (const listener of this.listeners) listener();

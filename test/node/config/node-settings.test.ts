@@ -137,3 +137,15 @@ test('only an upgraded cluster protects collections, until that is ended once al
   await settings.change({ 'protect-collections': 'no' });
   expect(state()).toEqual(['no', true]);
 });
+
+test.each([
+  [{}, true],
+  [{ 'reuse-holes': 'no' }, false],
+  [{ 'min-replicas-to-write': '1' }, true],
+  [{ 'min-replicas-to-write': '2' }, false],
+])('with the settings %o, whether holes are reused is %s', async (values, reusesHoles) => {
+  const settings = fakeSettings(resolveConfig({ mode: 'ecc', nodes: '5' }, 1));
+  settings.onView(NEW);
+  await settings.change(values);
+  expect(settings.memoryRules.reusesHoles).toBe(reusesHoles);
+});
