@@ -70,16 +70,21 @@ class Load {
   }
 }
 
+/** Throws if there would be too few. */
+export function keyCountOf(size: number, { dataBytes }: MeasurePlan): number {
+  const keys = Math.floor(dataBytes / (KEY_BYTES + size));
+  if (keys < MIN_KEYS)
+    throw new Error(`--mib holds only ${keys} values of ${size} bytes; at least ${MIN_KEYS} are needed`);
+  return keys;
+}
+
 export async function measureSize(
   size: number,
   plan: MeasurePlan,
   generator: Generator,
   signal: AbortSignal,
 ): Promise<SizeCosts> {
-  const keys = Math.floor(plan.dataBytes / (KEY_BYTES + size));
-  if (keys < MIN_KEYS)
-    throw new Error(`--mib holds only ${keys} values of ${size} bytes; at least ${MIN_KEYS} are needed`);
-  const load = new Load(size, keys, generator, signal);
+  const load = new Load(size, keyCountOf(size, plan), generator, signal);
   // One system runs at a time, because an idle dcache would still be cleaning.
   const dcache = await measureDcache(load, plan);
   const server = await startRedis(plan.valkey, VALKEY_REPLICAS, signal);
@@ -107,13 +112,21 @@ async function measureDcache(load: Load, { program, usedShare, overwrites, mixMs
 }
 
 async function measureValkey(system: System, load: Load, { mixMs }: MeasurePlan): Promise<SystemCosts> {
-  await load.run(system, 1);
-  await load.pause(mixMs / 8);
   const redis = new Redis(system.endpoints[0]?.port ?? 0, '127.0.0.1');
-  const info = await redis.info('memory').finally(() => redis.disconnect());
-  const bytesPerKey = ((1 + VALKEY_REPLICAS) * Number(/^used_memory:(\d+)/m.exec(info)?.[1])) / load.keys;
-  // Valkey neither compiles code nor cleans.
-  return { ...(await measureRequests(system, load, mixMs / 8, mixMs / 2)), bytesPerKey };
+  try {
+    // Large values would otherwise make it disconnect its replicas, and send nothing.
+    await redis.config('SET', 'client-output-buffer-limit', 'replica 0 0 0');
+    await load.run(system, 1);
+    await redis.wait(VALKEY_REPLICAS, 0);
+    await load.pause(mixMs / 8);
+    const usedBytes = Number(/^used_memory:(\d+)/m.exec(await redis.info('memory'))?.[1]);
+    // Valkey neither compiles code nor cleans.
+    const costs = await measureRequests(system, load, mixMs / 8, mixMs / 2);
+    if (costs.setBytes === 0) throw new Error('Valkey has sent nothing to its replicas');
+    return { ...costs, bytesPerKey: ((1 + VALKEY_REPLICAS) * usedBytes) / load.keys };
+  } finally {
+    redis.disconnect();
+  }
 }
 
 /** The cost of a SET is what it adds to a mix with GETs. */
