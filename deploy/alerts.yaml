@@ -72,11 +72,11 @@ groups:
           summary: '{{ $labels.instance }} rejects writes: a node is at its --max-memory'
           runbook: docs/operations/alerts.md#dcachewritesrefused
       - alert: DcacheMemoryAlmostFull
-        expr: dcache_writable_bytes < 0.15 * dcache_capacity_bytes
+        expr: dcache_writable_bytes < 0.15 * dcache_capacity_bytes and dcache_writable_bytes < 0.04 * dcache_capacity_bytes + 33554432
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} has less than 15% of its capacity left, and will then refuse writes'
+          summary: '{{ $labels.instance }} has little of its capacity left, and will then refuse writes'
           runbook: docs/operations/alerts.md#dcachememoryalmostfull
       - alert: DcacheDiskTooSmall
         expr: dcache_disk_bytes{of="needed"} > ignoring(of) dcache_disk_bytes{of="free"}

@@ -22,7 +22,7 @@
  *   --traffic-price=0.02    dollars per GB between zones
  *   --gib=4                 keys and values of each workload
  *   --stored=1              the share of a value that remains after dcache's compression
- *   --fill=0.8              the share of --max-memory that dcache is sized to use
+ *   --fill=0.88             the share of --max-memory that dcache is sized to use
  */
 import { accessSync, constants, existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
@@ -31,7 +31,7 @@ import { versionOf } from '../../src/bench/rivals/rival.js';
 import { untilStopped } from '../../src/bench/run/stop-signals.js';
 import { checkValueBytes } from '../../src/bench/workload/entries.js';
 import { DEFAULT_PRICES } from '../../src/transfer/estimate/pricing.js';
-import { type MeasurePlan, measureSize } from './bill/measure.js';
+import { keyCountOf, type MeasurePlan, measureSize } from './bill/measure.js';
 import { type Assumptions, priceWorkloads, summarize } from './bill/pricing.js';
 import { parseUnitCosts, type SizeCosts, type UnitCosts } from './bill/unit-costs.js';
 import { parseWorkloads, type Workload } from './bill/workload-table.js';
@@ -66,7 +66,7 @@ function readPlan(): Plan {
     'traffic-price': String(DEFAULT_PRICES.trafficPrice),
     gib: '4',
     stored: '1',
-    fill: '0.8',
+    fill: '0.88',
   });
   const sizes = [...new Set(flags.sizes.split(',').map((size) => checkValueBytes(positive('sizes', size))))];
   if (sizes.length < 2) refuse('--sizes needs two different sizes, to interpolate between them');
@@ -97,6 +97,7 @@ function readPlan(): Plan {
       fillShare: share('fill', flags.fill),
     },
   };
+  if (plan.costs === undefined) for (const size of sizes) keyCountOf(size, plan);
   const { memoryPrice, corePrice, trafficPrice } = plan.assumptions;
   if (memoryPrice + corePrice + trafficPrice === 0) refuse('at least one price must be above 0');
   if (plan.costs === undefined && versionOf(plan.valkey) === undefined)

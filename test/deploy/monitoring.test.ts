@@ -12,7 +12,7 @@ import { ERROR_CODES } from '../../src/base/errors.js';
 import { METRICS } from '../../src/base/metrics.js';
 import { renderRecorded } from '../../src/platform/metrics/exposition.js';
 import { MetricsRecorder } from '../../src/platform/metrics/recorder.js';
-import { MIN_WRITABLE_SHARE } from '../../src/service/reports/status/writable-memory.js';
+import { MIN_WRITABLE } from '../../src/service/reports/status/writable-memory.js';
 import { needs } from '../support/requirements.js';
 
 interface Rule {
@@ -79,7 +79,11 @@ test('each alert names its paragraph in the manual, and each paragraph has its a
 });
 
 test('the alert for memory has the threshold of the status', () => {
-  expect(rules.find(({ alert }) => alert === 'DcacheMemoryAlmostFull')?.expr).toContain(` < ${MIN_WRITABLE_SHARE} * `);
+  const { share, large } = MIN_WRITABLE;
+  const below = (factor: number): string => `dcache_writable_bytes < ${factor} * dcache_capacity_bytes`;
+  expect(rules.find(({ alert }) => alert === 'DcacheMemoryAlmostFull')?.expr).toBe(
+    `${below(share)} and ${below(large.share)} + ${large.bytes}`,
+  );
 });
 
 const hasPromtool = spawnSync('promtool', ['--version']).status === 0;

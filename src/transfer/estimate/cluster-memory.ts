@@ -18,7 +18,7 @@ import { MIN_MAX_MEMORY_BYTES, RAFT_LIMIT_REASON } from '../../node/config/confi
 import { minMemoryBytes } from '../../node/config/ecc-config.js';
 import { machineBytesFor } from '../../node/memory/memory-limit.js';
 import type { DataSize, Stored } from './measure.js';
-import { PLANNED_FILL } from './unit-costs.js';
+import { LARGE_NODE_FILL, PLANNED_FILL } from './unit-costs.js';
 import { zoneSkew } from './zones.js';
 
 const MIB = 1024 ** 2;
@@ -141,7 +141,8 @@ function inEcc(shape: Shape, { k, m }: Code, data: Placed): Placement {
   const groups = defaultGroups(nodeIds, k, m, GROUPS_PER_NODE * nodes);
   const bytesByNode = bytesByHolder(groups, k, data);
   const fill = eviction === 'lru' ? PLANNED_FILL.lru : PLANNED_FILL.refusing;
-  const neededBytes = (zoneSkew(machines, { k, m }, zones) * Math.max(...bytesByNode.values())) / fill;
+  const fullestBytes = zoneSkew(machines, { k, m }, zones) * Math.max(...bytesByNode.values());
+  const neededBytes = Math.min(fullestBytes / fill, fullestBytes / LARGE_NODE_FILL.share + LARGE_NODE_FILL.spareBytes);
   const shardCounts = { data: GROUPS_PER_NODE * k, parity: GROUPS_PER_NODE * m };
   const usableBytes = usableBytesWith(STANDARD_LAYOUT, eviction);
   const shortfallAt = (limit: number): number => neededBytes - Math.max(0, usableBytes(limit, { k, m }, shardCounts));

@@ -23,25 +23,27 @@ export const MEASURED_COPIES = 3;
 const KIB = 1024;
 const row = (size: number, dcache: RequestCosts, valkey: RequestCosts): CostRow => ({ size, dcache, valkey });
 
-/** The first three rows are from `npm run bench -- bill`, and the others from `sizes` and `forecast`. */
+/** The rows are from `npm run bench -- bill`. */
 export const UNIT_COSTS: readonly CostRow[] = [
-  row(224, { getUs: 37, setUs: 698, setBytes: 3_473 }, { getUs: 12, setUs: 40, setBytes: 572 }),
-  row(1_130, { getUs: 59, setUs: 987, setBytes: 12_919 }, { getUs: 16, setUs: 30, setBytes: 2_378 }),
-  row(9_000, { getUs: 58, setUs: 1_921, setBytes: 81_184 }, { getUs: 16, setUs: 70, setBytes: 18_061 }),
-  row(16 * KIB, { getUs: 135, setUs: 2_632, setBytes: 138_000 }, { getUs: 27, setUs: 94, setBytes: 32_800 }),
-  row(128 * KIB, { getUs: 420, setUs: 7_740, setBytes: 682_000 }, { getUs: 84, setUs: 430, setBytes: 262_000 }),
+  row(224, { getUs: 28, setUs: 281, setBytes: 1_402 }, { getUs: 11, setUs: 41, setBytes: 617 }),
+  row(1_130, { getUs: 32, setUs: 355, setBytes: 5_018 }, { getUs: 11, setUs: 30, setBytes: 2_399 }),
+  row(9_000, { getUs: 47, setUs: 710, setBytes: 36_251 }, { getUs: 14, setUs: 52, setBytes: 18_200 }),
+  row(16 * KIB, { getUs: 44, setUs: 1_032, setBytes: 65_371 }, { getUs: 11, setUs: 57, setBytes: 32_857 }),
+  row(128 * KIB, { getUs: 147, setUs: 4_489, setBytes: 594_000 }, { getUs: 30, setUs: 190, setBytes: 261_000 }),
   row(
     2048 * KIB,
-    { getUs: 4_750, setUs: 82_000, setBytes: 7_970_000 },
-    { getUs: 792, setUs: 6_833, setBytes: 4_190_000 },
+    { getUs: 1_704, setUs: 53_100, setBytes: 8_980_000 },
+    { getUs: 345, setUs: 3_493, setBytes: 4_296_000 },
   ),
 ];
 
 /**
  * The share of a node's capacity that the planned data takes. A node that may refuse writes must stay clearly below the
- * fill at which it is reported as almost full (`MIN_WRITABLE_SHARE`). Under `lru`, the rest is only for dead records.
+ * fill at which it is reported as almost full (`MIN_WRITABLE`). Under `lru`, the rest is only for dead records.
  */
 export const PLANNED_FILL = { lru: 0.89, refusing: 0.8, raft: 0.8 } as const;
+/** A large node in ecc mode is fuller, because the errors of a forecast are mostly open segments, which do not grow. */
+export const LARGE_NODE_FILL = { share: 0.95, spareBytes: 64 * KIB * KIB } as const;
 
 /** The CPU time of an MGET and an MSET of `BATCH_KEYS` small values, and of a short script, in microseconds. */
 export const BATCH_US: Readonly<Record<SystemName, Readonly<Record<'mget' | 'mset' | 'script', number>>>> = {
@@ -52,7 +54,7 @@ export const BATCH_US: Readonly<Record<SystemName, Readonly<Record<'mget' | 'mse
 export const BATCH_KEYS = 10;
 
 /** What a request at a plain Redis port adds for its hop to the primary: the difference between the ports for a GET. */
-export const HOP = { us: 53, usPerKib: 0.65, bytes: 24 } as const;
+export const HOP = { us: 40, usPerKib: 0.65, bytes: 24 } as const;
 
 /** The factors by which compression raises the CPU time. */
 export const COMPRESSION_COST = { get: 1.1, largeGet: 1.9, largeBytes: 100 * KIB, set: 1.4 } as const;

@@ -144,7 +144,7 @@ test.each([
   [{ 'min-replicas-to-write': '1' }, true],
   [{ 'min-replicas-to-write': '2' }, false],
 ])('with the settings %o, whether holes are reused is %s', async (values, reusesHoles) => {
-  const settings = fakeSettings(resolveConfig({ mode: 'ecc', nodes: '5' }, 1));
+  const settings = fakeSettings(resolveConfig({ mode: 'ecc', nodes: 5 }, 1));
   settings.onView(NEW);
   await settings.change(values);
   expect(settings.memoryRules.reusesHoles).toBe(reusesHoles);

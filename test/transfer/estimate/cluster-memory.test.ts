@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { memoryOn, PROCESS_BYTES } from '../../../src/transfer/estimate/cluster-memory.js';
 import { usableBytesWith } from '../../../src/core/replication/memory/memory-reserve.js';
-import { MIN_WRITABLE_SHARE } from '../../../src/service/reports/status/writable-memory.js';
+import { minWritableShareOf } from '../../../src/service/reports/status/writable-memory.js';
 import { minMemoryBytes } from '../../../src/node/config/ecc-config.js';
 
 const GIB = 1024 ** 3;
@@ -26,7 +26,7 @@ test.each([
   expect(memory.dataBytes / (10 * GIB * redundancy)).toSatisfy((share: number) => share > 1.02 && share < 1.1);
   expect(memory.totalBytes).toBe(memory.dataBytes + shape.nodes * PROCESS_BYTES);
   expect(memory.nodeBytes / memory.totalBytes).toBeCloseTo(1 / shape.nodes);
-  expect(memory.maxMemoryBytes).toBeGreaterThan((1.24 * memory.dataBytes) / shape.nodes);
+  expect(memory.dataBytes / shape.nodes / memory.maxMemoryBytes).toSatisfy((fill: number) => fill > 0.79 && fill < 0.9);
 });
 
 test.each([0.05, 0.3, 30])('a planned node for %d GiB is clearly below the alert for its memory', (gib) => {
@@ -35,7 +35,7 @@ test.each([0.05, 0.3, 30])('a planned node for %d GiB is clearly below the alert
       const { maxMemoryBytes, dataBytes } = memoryOn({ nodes, code, eviction }, spread(gib * GIB));
       const shardCounts = { data: 4 * code.k, parity: 4 * code.m };
       const capacityBytes = usableBytesWith(undefined, eviction)(maxMemoryBytes, code, shardCounts);
-      expect(1 - dataBytes / nodes / capacityBytes).toBeGreaterThan(1.25 * MIN_WRITABLE_SHARE);
+      expect(1 - dataBytes / nodes / capacityBytes).toBeGreaterThan(1.25 * minWritableShareOf({ capacityBytes }));
     }
 });
 

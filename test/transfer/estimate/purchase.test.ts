@@ -12,7 +12,7 @@ import {
   type Settings,
 } from '../../../src/transfer/estimate/purchase.js';
 import { NO_REQUESTS, type Rates, type Workload } from '../../../src/transfer/estimate/request-costs.js';
-import { PLANNED_FILL, UNIT_COSTS } from '../../../src/transfer/estimate/unit-costs.js';
+import { UNIT_COSTS } from '../../../src/transfer/estimate/unit-costs.js';
 import { codeForZones, survivesZone } from '../../../src/transfer/estimate/zones.js';
 
 const [MIB, GIB] = [1024 ** 2, 1024 ** 3];
@@ -46,10 +46,7 @@ test.each([1, 4])('a container of the advised size derives the advised limit for
 
 test('lru needs less memory, and a journal more disk', () => {
   const usual = plan(FIVE, 30);
-  expect(plan({ ...FIVE, eviction: 'lru' }, 30).machineBytes / usual.machineBytes).toBeCloseTo(
-    (0.9 * PLANNED_FILL.refusing) / PLANNED_FILL.lru,
-    1,
-  );
+  expect(plan({ ...FIVE, eviction: 'lru' }, 30).machineBytes / usual.machineBytes).toBeCloseTo(0.97, 2);
   expect(plan(FIVE, 30, undefined, { persist: 'always' }).diskBytes).toBeGreaterThan(2.3 * usual.diskBytes);
 });
 
@@ -80,10 +77,10 @@ test.each(UNIT_COSTS)('requests of $size bytes cost what was measured on five no
 });
 
 test.each([
-  [1_000, 11_715, 22.4, FIVE],
-  [1_000, 10_055, 19.1, SIX],
-  [16_384, 3_323, 88.6, SIX],
-  [131_072, 826, 138, SIX],
+  [1_000, 13_380, 16.3, FIVE],
+  [1_000, 12_508, 15.3, SIX],
+  [16_384, 5_934, 109, SIX],
+  [131_072, 1_874, 291, SIX],
 ])('values of %i bytes at %i requests a second cause the measured %d MiB/s', (valueBytes, rate, mib, shape) => {
   const { load } = plan(
     { ...shape, workers: 1 },
@@ -97,7 +94,7 @@ test.each([
 
 test('a read of 1 KiB at a plain port costs what was measured on five nodes', () => {
   const { load } = plan({ ...FIVE, workers: 1 }, 1, { reads: 1e6 }, {}, PLAIN);
-  expect(Number(load?.busyCores) / 112).toBeCloseTo(1, 1);
+  expect(Number(load?.busyCores) / 72).toBeCloseTo(1, 1);
   expect(Number(load?.networkBytes) / 1e6 / 838).toBeCloseTo(1, 1);
 });
 
@@ -106,9 +103,9 @@ test('two of three reads at a plain port cross one of three zones', () => {
 });
 
 test('workers follow the load and the heap, and too few are a problem', () => {
-  expect(plan(SIX, 30, { reads: 60_000 })).toMatchObject({ workers: 2, cores: 3, problem: null });
+  expect(plan(SIX, 30, { reads: 120_000 })).toMatchObject({ workers: 2, cores: 3, problem: null });
   expect(plan(FIVE, 600).workers).toBe(2);
-  expect(plan({ ...SIX, workers: 1 }, 30, { reads: 60_000 }).problem).toContain('raise --workers');
+  expect(plan({ ...SIX, workers: 1 }, 30, { reads: 120_000 }).problem).toContain('raise --workers');
   expect(plan(SIX, 30, { reads: 1e6 }).problem).toContain('at most 63 workers');
 });
 

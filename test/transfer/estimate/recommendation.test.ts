@@ -26,7 +26,7 @@ test.each([
   ['valkey', 'traffic between zones', demand(30, { reads: 20_000, writes: 2_000 })],
   ['dcache', 'a month against', demand(200, { reads: 20_000, writes: 4_000 }, FREE_TRAFFIC)],
   ['valkey', 'they have 12 cores, and Valkey 6', demand(2, { reads: 1_000, writes: 100 })],
-  ['valkey', 'it needs 36 cores', demand(60, { reads: 200_000 })],
+  ['valkey', 'it needs 36 cores', demand(60, { reads: 400_000 })],
   ['valkey', 'would not suffice', demand(30, { reads: 1e6 })],
   ['unknown', 'their rates are unknown', demand(200)],
   ['valkey', 'too small', demand(2)],
@@ -64,15 +64,15 @@ test('there is a break-even rate without rates, but not for a small data set or 
 
 test('blames a large hash tag only if it decides the bill', () => {
   const skewed = (rates: Partial<Rates>): Comparison => {
-    const even = demand(60, rates);
-    const data = { ...even.data, bySlot: new Map([[7, { bytes: 14.4 * GIB, records: 14.4 * MIB }]]) };
-    return { ...even, data, largestSlot: { name: 'the hash tag {shop}', share: 0.24 } };
+    const even = demand(50, rates);
+    const data = { ...even.data, bySlot: new Map([[7, { bytes: 14 * GIB, records: 14 * MIB }]]) };
+    return { ...even, data, largestSlot: { name: 'the hash tag {shop}', share: 0.28 } };
   };
-  const even = planCluster(SIX, demand(60, { reads: 100 }));
-  expect(recommend(SIX, demand(60, { reads: 100 })).choice).toBe('dcache');
+  const even = planCluster(SIX, demand(50, { reads: 100 }));
+  expect(recommend(SIX, demand(50, { reads: 100 })).choice).toBe('dcache');
   expect(recommend(SIX, skewed({ reads: 100 }))).toMatchObject({
     choice: 'valkey',
-    reason: expect.stringContaining('{shop} has 24% of the data') as string,
+    reason: expect.stringContaining('{shop} has 28% of the data') as string,
     costlySlot: { evenPurchaseBytes: 6 * even.memory.machineBytes },
   });
   const busy = recommend(SIX, skewed({ writes: 15_000 }));

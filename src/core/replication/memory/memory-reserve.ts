@@ -26,15 +26,18 @@ const SPARE_REGIONS = 3;
 const MIN_RESERVES = 1.5;
 const LIMIT_STEP_BYTES = 256 * 1024;
 /**
- * The fraction of the memory above the reserve that growing writes leave free. Without eviction, nothing else makes room
+ * The fraction of the memory above the reserve that growing writes leave free in a small node. Without eviction, nothing else makes room
  * for the overwrites, consumers, restores and reshapes of a full node.
  */
 const SLACK_SHARE = 0.1;
 const MAX_SLACK_SHARE = 0.25;
 /** A splice rewrites a fragment, which takes its log entry, two segments and a parity shard. */
 const REMOVAL_UNITS = 4;
-/** A node under `lru` frees memory on demand. Its slack is for logs and rebuilds, which hardly grow with the limit. */
-const EVICTING_SLACK = { bytes: 32 * 1024 * 1024, share: 1 / 128 } as const;
+/**
+ * The slack of a large node. The fixed part is for logs and rebuilds, and the share for the dead records of an acting
+ * primary, which cannot reuse holes. A node under `lru` frees memory on demand.
+ */
+const LARGE_SLACK = { bytes: 32 * 1024 * 1024, share: 1 / 25, evictingShare: 1 / 128 } as const;
 /** The fraction of that slack which a reshape may borrow. */
 export const RESHAPE_SLACK_SHARE = 0.75;
 /**
@@ -92,10 +95,10 @@ export function positionReserveBytes(partitions: number, unit: number): number {
   return (partitions * (UNITS_PER_PARTITION + 1) + UNITS_PER_PARITY) * unit;
 }
 
-/** Returns the bytes above the reserve that growing writes leave free. Without a policy, it is the usual tenth. */
+/** Returns the bytes above the reserve that growing writes leave free. Without a policy, it is the usual slack. */
 export function slackBytes(limitBytes: number, shape: NodeShape, policy?: EvictionPolicy): number {
   const usableBytes = limitBytes - reserveBytes(limitBytes, shape);
-  const maxBytes = policy === 'lru' ? EVICTING_SLACK.bytes + usableBytes * EVICTING_SLACK.share : Infinity;
+  const maxBytes = LARGE_SLACK.bytes + usableBytes * (policy === 'lru' ? LARGE_SLACK.evictingShare : LARGE_SLACK.share);
   const share = Math.min(usableBytes * SLACK_SHARE, maxBytes);
   const minBytes = policy === 'noeviction' ? slackForRemovals(limitBytes, shape, usableBytes) : 0;
   // One partition may be larger than the others, and need a larger segment to move to.

@@ -3,8 +3,16 @@ import { formatBytes } from '../../../base/amounts.js';
 import { policyNamed } from '../../../core/store/reclaim/eviction-policy.js';
 import type { NodeReport } from '../cluster-report.js';
 
-/** A node is almost full below this share of its capacity. `DcacheMemoryAlmostFull` in deploy/alerts.yaml agrees. */
-export const MIN_WRITABLE_SHARE = 0.15;
+/**
+ * A node is almost full below the smaller of two amounts. The writable memory is uncertain by some segments per partition,
+ * so a large node needs a smaller share. `DcacheMemoryAlmostFull` in deploy/alerts.yaml agrees.
+ */
+export const MIN_WRITABLE = { share: 0.15, large: { share: 0.04, bytes: 32 * 1024 * 1024 } } as const;
+
+export function minWritableShareOf({ capacityBytes = 0 }: Pick<NodeReport, 'capacityBytes'>): number {
+  const { share, large } = MIN_WRITABLE;
+  return Math.min(share, large.share + large.bytes / capacityBytes);
+}
 
 export const ALMOST_FULL_HINT = 'delete keys, add a node, or raise the limit: dcache cluster config maxmemory SIZE';
 
@@ -38,13 +46,14 @@ export function describeWritable(nodes: readonly NodeReport[]): string {
 
 /** Returns the warning for the nodes that will soon refuse writes, if there are any. */
 export function describeAlmostFull(nodes: readonly NodeReport[]): string | undefined {
-  const full = nodes.filter((node) => (writableShareOf([node]) ?? 1) < MIN_WRITABLE_SHARE);
+  const full = nodes.filter((node) => (writableShareOf([node]) ?? 1) < minWritableShareOf(node));
   const fullest = fullestOf(full);
   if (fullest === undefined) return undefined;
   const names = `${full.map(({ nodeId }) => nodeId).join(', ')} ${full.length === 1 ? 'has' : 'have'}`;
   const cause = policyOf(fullest) === 'noeviction' ? 'nothing is evicted' : 'only keys with a TTL are evicted';
   const when = fullest.writableBytes === 0 ? `at ${fullest.nodeId}` : `after another ${amountAt(fullest)}`;
-  return `${names} less than ${100 * MIN_WRITABLE_SHARE}% left for new data, and ${cause}: writes are refused ${when}`;
+  const percent = Math.ceil(100 * Math.max(...full.map(minWritableShareOf)));
+  return `${names} less than ${percent}% left for new data, and ${cause}: writes are refused ${when}`;
 }
 
 function policyOf({ settings }: NodeReport): ReturnType<typeof policyNamed> {

@@ -82,7 +82,7 @@ test.each([32, 34, 36, 40].map((bits) => 2 ** bits + MIB))(
     const shape = { k: 3, m: 2, layout: STANDARD_LAYOUT, shardCounts: { data: 12, parity: 8 } };
     const memory = new NodeMemory(new SlabPool(), { maxBytes, policy: 'noeviction' }, shape);
     const { reserveBytes, slackBytes } = memory;
-    expect(slackBytes).toBe(Math.floor((maxBytes - reserveBytes) / 10));
+    expect(slackBytes).toBe(Math.floor(32 * MIB + (maxBytes - reserveBytes) / 25));
     const heldBytes = maxBytes - reserveBytes - slackBytes;
     memory.join(user(heldBytes));
     expect(memory).toMatchObject({ heldBytes, freeBytes: slackBytes, pressure: 'none', exceedsLimit: false });
@@ -94,6 +94,12 @@ test.each([32, 34, 36, 40].map((bits) => 2 ** bits + MIB))(
     expect(memory).toMatchObject({ missingBytes: 1, pressure: 'relieving' });
   },
 );
+
+test('a large node that evicts nothing can be 90% full', () => {
+  const shape = { k: 3, m: 2, layout: STANDARD_LAYOUT, shardCounts: { data: 12, parity: 8 } };
+  const memory = new NodeMemory(new SlabPool(), { maxBytes: 5_000 * MIB, policy: 'noeviction' }, shape);
+  expect(memory.capacityBytes).toBeGreaterThan(0.94 * 5_000 * MIB);
+});
 
 test('a large node that evicts lets data take 95% of its limit, and shrinks its grants as it fills', () => {
   const shape = { k: 3, m: 2, layout: STANDARD_LAYOUT, shardCounts: { data: 12, parity: 8 } };
@@ -125,9 +131,9 @@ test('I151: dead records take free memory and most of the slack, and cleaning be
     const { hasRoomForDead, isShort } = withRecords(600, deadMib);
     return { hasRoomForDead, isShort };
   };
-  expect(stateWith(345)).toEqual({ hasRoomForDead: true, isShort: false });
-  expect(stateWith(355)).toEqual({ hasRoomForDead: false, isShort: false });
-  expect(stateWith(370)).toEqual({ hasRoomForDead: false, isShort: true });
+  expect(stateWith(352)).toEqual({ hasRoomForDead: true, isShort: false });
+  expect(stateWith(362)).toEqual({ hasRoomForDead: false, isShort: false });
+  expect(stateWith(377)).toEqual({ hasRoomForDead: false, isShort: true });
 });
 
 test.each(['noeviction', 'lru', 'ttl'] as const)('I151: with %s, live records borrow no slack', (policy) => {
@@ -136,7 +142,7 @@ test.each(['noeviction', 'lru', 'ttl'] as const)('I151: with %s, live records bo
 });
 
 test('I151: dead records leave headroom, and space for a backlog', () => {
-  const memory = withRecords(600, 345);
+  const memory = withRecords(600, 352);
   expect(memory.hasHeadroom).toBe(true);
   expect(memory.hasCacheSpace('backlog', memory.backlogs.limitBytes / 2)).toBe(true);
   expect(memory.mostPlaces(5)).toBe(withRecords(600, 80).mostPlaces(5));

@@ -161,6 +161,16 @@ describe('an overview', () => {
       expect.stringMatching(/^n2 has less than 15% left .* after another 14 B \(14%\) at n2/),
     ]);
   });
+
+  test('warns about a large node only when it is fuller', () => {
+    const [capBytes, capacityBytes] = [5_000 * 2 ** 20, 4_700 * 2 ** 20];
+    const findingsAt = (share: number): readonly string[] => {
+      const node = { capBytes, capacityBytes, writableBytes: share * capacityBytes };
+      return overviewOf(clusterOf(MAP, { 2: node }), ALL, NOW_MS).findings.map(({ text }) => text);
+    };
+    expect(findingsAt(0.05)).toEqual([]);
+    expect(findingsAt(0.04)).toEqual([expect.stringMatching(/^n2 has less than 5% left/)]);
+  });
 });
 
 test('the dashboard merges new samples, downsamples earlier hours, and drops samples older than a day', () => {
