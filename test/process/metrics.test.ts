@@ -19,8 +19,9 @@ async function observe(shape: ClusterShape, flags: NodeFlags): Promise<string> {
     await scenario.until('a write succeeds', async () => (await socket.ask('SET', 'key', 'value')) === '+OK\r\n');
     await socket.ask('GET', 'key');
     const scrape = async (): Promise<string> => (await fetch(`http://${http}/metrics`)).text();
-    if (shape.nodes > 1)
-      await scenario.until('the peers are measured', async () => (await scrape()).includes('of="round_trip"'));
+    // Timers produce these.
+    for (const sampled of shape.nodes > 1 ? ['of="round_trip"', METRICS.backgroundTime.name] : [])
+      await scenario.until(`${sampled} is measured`, async () => (await scrape()).includes(sampled));
     text = `${await scrape()}\n${await socket.ask('INFO', 'persistence')}`;
     socket.close();
   }, shape);
