@@ -26,8 +26,8 @@ const SPARE_REGIONS = 3;
 const MIN_RESERVES = 1.5;
 const LIMIT_STEP_BYTES = 256 * 1024;
 /**
- * The fraction of the memory above the reserve that growing writes leave free in a small node. Without eviction, nothing else makes room
- * for the overwrites, consumers, restores and reshapes of a full node.
+ * The fraction of the memory above the reserve that growing writes leave free in a small node. Without eviction, nothing
+ * else makes room for the overwrites, consumers, restores and reshapes of a full node.
  */
 const SLACK_SHARE = 0.1;
 const MAX_SLACK_SHARE = 0.25;
