@@ -32,6 +32,8 @@ async function startQuickstart(): Promise<() => Promise<void>> {
   folder = mkdtempSync(join(tmpdir(), 'dcache-typed-'));
   mkdirSync(join(folder, 'node_modules/@types'), { recursive: true });
   symlinkSync(ROOT, join(folder, 'node_modules/dcache'));
+  mkdirSync(join(folder, 'node_modules/.bin'));
+  symlinkSync(join(ROOT, 'bin/dcache'), join(folder, 'node_modules/.bin/dcache'));
   for (const name of ['ioredis', 'keyv', 'cache-manager', '@types/node']) {
     symlinkSync(join(ROOT, 'node_modules', name), join(folder, 'node_modules', name));
   }
