@@ -13,7 +13,7 @@ export interface TransferHost {
   noteOnExit(text: string): Cancel;
   /** Shows the result of `report` if Ctrl-C ends the command. Only the latest of this and `handleStop` applies. */
   reportOnInterrupt(report: () => string): Cancel;
-  /** Calls `tryFinish` when the command is told to stop. If that refuses, or is told again, it ends with the report. */
+  /** Calls `tryFinish` on a stop signal. If that refuses, or a second signal comes, the command exits with the report. */
   handleStop(tryFinish: () => boolean, report: () => string): Cancel;
   /** Lets the task undo something in the cluster before a signal ends the command. */
   finishBeforeExit(task: () => Promise<unknown>): Cancel;

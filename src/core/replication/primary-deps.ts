@@ -1,4 +1,4 @@
-/** Declares what a primary (primary.ts) is told by its group. */
+/** Declares the dependencies and the configuration of a primary (primary.ts). */
 import type { GroupMember, JoiningMember } from '../cluster/map/cluster-map.js';
 import type { DiscardsDeps } from './discard/discards.js';
 import type { GroupJournal } from './group-journal.js';

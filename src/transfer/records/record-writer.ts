@@ -38,7 +38,7 @@ export function isTransient(error: unknown): error is DcacheError {
 }
 
 export interface WriterOptions {
-  /** Is told which keys are half written. */
+  /** Reports the partially written keys if the process exits. */
   readonly host?: Pick<TransferHost, 'noteOnExit'> | undefined;
   /** The TTL for records that have none of their own. */
   readonly ttlMs?: number | undefined;

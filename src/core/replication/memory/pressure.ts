@@ -38,7 +38,7 @@ export class HelpRequests {
    * Returns the memory pressure to report to the primary of a partition whose parity this node holds. With an eviction
    * policy, a node that has nothing to evict itself reports `full` to the primaries that can free the most memory on it
    * (primary-memory.ts). These are the primaries of the group with the largest parity that have data in its highest
-   * shard. The others are told to wait for that, but only as long as it helps.
+   * shard. The others get `relieving`, and so wait, for as long as those primaries free memory.
    *
    * With `lru`, it also reports `full` to primaries whose values are colder than those that it evicts itself. Otherwise
    * the parity of unread data would displace data that is read on this node.
