@@ -166,7 +166,7 @@ export const FEATURE_VERSIONS = {
   plannedRestarts: 14,
   /** A returning node replays a backlog (I140), and streams are verified by a running digest (I141). */
   backlogReplay: 14,
-  /** An import may set many strings of one partition in one request (I78 f). */
+  /** An import may set many strings of one partition in one request (I157). */
   bulkSets: 14,
   /** A release omits the records that its entry has moved (I146). */
   sparseReleases: 14,
@@ -189,6 +189,10 @@ export const FEATURE_VERSIONS = {
   commitNotices: 15,
   /** In ecc mode records may be plugged into the holes of sealed segments (I156). */
   plugs: 15,
+  /** A bulk set may ask for one reply, and pipelines and `mset` send bulk sets (I157). */
+  sharedReplies: 15,
+  /** A transaction that only replaces keys may lock and prepare in one message (I158). */
+  blindPrepares: 15,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

@@ -26,16 +26,16 @@ export function crc16(bytes: Uint8Array, from = 0, to = bytes.length): number {
 
 /**
  * Returns the key's slot, 0..SLOT_COUNT-1. It hashes the bytes between the first `{` and the next `}` if there are any,
- * otherwise the whole key.
+ * otherwise the whole key. `from` and `to` select a key within a larger buffer.
  */
-export function slotOf(key: Uint8Array): number {
+export function slotOf(key: Uint8Array, from = 0, to = key.length): number {
   // The `indexOf` of a Buffer is a native call, which costs more than these loops.
-  let open = 0;
-  while (open < key.length && key[open] !== OPEN_BRACE) open++;
+  let open = from;
+  while (open < to && key[open] !== OPEN_BRACE) open++;
   let close = open + 1;
-  while (close < key.length && key[close] !== CLOSE_BRACE) close++;
-  const tagged = close < key.length && close > open + 1;
-  return (tagged ? crc16(key, open + 1, close) : crc16(key)) % SLOT_COUNT;
+  while (close < to && key[close] !== CLOSE_BRACE) close++;
+  const tagged = close < to && close > open + 1;
+  return (tagged ? crc16(key, open + 1, close) : crc16(key, from, to)) % SLOT_COUNT;
 }
 
 /** Returns a view of the bytes that `slotOf` hashes in place of the whole key, if there are any. */

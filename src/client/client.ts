@@ -41,6 +41,7 @@ import {
   toBigInteger,
 } from './options.js';
 import type { CompoundCall } from './order/call-order.js';
+import { asGrouped } from './order/set-groups.js';
 import { Requester } from './requester.js';
 import { type BytesKeys, keyOf, scanEntries, type ScanItem, type ScanOptions } from './scan.js';
 import { Transaction } from './transaction.js';
@@ -368,12 +369,13 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     const time = new CallDeadline(options, this.requester.timeoutMs);
     return submitEach(this.requester, listOf('entries', entries), {
       effect: 'creates',
+      isInWaves: () => this.requester.connections.groupsSets,
       keyOf: (entry) => this.keyspace.tryWithPrefix(entry?.[0]),
       submit: async (entry, compound) => {
         if (!isIterable(entry))
           throw new DcacheError('INVALID_ARGUMENT', `an entry is ${kindOf(entry)}; it must be [key, value]`);
         const [key, value] = entry;
-        const request = this.setRequest(key, value as V, options);
+        const request = asGrouped(this.setRequest(key, value as V, options));
         return (await time.run((rest) => this.requester.execute(request, rest, compound))).version;
       },
     });

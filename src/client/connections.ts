@@ -18,7 +18,7 @@
 import { parseAddress } from '../base/address.js';
 import { backoffDelayMs } from '../base/backoff.js';
 import type { DcacheError } from '../base/errors.js';
-import { partitionOfSlot, slotOf } from '../base/slots.js';
+import { partitionNumber, slotOf } from '../base/slots.js';
 import type { KvRequest } from '../core/store/requests.js';
 import { UnresponsiveAddress } from '../net/grpc/channel.js';
 import { FirstClusterPin } from '../net/grpc/cluster-pin.js';
@@ -64,6 +64,8 @@ export class Connections {
   canBatch = false;
   /** Whether replicas are sent the replies of writes (I152). Callers only read it. */
   replicatesReplies = false;
+  /** Whether the sets of an `mset` are sent as bulk sets. Callers only read it. */
+  groupsSets = false;
   private readonly losses = new LossWatch();
   private readonly events: Events;
 
@@ -101,6 +103,11 @@ export class Connections {
   /** Returns a number that distinguishes the logs to which writes go. */
   logOf(request: KvRequest): number {
     return this.slots.indexFor(request);
+  }
+
+  /** Works like `logOf`, for a write to a hash slot. */
+  logOfSlot(slot: number): number {
+    return this.slots.indexOfSlot(slot);
   }
 
   /**
@@ -231,6 +238,7 @@ export class Connections {
     // Cluster versions never decrease, but a node may be behind.
     this.canBatch ||= topology.stepVersions === true || (topology.mode === 'raft' && topology.writeIds === true);
     this.replicatesReplies ||= topology.mode === 'ecc' && topology.writeIds === true;
+    this.groupsSets ||= topology.mode === 'ecc' && topology.sharedReplies === true;
     this.tryAdoptNodes(topology);
     const isNewer = this.slots.update(topology);
     // Only the node in use is trusted about the leader, because another node may be out of date.
@@ -316,9 +324,11 @@ export class SlotTable {
 
   /** Returns the index of the request's partition, or -1 if it has none or the table is empty. */
   indexFor(request: KvRequest): number {
-    if (this.k === 0 || !('key' in request)) return -1;
-    const { group, position } = partitionOfSlot(slotOf(request.key), this.primaries.length / this.k, this.k);
-    return group * this.k + position;
+    return this.k === 0 || !('key' in request) ? -1 : this.indexOfSlot(slotOf(request.key));
+  }
+
+  indexOfSlot(slot: number): number {
+    return this.k === 0 ? -1 : partitionNumber(slot, this.primaries.length);
   }
 
   /**

@@ -2,7 +2,6 @@
 import { LIMITS } from '../base/limits.js';
 import type { Collection } from '../core/store/collection.js';
 import { fieldsIn, type Field } from '../core/store/collections/fields.js';
-import type { KeyWrite } from '../core/store/requests.js';
 import type { Ask } from '../service/ask.js';
 import { readInPages } from '../service/whole-collections.js';
 import type { DcacheClient } from './client.js';
@@ -48,8 +47,8 @@ export interface ClientRequests {
   readonly timeoutMs: number;
   /** Returns whether a node of cluster version 13 or later has sent the client its topology. */
   readonly knowsLogs: () => boolean;
-  /** Returns a number that distinguishes the logs to which writes go, as far as the client knows. */
-  readonly logOf: (write: KeyWrite) => number;
+  /** Returns a number that distinguishes the logs to which the writes of a slot go, as far as the client knows. */
+  readonly logOfSlot: (slot: number) => number;
 }
 
 export function requestsOf(client: DcacheClient<Buffer>): ClientRequests {
@@ -59,6 +58,6 @@ export function requestsOf(client: DcacheClient<Buffer>): ClientRequests {
     ask: (request) => requester.execute(request),
     timeoutMs,
     knowsLogs: () => connections.canBatch,
-    logOf: (write) => connections.logOf(write),
+    logOfSlot: (slot) => connections.logOfSlot(slot),
   };
 }

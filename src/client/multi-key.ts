@@ -39,24 +39,37 @@ export class DcacheBatchError extends DcacheError {
 /**
  * Returns the results in the order of `items`. Waits for all of them, and then rejects with a DcacheBatchError if any
  * failed.
+ * @param isInWaves Returns whether items start `MAX_CONCURRENCY` at a time, so that their requests can be grouped. Almost
+ *   two waves may then be in flight.
  */
 export async function forEachKey<Item, Result>(
   items: readonly Item[],
   work: (item: Item) => Promise<Result>,
+  isInWaves: () => boolean = () => false,
 ): Promise<Result[]> {
   const results = new Array<Result>(items.length);
   const failures: KeyFailure[] = [];
-  const rest = items.entries();
-  const worker = async (): Promise<void> => {
-    for (const [position, item] of rest) {
+  let [started, ended] = [0, 0];
+  await new Promise<void>((resolve) => {
+    const run = async (position: number): Promise<void> => {
       try {
-        results[position] = await work(item);
+        results[position] = await work(items[position]!);
       } catch (error) {
         failures.push({ position, error: asDcacheError(error) });
+        // If `work` has thrown at once, starting the next item now could overflow the stack.
+        await Promise.resolve();
       }
-    }
-  };
-  await Promise.all(Array.from({ length: Math.min(MAX_CONCURRENCY, items.length) }, worker));
+      ended++;
+      advance();
+    };
+    const advance = (): void => {
+      if (ended === items.length) return resolve();
+      if (started - ended >= MAX_CONCURRENCY) return;
+      const end = Math.min(items.length, (isInWaves() ? started : ended) + MAX_CONCURRENCY);
+      while (started < end) void run(started++);
+    };
+    advance();
+  });
   if (failures.length === 0) return results;
   failures.sort((a, b) => a.position - b.position);
   throw new DcacheBatchError(failures, items.length, Array.from(results));

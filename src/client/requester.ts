@@ -7,6 +7,7 @@
 import { Backoff } from '../base/backoff.js';
 import { toLatin1 } from '../base/bytes.js';
 import { asDcacheError, DcacheError, UnsafeAddress } from '../base/errors.js';
+import { isBulkPart } from '../core/store/bulk-sets.js';
 import { checkRequest } from '../core/store/check-request.js';
 import type { KvReply } from '../core/store/replies.js';
 import { type KvRequest, mayChange } from '../core/store/requests.js';
@@ -23,6 +24,7 @@ import type { NodeClient } from './node-client.js';
 import { type CallOptions, type CheckedClientOptions, checkTimeout, encodeKey, type Key } from './options.js';
 import { type CallOutcome, mismatchError } from './order/batches.js';
 import { type CompoundCall, CallOrder, type Submission } from './order/call-order.js';
+import { SetGroups } from './order/set-groups.js';
 import { isTracing, traced } from './tracing.js';
 
 export type ReplyTo<Request extends KvRequest> = Extract<KvReply, { type: Request['type'] }>;
@@ -57,6 +59,7 @@ export class Requester {
   private readonly order: CallOrder;
   private readonly attempts: Attempts<Work>;
   private readonly renewals = new Renewals();
+  private readonly setGroups: SetGroups;
   /** When requests first and last met the current shortage of nodes. Undefined until one has been answered. */
   private shortage: { firstMs: number; lastMs: number } | undefined;
   private inProgress = 0;
@@ -69,7 +72,14 @@ export class Requester {
     this.order = new CallOrder({
       scheduler: realScheduler,
       canBatch: () => this.connections.canBatch,
-      send: (submission, isBatch) => this.tryRenew(submission) || this.start(submission, isBatch),
+      send: (submission, isBatch) =>
+        this.tryRenew(submission) || this.tryGroup(submission) || this.start(submission, isBatch),
+    });
+    this.setGroups = new SetGroups({
+      logOf: (set) => this.connections.logOf(set),
+      nowMs,
+      soon: queueMicrotask,
+      start: (submission) => this.start(submission),
     });
     this.attempts = new Attempts<Work>({
       connections: this.connections,
@@ -187,6 +197,13 @@ export class Requester {
   private start({ request, timeoutMs, signal, onSettled }: Submission, isBatch = false): void {
     this.inProgress++;
     this.send({ request, timeoutMs, signal, onSettled, isBatch, startedAtMs: nowMs(), retries: undefined }, timeoutMs);
+  }
+
+  private tryGroup(submission: Submission): boolean {
+    const { request } = submission;
+    if (!('isGrouped' in request) || !this.connections.groupsSets || !isBulkPart(request)) return false;
+    this.setGroups.add(request, submission);
+    return true;
   }
 
   private tryRenew({ request: renewal, timeoutMs, signal, onSettled }: Submission): boolean {

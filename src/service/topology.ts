@@ -46,6 +46,8 @@ export interface Topology {
   readonly writeIds?: boolean | undefined;
   /** Whether the values within a transaction have their own versions (store/step-versions.ts). */
   readonly stepVersions?: boolean | undefined;
+  /** Whether a bulk set may have `sharesReply`. */
+  readonly sharedReplies?: boolean | undefined;
 }
 
 /** Returns the map as the plane has applied it. It has no groups in raft mode, or before they are created. */
@@ -79,6 +81,7 @@ export function topologyOf(
     clusterId: currentView?.clusterId ?? '',
     ...(featuresOf(appliedVersion(currentView)).writeIds && { writeIds: true }),
     ...(featuresOf(appliedVersion(currentView)).stepVersions && { stepVersions: true }),
+    ...(featuresOf(appliedVersion(currentView)).sharedReplies && { sharedReplies: true }),
   };
 }
 
@@ -144,14 +147,14 @@ export class TopologyUpdates {
 
   /** Notifies the listeners if the topology has changed. Call it whenever the topology's inputs change. */
   maybePublish(): void {
-    const { leader, nodes, excluded, k, primaries, lossGenerations, clusterId, slots, writeIds, stepVersions } =
-      this.read();
+    const { leader, nodes, excluded, k, primaries, lossGenerations, clusterId, slots, ...features } = this.read();
     // A new group without losses is no change, for which tracking clients would drop their caches.
     const losses = lossGenerations.flatMap((generation, group) => (generation === 0 ? [] : `${group}:${generation}`));
     const published = [
       clusterId,
-      writeIds,
-      stepVersions,
+      features.writeIds,
+      features.stepVersions,
+      features.sharedReplies,
       leader,
       nodes,
       excluded,

@@ -155,6 +155,10 @@ function simplified(request: KvRequest, features: Features): KvRequest | undefin
     const { maxVisits: _unbounded, ...known } = request;
     return known;
   }
+  if (!features.sharedReplies && request.type === 'transaction' && request.sharesReply === true) {
+    const { sharesReply: _each, ...known } = request;
+    return known;
+  }
   if (!features.databases && request.type === 'flush') {
     const { database, ...known } = request;
     if (database === 0 || database === ALL_DATABASES) return known;

@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { DcacheClient } from '../../src/client/client.js';
 import { bufferCodec } from '../../src/client/codec.js';
-import { CallDeadline } from '../../src/client/multi-key.js';
+import { CallDeadline, forEachKey, MAX_CONCURRENCY } from '../../src/client/multi-key.js';
 import type { CallOptions } from '../../src/client/options.js';
 import { FakeNode, mapAnswers } from '../support/fake-node.js';
 import { MAX_WAIT_MS } from '../support/until.js';
@@ -64,4 +64,22 @@ test('a small value does not retain the others of its batch', async () => {
   expect(session).toEqual(Buffer.alloc(10, 7));
   expect(session?.buffer.byteLength).toBe(10);
   await client.close();
+});
+
+test.each([
+  ['one by one', false, MAX_CONCURRENCY],
+  ['in waves', true, 2 * MAX_CONCURRENCY - 1],
+])('items that start %s do not wait for a slow one', async (_, isInWaves, maxRunning) => {
+  let release = (): void => undefined;
+  const slow = new Promise<void>((resolve) => (release = resolve));
+  let [running, most] = [0, 0];
+  const work = async (key: string): Promise<string> => {
+    most = Math.max(most, ++running);
+    if (key === KEYS.at(-1)) release();
+    await (key === KEYS[0] ? slow : undefined);
+    running--;
+    return key;
+  };
+  expect(await forEachKey(KEYS, work, () => isInWaves)).toEqual(KEYS);
+  expect(most).toBeLessThanOrEqual(maxRunning);
 });

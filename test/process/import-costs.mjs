@@ -4,7 +4,8 @@
  *     node import-costs.mjs DATA-FOLDER
  */
 import { randomBytes } from 'node:crypto';
-import { writeFileSync } from 'node:fs';
+import { createReadStream, writeFileSync } from 'node:fs';
+import { Session } from 'node:inspector/promises';
 import { join } from 'node:path';
 import { count, countChecksums, totals } from './byte-counters.mjs';
 import { startCluster } from './costs-cluster.mjs';
@@ -53,4 +54,35 @@ for (const { valueBytes, keys } of FILES) {
     ...per(keys * valueBytes, 'copied', 'checksummed', 'sent'),
   };
 }
+
+// This is the command's own work for each short string, from the file's bytes to a bulk set.
+const { RdbReader } = await import(`${dist}/redis/rdb/read-rdb.js`);
+const { StringPacker } = await import(`${dist}/transfer/restore/pack-strings.js`);
+const session = new Session();
+session.connect();
+const pacer = { maxBulkBytes: 256 * 1024, sharesReplies: true };
+const packer = new StringPacker({ knowsLogs: () => true, logOfSlot: (slot) => slot % 60 }, { pacer });
+const chunks = createReadStream(join(folder, 'input.rdb'), { highWaterMark: 256 * 1024 })[Symbol.asyncIterator]();
+await session.post('HeapProfiler.startSampling', {
+  samplingInterval: 512,
+  includeObjectsCollectedByMajorGC: true,
+  includeObjectsCollectedByMinorGC: true,
+});
+let records = 0;
+for await (const entries of new RdbReader(true, IN_MEMORY, true).readBatches(chunks, packer.tryAdd)) {
+  records += entries.length;
+  if (packer.isFull) packer.take();
+}
+const { profile } = await session.post('HeapProfiler.stopSampling');
+const bytesIn = ({ callFrame, selfSize, children }, isPacking = false) =>
+  children.reduce(
+    (sum, child) => sum + bytesIn(child, isPacking || callFrame.url.endsWith('read-rdb.js')),
+    isPacking ? selfSize : 0,
+  );
+const { keys } = FILES.at(-1);
+costs['200 bytes'] = {
+  ...costs['200 bytes'],
+  records: (1_000 * records) / keys,
+  allocated: bytesIn(profile.head) / keys,
+};
 process.stdout.write(JSON.stringify(costs), () => process.exit(0));

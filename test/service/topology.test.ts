@@ -33,6 +33,7 @@ test('in raft mode requests go to the leader', () => {
     leader: 'h2:1',
     writeIds: true,
     stepVersions: true,
+    sharedReplies: true,
     mode: 'raft',
     k: 0,
     primaries: [],

@@ -118,6 +118,7 @@ const FIELDS: Record<
   opens: 'never forwarded',
   within: 'never forwarded',
   listed: 'never forwarded',
+  packed: 'never forwarded',
   notesMiss: 'ignored by older nodes',
   fromTag: 'ignored by older nodes',
   withFieldExpiry: 'ignored by older nodes',
@@ -138,6 +139,7 @@ const FIELDS: Record<
   keepsType: ['json', { ...SET, as: 'json', keepsType: true }],
   isUse: ['keyUse', { type: 'inspect', key, isUse: true }],
   isBulk: ['bulkSets', { ...TRANSACTION, isBulk: true }],
+  sharesReply: ['sharedReplies', { ...TRANSACTION, isBulk: true, sharesReply: true }],
   maxVisits: ['boundedScans', { ...SCAN, maxVisits: 10 }],
 };
 

@@ -1,6 +1,6 @@
 /** Generates requests and replies of every kind, for property tests of the code that transports and executes them. */
 import fc from 'fast-check';
-import { isBulkPart } from '../../src/core/store/check-request.js';
+import { isBulkPart } from '../../src/core/store/bulk-sets.js';
 import { DATABASES } from '../../src/core/store/databases.js';
 import type { KeyReply, KvReply, Rejection, ScanEntry, WriteReply } from '../../src/core/store/replies.js';
 import {
@@ -149,8 +149,11 @@ const someTransaction: fc.Arbitrary<WriteRequest> = fc
 
 /** Its flag is never logged. */
 const someBulk: fc.Arbitrary<WriteRequest> = fc
-  .array(someKeyRequest.filter(isBulkPart), { minLength: 1, maxLength: 6 })
-  .map((requests) => ({ type: 'transaction', key: requests[0]!.key, unchanged: [], requests, isBulk: true }));
+  .tuple(fc.array(someKeyRequest.filter(isBulkPart), { minLength: 1, maxLength: 6 }), fc.boolean())
+  .map(([requests, sharesReply]) => {
+    const bulk = { type: 'transaction', key: requests[0]!.key, unchanged: [], requests, isBulk: true } as const;
+    return sharesReply ? { ...bulk, sharesReply } : bulk;
+  });
 
 /** This is sent only between nodes, and never logged. */
 const someScripted: fc.Arbitrary<WriteRequest> = fc

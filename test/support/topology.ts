@@ -2,7 +2,7 @@
 import type { Topology } from '../../src/service/topology.js';
 
 /** What a cluster of the newest version announces to clients. */
-const NEWEST = { writeIds: true, stepVersions: true } as const;
+const NEWEST = { writeIds: true, stepVersions: true, sharedReplies: true } as const;
 
 export function raftTopology(nodes: readonly string[] = [], leader = ''): Topology {
   return {
@@ -19,7 +19,12 @@ export function raftTopology(nodes: readonly string[] = [], leader = ''): Topolo
 }
 
 /** Returns the topology of a cluster before version 11, whose writes have no IDs and are not batched. */
-export function withoutWriteIds({ writeIds: _ids, stepVersions: _versions, ...earlier }: Topology): Topology {
+export function withoutWriteIds({
+  writeIds: _ids,
+  stepVersions: _versions,
+  sharedReplies: _replies,
+  ...earlier
+}: Topology): Topology {
   return earlier;
 }
 

@@ -1,7 +1,8 @@
 /** Times and counts the requests that the RPC server sends to the data plane. */
-import type { DcacheError } from '../../base/errors.js';
+import type { DcacheError, ErrorCode } from '../../base/errors.js';
+import { isRefusal } from '../../core/store/bulk-sets.js';
 import type { Caller } from '../../core/store/replies.js';
-import type { KvRequest } from '../../core/store/requests.js';
+import { type BulkSet, isBulkSet, type KvRequest } from '../../core/store/requests.js';
 import type { KvAnswer } from '../../service/ask.js';
 import type { Activity } from '../../service/reports/activity/activity.js';
 import type { RequestCounts } from '../../service/reports/activity/request-counts.js';
@@ -41,15 +42,33 @@ export class Outcomes implements OutcomeObserver {
   }
 
   onReply({ request, from, askedAtMs }: PendingRequest, answer: KvAnswer): void {
+    if (request.type === 'transaction' && request.isBulk === true)
+      return this.onBulkSet(request, 'OK', askedAtMs, from);
     const ms = this.deps.counts.onAnswered(request.type, 'OK', askedAtMs);
     if (from !== undefined) this.deps.activity.onReply(request, answer, ms, from);
   }
 
   onFailure({ request, from, askedAtMs }: PendingRequest, error: DcacheError): void {
+    if (isBulkSet(request)) {
+      // After a refusal the sets are sent again, and are counted then.
+      if (!isRefusal(error)) this.onBulkSet(request, error.code, askedAtMs, from);
+      return;
+    }
     const ms = this.deps.counts.onAnswered(request.type, error.code, askedAtMs);
     if (from === undefined) return;
     this.deps.activity.onFailure(request, error.code, ms, from);
     // In ecc mode the primary counts them. In raft mode every replica refuses the write.
     if (error.code === 'STORE_FULL' && this.deps.topology.mode === 'raft') this.deps.counts.onRefusedWrite();
+  }
+
+  /** Counts each set as a request. */
+  private onBulkSet(
+    { requests }: Pick<BulkSet, 'requests'>,
+    code: ErrorCode | 'OK',
+    askedAtMs: number,
+    from: PendingRequest['from'],
+  ): void {
+    const ms = this.deps.counts.onAnswered('set', code, askedAtMs, requests.length);
+    if (from !== undefined) this.deps.activity.onSets(requests, code, ms, from);
   }
 }

@@ -1,6 +1,7 @@
 import { Args, Flags } from '@oclif/core';
 import { DcacheError } from '../../base/errors.js';
 import { counted, OmissionReport } from '../../base/omission-report.js';
+import { whileStreaming } from '../../platform/system/heap-limits.js';
 import { BaseCommand, connectionFlags } from '../base-command.js';
 import { allowFlag } from '../flags/allow-flag.js';
 import { scratchOf, tempDirFlag } from '../flags/temp-dir-flag.js';
@@ -51,14 +52,16 @@ export default class Restore extends BaseCommand {
     const leftOut = new OmissionReport();
     const mode = flags.replace ? 'replace' : flags.merge ? 'merge' : 'empty';
     const reportEvictions = await watchEvictions(flags);
-    const restored = await restoreFiles(input, {
-      connection: flags,
-      mode,
-      leftOut,
-      allowed: flags.allow,
-      host: terminalHost(!this.jsonEnabled()),
-      scratch: scratchOf(flags),
-    });
+    const restored = await whileStreaming(() =>
+      restoreFiles(input, {
+        connection: flags,
+        mode,
+        leftOut,
+        allowed: flags.allow,
+        host: terminalHost(!this.jsonEnabled()),
+        scratch: scratchOf(flags),
+      }),
+    );
     await reportEvictions(leftOut);
     const { loaded, expired, commands } = restored;
     const seconds = (performance.now() - startedAtMs) / 1000;

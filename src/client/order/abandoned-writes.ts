@@ -6,6 +6,7 @@ import { copyBytes } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import { NO_ITEMS } from '../../base/short-lists.js';
 import { slotOf } from '../../base/slots.js';
+import { partsOf } from '../../core/store/bulk-sets.js';
 import type { WriteId } from '../../core/store/completions/write-ids.js';
 import type { KvRequest } from '../../core/store/requests.js';
 
@@ -57,6 +58,6 @@ export class AbandonedWrites {
 
 /** In raft mode a transaction may span slots. */
 function slotsOf(request: Extract<KvRequest, { readonly key: Uint8Array }>): number[] {
-  const parts = request.type === 'transaction' ? [...request.unchanged, ...request.requests] : [request];
+  const parts = request.type === 'transaction' ? [...request.unchanged, ...partsOf(request)] : [request];
   return [...new Set(parts.map(({ key }) => slotOf(key)))];
 }

@@ -111,7 +111,7 @@ export const CLUSTER_VERSIONS = [
     release: '0.10.0',
     enables:
       'bounded scans, flushes of small databases by their tags, short appends, TTL changes in constant time, ' +
-      'and in ecc mode TTL changes that write no value and cleaning only when memory is needed',
+      'and in ecc mode TTL changes that write no value, cleaning only when memory is needed, and cheaper pipelines and MSET',
   },
 ] as const satisfies readonly ClusterVersion[];
 

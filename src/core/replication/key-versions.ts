@@ -42,8 +42,13 @@ export class KeyVersions {
     const { recorder } = this;
     const { log } = this.state;
     if (recorder === undefined) return this.versionAt(log.lastIndex + 1);
-    if (this.lastChangeOf(tag) > log.lastIndex + recorder.pieceCount) recorder.cut();
+    if (this.isInOpenEntry(tag)) recorder.cut();
     return this.versionAt(log.lastIndex + recorder.pieceCount + 1);
+  }
+
+  /** Returns whether the entry that is open for changes may have changed a key with this tag. */
+  isInOpenEntry(tag: number): boolean {
+    return this.lastChangeOf(tag) > this.state.log.lastIndex + (this.recorder?.pieceCount ?? 0);
   }
 
   /** Leaves versions unused, at the start of a change, and returns the one that follows them. */

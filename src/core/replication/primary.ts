@@ -195,12 +195,17 @@ export class Primary {
    * share an entry, which `flush` closes. The returned `index` is what a reply must wait for, or 0 if nothing changed.
    * @param isOneStep Whether the change must be in a single entry, so that no later primary continues with only a part
    *   of it.
+   * @param sharesEntry Whether that may be the open entry, which must then have changed none of the keys.
    */
-  change<Result>(work: () => Result, isOneStep = false): { readonly result: Result; readonly index: number } {
+  change<Result>(
+    work: () => Result,
+    isOneStep = false,
+    sharesEntry = false,
+  ): { readonly result: Result; readonly index: number } {
     const { newest } = this;
     assert(this.serving && newest !== undefined, 'only a primary that serves changes its partition');
     const { recorder } = newest;
-    if (isOneStep) recorder.cut();
+    if (isOneStep && !sharesEntry) recorder.cut();
     const before = recorder.openBytes;
     const piecesBefore = recorder.pieceCount;
     let hasChanged: boolean;

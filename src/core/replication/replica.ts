@@ -44,8 +44,13 @@ export interface PrimaryPartition extends Pick<Primary, 'recorded' | 'completion
    * nothing changed. Call it only while serving.
    * @param isOneStep Whether other members must get the change atomically, despite any failure. The change may be at
    *   most LIMITS.maxTransactionBytes.
+   * @param sharesEntry See `Primary.change`.
    */
-  change<Result>(work: () => Result, isOneStep?: boolean): { readonly result: Result; readonly index: number };
+  change<Result>(
+    work: () => Result,
+    isOneStep?: boolean,
+    sharesEntry?: boolean,
+  ): { readonly result: Result; readonly index: number };
   /**
    * Deletes all keys with a single entry, however many there are. The reply must wait for `index`. Call it only while
    * serving.
@@ -54,7 +59,10 @@ export interface PrimaryPartition extends Pick<Primary, 'recorded' | 'completion
   removeAllKeys(mayClear: boolean, id?: WriteId): { readonly removed: number; readonly index: number };
   /** Logs only the store's time and clock offset. Call it only while serving. */
   logTime(): void;
-  readonly versions: Pick<Primary['versions'], 'nextVersion' | 'skipVersions' | 'uncommittedIndexOf' | 'lastChangeOf'>;
+  readonly versions: Pick<
+    Primary['versions'],
+    'nextVersion' | 'skipVersions' | 'uncommittedIndexOf' | 'lastChangeOf' | 'isInOpenEntry'
+  >;
   /** The newest notes, which only `setNote` changes. */
   readonly notes: Notes;
   /** Whether a learner's stream cannot start before staged batches have ended. */

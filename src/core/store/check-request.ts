@@ -2,6 +2,7 @@
 import { DcacheError, invalid } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { atomicLimit, atomicLimitOf } from './atomic-limit.js';
+import { isBulkPart } from './bulk-sets.js';
 import { SCAN_END } from './collections/buckets.js';
 import { ALL_DATABASES } from './databases.js';
 import { isInt64, parseDecimal } from './number-values.js';
@@ -84,7 +85,7 @@ const CHECKS: { readonly [Type in keyof RequestsByType]: (request: RequestsByTyp
   },
   transaction(request) {
     const { unchanged, requests } = request;
-    const parts = unchanged.length + requests.length;
+    const parts = unchanged.length + (request.packed?.count ?? requests.length);
     if (parts === 0 || parts > LIMITS.maxTransactionRequests)
       throw invalid(`the transaction has ${parts} parts; it must have 1 to ${LIMITS.maxTransactionRequests}`);
     for (const { key, version, expiresAtMs } of unchanged) {
@@ -130,13 +131,6 @@ export function checkRequest<Type extends keyof RequestsByType>(
 ): void {
   const type: Type = request.type;
   CHECKS[type](request);
-}
-
-/** Returns whether a request may be part of a bulk set. Each such value is one record, and is compressed at once. */
-export function isBulkPart(request: KvRequest): boolean {
-  if (request.type !== 'set' || request.value.length > LIMITS.maxCompressedBytes) return false;
-  const { as, condition, returnOld, lifetime } = request;
-  return as === undefined && condition.type === 'always' && !returnOld && lifetime.type !== 'keep';
 }
 
 function checkLifetime(lifetime: Lifetime): void {

@@ -52,7 +52,8 @@ export function requestBytes(request: KvRequest): number {
     case 'change-hash':
       return request.key.length + changeBytes(request.change);
     case 'transaction': {
-      let bytes = request.script?.bytes ?? (request.script?.program ?? request.lastDeletes)?.length ?? 0;
+      let bytes =
+        request.script?.bytes ?? (request.script?.program ?? request.lastDeletes ?? request.packed?.bytes)?.length ?? 0;
       for (const { key } of request.unchanged) bytes += key.length + PART_BYTES;
       for (const part of request.requests) bytes += requestBytes(part) + PART_BYTES;
       return bytes;

@@ -131,6 +131,12 @@ export interface KeyEvent {
   readonly key: Uint8Array;
 }
 
+/** Consecutive sets as codecs/request-codec.ts encodes them. */
+export interface PackedSets {
+  readonly count: number;
+  readonly bytes: Uint8Array;
+}
+
 export type WriteRequest =
   | {
       readonly type: 'set';
@@ -199,6 +205,10 @@ export type WriteRequest =
        * its primary checks. The flag never appears in logs.
        */
       readonly isBulk?: true;
+      /** Lets a bulk set be answered by one reply that stands for all its sets, from cluster version 15 on. */
+      readonly sharesReply?: true;
+      /** The sets of a bulk set in their encoded form, in place of `requests`. Only the sender has this field. */
+      readonly packed?: PackedSets;
       /**
        * In the log of raft mode, the transaction does nothing unless it is the first write of the entry with this
        * index. Only long scripts use it.
@@ -381,11 +391,15 @@ export function isWrite(request: KvRequest): request is WriteRequest {
  */
 export function mayChange(request: KvRequest): boolean {
   if (request.type !== 'transaction') return isWrite(request);
-  const { script, requests } = request;
-  return script === undefined ? requests.some(isWrite) : !script.readsOnly;
+  const { script, requests, isBulk } = request;
+  return script === undefined ? isBulk === true || requests.some(isWrite) : !script.readsOnly;
 }
 
-export function isBulkSet(request: KvRequest): request is Transaction & { readonly isBulk: true } {
+export type BulkSet = Transaction & { readonly isBulk: true };
+
+export type PackedBulkSet = BulkSet & { readonly packed: PackedSets };
+
+export function isBulkSet(request: KvRequest): request is BulkSet {
   return request.type === 'transaction' && request.isBulk === true;
 }
 

@@ -114,13 +114,19 @@ export function costOfImport(store: SegmentStore, batchBytes: number): WriteCost
   return { bytes: FIXED_BYTES + 2 * batchBytes + openings, grows: true };
 }
 
+/** Returns the cost of `count` sets of small values, whose records have this total size. */
+export function costOfRecords(store: SegmentStore, count: number, recordsBytes: number): number {
+  const { largestBytes } = store.partition.table.layout;
+  const openings = Math.ceil(recordsBytes / largestBytes) * opening(store, Math.min(recordsBytes, largestBytes));
+  return count * FIXED_BYTES + recordsBytes + openings;
+}
+
 function costOfTransaction(
   store: SegmentStore,
   requests: readonly KeyRequest[],
   nowMs: number,
   measure?: MeasureSet,
 ): WriteCost {
-  const { largestBytes } = store.partition.table.layout;
   let [bytes, recordsBytes] = [0, 0];
   const bytesOf = (key: Uint8Array): number | undefined =>
     store.lookUp(key, nowMs) === 'hit' ? store.entry.valueBytes : undefined;
@@ -138,9 +144,8 @@ function costOfTransaction(
   bytes += hashes.bytes;
   bytes += costOfBuckets(store, keyBytes, { ...NO_COST, bytes: patches.bytes, records: patches.records }).bytes;
   if (bytes === 0) return FREE;
-  const openings = Math.ceil(recordsBytes / largestBytes) * opening(store, Math.min(recordsBytes, largestBytes));
   const growth = growthOfAll(store, patches, runs.growth, nowMs, measure);
-  return { bytes: bytes + recordsBytes + openings, grows: growth.growthBytes > 0, ...growth };
+  return { bytes: bytes + costOfRecords(store, 0, recordsBytes), grows: growth.growthBytes > 0, ...growth };
 }
 
 /**

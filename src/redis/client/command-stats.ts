@@ -32,21 +32,21 @@ export class CommandStats {
     return this.previousCalls;
   }
 
-  /** Records an executed command, and returns its duration in ms. */
-  onDone(command: string, startedAtMs: number, hasFailed: boolean): number {
+  /** Records `count` commands that were executed together, of which `failures` have failed. Returns their duration in ms. */
+  onDone(command: string, startedAtMs: number, failures: number, count = 1): number {
     const row = this.rowOf(command);
     const nowMs = performance.now();
     const ms = Math.max(0, nowMs - startedAtMs);
     const bucket = bucketOf(ms);
     this.advanceTo(nowMs);
-    this.currentCalls++;
-    this.calls++;
-    row.calls++;
-    row.ms += ms;
-    row.latencies[bucket] = (row.latencies[bucket] ?? 0) + 1;
-    row.callCounter.add();
-    row.timeCounter.add(ms / 1000);
-    if (hasFailed) row.failed++;
+    this.currentCalls += count;
+    this.calls += count;
+    row.calls += count;
+    row.ms += count * ms;
+    row.latencies[bucket] = (row.latencies[bucket] ?? 0) + count;
+    row.callCounter.add(count);
+    row.timeCounter.add((count * ms) / 1000);
+    row.failed += failures;
     return ms;
   }
 

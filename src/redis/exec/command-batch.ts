@@ -6,8 +6,9 @@
 import { appended, NO_ITEMS } from '../../base/short-lists.js';
 import { assert } from '../../base/assert.js';
 import { bytesEqual, EMPTY_BYTES } from '../../base/bytes.js';
-import { DcacheError, type ErrorCode } from '../../base/errors.js';
+import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import { isRefusal } from '../../core/store/bulk-sets.js';
 import type { Script } from '../../core/store/requests.js';
 import type { Ask } from '../../service/ask.js';
 import { isRenewal } from '../../service/renewals.js';
@@ -62,15 +63,6 @@ const MAX_ARGS = 1_000;
 const MAX_BYTES = LIMITS.maxTransactionBytes / 4;
 /** Each of these counts with the whole value, so a batch of them easily exceeds the limit and is then sent one by one. */
 const REWRITING_COMMANDS: ReadonlySet<string> = new Set(['append', 'setrange']);
-/** Errors after which the batch had no effect, possibly because of just one of its calls. */
-const REFUSALS: readonly ErrorCode[] = [
-  'VALUE_TOO_LARGE',
-  'KEY_TOO_LARGE',
-  'INVALID_ARGUMENT',
-  'STORE_FULL',
-  'NO_REPLICAS',
-  'NOT_ALLOWED',
-];
 
 export function runBatched(client: RedisClient, call: BatchedCall): Promise<Reply> {
   const { requests, node } = client;
@@ -190,7 +182,7 @@ class CallBatch implements Batch {
         return replies.forEach((reply, i) => all[i]?.resolve(reply));
       },
       (error: unknown) => {
-        if (error instanceof DcacheError && REFUSALS.includes(error.code)) return this.runEach(ask);
+        if (error instanceof DcacheError && isRefusal(error)) return this.runEach(ask);
         throw error;
       },
     );

@@ -44,6 +44,11 @@ export class KeyOrder {
     return this.waiting.size > 0 || this.gate.length > 0;
   }
 
+  /** Returns whether a write to each of the keys may start now. */
+  mayWriteAll(writes: readonly { readonly key: Uint8Array }[]): boolean {
+    return this.hashes.length === 0 || writes.every(({ key }) => this.mayEnter(keyHash(key), 'writes'));
+  }
+
   /** Returns whether a read that completes before anything else starts may run now. */
   mayUseFastRead(hash: number): boolean {
     return this.mayEnter(hash, 'reads');

@@ -11,7 +11,7 @@ import { slotOf } from '../../base/slots.js';
 import { rangeCode, type SlotTable } from '../../core/cluster/map/slot-table.js';
 import { isStorableKey } from '../../core/store/request-checks.js';
 import { requestBytes } from '../../core/store/request-sizes.js';
-import { isWrite, type KeyRequest, type KvRequest } from '../../core/store/requests.js';
+import { type BulkSet, isWrite, type KeyRequest, type KvRequest } from '../../core/store/requests.js';
 import { type FastRequest, type ScriptedTransaction } from '../../core/store/scripts.js';
 import { isSmall } from '../../net/protocols/forwarding/kv-frames.js';
 import type { AuthContext } from '../../service/access.js';
@@ -72,26 +72,48 @@ export abstract class OrderedRequest extends PendingRequest {
 /** See `RedisClient`. */
 type UntilServed = (answer: KvAnswer) => Promise<unknown> | undefined;
 
-/** A request that settles a promise. */
-class PromisedRequest extends OrderedRequest {
-  private readonly resolve: (answer: KvAnswer) => void;
-  private readonly reject: (error: DcacheError) => void;
-  private readonly untilServed: UntilServed | undefined;
+/** Receives the outcome of a request. */
+export interface OutcomeListener {
+  onOutcome(outcome: KvAnswer | DcacheError): void;
+  /** See `Caller`. It is called at most once. */
+  onPlaced?(): void;
+}
 
-  constructor(resolve: (answer: KvAnswer) => void, reject: (error: DcacheError) => void, untilServed?: UntilServed) {
+/** A request that has no reply slot. V8 initializes the fields of a class slowly once it has more than four subclasses. */
+export class ListenedRequest extends OrderedRequest {
+  private readonly listener: OutcomeListener;
+
+  constructor(listener: OutcomeListener) {
     super();
-    this.untilServed = untilServed;
-    this.resolve = resolve;
-    this.reject = reject;
+    this.listener = listener;
+  }
+
+  override onPlaced(): void {
+    const isFirst = !this.hasLogPosition;
+    super.onPlaced();
+    if (isFirst) this.listener.onPlaced?.();
   }
 
   onAnswer(outcome: KvAnswer | DcacheError): void {
     this.leave();
-    if (outcome instanceof DcacheError) return this.reject(outcome);
-    const served = this.untilServed?.(outcome);
-    if (served === undefined) this.resolve(outcome);
-    else served.then(this.resolve.bind(undefined, outcome), this.reject);
+    this.listener.onOutcome(outcome);
   }
+}
+
+/** Returns a request that settles a promise. */
+function promised(
+  resolve: (answer: KvAnswer) => void,
+  reject: (error: DcacheError) => void,
+  untilServed?: UntilServed,
+): OrderedRequest {
+  return new ListenedRequest({
+    onOutcome: (outcome) => {
+      if (outcome instanceof DcacheError) return reject(outcome);
+      const served = untilServed?.(outcome);
+      if (served === undefined) resolve(outcome);
+      else served.then(resolve.bind(undefined, outcome), reject);
+    },
+  });
 }
 
 /** The most distinct keys of a batch, because KeyOrder searches its keys linearly. */
@@ -178,8 +200,8 @@ export class OrderedRequests {
   private openBarrier: Batch | undefined;
   /** The jobs that a caller on the stack is starting. Each may release the next, so recursion could overflow the stack. */
   private starting: readonly Job[] = NO_ITEMS;
-  /** The number of partitions, 1 in raft mode, or 0 while it is unknown. */
-  private lanes = 0;
+  /** The number of partitions, 1 in raft mode, or 0 while it is unknown. Callers only read it. */
+  lanes = 0;
   private slots: SlotTable | undefined;
 
   constructor(service: RpcServer, authContext: AuthContext, untilServed?: UntilServed) {
@@ -223,6 +245,14 @@ export class OrderedRequests {
     return kind === 'read' ? this.tryRead(request, caller) : !this.isSingleLog && this.tryWrite(request, kind, caller);
   }
 
+  /**
+   * Works like `trySend`, for a bulk set. Only its first key enters the ordering, so the caller must send nothing else for
+   * its lane until it is placed or answered (I157 d).
+   */
+  trySendBulk(request: BulkSet, caller: OrderedRequest): boolean {
+    return this.keyOrder.mayWriteAll(request.requests) && this.tryWrite(request, 'data', caller, Infinity);
+  }
+
   private tryRead(request: FastRequest, caller: OrderedRequest): boolean {
     const hash = keyHash(request.key);
     const known = this.keyOrder.mayUseFastRead(hash)
@@ -241,11 +271,16 @@ export class OrderedRequests {
     return true;
   }
 
-  private tryWrite(request: KeyRequest | ScriptedTransaction, kind: AccessKind, caller: OrderedRequest): boolean {
+  private tryWrite(
+    request: KeyRequest | ScriptedTransaction | BulkSet,
+    kind: AccessKind,
+    caller: OrderedRequest,
+    maxBytes = SMALL_WRITE_BYTES,
+  ): boolean {
     const { writeOrder } = this;
     const hash = keyHash(request.key);
     const lane = this.laneOf(request.key);
-    if (writeOrder.lastIn(lane) !== undefined || requestBytes(request) > SMALL_WRITE_BYTES) return false;
+    if (writeOrder.lastIn(lane) !== undefined || requestBytes(request) > maxBytes) return false;
     if ((kind === 'push' && writeOrder.hasDataInOtherLanes(lane)) || !this.keyOrder.enterImmediately(hash, 'writes'))
       return false;
     if (kind === 'data' && this.lanes > 1) caller.generation = writeOrder.onDataWrite(lane);
@@ -295,7 +330,7 @@ export class OrderedRequests {
   /** Orders a request by every key that it names, including the watched keys of a transaction. Rejects with a DcacheError. */
   execute(request: KvRequest): Promise<KvAnswer> {
     if (!('key' in request) || request.type === 'transaction') return this.runAsBarrier((ask) => ask(request));
-    return new Promise((resolve, reject) => this.ask(request, new PromisedRequest(resolve, reject)));
+    return new Promise((resolve, reject) => this.ask(request, promised(resolve, reject)));
   }
 
   /** Runs several requests for one key as if they were one. */
@@ -464,7 +499,8 @@ export class OrderedRequests {
     }
   };
 
-  private laneOf(key: Uint8Array): number {
+  /** Returns the ordering domain of the key (write-order.ts). */
+  laneOf(key: Uint8Array): number {
     const { topology } = this.service;
     if (this.lanes === 0 || (this.slots?.version ?? 0) < topology.slotsVersion) {
       this.slots = slotsOf(topology.current);
@@ -478,9 +514,7 @@ export class OrderedRequests {
   /** Sends a request of work that has already passed the ordering. */
   readonly sendImmediately: Ask = (request) => {
     if (!('key' in request) || request.type === 'transaction' || isStorableKey(request.key)) {
-      return new Promise((resolve, reject) =>
-        this.send(request, new PromisedRequest(resolve, reject, this.untilServed)),
-      );
+      return new Promise((resolve, reject) => this.send(request, promised(resolve, reject, this.untilServed)));
     }
     return new Promise((resolve) => resolve(resultForUnstorable(request)));
   };

@@ -175,8 +175,9 @@ export class DumpReader {
       const input = this.bytes.subarray(this.at, this.at + wanted);
       const output = new Uint8Array(history.length + Math.min(left, DECOMPRESSED_CHUNK_BYTES + MAX_STEP_OUTPUT));
       output.set(history);
-      const [read, end] = decompressChunk(input, output, history.length);
-      if (read === 0) throw badFormat();
+      const cursor = { from: 0, to: history.length };
+      if (!tryDecompress(cursor, input, input.length, output, 0, output.length) || cursor.from === 0) throw badFormat();
+      const { from: read, to: end } = cursor;
       this.at += read;
       compressedLeft -= read;
       left -= end - history.length;
@@ -215,18 +216,44 @@ export function readLength(bytes: Buffer, at: number): { readonly length: number
   return { length, next: at + width };
 }
 
+/** Decompresses a whole LZF string, and returns whether it is valid and fills exactly the given range of `output`. */
+export function decompressInto(
+  input: Uint8Array,
+  from: number,
+  end: number,
+  output: Uint8Array,
+  start: number,
+  outputEnd: number,
+): boolean {
+  const cursor = CURSOR;
+  cursor.from = from;
+  cursor.to = start;
+  return tryDecompress(cursor, input, end, output, start, outputEnd) && cursor.from === end && cursor.to === outputEnd;
+}
+
+/** The offsets in the input and the output. */
+const CURSOR = { from: 0, to: 0 };
+
 /**
- * Decompresses LZF until a piece has been read or written, and returns the offsets reached. A control byte n below 32
- * is followed by n + 1 literal bytes, and any other begins a back-reference.
+ * Decompresses LZF until a piece has been read or written, and advances the cursor. Returns false if the input is invalid. A
+ * control byte n below 32 is followed by n + 1 literal bytes, and any other begins a back-reference.
  */
-function decompressChunk(input: Uint8Array, output: Uint8Array, start: number): readonly [from: number, to: number] {
-  const inputEnd = Math.min(input.length, DECOMPRESSED_CHUNK_BYTES);
-  let [from, to] = [0, start];
-  while (from < inputEnd && to - start < DECOMPRESSED_CHUNK_BYTES) {
+function tryDecompress(
+  cursor: typeof CURSOR,
+  input: Uint8Array,
+  inputEnd: number,
+  output: Uint8Array,
+  outputStart: number,
+  outputEnd: number,
+): boolean {
+  let { from, to } = cursor;
+  const lastFrom = Math.min(inputEnd, from + DECOMPRESSED_CHUNK_BYTES);
+  const lastTo = to + DECOMPRESSED_CHUNK_BYTES;
+  while (from < lastFrom && to < lastTo) {
     const control = input[from++] ?? 0;
     if (control < 32) {
       const count = control + 1;
-      if (from + count > input.length || to + count > output.length) throw badFormat();
+      if (from + count > inputEnd || to + count > outputEnd) return false;
       // A view would cost more than copying these few bytes.
       for (const stop = to + count; to < stop;) output[to++] = input[from++] ?? 0;
       continue;
@@ -234,9 +261,11 @@ function decompressChunk(input: Uint8Array, output: Uint8Array, start: number): 
     const long = control >> 5 === 7 ? (input[from++] ?? 0) : 0;
     const count = (control >> 5) + long + 2;
     let source = to - ((control & 0x1f) << 8) - (input[from++] ?? 0) - 1;
-    if (source < 0 || to + count > output.length || from > input.length) throw badFormat();
+    if (source < outputStart || to + count > outputEnd || from > inputEnd) return false;
     // The copy is bytewise, because source and destination may overlap.
     for (const stop = to + count; to < stop;) output[to++] = output[source++] ?? 0;
   }
-  return [from, to];
+  cursor.from = from;
+  cursor.to = to;
+  return true;
 }

@@ -18,6 +18,7 @@ import { DumpError } from './dump-strings.js';
 import { EncodedValue } from './encoded-value.js';
 import { RdbInput, type Parse } from './rdb-input.js';
 import { FIELD_EXPIRY_AUX, OBSOLETE_ENCODINGS, OPCODE, TYPE } from './rdb-types.js';
+import { type OnShortString, ShortStrings } from './short-strings.js';
 import { moduleNameOf, REDIS_VALUES, skipModuleItems, VALKEY_VALUES } from './skip-values.js';
 
 export const RDB_MAGIC = /^(?:REDIS(\d{4})|VALKEY(\d{3}))/;
@@ -93,14 +94,18 @@ export class RdbReader {
   /**
    * Yields the entries of each chunk, whose values are not validated yet. A value that is not in memory ends its batch.
    * It stops after the checksum, and leaves `chunks` open.
+   * @param onShortString Is offered most keys with short strings, which are then not yielded. A batch may be empty.
    * @throws DcacheError DATA_CORRUPT or CHECKSUM_MISMATCH, after yielding the entries before the damage.
    */
-  async *readBatches(chunks: AsyncIterator<Buffer>): AsyncGenerator<readonly RdbEntry[], void, undefined> {
+  async *readBatches(
+    chunks: AsyncIterator<Buffer>,
+    onShortString?: OnShortString,
+  ): AsyncGenerator<readonly RdbEntry[], void, undefined> {
     const entries: RdbEntry[] = [];
     try {
-      for (const entry of this.parse()) {
+      for (const entry of this.parse(onShortString && new ShortStrings(onShortString))) {
         if (entry !== undefined && entries.push(entry) < MAX_BATCH_ENTRIES && !isBorrowed(entry)) continue;
-        if (entries.length > 0) yield entries.splice(0);
+        if (entries.length > 0 || onShortString !== undefined) yield entries.splice(0);
         if (entry !== undefined) continue;
         // The chunks of a large value may all be at hand.
         await yieldIfDue();
@@ -127,12 +132,15 @@ export class RdbReader {
   }
 
   /** Yields undefined when it needs another chunk. */
-  private *parse(): Generator<RdbEntry | undefined, void, undefined> {
+  private *parse(strings: ShortStrings | undefined): Generator<RdbEntry | undefined, void, undefined> {
     const { input } = this;
     this.magic = toLatin1(yield* input.take(MAGIC_BYTES));
     const match = RDB_MAGIC.exec(this.magic);
     if (match === null) throw this.corrupt('lacks its signature');
     for (;;) {
+      const { expiresAtMs, fieldExpiry, hasModuleMetadata } = this.prefix;
+      if (strings !== undefined && (expiresAtMs ?? fieldExpiry ?? hasModuleMetadata) === undefined)
+        input.offset += strings.scan(input.unread, this.database);
       input.entryOffset = input.offset;
       this.name = undefined;
       const pair = input.tryPair(TYPE.string);

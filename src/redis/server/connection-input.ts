@@ -7,6 +7,7 @@ import { setImmediate as nextIteration } from 'node:timers/promises';
 import type { AwaitedClient } from '../../actors/data/working-memory.js';
 import { copyInto } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
+import { appended, NO_ITEMS } from '../../base/short-lists.js';
 import { ReadAhead } from '../../net/link/read-ahead.js';
 import type { SocketReader } from '../../net/link/socket-reads.js';
 import { UNCLAIMED_BYTES } from '../client/connection-memory.js';
@@ -21,6 +22,9 @@ const TOO_MUCH_BEHIND = errorReply(
 );
 /** A socket's buffers are empty after this many reads, so a client that still delivers input is connected. */
 const MAX_CONFIRMING_READS = 64;
+
+/** `peek` parses no further chunk for a request that already has this size, because its memory must be claimed first. */
+const MAX_PEEKED_BYTES = 2 * LIMITS.borrowedValueBytes;
 
 interface InputOwner extends AwaitedClient {
   readonly client: RedisClient;
@@ -41,6 +45,9 @@ export class ConnectionInput implements SocketReader {
   pipelineLength = 0;
   hasEnded = false;
   waitsForMemory = false;
+  /** What `peek` has parsed, from `peekedAt` on. Callers only read it. It is empty once all of it has been taken. */
+  peeked: readonly (RedisRequest | ProtocolError)[] = NO_ITEMS;
+  private peekedAt = 0;
   private readonly connection: InputOwner;
   private readonly client: RedisClient;
   private readonly socket: Socket;
@@ -91,7 +98,7 @@ export class ConnectionInput implements SocketReader {
   }
 
   get hasBytes(): boolean {
-    return this.parser.heldBytes + this.readAhead.bytes > 0;
+    return this.parser.heldBytes + this.readAhead.bytes + this.peeked.length > 0;
   }
 
   /** Passes the oldest chunk that was read ahead to the parser. Returns false if none may be parsed now. */
@@ -106,9 +113,46 @@ export class ConnectionInput implements SocketReader {
     if (this.batch.pendingCount > 0) this.batch = { pendingCount: 0 };
   }
 
+  /** Returns the request that `nextRequest` would return after `skipped` others, if it has arrived and is valid. */
+  peek(skipped: number): RedisRequest | undefined {
+    const at = this.peekedAt + skipped;
+    while (at >= this.peeked.length && !(this.peeked.at(-1) instanceof ProtocolError)) {
+      const parsed = this.tryParse();
+      if (parsed !== undefined) this.peeked = appended(this.peeked, parsed);
+      else if (this.parser.heldBytes > MAX_PEEKED_BYTES || this.readAhead.bytes === 0 || !this.tryParseAhead()) break;
+    }
+    const found = this.peeked[at];
+    return found instanceof ProtocolError ? undefined : found;
+  }
+
+  /** Consumes requests that `peek` has returned. */
+  skip(count: number): void {
+    this.peekedAt += count;
+    // A connection may keep peeking ahead, so consumed requests are dropped once they are the majority.
+    if (2 * this.peekedAt < this.peeked.length) return;
+    this.peeked = this.peekedAt < this.peeked.length ? this.peeked.slice(this.peekedAt) : NO_ITEMS;
+    this.peekedAt = 0;
+  }
+
+  private tryParse(): RedisRequest | ProtocolError | undefined {
+    try {
+      return this.parser.next();
+    } catch (error) {
+      if (error instanceof ProtocolError) return error;
+      throw error;
+    }
+  }
+
+  private takePeeked(): RedisRequest | undefined {
+    const next = this.peeked[this.peekedAt];
+    this.skip(1);
+    if (next instanceof ProtocolError) throw next;
+    return next;
+  }
+
   nextRequest(): RedisRequest | undefined {
     try {
-      const request = this.parser.next();
+      const request = this.peeked.length > 0 ? this.takePeeked() : this.parser.next();
       if (request !== undefined) return request;
       if (this.parser.heldBytes > LIMITS.maxClientMessageBytes && this.client.authContext.needsLogin)
         throw new ProtocolError('too big request before authentication');

@@ -105,7 +105,9 @@ export class ConnectionOutput {
     if (socket.destroyed || !socket.writable) return done.forEach(({ reply }) => releaseRedisReply(reply ?? null));
     if (socket.writableLength === 0) this.pushes.heldBytes = 0;
     const { output } = this.shared;
-    for (const { reply = null, protocol, isSuppressed } of done) {
+    let replies = 0;
+    for (const { reply = null, protocol, isSuppressed, count } of done) {
+      replies += count;
       if (isSuppressed) releaseRedisReply(reply);
       else writeReply(output, reply, protocol);
     }
@@ -113,7 +115,7 @@ export class ConnectionOutput {
     this.directBytes += output.directBytes;
     this.account();
     this.client.stats.outputBytes += bytes;
-    this.typicalReplyBytes = Math.max(bytes / ready, this.typicalReplyBytes * 0.9);
+    this.typicalReplyBytes = Math.max(bytes / replies, this.typicalReplyBytes * 0.9);
     for (const { reply = null, onSent } of done) onSent?.(reply);
   }
 

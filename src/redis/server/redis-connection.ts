@@ -25,7 +25,9 @@ import { admitCommand } from './admit-command.js';
 import { ConnectionInput } from './connection-input.js';
 import { ConnectionOutput, type SharedOutputState } from './connection-output.js';
 import { findCommand } from './find-command.js';
+import { gatherSets, mayGatherSets } from './gather-sets.js';
 import { ReplySlot } from './reply-slot.js';
+import { SetRun } from './set-run.js';
 
 /** The state that a node's connections share. */
 export interface SharedConnectionState extends SharedOutputState {
@@ -57,6 +59,8 @@ export class RedisConnection implements ClientConnection {
   /** Set while the requests of a client that has reset its connection are still being executed. */
   private isOrphaned = false;
   private waitsForTurn = false;
+  /** The number of next requests that are known to be too few for a run. */
+  private ungathered = 0;
   /** Set once this node has begun to close the connection. */
   private isShutDown = false;
 
@@ -235,7 +239,8 @@ export class RedisConnection implements ClientConnection {
         this.output.flushSoon();
         if (!this.mayDispatch) return false;
       }
-      if (this.input.parser.unreadBytes > 0 && !clientWork.hasTime((this.client.askedAtMs = performance.now()))) {
+      const isParsing = this.input.parser.unreadBytes + this.input.peeked.length > 0;
+      if (isParsing && !clientWork.hasTime((this.client.askedAtMs = performance.now()))) {
         this.awaitTurn();
         return false;
       }
@@ -244,6 +249,8 @@ export class RedisConnection implements ClientConnection {
         if (this.input.readAhead.bytes > 0 && this.input.tryParseAhead()) continue;
         break;
       }
+      if (this.ungathered > 0) this.ungathered--;
+      else if (this.input.parser.unreadBytes + this.input.peeked.length > 0 && this.tryBeginRun(request)) continue;
       const at = this.output.slots.length;
       this.begin(request);
       if (this.client.suppressedReplies > 0) this.suppressReply(this.output.slots[at]);
@@ -310,6 +317,46 @@ export class RedisConnection implements ClientConnection {
     if (this.client.isQuitting) this.isClosing = true;
   }
 
+  /** Starts the request together with those that follow it, if they are plain sets (set-run.ts). */
+  private tryBeginRun(first: RedisRequest): boolean {
+    const { client, input, shared } = this;
+    const command = shared.commands.get(first.name);
+    if (command?.fastPath === undefined || !command.flags.includes('write') || !mayGatherSets(client)) return false;
+    const maxCount = Math.min(
+      LIMITS.maxRequestsPerRedisConnection - this.inFlight,
+      LIMITS.maxRedisRequestsInFlight - shared.inProgress,
+    );
+    const { count, groups } = gatherSets(client, command, maxCount, (at) => (at === 0 ? first : input.peek(at - 1)));
+    if (groups === undefined) {
+      this.ungathered = Math.max(0, count - 1);
+      return false;
+    }
+    input.skip(count - 1);
+    input.pipelineLength += count;
+    client.lastCommand = command.name;
+    const slot = new ReplySlot(this, command, input.batch);
+    slot.count = count;
+    slot.words = first.args;
+    slot.database = client.database;
+    slot.precedesPause = true;
+    this.output.slots = appended(this.output.slots, slot);
+    this.inFlight += count;
+    slot.batch.pendingCount++;
+    shared.inProgress += count;
+    this.isHeld = true;
+    new SetRun(this, slot).start(groups);
+    return true;
+  }
+
+  onRunOrdered(): void {
+    this.isHeld = false;
+    if (!this.isDispatching) this.output.resumeLater();
+  }
+
+  onRunFailure(reply: Reply): Reply {
+    return isClusterFailure(reply) ? this.onClusterFailure(reply) : reply;
+  }
+
   private awaitReply(slot: ReplySlot, reply: Promise<Reply | undefined>): void {
     reply.then(
       (answer) => answer !== undefined && this.onReply(slot, answer),
@@ -343,9 +390,9 @@ export class RedisConnection implements ClientConnection {
       this.isHeld = false;
       slot.protocol = this.client.protocol; // HELLO replies in the protocol that it has selected.
     }
-    this.inFlight--;
+    this.inFlight -= slot.count;
     slot.batch.pendingCount--;
-    this.shared.inProgress--;
+    this.shared.inProgress -= slot.count;
     if (this.isClosing && this.inFlight === 0) this.client.departed.delete(this.client);
     this.output.replyTurns?.advance();
     if (this.isDispatching) return;

@@ -3,6 +3,7 @@ import type { Claim } from '../../actors/data/working-memory.js';
 import { EMPTY_BYTES, copyText } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import { finished, ITEMS_PER_SLICE } from '../../base/paced.js';
+import { NO_ITEMS } from '../../base/short-lists.js';
 import { keyIn } from '../../core/store/databases.js';
 import type { RedisClient } from '../client/redis-client.js';
 import type { Command } from '../definition/command.js';
@@ -35,6 +36,9 @@ export class ReplySlot extends CommandRequest {
   words: readonly Buffer[] = NO_ARGS;
   database = 0;
   reply: Reply | undefined;
+  /** The number of commands that it stands for. If there are several, the prefixes of their errors precede the reply. */
+  count = 1;
+  errorCodes: readonly string[] | undefined;
   /** Whether the client wants no reply. */
   isSuppressed = false;
   /** Called when the reply has been written. */
@@ -58,11 +62,11 @@ export class ReplySlot extends CommandRequest {
   record(reply: Reply): void {
     const { command, words } = this;
     const { stats, node, authContext, name } = this.client;
-    const code = isError(reply) ? errorPrefix(reply) : undefined;
-    const ms = stats.onDone(command?.name ?? '', this.startedAtMs, code !== undefined);
+    const codes = this.errorCodes ?? (isError(reply) ? [errorPrefix(reply)] : NO_ITEMS);
+    const ms = stats.onDone(command?.name ?? '', this.startedAtMs, codes.length, this.count);
     const { slowRequests } = node.service.activity;
     this.words = NO_ARGS;
-    if (code !== undefined) stats.onError(code);
+    for (let i = 0; i < codes.length; i++) stats.onError(codes[i]!);
     if (ms < slowRequests.thresholdMs || command === undefined) return;
     const [key] = extractKeys(command, words.slice(1, ITEMS_PER_SLICE));
     slowRequests.add({
@@ -73,7 +77,7 @@ export class ReplySlot extends CommandRequest {
         key === undefined
           ? EMPTY_BYTES
           : keyIn(this.database, key.length > MAX_LOGGED_BYTES ? key.subarray(0, MAX_LOGGED_BYTES) : key),
-      code: code ?? 'OK',
+      code: codes[0] ?? 'OK',
       from: authContext.address,
       clientName: name.length > MAX_LOGGED_BYTES ? copyText(name.slice(0, MAX_LOGGED_BYTES)) : name,
     });

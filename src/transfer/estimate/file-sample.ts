@@ -18,6 +18,7 @@ import { NEWEST_CLUSTER_VERSION } from '../../core/cluster/cluster-version.js';
 import { encodeFields, fieldBytes } from '../../core/store/collections/fields.js';
 import type { DataType } from '../../core/store/data-types.js';
 import { type RdbKey, RdbReader } from '../../redis/rdb/read-rdb.js';
+import type { ShortString } from '../../redis/rdb/short-strings.js';
 import type { ScratchSpace } from '../../redis/scratch/scratch.js';
 import { isFraming } from '../migrate/log-forms.js';
 import { contentOf, mayExceedLimit } from '../records/encoded-records.js';
@@ -25,7 +26,7 @@ import { patchesOf } from '../records/long-strings.js';
 import { storableOf } from '../restore/load-rdb.js';
 import { type Input, sizeOf, visitFiles } from '../restore/redis-files.js';
 import { PrioritySample } from './priority-sample.js';
-import { type DataSample, KEY_COST_BYTES, partOf, SAMPLE_BYTES, type SampledKey } from './sample.js';
+import { type DataSample, KEY_COST_BYTES, partOf, partOfString, SAMPLE_BYTES, type SampledKey } from './sample.js';
 
 const FEATURES = featuresOf(NEWEST_CLUSTER_VERSION);
 /** About what a record's header and index entry add to a key. It only affects the probability of being sampled. */
@@ -182,6 +183,7 @@ export class FileKeys {
     ({ key, bytes }) => key.length + bytes.length + KEY_COST_BYTES,
   );
   private readonly nowMs = Date.now();
+  private offered: ShortString | undefined;
 
   add(entry: RdbKey, savedAtMs: number): void {
     const { leftOut, counts, expired } = this;
@@ -199,4 +201,22 @@ export class FileKeys {
     const size = RECORD_BYTES + key.length + Math.max(value.encodedBytes, value.maxStringBytes);
     this.sample.offer(size, () => ({ key: new Uint8Array(key), hasExpiry: expiresAtMs < Infinity, ...partOf(value) }));
   }
+
+  /** Works like `add` for a key that is to be restored now. It only extends the sample. */
+  addString(string: ShortString): void {
+    if (string.expiresAtMs <= this.nowMs) return;
+    string.moveTo(string.database);
+    this.offered = string;
+    this.sample.offer(
+      RECORD_BYTES + string.keyEnd - string.keyStart + string.valueEnd - string.valueStart,
+      this.copyOffered,
+    );
+  }
+
+  private readonly copyOffered = (): SampledKey => {
+    const { keyBytes, keyStart, keyEnd, valueBytes, valueStart, valueEnd, expiresAtMs } = this.offered!;
+    const value = valueBytes.slice(valueStart, valueEnd);
+    const part = partOfString({ length: value.length, parts: () => [value] });
+    return { key: keyBytes.slice(keyStart, keyEnd), hasExpiry: expiresAtMs < Infinity, ...part };
+  };
 }

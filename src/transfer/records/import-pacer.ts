@@ -9,8 +9,10 @@ import { DcacheError } from '../../base/errors.js';
 import { featuresOf } from '../../base/features.js';
 import { LIMITS } from '../../base/limits.js';
 import { looksCompressible } from '../../core/compression/compressibility.js';
+import { maxBulkBytes } from '../../core/store/bulk-sets.js';
 import { type Field, fieldBytes } from '../../core/store/collections/fields.js';
 import { requestBytes } from '../../core/store/request-sizes.js';
+import type { PackedBulkSet } from '../../core/store/requests.js';
 import { callNode, trainDictionary } from '../../net/grpc/cluster-client.js';
 import type { Dialer } from '../../net/security/dialer.js';
 import type { Ask } from '../../service/ask.js';
@@ -27,7 +29,7 @@ import {
   type SampledKey,
   type ValuePart,
 } from '../estimate/sample.js';
-import { MAX_BULK_BYTES } from './bulk-sets.js';
+import { type BulkOptions, recordsIn } from './bulk-packer.js';
 import type { KvRecord } from './record.js';
 import { isTransient } from './record-writer.js';
 import type { TransferHost } from '../host.js';
@@ -40,8 +42,6 @@ const MIN_UNPACED_TRAINING_BYTES = 4 * 1024 * 1024;
 /** The share of the smallest memory limit that may await compression. */
 const WINDOW_SHARE = 1 / 32;
 const MIN_WINDOW_BYTES = 512 * 1024;
-/** A bulk set is admitted as a whole, so it takes at most this share of the smallest memory limit. */
-const BULK_SHARE = 1 / 1024;
 /** This covers a failover. */
 const MAX_WAIT_MS = 30_000;
 
@@ -50,9 +50,9 @@ function compresses({ nodes }: ClusterReport): boolean {
   return nodes.some(({ up, settings }) => up && settings?.values.compression !== 'off');
 }
 
-export class ImportPacer {
-  /** The size of a bulk set, or 0 if some node does not support them. */
+export class ImportPacer implements BulkOptions {
   readonly maxBulkBytes: number;
+  readonly sharesReplies: boolean;
   private readonly connection: Connection;
   /** The smallest memory limit, or Infinity if the import need not or cannot be paced. */
   private limitBytes: number;
@@ -68,12 +68,13 @@ export class ImportPacer {
     // The given nodes may fail during the import.
     const endpoints = [connection.endpoints, ...running.map(({ clientAddress }) => clientAddress)].join(',');
     this.connection = { ...connection, endpoints };
-    const { clusterTraining, bulkSets } = featuresOf(cluster.clusterVersion);
+    const { clusterTraining, bulkSets, sharedReplies } = featuresOf(cluster.clusterVersion);
     const limitBytes = Math.min(...running.map(({ capBytes }) => capBytes || Infinity));
     const mayTrain = clusterTraining && compresses(cluster);
     this.limitBytes = mayTrain ? limitBytes : Infinity;
     this.trainAtBytes = !mayTrain ? Infinity : this.isActive ? minStoredBytes : MIN_UNPACED_TRAINING_BYTES;
-    this.maxBulkBytes = bulkSets ? Math.min(MAX_BULK_BYTES, BULK_SHARE * limitBytes) : 0;
+    this.maxBulkBytes = bulkSets ? maxBulkBytes(limitBytes) : 0;
+    this.sharesReplies = sharedReplies;
   }
 
   static async open(connection: Connection, host: TransferHost): Promise<ImportPacer> {
@@ -108,17 +109,17 @@ export class ImportPacer {
   }
 
   /** Trains on these records and the stored values, if that is due. */
-  async beforeRecords(records: readonly KvRecord[]): Promise<void> {
+  async beforeRecords(records: readonly KvRecord[], bulks: readonly PackedBulkSet[] = []): Promise<void> {
     if (this.trainAtBytes === Infinity) return;
-    const compressible = records.filter(
-      ({ key, value, fields, large }) =>
-        isStorable(key) && ((fields ?? large) !== undefined || looksCompressible(value)),
-    );
-    const bytes = compressible.reduce((sum, record) => sum + bytesOf(record), 0);
-    this.inputBytes += bytes;
+    const compressible = records.filter(mayShrink);
+    // The first string of a bulk set stands for all.
+    const promising = bulks.filter((bulk) => recordsIn(bulk, 1).some(mayShrink));
+    for (const record of compressible) this.inputBytes += bytesOf(record);
+    for (const { packed } of promising) this.inputBytes += packed.bytes.length;
     if (this.inputBytes < this.trainAtBytes) return;
+    const all = [...compressible, ...promising.flatMap((bulk) => recordsIn(bulk).filter(mayShrink))];
     await this.train(
-      compressible.map((record) => ({ key: record.key, hasExpiry: false, ...partOfRecord(record) })),
+      all.map((record) => ({ key: record.key, hasExpiry: false, ...partOfRecord(record) })),
       this.inputBytes,
     ).catch((error: unknown) => {
       // Without a limit, a user who may not train loses only time: the nodes soon do it themselves.
@@ -177,6 +178,10 @@ const isDenied = (error: unknown): boolean => error instanceof DcacheError && er
 
 /** The write of any other key reports the problem. */
 const isStorable = ({ length }: Uint8Array): boolean => length > 0 && length <= LIMITS.maxKeyBytes;
+
+function mayShrink({ key, value, fields, large }: KvRecord): boolean {
+  return isStorable(key) && ((fields ?? large) !== undefined || looksCompressible(value));
+}
 
 /** The size of a large collection is unknown until it has been read. */
 function bytesOf({ value, fields = [], large }: KvRecord): number {

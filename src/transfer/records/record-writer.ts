@@ -8,18 +8,17 @@ import { LIMITS } from '../../base/limits.js';
 import type { DcacheClient } from '../../client/client.js';
 import { type ClientRequests, requestsOf } from '../../client/hashes.js';
 import { forEachKey, MAX_CONCURRENCY } from '../../client/multi-key.js';
-import { isBulkPart } from '../../core/store/check-request.js';
+import { replyToPart } from '../../core/store/bulk-sets.js';
 import type { Field } from '../../core/store/collections/fields.js';
-import { ALWAYS, NO_EXPIRY, type Lifetime, replacement, type SetRequest } from '../../core/store/requests.js';
+import { ALWAYS, type Lifetime, type PackedBulkSet, replacement } from '../../core/store/requests.js';
 import { STANDARD_LAYOUT } from '../../core/store/segments/layout.js';
 import { longestPatchedKey } from '../../core/store/segments/patches.js';
-import { clampExpiry } from '../../redis/definition/command.js';
 import type { Ask } from '../../service/ask.js';
 import { Retries } from '../retries.js';
-import { type BulkSet, BulkSets } from './bulk-sets.js';
+import { type BulkOptions, BulkPacker, recordsIn } from './bulk-packer.js';
 import { writeLongString } from './long-strings.js';
 import { PartialKeyError, partialKeyWarning } from './partial-keys.js';
-import type { KvRecord, LargeCollection, LargeString } from './record.js';
+import { type KvRecord, type LargeCollection, type LargeString, writtenLifetimeOf } from './record.js';
 import { writeCollection } from './write-collection.js';
 import type { TransferHost } from '../host.js';
 
@@ -45,7 +44,7 @@ export interface WriterOptions {
   /** Whether to write what has expired by the local clock, for a cluster whose expiry is paused. */
   readonly keepsExpired?: boolean | undefined;
   /** See `ImportPacer`. */
-  readonly pacer?: { paced(ask: Ask): Ask; readonly maxBulkBytes: number } | undefined;
+  readonly pacer?: ({ paced(ask: Ask): Ask } & BulkOptions) | undefined;
   /** A longer string is written in parts, which are compressed meanwhile. */
   readonly maxSetBytes?: number | undefined;
   /** Whether the data is known to fit, so that a refusal only means that cleaning or compression lags. */
@@ -61,7 +60,8 @@ export interface WriteCounts {
 export class RecordWriter {
   private readonly requests: ClientRequests;
   private readonly host: WriterOptions['host'];
-  private readonly maxBulkBytes: number;
+  /** Undefined if the cluster takes no bulk sets. */
+  private readonly packer: BulkPacker | undefined;
   private readonly maxSetBytes: number;
   private readonly ask: Ask;
   private readonly retries: Retries;
@@ -73,7 +73,7 @@ export class RecordWriter {
     { host, ttlMs, keepsExpired = false, pacer, maxSetBytes = Infinity, isKnownToFit = false }: WriterOptions = {},
   ) {
     const { ask, timeoutMs } = (this.requests = requestsOf(client));
-    this.maxBulkBytes = pacer?.maxBulkBytes ?? 0;
+    if (pacer !== undefined && pacer.maxBulkBytes > 0) this.packer = new BulkPacker(pacer, this.requests.logOfSlot);
     const paced = pacer?.paced(ask) ?? ask;
     const whileFull = new Retries(2 * timeoutMs, (error) => asDcacheError(error).code === 'STORE_FULL');
     this.ask = isKnownToFit ? (request) => whileFull.run(() => paced(request)) : paced;
@@ -89,24 +89,24 @@ export class RecordWriter {
   }
 
   /** Writes records with distinct keys, and adds each to `counts`. It settles only when no write is in flight. */
-  async writeAll(records: readonly KvRecord[], counts: WriteCounts): Promise<void> {
+  async writeAll(
+    records: readonly KvRecord[],
+    counts: WriteCounts,
+    bulks: readonly PackedBulkSet[] = [],
+  ): Promise<void> {
     const [first] = records;
     // The first reply tells the client the partitions.
-    const startsAlone = this.maxBulkBytes > 0 && records.length > MAX_CONCURRENCY && !this.requests.knowsLogs();
+    const startsAlone = this.packer !== undefined && records.length > MAX_CONCURRENCY && !this.requests.knowsLogs();
     if (first !== undefined && startsAlone) await this.writeEach([first], counts);
-    const bulks = new BulkSets(this.maxBulkBytes);
-    const singles: KvRecord[] = [];
+    const packer = this.requests.knowsLogs() ? this.packer : undefined;
     const nowMs = this.keepsExpired ? 0 : Date.now();
-    const usesBulks = this.maxBulkBytes > 0 && this.requests.knowsLogs();
-    for (const record of startsAlone ? records.slice(1) : records) {
-      const set = usesBulks ? this.bulkPartOf(record, nowMs) : undefined;
-      if (set === undefined) singles.push(record);
-      else bulks.add(this.requests.logOf(set), record, set);
-    }
+    const singles = records
+      .slice(startsAlone ? 1 : 0)
+      .filter((record) => packer === undefined || !packer.tryAddRecord(record, this.ttlMs, nowMs));
     const outcomes = await Promise.allSettled(
-      bulks.all.map(async (bulk) => {
+      [...bulks, ...(packer?.take() ?? [])].map(async (bulk) => {
         const unwritten = await this.writeBulk(bulk);
-        counts.loaded += bulk.records.length - unwritten.length;
+        counts.loaded += bulk.packed.count - unwritten.length;
         singles.push(...unwritten);
       }),
     );
@@ -125,7 +125,7 @@ export class RecordWriter {
     if (endsAtMs <= nowMs) return false;
     const content = large ?? (fields === undefined ? undefined : { fields: () => fields });
     if (content !== undefined && 'fields' in content) return this.writeCollection(record, content, nowMs);
-    const lifetime = this.lifetimeOf(record);
+    const lifetime = writtenLifetimeOf(record, this.ttlMs);
     if (as === undefined) await this.writeString(key, content ?? value, lifetime);
     else await this.retries.run(() => this.ask(replacement(key, value, lifetime, as)));
     return true;
@@ -139,33 +139,21 @@ export class RecordWriter {
     await forEachKey(records, async (record) => ((await this.write(record)) ? counts.loaded++ : counts.expired++));
   }
 
-  private bulkPartOf(record: KvRecord, nowMs: number): SetRequest | undefined {
-    const { key, value, fields, large, as, endsAtMs = Infinity } = record;
-    if ((fields ?? large) !== undefined || endsAtMs <= nowMs) return undefined;
-    const set = replacement(key, value, this.lifetimeOf(record), as);
-    return isBulkPart(set) ? set : undefined;
-  }
-
   /**
    * Returns the records that must be written one by one, because of a refusal. That finds the key at fault, fills the
    * last of the memory, and follows a reshape.
    */
-  private async writeBulk(bulk: BulkSet): Promise<readonly KvRecord[]> {
-    const { records } = bulk;
-    if (records.length === 1) return records;
+  private async writeBulk(bulk: PackedBulkSet): Promise<readonly KvRecord[]> {
+    if (bulk.packed.count === 1) return recordsIn(bulk);
     try {
-      const answer = await this.retries.run(() => this.requests.ask(bulk.toRequest()));
-      const replies = answer.type === 'transaction' ? answer.replies : null;
-      return records.filter((_, i) => replies?.[i]?.type !== 'set');
+      const answer = await this.retries.run(() => this.requests.ask(bulk));
+      const isComplete = answer.type === 'transaction' && answer.replies?.every(({ type }) => type === 'set');
+      if (isComplete === true && replyToPart(answer, bulk.packed.count - 1) !== undefined) return [];
+      return recordsIn(bulk).filter((_, i) => replyToPart(answer, i)?.type !== 'set');
     } catch (error) {
       if (isTransient(error) || asDcacheError(error).outcome !== 'not-done') throw error;
-      return records;
+      return recordsIn(bulk);
     }
-  }
-
-  private lifetimeOf({ endsAtMs, ttlMs = this.ttlMs }: KvRecord): Lifetime {
-    if (endsAtMs !== undefined) return { type: 'until', atMs: clampExpiry(BigInt(Math.floor(endsAtMs))) };
-    return ttlMs === undefined ? NO_EXPIRY : { type: 'ttl', ttlMs };
   }
 
   private writeString(key: Buffer, content: Buffer | LargeString, lifetime: Lifetime): Promise<unknown> {
@@ -184,7 +172,7 @@ export class RecordWriter {
   /** After a failure a partial collection is deleted, or the error says that it remains. */
   private async writeCollection(record: KvRecord, content: LargeCollection, nowMs: number): Promise<boolean> {
     const { key, of } = record;
-    const lifetime = this.lifetimeOf(record);
+    const lifetime = writtenLifetimeOf(record, this.ttlMs);
     const maxChunkBytes = CHUNK_SHARE * this.maxSetBytes;
     const state = { isPartial: false, mayHaveWritten: false };
     const ask: Ask = async (request) => {

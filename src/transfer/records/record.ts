@@ -9,6 +9,8 @@ import type { ItemOrHash } from '../../client/hashes.js';
 import type { Collection } from '../../core/store/collection.js';
 import { fieldBytes, type Field } from '../../core/store/collections/fields.js';
 import { databaseOf, DATABASES, keyIn, nameOf } from '../../core/store/databases.js';
+import { type Lifetime, NO_EXPIRY, type PackedBulkSet } from '../../core/store/requests.js';
+import { clampExpiry } from '../../redis/definition/command.js';
 import { parseValue, TRANSFER_TYPES } from '../types/table.js';
 import {
   type FieldName,
@@ -53,9 +55,18 @@ export interface LargeCollection {
   close?(): void;
 }
 
+/** @param defaultTtlMs For a record without an expiry. */
+export function writtenLifetimeOf({ endsAtMs, ttlMs }: KvRecord, defaultTtlMs: number | undefined): Lifetime {
+  if (endsAtMs !== undefined) return { type: 'until', atMs: clampExpiry(BigInt(Math.floor(endsAtMs))) };
+  const relativeMs = ttlMs ?? defaultTtlMs;
+  return relativeMs === undefined ? NO_EXPIRY : { type: 'ttl', ttlMs: relativeMs };
+}
+
 /** A batch of records that are set together. */
 export interface RecordBatch {
   readonly records: readonly KvRecord[];
+  /** Further strings that the source has packed itself. No other record of the source has one of their keys. */
+  readonly bulks?: readonly PackedBulkSet[] | undefined;
   /** The read position in the source after these records, in the unit of the source's total. */
   readonly position: number;
   /** Whether the source may be read further only once these records are written. */

@@ -28,8 +28,8 @@ export async function setRecords(
   const writer = new RecordWriter(client, options);
   try {
     await writePipelined(batches, {
-      prepare: (records) => options.pacer?.beforeRecords(records),
-      write: (records) => writer.writeAll(records, counts),
+      prepare: (records, bulks) => options.pacer?.beforeRecords(records, bulks),
+      write: (records, bulks) => writer.writeAll(records, counts, bulks),
       onWritten: (position) => progress.update(position, `${counts.loaded} keys`, counts.loaded),
     });
     return counts;

@@ -9,9 +9,9 @@ import type { KvRecord, RecordBatch } from './record.js';
 
 export interface PipelineDeps {
   /** Is called for one batch at a time, before any of it is written. */
-  prepare(records: readonly KvRecord[]): Promise<void> | undefined;
+  prepare(records: readonly KvRecord[], bulks: RecordBatch['bulks']): Promise<void> | undefined;
   /** Writes records with distinct keys, in any order. */
-  write(records: readonly KvRecord[]): Promise<void>;
+  write(records: readonly KvRecord[], bulks: RecordBatch['bulks']): Promise<void>;
   /** Is called in order, once everything up to that position is written. */
   onWritten(position: number): void;
 }
@@ -24,13 +24,13 @@ export async function writePipelined(batches: AsyncIterable<RecordBatch>, deps: 
   let newerKeys: ReadonlyMap<string, KvRecord> = new Map();
   let hasFailed = false;
   try {
-    for await (const { records, position, isBorrowed = false } of batches) {
+    for await (const { records, bulks, position, isBorrowed = false } of batches) {
       const byKey = new Map<string, KvRecord>();
       for (const record of records) byKey.set(toLatin1(record.key), record);
       await (sharesKey(byKey, newerKeys) ? newer : older);
-      await deps.prepare(records);
+      await deps.prepare(records, bulks);
       if (hasFailed) break;
-      const writing = deps.write(byKey.size === records.length ? records : [...byKey.values()]);
+      const writing = deps.write(byKey.size === records.length ? records : [...byKey.values()], bulks);
       writing.catch(() => (hasFailed = true));
       [older, newerKeys] = [newer, byKey];
       newer = both(older, writing).then(() => deps.onWritten(position));

@@ -15,7 +15,6 @@ import type { EncodedValue } from '../../redis/rdb/encoded-value.js';
 import { isBorrowed, type RdbKey, RdbReader } from '../../redis/rdb/read-rdb.js';
 import type { ScratchSpace } from '../../redis/scratch/scratch.js';
 import { fetchCaughtUpReport } from '../../admin/report-source.js';
-import type { MapExpiry } from '../migrate/legacy/rewrite-expiry.js';
 import { Replayer } from '../migrate/replayer.js';
 import { contentOf } from '../records/encoded-records.js';
 import type { ImportPacer } from '../records/import-pacer.js';
@@ -24,17 +23,14 @@ import { type KvRecord, type RecordBatch, withRelativeExpiry } from '../records/
 import type { WriterOptions } from '../records/record-writer.js';
 import { setRecords } from '../records/set-records.js';
 import type { TransferHost } from '../host.js';
+import { type PackOptions, StringPacker } from './pack-strings.js';
 
-export interface LoadOptions extends WriterOptions {
+export interface LoadOptions extends WriterOptions, PackOptions {
   readonly host: TransferHost;
   readonly connection: Connection;
   readonly leftOut: OmissionReport;
   readonly pacer: ImportPacer;
   readonly scratch: ScratchSpace;
-  /** Loads only this database, into database 0. */
-  readonly onlyDatabase?: number | undefined;
-  /** Applied to the expiry times of keys and fields before they are compared with the clock. */
-  readonly mapExpiry?: MapExpiry | undefined;
   readonly onProgress: (bytes: number, keys: number) => void;
 }
 
@@ -76,11 +72,11 @@ export async function loadRdb(input: AsyncIterator<Buffer>, options: LoadOptions
   const features = featuresOf((await fetchCaughtUpReport(connection)).clusterVersion);
   const reader = new RdbReader(features.consumerIndexes, options.scratch, features.largeElements);
   const libraries: Buffer[] = [];
-  async function* batches(): AsyncGenerator<RecordBatch> {
+  async function* batches(strings: StringPacker): AsyncGenerator<RecordBatch> {
     let records: KvRecord[] = [];
     let bytes = 0;
     let start = 0;
-    for await (const entries of reader.readBatches(input)) {
+    for await (const entries of reader.readBatches(input, strings.tryAdd)) {
       const position = reader.offset;
       for (const entry of entries) {
         if (entry.type === 'library') libraries.push(entry.code);
@@ -90,27 +86,27 @@ export async function loadRdb(input: AsyncIterator<Buffer>, options: LoadOptions
         const first = decoding.next();
         // Most keys are decoded in one step, which is not worth a promise.
         const record = first.done === true ? first.value : await inSlices(decoding);
-        if (record === undefined || typeof entry.value === 'string') continue;
+        if (record === undefined || typeof entry.value === 'string' || strings.tryAddRecord(record)) continue;
         const { key, value, fields, large } = record;
         bytes += key.length + value.length + (fields?.reduce((sum, field) => sum + fieldBytes(field), 0) ?? 0);
         if (large !== undefined) bytes += 'length' in large ? large.length : entry.value.encodedBytes;
         records.push(features.extendedRequests ? record : withRelativeExpiry(record));
         const isLent = large !== undefined && isBorrowed(entry);
         if (records.length < BATCH_RECORDS && bytes < BATCH_BYTES && !isLent) continue;
-        yield { records, position, isBorrowed: isLent };
+        yield { records, bulks: strings.take(), position, isBorrowed: isLent };
         [records, bytes, start] = [[], 0, position];
       }
       // A record is a view of its chunk, so the keys that were skipped take memory too.
-      if (position - start < 2 * BATCH_BYTES) continue;
-      yield { records, position };
+      if (position - start < 2 * BATCH_BYTES && !strings.isFull) continue;
+      yield { records, bulks: strings.take(), position };
       [records, bytes, start] = [[], 0, position];
     }
-    yield { records, position: reader.offset };
+    yield { records, bulks: strings.take(), position: reader.offset };
   }
   const counts = await withClient(connection, (client) =>
     setRecords(
       client,
-      batches(),
+      batches(new StringPacker(requestsOf(client), options)),
       {
         update: (bytes, _, keys) => onProgress(bytes, keys),
         stop: () => undefined,

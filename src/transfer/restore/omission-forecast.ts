@@ -22,6 +22,10 @@ export class OmissionForecast {
     this.features = features;
   }
 
+  get hasDatabases(): boolean {
+    return this.features.databases;
+  }
+
   /** Throws if the entry would be loaded, and is corrupt. */
   onEntry(entry: RdbEntry): void {
     const { leftOut } = this;

@@ -14,6 +14,7 @@ import { OmissionReport, type Omission } from '../../base/omission-report.js';
 import { forEachKey } from '../../client/multi-key.js';
 import { DATABASES, keyIn } from '../../core/store/databases.js';
 import { type RdbEntry, RdbReader } from '../../redis/rdb/read-rdb.js';
+import type { OnShortString } from '../../redis/rdb/short-strings.js';
 import type { ScratchSpace } from '../../redis/scratch/scratch.js';
 import type { ClusterReport } from '../../service/reports/cluster-report.js';
 import { fetchCaughtUpReport } from '../../admin/report-source.js';
@@ -135,11 +136,12 @@ const readRdb =
     scratch: ScratchSpace,
     onEntry: (entry: RdbEntry) => void,
     onPosition: (position: number) => void,
+    onShortString?: OnShortString,
     rules?: WriterRules,
   ): Visitor['onRdb'] =>
   async (chunks, position) => {
     const reader = new RdbReader(true, scratch, true);
-    for await (const entries of reader.readBatches(chunks)) {
+    for await (const entries of reader.readBatches(chunks, onShortString)) {
       for (const entry of entries) onEntry(entry);
       onPosition(position + reader.offset);
     }
@@ -167,6 +169,12 @@ async function validate(
           if (entry.type === 'key') keys?.add(entry, Date.now());
         },
         (position) => progress.update(position, 'validating'),
+        (string) => {
+          // An old cluster may lack the other databases.
+          if (string.database > 0 && forecast?.hasDatabases === false) return false;
+          keys?.addString(string);
+          return true;
+        },
         forecast?.rules,
       ),
       onCommands: (commands, position) => {
@@ -215,6 +223,7 @@ function deleteNamedKeys({ files }: Input, { connection, scratch }: RestoreOptio
         scratch,
         () => undefined,
         () => undefined,
+        () => true,
       ),
       onCommands: async (commands) => {
         // The keys of a transaction wait for its EXEC, which a truncated file may lack.

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { withClient } from '../../../src/admin/with-client.js';
 import { OmissionReport } from '../../../src/base/omission-report.js';
+import { slotOf } from '../../../src/base/slots.js';
 import { ShiftedExpiry } from '../../../src/transfer/migrate/legacy/shifted-expiry.js';
 import { Replayer } from '../../../src/transfer/migrate/replayer.js';
 import { Target } from '../../../src/transfer/migrate/target.js';
@@ -397,7 +398,8 @@ test('keys that are evicted meanwhile are counted and named, and fail unless tha
 
 test('a bulk set may span the slots of one partition, and has no effect if it spans partitions', async () => {
   await withClient({ endpoints: cluster.endpoints.join(','), timeout: '10s' }, async (client) => {
-    const { ask, logOf } = requestsOf(client);
+    const { ask, logOfSlot } = requestsOf(client);
+    const logOf = ({ key }: { readonly key: Uint8Array }): number => logOfSlot(slotOf(key));
     const bulkOf = (requests: readonly KeyRequest[]): Promise<unknown> =>
       ask({ type: 'transaction', key: requests[0]!.key, unchanged: [], requests, isBulk: true });
     const sets = Array.from({ length: 200 }, (_, i) =>

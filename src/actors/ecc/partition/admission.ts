@@ -16,7 +16,7 @@ import type { PrimaryPartition } from '../../../core/replication/replica.js';
 import { blockBytesOf } from '../../../core/store/compression/blocks.js';
 import { carriedBytesOf, type MeasureSet } from '../../../core/store/operations/replacements.js';
 import { OVERWRITE_RESERVE_SHARE } from '../../../core/store/reclaim/memory-limiter.js';
-import type { KeyWrite } from '../../../core/store/requests.js';
+import { isBulkSet, type KeyWrite } from '../../../core/store/requests.js';
 import { costOfWrite, type WriteCost } from '../../../core/store/write-cost.js';
 
 /** How long a member's memory report counts as fresh. */
@@ -106,6 +106,8 @@ export class Admission {
     const cost = own.bytes === 0 || extraBytes === 0 ? own : { ...own, bytes: own.bytes + extraBytes };
     const { bytes } = cost;
     if (this.hasSpaceFor(cost, nowMs - firstWaitAtMs)) return 'now';
+    // Its sets are sent again one by one, and then find out what still fits (I157 c).
+    if (isBulkSet(request) && cost.grows && memory.pressure === 'full') return noSpaceForBulkSet();
     if (bytes > this.deps.largestWriteBytes()) {
       return this.refuse(bytes, 'which is more than the limit allows for one value', 'split it over several keys');
     }
@@ -255,6 +257,10 @@ function sampleOf(value: Uint8Array, blockBytes: number): Uint8Array {
   return concatBytes(
     Array.from({ length: SAMPLED_BLOCKS }, (_, i) => value.subarray(i * stride, i * stride + blockBytes)),
   );
+}
+
+function noSpaceForBulkSet(): DcacheError {
+  return new DcacheError('STORE_FULL', 'a node that would hold these values has no free memory under its --max-memory');
 }
 
 function lateGrant(): DcacheError {

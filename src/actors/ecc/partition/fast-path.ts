@@ -14,7 +14,7 @@ import { prepareChange } from '../../../core/store/operations/change-hash.js';
 import { storedExpiry } from '../../../core/store/operations/write-options.js';
 import type { ReadKey } from '../../../core/store/overlay/overlay-key.js';
 import type { KvReply, WriteReply, KeyReply, ReadReply } from '../../../core/store/replies.js';
-import { borrowsValue, type GetRequest, type KeyWrite } from '../../../core/store/requests.js';
+import { borrowsValue, type GetRequest, isBulkSet, type KeyWrite } from '../../../core/store/requests.js';
 import {
   type FastRequest,
   isScripted,
@@ -28,6 +28,7 @@ import type { PendingRequest } from '../../data/pending-request.js';
 import { PIECE_SIZES } from '../../data/piece-sizes.js';
 import { type KeySnapshot, snapshotOf, trySnapshotOfString } from '../../locked-keys/key-snapshots.js';
 import type { Stamp, StampedReader } from '../transactions/optimistic-reads.js';
+import { BulkPath } from './bulk-path.js';
 import { adoptFormats, type PartitionServiceDeps, type Serving, isFenced } from './partition-deps.js';
 import type { SlowPath } from './slow-path.js';
 
@@ -46,6 +47,7 @@ export class FastPath implements StampedReader {
   private readonly primary: PrimaryPartition;
   private readonly service: Serving;
   private readonly slowPath: SlowPath;
+  private readonly bulkPath: BulkPath;
   private nowMs = 0;
   /** The tag of the key that `mayRead` has last admitted. */
   private tag = 0;
@@ -55,6 +57,7 @@ export class FastPath implements StampedReader {
     this.primary = deps.primary;
     this.service = service;
     this.slowPath = slowPath;
+    this.bulkPath = new BulkPath(deps, service, slowPath);
   }
 
   /** Returns whether a read of the key could be answered at once, given the lease. */
@@ -83,7 +86,8 @@ export class FastPath implements StampedReader {
     if (request.type === 'set')
       return this.mayWrite(request) && this.trySet(pending, request, this.deps.clock.timeMs());
     if (request.type === 'change-hash') return this.mayWrite(request) && this.tryChange(pending, request);
-    return isScripted(request) && this.mayWrite(request) && this.tryCommand(pending, request);
+    if (isScripted(request)) return this.mayWrite(request) && this.tryCommand(pending, request);
+    return isBulkSet(request) && this.mayWrite(request) && this.bulkPath.tryExecute(pending, request);
   }
 
   /**

@@ -51,6 +51,8 @@ const GET_HASH = 23;
 const INSPECT_AS_USE = 33;
 /** The kind of a transaction with `isBulk`, from cluster version 14 on. */
 const BULK_SET = 34;
+/** The kind of a bulk set with `sharesReply`, from cluster version 15 on. */
+const BULK_SET_SHARING_REPLY = 35;
 /**
  * Prefixes of a request. The first marks a get that records a miss; the second carries, as text, the miss that a set
  * depends on.
@@ -112,7 +114,8 @@ export function writeRequest(writer: ByteWriter, request: KvRequest): void {
     writer.uint8(GET_HASH).lengthAndBytes(request.key);
     return encodeFieldQuery(writer, request.hash);
   }
-  if (request.type === 'transaction' && request.isBulk === true) writer.uint8(BULK_SET);
+  if (request.type === 'transaction' && request.isBulk === true)
+    writer.uint8(request.sharesReply === true ? BULK_SET_SHARING_REPLY : BULK_SET);
   else writer.uint8(request.type === 'inspect' && request.isUse === true ? INSPECT_AS_USE : REQUEST[request.type]);
   switch (request.type) {
     case 'get':
@@ -157,6 +160,7 @@ export function writeRequest(writer: ByteWriter, request: KvRequest): void {
         writer.lengthAndBytes(key).varint(version);
         writeTime(writer, expiresAtMs);
       }
+      if (request.packed !== undefined) return void writer.varint(request.packed.count).raw(request.packed.bytes);
       writer.varint(request.requests.length);
       for (const part of request.requests) writeRequest(writer, part);
       return;
@@ -291,6 +295,8 @@ function readFields(reader: ByteReader): KvRequest {
       return readTransaction(reader);
     case BULK_SET:
       return { isBulk: true, ...readTransaction(reader) };
+    case BULK_SET_SHARING_REPLY:
+      return { isBulk: true, sharesReply: true, ...readTransaction(reader) };
     case REQUEST.scan: {
       const bits = flags(reader, WITH_VALUES + ONE_PARTITION + WITH_HASHES + MAX_VISITS);
       const prefix = reader.lengthAndBytes();
@@ -353,19 +359,45 @@ function readTransaction(reader: ByteReader): Extract<KvRequest, { readonly type
     const version = reader.varint();
     unchanged.push({ key, version, expiresAtMs: readTime(reader) });
   }
+  const requests = readParts(reader, reader.varint());
+  const key = (requests[0] ?? unchanged[0])?.key;
+  if (key === undefined) throw new MalformedBytes('a transaction names a key');
+  return { type: 'transaction', key, unchanged, requests };
+}
+
+/** Decodes the parts of a transaction. */
+export function readParts(reader: ByteReader, count: number): KeyRequest[] {
   const requests: KeyRequest[] = [];
-  for (let left = reader.varint(); left > 0; left--) {
+  for (let left = count; left > 0; left--) {
     // This is checked first, because deeply nested transactions would overflow the stack.
     const kind = reader.peek();
-    const isNested = kind === REQUEST.transaction || kind === SCRIPTED || kind === BULK_SET;
+    const isNested =
+      kind === REQUEST.transaction || kind === SCRIPTED || kind === BULK_SET || kind === BULK_SET_SHARING_REPLY;
     const part = isNested ? undefined : readFields(reader);
     if (part === undefined || !('key' in part) || part.type === 'transaction')
       throw new MalformedBytes('a transaction is made of requests for keys');
     requests.push(part);
   }
-  const key = (requests[0] ?? unchanged[0])?.key;
-  if (key === undefined) throw new MalformedBytes('a transaction names a key');
-  return { type: 'transaction', key, unchanged, requests };
+  return requests;
+}
+
+/** A key and a value that are ranges of buffers. Its owner may reuse the object. */
+export interface StringRanges {
+  readonly keyBytes: Uint8Array;
+  readonly keyStart: number;
+  readonly keyEnd: number;
+  readonly valueBytes: Uint8Array;
+  readonly valueStart: number;
+  readonly valueEnd: number;
+}
+
+/** Works like `writeRequest` for an unconditional set, without an object or a view for it. */
+export function writePlainSet(writer: ByteWriter, string: StringRanges, lifetime: Lifetime): void {
+  const { keyBytes, keyStart, keyEnd, valueBytes, valueStart, valueEnd } = string;
+  writer.uint8(REQUEST.set).uint8(LIFETIME[lifetime.type]);
+  writer.varint(keyEnd - keyStart).range(keyBytes, keyStart, keyEnd - keyStart);
+  writer.varint(valueEnd - valueStart).range(valueBytes, valueStart, valueEnd - valueStart);
+  writeTimes(writer, lifetime);
 }
 
 /** Reads a byte in which only the bits of `known` may be set. */

@@ -640,6 +640,12 @@ export class SegmentStore {
     this.limiter.settle();
   }
 
+  /** Does the cleaning and expiry that the writes of one atomic step have deferred. */
+  maintainAfter(writes: number, writtenBytes: number): void {
+    this.expirer.step(this.clock, writes * EXPIRY_PER_WRITE_BYTES);
+    this.catchUp((writtenBytes + writes * CHANGE_BYTES) * CLEANING_PER_BYTE);
+  }
+
   /** Does the cleaning and expiry that accompany a change which has written this many bytes. */
   maintain(writtenBytes: number): void {
     this.recentBytes += writtenBytes;

@@ -173,6 +173,7 @@ export class SlabPool {
     }
     const pages = sizeBytes / PAGE_BYTES;
     for (const cut of this.splitRegions) {
+      if (cut.usedPages + pages > cut.used.length) continue;
       const firstPage = findRun(cut.used, pages);
       if (firstPage >= 0) return this.takePages(cut, firstPage, pages);
     }

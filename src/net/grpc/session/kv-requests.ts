@@ -4,6 +4,7 @@ import { ByteWriter } from '../../../base/byte-writer.js';
 import { EMPTY_BYTES } from '../../../base/bytes.js';
 import { DcacheError, invalid } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
+import { partsOf } from '../../../core/store/bulk-sets.js';
 import {
   decodeChange,
   decodeFieldQuery,
@@ -193,7 +194,7 @@ function readLifetimeCondition(wire: WireLifetimeCondition): LifetimeCondition {
   return condition;
 }
 
-function readTransaction({ unchanged, requests, script, bulk }: TransactionRequest): KvRequest {
+function readTransaction({ unchanged, requests, script, bulk, sharesReply }: TransactionRequest): KvRequest {
   const parts = requests.map(({ request, valueBytes, writeId }) => {
     if (valueBytes > 0 || (writeId?.length ?? 0) > 0)
       throw invalid('the requests of a transaction take neither value_bytes nor write_id');
@@ -213,6 +214,7 @@ function readTransaction({ unchanged, requests, script, bulk }: TransactionReque
     requests: parts,
     ...(script && { script }),
     ...(bulk === true && { isBulk: true }),
+    ...(bulk === true && sharesReply === true && { sharesReply }),
   };
 }
 
@@ -293,10 +295,11 @@ function writeFields(request: KvRequest): WireRequest {
       const unchanged = request.unchanged.map(({ key, version, expiresAtMs }) => {
         return { key, version, endsAtMs: expiresAtMs ?? 0 };
       });
-      const requests = request.requests.map((part) => {
+      const requests = partsOf(request).map((part) => {
         return { id: 0, timeoutMs: 0, forwarded: false, request: writeRequest(part), valueBytes: 0 };
       });
-      return { $case: 'transaction', value: { unchanged, requests, script: request.script, bulk: request.isBulk } };
+      const { script, isBulk: bulk, sharesReply } = request;
+      return { $case: 'transaction', value: { unchanged, requests, script, bulk, sharesReply } };
     }
     case 'scan': {
       const { prefix, cursor, limit, withValues, withHashes, withFieldExpiry, withDocuments, partition } = request;

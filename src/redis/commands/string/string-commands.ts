@@ -8,7 +8,7 @@ import type { Keyspace, RequestOfType } from '../../../core/store/keyspace.js';
 import { hexToDecimal, parseDecimal } from '../../../core/store/number-values.js';
 import { isNotNumberError } from '../../../core/store/operations/increment.js';
 import { checkKey } from '../../../core/store/request-checks.js';
-import { ALWAYS, NO_EXPIRY, type KeyRequest } from '../../../core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KeyRequest, replacement } from '../../../core/store/requests.js';
 import type { KvAnswer } from '../../../service/ask.js';
 import type { RedisClient } from '../../client/redis-client.js';
 import {
@@ -80,10 +80,12 @@ const FAST_SET: FastPath = {
 };
 
 /** Builds SETEX or PSETEX. */
-function setWith(option: string, command: string): Handler {
-  return ({ keyspace }, args) => {
-    keyspace.ask({ ...plainSet(arg(args, 0), arg(args, 2)), lifetime: lifetimeOf(option, arg(args, 1), command) });
-    return OK;
+function setWith(option: string, command: string): { readonly handler: Handler; readonly fastPath: FastPath } {
+  const requestOf = (args: readonly Buffer[]): RequestOfType<'set'> =>
+    replacement(arg(args, 0), arg(args, 2), lifetimeOf(option, arg(args, 1), command), undefined);
+  return {
+    handler: ({ keyspace }, args) => okIfApplied(keyspace.ask(requestOf(args))),
+    fastPath: { requestOf, replyTo: okIfApplied },
   };
 }
 
@@ -343,7 +345,7 @@ const ROWS: readonly CommandRow[] = [
     usage: 'key seconds value',
     summary: 'Sets a key with a TTL in seconds',
     isDirect: true,
-    handler: setWith('ex', 'setex'),
+    ...setWith('ex', 'setex'),
   },
   {
     name: 'psetex',
@@ -353,7 +355,7 @@ const ROWS: readonly CommandRow[] = [
     usage: 'key milliseconds value',
     summary: 'Sets a key with a TTL in milliseconds',
     isDirect: true,
-    handler: setWith('px', 'psetex'),
+    ...setWith('px', 'psetex'),
   },
   {
     name: 'getset',

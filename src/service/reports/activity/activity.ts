@@ -69,6 +69,13 @@ export class Activity {
     this.onAnswered(request, ms, 'OK', from);
   }
 
+  /** Records the parts of a bulk set. The slow log gets only the first. */
+  onSets(sets: readonly KvRequest[], code: ErrorCode | 'OK', ms: number, from: string | null): void {
+    const { length } = sets;
+    if (code !== 'OK' && !CLIENT_ERROR_STATUSES.has(ERRORS[code].grpcStatus)) this.failures += length;
+    for (let i = 0; i < length; i++) this.onAnswered(sets[i]!, ms, code, i === 0 ? from : null);
+  }
+
   onGets(hits: number, misses: number): void {
     this.hits += hits;
     this.allHits += hits;

@@ -20,18 +20,19 @@ export class RequestCounts {
   /**
    * @param code A code from the error table, or OK.
    * @param startedAtMs The start time on the performance.now() clock.
+   * @param count The number of requests that were answered together.
    * @returns The request's duration in ms.
    */
-  onAnswered(rpc: string, code: string, startedAtMs: number): number {
+  onAnswered(rpc: string, code: string, startedAtMs: number, count = 1): number {
     const series = this.byRpc.get(rpc) ?? this.open(rpc);
     let answers = series.answers.get(code);
     if (answers === undefined) {
       answers = this.metrics.counter('requests', { rpc, code });
       series.answers.set(code, answers);
     }
-    answers.add();
+    answers.add(count);
     const ms = performance.now() - startedAtMs;
-    series.durations.observe(ms / 1000);
+    for (let i = 0; i < count; i++) series.durations.observe(ms / 1000);
     return ms;
   }
 

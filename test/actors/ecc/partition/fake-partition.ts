@@ -109,6 +109,11 @@ export class FakePartition implements PrimaryPartition {
     return Math.max(this.flushedAt, this.uncommitted.get(tag) ?? 0);
   }
 
+  /** Each change has an entry of its own. */
+  isInOpenEntry(): boolean {
+    return false;
+  }
+
   uncommittedIndexOf(tag: number): number {
     const index = this.lastChangeOf(tag);
     return index > this.commitIndex ? index : 0;

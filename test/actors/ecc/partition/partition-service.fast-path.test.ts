@@ -20,8 +20,9 @@ import { RecordedStore } from '../../../../src/core/replication/recorded-store.j
 import { MemorySumsCache } from '../../../../src/core/replication/resync/memory-sums-cache.js';
 import { SegmentPasses } from '../../../../src/core/replication/resync/segment-passes.js';
 import { TransferPace } from '../../../../src/core/replication/resync/transfer-pace.js';
+import { bulkSetOf } from '../../../../src/core/store/bulk-sets.js';
 import { SipKeyHash } from '../../../../src/core/store/index/key-hash.js';
-import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest, type SetRequest } from '../../../../src/core/store/requests.js';
 import { STANDARD_LAYOUT } from '../../../../src/core/store/segments/layout.js';
 import { PartitionStore } from '../../../../src/core/store/segments/partition-store.js';
 import { SlabPool } from '../../../../src/core/store/segments/slab-pool.js';
@@ -206,4 +207,56 @@ test('the fast and the slow path give the same log, segments and replies', () =>
     { numRuns: runs(120) },
   );
   expect(atOnce).toBeGreaterThan(1_000);
+});
+
+const bulkOf = (...sets: readonly KvRequest[]): KvRequest => bulkSetOf(sets as SetRequest[]);
+const setOf = (name: string, changed?: object): KvRequest => set(name, { key: bytes(name), ...changed });
+
+test('a bulk set has one reply, and shares the open entry unless that has one of its keys (I157)', () => {
+  const led = new Led(false);
+  for (const request of [setOf('a'), bulkOf(setOf('b'), setOf('c')), bulkOf(setOf('d'), setOf('a'))])
+    led.execute(request);
+  led.endIteration();
+  const applied = (version: number): object => ({ type: 'set', applied: true, version, old: null });
+  expect(led.outcomes).toEqual([applied(1), ...[1, 2].map((at) => ({ type: 'transaction', replies: [applied(at)] }))]);
+  expect(led.log).toHaveLength(2);
+});
+
+test('a bulk set leaves what its sets leave one by one (I157)', () => {
+  const until = fc.integer({ min: 999_900, max: 1_001_000 }).map((atMs) => ({ type: 'until', atMs }));
+  const part = fc
+    .tuple(fc.nat(3_000), fc.record({ key, lifetime: fc.oneof(lifetime, until) }))
+    .map(([length, changed]) => set('w'.repeat(length), changed));
+  const steps = fc.array(fc.oneof(step, fc.array(part, { minLength: 2, maxLength: 30 })), {
+    minLength: 20,
+    size: 'max',
+    maxLength: 120,
+  });
+  const readAll = Array.from({ length: 12 }, (_, i) => bytes(`key ${i}`)).flatMap((each): KvRequest[] => [
+    { type: 'get', key: each },
+    { type: 'inspect', key: each },
+  ]);
+  fc.assert(
+    fc.property(steps, (all) => {
+      const [fast, slow, single] = [new Led(false), new Led(true), new Led(false)].map((led, kind) => {
+        for (const each of [...all, 0]) {
+          if (Array.isArray(each)) for (const request of kind === 2 ? each : [bulkOf(...each)]) led.execute(request);
+          else if (typeof each !== 'number') led.execute(each);
+          else {
+            led.endIteration();
+            led.nowMs += each;
+          }
+        }
+        led.outcomes.length = 0;
+        for (const read of readAll) {
+          led.execute(read);
+          led.endIteration();
+        }
+        return led.outcomes.map((outcome) => ({ ...(outcome as object), version: undefined }));
+      });
+      expect(fast).toHaveLength(readAll.length);
+      expect([fast, slow]).toEqual([single, single]);
+    }),
+    { numRuns: runs(100) },
+  );
 });

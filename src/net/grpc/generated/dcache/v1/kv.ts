@@ -263,10 +263,14 @@ export interface TransactionRequest {
     | Script
     | undefined;
   /**
-   * Used by imports, from cluster version 14 on. `requests` are unconditional sets of strings of up to 16 KiB, whose keys
+   * From cluster version 14 on. `requests` are unconditional sets of strings of up to 16 KiB, whose keys
    * need to share only a partition instead of a hash slot.
    */
-  bulk?: boolean | undefined;
+  bulk?:
+    | boolean
+    | undefined;
+  /** With `bulk`, lets the node send one reply that stands for all the sets, if they were all applied. */
+  sharesReply?: boolean | undefined;
 }
 
 /** A script from a client of the Redis port. */
@@ -614,7 +618,11 @@ export interface Topology {
   /** The addresses of the nodes that are excluded as slow. They still serve, but clients should prefer others. */
   excluded: string[];
   /** Whether each value that a transaction of up to 256 steps writes to a key has its own version. */
-  stepVersions?: boolean | undefined;
+  stepVersions?:
+    | boolean
+    | undefined;
+  /** Whether all nodes know `shares_reply`. */
+  sharedReplies?: boolean | undefined;
 }
 
 /** The data port at which a node in ecc mode accepts small requests from other nodes, which is cheaper than a Session. */
@@ -2127,7 +2135,7 @@ export const OverwriteResponse: MessageFns<OverwriteResponse> = {
 };
 
 function createBaseTransactionRequest(): TransactionRequest {
-  return { unchanged: [], requests: [], script: undefined, bulk: undefined };
+  return { unchanged: [], requests: [], script: undefined, bulk: undefined, sharesReply: undefined };
 }
 
 export const TransactionRequest: MessageFns<TransactionRequest> = {
@@ -2143,6 +2151,9 @@ export const TransactionRequest: MessageFns<TransactionRequest> = {
     }
     if (message.bulk !== undefined) {
       writer.uint32(32).bool(message.bulk);
+    }
+    if (message.sharesReply !== undefined) {
+      writer.uint32(40).bool(message.sharesReply);
     }
     return writer;
   },
@@ -2190,6 +2201,14 @@ export const TransactionRequest: MessageFns<TransactionRequest> = {
             }
 
             message.bulk = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.sharesReply = reader.bool();
             continue;
           }
         }
@@ -3994,6 +4013,7 @@ function createBaseTopology(): Topology {
     writeIds: undefined,
     excluded: [],
     stepVersions: undefined,
+    sharedReplies: undefined,
   };
 }
 
@@ -4035,6 +4055,9 @@ export const Topology: MessageFns<Topology> = {
     }
     if (message.stepVersions !== undefined) {
       writer.uint32(128).bool(message.stepVersions);
+    }
+    if (message.sharedReplies !== undefined) {
+      writer.uint32(136).bool(message.sharedReplies);
     }
     return writer;
   },
@@ -4148,6 +4171,14 @@ export const Topology: MessageFns<Topology> = {
             }
 
             message.stepVersions = reader.bool();
+            continue;
+          }
+          case 17: {
+            if (tag !== 136) {
+              break;
+            }
+
+            message.sharedReplies = reader.bool();
             continue;
           }
         }
