@@ -10,10 +10,11 @@ import { createHook } from 'node:async_hooks';
 import { Session } from 'node:inspector/promises';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { ask, encode, startCluster } from './costs-cluster.mjs';
+import { encode, startCluster } from './costs-cluster.mjs';
 
 const WARM_UP = 60;
 const SAMPLES = 12;
+const PIPELINE_DEPTH = 40;
 const SCRIPT = "return redis.call('INCR', KEYS[1])";
 
 const [folder, distFolder = join(import.meta.dirname, '../../dist')] = process.argv.slice(2);
@@ -38,17 +39,27 @@ await session.post('Profiler.startPreciseCoverage', { callCount: true, detailed:
 const { clientWork } = await import(`${dist}/base/scheduling/scheduler.js`);
 clientWork.hasTime = clientWork.hasTime.bind(clientWork, 0);
 
+/** Sends a request, or a pipeline of them, and resolves with the replies. Those of a pipeline must all be OK. */
+function ask(socket, { text, count }, onSent, onReply) {
+  return new Promise((resolve) => {
+    let replies = '';
+    const onData = (data) => {
+      if ((replies += data).length < count * '+OK\r\n'.length && count > 1) return;
+      onReply?.();
+      socket.off('data', onData);
+      resolve(replies);
+    };
+    socket.on('data', onData).write(text, onSent);
+  });
+}
+
 /** Sends a request, and counts the asynchronous resources that are created until its reply. */
-function countResources(socket, words) {
+async function countResources(socket, sent) {
   const counts = { promises: 0, tasks: 0 };
   const hook = createHook({ init: (_, type) => counts[type === 'PROMISE' ? 'promises' : 'tasks']++ });
-  return new Promise((resolve) => {
-    socket.once('data', () => {
-      hook.disable();
-      resolve(counts);
-    });
-    socket.write(encode(words), () => hook.enable());
-  });
+  const [enable, disable] = [() => hook.enable(), () => hook.disable()];
+  await ask(socket, sent, enable, disable);
+  return counts;
 }
 
 function ownBytes({ callFrame, selfSize, children }, isCalledByOwn = false) {
@@ -56,23 +67,23 @@ function ownBytes({ callFrame, selfSize, children }, isCalledByOwn = false) {
   return children.reduce((sum, child) => sum + ownBytes(child, isOwn), isOwn ? selfSize : 0);
 }
 
-async function measure(socket, words) {
+async function measure(socket, sent) {
   heldTimers = [];
   // This request takes the work that the timers have left.
-  await ask(socket, ...words);
-  const resources = await countResources(socket, words);
+  await ask(socket, sent);
+  const resources = await countResources(socket, sent);
   await session.post('Profiler.takePreciseCoverage');
   await session.post('HeapProfiler.startSampling', {
     samplingInterval: 8,
     includeObjectsCollectedByMajorGC: true,
     includeObjectsCollectedByMinorGC: true,
   });
-  const reply = await ask(socket, ...words);
+  const reply = await ask(socket, sent);
   const { profile } = await session.post('HeapProfiler.stopSampling');
   const { result } = await session.post('Profiler.takePreciseCoverage');
   for (const run of heldTimers) run();
   heldTimers = undefined;
-  if (reply.startsWith('-')) throw new Error(reply);
+  if (/^-/m.test(reply)) throw new Error(reply);
   const callsOf = (file, name) =>
     result
       .filter(({ url }) => url.startsWith(`${dist}/${file}`))
@@ -100,14 +111,20 @@ const requests = [
   ]),
   ['ten-key', 'MSET', ...keys.flatMap((key) => [key, 'v'.repeat(100)])],
   ['ten-key', 'MGET', ...keys],
-];
+  ['ten-key', 'DEL', ...keys],
+].map(([kind, ...words]) => [`${kind} ${words[0]}`, { text: encode(words), count: 1 }]);
+// Longer pipelines would fill a segment in every sample.
+for (const [where, tag] of Object.entries(tags)) {
+  const sets = Array.from({ length: PIPELINE_DEPTH }, (_, i) => encode(['SET', `${tag}${i}`, 'v'.repeat(10)]));
+  requests.push([`${where} pipelined SET`, { text: sets.join(''), count: PIPELINE_DEPTH }]);
+}
 const costs = {};
-for (const [kind, ...words] of requests) {
-  const least = (costs[`${kind} ${words[0]}`] = {});
-  for (let i = 0; i < WARM_UP; i++) await ask(socket, ...words);
+for (const [kind, sent] of requests) {
+  const least = (costs[kind] = {});
+  for (let i = 0; i < WARM_UP; i++) await ask(socket, sent);
   for (let i = 0; i < SAMPLES; i++) {
-    for (const [name, count] of Object.entries(await measure(socket, words)))
-      least[name] = Math.min(least[name] ?? Infinity, count);
+    for (const [name, count] of Object.entries(await measure(socket, sent)))
+      least[name] = Math.min(least[name] ?? Infinity, count / sent.count);
   }
 }
 process.stdout.write(JSON.stringify(costs), () => process.exit(0));

@@ -18,7 +18,11 @@ const BOUNDS = {
   'forwarded EVAL': { calls: 2_820, bytes: 60_500, promises: 9, tasks: 0, frames: 4, encodings: 1 },
   // These count transaction messages. The applies of an MSET outlast its reply, so it has a wider margin.
   'ten-key MGET': { calls: 4_650, bytes: 135_000, promises: 72, frames: 8, messages: 4 },
-  'ten-key MSET': { calls: 36_000, bytes: 950_000, messages: 26, requestFrames: 6 },
+  'ten-key MSET': { calls: 28_000, bytes: 730_000, messages: 20, requestFrames: 4.5 },
+  'ten-key DEL': { calls: 26_000, bytes: 750_000, messages: 20, requestFrames: 4.5 },
+  // These are per key.
+  'local pipelined SET': { calls: 420, bytes: 3_300 },
+  'forwarded pipelined SET': { calls: 470, bytes: 4_550 },
 };
 
 /**
@@ -58,11 +62,12 @@ const BACKUP_BOUNDS = {
 
 /**
  * A restore, with the command and the nodes together. Requests and log entries are per 1,000 keys, and the others per byte
- * of the values. `sent` includes the command's requests, except for the first few, which use sessions.
+ * of the values. `sent` includes the command's requests, except for the first few, which use sessions. The command
+ * builds objects for `records` of 1,000 short strings, and its parser takes `allocated` bytes of heap for each.
  */
 const IMPORT_BOUNDS = {
   '4096 bytes': { requests: 28, entries: 35, copied: 20, checksummed: 11, sent: 2.1 },
-  '200 bytes': { requests: 7, entries: 10, copied: 23, checksummed: 12, sent: 2.4 },
+  '200 bytes': { requests: 7, entries: 10, copied: 23, checksummed: 12, sent: 2.4, records: 1, allocated: 125 },
 };
 
 type Costs = Record<string, Record<string, number>>;

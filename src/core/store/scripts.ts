@@ -181,6 +181,8 @@ export interface ScriptEngine {
   openStaged(script: Script, keys: readonly Uint8Array[], waitedMs?: number): StagedProgram;
   /** Returns the name of the program's command, which is one of a fixed set. */
   commandOf(script: Script): string;
+  /** Returns whether the program consists only of MSETs, or also of DELs and UNLINKs. Undefined means any other program. */
+  replacementsOf(script: Script): 'sets' | 'deletes' | undefined;
   /** Stops the staged programs on this node that run a script of this kind, and returns whether there were any. */
   kill(kind: ScriptKind): boolean;
   /** Returns why the text is not a valid script, or undefined if it is. */

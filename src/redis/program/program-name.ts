@@ -1,11 +1,12 @@
 /** Names a program for the work queue and for operators, without decoding all of it. */
 import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
+import { EMPTY_BYTES } from '../../base/bytes.js';
 import { ITEMS_PER_SLICE } from '../../base/paced.js';
 import { LARGE_COMMAND } from '../../base/scheduling/slices.js';
 import type { Script } from '../../core/store/requests.js';
 import { STAGED_TAG } from '../../core/store/staged/staged-program.js';
 import { isCommandList, LazyProgram, textOf } from './program.js';
-import { decodeBatch, LazyBatch } from './program-batch.js';
+import { type BatchedProgram, decodeBatch, LazyBatch } from './program-batch.js';
 
 /** Returns the name of the program's only command if `known` has it, `exec` for other commands, or `eval`. */
 export function programName(script: Script, known: ReadonlyMap<string, unknown>): string {
@@ -25,8 +26,29 @@ export function programName(script: Script, known: ReadonlyMap<string, unknown>)
   }
 }
 
+/** See `ScriptEngine`. */
+export function replacementsOf(script: Script): 'sets' | 'deletes' | undefined {
+  if (script instanceof LazyProgram) return undefined;
+  try {
+    const names = (batchOf(script) ?? [{ script }]).map(({ script: each }) =>
+      each instanceof LazyProgram || !isCommandList(each.program)
+        ? ''
+        : textOf(onlyCommandOf(each.program) ?? EMPTY_BYTES),
+    );
+    if (names.every((name) => name === 'mset')) return 'sets';
+    return names.every((name) => name === 'mset' || name === 'del' || name === 'unlink') ? 'deletes' : undefined;
+  } catch (error) {
+    if (error instanceof MalformedBytes) return undefined; // Its execution reports the error.
+    throw error;
+  }
+}
+
+function batchOf(script: Script): readonly BatchedProgram[] | undefined {
+  return script instanceof LazyBatch ? script.programs : decodeBatch(script.program);
+}
+
 function firstOfBatch(script: Script): Script {
-  return (script instanceof LazyBatch ? script.programs : decodeBatch(script.program))?.[0]?.script ?? script;
+  return batchOf(script)?.[0]?.script ?? script;
 }
 
 /** Returns undefined if there are too many keys to skip. */

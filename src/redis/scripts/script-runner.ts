@@ -25,7 +25,7 @@ import type { Command } from '../definition/command.js';
 import { BranchCache } from '../executor/branch-cache.js';
 import { executeSingle } from '../executor/single-command.js';
 import type { ScriptLimits } from '../lua/machine.js';
-import { programName } from '../program/program-name.js';
+import { programName, replacementsOf } from '../program/program-name.js';
 import { textOf } from '../program/program.js';
 import type { KnownSubscribers } from '../program/published.js';
 import { checkSourceSize, MAX_COMPILED_BYTES, maxSourceBytes } from './compiled-scripts.js';
@@ -120,6 +120,10 @@ export class ScriptRunner implements ScriptEngine, EngineDeps {
 
   commandOf(script: Script): string {
     return programName(script, this.table);
+  }
+
+  replacementsOf(script: Script): 'sets' | 'deletes' | undefined {
+    return replacementsOf(script);
   }
 
   kill(kind: ScriptKind): boolean {

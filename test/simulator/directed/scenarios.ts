@@ -1,5 +1,6 @@
 /** Lists the directed scenarios by name. */
 import { BACKUP_SCENARIOS } from './backup-scenarios.js';
+import { BLIND_SCENARIOS } from './blind-scenarios.js';
 import { churnScenario } from './churn-scenario.js';
 import { CLIENT_ORDER_SCENARIOS } from './client-order-scenarios.js';
 import { COMMIT_SCENARIOS } from './commit-scenarios.js';
@@ -46,6 +47,7 @@ export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
   Object.entries({
     ...LOCK_SCENARIOS,
     ...OPTIMISTIC_SCENARIOS,
+    ...BLIND_SCENARIOS,
     ...COMMIT_SCENARIOS,
     ...EXACTLY_ONCE_SCENARIOS,
     ...CLIENT_ORDER_SCENARIOS,

@@ -18,6 +18,7 @@ import { GRANT_MUTATIONS } from './grant-mutations.mjs';
 import { GRAY_MUTATIONS } from './gray-mutations.mjs';
 import { OVERLOAD_MUTATIONS } from './overload-mutations.mjs';
 import { RANGE_MUTATIONS } from './range-mutations.mjs';
+import { BLIND_MUTATIONS } from './blind-mutations.mjs';
 import { TRANSACTION_MUTATIONS } from './transaction-mutations.mjs';
 import { RETAINED_MUTATIONS } from './retained-mutations.mjs';
 import { NOTICE_MUTATIONS } from './notice-mutations.mjs';
@@ -153,7 +154,7 @@ export const ECC_MUTATIONS = [
     name: 'two-values-of-a-key-in-one-entry',
     breaks: 'a version names one value of a key: a second one begins another entry',
     file: 'src/core/replication/key-versions.ts',
-    find: 'if (this.lastChangeOf(tag) > log.lastIndex + recorder.pieceCount) recorder.cut();',
+    find: 'if (this.isInOpenEntry(tag)) recorder.cut();',
     put: '',
   },
   {
@@ -576,6 +577,7 @@ export const ECC_MUTATIONS = [
   ...KEY_USE_MUTATIONS,
   ...NEAR_MUTATIONS,
   ...TRANSACTION_MUTATIONS,
+  ...BLIND_MUTATIONS,
   ...GRAY_MUTATIONS,
   ...OVERLOAD_MUTATIONS,
   ...RANGE_MUTATIONS,

@@ -111,7 +111,7 @@ export const EXACTLY_ONCE_MUTATIONS = [
     breaks: 'I84: no write takes effect after its resolution',
     scenario: 'a transaction is resolved while it prepares',
     file: 'src/actors/ecc/transactions/participant.ts',
-    find: 'partition.primary.completions.isFenced(each.id)',
+    find: 'this.deps.partition.primary.completions.isFenced(id)',
     put: 'false',
   },
   {

@@ -119,7 +119,7 @@ export class SlowPath {
   maybeDefer(pending: PendingRequest, run: (pending: PendingRequest) => void): boolean {
     const { request } = pending;
     const type = messageTypeOf(request) ?? 'lock';
-    const isUrgent = (type !== 'lock' && type !== 'read') || isRecordRequest(request);
+    const isUrgent = (type !== 'lock' && type !== 'replace' && type !== 'read') || isRecordRequest(request);
     return !isUrgent && !this.service.hasEnded && this.turns.maybeDefer(pending, run);
   }
 
@@ -177,7 +177,7 @@ export class SlowPath {
       );
     if (isFenced(this.deps, pending)) return pending.done(FENCED);
     if (isScripted(original) && this.tryTransaction(pending, original)) return;
-    // I78 f: a reshape may have divided its keys since it was sent, or while it waited.
+    // I157 b: a reshape may have divided its keys since it was sent, or while it waited.
     if (isBulkSet(request) && !request.requests.every(({ key }) => this.scripts.isOwn(key)))
       return pending.failed(new DcacheError('INVALID_ARGUMENT', 'the keys of a bulk set must be in one partition'));
     if (this.locks.maybeDefer(pending, request)) return;

@@ -84,7 +84,7 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
   /** Whether a lock has been held by a transaction of another node. */
   isContended = false;
   protected readonly deps: Deps;
-  private readonly keys = new FetchedKeys();
+  protected readonly keys = new FetchedKeys();
   protected readonly parts = new Map<number, Part>();
   protected readonly home: Part;
   private fetchedBytes = 0;
@@ -192,7 +192,7 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
     if (!this.deps.isWanted()) throw new Conflict();
   }
 
-  private run(requests: readonly ScriptedTransaction[], nowMs: number): Run {
+  protected run(requests: readonly ScriptedTransaction[], nowMs: number): Run {
     const { engine, scheduler } = this.deps;
     const endMs = scheduler.nowMs() + MAX_SHARED_RUN_MS;
     const answers: ScriptReply[] = [];
@@ -234,8 +234,12 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
       await this.lock(home, readsOf.get(home) ?? []);
       readsOf.delete(home);
     }
-    await settleAll([...readsOf].map(([part, reads]) => this.lock(part, reads)));
+    await this.lockAll(readsOf);
     if (this.fetchedBytes > LIMITS.maxCrossPartitionBytes) throw tooLarge('read');
+  }
+
+  protected lockAll(readsOf: ReadonlyMap<Part, readonly KeyRequest[]>): Promise<void> {
+    return settleAll([...readsOf].map(([part, reads]) => this.lock(part, reads)));
   }
 
   protected byPartition<Read extends KeyRequest>(reads: readonly Read[]): Map<Part, Read[]> {
@@ -282,8 +286,9 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
     const request = requestWith(message, reads?.[0]?.key ?? key, reads);
     assert(request.requests.length > 0, 'a message names a key');
     this.checkSize(request, 'effects' in message ? completionBytes(message.effects.completions) : 0);
-    // A write may have to wait for memory.
-    const timeoutMs = request.script.readsOnly ? lockTimeoutMs : LIMITS.defaultRequestTimeoutMs;
+    // A write may have to wait for memory. One that has not found the partition available yet must not keep other locks as long.
+    const timeoutMs =
+      request.script.readsOnly || message.type === 'replace' ? lockTimeoutMs : LIMITS.defaultRequestTimeoutMs;
     const response = await exchange(routes, request, timeoutMs);
     if (response instanceof DcacheError) throw response;
     if (response.verdict !== 'yes') throw new Conflict();
@@ -313,7 +318,7 @@ export function isWritten({ writes, events }: Part): boolean {
   return writes.length + events.length > 0;
 }
 
-function needsIntent(part: Part): boolean {
+export function needsIntent(part: Part): boolean {
   return isWritten(part) || part.completions !== undefined;
 }
 

@@ -5,13 +5,19 @@
  */
 import { assert } from '../../../base/assert.js';
 import { backoffDelayMs } from '../../../base/backoff.js';
-import { toLatin1 } from '../../../base/bytes.js';
+import { EMPTY_BYTES, toLatin1 } from '../../../base/bytes.js';
 import { asDcacheError, type DcacheError, type ErrorCode } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { errorFields } from '../../../base/log.js';
 import { SLOT_COUNT } from '../../../base/slots.js';
 import { completionsOf, FENCED } from '../../../core/store/completions/completions.js';
-import { isLongScript, isStaged, noScripts, type ScriptedTransaction } from '../../../core/store/scripts.js';
+import {
+  isLongScript,
+  isStaged,
+  noScripts,
+  type ScriptReply,
+  type ScriptedTransaction,
+} from '../../../core/store/scripts.js';
 import { KeyReserved } from '../../../core/store/watch/reservations.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import { PIECE_SIZES } from '../../data/piece-sizes.js';
@@ -23,6 +29,7 @@ import { type PartitionServiceDeps, type Serving, isFenced } from '../partition/
 import { AttemptQueue } from './attempt-queue.js';
 import { Attempt, type AttemptDeps } from './attempt.js';
 import type { BatchReads } from './batch-reads.js';
+import { BlindAttempt } from './blind-attempt.js';
 import { BLIND_WRITES, usesAllKeys } from './home-choice.js';
 import type { LockMode } from './messages.js';
 import { MAX_MIXED_REQUESTS, MAX_SHARED_REQUESTS } from './program-queues.js';
@@ -140,7 +147,13 @@ export class Coordinator {
       if (isFenced(this.deps, first.pending)) first.pending.done(FENCED);
       const batch = all.filter(({ pending }) => !pending.settled);
       const startMs = scheduler.nowMs();
-      const next = await this.attempt({ ...first, ageMs }, batch, timeouts, copyHorizonMs(failedMs), claim);
+      const next = await this.attempt(
+        { ...first, ageMs, isFirstTry: tries === 0 },
+        batch,
+        timeouts,
+        copyHorizonMs(failedMs),
+        claim,
+      );
       if (claim !== undefined) transactions.shared.runningBatches--;
       claim?.release();
       failedMs = Math.max(failedMs ?? 0, scheduler.nowMs() - startMs);
@@ -202,7 +215,7 @@ export class Coordinator {
 
   /** @param home The program whose home is this partition. It may have been settled, and left `batch`. */
   private async attempt(
-    home: QueuedProgram & { readonly ageMs: number },
+    home: QueuedProgram & { readonly ageMs: number; readonly isFirstTry: boolean },
     batch: readonly QueuedProgram[],
     timeouts: number,
     horizonMs: number,
@@ -240,26 +253,25 @@ export class Coordinator {
       nextTurn: () => this.nextTurn(batch),
       mayEscalate: this.deps.features().stagedBatches && !isLongScript(request),
     };
-    const attempt = claim === undefined ? new Attempt(deps) : this.stagedAttempt(deps, claim, horizonMs);
+    const blind = deps.isBlind && home.isFirstTry ? this.tryBlindAttempt(deps, batch) : undefined;
+    const attempt = claim === undefined ? (blind ?? new Attempt(deps)) : this.stagedAttempt(deps, claim, horizonMs);
+    const keepsReplies = blind?.findsKeys === true;
     let mayBeCommitted = false;
     let hasPassedGate = false;
     this.running.add(id);
     try {
-      const answers = await attempt.execute(batch.map((queued) => queued.request));
+      const requests = batch.map((queued) => queued.request);
+      let answers = await attempt.execute(requests);
       const isStopped = answers.some((answer) => answer.isStopped);
       if (isStopped && batch.length > 1) return 'separate';
       if (!isStopped && attempt.hasWrites) {
         // The replies are logged too.
         const replyBytes = answers.reduce((sum, { encodedReply }) => sum + encodedReply.length, 0);
         if (batch.length > 1 && replyBytes > MAX_SHARED_BYTES) return 'separate';
-        for (const [
-          i,
-          {
-            pending,
-            request: { key },
-          },
-        ] of batch.entries())
-          attempt.addCompletions(key, completionsOf(pending.writeId, answers[i]!.encodedReply));
+        for (const [i, { pending }] of batch.entries()) {
+          const recorded = keepsReplies ? EMPTY_BYTES : answers[i]!.encodedReply;
+          attempt.addCompletions(requests[i]!.key, completionsOf(pending.writeId, recorded));
+        }
         // Waiting here would keep the locks, which block reads.
         if (gate.isClosed) return 'conflict';
         hasPassedGate = true;
@@ -269,6 +281,7 @@ export class Coordinator {
       if (!isStopped || request.script.readsOnly) await attempt.prepare();
       if (!isStopped && attempt.hasWrites) {
         if (!isWanted()) return 'conflict';
+        if (keepsReplies) keepReplies(batch, (answers = blind.answersAfterVotes(requests)));
         mayBeCommitted = true;
         for (const { pending } of batch) pending.enter('applying');
         await attempt.decide();
@@ -284,6 +297,7 @@ export class Coordinator {
       if (failure?.code === 'INTERNAL') logger.error(errorFields(error), 'a cross-partition transaction failed');
       if (mayBeCommitted && failure !== undefined && failure.outcome !== 'not-done') return failAll(batch, failure);
       mayBeCommitted = false;
+      if (keepsReplies) keepReplies(batch, []);
       for (const { pending } of batch) pending.enter('accepted');
       if (failure === undefined) return 'conflict';
       if (failure.code === 'KEY_LOCKED') return 'locked';
@@ -309,6 +323,17 @@ export class Coordinator {
     }
   }
 
+  /** Returns undefined unless the programs may lock and prepare in one round (I158). */
+  private tryBlindAttempt(deps: AttemptDeps, batch: readonly QueuedProgram[]): BlindAttempt | undefined {
+    // Events depend on what the keys hold.
+    if (!this.deps.features().blindPrepares || this.deps.watch?.wantsEvents === true) return undefined;
+    const kinds = batch.map(({ request }) => deps.engine.replacementsOf(request.script));
+    const findsKeys = kinds.includes('deletes');
+    if (kinds.includes(undefined) || (findsKeys && !batch.every(mayKeepReply))) return undefined;
+    const choice = this.deps.transactions.shared.blindChoice;
+    return choice.takeTurn() ? new BlindAttempt({ ...deps, choice, findsKeys }) : undefined;
+  }
+
   private stagedAttempt(deps: AttemptDeps, claim: ExecutionClaim, horizonMs: number): Attempt {
     const isLimited = this.deps.features().compressedPieces && this.deps.transactions.capacityBytes() < Infinity;
     return new StagedAttempt({
@@ -321,6 +346,19 @@ export class Coordinator {
       claim,
       horizonMs,
     });
+  }
+}
+
+function mayKeepReply({ pending }: QueuedProgram): boolean {
+  return pending.writeId === undefined || pending.attempt?.isOwn === true;
+}
+
+/** Leaves the replies with their issuer, because the records were logged before they were known (I158 c). */
+function keepReplies(batch: readonly QueuedProgram[], answers: readonly ScriptReply[]): void {
+  for (const [i, { pending }] of batch.entries()) {
+    const { attempt } = pending;
+    const encodedReply = answers[i]?.encodedReply;
+    if (attempt !== undefined) attempt.keptReply = encodedReply && completionsOf(attempt.id, encodedReply)[0]?.reply;
   }
 }
 

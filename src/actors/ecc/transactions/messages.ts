@@ -42,6 +42,17 @@ export type Message = { readonly id: string; readonly token: Token } &
     /** Asks for the vote of a partition that is only read, which then releases its locks. */
     | { readonly type: 'validate' }
     | { readonly type: 'prepare'; readonly effects: Effects }
+    /**
+     * Locks and prepares effects that only replace keys, from cluster version 15 on (I158). Its token is that of a first
+     * lock. With `findsKeys`, the vote has a byte for each write, which says whether its key exists.
+     */
+    | {
+        readonly type: 'replace';
+        readonly ageMs: number;
+        readonly homeKey: Uint8Array;
+        readonly findsKeys: boolean;
+        readonly effects: Effects;
+      }
     /** `participants` has one key of each other partition that holds an intent. */
     | { readonly type: 'decide'; readonly effects: Effects; readonly participants: readonly Uint8Array[] }
     /** The token is that of the previous reply, if the commit is repeated. */
@@ -77,6 +88,7 @@ const TYPES = [
   'import',
   'read',
   'confirm',
+  'replace',
 ] as const;
 /** `pending` answers a query for an undecided transaction, and a commit whose entry is not durable yet. */
 const VERDICTS = ['no', 'yes', 'pending'] as const;
@@ -91,10 +103,12 @@ export interface Response {
 
 const SLAB = new ByteSlab();
 const INITIAL_BYTES = 192;
+const SCRATCH = new ByteWriter();
 
 /** Returns whether the request is a message that may be sent again although it may have been executed. */
 export function isIdempotent(request: KvRequest): boolean {
-  return isMessage(request) && messageTypeOf(request) !== 'decide';
+  const type = messageTypeOf(request);
+  return type !== undefined && type !== 'decide' && type !== 'replace';
 }
 
 /** Returns undefined for a request that is no message. */
@@ -112,7 +126,7 @@ export function importTargetOf(request: KvRequest): PartitionName | undefined {
 /** @param reads The inspects and gets of a lock message. The first is for `key`. */
 export function requestWith(message: Message, key: Uint8Array, reads?: readonly KeyRequest[]): ScriptedTransaction {
   const { type, id, token } = message;
-  const writer = new ByteWriter(SLAB.take(INITIAL_BYTES)).uint8(MESSAGE_TAG).uint8(TYPES.indexOf(type));
+  const writer = SCRATCH.uint8(MESSAGE_TAG).uint8(TYPES.indexOf(type));
   writer.lengthAndBytes(fromLatin1(id)).varint(token.epoch).varint(token.serial);
   if (type === 'lock')
     writer
@@ -124,12 +138,14 @@ export function requestWith(message: Message, key: Uint8Array, reads?: readonly 
   if (type === 'rest') writer.varint(message.offset);
   if (type === 'stage') writePlannedPiece(writer, message.piece);
   if (type === 'import') writer.varint(message.target.group).varint(message.target.position).raw(message.batch);
-  if (type === 'prepare' || type === 'decide') writeEffects(writer, message.effects);
+  if (type === 'replace') writer.varint(message.ageMs).lengthAndBytes(message.homeKey).uint8(Number(message.findsKeys));
+  if ('effects' in message) writeEffects(writer, message.effects);
   if (type === 'decide') writeByteStrings(writer, message.participants);
   const script = {
-    program: writer.written(),
+    program: SLAB.copyOf(writer.written()),
     readsOnly: type === 'lock' || type === 'validate' || type === 'rest' || 'keys' in message,
   };
+  writer.reset();
   return { type: 'transaction', key, unchanged: [], requests: reads ?? [{ type: 'inspect', key }], script };
 }
 
@@ -162,6 +178,10 @@ export function decodeMessage(program: Uint8Array): Message {
   if (type === 'import') {
     const target = { group: reader.varint(), position: reader.varint() };
     return { type, id, token, target, batch: reader.raw(reader.remaining) };
+  }
+  if (type === 'replace') {
+    const [ageMs, homeKey, findsKeys] = [reader.varint(), reader.lengthAndBytes(), reader.uint8() === 1];
+    return { type, id, token, ageMs, homeKey, findsKeys, effects: readEffects(reader) };
   }
   if (type === 'prepare') return { type, id, token, effects: readEffects(reader) };
   if (type === 'decide')

@@ -83,6 +83,8 @@ export class Participant {
     if (type === 'commit' || type === 'abort') return this.onOutcome(pending, request, message, lockset, nowMs);
     const isForOtherSlots = token.epoch === 0 && ![0, partition.transactions.partition].includes(token.serial);
     if (isForOtherSlots) return refuse(pending);
+    if (type === 'replace')
+      return lockset === undefined ? this.onReplace(pending, request, message, nowMs) : refuse(pending);
     if (type === 'lock' && token.epoch === 0 && lockset?.intent === undefined)
       return this.onLock(pending, request, message, lockset, nowMs);
     const hasToken = token.epoch === partition.transactions.epoch && token.serial === lockset?.serial;
@@ -97,8 +99,7 @@ export class Participant {
       return this.batchWrites.onStage(pending, request.key, lockset, lockset.batch, message.piece, nowMs);
     }
     const effects = type === 'validate' ? NO_EFFECTS : message.effects;
-    if (effects.completions?.some((each) => partition.primary.completions.isFenced(each.id)) === true)
-      return pending.done(FENCED);
+    if (this.isFenced(effects)) return pending.done(FENCED);
     // A locked key that has expired or been evicted counts as present until the transaction ends. That only matters to
     // a write that needs its old value.
     const keys = lockset.mode === 'mark' ? [...lockset.keys.values()] : keysNeededBy(effects, lockset);
@@ -124,11 +125,7 @@ export class Participant {
     const reads = request.requests;
     if (!steps.hasRecords(pending, request) || locks.delaysLock(pending, message, reads)) return;
     // The owner's clock decides what has expired, and the removal is logged (I2).
-    const expired = reads.filter(
-      (read) =>
-        (store.values.expiringBytes > 0 && store.lookUp(read.key, nowMs) === 'expired') ||
-        decisions.refersToLostData(read),
-    );
+    const expired = reads.filter((read) => this.needsRemoval(read, nowMs));
     if (expired.length > 0 && service.isDraining) return steps.parkForRetry(pending);
     if (expired.length > 0) service.change(() => expired.forEach((read) => decisions.removeIfExpired(read, nowMs)));
     const lockset = held ?? locks.table.open(message);
@@ -164,6 +161,49 @@ export class Participant {
     this.respond(pending, response, 0, true);
   }
 
+  /** Locks and prepares in one step, or leaves nothing behind. It never waits for a key (I158 a). */
+  private onReplace(
+    pending: PendingRequest,
+    request: ScriptedTransaction,
+    { id, ageMs, homeKey, findsKeys, effects }: MessageOf<'replace'>,
+    nowMs: number,
+  ): void {
+    const { partition, steps, locks } = this.deps;
+    const { decisions, holds, watch, scheduler } = partition;
+    const { writes } = effects;
+    if (this.isFenced(effects)) return pending.done(FENCED);
+    const reads = findsKeys ? writes.map(({ key }) => ({ type: 'inspect', key }) as const) : [];
+    if (findsKeys && !steps.hasRecords(pending, { ...request, requests: reads })) return;
+    const keys = [request, ...writes].map(({ key }) => key);
+    const isBusy = (key: Uint8Array): boolean => !locks.isFree(key) || watch?.reservedMs(key) !== undefined;
+    if (keys.some(isBusy) || reads.some((read) => this.needsRemoval(read, nowMs))) return refuse(pending);
+    const vote = beginResponse('yes');
+    for (const read of reads) {
+      const found = decisions.read(read, nowMs);
+      if (found.type !== 'inspect') return refuse(pending);
+      vote.uint8(Number(found.found));
+    }
+    const lockset = locks.table.open({ id, ageMs, mode: 'write', homeKey });
+    lockset.queryAtMs = scheduler.nowMs() + QUERY_AFTER_MS;
+    for (const key of keys) {
+      locks.table.add(lockset, { key, version: 0, expiresAtMs: null, changeIndex: 0 });
+      holds?.onChanged(key);
+    }
+    this.onPrepare(pending, request.key, lockset, effects, nowMs, vote);
+    if (lockset.intent === undefined) locks.table.release(lockset);
+  }
+
+  /** Returns whether the key has expired or is lost, but is still in the index. */
+  private needsRemoval(read: KeyRequest, nowMs: number): boolean {
+    const { primary, decisions } = this.deps.partition;
+    const isExpired = primary.store.values.expiringBytes > 0 && primary.store.lookUp(read.key, nowMs) === 'expired';
+    return isExpired || decisions.refersToLostData(read);
+  }
+
+  private isFenced({ completions }: Effects): boolean {
+    return completions?.some(({ id }) => this.deps.partition.primary.completions.isFenced(id)) === true;
+  }
+
   /** A lock does not prevent expiry, eviction or loss, and a mark prevents nothing. */
   private isUnchanged(
     { mode }: Lockset,
@@ -190,7 +230,14 @@ export class Participant {
     this.respond(pending, beginResponse('yes'), index, false);
   }
 
-  private onPrepare(pending: PendingRequest, key: Uint8Array, lockset: Lockset, effects: Effects, nowMs: number): void {
+  private onPrepare(
+    pending: PendingRequest,
+    key: Uint8Array,
+    lockset: Lockset,
+    effects: Effects,
+    nowMs: number,
+    vote = beginResponse('yes'),
+  ): void {
     const { partition, service } = this.deps;
     const { primary, holds } = partition;
     const { patchedKeys, onPrepare, onCommit, onAbort } = planIntent(effects, lockset.keys);
@@ -210,7 +257,7 @@ export class Participant {
     // The client is answered before the effects are applied, so tracking clients must drop their copies now.
     if (service.keyEvents.isWanted) for (const written of effects.writes) service.keyEvents.onChanged(written.key);
     holds?.invalidationsOf(locked);
-    this.respond(pending, beginResponse('yes'), index, true);
+    this.respond(pending, vote, index, true);
   }
 
   private onDecide(

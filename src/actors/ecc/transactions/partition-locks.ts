@@ -96,6 +96,11 @@ export class PartitionLocks {
     return this.delayedScans.length > 0;
   }
 
+  /** Returns whether a new lockset may take the key without waiting or wounding. */
+  isFree(key: Uint8Array): boolean {
+    return !this.blocks(key, false) && !this.isBusy(key);
+  }
+
   /** Returns whether the lockset may take the key without waiting or wounding. */
   isFreeFor(lockset: Lockset, key: Uint8Array): boolean {
     return (this.table.blockerOf(key, false) ?? lockset) === lockset && !this.isBusy(key);

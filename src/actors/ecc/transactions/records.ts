@@ -6,7 +6,7 @@
  */
 import { readByteStrings, ByteReader } from '../../../base/byte-reader.js';
 import { writeByteStrings, ByteWriter } from '../../../base/byte-writer.js';
-import { toLatin1 } from '../../../base/bytes.js';
+import { ByteSlab, toLatin1 } from '../../../base/bytes.js';
 import { type Effects, NO_EFFECTS, readEffects, writeEffects } from '../../../core/store/log/effects.js';
 import type { KeyRequest, SeenKey } from '../../../core/store/requests.js';
 import { restoreTtl, SuspendedTtls, suspendTtl } from '../../../core/store/staged/suspended-ttls.js';
@@ -26,8 +26,12 @@ export interface CommitRecord {
   readonly participants: readonly Uint8Array[];
 }
 
+const SCRATCH = new ByteWriter();
+/** A note copies its bytes, so these are short-lived. */
+const SLAB = new ByteSlab();
+
 export function encodeRecord(record: Intent | CommitRecord): Uint8Array {
-  const writer = new ByteWriter().uint8(record.type === 'intent' ? 0 : 1);
+  const writer = SCRATCH.uint8(record.type === 'intent' ? 0 : 1);
   if (record.type === 'commit') writeByteStrings(writer, record.participants);
   else {
     writeByteStrings(writer.lengthAndBytes(record.homeKey), record.keys);
@@ -35,7 +39,9 @@ export function encodeRecord(record: Intent | CommitRecord): Uint8Array {
     writeEffects(writer, record.onCommit);
     writeEffects(writer, record.onAbort);
   }
-  return writer.finish();
+  const bytes = SLAB.copyOf(writer.written());
+  writer.reset();
+  return bytes;
 }
 
 /** Decodes a record into views of `bytes`. */

@@ -12,6 +12,7 @@ import type { WorkingMemory } from '../../data/working-memory.js';
 import type { TransactionGate } from '../../snapshots/transaction-gate.js';
 import { AttemptQueue } from './attempt-queue.js';
 import type { PartitionDemand } from './batch-memory.js';
+import { BlindChoice } from './blind-choice.js';
 import { DerivedKeys } from './derived-keys.js';
 import { HomeChoice } from './home-choice.js';
 import { decodeResponse, type LockMode, type Response, beginResponse, type MessageOf } from './messages.js';
@@ -62,6 +63,7 @@ export class CoordinatorState {
   readonly wide = new AttemptQueue(4);
   readonly derivedKeys = new DerivedKeys();
   readonly homes = new HomeChoice();
+  readonly blindChoice = new BlindChoice();
   /** Answers a round of an optimistic read. The router sets it. */
   respondToRead = (_: MessageOf<'read' | 'confirm'>): ByteWriter => beginResponse('no');
   /** The number of attempts of staged batches in progress. */

@@ -1,0 +1,77 @@
+/** Lists the bugs to inject into blind attempts (I158) and bulk sets (I157). */
+
+/** @type {readonly import('./mutations.mjs').Mutation[]} */
+export const BLIND_MUTATIONS = [
+  {
+    name: 'blind-passes-lock',
+    breaks: 'I158 a: a participant refuses a locked key',
+    scenario: 'a blind attempt meets the lock of a transaction that has read',
+    file: 'src/actors/ecc/transactions/participant.ts',
+    find: '!locks.isFree(key) || ',
+    put: '',
+  },
+  {
+    name: 'blind-counts-expired-key',
+    breaks: 'I158 a: a participant refuses a key that has expired',
+    scenario: 'a blind DEL meets a key that has just expired',
+    file: 'src/actors/ecc/transactions/participant.ts',
+    find: ' || reads.some((read) => this.needsRemoval(read, nowMs))',
+    put: '',
+  },
+  {
+    name: 'blind-skips-near-caches',
+    breaks: 'I158 a: the vote waits for near caches',
+    scenario: 'a near cache holds a key that a blind attempt replaces',
+    file: 'src/actors/ecc/transactions/participant.ts',
+    find: '      holds?.onChanged(key);\n    }\n    this.onPrepare',
+    put: '    }\n    this.onPrepare',
+  },
+  {
+    name: 'replace-is-repeated',
+    breaks: 'I158 b: a replace message is never sent twice',
+    scenario: 'the primary changes while a replace message is on its way',
+    file: 'src/actors/ecc/transactions/messages.ts',
+    find: " && type !== 'decide' && type !== 'replace'",
+    put: " && type !== 'decide'",
+  },
+  {
+    name: 'blind-reply-is-guessed',
+    breaks: 'I158 c: the reply to a DEL follows the votes',
+    scenario: 'an undisturbed MSET or DEL takes no round of locks',
+    file: 'src/actors/ecc/transactions/blind-attempt.ts',
+    find: 'body.uint8() === 1',
+    put: 'body.uint8() === 2',
+  },
+  {
+    name: 'blind-reply-not-kept',
+    breaks: 'I158 c: the issuer keeps the reply to a DEL',
+    scenario: 'the decision of a blind DEL is in doubt',
+    file: 'src/actors/ecc/transactions/coordinator.ts',
+    find: 'keepReplies(batch, (answers = blind.answersAfterVotes(requests)));',
+    put: 'answers = blind.answersAfterVotes(requests);',
+  },
+  {
+    name: 'bulk-set-passes-lock',
+    breaks: 'I41: a lock stops a bulk set',
+    scenario: 'a bulk set meets a lock',
+    file: 'src/actors/ecc/partition/bulk-path.ts',
+    find: 'slowPath.locks.blocks(key, false)',
+    put: 'false',
+  },
+  {
+    name: 'bulk-set-writes-foreign-keys',
+    breaks: 'I157 b: the primary owns all keys of a bulk set',
+    scenario: 'a bulk set has keys of two partitions',
+    file: 'src/actors/ecc/partition/bulk-path.ts',
+    find: 'transactions.routes.numberOf(key) !== transactions.partition',
+    put: 'false',
+  },
+  {
+    name: 'bulk-set-has-no-record',
+    breaks: 'I157 a: a bulk set has a completion record',
+    scenario: 'the primary fails over under bulk sets',
+    file: 'src/actors/ecc/partition/bulk-path.ts',
+    find: 'primary.recorded(pending.writeId,',
+    put: 'primary.recorded(undefined,',
+  },
+];
