@@ -2,7 +2,10 @@
 import { fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { bulkSetOf } from '../../../src/core/store/bulk-sets.js';
+import { decodeResolution, recordRequest } from '../../../src/core/store/completions/completions.js';
+import type { WriteId } from '../../../src/core/store/completions/write-ids.js';
 import type { KvReply } from '../../../src/core/store/replies.js';
+import { Invalidation } from '../../../src/core/store/watch/invalidations.js';
 import type { SimNode } from '../node.js';
 import { repliesIn } from '../transaction-clients.js';
 import { A, B, C, type Director, programOf, type Scenario, setOf } from './director.js';
@@ -88,13 +91,14 @@ export const BLIND_SCENARIOS: Record<string, Scenario> = {
   },
 
   'a near cache holds a key that a blind attempt replaces': async (sim) => {
-    const copy = sim.plane(sim.primary(C)).holdable(fromLatin1(C));
-    let isRecalled = false;
-    copy?.holds.issueHold({ recall: () => void (isRecalled = true) }, copy.tag);
-    const commit = sim.hold(['commit']);
-    await sim.exec(msetOf(1));
-    sim.expect('I158 a: the vote waits for near caches', isRecalled);
-    await commit.release();
+    const held = `${C}held`;
+    const copy = sim.plane(sim.primary(C)).holdable(fromLatin1(held));
+    const invalidation = new Invalidation();
+    copy?.holds.issueHold({ recall: () => invalidation }, copy.tag);
+    const done = sim.exec(`${msetOf(1)} ${held} 1 ${C}last 1`);
+    sim.expect('I158 a: the vote waits for near caches', await Promise.race([done, sim.pass()]), undefined);
+    invalidation.end();
+    sim.expect('the MSET then succeeds', await done, ['OK']);
   },
 
   'the primary changes while a replace message is on its way': async (sim) => {
@@ -142,6 +146,17 @@ export const BLIND_SCENARIOS: Record<string, Scenario> = {
   'a bulk set has keys of two partitions': async (sim) => {
     const reply = await sim.ask(sim.primary(A), bulkSetOf([setOf(A, '1'), setOf(B, '1')]));
     sim.expect('I157 b: the primary owns all keys', reply instanceof DcacheError && reply.code, 'INVALID_ARGUMENT');
+  },
+
+  'a bulk set is resolved after a failover': async (sim) => {
+    const writeId: WriteId = { stream: 1, sequence: 0, acknowledged: 0, action: 'execute' };
+    const bulk = bulkSetOf([setOf(A, '1'), setOf(`${A}1`, '1')]);
+    const version = versionIn(await sim.ask(sim.primary(A), { ...bulk, writeId }));
+    await sim.failOver(A);
+    const answer = await sim.ask(sim.primary(A), recordRequest('resolve', writeId, bulk.key));
+    const resolution = answer instanceof DcacheError ? undefined : decodeResolution(answer);
+    const recorded = resolution?.type === 'applied' ? versionIn(resolution.reply) : resolution;
+    sim.expect('I157 a: a bulk set has a completion record', recorded, version);
   },
 
   'the primary fails over under bulk sets': underCrashes(A, async (sim, node, round) => {

@@ -23,8 +23,8 @@ export const BLIND_MUTATIONS = [
     breaks: 'I158 a: the vote waits for near caches',
     scenario: 'a near cache holds a key that a blind attempt replaces',
     file: 'src/actors/ecc/transactions/participant.ts',
-    find: '      holds?.onChanged(key);\n    }\n    this.onPrepare',
-    put: '    }\n    this.onPrepare',
+    find: 'holds?.invalidationsOf(locked);',
+    put: '',
   },
   {
     name: 'replace-is-repeated',
@@ -69,7 +69,7 @@ export const BLIND_MUTATIONS = [
   {
     name: 'bulk-set-has-no-record',
     breaks: 'I157 a: a bulk set has a completion record',
-    scenario: 'the primary fails over under bulk sets',
+    scenario: 'a bulk set is resolved after a failover',
     file: 'src/actors/ecc/partition/bulk-path.ts',
     find: 'primary.recorded(pending.writeId,',
     put: 'primary.recorded(undefined,',

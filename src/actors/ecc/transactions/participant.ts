@@ -169,7 +169,7 @@ export class Participant {
     nowMs: number,
   ): void {
     const { partition, steps, locks } = this.deps;
-    const { decisions, holds, watch, scheduler } = partition;
+    const { decisions, watch, scheduler } = partition;
     const { writes } = effects;
     if (this.isFenced(effects)) return pending.done(FENCED);
     const reads = findsKeys ? writes.map(({ key }) => ({ type: 'inspect', key }) as const) : [];
@@ -185,10 +185,7 @@ export class Participant {
     }
     const lockset = locks.table.open({ id, ageMs, mode: 'write', homeKey });
     lockset.queryAtMs = scheduler.nowMs() + QUERY_AFTER_MS;
-    for (const key of keys) {
-      locks.table.add(lockset, { key, version: 0, expiresAtMs: null, changeIndex: 0 });
-      holds?.onChanged(key);
-    }
+    for (const key of keys) locks.table.add(lockset, { key, version: 0, expiresAtMs: null, changeIndex: 0 });
     this.onPrepare(pending, request.key, lockset, effects, nowMs, vote);
     if (lockset.intent === undefined) locks.table.release(lockset);
   }
