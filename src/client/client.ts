@@ -10,6 +10,7 @@
  */
 import { EMPTY_BYTES } from '../base/bytes.js';
 import { DcacheError } from '../base/errors.js';
+import { LIMITS } from '../base/limits.js';
 import type { RequestOf } from '../core/store/operations/command.js';
 import { ALWAYS, NO_EXPIRY } from '../core/store/requests.js';
 import { textGet } from '../service/text-reads.js';
@@ -367,15 +368,17 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
   ): Promise<number[]> {
     checkCallOptions('mset', options);
     const time = new CallDeadline(options, this.requester.timeoutMs);
+    let isShort = false;
     return submitEach(this.requester, listOf('entries', entries), {
       effect: 'creates',
-      isInWaves: () => this.requester.connections.groupsSets,
+      extendsWave: () => isShort && this.requester.connections.groupsSets,
       keyOf: (entry) => this.keyspace.tryWithPrefix(entry?.[0]),
       submit: async (entry, compound) => {
         if (!isIterable(entry))
           throw new DcacheError('INVALID_ARGUMENT', `an entry is ${kindOf(entry)}; it must be [key, value]`);
         const [key, value] = entry;
         const request = asGrouped(this.setRequest(key, value as V, options));
+        isShort = request.value.length <= LIMITS.borrowedValueBytes;
         return (await time.run((rest) => this.requester.execute(request, rest, compound))).version;
       },
     });

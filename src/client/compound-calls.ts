@@ -14,7 +14,7 @@ import type { Requester } from './requester.js';
 export interface EachKey<Item, Result> {
   readonly effect: CompoundCall['effect'];
   /** See `forEachKey`. */
-  readonly isInWaves?: () => boolean;
+  readonly extendsWave?: () => boolean;
   /** Returns the key with the client's prefix, or undefined for an invalid item, which `submit` refuses. */
   keyOf(item: Item): Key | undefined;
   /** Submits its request before it returns. */
@@ -44,7 +44,7 @@ export function submitEach<Item, Result>(
     byName.delete(name);
   };
   return requester.executeCompound({ effect: each.effect, expedite }, (compound) =>
-    forEachKey(items, (item) => expedited.get(started++) ?? each.submit(item, compound), each.isInWaves),
+    forEachKey(items, (item) => expedited.get(started++) ?? each.submit(item, compound), each.extendsWave),
   );
 }
 

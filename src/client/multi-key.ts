@@ -7,6 +7,8 @@ import { type CallOptions, checkTimeout } from './options.js';
  * The maximum number of in-flight requests per call, so that a call with a million keys does not starve other calls.
  */
 export const MAX_CONCURRENCY = 512;
+/** The most items that start together. That gives each partition of five nodes a few dozen. */
+export const MAX_WAVE = 2_048;
 
 export interface KeyFailure {
   /** The index of the key in the call's argument. */
@@ -39,13 +41,13 @@ export class DcacheBatchError extends DcacheError {
 /**
  * Returns the results in the order of `items`. Waits for all of them, and then rejects with a DcacheBatchError if any
  * failed.
- * @param isInWaves Returns whether items start `MAX_CONCURRENCY` at a time, so that their requests can be grouped. Almost
- *   two waves may then be in flight.
+ * @param extendsWave Returns whether the item that has just started can share a request with further ones. Those then
+ *   start at once, even beyond `MAX_CONCURRENCY`.
  */
 export async function forEachKey<Item, Result>(
   items: readonly Item[],
   work: (item: Item) => Promise<Result>,
-  isInWaves: () => boolean = () => false,
+  extendsWave: () => boolean = () => false,
 ): Promise<Result[]> {
   const results = new Array<Result>(items.length);
   const failures: KeyFailure[] = [];
@@ -64,9 +66,10 @@ export async function forEachKey<Item, Result>(
     };
     const advance = (): void => {
       if (ended === items.length) return resolve();
-      if (started - ended >= MAX_CONCURRENCY) return;
-      const end = Math.min(items.length, (isInWaves() ? started : ended) + MAX_CONCURRENCY);
-      while (started < end) void run(started++);
+      if (started === items.length || started - ended >= MAX_CONCURRENCY) return;
+      const end = Math.min(items.length, started + MAX_WAVE);
+      do void run(started++);
+      while (started < end && (started - ended < MAX_CONCURRENCY || extendsWave()));
     };
     advance();
   });

@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { DcacheClient } from '../../src/client/client.js';
 import { bufferCodec } from '../../src/client/codec.js';
-import { CallDeadline, forEachKey, MAX_CONCURRENCY } from '../../src/client/multi-key.js';
+import { CallDeadline, forEachKey, MAX_CONCURRENCY, MAX_WAVE } from '../../src/client/multi-key.js';
 import type { CallOptions } from '../../src/client/options.js';
 import { FakeNode, mapAnswers } from '../support/fake-node.js';
 import { MAX_WAIT_MS } from '../support/until.js';
@@ -68,18 +68,19 @@ test('a small value does not retain the others of its batch', async () => {
 
 test.each([
   ['one by one', false, MAX_CONCURRENCY],
-  ['in waves', true, 2 * MAX_CONCURRENCY - 1],
+  ['in waves', true, MAX_CONCURRENCY + MAX_WAVE],
 ])('items that start %s do not wait for a slow one', async (_, isInWaves, maxRunning) => {
+  const keys = Array.from({ length: 5 * MAX_WAVE }, (_key, i) => `key ${i}`);
   let release = (): void => undefined;
   const slow = new Promise<void>((resolve) => (release = resolve));
   let [running, most] = [0, 0];
   const work = async (key: string): Promise<string> => {
     most = Math.max(most, ++running);
-    if (key === KEYS.at(-1)) release();
-    await (key === KEYS[0] ? slow : undefined);
+    if (key === keys.at(-1)) release();
+    await (key === keys[0] ? slow : undefined);
     running--;
     return key;
   };
-  expect(await forEachKey(KEYS, work, () => isInWaves)).toEqual(KEYS);
+  expect(await forEachKey(keys, work, () => isInWaves)).toEqual(keys);
   expect(most).toBeLessThanOrEqual(maxRunning);
 });

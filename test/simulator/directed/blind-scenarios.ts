@@ -96,7 +96,7 @@ export const BLIND_SCENARIOS: Record<string, Scenario> = {
     const invalidation = new Invalidation();
     copy?.holds.issueHold({ recall: () => invalidation }, copy.tag);
     const done = sim.exec(`${msetOf(1)} ${held} 1 ${C}last 1`);
-    sim.expect('I158 a: the vote waits for near caches', await Promise.race([done, sim.pass()]), undefined);
+    sim.expect('I158 a: the vote waits for near caches', (await Promise.race([done, sim.pass()])) === undefined);
     invalidation.end();
     sim.expect('the MSET then succeeds', await done, ['OK']);
   },
