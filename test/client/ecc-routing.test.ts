@@ -3,6 +3,7 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { DcacheError } from '../../src/base/errors.js';
 import { partitionOfSlot, slotOf } from '../../src/base/slots.js';
 import { DcacheClient } from '../../src/client/client.js';
+import { isBulkSet, type KvRequest } from '../../src/core/store/requests.js';
 import { FakeNode, mapAnswers } from '../support/fake-node.js';
 import { eccTopology } from '../support/topology.js';
 import { waitFor } from '../support/wait-for.js';
@@ -61,11 +62,14 @@ function primaryOf(key: string, addresses = primaries()): string {
 }
 
 const keysOf = ({ received }: FakeNode): string[] =>
-  received.flatMap((request) => ('key' in request ? [new TextDecoder().decode(request.key)] : []));
+  received
+    .flatMap((request): readonly KvRequest[] => (isBulkSet(request) ? request.requests : [request]))
+    .flatMap((request) => ('key' in request ? [new TextDecoder().decode(request.key)] : []));
 
 test('a request about a key goes straight to the primary of its slot', async () => {
   await client.mset(KEYS.map((key) => [key, 'value']));
-  for (const node of nodes) expect(keysOf(node)).toEqual(KEYS.filter((key) => primaryOf(key) === node.address));
+  for (const node of nodes)
+    expect(keysOf(node).sort()).toEqual(KEYS.filter((key) => primaryOf(key) === node.address).sort());
   expect(await client.mget(KEYS)).toEqual(KEYS.map(() => 'value'));
   expect(nodes.every((node) => keysOf(node).length > 0)).toBe(true);
 });

@@ -2,7 +2,7 @@
 import { DcacheError } from '../../src/base/errors.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import type { KvReply } from '../../src/core/store/replies.js';
-import type { KvRequest } from '../../src/core/store/requests.js';
+import { isBulkSet, type KvRequest, type SetRequest } from '../../src/core/store/requests.js';
 import { ClientServer } from '../../src/net/grpc/client-server.js';
 import type { ScrubRun } from '../../src/service/scrub-run.js';
 import type { Topology } from '../../src/service/topology.js';
@@ -70,6 +70,10 @@ export class FakeNode {
 export function mapAnswers(values = new Map<string, Uint8Array>()): Answer {
   let version = 0;
   return (request) => {
+    if (isBulkSet(request)) {
+      for (const { key, value } of request.requests as SetRequest[]) values.set(Buffer.from(key).toString(), value);
+      return { type: 'transaction', replies: [{ type: 'set', applied: true, version: ++version, old: null }] };
+    }
     switch (request.type) {
       case 'get':
         return { type: 'get', value: values.get(Buffer.from(request.key).toString()) ?? null, version };

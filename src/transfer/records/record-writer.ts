@@ -98,7 +98,7 @@ export class RecordWriter {
     // The first reply tells the client the partitions.
     const startsAlone = this.packer !== undefined && records.length > MAX_CONCURRENCY && !this.requests.knowsLogs();
     if (first !== undefined && startsAlone) await this.writeEach([first], counts);
-    const packer = this.requests.knowsLogs() ? this.packer : undefined;
+    const packer = this.packer !== undefined && this.requests.knowsLogs() ? this.packer : undefined;
     const nowMs = this.keepsExpired ? 0 : Date.now();
     const singles = records
       .slice(startsAlone ? 1 : 0)
