@@ -423,7 +423,7 @@ export class GroupRoles {
       versionFloor: group.versionFloor,
       undone: group.undone,
       hasFormerMembers: group.former !== undefined,
-      hasAbsences: this.absences.isAny,
+      hasUnsyncedNodes: this.absences.isAny || group.joining.length > 0,
       movedBelow: movedBelowIn(group, position),
     };
   }

@@ -20,8 +20,8 @@ export interface PartitionConfiguration {
   readonly undone?: number | undefined;
   /** Whether the map lists former members of the group, in which case nothing new may be committed (I35). */
   readonly hasFormerMembers?: boolean;
-  /** Whether a holder of the group is out of sync. */
-  readonly hasAbsences?: boolean;
+  /** Whether a holder of the group is out of sync, or a newcomer is joining it. */
+  readonly hasUnsyncedNodes?: boolean;
   /** See `PartitionStore.movedBelow`. Defaults to 0. */
   readonly movedBelow?: number;
 }

@@ -96,7 +96,7 @@ export class Primary {
     });
     this.memory = new PrimaryMemory({
       awaitsDiscards: () => this.discards.isPending,
-      hasAbsences: () => this.configuration.hasAbsences === true,
+      hasUnsyncedNodes: () => this.configuration.hasUnsyncedNodes === true,
       memory: deps.memory,
       state,
       releases: this.releases,

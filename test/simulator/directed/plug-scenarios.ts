@@ -2,6 +2,7 @@
 import { assert } from '../../../src/base/assert.js';
 import { FEATURE_VERSIONS } from '../../../src/base/features.js';
 import type { Segment } from '../../../src/core/store/segments/segment.js';
+import { atLeader } from '../administrator.js';
 import { backUp } from './backup-scenarios.js';
 import { faultFreeEcc, withJournals } from './calm-parameters.js';
 import { A, B, type Director, FILLER, type Scenario, setOf } from './director.js';
@@ -188,6 +189,33 @@ export const PLUG_SCENARIOS: Record<string, Scenario> = {
     for (const key of scattered(A)) await set(sim, key, valueOf(key));
     sim.expect('I156 f: an acting primary issues no plug', sim.ecc.counts()['segments plugged'], 0);
   },
+
+  'a primary overwrites while a position moves to a newcomer': [
+    { ...faultFreeEcc({ joiners: { count: 1, as: 'nodes' } }), nodes: 6 },
+    async (sim) => {
+      // The sixth node first takes its share.
+      await sim.pass(3_000);
+      await sim.untilHealthy();
+      await load(sim);
+      const leaving = holder(sim, P);
+      await sim.moveLeadershipFrom(leaving);
+      let hasBegun = false;
+      const resume = delay(sim, 0, ({ type }) => type === 'transfer-kept' && (hasBegun = true));
+      leaving.hasBeenRemoved = true;
+      const removed = atLeader(sim.world, (control) => control.removeNode(leaving.host));
+      await sim.until('the transfer begins', () => hasBegun);
+      sim.expect('all holders stay in sync', [groupOf(sim).inSync.length, groupOf(sim).joining.length], [5, 1]);
+      await expectNoPlug(sim, 'I156 c: a newcomer that lacks segments gets no plug');
+      resume();
+      await removed;
+      await untilPlugged(sim);
+      await expectLoaded(sim, 'nothing is lost');
+      await atLeader(sim.world, (control) => control.expectNode(leaving.host));
+      leaving.crash();
+      leaving.loseDisk();
+      leaving.start();
+    },
+  ],
 
   'a primary overwrites while a learner awaits its segments': async (sim) => {
     await load(sim);

@@ -181,16 +181,24 @@ export const PLUG_MUTATIONS = [
     breaks: 'I156 c: a learner that lacks segments gets no plug',
     scenario: 'a primary overwrites while a learner awaits its segments',
     file: PRIMARY_MEMORY,
-    find: ' && !hasAbsences()',
+    find: ' && !hasUnsyncedNodes()',
     put: '',
+  },
+  {
+    name: 'plug-during-a-move',
+    breaks: 'I156 c: a newcomer that lacks segments gets no plug',
+    scenario: 'a primary overwrites while a position moves to a newcomer',
+    file: 'src/core/replication/group-roles.ts',
+    find: 'this.absences.isAny || group.joining.length > 0',
+    put: 'this.absences.isAny',
   },
   {
     name: 'plug-outdates-retained-shards',
     breaks: 'I156 c: no plug outdates the stripes that a removed member has retained',
     scenario: 'a parity holder replays a plug',
     file: 'src/core/replication/primary.ts',
-    find: 'hasAbsences: () => this.configuration.hasAbsences === true,',
-    put: 'hasAbsences: () => this.configuration.learners.length > 0,',
+    find: 'hasUnsyncedNodes: () => this.configuration.hasUnsyncedNodes === true,',
+    put: 'hasUnsyncedNodes: () => this.configuration.learners.length > 0,',
   },
   {
     name: 'plug-into-a-backup',
@@ -286,8 +294,8 @@ export const PLUG_MUTATIONS = [
     scenario: 'an acting primary overwrites',
     file: PRIMARY_MEMORY,
     // An acting primary stands in for an absent holder, so (c) covers for this rule.
-    find: 'folds === undefined && !hasAbsences()',
-    put: '(folds !== undefined || !hasAbsences())',
+    find: 'folds === undefined && !hasUnsyncedNodes()',
+    put: '(folds !== undefined || !hasUnsyncedNodes())',
   },
   {
     name: 'cached-target-kept',

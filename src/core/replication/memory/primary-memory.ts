@@ -59,7 +59,7 @@ export interface PrimaryMemoryDeps {
   /** Returns whether flushed segments are about to be released without their bytes. */
   readonly awaitsDiscards: () => boolean;
   /** Returns whether a holder of the group is out of sync. */
-  readonly hasAbsences: () => boolean;
+  readonly hasUnsyncedNodes: () => boolean;
 }
 
 export class PrimaryMemory implements SharedMemory {
@@ -285,10 +285,10 @@ export class PrimaryMemory implements SharedMemory {
     return this.deps.awaitsDiscards() && !this.isTight && !this.deps.memory.isShort && !this.isReclaimRequested;
   }
 
-  /** I156 c and f: a group without absences has no learner and no retained copy. */
+  /** I156 c and f: the group must have no learner and no retained copy. */
   get mayPlug(): boolean {
-    const { folds, memory, hasAbsences } = this.deps;
-    return folds === undefined && !hasAbsences() && memory.rules.reusesHoles !== false;
+    const { folds, memory, hasUnsyncedNodes } = this.deps;
+    return folds === undefined && !hasUnsyncedNodes() && memory.rules.reusesHoles !== false;
   }
 
   get mayClean(): boolean {
