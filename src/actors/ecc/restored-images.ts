@@ -126,7 +126,7 @@ export class RestoredImages {
       if (isDropped) {
         this.unused.delete(id);
         // After a restore, the groups to which its keys have moved may lack their own files.
-        this.watchAllGroups(map);
+        this.watchAllGroups(map, id);
       } else if (!isOwn) listener?.onIrreplaceable('they belong to another cluster or node');
       else if (group === undefined)
         listener?.onIrreplaceable(`the cluster's Raft log ends before group ${id} was created`);
@@ -148,8 +148,10 @@ export class RestoredImages {
     this.listener?.onIrreplaceable(reason);
   }
 
-  private watchAllGroups({ groups }: ClusterMap): void {
-    for (const { id } of groups) if (!this.unused.has(id)) this.unused.set(id, { mapIndex: 0 });
+  /** @param droppedId Newer groups than this one began without a loss, and this map may already have their first. */
+  private watchAllGroups({ groups }: ClusterMap, droppedId = Infinity): void {
+    for (const { id } of groups)
+      if (!this.unused.has(id)) this.unused.set(id, { mapIndex: 0, ...(id > droppedId && { lossGeneration: 0 }) });
   }
 
   private watchForLosses(map: ClusterMap, mapIndex: number): void {
