@@ -258,6 +258,8 @@ export const FLUSH_SCENARIOS: Record<string, Scenario> = {
   },
 
   'keys are overwritten while a backup holds the segments of a flush': async (sim) => {
+    // Merges would leave no dead records to clean.
+    await setReuse(sim, 0, 'no');
     await fillAll(sim);
     let isFlushed = false;
     await backUp(sim, async ({ step }) => {

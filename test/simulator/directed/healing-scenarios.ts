@@ -37,6 +37,7 @@ const HEALING_MS = 40_000;
 const BATCH = 20;
 /** The open segments, and the gaps that compaction tolerates. */
 const MAX_GAPS = 4;
+const MIN_LIVE_SHARE = 0.85;
 
 const keyOf = (i: number): string => `key${i}`;
 
@@ -121,7 +122,9 @@ async function compactInVain(sim: Director, healing: HealingCase): Promise<void>
   await sim.until('I131 c: acting primaries compact', () =>
     acting.every(({ replica, position, state: { store } }) => {
       const sealed = store.sealedListings().map(({ number }) => number);
-      return replica.primary(position)?.isActing === true && Math.max(...sealed) <= sealed.length + MAX_GAPS;
+      // A dead segment that is not released leaves no gap in the numbers.
+      const isDense = store.table.liveBytes >= MIN_LIVE_SHARE * store.table.writtenBytes;
+      return replica.primary(position)?.isActing === true && isDense && Math.max(...sealed) <= sealed.length + MAX_GAPS;
     }),
   );
   await sim.ask(sim.leader, { type: 'flush' });

@@ -16,6 +16,7 @@ import {
   P,
   pauseUntilRemoved,
   Q,
+  replicaAt,
   restartEmpty,
   set,
 } from './retained-steps.js';
@@ -254,6 +255,9 @@ export const RETAINED_SCENARIOS: Record<string, Scenario> = {
     async (sim) => {
       await fillAll(sim);
       const resume = await pauseUntilRemoved(sim, P, Q);
+      // Cleaning would also wait for a backlog (I151 b).
+      const { backlog } = replicaAt(sim, 1).state(1)!.log;
+      while (backlog.start !== undefined) backlog.giveUpOldest();
       // These are too few for the writes themselves to clean.
       for (const key of fillerKeys(B).slice(0, 2)) await set(sim, key, FILLER);
       restartEmpty(sim, 0);

@@ -133,7 +133,7 @@ export const RETAINED_MUTATIONS = [
   {
     name: 'cleaning-waits-for-replacement',
     breaks: 'I131 b: a group that awaits room cleans',
-    scenario: 'keys are deleted to make room for the shards of a dead node',
+    scenario: 'the oldest keys of a busy cache are deleted to make room',
     file: 'src/actors/ecc/local-group.ts',
     find: ' && !this.awaitsRoom;',
     put: ';',
