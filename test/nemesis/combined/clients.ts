@@ -15,7 +15,7 @@ import type { Timeline } from '../timeline.js';
 import { FLOOD_CLIENTS, FLOODS, type LooseCall } from './floods.js';
 import type { Exchange, Problem } from './judge.js';
 import type { Memory } from './memory.js';
-import { document, largeValue, type Scenario, SCENARIOS, type Session } from './scenarios.js';
+import { document, largeValue, runKeysOf, type Scenario, SCENARIOS, type Session } from './scenarios.js';
 
 const RECONNECT_MS = 500;
 /** A request hangs if it takes this long, which is several times the longest fault. */
@@ -23,6 +23,8 @@ const HANG_MS = 60_000;
 const LIBRARY_THINK_MS = 400;
 /** One in this many steps of a library client has a reply of 1 MiB. */
 const LARGE_EVERY = 50;
+/** One in this many steps has an `mset`. */
+const MSET_EVERY = 5;
 
 export interface ClientsDeps {
   readonly cluster: SpawnedCluster;
@@ -126,6 +128,14 @@ export class Clients {
         await call(`getAndDelete ${key}`, () => client.getAndDelete(key), value);
         await call(`get ${counter}`, () => client.get(counter), `${n}`);
         if (n % 2 === 0) await call('set ballast', () => memory.rewriteBallast(client), undefined);
+        if (n % MSET_EVERY !== 0) return;
+        const many = runKeysOf(key);
+        await call(
+          `mset ${key}:*`,
+          async () => void (await client.mset(many.map((each) => [each, `${n}`]))),
+          undefined,
+        );
+        await call(`mget ${key}:*`, async () => [...new Set(await client.mget(many))].join(), `${n}`);
       });
     }).finally(() => client.close());
   }

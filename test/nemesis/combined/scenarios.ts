@@ -30,6 +30,8 @@ export interface Scenario {
 export const MIB = 1 << 20;
 /** Two lists of this many documents exceed `maxTransactionBytes`, so their transaction runs as a staged batch. */
 const LARGE_ELEMENTS = 3_000;
+/** Two sets of each of this many keys form bulk sets, since a cluster has fewer partitions (I157). */
+const RUN_KEYS = 100;
 const SCRIPT = `return {redis.call('INCR', KEYS[1]), redis.call('HINCRBY', KEYS[2], 'n', 1)}`;
 
 /** Returns a value that dictionary compression shrinks. */
@@ -40,6 +42,10 @@ export function document(n: number): string {
 
 export function largeValue(n: number): string {
   return noise(n, MIB / 2).toString('hex');
+}
+
+export function runKeysOf(prefix: string): string[] {
+  return Array.from({ length: RUN_KEYS }, (_, i) => `${prefix}:${i}`);
 }
 
 function multi(...calls: Call[]): Call[] {
@@ -57,6 +63,22 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
         [['RPUSH', list, document(number)], i + 1],
       ]);
       return send(...writes, [['GET', counter], `${4 * n}`], [['LPOP', list, 9], numbers.map(document)]);
+    },
+  },
+  // A set that is lost, repeated late, or overtaken by the next command for its key changes what is read.
+  'run-of-sets': {
+    thinkMs: 1_500,
+    step: ({ keys: [prefix], send }, n) => {
+      const keys = runKeysOf(prefix);
+      const setAll = (value: number): Call[] => keys.map((key) => [['SET', key, value], 'OK']);
+      const incremented = keys.filter((_, i) => i % 10 === n % 10);
+      return send(
+        ...setAll(-n),
+        ...setAll(n),
+        ...incremented.map((key): Call => [['INCR', key], n + 1]),
+        [['MGET', ...keys], keys.map((key) => `${incremented.includes(key) ? n + 1 : n}`)],
+        [['DEL', ...keys], keys.length],
+      );
     },
   },
   script: {
