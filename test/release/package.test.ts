@@ -122,7 +122,9 @@ async function startNode(project: Project, redisAddress = 'off'): Promise<string
     '--peers',
     `n1=127.0.0.1:${control}`,
   ];
-  const others = ['--http-listen', 'off', '--redis-listen', redisAddress, '--data-dir', join(project.folder, 'data')];
+  // These default to fixed ports, which other test files use.
+  const unused = ['http', 'redis-cluster', 'sentinel'].flatMap((port) => [`--${port}-listen`, 'off']);
+  const others = [...unused, '--redis-listen', redisAddress, '--data-dir', join(project.folder, 'data')];
   const args = [project.dcache, 'node', 'start', '--mode', 'raft', '--id', 'n1', ...installations, ...others];
   const node = new Child('node', args, { cwd: project.folder });
   nodes.push(node);
@@ -328,7 +330,8 @@ describe('a program that is', () => {
 
   async function embeddingTest(dataDir: string): Promise<string> {
     const [listen, controlListen] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
-    const ports = { listen, controlListen, peers: [`n1=${controlListen}`], httpListen: 'off', redisListen: 'off' };
+    const unused = { httpListen: 'off', redisListen: 'off', redisClusterListen: 'off', sentinelListen: 'off' };
+    const ports = { listen, controlListen, peers: [`n1=${controlListen}`], ...unused };
     const options = { mode: 'raft', id: 'n1', dataDir, logLevel: 'error', ...ports };
     return `
       test('embeds a node', async () => {
