@@ -148,7 +148,10 @@ export class RestoredImages {
     this.listener?.onIrreplaceable(reason);
   }
 
-  /** @param droppedId Newer groups than this one began without a loss, and this map may already have their first. */
+  /**
+   * @param droppedId The group whose files are kept. Groups that were created later are compared with loss generation 0,
+   * because a node that catches up late may see them only after they have lost data.
+   */
   private watchAllGroups({ groups }: ClusterMap, droppedId = Infinity): void {
     for (const { id } of groups)
       if (!this.unused.has(id)) this.unused.set(id, { mapIndex: 0, ...(id > droppedId && { lossGeneration: 0 }) });

@@ -58,7 +58,7 @@ export interface PrimaryMemoryDeps {
   readonly isPrimaryOf: (position: number) => boolean;
   /** Returns whether flushed segments are about to be released without their bytes. */
   readonly awaitsDiscards: () => boolean;
-  /** Returns whether a holder of the group is out of sync. */
+  /** Returns whether a holder of the group is out of sync, or a newcomer is joining it. */
   readonly hasUnsyncedNodes: () => boolean;
 }
 
