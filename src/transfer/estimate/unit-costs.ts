@@ -47,8 +47,8 @@ export const LARGE_NODE_FILL = { share: 0.95, spareBytes: 64 * KIB * KIB } as co
 
 /** The CPU time of an MGET and an MSET of `BATCH_KEYS` small values, and of a short script, in microseconds. */
 export const BATCH_US: Readonly<Record<SystemName, Readonly<Record<'mget' | 'mset' | 'script', number>>>> = {
-  dcache: { mget: 502, mset: 1_220, script: 996 },
-  valkey: { mget: 33, mset: 70, script: 77 },
+  dcache: { mget: 502, mset: 1_348, script: 996 },
+  valkey: { mget: 33, mset: 58, script: 77 },
 };
 /** A server's statistics do not say how many keys an MGET or MSET has. */
 export const BATCH_KEYS = 10;
