@@ -24,6 +24,8 @@ const ELEMENTS = range(300).map((i) => `${1e12 + i}`);
 const PAIRS = ELEMENTS.map((each) => `${each} ${each}`).join(' ');
 const json = (rows: number): string =>
   `{"9":1.0,"1":9007199254740993,"rows":${JSON.stringify(range(rows).map((i) => ({ id: i % 4, name: 'größe' })))}}`;
+/** Returns text that does not compress to a record too small for an override. */
+const digits = (length: number): string => (7n ** 5_000n).toString().slice(0, length);
 
 type Row = readonly [since: string, write: string, read: string];
 
@@ -49,6 +51,11 @@ const rowsOf = (prefix: string): readonly Row[] => [
   ['0.8.0', `JSON.ARRINSERT ${prefix}-spliced $.rows 4000 "inserted"`, `JSON.GET ${prefix}-spliced $.rows[4000]`],
   ['0.8.0', `JSON.DEL ${prefix}-spliced $.rows[1000:3000]`, `JSON.ARRLEN ${prefix}-spliced $.rows`],
   ['0.8.0', `JSON.DEL ${prefix}-spliced $.rows[*].id`, `JSON.GET ${prefix}-spliced $.rows[-1]`],
+  // The appends are stored as a tail, and in ecc mode the TTL as an override.
+  ['0.10.0', `SET ${prefix}-tail ${'t'.repeat(1_000)}`, `STRLEN ${prefix}-tail`],
+  ['0.10.0', `APPEND ${prefix}-tail appended`, `GET ${prefix}-tail`],
+  ['0.10.0', `SET ${prefix}-override ${digits(2_000)}`, `GET ${prefix}-override`],
+  ['0.10.0', `PEXPIREAT ${prefix}-override 4102444800000`, `PEXPIRETIME ${prefix}-override`],
 ];
 
 /** Writes the rows that the release supports, and returns the commands that read them. */
