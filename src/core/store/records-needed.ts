@@ -4,6 +4,9 @@
  * request restarts, because once the key is local its value may turn out to need more. In raft mode no record is ever
  * needed.
  *
+ * Removing a string takes all its fragments. Any request removes a string that has expired or is broken, so every key
+ * passes `neededForRemains`, and the rules for each type of request deal only with values that exist (I159).
+ *
  * Reads are also verified here. Every record that the request will access is checked against what was sealed, and a
  * segment with a corrupt record is dropped, so that the record becomes needed.
  */
@@ -25,8 +28,6 @@ import { RECORD_FRAGMENT, RECORD_COLLECTION_HEAD, RECORD_HEAD, recordBytes, Reco
 import type { SegmentStore } from './segments/segment-store.js';
 import { tailOf } from './segments/tails.js';
 
-/** A string that expires this soon is needed whole, because removing it takes all its records. */
-const EXPIRY_MARGIN_MS = 60_000;
 /** The most splits or merges of one table for which a change decodes buckets. */
 const MAX_RESIZE_STEPS = 64;
 
@@ -34,6 +35,7 @@ const UNKNOWN_TIME = (): number => Infinity;
 const NONE: ReadonlySet<Location> = new Set();
 const NO_FIELDS: FieldQuery = { type: 'fields', names: [] };
 const NO_LOCATIONS: readonly Location[] = [];
+const HEAD = new RecordView();
 
 /**
  * Returns the locations of the needed records that are not local. An empty list means that the request can be decided
@@ -47,17 +49,33 @@ export function recordsNeeded(store: SegmentStore, request: KvRequest, timeMs = 
     case 'flush':
     case 'scan':
       return [];
-    case 'inspect':
-      return listOf(neededFor(store.partition, request.key, false));
     case 'transaction': {
       let needed: Set<Location> | undefined;
-      for (const { key } of request.unchanged) needed = addAll(needed, neededForLifetime(store, key, timeMs));
-      for (const part of request.requests) needed = addAll(needed, neededForPart(store, part, timeMs));
+      for (const { key } of request.unchanged)
+        needed = addAll(needed, neededForKey(store, { type: 'inspect', key }, timeMs));
+      for (const part of request.requests) needed = addAll(needed, neededForKey(store, part, timeMs));
       return listOf(needed ?? NONE);
     }
     default:
-      return listOf(neededForPart(store, request, timeMs));
+      return listOf(neededForKey(store, request, timeMs));
   }
+}
+
+function neededForKey(store: SegmentStore, request: KeyRequest, timeMs: () => number): ReadonlySet<Location> {
+  const needed = neededForValue(store, request, timeMs);
+  return needed.size > 0 ? needed : neededForRemains(store, request.key, timeMs);
+}
+
+/** Returns the fragments of a string that no longer exists. The key's first record must have been verified. */
+function neededForRemains(store: SegmentStore, key: Uint8Array, timeMs: () => number): ReadonlySet<Location> {
+  const { partition, values } = store;
+  if (values.largeValues === 0) return NONE;
+  const tag = partition.keyTag(key);
+  const location = partition.find(tag, key, 0, key.length);
+  if (location === 0 || partition.found.kind !== RECORD_HEAD) return NONE;
+  partition.readAt(location, HEAD);
+  const hasExpired = HEAD.expiresAtMs > 0 && HEAD.expiresAtMs <= store.clockAt(timeMs());
+  return hasExpired || values.isBroken(tag, HEAD) ? neededFor(partition, key, true, false) : NONE;
 }
 
 function addAll(needed: Set<Location> | undefined, more: ReadonlySet<Location>): Set<Location> | undefined {
@@ -69,8 +87,8 @@ function addAll(needed: Set<Location> | undefined, more: ReadonlySet<Location>):
  * Returns the records needed for a range of a large string, whose other pages need be neither local nor verified.
  * Returns undefined if the request needs the whole value.
  */
-function neededForRange(store: SegmentStore, request: KeyRequest, timeMs: () => number): Set<Location> | undefined {
-  const { partition, entry, values } = store;
+function neededForRange(store: SegmentStore, request: KeyRequest): Set<Location> | undefined {
+  const { partition, entry } = store;
   const { key } = request;
   const range = rangeOf(request, pageBytesOf(partition.table.layout));
   if (range === undefined || !partition.verifiesBytes || neededFor(partition, key, false).size > 0) return undefined;
@@ -83,7 +101,7 @@ function neededForRange(store: SegmentStore, request: KeyRequest, timeMs: () => 
   const { layout } = partition.table;
   // The next write of a transaction may rewrite a small string whole.
   if (patch?.isTail === true && valueBytes <= layout.fragmentAboveBytes) return undefined;
-  const extents = !mayExpire(head, timeMs) || values.isWhole(head) ? Extents.of(partition, head) : undefined;
+  const extents = Extents.of(partition, head);
   if (extents === undefined) return undefined;
   const [from, end] = partOf(valueBytes, range);
   const needed = new Set<Location>();
@@ -102,10 +120,6 @@ function neededForRange(store: SegmentStore, request: KeyRequest, timeMs: () => 
   return needed;
 }
 
-function mayExpire({ expiresAtMs }: RecordView, timeMs: () => number): boolean {
-  return expiresAtMs > 0 && expiresAtMs < timeMs() + EXPIRY_MARGIN_MS;
-}
-
 /** Returns the only bytes of a string that a request reads, or undefined if it may read all. */
 function rangeOf(request: KeyRequest, pageBytes: number): ByteRange | undefined {
   if (request.type === 'get') return request.range;
@@ -117,11 +131,13 @@ function rangeOf(request: KeyRequest, pageBytes: number): ByteRange | undefined 
   return { first: Math.max(0, offset - pageBytes), last: offset + removedBytes + pageBytes };
 }
 
-function neededForPart(store: SegmentStore, request: KeyRequest, timeMs: () => number): ReadonlySet<Location> {
+/** Returns the records that the request needs if the key's value exists. They include its first record. */
+function neededForValue(store: SegmentStore, request: KeyRequest, timeMs: () => number): ReadonlySet<Location> {
   const { partition } = store;
+  if (request.type === 'inspect') return neededFor(partition, request.key, false);
   if (request.type === 'expire' && request.returnValue !== true)
     return neededForLifetime(store, request.key, timeMs, request.lifetime);
-  const rangeRecords = neededForRange(store, request, timeMs);
+  const rangeRecords = neededForRange(store, request);
   if (rangeRecords !== undefined) return rangeRecords;
   if (request.type === 'change-hash') {
     const needed = neededForChange(partition, request.key, request.change);
@@ -129,21 +145,20 @@ function neededForPart(store: SegmentStore, request: KeyRequest, timeMs: () => n
   }
   if (request.type === 'get' && request.hash !== undefined)
     return neededForQuery(partition, request.key, isOnlyDescribed(store, request) ? NO_FIELDS : request.hash);
-  const isDescribed = request.type === 'get' && isOnlyDescribed(store, request) && store.entry.mayHaveCompressedPages;
-  if (isDescribed && !mayExpire(partition.found, timeMs)) return NONE;
+  if (request.type === 'get' && isOnlyDescribed(store, request) && store.entry.mayHaveCompressedPages) return NONE;
   const replaces = request.type === 'set' && !request.returnOld;
-  return neededFor(partition, request.key, request.type !== 'inspect', !replaces);
+  return neededFor(partition, request.key, true, !replaces);
 }
 
 /**
- * Returns the records needed to compare a key's version and TTL, or to give it another lifetime. Its first record suffices,
- * unless the value is removed, or gains or loses its TTL under a head without a summary.
+ * Returns the records needed to give a key another lifetime. Its first record suffices, unless that removes the value,
+ * or the value gains or loses its TTL under a head without a summary.
  */
 function neededForLifetime(
   { partition, clockOffsetMs }: SegmentStore,
   key: Uint8Array,
   timeMs: () => number,
-  lifetime: Lifetime = { type: 'keep' },
+  lifetime: Lifetime,
 ): ReadonlySet<Location> {
   const first = neededFor(partition, key, false);
   if (first.size > 0 || (!partition.verifiesBytes && partition.table.droppedCount === 0)) return first;
@@ -153,7 +168,7 @@ function neededForLifetime(
   const isSummarized = fragmentBytesOf(found) !== undefined;
   const now = { timeMs: timeMs(), clockOffsetMs, expiryPause: undefined };
   const afterMs = expiryOf(lifetime, before, now);
-  const isRemoved = Math.min(before.expiresAtMs, afterMs) <= now.timeMs;
+  const isRemoved = afterMs <= now.timeMs;
   const isCounted = !isSummarized && Number.isFinite(before.expiresAtMs) !== Number.isFinite(afterMs);
   return isRemoved || isCounted ? neededFor(partition, key, true, false) : NONE;
 }
