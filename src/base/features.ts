@@ -193,6 +193,11 @@ export const FEATURE_VERSIONS = {
   sharedReplies: 15,
   /** A transaction that only replaces keys may lock and prepare in one message (I158). */
   blindPrepares: 15,
+
+  /** A primary logs the time at which a segment that it has searched for expired keys is due again (I160). */
+  dueTimes: 16,
+  /** A member that is short of memory reports whether cleaning can still free some (I151 a). */
+  deferralReports: 16,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

@@ -42,6 +42,7 @@ export function unknownFeatureIn(messages: readonly DataMessage[], newestVersion
 }
 
 function featuresIn(message: DataMessage): readonly Feature[] {
+  if (message.type === 'append-reply' && message.hasDeferredBytes) return ['deferralReports'];
   if (message.type === 'append-reply') return message.hasRoomForDead ? ['deferredCleaning'] : [];
   if (message.type === 'transfer-offer' || message.type === 'transfer-resume') return ['backlogReplay'];
   if (message.type === 'transfer-verify') return message.digest === undefined ? [] : ['backlogReplay'];
@@ -55,6 +56,7 @@ function featuresIn(message: DataMessage): readonly Feature[] {
       override: () => features.push('expiryOverrides'),
       plug: () => features.push('plugs'),
       drop: () => features.push('plugs'),
+      setDue: () => features.push('dueTimes'),
       // The bytes of a sparse release are assembled outside its entry.
       release: (_number, _checksum, bytes) => bytes.buffer !== entry.buffer && features.push('sparseReleases'),
     });

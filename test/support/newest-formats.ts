@@ -17,6 +17,7 @@ export function withNewestFormats(store: SegmentStore): SegmentStore {
   Object.assign(store.limiter, NEWEST_FORMATS);
   const { partition } = store;
   partition.logsRenewals = partition.logsSparseReleases = partition.logsOverrides = partition.logsPlugs = true;
+  partition.logsDueTimes = true;
   store.evictor.adoptRules();
   return store;
 }

@@ -383,10 +383,10 @@ export class LocalGroups {
 
   private maybeReportMemory(): void {
     const { memory } = this.deps.spec;
-    const { headroomReports, grantReturns, deferredCleaning } = featuresOf(this.groupDeps.clusterVersion());
-    memory.adjustDeferral(deferredCleaning);
-    const lacksHeadroom = !memory.hasHeadroom && headroomReports;
-    const mayHaveSurplus = memory.adjustGrants(grantReturns);
+    const features = featuresOf(this.groupDeps.clusterVersion());
+    memory.adjustDeferral(features);
+    const lacksHeadroom = !memory.hasHeadroom && features.headroomReports;
+    const mayHaveSurplus = memory.adjustGrants(features.grantReturns);
     if (lacksHeadroom === memory.reportsNoHeadroom && !mayHaveSurplus) return;
     memory.reportsNoHeadroom = lacksHeadroom;
     for (const { replica } of this.groups.values()) replica.maybeReportPressure();

@@ -113,6 +113,12 @@ export const CLUSTER_VERSIONS = [
       'bounded scans, flushes of small databases by their tags, short appends, TTL changes in constant time, ' +
       'and in ecc mode TTL changes that write no value, cleaning only when memory is needed, and cheaper pipelines and MSET',
   },
+  {
+    version: 16,
+    release: '0.11.0',
+    enables:
+      'in ecc mode, failovers that rebuild no segments for renewed TTLs, and writes that wait for the cleaning of any member',
+  },
 ] as const satisfies readonly ClusterVersion[];
 
 export interface ClusterVersion {

@@ -92,6 +92,8 @@ export interface AppendReply extends PartitionName {
   readonly lacksHeadroom?: true | undefined;
   /** Set if the node has room for more dead records under its limit (I151). It is sent from cluster version 15 on. */
   readonly hasRoomForDead?: true | undefined;
+  /** Set if the node is short of memory that cleaning can still free (I151 a). It is sent from cluster version 16 on. */
+  readonly hasDeferredBytes?: true | undefined;
   /**
    * The flushed index of a member that journals the partition, at most `index`. It is sent from cluster version 5 on.
    */

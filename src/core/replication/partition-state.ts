@@ -235,6 +235,10 @@ export class EntryApplier implements EntryVisitor {
     if (!this.isAwaited(location)) this.store.override(location, expiresAtMs);
   }
 
+  setDue(number: number, dueMs: number): void {
+    if (!this.hooks.awaited.has(number)) this.store.setDue(number, dueMs);
+  }
+
   seal(number: number, length: number, checksum: number, serial: number): void {
     const isDeferred = this.hooks.defersFold?.(number) === true;
     this.store.seal(number, number, isDeferred ? checksum : undefined);

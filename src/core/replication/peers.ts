@@ -219,6 +219,7 @@ export class PeerProgress {
   pressure: Pressure = 'none';
   hasHeadroom = true;
   hasRoomForDead = false;
+  hasDeferredBytes = false;
   heardAtMs = -Infinity;
   /** The memory to request from it with the next Append, and the time of the last request. */
   askedBytes = 0;

@@ -425,6 +425,7 @@ export class Primary {
         peer.pressure = reply.pressure;
         peer.hasHeadroom = reply.lacksHeadroom !== true;
         peer.hasRoomForDead = reply.hasRoomForDead === true;
+        peer.hasDeferredBytes = reply.hasDeferredBytes === true;
         peer.heardAtMs = nowMs;
         this.maybeCommit();
         return;

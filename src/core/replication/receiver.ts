@@ -241,6 +241,7 @@ export class Receiver {
       pressure,
       lacksHeadroom: lacksHeadroom || undefined,
       hasRoomForDead: (this.deps.memory.isLimited && this.deps.memory.hasRoomForDead) || undefined,
+      hasDeferredBytes: (pressure !== 'none' && this.deps.memory.reportsDeferredBytes) || undefined,
       flushedIndex: isGranted && journal?.reportsFlushes === true ? Math.min(index, journal.flushedIndex) : undefined,
       returnSerial: this.grant.returnSerial || undefined,
       surplusBytes: this.reportedSurplusBytes || undefined,

@@ -348,6 +348,16 @@ export class EntryRecorder implements LocationCommands {
     this.openCost += (this.overrideCosts ??= new OverrideCosts()).next(location, before);
   }
 
+  setDue(number: number, dueMs: number): void {
+    const { state, soonestExpiryMs } = this.store.table.get(number);
+    // The other members free a segment as soon as they apply its release.
+    if (this.store.logsDueTimes && dueMs > soonestExpiryMs && state !== 'releasing') {
+      this.makeSpace(0);
+      this.writer.setDue(number, dueMs);
+    }
+    this.store.setDue(number, dueMs);
+  }
+
   remove(records: RecordRefs, reason: RemoveReason): void {
     if (records.count === 0) return;
     this.makeSpace(0);

@@ -100,7 +100,7 @@ export interface PartitionMemory {
   readonly isMemberShort: boolean;
   /** Whether background work may take memory on all members. */
   readonly hasHeadroom: boolean;
-  /** Whether this node holds memory that cleaning will free. */
+  /** Whether a member is short of memory that cleaning can still free. */
   readonly hasDeferredBytes: boolean;
   /** Whether entries are kept for an absent holder. */
   readonly keepsBacklog: boolean;

@@ -88,6 +88,9 @@ class Inverter implements EntryVisitor {
     });
   }
 
+  /** The time stays valid, because the rollback of an earlier command makes the segment due if it revives a record. */
+  setDue(): void {}
+
   seal(segment: number): void {
     this.inverses.push(() => this.store.table.undoSeal(segment));
   }

@@ -101,6 +101,11 @@ export class Mirror implements LocationCommands {
     this.primary.override(location, expiresAtMs);
   }
 
+  setDue(segment: number, dueMs: number): void {
+    this.copy.setDue(segment, dueMs);
+    this.primary.setDue(segment, dueMs);
+  }
+
   remove(records: RecordRefs): void {
     this.copy.remove(records);
     this.primary.remove(records);

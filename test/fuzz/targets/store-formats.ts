@@ -104,6 +104,7 @@ function visitorCalls(bytes: Uint8Array): unknown[] {
     discard: record('discard'),
     plug: (plug) => void reported.push(['plug', { ...plug, words: [...plug.words] }]),
     drop: record('drop'),
+    setDue: record('setDue'),
   };
   reported.push(visitEntry(bytes, visitor));
   return reported;
@@ -116,7 +117,7 @@ function rewritten(bytes: Uint8Array): Uint8Array {
 
 const someEntry = fc
   .array(
-    fc.record({ kind: fc.nat(10), segment: fc.nat(500), word: fc.integer(), bytes: fc.uint8Array({ maxLength: 30 }) }),
+    fc.record({ kind: fc.nat(11), segment: fc.nat(500), word: fc.integer(), bytes: fc.uint8Array({ maxLength: 30 }) }),
     { maxLength: 5 },
   )
   .map((commands) => {
@@ -135,6 +136,7 @@ const someEntry = fc
       if (kind === 7) writer.clear(segment);
       if (kind === 8) writer.discard(segment, word);
       if (kind === 10) writer.override(word, segment, segment % 3 === 0 ? undefined : segment - 1);
+      if (kind === 11) writer.setDue(segment, segment % 2 === 0 ? Infinity : segment);
       if (kind === 9) {
         writer.move(word, locationAt(segment + 1, 4), word, bytes);
         writer.release(segment + 1, word, Uint8Array.of(1, 2, 3, 4, ...bytes, 5), true);

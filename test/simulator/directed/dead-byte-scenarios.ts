@@ -3,11 +3,11 @@ import { DcacheError } from '../../../src/base/errors.js';
 import { minMemoryLimitBytes } from '../../../src/core/replication/memory/memory-reserve.js';
 import type { EvictionPolicy } from '../../../src/core/store/reclaim/eviction-policy.js';
 import { ECC, faultFreeEcc } from './calm-parameters.js';
-import { type Director, type Scenario, setOf, type Steps } from './director.js';
+import { A, B, type Director, type Scenario, setOf, type Steps } from './director.js';
 import { countPresent, fillOf } from './healing-scenarios.js';
 import { setReuse } from './plug-steps.js';
 import { expectRejoin } from './replay-scenarios.js';
-import { P, pauseUntilRemoved, replicaAt } from './retained-steps.js';
+import { holder, intercept, P, pauseUntilRemoved, replicaAt, set } from './retained-steps.js';
 
 const CODE = { k: 3, m: 2 };
 const VALUE = 'x'.repeat(1_900);
@@ -85,6 +85,28 @@ async function replaceDeadNode(sim: Director): Promise<void> {
   failed.start();
 }
 
+/** A parity holder needs the memory of the dead records of A, whose primary is too slow to clean them in time. */
+async function writeBesideSlowCleaning(sim: Director): Promise<void> {
+  const keys = Array.from({ length: 250 }, (_, i) => `${A}${i}`);
+  await setReuse(sim, 0, 'no');
+  for (let i = 0; i < keys.length; i += BATCH) await writeAll(sim, keys.slice(i, i + BATCH));
+  while (fillOf(sim) < 0.9)
+    await writeAll(
+      sim,
+      Array.from({ length: BATCH }, () => sim.world.prng.pick(keys)),
+    );
+  let isStalled = true;
+  intercept(sim, 0, (message) => !isStalled || message.type !== 'append-reply');
+  const tags = Array.from({ length: 100 }, (_, i) => `{${i}}`);
+  const own = tags.find((tag) => sim.primary(tag) === holder(sim, P)) ?? '';
+  let outcome: number | string = 0;
+  for (let i = 0; typeof outcome === 'number'; i++) outcome = await set(sim, `${own}${i}`, VALUE);
+  const outcomes = [await set(sim, B, VALUE), outcome];
+  sim.expect('I151 a: writes that wait for cleaning may be retried', outcomes, ['OVERLOADED', 'OVERLOADED']);
+  isStalled = false;
+  await sim.until('the write succeeds', async () => typeof (await set(sim, B, VALUE)) === 'number');
+}
+
 function limited(policy: EvictionPolicy, steps: Steps, spareNodes = 0): Scenario {
   const maxBytes = minMemoryLimitBytes({ ...CODE, layout: ECC.layout }) + DATA_BYTES;
   const base = faultFreeEcc({ code: CODE, ...(spareNodes > 0 && { replaceAfterMs: REPLACE_AFTER_MS }) });
@@ -95,5 +117,6 @@ export const DEAD_BYTE_SCENARIOS: Record<string, Scenario> = {
   'new keys need the memory of dead records': limited('noeviction', grow),
   'new keys need the memory of dead records in a cache that evicts': limited('lru', grow),
   'a node is replaced while dead records fill the limit': limited('lru', replaceDeadNode, 1),
+  'a write needs memory that another primary is slow to clean': limited('noeviction', writeBesideSlowCleaning),
   'a node leaves and returns while dead records fill the limit': limited('noeviction', leaveAndReturn),
 };

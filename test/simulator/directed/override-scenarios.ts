@@ -4,6 +4,7 @@ import { DcacheError } from '../../../src/base/errors.js';
 import type { KvReply } from '../../../src/core/store/replies.js';
 import { ALWAYS, type KvRequest, NO_EXPIRY } from '../../../src/core/store/requests.js';
 import { MIN_OVERRIDDEN_BYTES } from '../../../src/core/store/segments/expiry-overrides.js';
+import type { Segment } from '../../../src/core/store/segments/segment.js';
 import { hashOfPartition } from '../../../src/core/store/snapshot/state-hash.js';
 import { Renewals } from '../../../src/service/renewals.js';
 import { A, type Director, type Scenario, setOf } from './director.js';
@@ -77,7 +78,57 @@ function renewRemotely(sim: Director, days: number): Promise<KvReply> {
   });
 }
 
+const SESSION_TTL = { type: 'ttl', ttlMs: 1_000 } as const;
+
+/**
+ * Keeps sessions alive for longer than their TTL, and then replaces their primary. Returns the segments that the new
+ * one rebuilds.
+ * @param othersMs If it is positive, other keys lie between the sessions, and the primary lives this much longer.
+ */
+async function renewAndFailOver(sim: Director, lastTtlMs: number, othersMs: number): Promise<readonly Segment[]> {
+  const keys = keysOf(A);
+  for (const key of keys) {
+    await sim.ask(sim.primary(key), { ...setOf(key, VALUE), lifetime: SESSION_TTL });
+    // A record without an override keeps a parity holder from knowing the expiry times of its segment.
+    if (othersMs > 0) await sim.ask(sim.primary(key), setOf(`${key}other`, 'x'));
+  }
+  const renewAll = (ttlMs: number): Promise<unknown> =>
+    Promise.all(
+      keys.map((key) =>
+        sim.ask(sim.primary(key), { type: 'expire', key: fromLatin1(key), lifetime: { type: 'ttl', ttlMs } }),
+      ),
+    );
+  for (let round = 0; round < 5; round++) {
+    await sim.pass(SESSION_TTL.ttlMs / 3);
+    await renewAll(SESSION_TTL.ttlMs);
+  }
+  await renewAll(lastTtlMs);
+  await sim.pass(othersMs);
+  const former = await sim.failOver(A);
+  const { store } = replicaAt(sim, P).primary(0) ?? replicaAt(sim, Q).primary(0) ?? {};
+  const rebuilt = new Set<Segment>();
+  // The rebuild of all segments begins later.
+  for (let passedMs = 0; passedMs < 1_400; passedMs += 5, await sim.pass(5))
+    for (const segment of store?.partition.table.all() ?? []) if (segment.isCleanable) rebuilt.add(segment);
+  const lasting = (lastTtlMs === DAY_MS ? keys.length : 0) + (othersMs > 0 ? keys.length : 0);
+  await sim.until('the acting primary removes the keys that have expired', () => store?.values.keyCount === lasting);
+  former.start();
+  return [...rebuilt];
+}
+
 export const OVERRIDE_SCENARIOS: Record<string, Scenario> = {
+  'a primary fails long after TTLs were renewed': async (sim) => {
+    sim.expect('I160: no segment is rebuilt', (await renewAndFailOver(sim, DAY_MS, 2 * SESSION_TTL.ttlMs)).length, 0);
+  },
+
+  'a primary fails right after TTLs were renewed': async (sim) => {
+    sim.expect('I160 b: no segment is rebuilt', (await renewAndFailOver(sim, DAY_MS, 0)).length, 0);
+  },
+
+  'keys with renewed TTLs expire after a failover': async (sim) => {
+    await renewAndFailOver(sim, 1.5 * SESSION_TTL.ttlMs, 0);
+  },
+
   'a value is read and renewed at its primary and at another node': async (sim) => {
     await sim.ask(sim.primary(A), setOf(A, SESSION));
     for (const [i, renew] of [() => renewRemotely(sim, 10), () => sim.ask(sim.primary(A), renewalOf(11))].entries()) {

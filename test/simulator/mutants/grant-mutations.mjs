@@ -5,6 +5,14 @@ const file = 'src/core/replication/memory/grants.ts';
 /** @type {readonly import('./mutations.mjs').Mutation[]} */
 export const GRANT_MUTATIONS = [
   {
+    name: 'only-own-cleaning-awaited',
+    breaks: 'I151 a: a write waits for the cleaning of any member',
+    scenario: 'a write needs memory that another primary is slow to clean',
+    file: 'src/core/replication/memory/primary-memory.ts',
+    find: 'for (const peer of peers()) if (peer.hasDeferredBytes) return true;',
+    put: '',
+  },
+  {
     name: 'late-reply-restores-grant',
     breaks: 'I110 b: grants from before a return are ignored',
     scenario: 'a return crosses an acknowledgement',

@@ -3,6 +3,22 @@
 /** @type {readonly import('./mutations.mjs').Mutation[]} */
 export const OVERRIDE_MUTATIONS = [
   {
+    name: 'due-time-not-applied',
+    breaks: 'I160: every member learns when a segment is due again',
+    scenario: 'a primary fails long after TTLs were renewed',
+    file: 'src/core/replication/partition-state.ts',
+    find: 'if (!this.hooks.awaited.has(number)) this.store.setDue(number, dueMs);',
+    put: '',
+  },
+  {
+    name: 'renewed-segment-fetched',
+    breaks: 'I160 b: overrides show that nothing has expired',
+    scenario: 'a primary fails right after TTLs were renewed',
+    file: 'src/core/store/reclaim/expirer.ts',
+    find: 'if (!this.tryPostpone(first, nowMs)) return first.number;',
+    put: 'return first.number;',
+  },
+  {
     name: 'transfer-without-overrides',
     breaks: 'I150: overrides travel with the metadata of their segment',
     scenario: 'TTLs change in place, and each holder is rebuilt',

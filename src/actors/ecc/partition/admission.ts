@@ -114,7 +114,7 @@ export class Admission {
     this.ask(cost, firstWaitAtMs, nowMs);
     const isFull = this.isFull(cost, sinceMs, firstWaitAtMs, nowMs);
     if (!isFull && !this.hasWaitedTooLong(bytes, sinceMs, timeoutMs, nowMs)) return cost;
-    if (!isFull && memory.pressure !== 'none' && memory.hasDeferredBytes) return lateCleaning();
+    if (!isFull && memory.hasDeferredBytes) return lateCleaning();
     if (!isFull && (memory.pressure === 'none' || !memory.isKnownSince(nowMs - SILENCE_MS))) return lateGrant();
     if (memory.addressSpace.isShort) return this.refuseForAddressSpace();
     return this.refuse(
@@ -205,7 +205,8 @@ export class Admission {
 
   private isFull({ grows }: WriteCost, sinceMs: number, firstWaitAtMs: number, nowMs: number): boolean {
     const { memory } = this.deps.primary;
-    if (memory.pressure !== 'full') {
+    // A member also reports that it is full once the primaries that should clean for it are slow.
+    if (memory.pressure !== 'full' || memory.hasDeferredBytes) {
       this.lastNotFullAtMs = nowMs;
       this.confirmedFullAtMs = DISTANT_PAST_MS;
       return false;

@@ -110,12 +110,13 @@ export interface Serving {
 /** Lets the partition's store write the formats that all members support by now. */
 export function adoptFormats(deps: PartitionServiceDeps): void {
   const { limiter, partition } = deps.primary.store;
-  if (limiter.patchesAppends && partition.logsOverrides) return;
+  if (limiter.patchesAppends && partition.logsDueTimes) return;
   const features = deps.features();
   partition.logsRenewals = features.keyUse;
   partition.logsSparseReleases = features.sparseReleases;
   partition.logsOverrides = features.expiryOverrides;
   partition.logsPlugs = features.plugs;
+  partition.logsDueTimes = features.dueTimes;
   limiter.supportsCollections ||= features.collections;
   limiter.hasSmallRecords ||= features.smallRecords;
   limiter.hasLargeElements ||= features.largeElements;

@@ -35,6 +35,7 @@ const NO_HEADROOM = 8;
 /** Marks grant returns (I110): serial and keptBytes in an Append, returnSerial and surplusBytes in a reply. */
 const WITH_RETURN = 16;
 const ROOM_FOR_DEAD = 32;
+const DEFERRED_BYTES = 64;
 
 /** @param joinsPartitions Whether every node of the cluster can read `appends` and `answers`. */
 export function encodeMessageBatch(
@@ -144,7 +145,8 @@ function writeAppendReply(writer: ByteWriter, answer: AppendReply): void {
     (isLimited ? LIMITED : 0) |
     (answer.lacksHeadroom ? NO_HEADROOM : 0) |
     (hasReturn ? WITH_RETURN : 0) |
-    (answer.hasRoomForDead ? ROOM_FOR_DEAD : 0);
+    (answer.hasRoomForDead ? ROOM_FOR_DEAD : 0) |
+    (answer.hasDeferredBytes ? DEFERRED_BYTES : 0);
   writer.uint8((isExtended ? EXTENDED : 0) | (flushedIndex === undefined ? 0 : WITH_DISK) | memoryMarks);
   writer
     .varint(answer.group)
@@ -159,7 +161,10 @@ function writeAppendReply(writer: ByteWriter, answer: AppendReply): void {
 }
 
 function readAppendReply(reader: ByteReader): AppendReply {
-  const marks = readFlags(reader, EXTENDED | WITH_DISK | LIMITED | NO_HEADROOM | WITH_RETURN | ROOM_FOR_DEAD);
+  const marks = readFlags(
+    reader,
+    EXTENDED | WITH_DISK | LIMITED | NO_HEADROOM | WITH_RETURN | ROOM_FOR_DEAD | DEFERRED_BYTES,
+  );
   const isExtended = (marks & EXTENDED) !== 0;
   const group = reader.varint();
   const position = readBelow(reader, LIMITS.maxDataPositions, 'data position');
@@ -186,6 +191,7 @@ function readAppendReply(reader: ByteReader): AppendReply {
     pressure,
     lacksHeadroom: (marks & NO_HEADROOM) !== 0 || undefined,
     hasRoomForDead: (marks & ROOM_FOR_DEAD) !== 0 || undefined,
+    hasDeferredBytes: (marks & DEFERRED_BYTES) !== 0 || undefined,
     flushedIndex,
     returnSerial: returnSerial || undefined,
     surplusBytes: surplusBytes || undefined,

@@ -15,9 +15,10 @@
  *   lose     7 segment, checksum, bytes of live records, records (of size 0)
  *   clear    14 index of the entry; from cluster version 14 on, like the next
  *   discard  15 segment, checksum
- *   override 16 location, expiry time, the override before plus 1 or 0 for none; from cluster version 15 on, like the rest
+ *   override 16 location, expiry time, the override before plus 1 or 0 for none; from cluster version 15 on, like the next two
  *   plug     17 its operands (plug-codec.ts)
  *   drop     18 segment
+ *   due      19 segment, time or 0 for never; from cluster version 16 on
  *
  * Superseded and removed records carry their tag and size, because a member that has folded a segment cannot read them
  * from it. `adopted`, the fragments' version and the override before are needed only to roll an entry back (recorded-store.ts).
@@ -80,6 +81,8 @@ export interface EntryVisitor {
   plug(plug: LoggedPlug): void;
   /** Frees an open segment that has no live records. */
   drop(segment: number): void;
+  /** No live record of the segment is due for expiry before `dueMs`, which may be Infinity (I160). */
+  setDue(segment: number, dueMs: number): void;
 }
 
 export const EMPTY_HEADER: EntryHeader = {
@@ -106,6 +109,7 @@ const DISCARD = 15;
 const OVERRIDE = 16;
 const PLUG = 17;
 const DROP = 18;
+const DUE = 19;
 /** The markers of the optional header fields. */
 const LIVE_FROM = 8;
 const OTHER_DB_KEYS = 9;
@@ -297,6 +301,13 @@ export class EntryWriter implements EntryVisitor {
     this.writer.uint8(DROP).varint(segment);
   }
 
+  setDue(segment: number, dueMs: number): void {
+    this.writer
+      .uint8(DUE)
+      .varint(segment)
+      .varint(dueMs === Infinity ? 0 : dueMs);
+  }
+
   /** Returns the entry, which the caller then owns, and empties the writer. */
   finish(header: EntryHeader, notes = header.notes): Uint8Array {
     const { length } = writeHeader(this.header, header, notes);
@@ -428,6 +439,11 @@ function visitCommand(
     case DROP: {
       const segment = reader.varint();
       visitor.drop?.(segment);
+      return;
+    }
+    case DUE: {
+      const [segment, dueMs] = [reader.varint(), reader.varint() || Infinity];
+      visitor.setDue?.(segment, dueMs);
       return;
     }
     default:

@@ -366,6 +366,7 @@ function readAppendReply(reader: ByteReader, flushedIndex?: number): AppendReply
     pressure,
     lacksHeadroom: undefined,
     hasRoomForDead: undefined,
+    hasDeferredBytes: undefined,
     flushedIndex,
     returnSerial: undefined,
     surplusBytes: undefined,

@@ -21,6 +21,7 @@
  * A limit that is lowered below the usage is a target (I48 d). The node then descends: it reclaims memory continuously,
  * and the limit of the invariant follows the usage down.
  */
+import type { Features } from '../../../base/features.js';
 import { type BufferPool, withoutRecycling } from '../../../base/buffer-pool.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { Usage } from '../../../base/retained-memory.js';
@@ -128,6 +129,8 @@ export class NodeMemory {
   reportsSurplus = false;
   /** Whether all primaries understand `AppendReply.hasRoomForDead`. */
   private defersCleaning = false;
+  /** Whether they also understand `AppendReply.hasDeferredBytes`. */
+  private reportsDeferral = false;
   private grantsAmply = false;
   /** The usual grant at the last `adjustGrants`. */
   private adjustedGrantBytes = 0;
@@ -365,9 +368,10 @@ export class NodeMemory {
     return this.spareBytes + this.transientBytes - this.keptSlackBytes - (this.limitBytes - this.targetBytes);
   }
 
-  /** Call it at each tick, with whether the cluster version has the feature `deferredCleaning`. */
-  adjustDeferral(isSupported: boolean): void {
-    this.defersCleaning = isSupported;
+  /** Call it at each tick, with the features of the cluster version. */
+  adjustDeferral({ deferredCleaning, deferralReports }: Features): void {
+    this.defersCleaning = deferredCleaning;
+    this.reportsDeferral = deferralReports;
     // Small segments will be cleaned away, and the pages between the others must not count as used then.
     if (!this.hasSpareMemory(0) && this.deferredBytes > 0) this.pool.releaseHoles();
   }
@@ -386,6 +390,10 @@ export class NodeMemory {
     let bytes = 0;
     for (const user of this.users) bytes += this.deferredBytesOf(user);
     return bytes;
+  }
+
+  get reportsDeferredBytes(): boolean {
+    return this.reportsDeferral && this.deferredBytes > 0;
   }
 
   deferredBytesOf({ sums }: Pick<MemoryUser, 'sums'>): number {

@@ -271,9 +271,11 @@ export class PrimaryMemory implements SharedMemory {
     return allowanceBytes >= 2 * slackBytes && pausedLearners().length === 0 && memory.hasRoomForDead;
   }
 
-  /** Whether this node holds memory that cleaning will free, so that a write which waits is not to be refused. */
+  /** Whether a member is short of memory that cleaning can still free, so that no write is to be refused (I151 a). */
   get hasDeferredBytes(): boolean {
-    return this.deps.memory.deferredBytes > 0;
+    const { memory, peers } = this.deps;
+    for (const peer of peers()) if (peer.hasDeferredBytes) return true;
+    return memory.isShort && memory.deferredBytes > 0;
   }
 
   /** Whether entries are kept for an absent holder, whose replay each further one puts at risk (I140). */

@@ -123,7 +123,12 @@ export class Evictor {
       coldest: this.victims.coldest,
     });
     this.clock = new ClockOrder(partition, limiter);
-    this.ttl = new SoonestExpiryOrder(partition, limiter, (view) => this.isEvictable(view) && !this.isProtected(view));
+    this.ttl = new SoonestExpiryOrder(
+      partition,
+      this.commands,
+      limiter,
+      (view) => this.isEvictable(view) && !this.isProtected(view),
+    );
   }
 
   get position(): readonly number[] {
@@ -404,7 +409,7 @@ export class Evictor {
       freed += this.partialDeletes.remove(this.store.tagOf(this.view), location, this.view, 'evict');
     }
     if (staysDue) this.ttl.exhausted.add(segment);
-    else segment.soonestExpiryMs = Infinity;
+    else this.commands.setDue(segment.number, Infinity);
     if (freed >= segment.length * WORTH_EMPTYING_SHARE) this.cleaner.empty(segment.number);
     return freed;
   }

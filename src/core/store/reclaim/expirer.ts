@@ -1,7 +1,7 @@
 /**
  * This module implements active expiry: it finds expired records that no client requests, and the leftovers of a flush.
  * Each segment remembers its earliest expiry time. Segments that are due are scanned in small slices, and then remember
- * the next one. The time is an argument; nothing here has a clock.
+ * the next one, as do the other members in ecc mode (I160). The time is an argument; nothing here has a clock.
  *
  * In ecc mode a segment is verified against its checksum before it is scanned, because a length with a flipped bit
  * could lead anywhere. An acting primary also knows the earliest expiry times of non-local segments. `segmentToFetch`
@@ -11,7 +11,7 @@
 import { sweepDueMs } from '../collections/hash-head.js';
 import type { LazyFree } from '../collections/lazy-free.js';
 import { type Location, locationAt, offsetOf, segmentOf } from '../segments/layout.js';
-import type { RemoveReason } from '../segments/location-commands.js';
+import type { LocationCommands, RemoveReason } from '../segments/location-commands.js';
 import type { PartitionStore } from '../segments/partition-store.js';
 import { RECORD_COLLECTION_HEAD, RECORD_LAZY_FREE, RecordView } from '../segments/record.js';
 import type { SegmentFilter } from '../segments/sealed-queues.js';
@@ -25,9 +25,14 @@ const REMOVE_COST_BYTES = 64;
  * record too (I26).
  */
 const LAZY_FREE_RETRY_MS = 1_000;
+/** Overrides do not show expiring fields, so they put off the search of a segment only by this much at a time. */
+const MAX_POSTPONEMENT_MS = 60_000;
+/** The most segments that one call puts off. */
+const MAX_POSTPONED = 64;
 
 export class Expirer {
   private readonly store: PartitionStore;
+  private readonly commands: LocationCommands;
   private readonly partialDeletes: PartialDeletes;
   private readonly values: Values;
   private readonly lazyFree: LazyFree;
@@ -42,7 +47,8 @@ export class Expirer {
   private offset = 0;
   private soonestMs = Infinity;
 
-  constructor(store: PartitionStore, partialDeletes: PartialDeletes, values: Values) {
+  constructor(store: PartitionStore, commands: LocationCommands, partialDeletes: PartialDeletes, values: Values) {
+    this.commands = commands;
     this.values = values;
     this.lazyFree = values.lazyFree;
     this.store = store;
@@ -103,8 +109,22 @@ export class Expirer {
     if (table.droppedCount === 0) return 0;
     const pending = this.partialDeletes.segmentToFetch || this.lazyFree.segmentToFetch;
     if (pending !== 0) return pending;
-    const first = this.firstDue(({ state, isRaw, number }) => state === 'sealed' && !isRaw && isWorthFetching(number));
-    return first !== undefined && this.dueIn(first) <= nowMs ? first.number : 0;
+    const accepts: SegmentFilter = ({ state, isRaw, number }) =>
+      state === 'sealed' && !isRaw && isWorthFetching(number);
+    for (let postponed = 0; postponed < MAX_POSTPONED; postponed++) {
+      const first = this.firstDue(accepts);
+      if (first === undefined || this.dueIn(first) > nowMs) return 0;
+      if (!this.tryPostpone(first, nowMs)) return first.number;
+    }
+    return 0;
+  }
+
+  /** A segment whose TTLs have all been renewed needs no bytes to show that nothing in it has expired (I160 b). */
+  private tryPostpone(segment: Segment, nowMs: number): boolean {
+    const soonestMs = segment.soonestOverrideMs;
+    if (soonestMs === undefined || soonestMs <= nowMs || this.store.flushedIn.has(segment.number)) return false;
+    this.store.setDue(segment.number, Math.min(soonestMs, nowMs + MAX_POSTPONEMENT_MS));
+    return true;
   }
 
   /**
@@ -151,7 +171,7 @@ export class Expirer {
         }
       }
       if (this.offset < segment.length) return freed;
-      this.store.table.setSoonestExpiry(segment, this.soonestMs);
+      this.commands.setDue(segment.number, this.soonestMs);
       this.store.flushedIn.delete(segment.number);
       this.segmentSerial = 0;
     }

@@ -50,6 +50,11 @@ export class ExpiryOverrides {
     write48(this.bytes, at + OFFSET_BYTES, expiresAtMs);
   }
 
+  forEach(visit: (offset: number, expiresAtMs: number) => void): void {
+    for (let at = 0; at < this.length; at += OVERRIDE_BYTES)
+      visit(offsetIn(this.bytes, at), read48(this.bytes, at + OFFSET_BYTES));
+  }
+
   /** Returns a copy in the stored form, or undefined if there are no overrides. */
   encode(): Uint8Array | undefined {
     return this.length === 0 ? undefined : this.bytes.slice(0, this.length);

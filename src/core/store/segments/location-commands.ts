@@ -42,6 +42,8 @@ export interface LocationCommands {
   plug(plug: Plug): void;
   /** Changes the expiry time of the key whose first record is at `location` under `tag`, where 0 means never (I150). */
   override(location: Location, expiresAtMs: number, tag: number): void;
+  /** Sets the time before which no live record of the segment is due for expiry, after a search of it (I160). */
+  setDue(segment: number, dueMs: number): void;
   /** Removes these records. The list is borrowed. */
   remove(records: RecordRefs, reason: RemoveReason): void;
   /** Seals an open segment, which then accepts no more records. In raft mode `stripe` is NO_STRIPE. */

@@ -69,6 +69,8 @@ export class PartitionStore extends RecordLookup implements LocationCommands {
   logsOverrides = false;
   /** Whether records may be plugged into holes, as in ecc mode from cluster version 15 on (I156). */
   logsPlugs = false;
+  /** Whether the other members can be told when a segment is due again, as from cluster version 16 on (I160). */
+  logsDueTimes = false;
 
   /**
    * Appends a record to an open segment that has space for it, copying the arguments. The record is not visible before
@@ -284,6 +286,10 @@ export class PartitionStore extends RecordLookup implements LocationCommands {
   override(location: Location, expiresAtMs: number): void {
     this.table.setOverride(location, expiresAtMs);
     if (expiresAtMs > 0) this.noteDue(this.table.get(segmentOf(location)), expiresAtMs);
+  }
+
+  setDue(number: number, dueMs: number): void {
+    this.table.setSoonestExpiry(this.table.get(number), dueMs);
   }
 
   remove(records: RecordRefs): void {

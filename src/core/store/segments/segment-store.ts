@@ -125,7 +125,7 @@ export class SegmentStore {
       minDeadShare: () => this.reclaim.minDeadShare,
       finishesWhenIdle: options.cleansWhenIdle,
     });
-    this.expirer = new Expirer(this.partition, partialDeletes, this.values);
+    this.expirer = new Expirer(this.partition, commands, partialDeletes, this.values);
     const { partition, limiter, placement, cleaner, values } = this;
     this.evictor = new Evictor({ partition, commands, limiter, placement, cleaner, values, partialDeletes });
     this.allocator = new SpaceAllocator(this);
@@ -523,7 +523,7 @@ export class SegmentStore {
     return this.evictor.coldestAt;
   }
 
-  /** Runs `Reclaim.segmentToFetch`, which changes nothing. */
+  /** Runs `Reclaim.segmentToFetch`, which logs nothing. */
   segmentToReclaim(nowMs: number, isLastResort: boolean, mayEmpty = true): NeededSegment | undefined {
     return this.reclaim.segmentToFetch(this.clockAt(nowMs), isLastResort, mayEmpty);
   }

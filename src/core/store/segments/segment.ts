@@ -326,6 +326,17 @@ export class Segment {
     view.expiresAtMs = this.overrides?.get(offset) ?? view.expiresAtMs;
   }
 
+  /** The earliest expiry time of the live records, or Infinity. It is undefined unless each of them has an override. */
+  get soonestOverrideMs(): number | undefined {
+    let [soonestMs, count] = [Infinity, 0];
+    this.overrides?.forEach((offset, expiresAtMs) => {
+      if (!this.isLive(offset)) return;
+      soonestMs = Math.min(soonestMs, expiresAtMs || Infinity);
+      count++;
+    });
+    return count === this.liveRecordCount ? soonestMs : undefined;
+  }
+
   /** See `ExpiryOverrides.set`. The record must be live. */
   setOverride(offset: number, expiresAtMs: number | undefined): void {
     this.expiryTally?.onLiveChanged(this, offset, -1);

@@ -1,3 +1,5 @@
+import { FEATURE_VERSIONS, featuresOf } from '../../../../src/base/features.js';
+import { NEWEST_CLUSTER_VERSION } from '../../../../src/core/cluster/cluster-version.js';
 import { expect, test } from 'vitest';
 import { NodeMemory, type MemoryUser } from '../../../../src/core/replication/memory/node-memory.js';
 import { MemorySumsCache } from '../../../../src/core/replication/resync/memory-sums-cache.js';
@@ -122,7 +124,7 @@ function withRecords(liveMib: number, deadMib: number, policy: EvictionPolicy = 
   const [liveBytes, writtenBytes] = [liveMib * MIB, (liveMib + deadMib) * MIB];
   const sums = new MemorySumsCache(() => ({ heldBytes: writtenBytes, reservedBytes: 0, liveBytes, writtenBytes }));
   memory.join({ sums, parityBytes: 0 });
-  memory.adjustDeferral(true);
+  memory.adjustDeferral(featuresOf(NEWEST_CLUSTER_VERSION));
   return memory;
 }
 
@@ -150,6 +152,6 @@ test('I151: dead records leave headroom, and space for a backlog', () => {
 
 test('a node has no room for dead records while a primary could not read that', () => {
   const memory = withRecords(100, 0);
-  memory.adjustDeferral(false);
+  memory.adjustDeferral(featuresOf(FEATURE_VERSIONS.deferredCleaning - 1));
   expect(memory.hasRoomForDead).toBe(false);
 });

@@ -8,6 +8,7 @@
 import { IndexCursor } from '../../index/hash-index.js';
 import { avalanche } from '../../segments/byte-hash.js';
 import { type Location, locationAt, offsetOf, segmentOf } from '../../segments/layout.js';
+import type { LocationCommands } from '../../segments/location-commands.js';
 import type { PartitionStore } from '../../segments/partition-store.js';
 import { RecordView } from '../../segments/record.js';
 import type { Segment } from '../../segments/segment.js';
@@ -33,6 +34,7 @@ export class SoonestExpiryOrder {
   /** Non-local segments that stay due only for expiring fields or lazy frees. Rebuilding one again would free nothing. */
   readonly exhausted = new WeakSet<Segment>();
   private readonly store: PartitionStore;
+  private readonly commands: LocationCommands;
   private readonly limiter: Pick<MemoryLimiter, 'samplesKeys'>;
   private readonly isEvictable: (view: RecordView) => boolean;
   private readonly view = new RecordView();
@@ -41,10 +43,12 @@ export class SoonestExpiryOrder {
   /** @param isEvictable whether a value can be evicted through this record of it */
   constructor(
     store: PartitionStore,
+    commands: LocationCommands,
     limiter: Pick<MemoryLimiter, 'samplesKeys'>,
     isEvictable: (view: RecordView) => boolean,
   ) {
     this.store = store;
+    this.commands = commands;
     this.limiter = limiter;
     this.isEvictable = isEvictable;
   }
@@ -125,7 +129,7 @@ export class SoonestExpiryOrder {
       soonest = expiresAtMs;
       location = locationAt(segment.number, offset);
     }
-    if (!staysDue) this.store.table.setSoonestExpiry(segment, soonest);
+    if (!staysDue) this.commands.setDue(segment.number, soonest);
     return location;
   }
 }
