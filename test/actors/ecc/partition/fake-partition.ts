@@ -133,6 +133,7 @@ export class FakePartition implements PrimaryPartition {
       },
       plug: (plug) => partition.plug(plug),
       drop: (segment) => partition.drop(segment),
+      setDue: (number, dueMs) => partition.setDue(number, dueMs),
       override: (location, expiresAtMs, tag) => {
         this.touched.push(tag);
         partition.override(location, expiresAtMs);
