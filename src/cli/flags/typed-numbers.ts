@@ -26,10 +26,13 @@ export function parseRate(flag: string, text: string): number {
   return checked(flag, text, Number(rate.toPrecision(15)), 'requests per second, like 20000, 20,000 or 20k');
 }
 
-/** As in all of dcache's settings, a kb is 1,024 bytes. Returns undefined if the text is not a size. */
+/** As in all of dcache's settings, a kb is 1,024 bytes. Returns undefined unless the text is clearly a size. */
 export function sizeIn(text: string): number | undefined {
   const [, digits, prefix] = SIZE.exec(text) ?? [];
-  return digits === undefined ? undefined : Math.floor(numberOf(digits) * 1024 ** powerOf(prefix));
+  if (digits === undefined) return undefined;
+  const amount = numberOf(digits);
+  if (prefix !== undefined) return Math.floor(amount * 1024 ** powerOf(prefix));
+  return Number.isInteger(amount) && !AMBIGUOUS.test(digits) ? amount : undefined;
 }
 
 export function parseSize(flag: string, text: string, example: string, min: number, max: number): number {

@@ -7,7 +7,7 @@ import { type ClusterMemory, PROCESS_BYTES, type Shape } from './cluster-memory.
 import { USUAL_KEY_BYTES } from './described-sample.js';
 import { busiestSlotOf, largestSlotOf } from './hot-slots.js';
 import { measure } from './measure.js';
-import { type Bill, DEFAULT_PRICES, type Prices, VALKEY_HEADROOM_PERCENT } from './pricing.js';
+import { type Bill, DEFAULT_PRICES, priceNotes, type Prices, VALKEY_HEADROOM_PERCENT } from './pricing.js';
 import {
   type Cluster,
   planCluster,
@@ -160,7 +160,7 @@ export async function estimate(
     },
     expiredKeys: expired.before,
     keysExpiredSinceSave: expired.since,
-    notes: [...sample.notes, ...policyNotes(sample, planned.eviction)],
+    notes: [...sample.notes, ...policyNotes(sample, planned.eviction), ...priceNotes(prices)],
   };
 }
 

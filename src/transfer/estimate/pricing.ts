@@ -28,6 +28,20 @@ const SECONDS_PER_MONTH = (365.25 / 12) * 86_400;
 /** The store leaves values as they are if they are smaller, or do not shrink to this share. */
 const COMPRESSED = { minBytes: 64, maxShare: 0.9 } as const;
 
+/** A month has 730 hours, and no provider undercuts the default prices by this factor. */
+const HOURLY_PRICE_FACTOR = 50;
+
+/** Warns of prices that are probably per hour. They would make the traffic outweigh all memory and cores. */
+export function priceNotes(prices: Prices): readonly string[] {
+  const hours = Math.floor(SECONDS_PER_MONTH / 3_600);
+  return (['memory', 'core'] as const).flatMap((resource) => {
+    const [price, usual] = [prices[`${resource}Price`], DEFAULT_PRICES[`${resource}Price`]];
+    if (price === 0 || price >= usual / HOURLY_PRICE_FACTOR) return [];
+    const monthly = Number((hours * price).toPrecision(3));
+    return `--${resource}-price ${price} looks like a price per hour, but counts per month; ${hours} hours would cost ${monthly}`;
+  });
+}
+
 export interface Resources {
   readonly memoryBytes: number;
   readonly cores: number;

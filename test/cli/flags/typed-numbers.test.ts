@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { parsePercentage, parsePrice, parseRate, sizeIn } from '../../../src/cli/flags/typed-numbers.js';
+import { parsePercentage, parsePrice, parseRate, parseSize, sizeIn } from '../../../src/cli/flags/typed-numbers.js';
 
 test.each(['20000', '20,000', '20_000', '20 000', '20k', '20 K', '2e4', '0.02M', '20k/s', '20000 qps'])(
   'reads the rate %s',
@@ -22,6 +22,10 @@ test('reads sizes with any usual unit', () => {
     undefined,
     undefined,
   ]);
+});
+
+test.each(['1.500', '1.000', '1.500 bytes', '1.5b', '.5'])('refuses %s as a number of bytes', (text) => {
+  expect(() => parseSize('value-size', text, '2kb', 0, 1024 ** 2)).toThrow('a size like 2kb');
 });
 
 test('reads percentages and prices, and refuses what could mean something else', () => {

@@ -4,6 +4,7 @@ import { SILENT } from '../../../src/base/progress-bar.js';
 import { type Estimate, estimate, USUAL_SHAPES } from '../../../src/transfer/estimate/estimate.js';
 import { estimateLines } from '../../../src/cli/tables/estimate-lines.js';
 import { describedSample, scaledSample } from '../../../src/transfer/estimate/described-sample.js';
+import { DEFAULT_PRICES } from '../../../src/transfer/estimate/pricing.js';
 import { NO_REQUESTS } from '../../../src/transfer/estimate/request-costs.js';
 import type { Input } from '../../../src/transfer/restore/redis-files.js';
 import { sampleFiles } from '../../../src/transfer/estimate/file-sample.js';
@@ -205,4 +206,19 @@ describe('the recommendation', () => {
     expect(text).toContain(`because ${name}`);
     expect(text).toContain(`Splitting ${name}`);
   });
+});
+
+test('warns of prices that look hourly, but not of free or cheap resources', async () => {
+  const sample = describedSample({ dataBytes: GIB, valueBytes: 300, keyBytes: 40 });
+  const warningsFor = async (memoryPrice: number, corePrice: number): Promise<readonly string[]> => {
+    const { notes } = await estimate(sample, USUAL_SHAPES, OFF, {
+      prices: { ...DEFAULT_PRICES, memoryPrice, corePrice },
+    });
+    return notes.filter((note) => note.includes('per hour'));
+  };
+  expect(await warningsFor(0.003, 0.03)).toEqual([
+    '--memory-price 0.003 looks like a price per hour, but counts per month; 730 hours would cost 2.19',
+    '--core-price 0.03 looks like a price per hour, but counts per month; 730 hours would cost 21.9',
+  ]);
+  expect(await warningsFor(0.3, 0)).toEqual([]);
 });
