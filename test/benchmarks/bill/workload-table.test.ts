@@ -12,6 +12,8 @@ test.each([
   ['commas', CSV],
   ['tabs and comments', `# A note, with a comma.\n\n${CSV.replaceAll(',', '\t')}`],
   ['a byte order mark and CRLF', `\uFEFF${CSV.replaceAll('\n', '\r\n')}`],
+  ['semicolons', `${CSV.replaceAll(',', ';')};;;;`],
+  ['totals', `${CSV}Total,20,300,1500,0.25\n**Grand total:**,,,1500,`],
   ['CR', CSV.replaceAll('\n', '\r')],
   [
     'quotes and other columns',

@@ -1,11 +1,11 @@
 /**
- * Parses a table of workloads, whose cells are separated by bars, tabs or commas. Its header has one of two sets of
- * columns, in any order and among others:
+ * Parses a table of workloads, whose cells are separated by bars, tabs, semicolons or commas. Its header has one of
+ * two sets of columns, in any order and among others:
  *
  *   cluster, key size, value size, request rate (kqps), operation      as in stat/2020Mar.md of twitter/cache-trace
  *   cluster, keyBytes, valueBytes, requestsPerSecond, writeShare
  *
- * Blank lines, lines that begin with #, and rows whose figures are all N/A are skipped.
+ * Blank lines, lines that begin with #, totals, and rows whose figures are all N/A are skipped.
  */
 
 export interface Workload {
@@ -41,6 +41,8 @@ const LAYOUTS: readonly Layout[] = [
   },
 ];
 const MAX_QUOTED = 40;
+/** The names of the summary rows that spreadsheets add. */
+const SUMMARY = /^\W*(?:(?:grand |sub-?)?totals?|sum|average|mean)\W*$/i;
 
 /** Throws an error that names the line and the column of the first fault. */
 export function parseWorkloads(text: string): readonly Workload[] {
@@ -49,9 +51,9 @@ export function parseWorkloads(text: string): readonly Workload[] {
     .replace(/^\uFEFF/, '')
     .split(/\r\n|\r|\n/)
     .map((line, i) => ({ line, number: i + 1 }))
-    .filter(({ line }) => !/^\s*#|^[\s|:,-]*$/.test(line));
+    .filter(({ line }) => !/^\s*#|^[\s|:;,-]*$/.test(line));
   if (header === undefined) throw new Error('it has no table');
-  const separator = ['|', '\t'].find((each) => header.line.includes(each)) ?? ',';
+  const separator = ['|', '\t', ';'].find((each) => header.line.includes(each)) ?? ',';
   const headings = cellsOf(header.line.toLowerCase(), separator);
   const layout = LAYOUTS.find(({ columns }) => columns.every((column) => headings.includes(column.toLowerCase())));
   if (layout === undefined) {
@@ -63,6 +65,7 @@ export function parseWorkloads(text: string): readonly Workload[] {
     if (cells.length !== headings.length)
       throw new Error(`line ${number} has ${cells.length} cells, but the header has ${headings.length}`);
     const chosen = layout.columns.map((column) => cells[headings.indexOf(column.toLowerCase())] ?? '');
+    if (SUMMARY.test(chosen[0] ?? '')) return [];
     return chosen.slice(1).every((cell) => /^N\/?A$/i.test(cell)) ? [] : [workloadOf(chosen, layout, number)];
   });
   if (workloads.length === 0) throw new Error('the table has no workload');
