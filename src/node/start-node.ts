@@ -24,6 +24,12 @@ export interface StartedNode {
  * @param program How a shell invokes the program, for the operator who must restart the node.
  */
 export async function startNode(options: NodeOptions, listener: NodeListener, program: string): Promise<StartedNode> {
+  // Bun would abort the whole process later in the start.
+  if (process.versions['bun'] !== undefined)
+    throw new DcacheError(
+      'CONFIG_INVALID',
+      'a node needs Node.js; under Bun, start it as a process and use the client',
+    );
   const fixed = options.id === undefined ? undefined : (nodeNumberOf(options.id) ?? 1);
   const machine = readMachineLimits();
   const startAt = (number: number): Promise<StartedNode> => {
