@@ -81,7 +81,7 @@ async function sizes(scenario: Scenario, ids: readonly string[]): Promise<number
   );
 }
 
-/** Sends commands to all primaries and combines the replies, as Valkey GLIDE does. */
+/** Sends commands to all primaries and combines the replies, as Valkey GLIDE and Ruby's cluster clients do. */
 async function expectBroadcastsToWork(scenario: Scenario, primaries: readonly string[]): Promise<void> {
   const open = (id = ''): Promise<RedisSocket> => RedisSocket.open(scenario.planOf(id).redisCluster);
   const [subscriber, sockets] = await Promise.all([open(primaries[0]), Promise.all(primaries.map(open))]);
@@ -93,6 +93,7 @@ async function expectBroadcastsToWork(scenario: Scenario, primaries: readonly st
     const deleted = await Promise.all(sockets.map((socket) => socket.ask('FUNCTION', 'DELETE', 'shop')));
     expect(deleted).toEqual(primaries.map(() => '+OK\r\n'));
     await subscriber.ask('SUBSCRIBE', 'news');
+    expect(await broadcast('PUBSUB', 'NUMSUB', 'news')).toEqual(primaries.map((_, i) => ['news', i === 0 ? 1 : 0]));
     await broadcast('CLIENT', 'SETINFO', 'LIB-NAME', 'redis-py');
     expect(await broadcast('PUBSUB', 'CHANNELS')).toEqual(primaries.map(() => ['news']));
     expect(await broadcast('PUBSUB', 'NUMSUB', 'news')).toEqual(primaries.map(() => ['news', 1]));

@@ -8,8 +8,8 @@ import type { Reply } from '../../resp/replies.js';
 
 const FLAGS: readonly CommandFlag[] = ['pubsub', 'loading', 'stale'];
 const SUBSCRIBE_FLAGS: readonly CommandFlag[] = ['pubsub', 'noscript', 'loading', 'stale'];
-/** The libraries, by the name in their CLIENT SETINFO, that send PUBSUB to every primary and add up the replies. */
-const ADDS_UP_PRIMARIES = /^Glide/;
+/** The libraries, by the name in their CLIENT SETINFO, whose cluster clients send PUBSUB to only one node. */
+const ASKS_ONE_NODE = /^(?:redis-py|valkey-py|ioredis|iovalkey|node-redis)/;
 export const CHANNEL_NOT_ALLOWED =
   'NOPERM this user has no permissions to access one of the channels used as arguments';
 
@@ -51,12 +51,20 @@ const publish =
     return sent.receivers;
   };
 
-async function pubSub({ node, library }: RedisClient, args: readonly Buffer[]): Promise<Reply> {
+/**
+ * Returns whether PUBSUB covers only this node. As in a Valkey cluster it does at the Redis Cluster port, because some
+ * clients add up the replies of all primaries without naming themselves. A sole primary must answer for all nodes.
+ */
+function reportsOwnSubscribers({ node: { owners }, library }: RedisClient): boolean {
+  return owners?.byPartition.some(({ id }) => id !== owners.self.id) === true && !ASKS_ONE_NODE.test(library);
+}
+
+async function pubSub(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
   const subcommand = word(args, 0);
   const names = args.slice(1);
   const subject = subcommand.startsWith('shard') ? 'shard' : 'channel';
-  // Raft mode has only one primary, which must answer for all nodes.
-  const isLocal = node.serverMode === 'cluster' && node.mode === 'ecc' && ADDS_UP_PRIMARIES.test(library);
+  const { node } = client;
+  const isLocal = reportsOwnSubscribers(client);
   switch (subcommand) {
     case 'channels':
     case 'shardchannels': {
