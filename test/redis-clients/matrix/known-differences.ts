@@ -85,6 +85,12 @@ export const KNOWN_DIFFERENCES: readonly KnownDifference[] = [
     server: REDIS_7_0,
   },
   {
+    reason: 'Redis 7.0 publishes del instead of expired for an expiry time in the past',
+    commands: ['GETEX K PXAT 1', 'EXPIRE K -1', 'PEXPIREAT K 1'],
+    aspects: ['events'],
+    server: REDIS_7_0,
+  },
+  {
     reason: 'Redis 7.0 creates a key whose expiry time is in the past',
     commands: SET_IN_THE_PAST,
     aspects: ['new'],
@@ -93,12 +99,6 @@ export const KNOWN_DIFFERENCES: readonly KnownDifference[] = [
   },
 
   // dcache follows Redis 7.0 where Valkey 9 differs from it.
-  {
-    reason: 'Valkey 9 publishes expired instead of del for an expiry time in the past',
-    commands: ['GETEX K PXAT 1', 'EXPIRE K -1', 'PEXPIREAT K 1'],
-    aspects: ['events'],
-    server: VALKEY_9,
-  },
   {
     reason: 'Valkey 9 aborts a transaction that contains WATCH',
     commands: ['WATCH K'],

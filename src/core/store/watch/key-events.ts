@@ -90,7 +90,7 @@ function isPast(lifetime: Lifetime, nowMs: number): boolean {
 
 function expiryEvents(lifetime: Lifetime, nowMs: number): readonly EventKind[] {
   if (lifetime.type === 'forever' || lifetime.type === 'keep') return [];
-  return [isPast(lifetime, nowMs) ? DELETED : ['g', 'expire']];
+  return [isPast(lifetime, nowMs) ? EXPIRED : ['g', 'expire']];
 }
 
 /** @param count The number of fields added or removed. */
