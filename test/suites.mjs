@@ -105,6 +105,7 @@ export const LONG = [
   'redis-clients/large-strings',
   'redis-clients/load',
   'redis-clients/lua-of-redis',
+  'redis-clients/matrix/lookups',
   'redis-clients/matrix/matrix',
   'redis-clients/matrix/staged',
   'redis-clients/migrate',

@@ -261,7 +261,7 @@ export class RpcServer {
       request.requests.length > 1 &&
       !this.areColocated(request.requests.map(({ key }) => key))
     )
-      this.activity.spanningKeys.onRequest(request);
+      this.activity.spanningKeys.onKeys([request.key]);
     const pending = this.outcomes.begin(
       current,
       this.callerFor(request, caller),

@@ -198,6 +198,8 @@ export const FEATURE_VERSIONS = {
   dueTimes: 16,
   /** A member that is short of memory reports whether cleaning can still free some (I151 a). */
   deferralReports: 16,
+  /** The result of a program reports its hits and misses (redis/program/lookup-report.ts). */
+  lookupReports: 16,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

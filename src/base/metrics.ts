@@ -37,7 +37,7 @@ export const METRICS = {
   gets: {
     type: 'counter',
     name: 'dcache_gets_total',
-    help: "Completed gets of this node's clients, by result: hit or miss.",
+    help: "Keys that this node's clients have read, by result: hit or miss.",
     labels: ['result'],
   },
   redisCommands: {

@@ -8,6 +8,7 @@ import type { KvReply } from '../../src/core/store/replies.js';
 import type { KvRequest } from '../../src/core/store/requests.js';
 import { asLongProgram } from '../../src/core/store/scripts.js';
 import { encodeProgram } from '../../src/redis/program/program.js';
+import { withoutReports } from '../../src/redis/requests/program-request.js';
 import type { RequestVariant } from './rephrase.js';
 
 /** Stands for an unobserved version, since scripts report none. */
@@ -66,7 +67,7 @@ export function asScript(
     },
     meaning: (reply) => {
       assert(reply.type === 'transaction' && reply.encodedReply !== undefined, "a script's reply is what it returns");
-      const encodedReply = Buffer.from(reply.encodedReply).toString('latin1');
+      const encodedReply = Buffer.from(withoutReports(reply.encodedReply)).toString('latin1');
       if (
         encodedReply.startsWith('-ERR value is not an integer') ||
         encodedReply.startsWith('-ERR increment or decrement would')

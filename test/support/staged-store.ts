@@ -19,7 +19,7 @@ import type { PlannedPiece } from '../../src/core/store/staged/pieces.js';
 import { planBatch, type StepSizes } from '../../src/core/store/staged/plan-batch.js';
 import { KeyWatch } from '../../src/core/store/watch/key-watch.js';
 import { encodeProgram } from '../../src/redis/program/program.js';
-import { splitWokenKeys } from '../../src/redis/program/woken-keys.js';
+import { withoutReports } from '../../src/redis/requests/program-request.js';
 import { NodeScripts } from '../../src/redis/server/node-scripts.js';
 import { NEWEST_RULES } from './newest-formats.js';
 
@@ -53,7 +53,7 @@ export class StagedStore {
     const { encodedReply, isStopped } = engine.run(scriptOf(text), []);
     assert(!isStopped, 'the script fits one step');
     for (const write of engine.changes()) if (isWrite(write)) store.apply(write);
-    return toLatin1(encodedReply);
+    return toLatin1(withoutReports(encodedReply));
   }
 
   /** Runs a Lua script as a batch to its end, and returns its encoded reply. */
@@ -87,7 +87,7 @@ export class StagedStore {
     const growthBytes = [...outcome.growth].reduce((sum, { bytes }) => sum + withKeyOverhead(bytes), 0);
     const { pieces } = finished(planBatch({ ...outcome, events: [], growthBytes, mayUseReserve: false }, sizes));
     return {
-      reply: toLatin1(splitWokenKeys(outcome.encodedReply)?.result ?? outcome.encodedReply),
+      reply: toLatin1(withoutReports(outcome.encodedReply)),
       pieces: [...pieces],
     };
   }

@@ -56,7 +56,7 @@ export class Outcomes implements OutcomeObserver {
     }
     const ms = this.deps.counts.onAnswered(request.type, error.code, askedAtMs);
     if (from === undefined) return;
-    this.deps.activity.onFailure(request, error.code, ms, from);
+    this.deps.activity.onFailure(request, error, ms, from);
     // In ecc mode the primary counts them. In raft mode every replica refuses the write.
     if (error.code === 'STORE_FULL' && this.deps.topology.mode === 'raft') this.deps.counts.onRefusedWrite();
   }

@@ -113,8 +113,13 @@ export interface Script {
   readonly bytes?: number;
   /** Whether the script is forbidden to write. */
   readonly readsOnly: boolean;
-  /** Returns the result of MGET without an overlay. Only the node that has received the command has it. */
-  replyToValues?(values: readonly (Uint8Array | null)[]): Uint8Array;
+  /**
+   * Returns the result of MGET without an overlay. Only the node that has received the command has it.
+   * @param hits The number of keys that exist, with any type.
+   */
+  replyToValues?(values: readonly (Uint8Array | null)[], hits: number): Uint8Array;
+  /** The keys as the client has named them, if `requests` omits some or their repetitions. It is never encoded. */
+  readonly namedKeys?: readonly Uint8Array[];
 }
 
 /**

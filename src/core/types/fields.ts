@@ -81,6 +81,11 @@ export class MemoryFields implements CollectionFields {
     return fields;
   }
 
+  /** Whether no field has ever been set, as for a missing key. */
+  get isEmpty(): boolean {
+    return this.values.size === 0;
+  }
+
   get(name: string): Uint8Array | undefined {
     return this.values.get(name);
   }

@@ -87,7 +87,7 @@ export class ActivityWatch {
 
   /** Counts a key that this node's store has removed by itself. */
   onRemoved(reason: 'expire' | 'evict', record: { key(): Uint8Array }, isRaftMode: boolean): void {
-    this.activity.totals[reason === 'expire' ? 'expiredKeys' : 'evictedKeys']++;
+    this.activity.statistics[reason === 'expire' ? 'expiredKeys' : 'evictedKeys']++;
     // Metrics are summed over the nodes, and in raft mode all of them remove the key.
     if (isRaftMode && this.plane.currentView?.role !== 'leader') return;
     if (reason === 'expire') return this.expirations.add();

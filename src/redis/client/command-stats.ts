@@ -10,6 +10,8 @@ export class CommandStats {
   /** The error counts by error prefix. */
   private readonly errors = new Map<string, number>();
   connections = 0;
+  /** Client IDs are derived from `connections`, so a reset only records it here. */
+  private connectionsAtReset = 0;
   rejectedConnections = 0;
   calls = 0;
   inputBytes = 0;
@@ -24,6 +26,10 @@ export class CommandStats {
 
   constructor(metrics: Metrics) {
     this.metrics = metrics;
+  }
+
+  get connectionsSinceReset(): number {
+    return this.connections - this.connectionsAtReset;
   }
 
   /** The number of calls in the last complete second. */
@@ -69,8 +75,8 @@ export class CommandStats {
     this.rowOf(command).rejected++;
   }
 
-  /** Resets the counters, except for the connection count, from which client ids are derived. */
   reset(): void {
+    this.connectionsAtReset = this.connections;
     this.rows.clear();
     this.errors.clear();
     this.calls = this.rejectedConnections = this.inputBytes = this.outputBytes = 0;

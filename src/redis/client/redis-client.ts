@@ -23,6 +23,7 @@ import type { Wait } from '../../service/waiting/blocked-wait.js';
 import type { Backups } from '../backup/backups.js';
 import { OrderedRequests } from '../ordering/ordered-requests.js';
 import type { Libraries } from '../program/library.js';
+import { splitLookups } from '../program/lookup-report.js';
 import type { WatchedKey } from '../program/program.js';
 import type { ScriptTexts } from '../program/script-texts.js';
 import { splitWokenKeys } from '../program/woken-keys.js';
@@ -237,7 +238,7 @@ export class RedisClient {
     this.departed = parts.departed;
     this.stats = parts.stats;
     this.authContext = parts.authContext;
-    this.requests = new OrderedRequests(parts.node.service, parts.authContext, (answer) => this.untilServed(answer));
+    this.requests = new OrderedRequests(parts.node.service, parts.authContext, (answer) => this.onResult(answer));
     this.memory = new ConnectionMemory(parts.node.service.memory, connection);
   }
 
@@ -249,10 +250,20 @@ export class RedisClient {
     return this.wait !== undefined || this.isExecuting ? work() : this.connection.turns.run(work);
   }
 
-  /** Waits until the blocked clients that a program has woken are served. Returns undefined if it has woken none. */
-  untilServed(answer: KvAnswer): Promise<unknown> | undefined {
-    const woken =
-      answer.type === 'transaction' ? answer.encodedReply && splitWokenKeys(answer.encodedReply) : undefined;
+  /**
+   * Counts the lookups of a program, and waits until the blocked clients that it has woken are served. Returns undefined
+   * if it has woken none.
+   */
+  onResult(answer: KvAnswer): Promise<unknown> | undefined {
+    if (answer.type !== 'transaction' || answer.encodedReply === undefined) return undefined;
+    const woken = splitWokenKeys(answer.encodedReply);
+    // A blocked command has counted when it began, however often it checks its keys.
+    const report = this.wait === undefined ? splitLookups(woken?.result ?? answer.encodedReply) : undefined;
+    if (report !== undefined) {
+      const { activity } = this.node.service;
+      activity.onLookups(report.hits, report.misses);
+      if (report.undeclaredKeys.length > 0) activity.busyKeys.onKeys(report.undeclaredKeys);
+    }
     return woken && this.node.pubSub.waits.untilServed(woken.keys, this.wait);
   }
 

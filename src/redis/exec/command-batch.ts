@@ -167,13 +167,13 @@ class CallBatch implements Batch {
 
   private send(ask: Ask): Promise<void> {
     const { all } = this;
-    const { renewals } = this.client.node;
+    const { renewals, service } = this.client.node;
     if (this.splitsRenewal)
       return this.runEach((request) => (isRenewal(request) ? renewals.execute(request, ask) : ask(request)));
     if (this.bytes > LIMITS.maxTransactionBytes || (all.length === 1 && !all.some(needsBatch)))
       return this.runEach(ask);
     const sent: Promise<readonly Reply[] | string | undefined> =
-      this.direct === undefined ? this.sendPrograms(ask) : runDirectTransaction(ask, this.direct, []);
+      this.direct === undefined ? this.sendPrograms(ask) : runDirectTransaction(ask, this.direct, [], service.activity);
     // A batch without replies has had no effect.
     return sent.then(
       (replies) => {
@@ -224,6 +224,6 @@ class CallBatch implements Batch {
       digest: call.digest ?? '',
       indexes: call.keys.map(indexOf),
     }));
-    return { keys, script: new LazyBatch(programs) };
+    return { keys, script: new LazyBatch(programs, keys) };
   }
 }

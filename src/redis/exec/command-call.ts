@@ -1,7 +1,7 @@
 /** Sends one command as a program to the node that owns its keys, which executes it atomically (executor/). */
 import type { DcacheError } from '../../base/errors.js';
-import { ITEMS_PER_SLICE, finished, type Paced } from '../../base/paced.js';
-import { inSlices, yieldIfDue } from '../../base/scheduling/slices.js';
+import { yieldIfDue } from '../../base/scheduling/slices.js';
+import { NO_ITEMS } from '../../base/short-lists.js';
 import { isStorableKey } from '../../core/store/request-checks.js';
 import type { Script } from '../../core/store/requests.js';
 import type { Ask } from '../../service/ask.js';
@@ -11,6 +11,7 @@ import { checkElementSizes } from '../definition/element-size.js';
 import { SingleCommand } from '../executor/single-command.js';
 import { retryCommandAtFullStore, runInSteps, countFallback } from '../fallback/index.js';
 import type { AccessKind } from '../ordering/write-order.js';
+import { withLookups } from '../program/lookup-report.js';
 import {
   decodeReplies,
   type CommandList,
@@ -119,7 +120,7 @@ export class CommandCall implements BatchedCall, Tiers<Reply> {
       return encodedReply && this.replyOf(encodedReply);
     }
     try {
-      return await runDirect({ execute: ask }, this.command, this.args);
+      return await runDirect({ execute: ask }, this.command, this.args, this.client.node.service.activity);
     } catch (error) {
       if (isTooLarge(error) && isFieldCommand(this.command)) return undefined;
       throw error;
@@ -156,8 +157,9 @@ class ValuesProgram extends LazyProgram {
     this.bytes = bytes;
   }
 
-  replyToValues(values: readonly (Uint8Array | null)[]): Uint8Array {
-    return encodeReplies([toEncodedReply(values, this.decoded.protocol)]);
+  replyToValues(values: readonly (Uint8Array | null)[], hits: number): Uint8Array {
+    const result = encodeReplies([toEncodedReply(values, this.decoded.protocol)]);
+    return withLookups(result, { hits, misses: values.length - hits, undeclaredKeys: NO_ITEMS });
   }
 }
 
@@ -180,7 +182,7 @@ export class MultiKeyCall extends CommandCall {
 
   override async oneStep(ask: Ask): Promise<Reply | undefined> {
     if (this.direct === undefined) return super.oneStep(ask);
-    const replies = await runDirectTransaction(ask, [this.direct], []);
+    const replies = await runDirectTransaction(ask, [this.direct], [], this.client.node.service.activity);
     return typeof replies === 'object' ? (replies[0] ?? null) : undefined;
   }
 
@@ -188,35 +190,11 @@ export class MultiKeyCall extends CommandCall {
     const reply = this.tier === 'unstaged' ? await this.oneStep(ask) : undefined;
     if (reply !== undefined) return reply;
     countFallback(this.client, 'keys');
-    return (this.options.runPerKey ?? runDirect)({ execute: ask }, this.command, this.args);
+    return (this.options.runPerKey ?? runDirect)(
+      { execute: ask },
+      this.command,
+      this.args,
+      this.client.node.service.activity,
+    );
   }
-
-  override replyFor(replies: CommandReplies): Reply {
-    const reply = extractReply(replies);
-    if (this.command.name === 'mget' && reply.bytes[0] === ARRAY) {
-      const count = (hits: number): void => this.client.node.service.activity.onGets(hits, this.args.length - hits);
-      if (this.tier === 'staged') void inSlices(countStrings(reply.bytes)).then(count);
-      else count(finished(countStrings(reply.bytes)));
-    }
-    return reply;
-  }
-}
-
-const [ARRAY, BULK, MINUS, ZERO, LF] = [0x2a, 0x24, 0x2d, 0x30, 0x0a];
-
-/** Counts the strings in an encoded array of strings and nulls. */
-function* countStrings(array: Uint8Array): Paced<number> {
-  let count = 0;
-  for (let at = array.indexOf(LF) + 1, items = 1; at > 0 && at < array.length; items++) {
-    if (items % ITEMS_PER_SLICE === 0) yield;
-    let next = array.indexOf(LF, at) + 1;
-    if (array[at] === BULK && array[at + 1] !== MINUS) {
-      let length = 0;
-      for (let digit = at + 1; digit < next - 2; digit++) length = 10 * length + (array[digit] ?? ZERO) - ZERO;
-      next += length + 2;
-      count++;
-    }
-    at = next;
-  }
-  return count;
 }

@@ -7,6 +7,7 @@ import { isScattered } from '../../core/store/pinned-values.js';
 import { releaseReply } from '../../core/store/replies.js';
 import type { KvRequest } from '../../core/store/requests.js';
 import type { KvAnswer } from '../../service/ask.js';
+import { isHit } from '../../service/reports/activity/lookups.js';
 import type { RedisClient } from '../client/redis-client.js';
 import { CommandError, type Command } from '../definition/command.js';
 import { failureReply } from '../definition/error-replies.js';
@@ -70,7 +71,8 @@ export abstract class CommandRequest extends OrderedRequest {
     if (reply !== undefined) {
       if (request.type === 'set' && request.value.length > LIMITS.borrowedValueBytes)
         this.maybeRecycle(request.value, outcome);
-      const served = outcome instanceof DcacheError ? undefined : client.untilServed(outcome);
+      // The answer to a repeated read has passed `onResult` already.
+      const served = outcome instanceof DcacheError || this.isRepeated ? undefined : client.onResult(outcome);
       return served === undefined ? this.finish(reply) : void served.then(this.finish.bind(this, reply));
     }
     this.escalate(command, args ?? [], outcome);
@@ -97,7 +99,11 @@ export abstract class CommandRequest extends OrderedRequest {
 
   /** Returns undefined if the command was refused, and another tier may accept it. */
   private replyTo(command: Command, args: readonly Buffer[] | undefined, outcome: Outcome): Reply | undefined {
+    const { activity } = this.client.node.service;
     if (args === undefined) {
+      // Of the commands with a `fastPath`, GET is the lookup, and SET accepts a key of any type.
+      const hit = outcome instanceof DcacheError || outcome.type !== 'set' ? isHit(outcome) : undefined;
+      if (hit !== undefined) activity.onLookups(hit ? 1 : 0, hit ? 0 : 1);
       if (outcome instanceof DcacheError) throw outcome;
       return command.fastPath?.replyTo(outcome) ?? null;
     }
@@ -106,7 +112,7 @@ export abstract class CommandRequest extends OrderedRequest {
       const mayStage = isTooLarge(outcome) && !this.hasLogPosition && isFieldCommand(command);
       return mayStage && this.client.node.service.features.stagedBatches
         ? undefined
-        : replyFrom(command, args, [outcome]);
+        : replyFrom(command, args, [outcome], activity);
     }
     if (isTooLarge(outcome) || (isStoreFull(outcome) && mayFreeMemory(command))) return undefined;
     if (outcome instanceof DcacheError) throw outcome;

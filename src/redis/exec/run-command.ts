@@ -48,19 +48,20 @@ export function runHandler(client: RedisClient, command: Command, args: Args, op
 
 function follow(route: Route, client: RedisClient, command: Command, args: Args, options?: CallOptions): Running {
   const { requests, protocol } = client;
+  const { activity } = client.node.service;
   switch (route.type) {
     case 'connection':
       return command.run!(client, args);
     case 'request':
     case 'per-key':
       if (route.type === 'per-key' && route.isFallback) countFallback(client, 'keys');
-      return (options?.runPerKey ?? runDirect)(requests, command, args);
+      return (options?.runPerKey ?? runDirect)(requests, command, args, activity);
     case 'single':
       return joinBatch(client, command, args, route.keys);
     case 'no-touch':
       return readNoTouch(client, command, args, route.keys);
     case 'gather':
-      return requests.runAsBarrier((ask) => scatterGather(ask, command.handler!, args, protocol));
+      return requests.runAsBarrier((ask) => scatterGather(ask, command, args, protocol, activity));
     case 'cross-slot':
       throw crossSlot(client.node.owners);
     case 'one-step':
@@ -82,7 +83,8 @@ function sendRequest(command: Command, args: Args, caller: CommandRequest): Runn
     return undefined;
   const all = requestsOf(command, args);
   const [only] = all;
-  if (only === undefined || all.length > 1) return runDirect(requests, command, args);
+  if (only === undefined || all.length > 1)
+    return runDirect(requests, command, args, caller.client.node.service.activity);
   const request = only.type === 'get' ? withDescribe(only) : only;
   caller.args = args;
   if (requests.trySend(request, caller)) return undefined;

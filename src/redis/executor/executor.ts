@@ -22,6 +22,7 @@ import { requestBytes } from '../../core/store/request-sizes.js';
 import type { EventClass, KeyEvent, KeyRequest } from '../../core/store/requests.js';
 import type { BuiltKeys } from '../../core/store/scripts.js';
 import { eventsOf } from '../../core/store/watch/key-events.js';
+import { countLookup, isHit, isLookup } from '../../service/reports/activity/lookups.js';
 import { missingCommandError, isUnknownCommand } from '../../service/version-gate.js';
 import { arg, type Command, CommandError, hasArity, sameSlotHint } from '../definition/command.js';
 import { databaseNumber, UPGRADE_PENDING_ERROR } from '../definition/database-number.js';
@@ -38,6 +39,7 @@ import { unsupportedReason } from '../spec/unsupported-commands.js';
 import type { DeclaredKeys } from './declared-keys.js';
 import type { KeyLists } from './key-lists.js';
 import type { OnWrite } from './memory-claim.js';
+import type { ProgramLookups } from './program-lookups.js';
 
 interface WiderScope extends Pick<ScriptScope, 'isCluster' | 'prefixes'> {
   /** The database for subsequent commands. A script may select another one. */
@@ -79,6 +81,7 @@ export interface ExecutorDeps {
   readonly subscribers: KnownSubscribers | undefined;
   /** Collects keyspace events. Undefined if there are no subscribers. */
   readonly events: KeyEvent[] | undefined;
+  readonly lookups: ProgramLookups;
   readonly onWrite: OnWrite;
   /** Called after each access to a key. It may throw to abort the program. */
   readonly onKeyUsed: (command: Command, key: Uint8Array) => void;
@@ -90,7 +93,17 @@ const TYPICAL_FIELD_BYTES = 32;
 /** The commands on the whole keyspace, which are useless where only a few keys are available. */
 const KEYSPACE_COMMANDS = new Set(['scan', 'keys', 'randomkey', 'dbsize', 'flushdb', 'flushall']);
 /** The commands that do not count as a use of their keys, as in Redis. */
-const PROBES = new Set(['exists', 'type', 'ttl', 'pttl', 'expiretime', 'pexpiretime', 'object', 'memory']);
+const PROBES = new Set([
+  'exists',
+  'type',
+  'type|probe',
+  'ttl',
+  'pttl',
+  'expiretime',
+  'pexpiretime',
+  'object',
+  'memory',
+]);
 const READ_ONLY = 'ERR Write commands are not allowed from read-only scripts.';
 
 export class Executor implements CommandContext, Keyspace, KeyListener {
@@ -204,6 +217,7 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
   ask<Type extends KeyRequest['type']>(request: RequestOfType<Type>): AnswerTo<Type> {
     this.requireUsable(request.key);
     const reply = this.overlay.execute(request);
+    if (this.deps.lookups.takeAccess(request.key) && isLookup(request)) this.count(request.key, reply);
     if (this.command !== undefined) this.deps.onKeyUsed(this.command, request.key);
     this.deps.meter.onBytes(handledBytes(this.overlay, request, reply), fieldsHandled(this.overlay, request, reply));
     if (reply.type === 'rejected') throw new DcacheError(reply.code, reply.message);
@@ -220,9 +234,16 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
 
   open<Open extends OpenCollection>(key: Uint8Array, of: Collection, decode: (fields: CollectionFields) => Open): Open {
     this.requireUsable(key);
+    if (this.deps.lookups.takeAccess(key)) this.count(key, this.overlay.execute({ type: 'inspect', key }));
     const opened = this.overlay.open(key, of, decode);
     if (this.command !== undefined) this.deps.onKeyUsed(this.command, key);
     return opened;
+  }
+
+  private count(key: Uint8Array, reply: KeyReply): void {
+    const { lookups, scope, declared } = this.deps;
+    countLookup(lookups, isHit(reply));
+    if (scope !== undefined && isStorableKey(key) && !declared.has(key)) lookups.onUndeclaredKey(key);
   }
 
   private begin(words: readonly Buffer[]): Reply | Paced<Reply> {
@@ -232,15 +253,16 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
     const args = inDatabase(this.deps.scope?.database ?? 0, command, words.slice(1));
     // The store refuses what the cluster version does not allow yet.
     checkElementSizes(command, args, true);
-    this.enter(command);
+    this.enter(command, args);
     // A command that is refused for one of its keys must not have written to another.
     if (command.isDirect === true && command.keys[1] < 0)
       for (const key of extractKeys(command, args)) this.requireUsable(key);
     return handler(this, args);
   }
 
-  protected enter(command: Command): void {
+  protected enter(command: Command, args: readonly Buffer[]): void {
     markProgress();
+    this.deps.lookups.beginCommand(command, args);
     this.command = command;
     this.readBytes = 0;
     this.firstEvent = this.events?.length ?? 0;
@@ -254,6 +276,7 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
   protected finishCommand(reply: Reply): Reply {
     if (this.command?.delivers !== undefined && !this.isStaged) this.quota.onDelivered(replyBytes(reply));
     this.command = undefined;
+    this.deps.lookups.endCommand(true);
     this.overlay.endCommand();
     this.deps.meter.onCommandEnd?.();
     return reply;
@@ -264,6 +287,7 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
     if (!(error instanceof CommandError || error instanceof DcacheError)) throw error;
     if (this.deps.meter.refusesLarge && error instanceof DcacheError && error.code === 'VALUE_TOO_LARGE') throw error;
     this.command = undefined;
+    this.deps.lookups.endCommand(false);
     this.overlay.endCommand();
     this.deps.meter.onCommandEnd?.();
     return failureReply(error, true);

@@ -24,7 +24,9 @@ import type { KeyEvent, KeyRequest, Script } from '../../core/store/requests.js'
 import { KeyNeeded, type SingleCommandResult } from '../../core/store/scripts.js';
 import type { KeyWatch } from '../../core/store/watch/key-watch.js';
 import { ROOT_NAME } from '../../core/types/tree-root.js';
+import { countLookup, countLookups } from '../../service/reports/activity/lookups.js';
 import { type Command, hasArity } from '../definition/command.js';
+import { withLookups } from '../program/lookup-report.js';
 import { encodeBatchResults, LazyBatch } from '../program/program-batch.js';
 import {
   type CommandList,
@@ -40,6 +42,7 @@ import type { Protocol, Reply } from '../resp/replies.js';
 import { type CommandContext, isPaced } from '../spec/handler.js';
 import type { BranchCache } from './branch-cache.js';
 import { LiveFields } from './live-fields.js';
+import { ProgramLookups } from './program-lookups.js';
 import { SmallString } from './small-string.js';
 
 /** The limits of a small command. They keep it far below those of a transaction. */
@@ -157,8 +160,9 @@ export function executeSingle(
     return undefined;
   }
   // A command that was not encoded is answered without the envelope of a list, which `decodeReplies` allows.
-  const result = script.bytes === undefined ? encodeReplies([reply]) : reply;
-  const { write, events } = context;
+  const listed = script.bytes === undefined ? encodeReplies([reply]) : reply;
+  const { write, events, lookups } = context;
+  const result = features.lookupReports ? withLookups(listed, lookups) : listed;
   const wakes = hasConsumers && write?.type === 'change-hash' && calls.some(isPush);
   return { encodedReply: wakes ? withWokenKeys(result, [key]) : result, write, events };
 }
@@ -220,6 +224,7 @@ class SingleKeyContext implements CommandContext, Keyspace, CollectionFields {
   readonly allowsJson: boolean;
   readonly notify: CommandContext['notify'];
   readonly events: KeyEvent[] | undefined;
+  readonly lookups = new ProgramLookups();
   branches: BranchMemo | undefined;
   private readonly branchCache: BranchCache | undefined;
   private readonly read: ReadKey;
@@ -271,9 +276,11 @@ class SingleKeyContext implements CommandContext, Keyspace, CollectionFields {
     this.isOpen = false;
     this.call = call;
     this.wasEmptied = this.root === null;
+    this.lookups.beginCommand(call.command, args);
     const result = handler(this, args);
     const step = isPaced(result) ? result.next() : undefined;
     if (this.hasUnsaved || (step !== undefined && step.done !== true)) throw NEEDS_OVERLAY;
+    this.lookups.endCommand(true);
     const encoded = toEncodedReply(step === undefined ? (result as Reply) : step.value, protocol);
     this.replyBytes += encoded.length;
     if (this.replyBytes > LIMITS.largeValueBytes) throw NEEDS_OVERLAY;
@@ -284,6 +291,7 @@ class SingleKeyContext implements CommandContext, Keyspace, CollectionFields {
     if ((this.of ?? this.events) !== undefined || !bytesEqual(request.key, this.key)) throw NEEDS_OVERLAY;
     const answer = (this.asked = this.tryRead())?.answer(request);
     if (answer === undefined) throw NEEDS_OVERLAY;
+    if (this.lookups.takeAccess(request.key)) countLookups(this.lookups, request, answer);
     if (this.asked instanceof SmallString) this.charge(this.asked.costBytes);
     // A request is answered in kind.
     return answer as AnswerTo<Type>;
@@ -309,8 +317,14 @@ class SingleKeyContext implements CommandContext, Keyspace, CollectionFields {
     if (this.of === undefined) this.lookUp(of);
     else if (this.of !== of) throw NEEDS_OVERLAY;
     this.isOpen = true;
+    if (this.lookups.takeAccess(key)) countLookup(this.lookups, this.exists);
     // A collection keeps its kind, so the same function has decoded it.
     return this.opened?.isReusable === true ? (this.opened as Open) : (this.opened = decode(this));
+  }
+
+  /** Whether the collection exists after the earlier commands of the batch. */
+  private get exists(): boolean {
+    return this.root === undefined ? this.reader !== undefined : this.root !== null;
   }
 
   private lookUp(of: Collection): void {

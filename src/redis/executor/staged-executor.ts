@@ -61,7 +61,7 @@ export class StagedExecutor extends Executor {
       yield* checkElementSizesPaced(command, args);
       const keys = args.length > ITEMS_PER_SLICE ? yield* extractKeysPaced(command, args) : extractKeys(command, args);
       yield* this.prefetch(command.keysOf?.(args) ?? keys);
-      this.enter(command);
+      this.enter(command, args);
       // A command that is refused for one of its keys must not have written to another.
       if (command.isDirect === true && keys.length > 1) yield* forEachPaced(keys, (key) => this.requireUsable(key));
       const chunking = chunkingOf(command, args);

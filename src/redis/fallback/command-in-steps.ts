@@ -16,7 +16,6 @@ import { runDirect } from '../requests/direct-command.js';
 import { forEachKey } from '../requests/multi-key.js';
 import { exceeds } from '../requests/unit-size.js';
 import type { Protocol, Reply } from '../resp/replies.js';
-import type { Handler } from '../spec/handler.js';
 import { countFallback } from './count-fallback.js';
 import { popInSteps } from './pop-in-steps.js';
 import { sendCommands, possibleRetries } from './program-retries.js';
@@ -77,7 +76,8 @@ async function runAtomicOrSplit(call: Call, ask: Ask, elements: RepeatedElements
 async function tryAtomically(call: Call, ask: Ask, maySlice: boolean): Promise<Reply | undefined> {
   const { client, command, args, keys } = call;
   try {
-    if (command.isDirect === true) return await runDirect({ execute: ask }, command, args);
+    if (command.isDirect === true)
+      return await runDirect({ execute: ask }, command, args, client.node.service.activity);
     let { replies } = await sendCommands(ask, keys, call.script());
     if (replies === 'tooLarge' && maySlice && client.node.service.features.timeSlicing)
       replies = await timeSliced(call, ask);
@@ -99,7 +99,7 @@ async function timeSliced(call: Call, ask: Ask): Promise<CommandReplies> {
 
 async function runUnsplit(call: Call, ask: Ask): Promise<Reply> {
   const { client, command, args, keys } = call;
-  if (command.isDirect === true) return runDirect({ execute: ask }, command, args);
+  if (command.isDirect === true) return runDirect({ execute: ask }, command, args, client.node.service.activity);
   if (command.delivers !== undefined && command.flags.includes('write')) return deliver(call, ask);
   const { handler, inSteps } = command;
   const hasSteps = (): boolean => inSteps?.appliesTo(args) === true;
@@ -113,7 +113,7 @@ async function runUnsplit(call: Call, ask: Ask): Promise<Reply> {
   if (usesScatterGather(command) && !isSlicedRead) {
     // A read of one collection sees it at a single point in time.
     if (keys.length > 1) countFallback(client, 'gather');
-    return gather(call, ask, handler);
+    return gather(call, ask);
   }
   if (inSteps !== undefined && hasSteps()) {
     countFallback(client, 'elements');
@@ -125,9 +125,9 @@ async function runUnsplit(call: Call, ask: Ask): Promise<Reply> {
 }
 
 /** If writers defeat scatter-gather, a command on sorted sets is time-sliced, which makes them wait. */
-async function gather(call: Call, ask: Ask, handler: Handler): Promise<Reply> {
+async function gather(call: Call, ask: Ask): Promise<Reply> {
   try {
-    return await scatterGather(ask, handler, call.args, call.protocol);
+    return await scatterGather(ask, call.command, call.args, call.protocol, call.client.node.service.activity);
   } catch (error) {
     const maySlice = isTimeSliced(call.command) && call.client.node.service.features.timeSlicing;
     if (!(error instanceof BusyDestination) || !maySlice || !(await mayBlockWriters(ask, call.keys))) throw error;

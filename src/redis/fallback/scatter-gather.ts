@@ -39,12 +39,15 @@ import {
 } from '../../core/store/requests.js';
 import { MemoryFields } from '../../core/types/fields.js';
 import type { Ask, KvAnswer } from '../../service/ask.js';
+import { countLookup, countLookups, type LookupCounter } from '../../service/reports/activity/lookups.js';
 import { readInPages } from '../../service/whole-collections.js';
 import { CommandError } from '../definition/command.js';
 import { forEachKey } from '../requests/multi-key.js';
 import { joined, encodeReplyPaced } from '../resp/large-replies.js';
 import type { Protocol, Reply } from '../resp/replies.js';
-import { type Handler, isPaced, remoteContext } from '../spec/handler.js';
+import { CommandLookups } from '../spec/command-lookups.js';
+import type { CommandSpec } from '../spec/command-spec.js';
+import { isPaced, remoteContext } from '../spec/handler.js';
 import { putCollection } from './put-collection.js';
 import { ReadVersions } from './read-versions.js';
 
@@ -79,29 +82,39 @@ interface Replacement {
 
 /**
  * @param ask Sends requests, once it is this command's turn to run.
- * @param handler Must either write nothing, set one string, or delete a key and then fill it.
+ * @param command Its handler must either write nothing, set one string, or delete a key and then fill it.
  * @throws BusyDestination
  */
 export async function scatterGather(
   ask: Ask,
-  handler: Handler,
+  command: CommandSpec,
   args: readonly Buffer[],
   protocol: Protocol,
+  counter: LookupCounter,
 ): Promise<Reply> {
   for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
     const keyspace = new GatheredKeyspace(ask);
-    const reply = await runUntilComplete(keyspace, handler, args);
+    const reply = await runUntilComplete(keyspace, command, args).finally(() => {
+      if (attempt === 0 && keyspace.isComplete) counter.onLookups(keyspace.lookups.hits, keyspace.lookups.misses);
+    });
     if (await keyspace.tryWrite(attempt === 0)) return inSlices(encodeReplyPaced(reply, protocol));
   }
   throw new BusyDestination();
 }
 
-async function runUntilComplete(keyspace: GatheredKeyspace, handler: Handler, args: readonly Buffer[]): Promise<Reply> {
+async function runUntilComplete(
+  keyspace: GatheredKeyspace,
+  command: CommandSpec,
+  args: readonly Buffer[],
+): Promise<Reply> {
   const context = remoteContext(keyspace);
   for (;;) {
     try {
-      const result = handler(context, args);
+      keyspace.lookups = new CommandLookups();
+      keyspace.lookups.beginCommand(command, args);
+      const result = command.handler!(context, args);
       const reply = isPaced(result) ? await inSlices(result) : result;
+      keyspace.lookups.endCommand(true);
       if (keyspace.isComplete) return reply;
     } catch (error) {
       // An error may be due to a placeholder.
@@ -112,6 +125,8 @@ async function runUntilComplete(keyspace: GatheredKeyspace, handler: Handler, ar
 }
 
 class GatheredKeyspace implements Keyspace {
+  /** The lookups of the current run. */
+  lookups = new CommandLookups();
   private readonly send: Ask;
   private readonly versions = new ReadVersions();
   private readonly answers = new LargeMap<KvAnswer | DcacheError>();
@@ -133,8 +148,16 @@ class GatheredKeyspace implements Keyspace {
   }
 
   ask<Type extends KeyRequest['type']>(request: RequestOfType<Type>): AnswerTo<Type> {
-    // A request is answered in kind.
-    return (this.resultFor(request) as AnswerTo<Type> | undefined) ?? placeholderFor(request);
+    const isFirst = this.lookups.takeAccess(request.key);
+    try {
+      // A request is answered in kind.
+      const answer = (this.resultFor(request) as AnswerTo<Type> | undefined) ?? placeholderFor(request);
+      if (isFirst) countLookups(this.lookups, request, answer);
+      return answer;
+    } catch (error) {
+      if (isFirst && error instanceof DcacheError) countLookups(this.lookups, request, error);
+      throw error;
+    }
   }
 
   open<Open extends OpenCollection>(key: Uint8Array, of: Collection, decode: (fields: CollectionFields) => Open): Open {
@@ -145,6 +168,8 @@ class GatheredKeyspace implements Keyspace {
     }
     const name = `${of} ${toLatin1(key)}`;
     const fields = this.collections.get(name);
+    if (this.lookups.takeAccess(key))
+      countLookup(this.lookups, fields instanceof DcacheError || fields?.isEmpty === false);
     if (fields instanceof DcacheError) throw fields;
     if (fields === undefined) {
       this.toFetch.set(

@@ -70,7 +70,7 @@ export abstract class OrderedRequest extends PendingRequest {
 }
 
 /** See `RedisClient`. */
-type UntilServed = (answer: KvAnswer) => Promise<unknown> | undefined;
+type OnResult = (answer: KvAnswer) => Promise<unknown> | undefined;
 
 /** Receives the outcome of a request. */
 export interface OutcomeListener {
@@ -104,12 +104,12 @@ export class ListenedRequest extends OrderedRequest {
 function promised(
   resolve: (answer: KvAnswer) => void,
   reject: (error: DcacheError) => void,
-  untilServed?: UntilServed,
+  onResult?: OnResult,
 ): OrderedRequest {
   return new ListenedRequest({
     onOutcome: (outcome) => {
       if (outcome instanceof DcacheError) return reject(outcome);
-      const served = untilServed?.(outcome);
+      const served = onResult?.(outcome);
       if (served === undefined) resolve(outcome);
       else served.then(resolve.bind(undefined, outcome), reject);
     },
@@ -191,7 +191,7 @@ export class OrderedRequests {
   isCancelled = false;
   private readonly service: RpcServer;
   private readonly authContext: AuthContext;
-  private readonly untilServed: UntilServed | undefined;
+  private readonly onResult: OnResult | undefined;
   private readonly keyOrder = new KeyOrder();
   private readonly writeOrder = new WriteOrder<Job>();
   /** The batches that have not started and are the last work for a key, by the key's hash. */
@@ -204,8 +204,8 @@ export class OrderedRequests {
   lanes = 0;
   private slots: SlotTable | undefined;
 
-  constructor(service: RpcServer, authContext: AuthContext, untilServed?: UntilServed) {
-    this.untilServed = untilServed;
+  constructor(service: RpcServer, authContext: AuthContext, onResult?: OnResult) {
+    this.onResult = onResult;
     this.service = service;
     this.authContext = authContext;
   }
@@ -514,7 +514,7 @@ export class OrderedRequests {
   /** Sends a request of work that has already passed the ordering. */
   readonly sendImmediately: Ask = (request) => {
     if (!('key' in request) || request.type === 'transaction' || isStorableKey(request.key)) {
-      return new Promise((resolve, reject) => this.send(request, promised(resolve, reject, this.untilServed)));
+      return new Promise((resolve, reject) => this.send(request, promised(resolve, reject, this.onResult)));
     }
     return new Promise((resolve) => resolve(resultForUnstorable(request)));
   };

@@ -27,12 +27,18 @@ export class LazyBatch implements Script {
   readonly programs: readonly BatchedProgram[];
   readonly readsOnly: boolean;
   readonly bytes: number;
+  private readonly keys: readonly Uint8Array[];
   private encoded: Uint8Array | undefined;
 
-  constructor(programs: readonly BatchedProgram[]) {
+  constructor(programs: readonly BatchedProgram[], keys: readonly Uint8Array[]) {
+    this.keys = keys;
     this.programs = programs;
     this.readsOnly = programs.every(({ script }) => script.readsOnly);
     this.bytes = batchBytes(programs);
+  }
+
+  get namedKeys(): readonly Uint8Array[] {
+    return this.programs.flatMap(({ indexes }) => indexes.map((index) => this.keys[index]!));
   }
 
   get program(): Uint8Array {

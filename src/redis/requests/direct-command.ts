@@ -11,6 +11,7 @@ import { yieldIfDue } from '../../base/scheduling/slices.js';
 import { type AnswerTo, type Keyspace, placeholderFor, type RequestOfType } from '../../core/store/keyspace.js';
 import { isWrite, type KeyRequest } from '../../core/store/requests.js';
 import type { KvAnswer } from '../../service/ask.js';
+import { countLookups, type LookupCounter } from '../../service/reports/activity/lookups.js';
 import type { Command } from '../definition/command.js';
 import type { OrderedRequests } from '../ordering/ordered-requests.js';
 import type { Reply } from '../resp/replies.js';
@@ -25,6 +26,8 @@ class DirectKeyspace implements Keyspace {
   requests: KeyRequest[] = [];
   outcomes: readonly Outcome[] | undefined;
   replayed = 0;
+  /** Counts the lookups that are replayed. */
+  counter: LookupCounter | undefined;
 
   ask<Type extends KeyRequest['type']>(request: RequestOfType<Type>): AnswerTo<Type> {
     if (this.outcomes === undefined) {
@@ -33,6 +36,7 @@ class DirectKeyspace implements Keyspace {
     }
     const outcome = this.outcomes[this.replayed++];
     assert(outcome !== undefined, 'a direct command makes the same requests whatever the answers are');
+    if (this.counter !== undefined) countLookups(this.counter, request, outcome);
     if (outcome instanceof DcacheError) throw outcome;
     // A request is answered in kind, except that a get with `pin` may be answered by a pinned value.
     return outcome as AnswerTo<Type>;
@@ -65,37 +69,55 @@ export function requestsOf({ handler }: Command, args: readonly Buffer[]): reado
 const NO_REQUESTS: KeyRequest[] = [];
 
 /** Builds the reply from the outcomes of `requestsOf`. Throws the command's error if one of them is a failure. */
-export function replyFrom({ handler }: Command, args: readonly Buffer[], outcomes: readonly Outcome[]): Reply {
+export function replyFrom(
+  command: Command,
+  args: readonly Buffer[],
+  outcomes: readonly Outcome[],
+  counter: LookupCounter,
+): Reply {
+  KEYSPACE.counter = command.lookups === 'none' ? undefined : counter;
   KEYSPACE.outcomes = outcomes;
   KEYSPACE.replayed = 0;
   try {
-    return replyOf(handler?.(CONTEXT, args) ?? null);
+    return replyOf(command.handler?.(CONTEXT, args) ?? null);
   } finally {
     KEYSPACE.outcomes = NO_OUTCOMES;
+    KEYSPACE.counter = undefined;
   }
 }
 
 export type RequestSender = Pick<OrderedRequests, 'execute'>;
 
 /** Runs a direct command with any number of keys. With very many it runs in pieces, whose counts are summed. */
-export function runDirect(store: RequestSender, command: Command, args: readonly Buffer[]): Promise<Reply> {
+export function runDirect(
+  store: RequestSender,
+  command: Command,
+  args: readonly Buffer[],
+  counter: LookupCounter,
+): Promise<Reply> {
   const [, lastKey, keyStep] = command.keys;
-  if (lastKey !== -1 || args.length <= ITEMS_PER_SLICE) return runRequests(store, command, args);
+  if (lastKey !== -1 || args.length <= ITEMS_PER_SLICE) return runRequests(store, command, args, counter);
   // The handler reports a key that lacks its value.
-  if (args.length % keyStep !== 0) return runRequests(store, command, args.slice(-1));
-  return runInChunks(store, command, args, keyStep);
+  if (args.length % keyStep !== 0) return runRequests(store, command, args.slice(-1), counter);
+  return runInChunks(store, command, args, counter);
 }
 
-async function runRequests(store: RequestSender, command: Command, args: readonly Buffer[]): Promise<Reply> {
+async function runRequests(
+  store: RequestSender,
+  command: Command,
+  args: readonly Buffer[],
+  counter: LookupCounter,
+): Promise<Reply> {
   const requests = requestsOf(command, args);
   const execute = (request: KeyRequest): Promise<KvAnswer> => store.execute(request);
   const [first] = requests;
   if (first !== undefined && requests.length === 1)
-    return replyFrom(command, args, [await execute(first).catch(asDcacheError)]);
+    return replyFrom(command, args, [await execute(first).catch(asDcacheError)], counter);
   return replyFrom(
     command,
     args,
     await (first !== undefined && isWrite(first) ? writeEachKey : forEachKey)(requests, execute),
+    counter,
   );
 }
 
@@ -103,14 +125,15 @@ async function runInChunks(
   store: RequestSender,
   command: Command,
   args: readonly Buffer[],
-  keyStep: number,
+  counter: LookupCounter,
 ): Promise<Reply> {
+  const keyStep = command.keys[2];
   const words = keyStep * LIMITS.maxRequestsPerRedisConnection;
   let total: Reply = 0;
   for (let from = 0; from < args.length; from += words) {
     await yieldIfDue();
     try {
-      const reply = await runRequests(store, command, args.slice(from, from + words));
+      const reply = await runRequests(store, command, args.slice(from, from + words), counter);
       total = typeof reply === 'number' && typeof total === 'number' ? total + reply : reply;
     } catch (error) {
       if (from === 0 || !command.flags.includes('write')) throw error;

@@ -8,6 +8,7 @@ import type { KeyReply } from '../../core/store/replies.js';
 import { isStorableKey } from '../../core/store/request-checks.js';
 import type { KeyRequest, SeenKey } from '../../core/store/requests.js';
 import type { Ask } from '../../service/ask.js';
+import type { LookupCounter } from '../../service/reports/activity/lookups.js';
 import type { QueuedCommand } from '../client/redis-client.js';
 import { CommandError } from '../definition/command.js';
 import { failureReply } from '../definition/error-replies.js';
@@ -25,6 +26,7 @@ export async function runDirectTransaction(
   ask: Ask,
   queued: readonly QueuedCommand[],
   unchanged: readonly SeenKey[],
+  counter: LookupCounter,
   hasFallback = true,
 ): Promise<readonly Reply[] | 'changed' | 'tooLarge'> {
   const parts = queued.map(validRequestsOf);
@@ -48,7 +50,7 @@ export async function runDirectTransaction(
   return queued.map(({ command, args }, i) => {
     const own = outcomes.slice(next, (next += parts[i]?.length ?? 0));
     try {
-      return replyFrom(command, args, own);
+      return replyFrom(command, args, own, counter);
     } catch (error) {
       return failureReply(error, true);
     }

@@ -5,6 +5,7 @@ import { DcacheError } from '../../base/errors.js';
 import type { KeyRequest, Script } from '../../core/store/requests.js';
 import type { ScriptedTransaction } from '../../core/store/scripts.js';
 import type { Ask, KvAnswer } from '../../service/ask.js';
+import { splitLookups } from '../program/lookup-report.js';
 import { isTooLargeResult } from '../program/program.js';
 import { splitWokenKeys } from '../program/woken-keys.js';
 
@@ -26,9 +27,14 @@ export function requestFor(keys: readonly Uint8Array[], script: Script): Scripte
 }
 
 export function encodedReplyOf(answer: KvAnswer): Uint8Array {
-  if (answer.type === 'transaction' && answer.encodedReply !== undefined)
-    return splitWokenKeys(answer.encodedReply)?.result ?? answer.encodedReply;
+  if (answer.type === 'transaction' && answer.encodedReply !== undefined) return withoutReports(answer.encodedReply);
   throw new DcacheError('INTERNAL', 'the reply to a script has no result');
+}
+
+/** Returns a view of a result without what it reports to the requesting node. */
+export function withoutReports(encodedReply: Uint8Array): Uint8Array {
+  const result = splitWokenKeys(encodedReply)?.result ?? encodedReply;
+  return splitLookups(result)?.result ?? result;
 }
 
 /** Runs a program in one step. Returns undefined, without any effect, if it is too large for that. */

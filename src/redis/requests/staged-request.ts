@@ -38,7 +38,7 @@ export async function sendStaged(
 ): Promise<Uint8Array> {
   const run = async (): Promise<Uint8Array> => {
     const staged = await inSlices(checkAndEncode(client, keys, program));
-    return sendProgram(ask, keys.slice(0, 1), { program: staged, readsOnly });
+    return sendProgram(ask, keys.slice(0, 1), { program: staged, readsOnly, namedKeys: keys });
   };
   const encodedReply = await client
     .inTurn(() => client.memory.forReply(EXPECTED_REPLY_BYTES, client.wait === undefined, run, ({ length }) => length))

@@ -1,5 +1,6 @@
 /** Encodes replies of any size into one array, with a pause after every few milliseconds of work. */
 import { ByteWriter } from '../../base/byte-writer.js';
+import { EMPTY_BYTES } from '../../base/bytes.js';
 import { ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import { viewsOf } from '../../base/packed-strings.js';
 import { aggregateHeader, toEncodedReply } from './encode-reply.js';
@@ -69,11 +70,12 @@ export class PacedOutput {
     if (this.takePause()) yield;
   }
 
-  /** Hands over all bytes. */
-  *join(): Paced<Uint8Array> {
+  /** Hands over all bytes, behind a header. */
+  *join(header: Uint8Array = EMPTY_BYTES): Paced<Uint8Array> {
     const last = this.block.written();
-    if (this.parts.length === 0) return last;
-    return yield* joined({ parts: [...this.parts, last], bytes: this.length, release: () => undefined });
+    if (this.parts.length + header.length === 0) return last;
+    const bytes = header.length + this.length;
+    return yield* joined({ parts: [header, ...this.parts, last], bytes, release: () => undefined });
   }
 
   /** Returns whether the caller must pause now. */

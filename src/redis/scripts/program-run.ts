@@ -4,6 +4,7 @@
  */
 import { NO_ITEMS } from '../../base/short-lists.js';
 import { MalformedBytes } from '../../base/byte-reader.js';
+import { EMPTY_BYTES } from '../../base/bytes.js';
 import type { Features } from '../../base/features.js';
 import { errorFields } from '../../base/log.js';
 import type { Paced } from '../../base/paced.js';
@@ -19,6 +20,8 @@ import type { DeclaredKeys } from '../executor/declared-keys.js';
 import type { ExecutorDeps, Meter } from '../executor/executor.js';
 import { KeyLists } from '../executor/key-lists.js';
 import { MemoryClaim } from '../executor/memory-claim.js';
+import { ProgramLookups } from '../executor/program-lookups.js';
+import { lookupsHeader, withLookups } from '../program/lookup-report.js';
 import { encodeLimitUnused, type Program, textOf, TOO_LARGE_FOR_STEP } from '../program/program.js';
 import type { KnownSubscribers, PublishedMessage } from '../program/published.js';
 import { onlyPushes, withWokenKeys } from '../program/woken-keys.js';
@@ -64,6 +67,7 @@ export class ProgramRun {
   private readonly features: Features;
   private readonly isHere: BuiltKeys;
   private readonly claim = new MemoryClaim();
+  private readonly lookups = new ProgramLookups();
   /** The key lists of the running script, set once it has called KEYS. */
   private lists: KeyLists | undefined;
   /** The keys to which the program has pushed while clients are blocked on them. */
@@ -127,6 +131,7 @@ export class ProgramRun {
       published: undefined,
       subscribers: undefined,
       events: this.events,
+      lookups: this.lookups,
       onWrite: this.claim.forList(),
       onKeyUsed: (command, key) => this.checkReservation(command, key, count === 1),
       meter,
@@ -163,6 +168,7 @@ export class ProgramRun {
       published: mayPublish === true ? published : undefined,
       subscribers: this.engine.subscribers,
       events: this.events,
+      lookups: this.lookups,
       onWrite: this.claim.forScript(flags),
       onKeyUsed: (command, key) => this.checkReservation(command, key, false),
       meter,
@@ -183,8 +189,16 @@ export class ProgramRun {
     return encodedReply === undefined ? answer : { encodedReply, isStopped: true };
   }
 
-  /** Completes the answer to the request. */
-  finishReply(answer: ScriptReply): ScriptReply {
+  /** Returns the report of the lookups so far, for a result that `finishReply` would take too long to copy. */
+  lookupsHeader(): Uint8Array {
+    return this.features.lookupReports ? lookupsHeader(this.lookups) : EMPTY_BYTES;
+  }
+
+  /**
+   * Completes the answer to the request.
+   * @param hasHeader Whether the result begins with `lookupsHeader`.
+   */
+  finishReply(answer: ScriptReply, hasHeader = false): ScriptReply {
     const { limit, isReached, largest } = this.quota;
     // A delivery limit that cut nothing short cannot have helped, so the sender learns which one might.
     const isLimitUnused = limit !== Infinity && !isReached;
@@ -192,7 +206,9 @@ export class ProgramRun {
       isLimitUnused ? { encodedReply: encodeLimitUnused(largest), isStopped: true } : answer,
     );
     const { events, woken } = this;
-    const encodedReply = woken === undefined || isStopped ? result : withWokenKeys(result, woken);
+    const needsHeader = this.features.lookupReports && !hasHeader && !isStopped;
+    const counted = needsHeader ? withLookups(result, this.lookups) : result;
+    const encodedReply = woken === undefined || isStopped ? counted : withWokenKeys(counted, woken);
     if (!this.claim.mayUseReserve || !this.features.deliveryLimits) return { encodedReply, isStopped, events };
     return { encodedReply, isStopped, events, mayUseReserve: true };
   }

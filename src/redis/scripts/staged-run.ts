@@ -130,10 +130,11 @@ export class StagedRunner {
     const access: Access = { declared: this.declared, readsOnly: this.script.readsOnly };
     run.quota = new DeliveryQuota(limit, true);
     const decoded = (this.decoded ??= yield* decodeProgramPaced(program));
-    const encodedReply = yield* 'text' in decoded
+    const output = yield* 'text' in decoded
       ? this.runScript(attempt, decoded, access)
       : this.runList(attempt, decoded, access);
-    const answer = run.finishReply({ encodedReply, isStopped: false });
+    const encodedReply = yield* output.join(run.lookupsHeader());
+    const answer = run.finishReply({ encodedReply, isStopped: false }, true);
     if (answer.isStopped) return withoutEffects(answer);
     const { overlay } = run;
     const writes = yield* inBucketOrder(
@@ -143,13 +144,16 @@ export class StagedRunner {
     return { ...answer, writes, growth: { [Symbol.iterator]: () => overlay.growth() } };
   }
 
-  private *runList(attempt: Attempt, list: EncodedList, access: Access): Paced<Uint8Array> {
+  private *runList(attempt: Attempt, list: EncodedList, access: Access): Paced<PacedOutput> {
     const { run, budget } = attempt;
     budget.checkItems('commands', list.count);
     yield* access.declared.index();
     const executor = new StagedExecutor(run.listDeps(access, budget, list.count));
-    if (yield* isOutdated(executor, list)) return encodeReplies('changed');
     const output = outputFor(budget);
+    if (yield* isOutdated(executor, list)) {
+      output.bytes(encodeReplies('changed'));
+      return output;
+    }
     output.bytes(repliesHeader(list.count));
     const reader = list.open();
     for (let left = list.count; left > 0; left--) {
@@ -161,21 +165,21 @@ export class StagedRunner {
       yield* output.lengthAndReply(reply, list.protocol);
       if (budget.isPauseDue) yield;
     }
-    return yield* output.join();
+    return output;
   }
 
   private *runListedScript(attempt: Attempt, script: Script, keys: readonly Uint8Array[]): Paced<Reply> {
     const program = yield* decodeProgramPaced(script.program);
     if (!('text' in program)) throw new MalformedBytes('a list of commands contains another');
-    const bytes = yield* this.runScript(attempt, program, {
+    const output = yield* this.runScript(attempt, program, {
       declared: new DeclaredKeys(keys),
       readsOnly: script.readsOnly,
     });
     attempt.run.endListedScript();
-    return { type: 'encoded', bytes };
+    return { type: 'encoded', bytes: yield* output.join() };
   }
 
-  private *runScript(attempt: Attempt, program: Program, access: Access): Paced<Uint8Array> {
+  private *runScript(attempt: Attempt, program: Program, access: Access): Paced<PacedOutput> {
     const { run, budget, remote } = attempt;
     const lua = (this.lua ??= new LuaRuntime(true));
     const { machine } = lua.interpreter;
@@ -211,7 +215,7 @@ export class StagedRunner {
     // A list may consist of many scripts that are too short to pause.
     budget.steps += Math.max(0, SLICE_LIMITS.steps - machine.stepsLeft);
     budget.onBytes(source.length, program.args.length);
-    return yield* output.join();
+    return output;
   }
 
   private hostFor(executor: StagedExecutor, budget: StagedBudget, { interpreter }: LuaRuntime): ScriptHost {

@@ -37,6 +37,12 @@ export type CommandFlag =
   | 'blocking'
   | 'movablekeys';
 
+/**
+ * The keys of a command that count as a hit or a miss (command-lookups.ts). With `twice`, each counts again if the
+ * command succeeds, as those of XREAD do in Valkey.
+ */
+export type LookupRule = 'none' | 'first' | 'each' | 'twice';
+
 export interface CommandSpec {
   /** The name in lower case. */
   readonly name: string;
@@ -77,6 +83,8 @@ export interface CommandSpec {
    * returns fewer elements, and `wholeCount` takes the rest in further steps.
    */
   readonly delivers?: 'upToCount' | 'wholeCount';
+  /** By default, each key counts that a `readonly`, direct or storing command reads, and none of another command. */
+  readonly lookups?: LookupRule | ((args: readonly Buffer[]) => LookupRule);
   /** Returns whether the command reads keys whose names it builds from a pattern. May throw a CommandError. */
   readonly buildsKeys?: (args: readonly Buffer[]) => boolean;
   /** Returns the keys of a command whose handler uses other keys than those among its arguments. */

@@ -17,6 +17,7 @@ import { asLongProgram } from '../../../src/core/store/scripts.js';
 import type { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
 import { KeyEventBuffer } from '../../../src/core/store/watch/key-event-buffer.js';
 import { KeyWatch } from '../../../src/core/store/watch/key-watch.js';
+import { withLookups } from '../../../src/redis/program/lookup-report.js';
 import { NodeScripts } from '../../../src/redis/server/node-scripts.js';
 import { CLUSTER, member } from '../../core/cluster/some-members.js';
 import { longIncrement, scripted, replyOf } from '../../redis/scripts/empty-cache.js';
@@ -463,7 +464,11 @@ describe('after an outage', () => {
     ['a get', { type: 'get', key }, { value: null }],
     ['an inspect', { type: 'inspect', key }, { found: false }],
     ['a count', { type: 'count' }, { keys: 0 }],
-    ['a read-only script', scripted(GET, { ...K, readsOnly: true }), { encodedReply: Buffer.from(NIL) }],
+    [
+      'a read-only script',
+      scripted(GET, { ...K, readsOnly: true }),
+      { encodedReply: withLookups(Buffer.from(NIL), { hits: 0, misses: 1, undeclaredKeys: [] }) },
+    ],
   ])('%s waits until the log time has advanced', async (_name, request, expected) => {
     ask(request);
     await confirm();

@@ -36,7 +36,7 @@ const READS: Readonly<Record<string, readonly string[]>> = {
 };
 const GROUP_READS: readonly string[] = ['XINFO GROUPS K', 'XPENDING K g - + 9'];
 
-async function send(socket: RedisSocket, pipeline: readonly Words[]): Promise<Parsed[]> {
+export async function send(socket: RedisSocket, pipeline: readonly Words[]): Promise<Parsed[]> {
   // One string for the whole pipeline costs far less CPU time than a buffer for each word.
   const bulk = (word: string): string => `$${word.length}\r\n${word}\r\n`;
   socket.send(
@@ -140,7 +140,7 @@ async function inspect(socket: RedisSocket, row: Row, keys: readonly string[]): 
 }
 
 /** Groups the cases that are sent in one write. Lone commands and scripts are not grouped: that changes their path. */
-function batchesOf(cases: readonly Case[]): readonly (readonly Case[])[] {
+export function batchesOf(cases: readonly Case[]): readonly (readonly Case[])[] {
   return [...new Set(cases.map(({ context }) => context))].flatMap((context) => {
     const batch = cases.filter((each) => each.context === context);
     return context === 'alone' || context === 'script' ? batch.map((each) => [each]) : [batch];

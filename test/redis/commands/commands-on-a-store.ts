@@ -1,6 +1,7 @@
 /** Executes commands as the primary of their keys does, on a store that the test owns. */
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
 import { decodeReplies, encodeCommands } from '../../../src/redis/program/program.js';
+import { withoutReports } from '../../../src/redis/requests/program-request.js';
 import type { Protocol } from '../../../src/redis/resp/replies.js';
 import { extractKeys } from '../../../src/redis/spec/key-arguments.js';
 import { EmptyCache } from '../scripts/empty-cache.js';
@@ -22,7 +23,7 @@ export class CommandFixture {
     const done = store.apply({ type: 'transaction', key, unchanged: engine.seen, requests: engine.changes() });
     if (done.type !== 'transaction' || done.replies === null) throw new Error('the keys are as they were seen');
     if (done.replies.some(({ type }) => type === 'rejected')) throw new Error('the store does what the draft has done');
-    const replies = decodeReplies(encodedReply);
+    const replies = decodeReplies(withoutReports(encodedReply));
     if (!Array.isArray(replies)) throw new Error(`${name.toString()} is not carried out at once`);
     return Buffer.from((replies as readonly Uint8Array[])[0] ?? []).toString('latin1');
   }

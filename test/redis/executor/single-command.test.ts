@@ -4,6 +4,7 @@ import { toLatin1 } from '../../../src/base/bytes.js';
 import { SegmentStore } from '../../../src/core/store/segments/segment-store.js';
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
 import { SingleCommand } from '../../../src/redis/executor/single-command.js';
+import { withoutReports } from '../../../src/redis/requests/program-request.js';
 import { CommandFixture } from '../commands/commands-on-a-store.js';
 import { CountedCluster } from '../complexity/counted-cluster.js';
 
@@ -20,7 +21,7 @@ function runSingle({ cache }: CommandFixture, line: string, laterMs = 0): string
   const request = { type: 'transaction', key: Buffer.from('k'), unchanged: [], requests: [], script } as const;
   const result = engine.runSingle(request, (read) => store.read(read, nowMs), nowMs);
   if (result?.write !== undefined) store.apply(result.write);
-  return result && toLatin1(result.encodedReply);
+  return result && toLatin1(withoutReports(result.encodedReply));
 }
 
 test.each([

@@ -6,6 +6,7 @@ import { COMMANDS } from '../../../src/redis/commands/command-table.js';
 import { failureReply } from '../../../src/redis/definition/error-replies.js';
 import { scatterGather } from '../../../src/redis/fallback/scatter-gather.js';
 import { toEncodedReply } from '../../../src/redis/resp/encode-reply.js';
+import { CommandLookups } from '../../../src/redis/spec/command-lookups.js';
 import type { Ask } from '../../../src/service/ask.js';
 import { UNSTAGED_VERSION } from '../../support/fake-cache.js';
 import { CommandFixture } from '../commands/commands-on-a-store.js';
@@ -41,10 +42,10 @@ const ask: Ask = (request) => {
 
 async function gathered(line: string, send = ask): Promise<string> {
   const [name = '', ...args] = line.split(' ');
-  const handler = COMMANDS.get(name)?.handler;
-  if (handler === undefined) throw new Error(`${name} has no handler`);
+  const command = COMMANDS.get(name);
+  if (command?.handler === undefined) throw new Error(`${name} has no handler`);
   const words = args.map((word) => Buffer.from(word));
-  const reply = await scatterGather(send, handler, words, 2);
+  const reply = await scatterGather(send, command, words, 2, new CommandLookups());
   return Buffer.from(toEncodedReply(reply, 2)).toString().trimEnd().replaceAll('\r\n', ' ');
 }
 

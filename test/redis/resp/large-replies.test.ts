@@ -11,6 +11,7 @@ import { replyFrom } from '../../../src/redis/requests/direct-command.js';
 import { toEncodedReply } from '../../../src/redis/resp/encode-reply.js';
 import { joined, StringList } from '../../../src/redis/resp/large-replies.js';
 import { isLarge, type Protocol, type Reply } from '../../../src/redis/resp/replies.js';
+import { CommandLookups } from '../../../src/redis/spec/command-lookups.js';
 import { newCompressor, openDictionary } from '../../support/compression.js';
 import { documents } from '../../support/documents.js';
 
@@ -31,7 +32,7 @@ test.each([
 ])('%s yields to the event loop', (name, value) => {
   const command = COMMANDS.get(name.toLowerCase());
   if (command === undefined) throw new Error(`there is ${name}`);
-  const reply = replyFrom(command, [Buffer.from('key')], [{ type: 'get', value, version: 1 }]);
+  const reply = replyFrom(command, [Buffer.from('key')], [{ type: 'get', value, version: 1 }], new CommandLookups());
   if (!isLarge(reply)) throw new Error('it is put together at once');
   const pieces = reply.inPieces();
   let iterations = 1;

@@ -23,6 +23,7 @@ import { KeyWatch } from '../../../src/core/store/watch/key-watch.js';
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
 import type { ScriptLimits } from '../../../src/redis/lua/machine.js';
 import { encodeProgram, type ScriptScope } from '../../../src/redis/program/program.js';
+import { withoutReports } from '../../../src/redis/requests/program-request.js';
 import type { Protocol } from '../../../src/redis/resp/replies.js';
 import { ScriptRunner } from '../../../src/redis/scripts/script-runner.js';
 import { NodeScripts } from '../../../src/redis/server/node-scripts.js';
@@ -63,7 +64,9 @@ export function longIncrement(): ScriptedTransaction {
 
 /** The reply of a script, as text. */
 export function replyOf(reply: KvReply | undefined): string {
-  return reply?.type === 'transaction' ? Buffer.from(reply.encodedReply ?? []).toString('latin1') : `${reply?.type}`;
+  return reply?.type === 'transaction'
+    ? Buffer.from(withoutReports(reply.encodedReply ?? new Uint8Array())).toString('latin1')
+    : `${reply?.type}`;
 }
 
 const LOCAL_KEYS: RemoteKeys = {
@@ -96,7 +99,7 @@ export class EmptyCache {
   /** Runs a script, applies its effects, and returns its reply. */
   run(text: string, call: Call = {}): string {
     const { encodedReply } = this.executeScripted(scripted(text, call));
-    return Buffer.from(encodedReply).toString('latin1');
+    return Buffer.from(withoutReports(encodedReply)).toString('latin1');
   }
 
   /** Runs a script as the primary of its keys does. */

@@ -5,6 +5,7 @@ import { ALWAYS, NO_EXPIRY, type SeenKey } from '../../../src/core/store/request
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
 import type { ScriptLimits } from '../../../src/redis/lua/machine.js';
 import { type CommandReplies, decodeReplies, encodeCommands } from '../../../src/redis/program/program.js';
+import { withoutReports } from '../../../src/redis/requests/program-request.js';
 import { ScriptRunner } from '../../../src/redis/scripts/script-runner.js';
 import { recordingLogger } from '../../support/recording-logger.js';
 import { EmptyCache, scripted } from './empty-cache.js';
@@ -260,7 +261,7 @@ test('commands that copy a large value repeatedly are not run in one step', () =
     const program = encodeCommands({ watched: [], commands: Array.from({ length: copies }, () => copy), protocol: 2 });
     cache.engine.begin((read) => cache.store.read(read, cache.nowMs), cache.nowMs, undefined, true);
     const keys = ['a', 'b'].map((key) => ({ type: 'get', key: Buffer.from(key) }) as const);
-    return decodeReplies(cache.engine.run({ program, readsOnly: false }, keys).encodedReply);
+    return decodeReplies(withoutReports(cache.engine.run({ program, readsOnly: false }, keys).encodedReply));
   };
   expect(outcomeOf(3)).toHaveLength(3);
   expect(outcomeOf(100)).toBe('tooLarge');
@@ -280,7 +281,7 @@ test.each([
     const program = encodeCommands({ watched, commands, protocol: 2 });
     cache.engine.begin((read) => cache.store.read(read, cache.nowMs), cache.nowMs, undefined, true);
     const keys = ['a', 'b'].map((key) => ({ type: 'get', key: Buffer.from(key) }) as const);
-    return decodeReplies(cache.engine.run({ program, readsOnly: false }, keys).encodedReply);
+    return decodeReplies(withoutReports(cache.engine.run({ program, readsOnly: false }, keys).encodedReply));
   };
   expect(outcomeOf([line])).toBe('tooLarge');
   expect(outcomeOf([line, 'PING'])).toHaveLength(2);

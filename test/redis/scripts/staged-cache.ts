@@ -5,6 +5,7 @@ import type { ReadKey, RemoteKeys } from '../../../src/core/store/overlay/overla
 import { isWrite, type KeyRequest } from '../../../src/core/store/requests.js';
 import type { StagedProgram, StagedResult } from '../../../src/core/store/scripts.js';
 import { decodeReplies, encodeCommands } from '../../../src/redis/program/program.js';
+import { withoutReports } from '../../../src/redis/requests/program-request.js';
 import type { Protocol } from '../../../src/redis/resp/replies.js';
 import { STAGED_LIMITS, type StagedLimits } from '../../../src/redis/scripts/staged-budget.js';
 import { seededRandom } from '../../support/seeds.js';
@@ -66,7 +67,7 @@ export class StagedCache extends EmptyCache {
     program.release();
     this.last = slice.value;
     this.applyWrites(slice.value.writes);
-    return slice.value.encodedReply;
+    return withoutReports(slice.value.encodedReply);
   }
 
   applyWrites(writes: readonly KeyRequest[]): void {

@@ -238,7 +238,8 @@ export class OptimisticReads {
         snapshot && (snapshot.of ?? snapshot.as) === undefined ? snapshot.content : null,
       );
       const bytes = values.reduce((sum, value) => sum + (value?.length ?? 0), 0);
-      return bytes > LIMITS.maxTransactionBytes ? undefined : script.replyToValues(values);
+      const hits = reads.reduce((sum, { snapshot }) => sum + (snapshot === undefined ? 0 : 1), 0);
+      return bytes > LIMITS.maxTransactionBytes ? undefined : script.replyToValues(values, hits);
     }
     const { engine, wallMs } = this.deps;
     const keys = new FetchedKeys();

@@ -264,7 +264,12 @@ const RANDOM_FIELD: Command = toCommand('hash', {
   run: (client, args) =>
     client.node.service.features.collections
       ? runHandler(client, RANDOM_FIELD, args)
-      : runDirect(client.requests, { ...RANDOM_FIELD, handler: randomFieldHandler }, args),
+      : runDirect(
+          client.requests,
+          { ...RANDOM_FIELD, handler: randomFieldHandler },
+          args,
+          client.node.service.activity,
+        ),
 });
 
 export const HASH_COMMANDS: readonly Command[] = [...ROWS.map((row) => toCommand('hash', row)), RANDOM_FIELD];

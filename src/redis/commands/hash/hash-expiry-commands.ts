@@ -243,6 +243,7 @@ const ROWS: readonly CommandRow[] = [
     name: 'hgetex',
     arity: -5,
     flags: ['write', 'fast'],
+    lookups: 'first',
     since: '8.0.0',
     usage: `key [${TIME_USAGE} | PERSIST] ${FIELDS}`,
     summary: 'Returns the values of fields, and changes their TTL',

@@ -149,6 +149,7 @@ const ROWS: readonly CommandRow[] = [
     arity: -2,
     flags: ['write', 'denyoom'],
     keys: ALL_KEYS,
+    lookups: 'each',
     since: '2.8.9',
     usage: 'destination [source ...]',
     summary: 'Adds the elements of other HyperLogLogs to one',

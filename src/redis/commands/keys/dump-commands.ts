@@ -10,6 +10,7 @@ import { bytesOf, type PinnedValue } from '../../../core/store/replies.js';
 import type { Ask } from '../../../service/ask.js';
 import { ALWAYS, NO_EXPIRY, type Lifetime, type SeenKey, replacement } from '../../../core/store/requests.js';
 import { compacted } from '../../../core/types/elements.js';
+import { countLookup } from '../../../service/reports/activity/lookups.js';
 import { missingFeatureError } from '../../../service/version-gate.js';
 import type { RedisClient } from '../../client/redis-client.js';
 import {
@@ -85,7 +86,11 @@ function dumpInPlace(client: RedisClient, args: readonly Buffer[]): Promise<Repl
       return answer.type === 'get' && answer.value !== null ? dumpOf(of, answer.value) : null;
     }
   };
-  return client.requests.change(key, 'read', (askNow) => client.inTurn(() => read(askNow)));
+  return client.requests.change(key, 'read', async (askNow) => {
+    const reply = await client.inTurn(() => read(askNow));
+    countLookup(client.node.service.activity, reply !== null);
+    return reply;
+  });
 }
 
 function largeDump(of: Collection | DocumentKind, value: PinnedValue): Reply {

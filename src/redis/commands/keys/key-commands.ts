@@ -192,6 +192,8 @@ const TYPE_ROW: CommandRow = {
   handler: typeOf,
 };
 export const TYPE: Command = toCommand('generic', TYPE_ROW);
+/** A TYPE that no client has sent, and that is neither a hit nor a miss. Only nodes send this command. */
+export const TYPE_PROBE: Command = { ...TYPE, name: 'type|probe', lookups: 'none' };
 
 const ROWS: readonly CommandRow[] = [
   {

@@ -108,9 +108,8 @@ function hashEncodingOf(context: CommandContext, key: Uint8Array, valueBytes: nu
 function run({ requests, protocol, node }: RedisClient, args: readonly Buffer[]): Promise<Reply> {
   const key = args[1] ?? arg(args, 0);
   const recent = node.service.activity.busyKeys.requestsFor(key);
-  return requests.change(key, 'read', (ask) =>
-    scatterGather(ask, (context) => inspect(context, args, recent), args, protocol),
-  );
+  const command: Command = { ...OBJECT_COMMAND, handler: (context) => inspect(context, args, recent) };
+  return requests.change(key, 'read', (ask) => scatterGather(ask, command, args, protocol, node.service.activity));
 }
 
 export const OBJECT_COMMAND: Command = toCommand('generic', {

@@ -5,6 +5,7 @@ import { decodeAny, type AnyValue } from '../../../core/store/collections/hash-a
 import { databaseOf, keyIn, nameOf } from '../../../core/store/databases.js';
 import { ALWAYS, type KeyRequest, type Lifetime, replacement } from '../../../core/store/requests.js';
 import { UPGRADE_REQUIRED } from '../../../service/legacy/old-request-emulation.js';
+import { countLookup } from '../../../service/reports/activity/lookups.js';
 import type { RedisClient } from '../../client/redis-client.js';
 import {
   arg,
@@ -154,7 +155,9 @@ function run(client: RedisClient, command: string, args: readonly Buffer[], tran
         return { type: 'encoded', bytes: 'refused' in answer ? answer.refused : answer[0]! };
     }
     countFallback(client, 'rename');
-    return transfer.toReply(await transferInSteps(ask, transfer, spansPartitions(client)));
+    const outcome = await transferInSteps(ask, transfer, spansPartitions(client));
+    if (!transfer.moves) countLookup(service.activity, outcome !== 'missing');
+    return transfer.toReply(outcome);
   });
 }
 
@@ -185,6 +188,7 @@ const ROWS: readonly Row[] = [
     name: 'copy',
     arity: -3,
     flags: ['write', 'denyoom'],
+    lookups: 'first',
     since: '6.2.0',
     usage: 'source destination [DB destination-db] [REPLACE]',
     summary: 'Copies a value and its TTL to another key',

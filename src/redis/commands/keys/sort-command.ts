@@ -31,7 +31,7 @@ import { runHandler } from '../../exec/run-command.js';
 import { countFallback, scatterGather } from '../../fallback/index.js';
 import { extractReply } from '../../requests/command-reply.js';
 import { errorPrefix, isError, type Reply } from '../../resp/replies.js';
-import { clearDestination, type CommandContext, type Handler } from '../../spec/handler.js';
+import { clearDestination, type CommandContext } from '../../spec/handler.js';
 import { fieldValues } from '../hash/field-reads.js';
 import { listedKeyBuilder } from '../scripting/listed-scripts.js';
 import { readAll } from '../set/set-commands.js';
@@ -211,18 +211,13 @@ function sortCommand(
     handler,
     buildsKeys: readsExternalKeys,
     run: (client, args) =>
-      readsExternalKeys(args) ? sortByExternalKeys(client, command, args, handler) : runHandler(client, command, args),
+      readsExternalKeys(args) ? sortByExternalKeys(client, command, args) : runHandler(client, command, args),
   });
   return command;
 }
 
 /** Runs a SORT with BY or GET, whose keys are known only as it runs, like a script. */
-function sortByExternalKeys(
-  client: RedisClient,
-  command: Command,
-  args: readonly Buffer[],
-  handler: Handler,
-): Promise<Reply> {
+function sortByExternalKeys(client: RedisClient, command: Command, args: readonly Buffer[]): Promise<Reply> {
   return client.requests.runAsBarrier(async (ask) => {
     const { keys, words, readsOnly } = listedKeyBuilder(client, { command, args });
     const { stagedBatches } = client.node.service.features;
@@ -234,7 +229,7 @@ function sortByExternalKeys(
       if (reply !== undefined && (!isError(reply) || (stagedBatches && errorPrefix(reply) !== 'CROSSSLOT')))
         return reply;
     }
-    const reply = await scatterGather(ask, handler, args, client.protocol);
+    const reply = await scatterGather(ask, command, args, client.protocol, client.node.service.activity);
     countFallback(client, 'gather');
     return reply;
   });

@@ -1,6 +1,6 @@
 /** Sends the call of a script to the node that owns its keys, and publishes its messages. */
 import { sendStaged } from '../../requests/staged-request.js';
-import { tryOneStep } from '../../requests/program-request.js';
+import { tryOneStep, withoutReports } from '../../requests/program-request.js';
 import { possibleRetries, retryAtFullStore, sendWithRetries } from '../../fallback/index.js';
 import { LazyScript } from '../../program/program.js';
 import { escalate, type Tiers } from '../../exec/atomic-program.js';
@@ -70,7 +70,7 @@ async function executeKeyless(call: Call, text: Buffer, ask?: Ask): Promise<Repl
   const proceed = (outcome: KeylessOutcome, askNow?: Ask): Reply | Promise<Reply> =>
     outcome instanceof Uint8Array
       ? execute(call, text, askNow, [outcome])
-      : finishRun(call, text, outcome.encodedReply, askNow);
+      : finishRun(call, text, withoutReports(outcome.encodedReply), askNow);
   const outcome = tryRunKeyless(scripts.engine, script, service.features.stagedBatches);
   if (outcome !== undefined) return proceed(outcome, ask);
   const sliced = async (askNow: Ask): Promise<Reply> => proceed(await runKeylessSliced(scripts.engine, script), askNow);

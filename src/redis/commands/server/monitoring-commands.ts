@@ -118,6 +118,7 @@ export const MONITORING_COMMANDS: readonly Command[] = [
     flags: ['readonly'],
     keys: [2, 2, 1],
     group: 'server',
+    lookups: 'none',
     since: '4.0.0',
     usage: 'USAGE key [SAMPLES count] | STATS',
     summary:

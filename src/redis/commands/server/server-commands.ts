@@ -29,6 +29,7 @@ function config(client: RedisClient, args: readonly Buffer[]): Reply | Promise<R
   if (subcommand === 'resetstat' && args.length === 1) {
     client.authContext.requireRole('admin');
     client.stats.reset();
+    client.node.service.activity.resetStatistics();
     return OK;
   }
   if (subcommand !== 'get') {
@@ -306,16 +307,16 @@ const SECTIONS: Sections = {
     loss_generation: node.service.topology.current.lossGenerations.reduce((sum, each) => sum + each, 0),
   }),
   stats: ({ stats, node }) => ({
-    total_connections_received: stats.connections,
+    total_connections_received: stats.connectionsSinceReset,
     total_commands_processed: stats.calls,
     instantaneous_ops_per_sec: stats.callsPerSecond,
     total_net_input_bytes: stats.inputBytes,
     total_net_output_bytes: stats.outputBytes,
     rejected_connections: stats.rejectedConnections,
-    expired_keys: node.service.activity.totals.expiredKeys,
-    evicted_keys: node.service.activity.totals.evictedKeys,
-    keyspace_hits: node.service.activity.allHits,
-    keyspace_misses: node.service.activity.allMisses,
+    expired_keys: node.service.activity.statistics.expiredKeys,
+    evicted_keys: node.service.activity.statistics.evictedKeys,
+    keyspace_hits: node.service.activity.statistics.hits,
+    keyspace_misses: node.service.activity.statistics.misses,
     pubsub_channels: node.pubSub.localNameCount('channel'),
     pubsub_patterns: node.pubSub.localNameCount('pattern'),
     pubsubshard_channels: node.pubSub.localNameCount('shard'),

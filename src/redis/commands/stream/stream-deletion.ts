@@ -77,6 +77,7 @@ const ROWS: readonly CommandRow[] = [
     name: 'xackdel',
     arity: -6,
     flags: ['write', 'fast'],
+    lookups: 'first',
     since: '8.2.0',
     usage: `key group ${USAGE}`,
     summary: 'Acknowledges pending entries, and removes them as XDELEX does',

@@ -316,6 +316,7 @@ const XACK: CommandRow = {
   name: 'xack',
   arity: -4,
   flags: WRITE,
+  lookups: 'first',
   since: '5.0.0',
   usage: 'key group id [id ...]',
   summary: 'Acknowledges pending entries',
@@ -337,6 +338,7 @@ const ROWS: readonly CommandRow[] = [
     name: 'xclaim',
     arity: -6,
     flags: WRITE,
+    lookups: 'first',
     since: '5.0.0',
     usage:
       'key group consumer min-idle-time id [id ...] [IDLE ms] [TIME unix-time-milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]',
@@ -348,6 +350,7 @@ const ROWS: readonly CommandRow[] = [
     name: 'xautoclaim',
     arity: -6,
     flags: WRITE,
+    lookups: 'first',
     since: '6.2.0',
     usage: 'key group consumer min-idle-time start [COUNT count] [JUSTID]',
     summary: 'Claims the entries that have been pending for `min-idle-time`, starting at an ID',

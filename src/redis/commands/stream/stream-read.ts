@@ -364,6 +364,7 @@ export const READ_COMMANDS: readonly Command[] = [
     name: 'xread',
     arity: -4,
     flags: ['readonly', 'blocking', 'movablekeys'],
+    lookups: 'twice',
     since: '5.0.0',
     usage: '[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]',
     summary:
@@ -374,6 +375,7 @@ export const READ_COMMANDS: readonly Command[] = [
     name: 'xreadgroup',
     arity: -7,
     flags: ['write', 'blocking', 'movablekeys'],
+    lookups: 'twice',
     since: '5.0.0',
     usage: 'GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id [id ...]',
     summary: 'Delivers new entries (>) to a consumer of a group, or returns its pending entries again',

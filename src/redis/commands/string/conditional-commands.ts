@@ -69,9 +69,14 @@ export function comparisonIndex(words: readonly Buffer[], from: number): number 
   return -1;
 }
 
+/** Parses the other options of a SET with a comparison. */
+export function optionsBesideComparison(args: readonly Buffer[]): ReturnType<typeof setOptions> {
+  return setOptions(args.toSpliced(comparisonIndex(args, 2), 2), 2, 'set');
+}
+
 export const compareAndSet: Handler = function* (context, args) {
   const [key, at] = [arg(args, 0), comparisonIndex(args, 2)];
-  const { lifetime, condition, returnOld } = setOptions(args.toSpliced(at, 2), 2, 'set');
+  const { lifetime, condition, returnOld } = optionsBesideComparison(args);
   if (condition !== ALWAYS) throw syntaxError();
   const applies = yield* conditionHolds(context, args, at, returnOld);
   const reply = returnOld ? context.keyspace.ask({ type: 'get', key }).value : applies ? OK : null;

@@ -10,6 +10,7 @@ import { isNotNumberError } from '../../../core/store/operations/increment.js';
 import { checkKey } from '../../../core/store/request-checks.js';
 import { ALWAYS, NO_EXPIRY, type KeyRequest, replacement } from '../../../core/store/requests.js';
 import type { KvAnswer } from '../../../service/ask.js';
+import { countLookup, isHit, type LookupCounter } from '../../../service/reports/activity/lookups.js';
 import type { RedisClient } from '../../client/redis-client.js';
 import {
   ALL_KEYS,
@@ -35,7 +36,7 @@ import { forEachKey } from '../../requests/multi-key.js';
 import { mustCopy, joined, stringReply } from '../../resp/large-replies.js';
 import { isList, isPinned, OK, type PinnedReply, releaseRedisReply, type Reply } from '../../resp/replies.js';
 import { type CommandContext, type Handler, mapRequests } from '../../spec/handler.js';
-import { compareAndSet, comparesDigest, comparisonIndex } from './conditional-commands.js';
+import { compareAndSet, comparesDigest, comparisonIndex, optionsBesideComparison } from './conditional-commands.js';
 import { lifetimeOf, NO_OPTIONS, setOptions, TIME_OPTIONS } from './set-options.js';
 import { maxStringBytes } from './string-access.js';
 
@@ -157,23 +158,26 @@ const getMany: Handler = (context, keys) => {
 };
 
 /** Reads a string. Returns null if the key does not exist or has another type. */
-async function stringOf(sender: RequestSender, key: Buffer): Promise<ReturnType<typeof valueOf>> {
-  try {
-    return valueOf(await sender.execute({ type: 'get', key, pin: true }));
-  } catch (error) {
-    if (asDcacheError(error).code === 'WRONG_TYPE') return null;
-    throw error;
-  }
+async function stringOf(
+  sender: RequestSender,
+  key: Buffer,
+  counter: LookupCounter,
+): Promise<ReturnType<typeof valueOf>> {
+  const outcome = await sender.execute({ type: 'get', key, pin: true }).catch(asDcacheError);
+  countLookup(counter, isHit(outcome));
+  if (!(outcome instanceof DcacheError)) return valueOf(outcome);
+  if (outcome.code === 'WRONG_TYPE') return null;
+  throw outcome;
 }
 
 /**
  * Runs MGET key by key, which pins large values. The total reply size is bounded, since a request of a few MB can name a large value a million times.
  */
-function getEach(sender: RequestSender, _: Command, keys: readonly Buffer[]): Promise<Reply> {
+function getEach(sender: RequestSender, _: Command, keys: readonly Buffer[], counter: LookupCounter): Promise<Reply> {
   const max = LIMITS.maxRedisValuesReplyBytes;
   let bytes = 0;
   const getOne = async (key: Buffer): Promise<ReturnType<typeof valueOf>> => {
-    const value = bytes > max ? null : await stringOf(sender, key);
+    const value = bytes > max ? null : await stringOf(sender, key, counter);
     if (value !== null) bytes += value instanceof Uint8Array ? value.length : value.value.bytes;
     if (bytes <= max) return value;
     releaseRedisReply(value);
@@ -276,8 +280,13 @@ const SET_SPEC: CommandRow = {
   summary: 'Sets the value of a key, and optionally its TTL',
 };
 
-const COMPARE_AND_SET = toCommand('string', { ...SET_SPEC, needs: 'valkey9Commands', handler: compareAndSet });
-const COMPARE_DIGEST_AND_SET = toCommand('string', { ...SET_SPEC, needs: 'digests', handler: compareAndSet });
+const COMPARE_AND_SET = toCommand('string', {
+  ...SET_SPEC,
+  needs: 'valkey9Commands',
+  lookups: (args) => (optionsBesideComparison(args).returnOld ? 'first' : 'none'),
+  handler: compareAndSet,
+});
+const COMPARE_DIGEST_AND_SET: Command = { ...COMPARE_AND_SET, needs: 'digests' };
 
 function variantOfSet(words: readonly Buffer[]): Command | undefined {
   const at = comparisonIndex(words, 3);

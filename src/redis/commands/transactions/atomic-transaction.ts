@@ -140,10 +140,8 @@ type CommandWords = readonly (readonly Uint8Array[])[];
  */
 function withGuard({ node }: RedisClient, sent: readonly Step[], commands: CommandWords): CommandWords {
   const [only] = sent;
-  const key = sent.length === 1 && only !== undefined && isBlockingPop(only.queued) ? only.keys?.[0] : undefined;
-  return key === undefined || !node.service.features.reservations
-    ? commands
-    : [...commands, [Buffer.from('exists'), key]];
+  const isLonePop = sent.length === 1 && only !== undefined && isBlockingPop(only.queued);
+  return isLonePop && node.service.features.reservations ? [...commands, [Buffer.from('ping')]] : commands;
 }
 
 const ENCODED_NAMES = new Map<string, readonly Uint8Array[]>();
@@ -168,6 +166,12 @@ async function tryDirect({ node }: RedisClient, ask: Ask, { sent, watched, keys 
   // Only a program checks the size of a large element, and can return one.
   const mayBeLarge = stagedBatches || (largeElements && calls.some(({ command }) => isFieldCommand(command)));
   if (mayBeLarge && calls.some(({ args }) => exceeds(args, LIMITS.maxTransactionBytes))) return undefined;
-  const outcome = await runDirectTransaction(ask, calls, watched, mayBeLarge || watched.length === 0);
+  const outcome = await runDirectTransaction(
+    ask,
+    calls,
+    watched,
+    node.service.activity,
+    mayBeLarge || watched.length === 0,
+  );
   return outcome === 'tooLarge' && mayBeLarge ? undefined : outcome;
 }

@@ -4,7 +4,7 @@ import { inSlices, yieldIfDue } from '../../../base/scheduling/slices.js';
 import { isStorableKey } from '../../../core/store/request-checks.js';
 import { EarlierKeyspace } from '../../client/earlier-keyspace.js';
 import type { QueuedCommand, RedisClient } from '../../client/redis-client.js';
-import { CommandError } from '../../definition/command.js';
+import { type Command, CommandError } from '../../definition/command.js';
 import { databaseAfter } from '../../definition/database-number.js';
 import { failureReply } from '../../definition/error-replies.js';
 import { isEval, readsAllKeys, usesKeys, writes } from '../../definition/queued-commands.js';
@@ -14,7 +14,7 @@ import { textOf } from '../../program/program.js';
 import { toEncodedReply } from '../../resp/encode-reply.js';
 import { isEncoded, type Reply } from '../../resp/replies.js';
 import { extractKeys } from '../../spec/key-arguments.js';
-import { TYPE } from '../keys/key-commands.js';
+import { TYPE, TYPE_PROBE } from '../keys/key-commands.js';
 import { type ListedCall, listedEval, listedKeyBuilder, listedKeyspaceRead } from '../scripting/listed-scripts.js';
 import type { ListedKeys } from '../scripting/script-call.js';
 import { publishAndReply } from '../scripting/script-execution.js';
@@ -90,11 +90,12 @@ export async function stepsOf(
       steps.push({ queued, reply: failureReply(error, false) });
     }
   }
-  return all.some(readsAllKeys) ? inSlices(withProbes(steps)) : steps;
+  if (!all.some(readsAllKeys)) return steps;
+  return inSlices(withProbes(steps, client.node.service.features.lookupReports ? TYPE_PROBE : TYPE));
 }
 
 /** Reads the type of each key before its first write behind a keyspace-wide read, and again at the end. */
-function* withProbes(steps: readonly Step[]): Paced<readonly Step[]> {
+function* withProbes(steps: readonly Step[], command: Command): Paced<readonly Step[]> {
   const all: Step[] = [];
   const probes = new Map<string, Step>();
   let probedSinceRead: Set<string> | undefined;
@@ -104,7 +105,7 @@ function* withProbes(steps: readonly Step[]): Paced<readonly Step[]> {
     for (const key of keys !== undefined && (writes(queued) || listed?.readsOnly === false) ? keys : []) {
       const name = textOf(key);
       if (probedSinceRead === undefined || probedSinceRead.has(name) || !isStorableKey(key)) continue;
-      const probe = { queued: { command: TYPE, args: [Buffer.from(key)] }, keys: [key], probedKey: key };
+      const probe = { queued: { command, args: [Buffer.from(key)] }, keys: [key], probedKey: key };
       probedSinceRead.add(name);
       probes.set(name, probe);
       all.push(probe);

@@ -149,8 +149,9 @@ function* combineInMemory(
   const { keyspace } = context;
   // The sources of other partitions are then fetched together.
   for (const key of context.canBeStaged ? keys : []) {
-    if (keyspace.ask({ type: 'inspect', key }).of === 'zset')
-      yield* SortedSet.open(keyspace, key).readRanksAhead([[0, Infinity]]);
+    const { found, of } = keyspace.ask({ type: 'inspect', key });
+    if (of === 'zset') yield* SortedSet.open(keyspace, key).readRanksAhead([[0, Infinity]]);
+    else if (found && of !== 'set') throw wrongType();
     if (context.isPauseDue === true) yield;
   }
   const sources: Scores[] = [];

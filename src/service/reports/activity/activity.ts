@@ -1,17 +1,17 @@
 /** Records a node's client requests for monitoring: their number, their latency and their keys. */
 import { bytesEqual, EMPTY_BYTES, fromLatin1, toLatin1 } from '../../../base/bytes.js';
-import { type ErrorCode, ERRORS, type GrpcStatusName } from '../../../base/errors.js';
+import { type DcacheError, type ErrorCode, ERRORS, type GrpcStatusName } from '../../../base/errors.js';
 import type { Metrics } from '../../../base/metrics.js';
 import type { KvReply } from '../../../core/store/replies.js';
 import { isWrite, type KvRequest } from '../../../core/store/requests.js';
-import { isProbe } from '../../../core/store/watch/reservations.js';
+import { countLookups, type LookupCounter } from './lookups.js';
 import { SlowRequests } from './slow-requests.js';
 
 /** The totals of the requests that clients sent to this node, whichever node executed them. */
 export interface RequestTotals {
   readonly reads: number;
   readonly writes: number;
-  /** The hits and misses of gets. */
+  /** The keys that were read and found, and those that were missing. */
   readonly hits: number;
   readonly misses: number;
   /** The number of failures that were not the client's fault. */
@@ -25,7 +25,7 @@ const CLIENT_ERROR_STATUSES: ReadonlySet<GrpcStatusName> = new Set([
   ...(['UNAUTHENTICATED', 'PERMISSION_DENIED', 'CANCELLED'] as const),
 ]);
 
-export class Activity {
+export class Activity implements LookupCounter {
   readonly busyKeys: HotKeys;
   /** The first keys of the transactions that span hash slots. */
   readonly spanningKeys: HotKeys;
@@ -33,12 +33,12 @@ export class Activity {
   private readonly wallMs: () => number;
   private readonly hitCounter;
   private readonly missCounter;
-  /** The requests, hits and misses since the node started. */
+  /** The requests since the node started. */
   allRequests = 0;
-  allHits = 0;
-  allMisses = 0;
   /** The totals since the node started. */
-  readonly totals = { writes: 0, expiredKeys: 0, evictedKeys: 0, peakBytes: 0 };
+  readonly totals = { writes: 0, peakBytes: 0 };
+  /** The totals since the node started, or since `resetStatistics`. */
+  readonly statistics = { hits: 0, misses: 0, expiredKeys: 0, evictedKeys: 0 };
   readonly metrics: Metrics;
   private reads = 0;
   private writes = 0;
@@ -56,16 +56,12 @@ export class Activity {
     this.missCounter = metrics.counter('gets', { result: 'miss' });
   }
 
-  /** @param from The client's address, or null to keep the request out of the slow log. */
+  /**
+   * @param from The client's address. It is null for a Redis client, whose port counts lookups and fills the slow log by
+   *   command, because a command may take several requests.
+   */
   onReply(request: KvRequest, reply: KvReply, ms: number, from: string | null): void {
-    if (reply.type === 'pinned') this.onGets(1, 0);
-    else if (reply.type === 'get' && !isProbe(request))
-      this.onGets(Number(reply.value !== null), Number(reply.value === null));
-    else if (reply.type === 'transaction' && request.writeId !== undefined) {
-      // The Node.js client batches reads with the writes that they follow.
-      for (const step of reply.replies ?? [])
-        if (step.type === 'get') this.onGets(Number(step.value !== null), Number(step.value === null));
-    }
+    if (from !== null) countLookups(this, request, reply);
     this.onAnswered(request, ms, 'OK', from);
   }
 
@@ -76,16 +72,24 @@ export class Activity {
     for (let i = 0; i < length; i++) this.onAnswered(sets[i]!, ms, code, i === 0 ? from : null);
   }
 
-  onGets(hits: number, misses: number): void {
+  onLookups(hits: number, misses: number): void {
     this.hits += hits;
-    this.allHits += hits;
+    this.statistics.hits += hits;
     this.hitCounter.add(hits);
     this.misses += misses;
-    this.allMisses += misses;
+    this.statistics.misses += misses;
     this.missCounter.add(misses);
   }
 
-  onFailure(request: KvRequest, code: ErrorCode, ms: number, from: string | null): void {
+  /** Leaves the metrics and the dashboard as they are, because their counters must not decrease. */
+  resetStatistics(): void {
+    const { statistics } = this;
+    statistics.hits = statistics.misses = statistics.expiredKeys = statistics.evictedKeys = 0;
+  }
+
+  onFailure(request: KvRequest, error: DcacheError, ms: number, from: string | null): void {
+    const { code } = error;
+    if (from !== null) countLookups(this, request, error);
     if (!CLIENT_ERROR_STATUSES.has(ERRORS[code].grpcStatus)) this.failures++;
     this.onAnswered(request, ms, code, from);
   }
@@ -176,13 +180,15 @@ const MAX_COUNTERS = 256;
  */
 const UNSAMPLED_REQUESTS = 1_000;
 const MAX_SAMPLE_INTERVAL = 64;
+/** The keys of a larger request are sampled too. */
+const MAX_KEYS_PER_SAMPLE = 64;
 /** Longer keys are truncated to this length. */
 const MAX_KEY_BYTES = 1_024;
 
 /**
  * Finds the keys that get the most requests. The sampling rate falls as requests increase, down to one in 64, and only
- * frequent keys keep their counters: 256 counters find every key that gets more than one request in 256 (Misra and
- * Gries).
+ * frequent keys keep their counters: 256 counters find every key that has more than one use in 256 (Misra and
+ * Gries). A sampled request counts for each of its keys.
  */
 export class HotKeys {
   private readonly random: () => number;
@@ -205,8 +211,20 @@ export class HotKeys {
   onRequest(request: KvRequest): void {
     this.requests++;
     if (--this.left > 0) return;
-    const key = keyOf(request);
-    if (key.length > 0) this.count(key, this.sampleInterval);
+    if (request.type !== 'transaction' || request.requests.length === 0) this.sample([keyOf(request)]);
+    else this.sample(request.script?.namedKeys ?? request.requests.map(({ key }) => key));
+  }
+
+  /** Works like `onRequest`, for a request with these keys. */
+  onKeys(keys: readonly Uint8Array[]): void {
+    this.requests++;
+    if (--this.left <= 0) this.sample(keys);
+  }
+
+  private sample(keys: readonly Uint8Array[]): void {
+    const stride = Math.ceil(keys.length / MAX_KEYS_PER_SAMPLE);
+    for (let i = stride > 1 ? Math.floor(this.random() * stride) : 0; i < keys.length; i += stride)
+      if (keys[i]!.length > 0) this.count(keys[i]!, stride * this.sampleInterval);
     this.sampleInterval = Math.min(MAX_SAMPLE_INTERVAL, Math.ceil((this.requests + 1) / UNSAMPLED_REQUESTS));
     this.left = 1 + Math.floor(this.random() * (2 * this.sampleInterval - 1));
   }

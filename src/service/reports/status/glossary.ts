@@ -18,7 +18,7 @@ export const GLOSSARY = {
   'peer RTT': 'The fastest round trip between the node and its peers in the last second.',
   jitter: 'How much longer the slowest round trip took. Packet loss and a full link show here.',
   flush: 'The fastest disk flush in the last second, if writes wait for the disk.',
-  hits: 'The share of gets that found a value.',
+  hits: 'The share of the keys read that existed.',
   keys:
     'In ecc mode, the keys for which the node is primary, so the column adds up to all keys. In raft mode ' +
     'every node has all keys.',
@@ -56,7 +56,7 @@ export const GLOSSARY = {
   Latency: 'The time from receiving a complete request to having its reply. It excludes the network to the client.',
   'Event-loop lag':
     'The maximum time that a request waited before the node could process it. Clients notice more than 50 ms.',
-  'Hit rate': 'The share of gets that found a value.',
+  'Hit rate': 'The share of the keys read that existed.',
   'Evictions and errors per second':
     'Keys are evicted when --max-memory is reached. Errors are requests that the cluster failed to serve; ' +
     'invalid requests are not counted.',

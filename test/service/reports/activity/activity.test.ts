@@ -1,5 +1,6 @@
 /** Tests the statistics that a node records about client requests, and their aggregation across nodes. */
 import { beforeEach, describe, expect, test } from 'vitest';
+import { DcacheError } from '../../../../src/base/errors.js';
 import { NULL_METRICS } from '../../../../src/base/metrics.js';
 import { Prng } from '../../../../src/base/prng.js';
 import type { KvRequest } from '../../../../src/core/store/requests.js';
@@ -60,6 +61,15 @@ describe('hot keys', () => {
     expect(first?.requests).toBeLessThan(14_000);
   });
 
+  test('are found at any position of requests with many keys', () => {
+    const random = new Prng(1);
+    const keys = new HotKeys(() => random.below(2 ** 20) / 2 ** 20);
+    for (let i = 0; i < 2_000; i++)
+      keys.onKeys(Array.from({ length: 100 }, (_, at) => bytes(at === 77 ? 'hot' : `key-${i}-${at}`)));
+    keys.rotate(1);
+    expect(keys.busiest.map(({ key }) => text(key))).toEqual(['hot']);
+  });
+
   test('are those of the last complete window', () => {
     const keys = new HotKeys(() => 0.5);
     keys.onRequest({ type: 'get', key: bytes('a') });
@@ -91,18 +101,41 @@ describe('the activity of a node', () => {
       1,
       '',
     );
-    activity.onFailure(get('a'), 'NO_LEADER', 1, '');
+    activity.onFailure(get('a'), new DcacheError('NO_LEADER', 'it has failed'), 1, '');
     for (const code of ['INVALID_ARGUMENT', 'WRONG_TYPE', 'NOT_ALLOWED', 'CANCELLED'] as const) {
-      activity.onFailure(get('a'), code, 1, '');
+      activity.onFailure(get('a'), new DcacheError(code, 'it has failed'), 1, '');
     }
-    expect(activity.takeTotals()).toMatchObject({ reads: 7, writes: 1, hits: 1, misses: 1, failures: 1 });
+    expect(activity.takeTotals()).toMatchObject({ reads: 7, writes: 1, hits: 2, misses: 1, failures: 1 });
     expect(activity.takeTotals()).toMatchObject({ reads: 0, failures: 0 });
+  });
+
+  test('counts each key that a transaction reads, and a value with its TTL once', () => {
+    const key = bytes('a');
+    const requests = [
+      { type: 'get', key },
+      { type: 'inspect', key },
+      { type: 'expire', key: bytes('b'), lifetime: { type: 'forever' }, returnValue: true },
+      { type: 'delete', key, condition: { type: 'always' } },
+    ] as const;
+    const replies = [
+      { type: 'get', value: bytes('1'), version: 1 },
+      { type: 'inspect', found: true, version: 1, valueBytes: 1, ttlMs: null, expiresAtMs: null },
+      { type: 'expire', changed: false, applied: false, value: null },
+      { type: 'delete', deleted: true },
+    ] as const;
+    activity.onReply({ type: 'transaction', key, unchanged: [], requests }, { type: 'transaction', replies }, 1, '');
+    expect(activity.takeTotals()).toMatchObject({ hits: 1, misses: 1 });
   });
 
   test('keeps the latest requests that took ten milliseconds or more', () => {
     for (let i = 0; i < MAX_SLOW_REQUESTS + 5; i++) {
-      activity.onFailure(get(`key-${i}`), 'DEADLINE_EXCEEDED', i % 2 === 0 ? 10 : 2_000, '10.0.0.1');
-      activity.onFailure(get('fast'), 'DEADLINE_EXCEEDED', 9.9, '');
+      activity.onFailure(
+        get(`key-${i}`),
+        new DcacheError('DEADLINE_EXCEEDED', 'it has failed'),
+        i % 2 === 0 ? 10 : 2_000,
+        '10.0.0.1',
+      );
+      activity.onFailure(get('fast'), new DcacheError('DEADLINE_EXCEEDED', 'it has failed'), 9.9, '');
     }
     const slow = activity.slowRequests.all;
     expect(slow).toHaveLength(MAX_SLOW_REQUESTS);
@@ -119,7 +152,12 @@ describe('the activity of a node', () => {
 
   test('keeps the key of a slow request without retaining its buffer', () => {
     const read = Buffer.alloc(64 * 1024, 'k');
-    activity.onFailure({ type: 'get', key: read.subarray(9, 12) }, 'DEADLINE_EXCEEDED', 10, '');
+    activity.onFailure(
+      { type: 'get', key: read.subarray(9, 12) },
+      new DcacheError('DEADLINE_EXCEEDED', 'it has failed'),
+      10,
+      '',
+    );
     expect(activity.slowRequests.all[0]?.key.buffer.byteLength).toBe(3);
   });
 });
