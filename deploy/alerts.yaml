@@ -91,6 +91,13 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has values that are not on disk and would be lost in a power failure'
           runbook: docs/operations/alerts.md#dcachevaluesnotondisk
+      - alert: DcacheFilesLost
+        expr: dcache_lost_files > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.instance }} has lost files of its data directory, and would restart without its data'
+          runbook: docs/operations/alerts.md#dcachefileslost
       - alert: DcacheDamagedShards
         expr: increase(dcache_scrubbed_shards_total{finding="unmended"}[1h]) > 0
         labels: { severity: warning }

@@ -247,6 +247,12 @@ export const METRICS = {
     help: 'With --persist everysec or always: groups in which this node is in sync but which are not yet on its disk.',
     labels: [],
   },
+  lostFiles: {
+    type: 'gauge',
+    name: 'dcache_lost_files',
+    help: 'Files that the next start of this node needs, and that are missing, replaced or cannot be checked.',
+    labels: [],
+  },
   candidateBytes: {
     type: 'gauge',
     name: 'dcache_candidate_bytes',

@@ -64,5 +64,5 @@ async function openInThread(options: LogThreadOptions, onFailure: (error: unknow
     isClosing = true;
     return thread.stop();
   };
-  return { log, close };
+  return { log, checkFiles: () => thread.ref.checkFiles(), close };
 }

@@ -67,6 +67,7 @@ async function createControlActor(
   const {
     log,
     takeFlushMs,
+    checkFiles,
     close: closeLog,
   } = await openControlLog(mode, { dataFolder, logActivity }, (error) => context.fail(error));
   const identity = log.identity();
@@ -99,6 +100,10 @@ async function createControlActor(
       log,
       logActivity,
       takeFlushMs,
+      checkFiles: async (snapshot) => ({
+        log: await checkFiles(),
+        snapshot: snapshot && (await files.check(snapshot)),
+      }),
       transport,
       files,
       scheduler: eventLoopScheduler,

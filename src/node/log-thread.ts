@@ -2,6 +2,7 @@
  * The entry point of the thread that writes the Raft log in ecc mode (raft/write-behind-log.ts). Other modules import
  * only its types.
  */
+import type { FileFault } from '../actors/control/control-options.js';
 import { logActivityPublisher } from '../actors/control/raft/log-watch.js';
 import { runActorThread } from '../actors/runtime/thread-host.js';
 import { LIMITS } from '../base/limits.js';
@@ -17,18 +18,19 @@ export interface LogWriter {
   contents(): LogContents;
   /** Returns when the write is durable. */
   write(write: LogWrite): void;
+  checkFiles(): Promise<readonly FileFault[]>;
   dispose(): Promise<void>;
 }
 
 async function createLogWriter({ dataFolder, logActivity }: LogThreadOptions): Promise<LogWriter> {
-  const { log, close } = await openRaftLog({
+  const { log, checkFiles, close } = await openRaftLog({
     folder: dataFolder,
     // The control thread has all entries in memory.
     maxTailBytes: 0,
     journalBytes: LIMITS.journalBytes,
     onWriting: logActivityPublisher(logActivity),
   });
-  return { contents: () => contentsOf(log), write: (write) => applyLogWrite(log, write), dispose: close };
+  return { contents: () => contentsOf(log), write: (write) => applyLogWrite(log, write), checkFiles, dispose: close };
 }
 
 runActorThread(createLogWriter);

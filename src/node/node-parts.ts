@@ -39,9 +39,11 @@ import { NodeSettings } from './config/node-settings.js';
 import { SettingLeases } from './config/setting-leases.js';
 import { ControlEvents, type ControlEventsDeps } from './control-events.js';
 import { EccPlane } from './ecc-plane.js';
+import { limitMarkerPath } from './memory/limit-marker.js';
 import { openProcessMemory, type ProcessMemory } from './memory/process-memory.js';
 import { observeRetained } from './memory/retained-items.js';
 import { ActivityWatch } from './monitoring/activity-watch.js';
+import { FileWatch } from './monitoring/file-watch.js';
 import { CommitGauge } from './monitoring/gauges.js';
 import { KnownHealth } from './monitoring/known-health.js';
 import { LogHealth } from './monitoring/log-health.js';
@@ -55,6 +57,7 @@ import { RaftPlane } from './raft-plane.js';
 import { ClientFailover } from './redis/client-failover.js';
 import { PeerScripts } from './redis/peer-scripts.js';
 import { RedisPorts } from './redis/redis-ports.js';
+import { workerCountPath } from './workers/worker-count.js';
 import { importJson } from '../redis/rdb/dump-json.js';
 
 /** The reply to a client that speaks plaintext to a TLS port. */
@@ -79,6 +82,7 @@ export class NodeParts implements ControlEventsDeps {
   readonly dataPlane: DataPlane;
   readonly lease = newLeaseMemory();
   readonly logHealth: LogHealth;
+  readonly files: FileWatch;
   readonly health: KnownHealth;
   readonly nodeIdentity: NodeIdentity;
   readonly security: Security;
@@ -202,7 +206,21 @@ export class NodeParts implements ControlEventsDeps {
       rpcServer.activity.slowRequests.thresholdMs = settings.slowMs;
       logger.info(settings.overrides, "the cluster's settings changed; they override this node's flags");
     });
+    const { machine } = config;
+    this.files = new FileWatch({
+      nodeId: config.nodeId,
+      logger: logger.child('files'),
+      checkLog: () => control()?.checkFiles(),
+      persistence: this.plane.persistence,
+      // The first worker has the id of its machine.
+      markers: [
+        limitMarkerPath(config.dataFolder),
+        ...(machine?.id === config.nodeId ? [workerCountPath(machine.dataFolder)] : []),
+      ],
+    });
+    this.metrics.gauge('lostFiles', {}, () => this.files.problems.length);
     this.admin = new NodeAdmin({
+      files: this.files,
       isDown,
       health: this.health,
       settings,

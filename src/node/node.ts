@@ -183,6 +183,7 @@ export class Node {
     parts.updateFailover();
     parts.memory.limitHeaps();
     await parts.plane.persistence?.start();
+    parts.files.start();
     this.logger.info(
       { mode: config.mode, client: config.clientListen, control: config.controlListen, data: config.dataFolder },
       'node started',
@@ -214,6 +215,7 @@ export class Node {
       const { requestsInFlight: requests } = this.parts.dataPlane;
       this.logger.info({ elapsedMs: elapsedMs(), requests }, 'stopping: completing the requests in flight');
       await Promise.all([this.parts.redisPorts.close(DRAIN_MS), withTimeout(this.parts.dataPlane.drain(), DRAIN_MS)]);
+      await this.parts.files.finishRewriting();
     } finally {
       await this.release(true);
     }
@@ -244,6 +246,7 @@ export class Node {
     parts.plane.stop();
     parts.activity.stop();
     parts.starts.stop();
+    parts.files.stop();
     parts.leases.update(false);
     const redis = parts.redisPorts.close(500);
     parts.pubSub.close();
@@ -255,6 +258,7 @@ export class Node {
     try {
       if (saves) await parts.plane.save?.();
       this.hasSaved = saves;
+      if (saves) await parts.files.requireIntact();
     } catch (error) {
       failure = reasonOf(error);
       throw error;

@@ -2,6 +2,7 @@
  * Manages the disk of an ecc-mode node. It reads the values at startup, writes those that are in no journal at
  * shutdown, and in between monitors whether they would fit.
  */
+import type { FileFault } from '../actors/control/control-options.js';
 import type { Checkpoints } from '../actors/ecc/disk/checkpoints.js';
 import { DISK_RULES } from '../actors/ecc/disk/value-disk.js';
 import { RestoredImages, type RestoredImagesListener } from '../actors/ecc/restored-images.js';
@@ -65,6 +66,11 @@ export class Persistence {
   /** Background disk tasks. They run sequentially, and all finish before anything is written. */
   private backgroundTasks = Promise.resolve();
   private freeBytes = Number.MAX_SAFE_INTEGER;
+  /** The lost files whose content has not been written again yet. */
+  private lost: readonly FileFault[] = [];
+  /** Whether the shutdown has begun to write, after which nothing replaces a lost file. */
+  private isSaving = false;
+  private fileCheck: Promise<unknown> = Promise.resolve();
   private hasWarned = false;
   private timer: NodeJS.Timeout | undefined;
 
@@ -112,6 +118,27 @@ export class Persistence {
     } catch (error) {
       return { ...nothing, failure: reasonOf(error) };
     }
+  }
+
+  /** Has lost files written again, and returns the faults that remain until then. Never rejects. */
+  checkFiles(): Promise<readonly FileFault[]> {
+    // A loss is found only once, so a caller must not overtake the check that finds it.
+    const done = this.fileCheck.then(async () => {
+      const faults = await this.folder.checkFiles();
+      const lost = faults.filter(({ isLost }) => isLost);
+      const checkpoints = this.deps.checkpoints();
+      if (lost.length > 0 && !this.isSaving) {
+        const fields = { file: lost[0]?.path, files: lost.length };
+        this.deps.logger.warn(fields, 'value files are missing or replaced; they are written again from memory');
+        checkpoints?.onFilesLost();
+      }
+      const known = this.lost.filter(({ path }) => lost.every((fault) => fault.path !== path));
+      // Without a journal, only a shutdown has to write anything.
+      this.lost = this.isSaving || checkpoints?.isBehind === true ? [...known, ...lost] : [];
+      return [...this.lost, ...faults.filter(({ isLost }) => !isLost)];
+    });
+    this.fileCheck = done;
+    return done;
   }
 
   /**
@@ -218,6 +245,9 @@ export class Persistence {
    */
   async write(all: readonly GroupImage[]): Promise<void> {
     const { self, print, checkpoints } = this.deps;
+    await this.checkFiles();
+    this.isSaving = true;
+    this.lost = [];
     const { others: images = all, closed } = checkpoints()?.finish(all) ?? {};
     const startedAtMs = performance.now();
     const progress = new Progress(print);

@@ -9,6 +9,7 @@ import { workersOf } from '../core/cluster/membership/machines.js';
 import type { Member } from '../core/cluster/membership/members.js';
 import { checkSave, stopCluster } from '../net/grpc/cluster-client.js';
 import type { ClusterReport, NodeReport } from '../service/reports/cluster-report.js';
+import { listFileProblems } from '../service/reports/status/sentences.js';
 import {
   requireSavable,
   type SaveCheck,
@@ -23,7 +24,7 @@ import type { ReportDeps } from './monitoring/reports.js';
 /** The timeout for another node to check its disk, or to accept a request. */
 export const PEER_TIMEOUT_MS = 2_000;
 
-type PlannedStopsDeps = Pick<ReportDeps, 'config' | 'plane' | 'dialer' | 'persistence' | 'stop' | 'restart'>;
+type PlannedStopsDeps = Pick<ReportDeps, 'config' | 'plane' | 'dialer' | 'persistence' | 'files' | 'stop' | 'restart'>;
 
 export class PlannedStops {
   private readonly deps: PlannedStopsDeps;
@@ -45,9 +46,8 @@ export class PlannedStops {
 
   /** Checks the disks of all running nodes, or only that of this one. */
   async checkSave(isLocal: boolean): Promise<readonly SaveCheck[]> {
-    const { config, persistence } = this.deps;
-    if (persistence === undefined) return [];
-    if (isLocal) return [await persistence.checkSave()];
+    const { config } = this.deps;
+    if (isLocal) return this.checkOwnDisk();
     const running = (await this.clusterReport()).nodes.filter(({ up }) => up);
     const checks = running.map((node) => (node.nodeId === config.nodeId ? this.checkSave(true) : this.checkPeer(node)));
     return (await Promise.all(checks)).flat();
@@ -110,12 +110,23 @@ export class PlannedStops {
     await Promise.all(this.replies);
   }
 
+  private async checkOwnDisk(): Promise<readonly SaveCheck[]> {
+    const { config, persistence, files } = this.deps;
+    // This comes first, because lost value files add to what has to be written.
+    const problems = await files.obstacles();
+    if (problems.length === 0) return persistence === undefined ? [] : [await persistence.checkSave()];
+    const failure = listFileProblems(problems);
+    return [{ nodeId: config.nodeId, disk: '', neededBytes: 0, freeBytes: 0, failure, hasLostFiles: true }];
+  }
+
   private get members(): readonly Member[] {
     return this.deps.plane.currentView?.members ?? [];
   }
 
   private holdOnlyCopy(nodeIds: readonly string[]): boolean {
-    return (this.deps.plane.ecc?.map.groups ?? []).some((group) => {
+    const { ecc } = this.deps.plane;
+    if (ecc === undefined) return this.members.length === 1;
+    return ecc.map.groups.some((group) => {
       const others = group.inSync.filter(({ nodeId }) => !nodeIds.includes(nodeId));
       return others.length < Math.min(kOf(group), group.inSync.length);
     });

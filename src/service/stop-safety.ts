@@ -6,6 +6,7 @@ import { formatBytes } from '../base/amounts.js';
 import { DcacheError } from '../base/errors.js';
 import type { NodeReport } from './reports/cluster-report.js';
 import { machineOf } from './reports/status/machines.js';
+import { LOST_FILES_HINT } from './reports/status/sentences.js';
 
 /** A week, which is within the range of a timer. */
 export const MAX_STOP_WAIT_MS = 7 * 24 * 3_600_000;
@@ -19,6 +20,8 @@ export interface SaveCheck {
   readonly freeBytes: number;
   /** The reason why the node cannot write at all, or empty if it can. */
   readonly failure: string;
+  /** Whether the failure is that the next start would not find the node's files. */
+  readonly hasLostFiles?: boolean | undefined;
 }
 
 export interface StopRequest {
@@ -74,15 +77,15 @@ export function saveObstacles(checks: readonly SaveCheck[]): readonly string[] {
   return [...failures, ...shortages];
 }
 
-/** Throws DISK_FULL unless all of these nodes can save. */
+/** Throws DISK_FULL or DATA_CORRUPT unless all of these nodes can save. */
 export function requireSavable(checks: readonly SaveCheck[]): void {
   const obstacles = saveObstacles(checks);
   if (obstacles.length === 0) return;
-  throw new DcacheError(
-    'DISK_FULL',
-    `no node was stopped, because values could be lost: ${obstacles.join('; ')}. Free disk space or delete keys, or ` +
-      'accept the loss: dcache cluster stop --force',
-  );
+  const what = `no node was stopped, because values could be lost: ${obstacles.join('; ')}`;
+  const force = 'accept the loss: dcache cluster stop --force';
+  if (checks.some(({ hasLostFiles }) => hasLostFiles === true))
+    throw new DcacheError('DATA_CORRUPT', `${what}. First ${LOST_FILES_HINT}\nOr ${force}`);
+  throw new DcacheError('DISK_FULL', `${what}. Free disk space or delete keys, or ${force}`);
 }
 
 /** Returns the error for a stop in which some node is not known to have saved. A definite failure comes first. */

@@ -26,7 +26,7 @@ import type { ActorContext } from '../runtime/actor.js';
 import type { WrittenSnapshot } from '../snapshots/snapshot-files.js';
 import { ClusterState } from './cluster-state.js';
 import type { ControlMessage } from './control-message.js';
-import type { ControlOptions, ControlDeps, ControlRequests } from './control-options.js';
+import type { ControlOptions, ControlDeps, ControlRequests, FileCheck } from './control-options.js';
 import type { ControlEvent } from './events.js';
 import { MainWatchdog } from './main-watchdog.js';
 import { ClusterIdentity } from './membership/cluster-identity.js';
@@ -229,6 +229,20 @@ export class ControlActor implements PeerHandler {
   snapshotWritten(written: WrittenSnapshot | undefined): void {
     if (written === undefined) this.snapshots.onNotWritten();
     else this.snapshots.onWritten(written);
+  }
+
+  /** Checks the files of the log, and has a lost snapshot taken again (I161). */
+  async checkFiles(): Promise<FileCheck> {
+    const { snapshots, deps } = this;
+    const [file, recorded] = [snapshots.currentFile(), snapshots.recorded];
+    const found = await deps.checkFiles?.(file);
+    // A newer snapshot may have replaced the file meanwhile.
+    const isCurrent = !this.disposed && snapshots.recorded === recorded && snapshots.currentFile()?.name === file?.name;
+    const snapshot = isCurrent ? found?.snapshot : undefined;
+    if (snapshot?.isLost === true && snapshots.onLost(deps.scheduler.nowMs()))
+      this.outbox.emit({ type: 'snapshot-due' });
+    const faults = [...(found?.log ?? []), ...(snapshot === undefined ? [] : [snapshot])];
+    return { faults, isRewriting: snapshot?.isLost === true && snapshots.isRequested };
   }
 
   /** Returns the status of the Raft core, or undefined until the node is enrolled. */

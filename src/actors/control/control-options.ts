@@ -13,7 +13,7 @@ import type { Founder, NodeIdentity } from '../../core/cluster/membership/node-i
 import type { UsableBytes } from '../../core/cluster/placement/layout.js';
 import type { RaftLog } from '../../core/raft/log-store.js';
 import { MIN_TRANSFER_BYTES, handOver } from '../runtime/hand-over.js';
-import type { SnapshotFiles } from '../snapshots/snapshot-files.js';
+import type { SnapshotFile, SnapshotFiles } from '../snapshots/snapshot-files.js';
 import type { PeerTransport } from './ports.js';
 import type { SnapshotPolicy } from './snapshots/snapshot-store.js';
 
@@ -96,6 +96,8 @@ export interface ControlDeps {
   readonly logActivity?: SharedArrayBuffer;
   /** Returns the fastest write to the log since the last call, in raft mode, where clients wait for those. */
   readonly takeFlushMs?: (() => number | undefined) | undefined;
+  /** Checks that the files of the log, and this snapshot, are still in place. A simulated disk has no such check. */
+  readonly checkFiles?: (snapshot: SnapshotFile | undefined) => Promise<LogFaults>;
   readonly transport: PeerTransport;
   readonly files: SnapshotFiles;
   readonly scheduler: Scheduler;
@@ -133,4 +135,24 @@ export function markForTransfer(requests: ControlRequests): ControlRequests {
     requests,
     requests.proposals.map(({ data }) => data.buffer),
   );
+}
+
+/** Describes a file that the next start needs and may not find. */
+export interface FileFault {
+  readonly path: string;
+  /** Completes a sentence that begins with the path. */
+  readonly problem: string;
+  /** False if only the check has failed. */
+  readonly isLost: boolean;
+}
+
+export interface LogFaults {
+  readonly log: readonly FileFault[];
+  readonly snapshot: FileFault | undefined;
+}
+
+export interface FileCheck {
+  readonly faults: readonly FileFault[];
+  /** Whether a snapshot is being written that replaces a lost one. */
+  readonly isRewriting: boolean;
 }

@@ -4,7 +4,13 @@ import { asDcacheError, reasonOf, UnsafeAddress } from '../../base/errors.js';
 import { PERSISTS } from '../../core/cluster/membership/members.js';
 import type { ClusterReport, NodeReport } from '../../service/reports/cluster-report.js';
 import { machinesUp } from '../../service/reports/status/machines.js';
-import { DISK_SPACE_HINT, diskProblems, summary } from '../../service/reports/status/sentences.js';
+import {
+  DISK_SPACE_HINT,
+  diskProblems,
+  LOST_FILES_HINT,
+  lostFiles,
+  summary,
+} from '../../service/reports/status/sentences.js';
 import {
   describeSuspect,
   suspectAdvice,
@@ -128,7 +134,10 @@ function checkSuspects(report: ClusterReport): Finding[] {
 /** Warns about data that a shutdown of all nodes would lose, although the operator did not choose that. */
 function checkStop(report: ClusterReport): Finding[] {
   const check = 'persistence';
-  const findings = diskProblems(report).map((lack) => warning(check, lack, DISK_SPACE_HINT));
+  const findings = [
+    ...lostFiles(report).map((line) => problem(check, line, LOST_FILES_HINT)),
+    ...diskProblems(report).map((lack) => warning(check, lack, DISK_SPACE_HINT)),
+  ];
   const nodesWith = (persist: string | undefined): string =>
     report.nodes
       .filter(({ ecc }) => ecc !== undefined && ecc.persistence?.persist === persist)

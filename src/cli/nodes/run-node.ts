@@ -69,8 +69,9 @@ export async function runNode(options: NodeOptions, print: (line: string) => voi
         node.config.ecc === undefined ? '' : ' after handing over its data; a second signal stops it immediately';
       print(`${nodeId} is stopping${isClusterStop ? ' with the whole cluster' : afterHandOver}`);
       await node.stop(isClusterStop, reason === 'to-restart').catch((error: unknown) => {
+        const isUnsaved = error instanceof DcacheError && (error.code === 'DISK_FULL' || error.code === 'DATA_CORRUPT');
         // The request was accepted because the other nodes can rebuild the values, and it must not leave the node down.
-        if (reason !== 'to-restart' || !(error instanceof DcacheError) || error.code !== 'DISK_FULL') throw error;
+        if (reason !== 'to-restart' || !isUnsaved) throw error;
         print(`${nodeId} restarts without all its values: ${error.message}`);
       });
       print(`${nodeId} has stopped`);

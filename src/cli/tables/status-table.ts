@@ -13,6 +13,8 @@ import {
   restartLines,
   saturationLines,
   diskProblems,
+  LOST_FILES_HINT,
+  lostFiles,
   describeCompression,
   summary,
   ACKNOWLEDGE_LOSS_HINT,
@@ -68,7 +70,9 @@ export function statusTable(report: ClusterReport, maxColumns = Infinity, showsL
       : eccTable(nodes, map, maxColumns);
   const disks = diskProblems(report).map((problem) => `${problem}; ${DISK_SPACE_HINT}`);
   const suspects = suspectsOf(report);
+  const lost = lostFiles(report);
   const lines = [
+    ...(lost.length === 0 ? [] : [...lost, `  ${LOST_FILES_HINT}`]),
     ...suspects.map((suspect) => [describeSuspect(suspect), ...suspectAdvice(suspect)].join('\n  ')),
     ...describeCrashLoops(report).map((line) => `${line}\n  ${CRASH_LOOP_HINT}`),
     ...notServingReasons(report),

@@ -124,7 +124,8 @@ function writeClusterReport(report: ClusterReport): StatusResponse {
 function writeNodeReport(report: NodeReport): NodeStatusResponse {
   const snapshots = report.snapshots.map((snapshot) => ({ ...snapshot }));
   const jobs = [...(report.jobs ?? [])];
-  return { ...report, bytesFor: { ...report.bytesFor }, ecc: report.ecc && writeEcc(report.ecc), snapshots, jobs };
+  const lists = { snapshots, jobs, fileProblems: [...(report.fileProblems ?? [])] };
+  return { ...report, bytesFor: { ...report.bytesFor }, ecc: report.ecc && writeEcc(report.ecc), ...lists };
 }
 
 function writeEcc(ecc: EccNodeReport): EccStatus {

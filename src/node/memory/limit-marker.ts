@@ -10,6 +10,10 @@ import { syncDir } from '../../platform/disk/folders.js';
 
 const FILE = 'max-memory-overridden';
 
+export function limitMarkerPath(dataFolder: string): string {
+  return join(dataFolder, FILE);
+}
+
 export class LimitMarker {
   isSet: boolean;
   /** Resolves when the marker is on disk, or the failure has been logged. */
@@ -20,7 +24,7 @@ export class LimitMarker {
   constructor(folder: string, logger: Logger) {
     this.folder = folder;
     this.logger = logger;
-    this.isSet = existsSync(join(folder, FILE));
+    this.isSet = existsSync(limitMarkerPath(folder));
   }
 
   set(): void {
@@ -31,7 +35,7 @@ export class LimitMarker {
 
   private async save(): Promise<void> {
     try {
-      await writeFile(join(this.folder, FILE), '');
+      await writeFile(limitMarkerPath(this.folder), '');
       await syncDir(this.folder);
     } catch (error) {
       this.isSet = false;

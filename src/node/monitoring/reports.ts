@@ -25,6 +25,7 @@ import type { NodeSettings } from '../config/node-settings.js';
 import type { Persistence } from '../persistence.js';
 import { VERSION } from '../version.js';
 import type { ActivityWatch } from './activity-watch.js';
+import type { FileWatch } from './file-watch.js';
 import type { KnownHealth } from './known-health.js';
 import { PeerQueries } from './peer-queries.js';
 import type { StartCommands } from './start-commands.js';
@@ -65,6 +66,7 @@ export interface ReportDeps {
   readonly service: Pick<RpcServer, 'isCaughtUp' | 'features' | 'appliedVersion' | 'notServing'>;
   readonly activity: ActivityWatch;
   readonly health: KnownHealth;
+  readonly files: Pick<FileWatch, 'problems' | 'obstacles'>;
   readonly nodeIdentity: NodeIdentity;
   /** The dialer for connecting to other nodes. */
   readonly dialer: Dialer;
@@ -131,6 +133,7 @@ export class Reports {
       compression: plane.compression.stats.report,
       saturation: this.deps.activity.saturation.report,
       jobs: backgroundWork.report,
+      fileProblems: this.deps.files.problems,
       answerMs: 0,
       leastAnswerMs: 0,
       uptimeMs: Math.round(performance.now() - this.startedAtMs),
@@ -289,6 +292,7 @@ function downReport(member: ListedNode, mode: string): Omit<NodeReport, 'startCo
     supervised: false,
     snapshots: [],
     jobs: [],
+    fileProblems: [],
   };
 }
 

@@ -11,6 +11,10 @@ const FILE = 'workers';
 /** The Raft log, which is at the top of the directory only for a node without workers. */
 const LOG_FILE = join('log', 'data.mdb');
 
+export function workerCountPath(dataFolder: string): string {
+  return join(dataFolder, FILE);
+}
+
 /** Throws CONFIG_INVALID if the directory was used with another number of workers. */
 export function checkWorkerCount({ id, workers, dataFolder }: MachineConfig): void {
   const before = existsSync(join(dataFolder, LOG_FILE)) ? 1 : recordedCount(dataFolder);
@@ -25,12 +29,13 @@ export function checkWorkerCount({ id, workers, dataFolder }: MachineConfig): vo
 
 /** Call it once all workers have started, so that a failed first start does not fix the number. */
 export function recordWorkerCount({ workers, dataFolder }: MachineConfig): void {
-  if (recordedCount(dataFolder) !== workers) writeFileSync(join(dataFolder, FILE), `${workers}\n`, { flush: true });
+  if (recordedCount(dataFolder) !== workers)
+    writeFileSync(workerCountPath(dataFolder), `${workers}\n`, { flush: true });
 }
 
 function recordedCount(dataDir: string): number | undefined {
   try {
-    return Number(readFileSync(join(dataDir, FILE), 'utf8')) || undefined;
+    return Number(readFileSync(workerCountPath(dataDir), 'utf8')) || undefined;
   } catch {
     // A directory that cannot be read is reported when the log is opened.
     return undefined;

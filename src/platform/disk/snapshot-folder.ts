@@ -5,7 +5,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { createReadStream } from 'node:fs';
-import { mkdir, open, rename, rm, type FileHandle } from 'node:fs/promises';
+import { mkdir, open, rename, rm, stat, type FileHandle } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import {
   indexOfSnapshot,
@@ -14,9 +14,11 @@ import {
   type SnapshotFiles,
   type SnapshotWriter,
 } from '../../actors/snapshots/snapshot-files.js';
+import type { FileFault } from '../../actors/control/control-options.js';
 import { DcacheError, reasonOf } from '../../base/errors.js';
 import { crc32c } from './crc32c.js';
 import { namesIn, syncDir } from './folders.js';
+import { faultOf } from './needed-files.js';
 
 const TEMP_SUFFIX = '.unfinished';
 const READ_BYTES = 256 * 1024;
@@ -28,6 +30,8 @@ export function snapshotFolder(dataDir: string): string {
 
 export class SnapshotFolder implements SnapshotFiles {
   private readonly folder: string;
+  /** The verdict on the file that was checked last, which holds while its stamp does. */
+  private checked: { readonly name: string; readonly stamp: string; readonly isIntact: boolean } | undefined;
 
   /** @param folder The directory, which is created when it is first needed. */
   constructor(folder: string) {
@@ -74,6 +78,24 @@ export class SnapshotFolder implements SnapshotFiles {
     }
   }
 
+  /**
+   * Checks that the file is still in place. Another thread may write it again under the same name, so a file that has
+   * changed since the last check is judged by its checksum. Never rejects.
+   */
+  check(file: SnapshotFile): Promise<FileFault | undefined> {
+    const path = join(this.folder, file.name);
+    return faultOf(path, async () => {
+      const { ino, size, mtimeNs } = await stat(path, { bigint: true });
+      const { name } = file;
+      const stamp = `${ino} ${size} ${mtimeNs}`;
+      if (this.checked?.name === name && this.checked.stamp === stamp) return this.checked.isIntact;
+      const isNew = this.checked?.name !== name;
+      const isIntact = Number(size) === file.bytes && (isNew || (await checksumOf(path)) === file.checksum);
+      this.checked = { name, stamp, isIntact };
+      return isIntact;
+    });
+  }
+
   async removeUpTo(index: number, kept: readonly string[]): Promise<void> {
     const present = await namesIn(this.folder);
     const obsolete = present.filter((name) => (indexOfSnapshot(name) ?? Infinity) <= index && !kept.includes(name));
@@ -86,6 +108,13 @@ export class SnapshotFolder implements SnapshotFiles {
     const left = present.filter((name) => name.endsWith(TEMP_SUFFIX));
     await Promise.all(left.map((name) => rm(join(this.folder, name), { force: true })));
   }
+}
+
+async function checksumOf(path: string): Promise<number> {
+  let checksum = 0;
+  for await (const piece of createReadStream(path, { highWaterMark: READ_BYTES }))
+    checksum = crc32c(piece as Buffer, checksum);
+  return checksum;
 }
 
 const RECOVERY_HINT =

@@ -9,12 +9,14 @@ import { mkdir, open, rm, stat, statfs, writeFile, type FileHandle } from 'node:
 import { dirname, join } from 'node:path';
 import { setImmediate as nextIteration, setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
+import type { FileFault } from '../../actors/control/control-options.js';
 import { DISK_RULES, type ValueDisk } from '../../actors/ecc/disk/value-disk.js';
 import { setBytes } from '../../base/bytes.js';
 import type { ImageSource } from '../../core/replication/codecs/image-codec.js';
 import { hasCode, namesIn, syncDir } from './folders.js';
 import { freeBytesIn } from './free-space.js';
 import { type Pause, removeGradually, removeIfLarge, replaceGradually } from './gradual-removal.js';
+import { NeededFiles } from './needed-files.js';
 
 const TEMP_SUFFIX = 'unfinished';
 const PROBE_BYTES = 4096;
@@ -39,6 +41,7 @@ const SMALL_FRAME_BYTES = PREALLOCATED_BYTES / 8;
 
 interface OpenJournal {
   readonly number: number;
+  readonly path: string;
   readonly file: FileHandle;
   /** The length up to which the file has been written since it was opened. */
   length: number;
@@ -49,6 +52,10 @@ export class ValueFolder implements ValueDisk {
   /** The last operation queued for the journal and for each group's image. */
   private readonly queues = new Map<number | 'journal', Promise<unknown>>();
   private journal: OpenJournal | undefined;
+  /** The files that this process has read or written, and not removed. */
+  private readonly needed = new NeededFiles();
+  /** Set after a file was lost: whatever replaced it may have brought journal files of another time. */
+  private mayHaveForeignFiles = false;
   private creatingDir: Promise<void> | undefined;
   /** No file is removed or replaced before this has settled. */
   private barrier: Promise<unknown> = Promise.resolve();
@@ -88,6 +95,7 @@ export class ValueFolder implements ValueDisk {
   async read<Result>(path: string, decode: (source: ImageSource) => Generator<void, Result>): Promise<Result> {
     const fd = openSync(path, 'r');
     try {
+      this.needed.addFinished(path, fstatSync(fd, { bigint: true }));
       // A killed process may have left writes in the page cache that a power failure would lose.
       if (process.platform !== 'win32') await promisify(fdatasync)(fd);
       const steps = decode(new FileSource(fd));
@@ -109,18 +117,38 @@ export class ValueFolder implements ValueDisk {
       await writeAll(journal.file, bytes, offset);
       if (SYNC_FLAG === undefined) await journal.file.datasync();
       journal.length = Math.max(journal.length, offset + bytes.length);
+      this.needed.onWritten(journal.path, offset, frame);
     });
   }
 
   removeJournal(number: number): Promise<void> {
-    const remove = async (): Promise<void> => {
+    const remove = async (one: number): Promise<void> => {
       await this.barrier;
-      await rm(this.journalPath(number), { force: true });
-      await syncDir(this.path);
+      this.needed.delete(this.journalPath(one));
+      await rm(this.journalPath(one), { force: true });
+      await syncDir(this.path).catch((error: unknown) => {
+        if (!hasCode(error, 'ENOENT')) throw error;
+      });
     };
     // Nothing is written to an old file, and no flush has to wait until it is gone.
-    if (number < (this.journal?.number ?? 0)) return remove();
-    return this.enqueue('journal', () => this.closeJournal().then(remove));
+    if (number < (this.journal?.number ?? 0)) return remove(number);
+    return this.enqueue('journal', async () => {
+      await this.closeJournal();
+      await remove(number);
+      if (!this.mayHaveForeignFiles) return;
+      for (const other of await this.journalFiles()) if (!this.needed.has(this.journalPath(other))) await remove(other);
+      this.mayHaveForeignFiles = false;
+    });
+  }
+
+  /** Returns the files that are no longer as this process left them. A lost one is returned only once. Never rejects. */
+  async checkFiles(): Promise<readonly FileFault[]> {
+    const faults = await this.needed.check();
+    for (const { path } of faults.filter(({ isLost }) => isLost)) {
+      this.needed.delete(path);
+      this.mayHaveForeignFiles = true;
+    }
+    return faults;
   }
 
   /** Writes the image of a group under its temporary name. If it rejects, no disk space stays in use. */
@@ -153,7 +181,8 @@ export class ValueFolder implements ValueDisk {
   nameImage(group: number): Promise<void> {
     return this.enqueue(group, async () => {
       await this.barrier;
-      await replaceGradually(this.tempPath(group), this.imagePath(group), this.pause);
+      const [from, to] = [this.tempPath(group), this.imagePath(group)];
+      await this.needed.replace(to, await stat(from, { bigint: true }), () => replaceGradually(from, to, this.pause));
       await syncDir(this.path);
     });
   }
@@ -161,6 +190,7 @@ export class ValueFolder implements ValueDisk {
   removeImage(group: number): Promise<void> {
     return this.enqueue(group, async () => {
       await this.barrier;
+      this.needed.delete(this.imagePath(group));
       await removeGradually(this.imagePath(group), this.pause);
       await removeGradually(this.tempPath(group));
     });
@@ -231,12 +261,16 @@ export class ValueFolder implements ValueDisk {
   private async openJournal(number: number): Promise<OpenJournal> {
     await this.closeJournal();
     await this.make();
-    const file = await open(this.journalPath(number), constants.O_WRONLY | constants.O_CREAT | (SYNC_FLAG ?? 0), 0o600);
-    await syncDir(this.path).catch(async (error: unknown) => {
+    const path = this.journalPath(number);
+    const file = await open(path, constants.O_WRONLY | constants.O_CREAT | (SYNC_FLAG ?? 0), 0o600);
+    try {
+      await syncDir(this.path);
+      if (!this.needed.has(path)) this.needed.addOpen(path, await file.stat({ bigint: true }));
+    } catch (error) {
       await file.close();
       throw error;
-    });
-    return (this.journal = { number, file, length: 0 });
+    }
+    return (this.journal = { number, path, file, length: 0 });
   }
 
   private async closeJournal(): Promise<void> {

@@ -92,6 +92,11 @@ export interface NodeReport {
   readonly snapshots: readonly SnapshotReport[];
   /** The unfinished background jobs. There are none if the node or the queried node is older than release 0.9.0. */
   readonly jobs?: readonly JobReport[];
+  /**
+   * One clause for each file that the next start needs and may not find. There are none if the node or the queried node
+   * is older than release 0.11.0.
+   */
+  readonly fileProblems?: readonly string[];
 }
 
 export type LatencyReport = Omit<NodeLatency, 'nodeId'>;

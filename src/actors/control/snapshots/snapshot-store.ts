@@ -36,7 +36,14 @@ export interface Configuration {
   readonly dictionaries: Dictionaries;
 }
 
+/** A lost snapshot that cannot be replaced, as on a full disk, is tried again after this time. */
+const REPLACE_RETRY_MS = 10_000;
+
 export class SnapshotStore {
+  /** Whether the data side is taking a snapshot. Only this class sets it. */
+  isRequested = false;
+  /** The number of snapshots that this process has taken. Only this class sets it. */
+  recorded = 0;
   private readonly log: RaftLog;
   private readonly files: SnapshotFiles;
   private readonly policy: SnapshotPolicy;
@@ -45,7 +52,8 @@ export class SnapshotStore {
   private history: Configuration[] = [];
   private bytesSinceSnapshot = 0;
   private lastSnapshotBytes = 0;
-  private isRequested = false;
+  /** Set while the file of the log's snapshot is lost. No replacement is requested before that time. */
+  private replaceAtMs: number | undefined;
   /** Files that the data side has been told to restore and may not have read yet. */
   private restoring: readonly { readonly name: string; readonly index: number }[] = [];
 
@@ -96,6 +104,14 @@ export class SnapshotStore {
     return true;
   }
 
+  /** Handles the loss of the current file. Returns true if the data side should take a snapshot now. */
+  onLost(nowMs: number): boolean {
+    if (this.isRequested || nowMs < (this.replaceAtMs ?? nowMs)) return false;
+    this.replaceAtMs = nowMs + REPLACE_RETRY_MS;
+    this.isRequested = true;
+    return true;
+  }
+
   /** Handles a failed snapshot write. The next snapshot is due when the log has grown again. */
   onNotWritten(): void {
     this.isRequested = false;
@@ -107,7 +123,10 @@ export class SnapshotStore {
     this.isRequested = false;
     this.bytesSinceSnapshot = 0;
     const current = this.log.snapshot();
-    if (current !== 'unavailable' && current.metadata.index >= index) {
+    // In an idle cluster, the replacement of a lost file has the same index.
+    const oldestUseful =
+      current === 'unavailable' ? 0 : current.metadata.index + Number(this.replaceAtMs === undefined);
+    if (index < oldestUseful) {
       this.removeOldFiles();
       return;
     }
@@ -119,6 +138,8 @@ export class SnapshotStore {
       data: encodeDescription({ file, members, map, users, dictionaries }),
     };
     this.log.recordSnapshot(snapshot);
+    this.recorded++;
+    this.replaceAtMs = undefined;
     this.log.compact(Math.max(0, index - this.policy.keptEntries));
     this.lastSnapshotBytes = file.bytes;
     this.history = this.history.filter((known) => known.index >= configuration.index);

@@ -86,6 +86,8 @@ export class Checkpoints {
   private isContinued = false;
   /** Whether the process is stopping while its journal files are being removed. */
   private wasStopping = false;
+  /** Whether a file of the journal, or an image, has been lost. The journal then covers no group (I161). */
+  private hasLostFiles = false;
   private nextFile = 1;
   private cuts = 0;
   /** Set while an image is being written. */
@@ -158,7 +160,7 @@ export class Checkpoints {
   get unsavedGroups(): number {
     const persist = this.deps.persist();
     if (persist === 'off' || persist === 'stop') return 0;
-    const matchesSetting = this.journal?.recordedMode === persist && this.state !== 'ending';
+    const matchesSetting = this.journal?.recordedMode === persist && this.state !== 'ending' && !this.hasLostFiles;
     const { adopting } = this;
     const isUnsaved = ({ id, firstFile, startedAt }: PersistedGroup): boolean =>
       this.deps.replica(id)?.isInSync === true &&
@@ -233,11 +235,30 @@ export class Checkpoints {
       if (flushing === undefined) return;
       this.journal = this.newJournal(flushing, this.nextFile);
       if (this.state === 'open') this.journal.open();
-    } else if (flushing === 'always') journal.setFlushMode(flushing);
+    } else if (this.hasLostFiles && this.mayStartAgain) this.closeJournal(journal);
+    else if (flushing === 'always') journal.setFlushMode(flushing);
     else if (this.state === 'open' && deps.isUpToDate()) {
       if (flushing === undefined || journal.hasFailed) this.closeJournal(journal);
       else journal.setFlushMode(flushing);
     }
+  }
+
+  /** Replaces the journal and all images, as if the setting had been turned off and on. */
+  onFilesLost(): void {
+    if (this.journal === undefined) return;
+    this.hasLostFiles = true;
+    if (this.state === 'open') this.step();
+  }
+
+  /** Whether the disk lacks data that the setting promises. */
+  get isBehind(): boolean {
+    return this.hasLostFiles || this.unsavedGroups > 0;
+  }
+
+  /** The remaining files are kept until the map has decided on the data that the node started with. */
+  private get mayStartAgain(): boolean {
+    const { deps } = this;
+    return this.state === 'open' && deps.isUpToDate() && [...this.groups.keys()].every((id) => deps.isDecided(id));
   }
 
   /** I77 a: call it when the dictionaries change, before a value is compressed with a new one. */
@@ -280,7 +301,7 @@ export class Checkpoints {
 
   /** Returns whether the journal has the group, so that a shutdown needs no image of it. */
   covers(group: number): boolean {
-    return this.state !== 'ending' && this.groups.get(group)?.firstFile !== undefined;
+    return this.state !== 'ending' && !this.hasLostFiles && this.groups.get(group)?.firstFile !== undefined;
   }
 
   /** Stops starting and finalizing images. */
@@ -298,7 +319,9 @@ export class Checkpoints {
    */
   finish(images: readonly GroupImage[]): { readonly others: readonly GroupImage[]; readonly closed: Promise<void> } {
     for (const group of this.groups.values()) group.dropNext();
-    if (this.wasStopping) return { others: images, closed: this.journal?.end() ?? Promise.resolve() };
+    const isUseless = this.wasStopping || this.hasLostFiles;
+    this.hasLostFiles = false;
+    if (isUseless) return { others: images, closed: this.journal?.end() ?? Promise.resolve() };
     const others = images.filter(({ group }) => !this.covers(group));
     return { others, closed: this.journal?.close() ?? Promise.resolve() };
   }
@@ -306,6 +329,7 @@ export class Checkpoints {
   /** Removes the journal, so that no process resumes from this disk. Never rejects. */
   async removeJournal(): Promise<void> {
     this.stop();
+    this.hasLostFiles = false;
     await this.journal?.end().catch((error: unknown) => this.onFailure(error));
   }
 
@@ -348,13 +372,16 @@ export class Checkpoints {
       this.watchdog.reset();
       this.isContinued = false;
       this.nextFile = journal.file + 1;
-      if (this.deps.persist() === 'everysec') this.retryAtMs = scheduler.nowMs() + rules.retryMs;
+      const isReplaced = this.hasLostFiles && this.failure === undefined;
+      this.hasLostFiles = false;
+      if (this.deps.persist() === 'everysec' && !isReplaced) this.retryAtMs = scheduler.nowMs() + rules.retryMs;
       else this.onDiskHealthy();
       for (const group of this.groups.values()) {
         group.onJournalRemoved();
         this.removeImage(group.id);
         this.deps.onProgress(group.id);
       }
+      if (isReplaced) this.step();
     };
     journal.end().then(onEnded, (error: unknown) => {
       this.onFailure(error);

@@ -17,11 +17,13 @@
  * be shared between containers or hosts.
  */
 import { randomBytes } from 'node:crypto';
-import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
-import { DcacheError } from '../../../base/errors.js';
+import type { FileFault } from '../../../actors/control/control-options.js';
+import { DcacheError, reasonOf } from '../../../base/errors.js';
 import { makeDurableDir } from '../durable-folder.js';
+import { hasCode } from '../folders.js';
 import { isRecord } from './records.js';
 
 interface Claim {
@@ -46,8 +48,8 @@ const HOLDS = 'holds';
 const RECHECK_MS = 5;
 const MAX_WAIT_MS = 5_000;
 
-/** The claims of this thread that have not been released. */
-const ownClaims = new Set<string>();
+/** The claims of this thread that have not been released, by nonce. */
+const ownClaims = new Map<string, Claim>();
 
 /**
  * Creates the directory if necessary and claims it. Resolves with a release function, to be called once everything in
@@ -60,7 +62,7 @@ export async function lockDir(dir: string): Promise<() => void> {
     ownClaims.delete(own.nonce);
     rmSync(own.path, { force: true });
   };
-  ownClaims.add(own.nonce);
+  ownClaims.set(own.nonce, own);
   try {
     writeFileSync(own.path, '', { flag: 'wx', mode: 0o600 });
     const competitor = await competitorOf(own, dir);
@@ -72,6 +74,26 @@ export async function lockDir(dir: string): Promise<() => void> {
   } catch (error) {
     release();
     throw error;
+  }
+}
+
+/**
+ * Writes this thread's claim on the directory again if it has been removed. Returns a fault if another process has taken
+ * the directory meanwhile, or if the claim cannot be written.
+ */
+export function renewClaim(dir: string): FileFault | undefined {
+  const own = [...ownClaims.values()].find(({ path }) => dirname(path) === resolve(dir));
+  if (own === undefined || existsSync(own.path)) return undefined;
+  try {
+    writeFileSync(own.path, HOLDS, { mode: 0o600 });
+    const rival = claimsOf(dir).find((claim) => claim.nonce !== own.nonce && isAlive(claim) && holds(claim));
+    if (rival === undefined) return undefined;
+    rmSync(own.path, { force: true });
+    return { path: dir, problem: `has been taken by process ${rival.pid}`, isLost: true };
+  } catch (error) {
+    // A directory that is gone is reported with the log.
+    if (hasCode(error, 'ENOENT', 'ENOTDIR')) return undefined;
+    return { path: own.path, problem: `is missing and cannot be written (${reasonOf(error)})`, isLost: true };
   }
 }
 

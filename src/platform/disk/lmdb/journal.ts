@@ -14,7 +14,17 @@
  *   frame cannot be distinguished from a torn write.
  */
 import { randomInt } from 'node:crypto';
-import { closeSync, fdatasyncSync, fstatSync, fsyncSync, openSync, readSync, writeSync } from 'node:fs';
+import {
+  type BigIntStats,
+  closeSync,
+  fdatasyncSync,
+  fstatSync,
+  fsyncSync,
+  openSync,
+  readSync,
+  writeSync,
+} from 'node:fs';
+import type { NeededFiles } from '../needed-files.js';
 import { decodeFrame, encodeFrame, frameBytes, hasLaterHead } from './journal-frame.js';
 import type { FoundFrame, JournalRecord } from './journal-frame.js';
 import { DamagedRecord, type JournalRound } from './records.js';
@@ -44,16 +54,22 @@ function newRound(fileBytes: number): JournalRound {
 }
 
 export class Journal {
+  private readonly path: string;
+  private readonly files: NeededFiles;
   private readonly fd: number;
+  private readonly stats: BigIntStats;
   private readonly lengthBytes: number;
   private id = 0;
   private sequence = 0;
   private position = 0;
 
   /** @throws A file system error if the file does not exist. */
-  constructor(path: string) {
+  constructor(path: string, files: NeededFiles) {
+    this.path = path;
+    this.files = files;
     this.fd = openSync(path, 'r+');
-    this.lengthBytes = fstatSync(this.fd).size;
+    this.stats = fstatSync(this.fd, { bigint: true });
+    this.lengthBytes = Number(this.stats.size);
   }
 
   /** Returns the round that the next database transaction starts by recording it. */
@@ -88,6 +104,7 @@ export class Journal {
     this.id = id;
     this.sequence = 0;
     this.position = 0;
+    this.files.addOpen(this.path, this.stats);
   }
 
   /** Returns whether a frame with these records still fits in this round. */
@@ -107,6 +124,7 @@ export class Journal {
     const frame = encodeFrame({ id: this.id, sequence: this.sequence, firstReplaced, records });
     writeAll(this.fd, frame, this.position);
     fdatasyncSync(this.fd);
+    this.files.onWritten(this.path, this.position, frame);
     this.position += frame.length;
     this.sequence += 1;
   }

@@ -5,16 +5,19 @@
  */
 import { existsSync, mkdtempSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
+import type { FileFault } from '../../../actors/control/control-options.js';
 import { EMPTY_BYTES } from '../../../base/bytes.js';
 import { FIRST_CLUSTER_VERSION } from '../../../core/cluster/cluster-version.js';
 import type { RaftLog } from '../../../core/raft/log-store.js';
 import { EMPTY_CONF_STATE, EMPTY_HARD_STATE } from '../../../core/raft/types.js';
 import { LOG_DIR, maybeSetLogAside } from '../diverged-log.js';
 import { syncDir } from '../durable-folder.js';
+import { faultOf, NeededFiles } from '../needed-files.js';
 import { checkDatabaseFile, DamagedFile } from './check-file.js';
 import { allocateLockFile, DATABASE_FILE, type LogDatabase, openLmdb } from './database.js';
+import { DatabaseWatch } from './database-watch.js';
 import { dataCorrupt, diskError } from './disk-errors.js';
-import { lockDir } from './folder-lock.js';
+import { lockDir, renewClaim } from './folder-lock.js';
 import { createJournal, Journal, JOURNAL_FILE } from './journal.js';
 import { LmdbRaftLog } from './raft-log.js';
 import { readFormat, readJournal, readLog, type StoredLog } from './read-log.js';
@@ -42,6 +45,8 @@ export interface OpenLogOptions {
 
 export interface OpenLog {
   readonly log: RaftLog;
+  /** Checks that the log's files are still in place, and renews the claim on the directory. Never rejects. */
+  readonly checkFiles: () => Promise<readonly FileFault[]>;
   /** Releases the directory. The log must not be used afterwards. */
   readonly close: () => Promise<void>;
 }
@@ -78,20 +83,40 @@ async function openClaimed(options: OpenLogOptions, release: () => void): Promis
     throw openError(folder, error);
   }
   const database = openDatabase(folder, logPath);
+  const files = new NeededFiles();
   let journal: Journal | undefined;
   try {
-    const opened = openJournal(folder, join(logPath, JOURNAL_FILE));
+    const opened = openJournal(folder, join(logPath, JOURNAL_FILE), files);
     journal = opened;
     const round = opened.nextRound();
     const found = database.transactionSync(() => recoverLog(database, opened, options, round));
     opened.begin(round);
-    const log = new LmdbRaftLog(folder, path, database, opened, found, options.onWriting);
-    return { log, close: () => closeLog(log, database, opened, folder, release) };
+    const watch = new DatabaseWatch(path, files);
+    const log = new LmdbRaftLog(folder, path, database, watch, opened, found, options.onWriting);
+    return {
+      log,
+      checkFiles: () => checkFiles(folder, path, files, watch),
+      close: () => closeLog(log, database, [opened, watch], folder, release),
+    };
   } catch (error) {
     journal?.close();
     await database.close();
     throw openError(folder, error);
   }
+}
+
+async function checkFiles(
+  folder: string,
+  databasePath: string,
+  files: NeededFiles,
+  watch: DatabaseWatch,
+): Promise<readonly FileFault[]> {
+  // These two run before the first wait, after which the log may be closed.
+  const claim = renewClaim(folder);
+  const content = await faultOf(databasePath, () => !watch.isOverwritten());
+  const faults = await files.check();
+  const isListed = faults.some(({ path }) => path === databasePath);
+  return [...faults, isListed ? undefined : content, claim].filter((fault) => fault !== undefined);
 }
 
 /** Replays the journal and reads the log. Its changes are rolled back if it throws. */
@@ -115,9 +140,9 @@ function openDatabase(dir: string, logPath: string): LogDatabase {
   }
 }
 
-function openJournal(dir: string, path: string): Journal {
+function openJournal(dir: string, path: string, files: NeededFiles): Journal {
   try {
-    return new Journal(path);
+    return new Journal(path, files);
   } catch (error) {
     const isMissing = error instanceof Error && 'code' in error && error.code === 'ENOENT';
     if (isMissing) throw dataCorrupt(dir, `the log has no ${JOURNAL_FILE}`, error);
@@ -129,14 +154,14 @@ function openJournal(dir: string, path: string): Journal {
 async function closeLog(
   log: LmdbRaftLog,
   database: LogDatabase,
-  journal: Journal,
+  files: readonly { close(): void }[],
   dir: string,
   release: () => void,
 ): Promise<void> {
   try {
     log.emptyJournal();
   } finally {
-    journal.close();
+    for (const file of files) file.close();
     await database.close().finally(() => giveBack(dir, release));
   }
 }

@@ -26,6 +26,7 @@ import {
 import type { LogBatch, LogIdentity, RaftLog } from '../../../core/raft/log-store.js';
 import type { ConfState, Entry, HardState, LogGap, Snapshot } from '../../../core/raft/types.js';
 import type { LogDatabase } from './database.js';
+import type { DatabaseWatch } from './database-watch.js';
 import { dataCorrupt, diskError, writeError } from './disk-errors.js';
 import type { EntryTail } from './entry-tail.js';
 import type { Journal } from './journal.js';
@@ -64,6 +65,7 @@ export class LmdbRaftLog implements RaftLog {
   readonly location: string;
   private readonly path: string;
   private readonly database: LogDatabase;
+  private readonly watch: DatabaseWatch;
   private readonly journal: Journal;
   private readonly tail: EntryTail;
   private readonly onWriting: ((bytes: number) => void) | undefined;
@@ -92,6 +94,7 @@ export class LmdbRaftLog implements RaftLog {
     folder: string,
     path: string,
     database: LogDatabase,
+    watch: DatabaseWatch,
     journal: Journal,
     found: StoredLog,
     onWriting?: (bytes: number) => void,
@@ -100,6 +103,7 @@ export class LmdbRaftLog implements RaftLog {
     this.location = folder;
     this.path = path;
     this.database = database;
+    this.watch = watch;
     this.journal = journal;
     this.tail = found.tail;
     this.extent = found.extent;
@@ -269,7 +273,7 @@ export class LmdbRaftLog implements RaftLog {
     const garbageEnd = Math.min(after.base.index + 1, firstStored + removable);
     this.onWriting?.(bytesOf(batch?.values ?? []));
     try {
-      this.database.transactionSync(() => {
+      this.transact(() => {
         this.putEntries(after, batch);
         if (after.base !== before.base) this.put(KEYS.base, encodeBase(after.base));
         if (after.snapshot !== before.snapshot) this.put(KEYS.snapshot, encodeSnapshot(after.snapshot));
@@ -290,6 +294,10 @@ export class LmdbRaftLog implements RaftLog {
     this.firstStored = Math.max(firstStored, garbageEnd);
     this.lastStored = after.last.index;
     this.extent = after;
+  }
+
+  private transact(action: () => void): void {
+    this.watch.during(() => this.database.transactionSync(action));
   }
 
   /**

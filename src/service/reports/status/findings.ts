@@ -11,6 +11,8 @@ import {
   DISK_SPACE_HINT,
   ACKNOWLEDGE_LOSS_HINT,
   describeRollback,
+  LOST_FILES_HINT,
+  lostFiles,
   saturationLines,
 } from './sentences.js';
 import { startCommand } from './start-command.js';
@@ -46,6 +48,7 @@ export function findingsOf(
             toDo,
           } as const,
         ]),
+    ...lostFiles(report).map((line): Finding => ({ severity: 'problem', text: `${line}.`, toDo: [LOST_FILES_HINT] })),
     ...describeCrashLoops(report).map((line): Finding => ({
       severity: 'hint',
       text: `${line}.`,

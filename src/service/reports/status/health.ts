@@ -15,5 +15,7 @@ export function isServing(report: ClusterReport): boolean {
 /** A declared data loss keeps the cluster DEGRADED until it is acknowledged, as it keeps the exit code of `cluster status` at 6. */
 export function healthOf(report: ClusterReport): HealthState {
   if (!isServing(report)) return 'UNAVAILABLE';
-  return isFullyRedundant(report) && !reportsLoss(report) && suspectsOf(report).length === 0 ? 'HEALTHY' : 'DEGRADED';
+  const hasLostFiles = report.nodes.some(({ fileProblems = [] }) => fileProblems.length > 0);
+  const hasFault = reportsLoss(report) || suspectsOf(report).length > 0 || hasLostFiles;
+  return isFullyRedundant(report) && !hasFault ? 'HEALTHY' : 'DEGRADED';
 }

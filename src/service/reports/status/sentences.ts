@@ -137,6 +137,27 @@ export function diskProblems({ nodes }: ClusterReport): readonly string[] {
   });
 }
 
+export const LOST_FILES_HINT =
+  'wait if they are values or snapshots, which are written again; otherwise move the original files back, or delete ' +
+  'what is left of the directory `log` and restart one node at a time: dcache cluster restart';
+const MAX_LISTED_FILES = 3;
+
+export function listFileProblems(problems: readonly string[]): string {
+  const more = problems.length - MAX_LISTED_FILES;
+  return `${problems.slice(0, MAX_LISTED_FILES).join(', ')}${more > 0 ? `, and ${more} more` : ''}`;
+}
+
+export function describeFileProblems(nodeId: string, problems: readonly string[]): string {
+  return `the next start of ${nodeId} would not find its data: ${listFileProblems(problems)}`;
+}
+
+/** Returns one message for each node that has lost files of its data directory. */
+export function lostFiles({ nodes }: ClusterReport): readonly string[] {
+  return nodes.flatMap(({ nodeId, fileProblems = [] }) =>
+    fileProblems.length === 0 ? [] : describeFileProblems(nodeId, fileProblems),
+  );
+}
+
 export const ROLLBACK_NOTICE =
   'more than m nodes were killed at the same time, or restored from snapshots of different moments: the ' +
   'last writes before that may have been rolled back';

@@ -176,6 +176,11 @@ export interface NodeStatusResponse {
     | undefined;
   /** The unfinished background jobs. Empty if the node or the queried node runs a release before 0.9.0. */
   jobs: JobReport[];
+  /**
+   * One clause for each file that the next start needs and may not find. Empty if the node or the queried node runs a
+   * release before 0.11.0.
+   */
+  fileProblems: string[];
 }
 
 export interface NodeStatusResponse_BytesForEntry {
@@ -655,6 +660,8 @@ export interface SaveCheck {
   freeBytes: number;
   /** The reason why the node cannot write at all; empty if it can. */
   failure: string;
+  /** Whether the failure is that the next start would not find the node's files. */
+  hasLostFiles?: boolean | undefined;
 }
 
 export interface StopClusterRequest {
@@ -1408,6 +1415,7 @@ function createBaseNodeStatusResponse(): NodeStatusResponse {
     writableBytes: undefined,
     capacityBytes: undefined,
     jobs: [],
+    fileProblems: [],
   };
 }
 
@@ -1556,6 +1564,9 @@ export const NodeStatusResponse: MessageFns<NodeStatusResponse> = {
     }
     for (const v of message.jobs) {
       JobReport.encode(v!, writer.uint32(602).fork()).join();
+    }
+    for (const v of message.fileProblems) {
+      writer.uint32(610).string(v!);
     }
     return writer;
   },
@@ -1958,6 +1969,14 @@ export const NodeStatusResponse: MessageFns<NodeStatusResponse> = {
             }
 
             message.jobs.push(JobReport.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 76: {
+            if (tag !== 610) {
+              break;
+            }
+
+            message.fileProblems.push(reader.string());
             continue;
           }
         }
@@ -5655,7 +5674,7 @@ export const CheckSaveResponse: MessageFns<CheckSaveResponse> = {
 };
 
 function createBaseSaveCheck(): SaveCheck {
-  return { nodeId: "", disk: "", neededBytes: 0, freeBytes: 0, failure: "" };
+  return { nodeId: "", disk: "", neededBytes: 0, freeBytes: 0, failure: "", hasLostFiles: undefined };
 }
 
 export const SaveCheck: MessageFns<SaveCheck> = {
@@ -5674,6 +5693,9 @@ export const SaveCheck: MessageFns<SaveCheck> = {
     }
     if (message.failure !== "") {
       writer.uint32(42).string(message.failure);
+    }
+    if (message.hasLostFiles !== undefined) {
+      writer.uint32(48).bool(message.hasLostFiles);
     }
     return writer;
   },
@@ -5729,6 +5751,14 @@ export const SaveCheck: MessageFns<SaveCheck> = {
             }
 
             message.failure = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.hasLostFiles = reader.bool();
             continue;
           }
         }
