@@ -11,6 +11,8 @@ metadata:
     app.kubernetes.io/instance: "dcache"
 spec:
   maxUnavailable: 1
+  # Two broken pods would otherwise keep each other on their hosts.
+  unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels: { app: dcache }
 ---
@@ -101,7 +103,6 @@ spec:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels: { app: dcache }
-      # Requiring this too excludes every host without a zone label.
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: topology.kubernetes.io/zone

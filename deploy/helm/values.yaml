@@ -21,7 +21,7 @@ m: 0
 # The number of pods beyond the founders. Announce each with `dcache cluster add` first.
 addedNodes: 0
 
-# The number of zones over which the pods must be spread evenly. A pod stays pending if they lack a host for it.
+# The number of zones. None gets more than its share of the pods, rounded up, even if a pod then stays pending.
 # With 0, pods are spread where possible, and hosts need no zone label.
 zones: 0
 

@@ -167,14 +167,32 @@ describe('the chart', needs('Helm', HAS_HELM), () => {
     ]);
   });
 
-  it('requires the spread over zones only if their number is given', () => {
-    const spreadWith = (values: string): unknown => render(values)('StatefulSet').spec.template?.spec;
-    expect(spreadWith('zones: 3')).toMatchObject({
-      topologySpreadConstraints: [{ minDomains: 3, whenUnsatisfiable: 'DoNotSchedule' }],
+  // try-chart.sh tries these rules with a real scheduler.
+  it.each([
+    ['zones: 3, founders: 3', 1],
+    ['zones: 3, founders: 5', 2],
+    ['zones: 3, founders: 6', 2],
+    ['zones: 3, founders: 6, addedNodes: 1', 3],
+    ['zones: 4, founders: 3', 1],
+    ['zones: 1, founders: 5', 5],
+  ])('with %s, caps each zone at %d pods, however many the other zones have', (values, maxSkew) => {
+    expect(render(values)('StatefulSet').spec.template?.spec).toMatchObject({
+      topologySpreadConstraints: [
+        { maxSkew, minDomains: 1000, whenUnsatisfiable: 'DoNotSchedule' },
+        { maxSkew: 1, whenUnsatisfiable: 'ScheduleAnyway' },
+      ],
     });
-    expect(spreadWith('zones: 0')).toMatchObject({
+  });
+
+  it('only prefers a spread if the number of zones is not given', () => {
+    expect(render('zones: 0')('StatefulSet').spec.template?.spec).toMatchObject({
       topologySpreadConstraints: [{ whenUnsatisfiable: 'ScheduleAnyway' }],
     });
+  });
+
+  it('lets a drain evict one ready pod, and any that is broken', () => {
+    const { spec } = render('')('PodDisruptionBudget');
+    expect(spec).toMatchObject({ maxUnavailable: 1, unhealthyPodEvictionPolicy: 'AlwaysAllow' });
   });
 
   it('passes numbers, switches and an unquoted off as nodes read them', () => {

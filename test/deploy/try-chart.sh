@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # Installs, upgrades and removes the chart in a real kube-apiserver with etcd, on the loopback of a private network
-# namespace. There are no controllers and no kubelet, so no pod runs.
+# namespace. A real scheduler and controllers then place its pods through failures. There is no kubelet, so no pod runs.
 #
 #     test/deploy/try-chart.sh [MANIFEST]    # deploy/kubernetes.yaml is applied over this earlier manifest
 #
 # Exit code 0: all of it works; 77: a tool is missing.
 set -euo pipefail
 
-for tool in helm kubectl kube-apiserver etcd openssl curl ip unshare; do
+for tool in helm kubectl kube-apiserver kube-scheduler kube-controller-manager etcd openssl curl ip unshare; do
   command -v "$tool" > /dev/null || { echo "skipped: there is no $tool"; exit 77; }
 done
 # The servers end with the PID namespace.
@@ -30,7 +30,7 @@ etcd --data-dir etcd &> etcd.log &
 kube-apiserver --etcd-servers http://127.0.0.1:2379 --bind-address 127.0.0.1 --advertise-address 127.0.0.1 \
   --endpoint-reconciler-type none --cert-dir certs --token-auth-file tokens.csv --service-cluster-ip-range 10.96.0.0/24 \
   --service-account-issuer https://localhost --service-account-key-file accounts.key \
-  --service-account-signing-key-file accounts.key &> apiserver.log &
+  --disable-admission-plugins TaintNodesByCondition --service-account-signing-key-file accounts.key &> apiserver.log &
 curl -fsk --retry 60 --retry-delay 1 --retry-all-errors -o /dev/null -H "Authorization: Bearer $token" \
   https://127.0.0.1:6443/readyz || fail "$(tail etcd.log apiserver.log)"
 cat > kubeconfig << END
@@ -76,4 +76,104 @@ helm uninstall --no-hooks cache
 kubectl get persistentvolumeclaim cache-backup
 release > /dev/null
 [ "$(secrets)" = "$before" ] || fail 'a reinstallation changed the secrets'
-echo 'the chart works with this API server'
+helm uninstall --no-hooks cache
+kubectl delete -f "$deploy/kubernetes.yaml"
+
+kube-scheduler --kubeconfig kubeconfig --leader-elect=false --secure-port 0 &> scheduler.log &
+kube-controller-manager --kubeconfig kubeconfig --leader-elect=false --secure-port 0 --kube-api-qps 200 \
+  --controllers statefulset,disruption,serviceaccount,persistentvolume-binder &> controllers.log &
+kubectl create -f - <<< '{ "apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": { "name": "zonal" },
+  "provisioner": "kubernetes.io/no-provisioner", "volumeBindingMode": "WaitForFirstConsumer" }'
+
+await() { for _ in {1..150}; do "${@:2}" && return; sleep 0.2; done; fail "$1: $(kubectl get pods -o wide)"; }
+# Prints "POD HOST" for the pods of this case that have a host and are not being deleted. A host is named CASE-ZONE-N.
+placed() {
+  kubectl get pods -l "app=$name" -o go-template --template \
+    '{{range .items}}{{if and .spec.nodeName (not .metadata.deletionTimestamp)}}{{.metadata.name}} {{.spec.nodeName}}{{"\n"}}{{end}}{{end}}'
+}
+has_placed() { [ "$(placed | wc -l)" = "$1" ]; }
+pods_in() { placed | awk "/ $name-$1-/ { print \$1 }"; }
+spread() { placed | cut -d' ' -f2 | cut -d- -f2 | sort | uniq -c | sort -rn | awk '{ print $1 }' | paste -sd+; }
+set_ready() {
+  local status="{ \"status\": { \"phase\": \"Running\", \"conditions\": [{ \"type\": \"Ready\", \"status\": \"$1\" }] } }"
+  kubectl patch pod "${@:2}" --subresource status --type merge -p "$status" > /dev/null
+}
+may_evict() {
+  kubectl create --raw "/api/v1/namespaces/default/pods/$1/eviction?dryRun=All" -f - &> /dev/null \
+    <<< "{ \"apiVersion\": \"policy/v1\", \"kind\": \"Eviction\", \"metadata\": { \"name\": \"$1\" } }"
+}
+has_healthy() { [ "$(kubectl get pdb "$name" -o jsonpath='{.status.currentHealthy}')" = "$1" ]; }
+
+# Installs $2 pods with `zones: $1`, where each further argument is the number of hosts and volumes of a zone.
+# The hosts of the first zone are the largest, which attracts the pods.
+install() {
+  name=case$((++cases))
+  local zone=0 hosts host
+  for hosts in "${@:3}"; do
+    zone=$((zone + 1))
+    for ((host = 0; host < hosts; host++)); do
+      cat << END
+---
+apiVersion: v1
+kind: Node
+metadata:
+  name: $name-$zone-$host
+  labels: { case: $name, kubernetes.io/hostname: $name-$zone-$host, topology.kubernetes.io/zone: $name-$zone }
+status: { allocatable: { cpu: $((zone == 1 ? 64 : 1)), memory: $((zone == 1 ? 256 : 2))Gi, pods: 10 } }
+---
+apiVersion: v1
+kind: PersistentVolume
+metadata: { name: $name-$zone-$host }
+spec:
+  capacity: { storage: 2Gi }
+  accessModes: [ReadWriteOnce]
+  storageClassName: zonal
+  local: { path: /data }
+  nodeAffinity:
+    required:
+      nodeSelectorTerms: [{ matchExpressions: [{ key: topology.kubernetes.io/zone, operator: In, values: [$name-$zone] }] }]
+END
+    done
+  done | kubectl create -f - > /dev/null
+  helm install --no-hooks "$name" "$deploy/helm" \
+    --set "zones=$1,founders=$2,nodeSelector.case=$name,storage.className=zonal" > /dev/null
+}
+
+# Checks the spread $3 of $2 pods over $1 zones, and the recovery of the other pods while zone 2 is down.
+try_outage() {
+  # shellcheck disable=SC2046
+  install "$1" "$2" $(yes 4 | head -n "$1")
+  await "$2 pods are not placed in $1 zones" has_placed "$2"
+  [ "$(spread)" = "$3" ] || fail "$2 pods are placed as $(spread)"
+  mapfile -t down < <(pods_in 2)
+  kubectl taint nodes -l "topology.kubernetes.io/zone=$name-2" node.kubernetes.io/unreachable:NoSchedule > /dev/null
+  kubectl delete pod --wait=false "${down[@]}" > /dev/null
+  # shellcheck disable=SC2046
+  kubectl delete pod --force $(placed | cut -d' ' -f1) &> /dev/null
+  await "with zone 2 of $1 down, the other pods of $2 do not return" has_placed $(($2 - ${#down[@]}))
+  kubectl taint nodes -l "topology.kubernetes.io/zone=$name-2" node.kubernetes.io/unreachable- > /dev/null
+  kubectl delete pod --force "${down[@]}" &> /dev/null
+  await "the pods of zone 2 of $1 do not return" has_placed "$2"
+  echo "$2 pods in $1 zones recover"
+}
+
+cases=0
+try_outage 3 3 1+1+1
+try_outage 3 4 2+1+1
+try_outage 3 5 2+2+1
+try_outage 3 7 3+2+2
+try_outage 4 6 2+2+1+1
+try_outage 3 6 2+2+2
+
+for pod in $(placed | cut -d' ' -f1); do set_ready True "$pod"; done
+await 'a drain cannot evict a pod of a healthy cluster' may_evict "$name-0"
+for pod in "$name-0" "$name-1"; do set_ready False "$pod"; done
+await 'the budget does not see the broken pods' has_healthy 4
+may_evict "$name-0" || fail 'a drain cannot evict one of two broken pods'
+! may_evict "$name-2" || fail 'a drain can evict a third pod'
+
+install 3 6 4 4 1
+is_refused() { [[ $(kubectl get pods -l "app=$name" -o jsonpath='{..message}') == *'topology spread'* ]] && has_placed 5; }
+await 'a pod for which its zone lacks a host is not kept pending' is_refused
+[ "$(spread)" = 2+2+1 ] || fail "a zone has more than its share: $(spread)"
+echo 'the chart works with this API server and scheduler'

@@ -7,5 +7,9 @@ metadata:
     {{- include "dcache.labels" . | nindent 4 }}
 spec:
   maxUnavailable: 1
+  {{- if semverCompare ">=1.27.0-0" .Capabilities.KubeVersion.Version }}
+  # Two broken pods would otherwise keep each other on their hosts.
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  {{- end }}
   selector:
     matchLabels: { app: {{ include "dcache.name" . }} }

@@ -20,6 +20,7 @@
 {{- fail "k + m must not exceed founders in a new cluster" -}}
 {{- end -}}
 
+{{- $replicas := add .Values.founders .Values.addedNodes -}}
 {{- $peers := list -}}
 {{- range until (int .Values.founders) -}}
 {{- $peers = append $peers (printf "%s-%d=%s-%d.%s-nodes:7201" $name . $name . $name) -}}
@@ -81,7 +82,7 @@ metadata:
     dcache/disk-mib: {{ quote $diskMib }}
 spec:
   serviceName: {{ $name }}-nodes
-  replicas: {{ add .Values.founders .Values.addedNodes }}
+  replicas: {{ $replicas }}
   podManagementPolicy: Parallel
   # Pods are replaced one at a time, each once the previous one is in sync.
   updateStrategy: { type: RollingUpdate }
@@ -110,16 +111,29 @@ spec:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels: { app: {{ $name }} }
-      # Requiring this too excludes every host without a zone label.
+          {{- if .Values.zones }}
+          # The preferred spread alone can be outweighed by the load of the hosts.
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: topology.kubernetes.io/zone
+                labelSelector:
+                  matchLabels: { app: {{ $name }} }
+          {{- end }}
       topologySpreadConstraints:
+        {{- with .Values.zones }}
+        # This caps the pods per zone: with fewer zones than minDomains, the skew is counted from 0. A required even spread
+        # would keep the pods of healthy zones pending while another zone is down.
+        - maxSkew: {{ divf $replicas . | ceil | int }}
+          topologyKey: topology.kubernetes.io/zone
+          minDomains: 1000
+          whenUnsatisfiable: DoNotSchedule
+          labelSelector:
+            matchLabels: { app: {{ $name }} }
+        {{- end }}
         - maxSkew: 1
           topologyKey: topology.kubernetes.io/zone
-          {{- with .Values.zones }}
-          minDomains: {{ . }}
-          whenUnsatisfiable: DoNotSchedule
-          {{- else }}
           whenUnsatisfiable: ScheduleAnyway
-          {{- end }}
           labelSelector:
             matchLabels: { app: {{ $name }} }
       containers:
