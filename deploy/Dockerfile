@@ -30,10 +30,11 @@ COPY --from=build /app/node_modules ./node_modules
 # A named volume that is mounted here inherits this owner.
 RUN ln -s /app/bin/dcache /usr/local/bin/dcache && mkdir /data && chown node:node /data
 USER node
-# Loopback is unreachable from outside a container. --advertise-host and --peers set how peers reach this node.
-ENV DCACHE_LISTEN=0.0.0.0:7101 \
-    DCACHE_CONTROL_LISTEN=0.0.0.0:7201 \
-    DCACHE_HTTP_LISTEN=0.0.0.0:7401 \
+# Loopback is unreachable from outside a container, so the node listens on all IPv4 and IPv6 addresses.
+# --advertise-host and --peers set how peers reach this node.
+ENV DCACHE_LISTEN=[::]:7101 \
+    DCACHE_CONTROL_LISTEN=[::]:7201 \
+    DCACHE_HTTP_LISTEN=[::]:7401 \
     DCACHE_DATA_DIR=/data \
     DCACHE_LOG_FORMAT=json
 # The Redis port (7501) and the Sentinel port (7701) stay on loopback unless DCACHE_REDIS_LISTEN and DCACHE_SENTINEL_LISTEN open them.

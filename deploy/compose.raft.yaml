@@ -16,8 +16,8 @@ x-node: &node
 x-environment: &environment
   DCACHE_MODE: raft
   DCACHE_PEERS: n1=n1:7201,n2=n2:7201,n3=n3:7201
-  DCACHE_REDIS_LISTEN: '0.0.0.0:7501'
-  DCACHE_SENTINEL_LISTEN: '0.0.0.0:7701'
+  DCACHE_REDIS_LISTEN: '[::]:7501'
+  DCACHE_SENTINEL_LISTEN: '[::]:7701'
   DCACHE_SUPERVISED: 'true'
   # There is no TLS or authentication, because these containers have a private network.
   DCACHE_INSECURE: 'true'

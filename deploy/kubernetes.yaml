@@ -26,6 +26,7 @@ metadata:
     app.kubernetes.io/name: dcache
     app.kubernetes.io/instance: "dcache"
 spec:
+  ipFamilyPolicy: PreferDualStack
   selector: { app: dcache }
   ports:
     - { name: client, port: 7101 }
@@ -35,6 +36,7 @@ spec:
 ---
 # Source: dcache/templates/services.yaml
 # This Service gives the nodes DNS names. They must resolve before any node is ready.
+# It has only the cluster's primary IP family, because Prometheus could otherwise scrape each node twice.
 apiVersion: v1
 kind: Service
 metadata:
@@ -133,7 +135,7 @@ spec:
             - name: DCACHE_CLUSTER_SECRET_FILE
               value: "/secrets/cluster-secret"
             - name: DCACHE_DATA_LISTEN
-              value: "0.0.0.0:7301"
+              value: "[::]:7301"
             - name: DCACHE_MAX_MEMORY
               value: "auto"
             - name: DCACHE_MODE
@@ -143,13 +145,13 @@ spec:
             - name: DCACHE_REDIS_ADVERTISE
               value: "$(DCACHE_ID).dcache-nodes.$(POD_NAMESPACE).svc"
             - name: DCACHE_REDIS_CLUSTER_LISTEN
-              value: "0.0.0.0:7601"
+              value: "[::]:7601"
             - name: DCACHE_REDIS_LISTEN
-              value: "0.0.0.0:7501"
+              value: "[::]:7501"
             - name: DCACHE_SENTINEL_ADVERTISE
               value: "$(DCACHE_ID).dcache-nodes.$(POD_NAMESPACE).svc"
             - name: DCACHE_SENTINEL_LISTEN
-              value: "0.0.0.0:7701"
+              value: "[::]:7701"
             - name: DCACHE_SENTINEL_MASTER_ADVERTISE
               value: "$(DCACHE_ID).dcache-nodes.$(POD_NAMESPACE).svc"
             - name: DCACHE_SUPERVISED

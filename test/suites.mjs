@@ -77,6 +77,7 @@ export const LONG = [
   'transfer/restore/restore',
   'core/replication/transfer-deaths',
   'core/replication/write-deaths',
+  'deploy/ip-families',
   'deploy/recipes',
   'docs/client-failover',
   'docs/code-blocks',

@@ -18,6 +18,25 @@ export function parseAddress(text: string): Address | undefined {
   return { host, port };
 }
 
+/** Puts an IPv6 address in brackets, unless it has them. */
+export function bracketed(host: string): string {
+  return host.includes(':') && !host.startsWith('[') ? `[${host}]` : host;
+}
+
+export function formatAddress({ host, port }: Address): string {
+  return `${bracketed(host)}:${port}`;
+}
+
+/** Returns a socket's host as its peer knows it. A dual-stack listener reports IPv4 addresses with a prefix. */
+export function unmapped(host = ''): string {
+  return host.replace(/^::ffff:(?=\d+\.)/, '');
+}
+
+/** Returns whether the host, with or without brackets, stands for all addresses. */
+export function isWildcard(host: string): boolean {
+  return host === '0.0.0.0' || /^\[?[0:]*:[0:]*\]?$/.test(host);
+}
+
 export function isLoopback(host: string): boolean {
   return host === 'localhost' || host === '::1' || /^127\./.test(host);
 }

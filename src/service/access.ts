@@ -7,6 +7,7 @@
  * users. Requests wait until it does, and meanwhile only the cluster's status is open to all. Cluster nodes are always
  * authorized; the port determines whether a connection comes from a node.
  */
+import { formatAddress } from '../base/address.js';
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import { DEFAULT_USER, hasRole, mayUseKey, type Role, type User, type Users } from '../core/cluster/users/users.js';
@@ -161,7 +162,7 @@ export class AuthContext {
     this.access = access;
     this.options = options;
     const { from, port } = options;
-    this.address = port === undefined ? from : `${from.includes(':') ? `[${from}]` : from}:${port}`;
+    this.address = port === undefined ? from : formatAddress({ host: from, port });
     this.slowLogAddress = options.logsCommands === true ? null : this.address;
   }
 

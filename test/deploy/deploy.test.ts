@@ -92,9 +92,9 @@ describe.each([
         mode,
         nodeId: name,
         advertiseHost: name,
-        clientListen: '0.0.0.0:7101',
-        controlListen: '0.0.0.0:7201',
-        redis: { listen: '0.0.0.0:7501' },
+        clientListen: '[::]:7101',
+        controlListen: '[::]:7201',
+        redis: { listen: '[::]:7501' },
         dataFolder: '/data',
       });
       expect(environment.DCACHE_PEERS).toBe(names.map((each) => `${each}=${each}:7201`).join(','));
@@ -105,7 +105,7 @@ describe.each([
   it('gives Sentinel clients on the host the published ports', async () => {
     for (const { environment, ports } of Object.values(services)) {
       const { redis, redisSentinel } = await configOf({ ...imageEnvironment, ...environment });
-      expect(redisSentinel?.listen).toBe('0.0.0.0:7701');
+      expect(redisSentinel?.listen).toBe('[::]:7701');
       expect(ports).toContain(`${redis?.address}:7501`);
       expect(ports).toContain(`${redisSentinel?.address}:7701`);
     }
@@ -157,7 +157,7 @@ describe('the manifests for Kubernetes', () => {
       // Every other field of the pod, including its namespace, is "a" here.
       expect(config).toMatchObject({
         redis: { address: `${name}.dcache-nodes.a.svc:7501` },
-        redisSentinel: { listen: '0.0.0.0:7701', address: `${name}.dcache-nodes.a.svc:7701` },
+        redisSentinel: { listen: '[::]:7701', address: `${name}.dcache-nodes.a.svc:7701` },
       });
     }
   });

@@ -7,6 +7,7 @@ metadata:
     app: {{ $name }}
     {{- include "dcache.labels" . | nindent 4 }}
 spec:
+  ipFamilyPolicy: PreferDualStack
   selector: { app: {{ $name }} }
   ports:
     - { name: client, port: 7101 }
@@ -15,6 +16,7 @@ spec:
     - { name: sentinel, port: 7701 }
 ---
 # This Service gives the nodes DNS names. They must resolve before any node is ready.
+# It has only the cluster's primary IP family, because Prometheus could otherwise scrape each node twice.
 apiVersion: v1
 kind: Service
 metadata:

@@ -35,14 +35,14 @@
   "max-memory" "auto"
   "cluster-secret-file" "/secrets/cluster-secret"
   "advertise-host" $host
-  "redis-listen" "0.0.0.0:7501"
-  "redis-cluster-listen" "0.0.0.0:7601"
-  "sentinel-listen" "0.0.0.0:7701"
+  "redis-listen" "[::]:7501"
+  "redis-cluster-listen" "[::]:7601"
+  "sentinel-listen" "[::]:7701"
   "redis-advertise" $clientHost
   "sentinel-advertise" $clientHost
   "sentinel-master-advertise" $clientHost
 -}}
-{{- if $isEcc }}{{ $_ := set $settings "data-listen" "0.0.0.0:7301" }}{{ end -}}
+{{- if $isEcc }}{{ $_ := set $settings "data-listen" "[::]:7301" }}{{ end -}}
 {{- if and .Values.k (not $isWidened) }}{{ $settings = merge $settings (dict "k" .Values.k "m" .Values.m) }}{{ end -}}
 {{- if .Values.tls.existingSecret -}}
 {{- $settings = merge $settings (dict "tls-cert" "/tls/tls.crt" "tls-key" "/tls/tls.key") -}}

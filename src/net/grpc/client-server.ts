@@ -12,6 +12,7 @@ import type {
 } from '@grpc/grpc-js';
 import type { DataPeer } from '../../actors/ecc/ports.js';
 import type { RpcServer } from '../../actors/rpc-server.js';
+import { unmapped } from '../../base/address.js';
 import { assert } from '../../base/assert.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
@@ -265,7 +266,7 @@ interface Call {
 function authContextOf(access: Access, identity: Identity, call: Call): AuthContext | Promise<AuthContext> {
   const [authorization] = call.metadata.get('authorization');
   // A caller's port differs for each connection.
-  const from = call.getPeer().replace(/:\d+$/, '');
+  const from = unmapped(call.getPeer().replace(/:\d+$/, ''));
   return authContextWith(access, { identity, from, authorization: authorization?.toString() });
 }
 

@@ -9,17 +9,16 @@
  *
  * The HTTP/2 server is private in grpc-js. If a later version moves it, shutdown falls back to that of grpc-js.
  */
-import { lookup } from 'node:dns/promises';
 import { EventEmitter } from 'node:events';
 import { constants, type ServerHttp2Session, type ServerHttp2Stream } from 'node:http2';
-import { createServer, isIP, type AddressInfo, type Server as NetServer, type Socket } from 'node:net';
+import { createServer, isIP, type Server as NetServer, type Socket } from 'node:net';
 import { ServerCredentials, type Server } from '@grpc/grpc-js';
 import { parseAddress } from '../../base/address.js';
 import { DcacheError } from '../../base/errors.js';
 import { UNAUTHENTICATED_IDENTITY, type Identity } from '../../service/access.js';
 import { AcceptedSockets } from '../link/accepted-sockets.js';
 import { MAGIC } from '../link/frame.js';
-import { listenError } from '../link/listen.js';
+import { addressesOf, isUnavailable, listenError, listenOn } from '../link/listen.js';
 import { OPEN_PORT, type OnConnection, type PortGuard } from '../security/port-guard.js';
 import { widenConnectionWindows } from './flow-control.js';
 
@@ -67,20 +66,24 @@ class ServerConnections {
     return this.identities.get(peer);
   }
 
-  /** Listens on all addresses that the host name resolves to, and resolves with the port. */
+  /** Listens on all addresses of the host, except for a family that the machine lacks, and resolves with the port. */
   async listen(host: string, port: number): Promise<number> {
-    const addresses = isIP(host) > 0 ? [host] : (await lookup(host, { all: true })).map(({ address }) => address);
     let bound = port;
-    for (const address of new Set(addresses)) {
+    const families = new Set<number>();
+    const unavailable = new Map<number, unknown>();
+    for (const address of await addressesOf(host)) {
       const listener = createServer({ noDelay: true }, this.accept);
       this.sockets.watch(listener);
-      await new Promise<void>((resolve, reject) => {
-        listener.once('error', reject);
-        listener.listen({ host: address, port: bound, exclusive: true }, resolve);
-      });
-      this.listeners.push(listener);
-      bound = (listener.address() as AddressInfo).port;
+      try {
+        bound = (await listenOn(listener, { host: address, port: bound, exclusive: true }, (error) => error)).port;
+        this.listeners.push(listener);
+        families.add(isIP(address));
+      } catch (error) {
+        if (!isUnavailable(error)) throw error;
+        unavailable.set(isIP(address), error);
+      }
     }
+    for (const [family, error] of unavailable) if (families.size === 0 || families.has(family)) throw error;
     return bound;
   }
 

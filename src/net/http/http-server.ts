@@ -6,6 +6,7 @@
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
+import { unmapped } from '../../base/address.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { errorFields, type LogFields, type Logger } from '../../base/log.js';
@@ -202,7 +203,11 @@ async function admit(
   try {
     const { authorization } = headers;
     const identity = identities.get(socket) ?? UNAUTHENTICATED_IDENTITY;
-    const authContext = await authContextWith(access, { authorization, identity, from: socket.remoteAddress ?? '' });
+    const authContext = await authContextWith(access, {
+      authorization,
+      identity,
+      from: unmapped(socket.remoteAddress),
+    });
     authContext.requireRole(needs);
     return authContext;
   } catch (error) {

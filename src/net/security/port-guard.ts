@@ -13,6 +13,7 @@ import {
   type Server,
   type TLSSocket,
 } from 'node:tls';
+import { unmapped } from '../../base/address.js';
 import type { Logger } from '../../base/log.js';
 import { UNRESTRICTED_IDENTITY, UNAUTHENTICATED_IDENTITY, type Identity } from '../../service/access.js';
 import { untrustedReason } from './certificate-flaws.js';
@@ -176,7 +177,7 @@ export class TlsPortGuard implements PortGuard {
 
   private refuse(reason: RefusalReason, socket: Socket, why: string): void {
     this.options.onRefused(reason);
-    const from = socket.remoteAddress ?? 'an unknown address';
+    const from = unmapped(socket.remoteAddress) || 'an unknown address';
     const key = `${reason} ${from}`;
     if (this.reported.has(key)) return;
     this.reported.add(key);

@@ -6,7 +6,7 @@ import type { CompressionRules } from '../../actors/compression/compressed-write
 import type { CompressionOptions } from '../../actors/compression/compression.js';
 import type { ControlTimings } from '../../actors/control/control-options.js';
 import type { SnapshotPolicy } from '../../actors/control/snapshots/snapshot-store.js';
-import { isLoopback, parseAddress } from '../../base/address.js';
+import { bracketed, isLoopback, isWildcard, parseAddress } from '../../base/address.js';
 import { DcacheError } from '../../base/errors.js';
 import { isMode, isNodeId, type Mode, MODES, type NodeId } from '../../base/ids.js';
 import { isLogLevel, type LogLevel } from '../../base/log.js';
@@ -244,13 +244,13 @@ function parsePeer(text: string): Founder {
 /** Returns the host to advertise. A wildcard address is rejected, since others cannot connect to it. */
 function resolveAdvertisedHost(given: string | undefined, clientListen: string): string {
   const host = given ?? parseAddress(clientListen)?.host ?? '';
-  if (host === '0.0.0.0' || host === '::') {
+  if (isWildcard(host)) {
     throw new DcacheError(
       'CONFIG_INVALID',
       `listening on ${host} needs --advertise-host, the name or address by which the others reach this node`,
     );
   }
-  return host.includes(':') && !host.startsWith('[') ? `[${host}]` : host;
+  return bracketed(host);
 }
 
 function resolveTimings(options: NodeOptions): ControlTimings {

@@ -1,5 +1,6 @@
 /** Resolves the settings of the three ports that speak the Redis protocol: where each listens, and where clients reach it. */
-import { isLoopback, parseAddress } from '../../base/address.js';
+import { isIPv6 } from 'node:net';
+import { bracketed, isLoopback, parseAddress } from '../../base/address.js';
 import type { DefaultNode } from '../../core/cluster/default-layout.js';
 import type { NodeOptions } from './node-options.js';
 import { address, invalid } from './option-checks.js';
@@ -42,7 +43,8 @@ export function resolveRedisPorts(
     const { host = '', port = 0 } = parseAddress(listen) ?? {};
     const advertised = options[advertiseSetting];
     if (advertised !== undefined) {
-      const full = parseAddress(advertised) === undefined ? `${advertised}:${port}` : advertised;
+      const given = isIPv6(advertised) ? bracketed(advertised) : advertised;
+      const full = parseAddress(given) === undefined ? `${given}:${port}` : given;
       return { listen, isRequested, address: address(advertiseSetting, full, 'host, or host:port'), isShared: true };
     }
     if (isLoopback(host)) return { listen, isRequested, address: listen, isShared: isLoopbackHost(advertiseHost) };

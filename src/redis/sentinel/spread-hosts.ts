@@ -4,6 +4,7 @@
  * A client must get the same answer on every connection and from every Sentinel, because redis-py, go-redis and Jedis
  * take a different one for a failover and close their pools. Only its address is common to all its connections.
  */
+import { unmapped } from '../../base/address.js';
 import { fnv1aOfText } from '../../base/fnv.js';
 import { avalanche } from '../../core/store/segments/byte-hash.js';
 
@@ -12,8 +13,7 @@ import { avalanche } from '../../core/store/segments/byte-hash.js';
  * of different releases must agree on the result.
  */
 export function nameIndexOf(host: string, count: number): number {
-  // A dual-stack listener reports IPv4 addresses with this prefix.
-  const address = host.replace(/^::ffff:/, '');
+  const address = unmapped(host);
   const weights = Array.from({ length: count }, (_, index) => avalanche(fnv1aOfText(`${index} ${address}`)));
   return weights.indexOf(Math.max(...weights));
 }

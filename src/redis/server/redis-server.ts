@@ -1,6 +1,6 @@
 /** Serves a node's Redis port, whose clients see the whole cluster as one Redis server. */
 import { createServer, type Server, type Socket } from 'node:net';
-import { parseAddress } from '../../base/address.js';
+import { formatAddress, parseAddress, unmapped } from '../../base/address.js';
 import { assert } from '../../base/assert.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
@@ -138,13 +138,13 @@ export class RedisServer {
       socket.resume().end('-ERR max number of clients reached\r\n');
       return;
     }
-    const address = `${socket.remoteAddress}:${socket.remotePort}`;
-    const localAddress = `${socket.localAddress}:${socket.localPort}`;
+    const address = formatAddress({ host: unmapped(socket.remoteAddress), port: socket.remotePort ?? 0 });
+    const localAddress = formatAddress({ host: unmapped(socket.localAddress), port: socket.localPort ?? 0 });
     const id = ++this.stats.connections;
     const { node, stats, logger, clients: others, departed } = this;
     const authContext = new AuthContext(node.service.access, {
       identity,
-      from: socket.remoteAddress ?? '',
+      from: unmapped(socket.remoteAddress),
       port: socket.remotePort,
       needsUser: node.requiresAuth,
       logsCommands: true,

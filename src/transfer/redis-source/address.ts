@@ -2,6 +2,7 @@
  * Parses the URL of the Redis that `kv load` reads from, in the form that Redis clients use. A password may appear
  * anywhere in such text, so no message repeats any of it.
  */
+import { formatAddress } from '../../base/address.js';
 import { invalid } from '../../base/errors.js';
 
 export interface RedisAddress {
@@ -34,7 +35,7 @@ export function isUrl(text: string): boolean {
 
 /** Formats the address as host:port, for messages. */
 export function nameOf({ host, port }: Pick<RedisAddress, 'host' | 'port'>): string {
-  return `${host.includes(':') ? `[${host}]` : host}:${port}`;
+  return formatAddress({ host, port });
 }
 
 /**

@@ -47,3 +47,12 @@ test('a master name must fit into a space-separated event', () => {
     expect(() => resolveConfig({ sentinelName }, 1)).toThrow('--sentinel-name');
   }
 });
+
+test('an IPv6 host may be advertised with or without brackets', () => {
+  const mapped = {
+    sentinelMasterAdvertise: 'fd00::1',
+    redisAdvertise: '[fd00::1]',
+    sentinelAdvertise: '[fd00::1]:26379',
+  };
+  expect(shared({ ...REMOTE, ...mapped })).toEqual(['[fd00::1]:7501', '[fd00::1]:7601', '[fd00::1]:26379']);
+});

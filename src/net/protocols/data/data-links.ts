@@ -5,7 +5,7 @@
  */
 import { createServer, type Server, type Socket } from 'node:net';
 import type { DataLinkHandler, DataLinks, DataPeer } from '../../../actors/ecc/ports.js';
-import { parseAddress } from '../../../base/address.js';
+import { parseAddress, unmapped } from '../../../base/address.js';
 import { assert } from '../../../base/assert.js';
 import { BufferPool } from '../../../base/buffer-pool.js';
 import { DcacheError } from '../../../base/errors.js';
@@ -142,7 +142,7 @@ export class SocketDataLinks implements DataLinks {
 
   private accept(socket: Socket): void {
     const { self, timings, scheduler, onForwarding } = this.deps;
-    let peer = socket.remoteAddress ?? 'an unknown address';
+    let peer = unmapped(socket.remoteAddress) || 'an unknown address';
     const link: Link = Link.accept({
       socket,
       timings,

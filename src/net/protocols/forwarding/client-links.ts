@@ -5,6 +5,7 @@
  */
 import type { Socket } from 'node:net';
 import type { RpcServer } from '../../../actors/rpc-server.js';
+import { unmapped } from '../../../base/address.js';
 import { asDcacheError, DcacheError } from '../../../base/errors.js';
 import type { Logger } from '../../../base/log.js';
 import { eventLoopScheduler } from '../../../base/scheduling/scheduler.js';
@@ -42,7 +43,7 @@ export class ClientLinks {
   }
 
   take(socket: Socket, identity: Identity): void {
-    const from = socket.remoteAddress ?? '';
+    const from = unmapped(socket.remoteAddress);
     const link: Link = Link.accept({
       socket,
       timings: TIMINGS,

@@ -1,5 +1,6 @@
 /** Implements the commands that Redis tools use to find slow requests and large values. */
 import { isIP } from 'node:net';
+import { formatAddress } from '../../../base/address.js';
 import { displayName } from '../../../core/store/databases.js';
 import { recordBytes, RECORD_VALUE } from '../../../core/store/segments/record.js';
 import { mayMonitor, MAX_MONITORS } from '../../client/monitors.js';
@@ -25,7 +26,7 @@ function slowlog({ node, authContext }: RedisClient, args: readonly Buffer[]): R
       const { id, atMs, ms, type, key, from, clientName = '' } = request;
       const words = key.length > 0 && known.has(request) ? [type, displayName(key)] : [type];
       // Clients split the address at the colon.
-      const address = isIP(from) > 0 ? `${from}:0` : from;
+      const address = isIP(from) > 0 ? formatAddress({ host: from, port: 0 }) : from;
       return [id, Math.floor(atMs / 1000), Math.round(ms * 1000), words, address, clientName];
     });
   }
