@@ -43,7 +43,7 @@ const MEDIUM = [
   'redis/requests/staged-request',
   'redis/scripts/staged-run',
   'simulator/arguments',
-  'simulator/many-seeds.overwrites',
+  'simulator/many-seeds.churn',
   'simulator/mutants/planting',
   'simulator/simulator',
 ];

@@ -16,7 +16,7 @@ test('--help names every exit code', async () => {
 
 test.each([
   [['--mode', 'both'], '--mode is raft or ecc'],
-  [['--mode', 'raft', '--overwrites'], '--overwrites is for ecc mode'],
+  [['--workloads', 'history,story'], 'not "story"'],
   [['--seed', '1.5'], '--seed is a whole number'],
   [['--seeds', '0'], '--seeds is a whole number from 1'],
   [['--cut', '{'], 'JSON'],

@@ -2,6 +2,7 @@
 import { parseArgs } from 'node:util';
 import { isMode, type Mode } from '../../src/base/ids.js';
 import { parseReduction, type Reduction } from './minimize/reduction.js';
+import { WORKLOADS } from './workloads/catalog.js';
 
 /** With at least this many seeds of one mode, a run fails if some situation was never reached. */
 export const COVERAGE_SEEDS = 100;
@@ -21,7 +22,7 @@ Runs a whole cluster in one process on virtual time, everything about it drawn f
 (safety phase), everything heals, and the cluster has to recover within a bound (liveness phase).
 
   --mode raft|ecc   the mode of the cluster; drawn from the seed when left out
-  --overwrites      draws clusters of ecc mode whose overwrites are often plugged into holes
+  --workloads A,B   runs these workloads instead of drawn ones, as far as the seed's faults allow
   --seed S          first seed, 1 by default
   --seeds N         how many seeds, 1 by default; stops at the first that fails
   --keep-going      does not stop there: lists all that fail
@@ -42,7 +43,8 @@ Exit codes:
 export interface Arguments {
   /** If it is undefined, each seed draws its own mode. */
   readonly mode: Mode | undefined;
-  readonly overwrites: boolean;
+  /** If it is undefined, each seed draws its own workloads. */
+  readonly workloads: readonly string[] | undefined;
   readonly firstSeed: number;
   readonly seeds: number;
   readonly keepGoing: boolean;
@@ -68,7 +70,7 @@ function parse(args: readonly string[]): Arguments | string {
     args: [...args],
     options: {
       mode: { type: 'string' },
-      overwrites: { type: 'boolean', default: false },
+      workloads: { type: 'string' },
       seed: { type: 'string', default: '1' },
       seeds: { type: 'string', default: '1' },
       'keep-going': { type: 'boolean', default: false },
@@ -82,10 +84,13 @@ function parse(args: readonly string[]): Arguments | string {
   const [firstSeed, seeds] = [Number(values.seed), Number(values.seeds)];
   if (!Number.isSafeInteger(firstSeed) || firstSeed < 0) return `--seed is a whole number, not "${values.seed}"`;
   if (!Number.isSafeInteger(seeds) || seeds < 1) return `--seeds is a whole number from 1, not "${values.seeds}"`;
-  const { mode, overwrites, trace, history, minimize, help } = values;
+  const { mode, trace, history, minimize, help } = values;
   if (mode !== undefined && !isMode(mode)) return `--mode is raft or ecc, not "${mode}"`;
-  if (overwrites && mode === 'raft') return '--overwrites is for ecc mode, leave --mode out';
+  const workloads = values.workloads?.split(',');
+  const known = WORKLOADS.map(({ name }) => name);
+  const unknown = workloads?.find((name) => !known.includes(name));
+  if (unknown !== undefined) return `--workloads takes ${known.join(', ')}, not "${unknown}"`;
   const cut = values.cut === undefined ? undefined : parseReduction(values.cut);
   if ((minimize || cut !== undefined) && seeds !== 1) return '--minimize and --cut are for one seed, leave --seeds out';
-  return { mode, overwrites, firstSeed, seeds, keepGoing: values['keep-going'], trace, history, minimize, cut, help };
+  return { mode, workloads, firstSeed, seeds, keepGoing: values['keep-going'], trace, history, minimize, cut, help };
 }

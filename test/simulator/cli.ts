@@ -11,7 +11,6 @@ import { commandOf, describeFailure, describeSchedule, describeSize } from './de
 import { minimize } from './minimize/minimize.js';
 import { applyReduction, NOTHING } from './minimize/reduction.js';
 import { runWith, type RunReport } from './run.js';
-import { drawOverwriteParameters } from './scenario/overwrite-parameters.js';
 import { drawParameters } from './scenario/parameters.js';
 import { Totals } from './totals.js';
 import { linePrinter } from './trace-logger.js';
@@ -44,16 +43,14 @@ export async function simulate(args: readonly string[], out: (line: string) => v
     if (!parsed.keepGoing) return exitCode;
   }
   for (const modeTotals of totals.values()) out(modeTotals.describe());
-  // Runs with overwrites leave out some kinds of clients.
-  return exitCode === EXIT_CODES.passed && !parsed.overwrites ? checkCoverage(totals.values(), out) : exitCode;
+  return exitCode === EXIT_CODES.passed && parsed.workloads === undefined
+    ? checkCoverage(totals.values(), out)
+    : exitCode;
 }
 
 async function runSeed(seed: number, parsed: Arguments, out: (line: string) => void): Promise<RunReport> {
-  const { mode, overwrites, cut, trace, history, seeds } = parsed;
-  const parameters = applyReduction(
-    overwrites ? drawOverwriteParameters(seed) : drawParameters(seed, mode),
-    cut ?? NOTHING,
-  );
+  const { mode, workloads, cut, trace, history, seeds } = parsed;
+  const parameters = applyReduction(drawParameters(seed, mode, workloads), cut ?? NOTHING);
   const report = await runWith(seed, parameters, trace ? linePrinter(out) : {});
   if (history !== undefined) writeFileSync(history, writeHistory(kvCodec, report.history));
   const earlyEnd = report.beyondTolerance === undefined ? '' : `; it ended early: ${report.beyondTolerance}`;

@@ -12,15 +12,25 @@ export class WallClock {
   private readonly rate: number;
   private offsetMs: number;
   private isCorrected = false;
+  /** The sum of all steps, and of the first offset. */
+  private steppedMs: number;
 
   constructor(time: VirtualTime, rate: number, offsetMs: number) {
     this.time = time;
     this.rate = rate;
     this.offsetMs = offsetMs;
+    this.steppedMs = Math.abs(offsetMs);
   }
 
   jump(byMs: number): void {
-    if (!this.isCorrected) this.offsetMs += byMs;
+    if (this.isCorrected) return;
+    this.offsetMs += byMs;
+    this.steppedMs += Math.abs(byMs);
+  }
+
+  /** A bound on how far it has been from the true time so far. */
+  get maxErrorMs(): number {
+    return this.steppedMs + Math.abs(1 - this.rate) * this.time.nowMs + 1;
   }
 
   /** Sets the clock to the true time. It still drifts afterwards, but does not jump again. */

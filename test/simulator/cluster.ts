@@ -3,10 +3,10 @@ import { checkLinearizability, type CheckReport } from '../checker/check.js';
 import { kvModel, type KvInput, type KvResult, type KvState } from '../checker/kv-model.js';
 import { operationsOf } from '../checker/recorder.js';
 import { SimClient } from './client.js';
-import { NearReader } from './ecc/near-readers.js';
 import { FaultInjector } from './fault-injector.js';
 import { recover, type Recovery } from './recovery.js';
-import { UserChanges } from './user-changes.js';
+import { workloadNamed } from './workloads/catalog.js';
+import { WorkloadRun } from './workloads/workload-run.js';
 import type { World } from './world.js';
 
 /** How a run ended. `defect`: the program failed. `stuck`: the healed cluster did not recover in time. */
@@ -22,40 +22,32 @@ const MAX_CHECKER_STEPS = 300_000;
 export class SimCluster {
   readonly world: World;
   readonly clients: readonly SimClient[];
-  private readonly nearReaders: readonly NearReader[];
+  private readonly workloads: readonly WorkloadRun[];
   private readonly injector: FaultInjector;
-  private readonly userChanges: UserChanges;
   private recovery: Recovery | undefined;
 
   /** @param firstClient The number of its first client. Client numbers must differ between clusters. */
   constructor(world: World, firstClient: number) {
     this.world = world;
-    const { clients } = world.parameters.workload;
+    const { clients, names } = world.parameters.workload;
     this.clients = Array.from({ length: clients }, (_, i) => new SimClient(world, firstClient + i));
+    world.clients = this.clients;
     this.injector = new FaultInjector(world);
-    this.userChanges = new UserChanges(world);
-    const length = world.parameters.ecc === undefined ? 0 : world.parameters.workload.nearReaders;
-    this.nearReaders = Array.from({ length }, (_, i) => new NearReader(world, i, world.prng.fork()));
+    this.workloads = names.map((name) => new WorkloadRun(world, workloadNamed(name), world.draw.stream(name)));
   }
 
   start(): void {
+    for (const workload of this.workloads) workload.start();
     for (const node of this.world.nodes) node.start();
-    for (const client of [...this.clients, ...this.nearReaders]) client.start();
-    this.world.queue.start();
-    this.world.transactions.start();
+    for (const client of this.clients) void client.preload();
     this.injector.start();
-    this.userChanges.start();
-    this.world.discovery.startFailovers();
   }
 
   /** Heals all faults. The cluster must then recover. */
   heal(): void {
     this.world.healedAtMs = this.world.time.nowMs;
     this.injector.healAll();
-    this.userChanges.stop();
-    this.world.discovery.stopFailovers();
-    for (const reader of this.nearReaders) reader.stop();
-    this.recovery = recover(this.world, this.clients);
+    this.recovery = recover(this.world, this.clients, this.workloads);
   }
 
   /** Whether it has recovered, or its time to recover is up. */

@@ -20,6 +20,9 @@ const COMMON_POINTS = [
   'ends of keys told',
   'masters replaced',
   'manual failovers',
+  'key spaces equal to their reference',
+  'events and messages received',
+  'invalidations received',
 ] as const;
 /** Memory limits and near caches are drawn only in ecc mode. */
 const ECC_POINTS = [

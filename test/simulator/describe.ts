@@ -13,7 +13,7 @@ export function describeFailure({ seed, mode, verdict, parameters }: RunReport, 
 
 /** Returns the command that repeats a run. */
 export function commandOf({ seed, mode, parameters }: Pick<RunReport, 'seed' | 'mode' | 'parameters'>): string {
-  return `npm run simulate -- ${parameters.isOverwriting === true ? '--overwrites' : `--mode ${mode}`} --seed ${seed}`;
+  return `npm run simulate -- --mode ${mode} --seed ${seed} --workloads '${parameters.workload.names.join()}'`;
 }
 
 function describeVerdict(verdict: Verdict): string {

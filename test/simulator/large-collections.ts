@@ -11,7 +11,7 @@ import { encodedReplyOf } from '../../src/redis/requests/program-request.js';
 import type { Coverage } from './coverage.js';
 import type { HashWork } from './hashes.js';
 
-export const LARGE_KEYS = ['{large}a', '{large}other'];
+const LARGE_KEYS = ['{large}a', '{large}other'];
 const INVARIANT = 'I26: a collection is whole, and has nothing of one that has ended';
 
 const GROW = `

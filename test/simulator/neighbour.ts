@@ -74,11 +74,7 @@ function parametersOf(parameters: Parameters): Parameters {
       preloads: false,
       maxValueBytes: 20,
       maxThinkMs: 60,
-      expiringPercent: 0,
-      keyPairsPercent: 0,
-      getOrSetPercent: 0,
-      hashesPercent: 0,
-      databasesPercent: 0,
+      names: ['history'],
     },
     ecc: ecc && { ...ecc, loss: undefined },
   };

@@ -35,6 +35,7 @@ import { simCompression } from './sim-compression.js';
 import type { PlaneDeps, PlaneSetup, SimMode, SimPlane } from './sim-mode.js';
 import { SimSnapshotFiles } from './snapshot-files.js';
 import type { World } from './world.js';
+import { decodeWriteBatch } from '../../src/core/store/log/write-batch.js';
 
 /** The node's state machine, with checks. */
 class CheckedStateMachine extends StateMachine {
@@ -155,6 +156,7 @@ export class RaftMode implements SimMode {
   /** The running incarnation's state, by host. */
   private readonly planes = new Map<string, RaftSimPlane>();
   private readonly dictionaries = new DictionaryCounts();
+  private seenIndex = 0;
 
   constructor(world: World) {
     this.world = world;
@@ -173,6 +175,11 @@ export class RaftMode implements SimMode {
   onEvent(_host: string, event: ControlEvent): void {
     // world.invariants checks everything else that control sides do.
     if (event.type === 'dictionaries') this.dictionaries.onDictionaries(event.dictionaries);
+    for (const { index, type, data } of event.type === 'committed' ? event.entries : []) {
+      if (index <= this.seenIndex || type !== 'normal' || data[0] !== ENTRY_KIND.writes) continue;
+      this.seenIndex = index;
+      for (const write of decodeWriteBatch(data).writes) this.world.kinds.onRequest(write);
+    }
   }
 
   onHeartbeat(): void {

@@ -4,7 +4,8 @@
  * have the same state.
  */
 import type { SimClient } from './client.js';
-import { HASH_KEYS } from './hashes.js';
+import { MAX_RETRIES } from './store-client.js';
+import type { WorkloadRun } from './workloads/workload-run.js';
 import type { World } from './world.js';
 import { pause } from './administrator.js';
 
@@ -14,7 +15,6 @@ import { pause } from './administrator.js';
  */
 const TIMEOUT_MS = 60_000;
 const POLL_INTERVAL_MS = 100;
-const MAX_RETRIES = 400;
 const OPERATIONS_PER_CLIENT = 3;
 const PAUSE_MS = 50;
 
@@ -24,22 +24,23 @@ export interface Recovery {
   readonly problem: string | undefined;
 }
 
-export function recover(world: World, clients: readonly SimClient[]): Recovery {
+export function recover(world: World, clients: readonly SimClient[], workloads: readonly WorkloadRun[]): Recovery {
   const { time } = world;
   const deadlineMs = time.nowMs + TIMEOUT_MS;
   const state = { isFinished: false, problem: undefined as string | undefined };
   let unanswered = clients.length;
+  const checked = Promise.all(workloads.map((workload) => workload.finish()));
   for (const [number, client] of clients.entries()) {
-    client.stop();
     const keys = world.mode.keysToRead.filter((_, i) => i % clients.length === number);
     void serve(world, client, keys)
+      // The last of these checks steps the clocks.
+      .then(() => checked)
       .then(() => (number === 0 ? client.observeExpiry(MAX_RETRIES) : undefined))
       .then(() => (number === 0 ? client.observeScriptExpiry(false, MAX_RETRIES) : undefined))
       .then(() => (number === 0 ? client.observeScriptExpiry(true, MAX_RETRIES) : undefined))
       .then(() => (number === 0 ? client.checkAbsoluteTime(MAX_RETRIES) : undefined))
       .then(() => unanswered--);
   }
-  void world.queue.finish();
   void world.transactions.finish();
   const check = (): void => {
     // This is always checked, because nodes whose memory limit cannot hold their share end the run and refuse all
@@ -48,10 +49,10 @@ export function recover(world: World, clients: readonly SimClient[]): Recovery {
       world.mode.divergence() ??
       world.users.divergence(world.nodes.map(({ host }) => host)) ??
       world.discovery.divergence();
+    const unfinished = workloads.find((workload) => workload.problem !== undefined);
     const problem =
-      unanswered > 0
-        ? `${unanswered} clients wait for an answer`
-        : (divergence ?? world.queue.problem ?? world.transactions.problem);
+      (unfinished && `${unfinished.name}: ${unfinished.problem}; ${divergence ?? 'the cluster has converged'}`) ??
+      (unanswered > 0 ? `${unanswered} clients wait for an answer` : (divergence ?? world.transactions.problem));
     if (problem !== undefined && time.nowMs < deadlineMs) {
       time.after(POLL_INTERVAL_MS, check);
       return;
@@ -73,9 +74,6 @@ async function serve(world: World, client: SimClient, keys: readonly string[]): 
     // Requests for lost data are refused at once, until the loss has been declared.
     while ((await client.perform({ key, input: { type: 'get' } }, MAX_RETRIES)) !== 'done')
       await pause(world, PAUSE_MS);
-  }
-  if (world.parameters.workload.hashesPercent > 0) {
-    for (const hash of HASH_KEYS) await client.performHash(world.hashes.readAll(hash), MAX_RETRIES);
   }
   for (let done = 0; done < OPERATIONS_PER_CLIENT;) {
     const operation = client.drawOperation();

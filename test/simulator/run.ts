@@ -13,6 +13,7 @@ import type { FaultCounts } from './fault-counts.js';
 import { scheduleNeighbour } from './neighbour.js';
 import { drawParameters, type Parameters } from './scenario/parameters.js';
 import { Trace } from './trace.js';
+import { useVirtualGlobals } from './virtual-globals.js';
 import { promisesSettled } from './virtual-time.js';
 import { World } from './world.js';
 
@@ -37,6 +38,8 @@ export interface RunReport {
   readonly beyondTolerance: string | undefined;
   /** The counts of actions and checks, with the same names in every run of a mode. */
   readonly counts: Readonly<Record<string, number>>;
+  /** The kinds of requests and log commands that have occurred (kinds.ts). */
+  readonly kinds: ReadonlySet<string>;
   /** False when the checker gave up on some key. */
   readonly historyDecided: boolean;
   readonly history: readonly HistoryEvent<KvInput, KvResult>[];
@@ -64,10 +67,13 @@ export async function runWith(seed: number, parameters: Parameters, options: Run
   const world = new World(seed, parameters, { name: 'the cluster', trace: new Trace(print), logger });
   const onRejection = (error: unknown): void => world.onDefect('some node', error);
   process.on('unhandledRejection', onRejection);
-  const cluster = new SimCluster(world, 1);
-  const clusters = [cluster];
-  scheduleNeighbour(world, { seed, print, logger, onStarted: (neighbour) => clusters.push(neighbour) });
+  // Streams call their listeners outside any simulated thread.
+  process.on('uncaughtException', onRejection);
+  const restoreGlobals = useVirtualGlobals(world.time, seed, onRejection);
   try {
+    const cluster = new SimCluster(world, 1);
+    const clusters = [cluster];
+    scheduleNeighbour(world, { seed, print, logger, onStarted: (neighbour) => clusters.push(neighbour) });
     cluster.start();
     let isDirected = false;
     void options.direct?.(world).then(() => (isDirected = true));
@@ -76,11 +82,13 @@ export async function runWith(seed: number, parameters: Parameters, options: Run
       if (isLate && options.direct !== undefined) world.invariants.fail('the scenario ends', 'a step still waits');
       return isLate || isDirected;
     };
-    await play(clusters, isTimeToHeal, () => options.check?.(world));
+    await play(clusters, isTimeToHeal, () => options.check?.(world)).finally(restoreGlobals);
     await rejectionsReported();
     return report(seed, cluster, clusters);
   } finally {
+    restoreGlobals();
     process.off('unhandledRejection', onRejection);
+    process.off('uncaughtException', onRejection);
   }
 }
 
@@ -139,6 +147,7 @@ function report(seed: number, cluster: SimCluster, clusters: readonly SimCluster
     faults,
     beyondTolerance: clusters.map(({ world: { mode } }) => mode.earlyEndReason).find((reason) => reason !== undefined),
     counts: { ...world.mode.counts(), ...world.reach.counts() },
+    kinds: world.kinds.all,
     historyDecided: check.verdict !== 'undecided',
     history: history.events(),
   };

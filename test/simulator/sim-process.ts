@@ -7,7 +7,10 @@ import { NO_COMPRESSION } from '../../src/actors/compression/compressed-writes.j
 import { ControlActor } from '../../src/actors/control/control-actor.js';
 import type { ControlRequests } from '../../src/actors/control/control-options.js';
 import type { ControlEvent } from '../../src/actors/control/events.js';
+import { FieldSweeper } from '../../src/actors/data/field-sweeper.js';
+import { WorkingMemory } from '../../src/actors/data/working-memory.js';
 import { RpcServer, type KvPlane } from '../../src/actors/rpc-server.js';
+import { toLatin1 } from '../../src/base/bytes.js';
 import { asDcacheError } from '../../src/base/errors.js';
 import type { Mode } from '../../src/base/ids.js';
 import { type Logger, NULL_LOGGER } from '../../src/base/log.js';
@@ -24,15 +27,19 @@ import { KeyWatch } from '../../src/core/store/watch/key-watch.js';
 import { NodeSettings } from '../../src/node/config/node-settings.js';
 import { VitalsMeter } from '../../src/node/monitoring/vitals-meter.js';
 import { NodeScripts } from '../../src/redis/server/node-scripts.js';
+import { Access } from '../../src/service/access.js';
 import { TopologyUpdates, topologyOf } from '../../src/service/topology.js';
 import { execute } from '../support/callers.js';
 import type { WallClock } from './clock.js';
 import { CrashedInWrite, type SimDisk } from './disk.js';
+import type { Disturbances } from './disturbances.js';
 import type { FaultCounts } from './fault-counts.js';
 import { Hop } from './hop.js';
 import type { Invariants } from './invariants.js';
+import type { SeenKinds } from './kinds.js';
 import { logInThread } from './log-thread.js';
 import { SimPeerTransport, type PeerListener, type PeerWorld } from './peer-links.js';
+import type { RedisPortParts, SimRedisPort } from './redis/redis-port.js';
 import type { RequestListener, RequestWorld } from './requests.js';
 import type { Parameters } from './scenario/parameters.js';
 import type { SimMode, SimPlane } from './sim-mode.js';
@@ -51,7 +58,10 @@ export interface ProcessWorld extends PeerWorld, RequestWorld {
   readonly logger: Logger;
   readonly mode: SimMode;
   onEvent(host: string, event: ControlEvent): void;
+  readonly kinds: SeenKinds;
+  readonly disturbances: Disturbances;
   onProcess(proc: SimProcess): void;
+  openRedisPort(proc: SimProcess): SimRedisPort;
   /** Called when the incarnation ends. */
   onEnded(host: string): void;
 }
@@ -90,7 +100,10 @@ export class SimProcess implements PeerListener {
   readonly watch = new KeyWatch();
   /** What the node reports for Sentinel discovery until it begins to stop. */
   readonly nodeReport: NodeReport;
+  readonly parts: RedisPortParts;
   private readonly settings: NodeSettings;
+  private readonly scripts = new NodeScripts(NULL_LOGGER, () => this.service.appliedVersion, this.watch);
+  private openedPort: SimRedisPort | undefined;
   private readonly service: RpcServer;
   /** The view of the main thread. */
   view: ClusterView | undefined;
@@ -156,6 +169,15 @@ export class SimProcess implements PeerListener {
     });
     this.plane = plane;
     this.service = this.newService(nodeIdentity.mode);
+    const { service, scripts, settings } = this;
+    this.parts = { service, scripts, settings, clientAddress: nodeIdentity.clientAddress };
+    const sweeper = new FieldSweeper({ plane: service.plane, scheduler: this.dataThread, logger: NULL_LOGGER });
+    this.watch.onSweepDue = (key) => {
+      if (nodeIdentity.mode === 'ecc' || this.view?.role === 'leader') sweeper.onDue(key);
+    };
+    this.watch.onRemoved = (reason, record) => {
+      if (reason === 'evict') world.disturbances.onEvicted(toLatin1(record.key()));
+    };
     this.control = new ControlActor(
       {
         nodeIdentity,
@@ -190,6 +212,11 @@ export class SimProcess implements PeerListener {
     return this.service.topology;
   }
 
+  /** It is opened on its first use, because many runs have none. */
+  get redisPort(): SimRedisPort {
+    return (this.openedPort ??= this.world.openRedisPort(this));
+  }
+
   private heartbeat(vitals: VitalsMeter | undefined): void {
     this.pulse++;
     const dueMs = this.dataThread.nowMs() + HEARTBEAT_MS;
@@ -202,7 +229,7 @@ export class SimProcess implements PeerListener {
   /** Programs take time on the main thread. */
   private newScriptEngine(): ScriptEngine {
     const { dataThread } = this;
-    const { engine } = new NodeScripts(NULL_LOGGER, () => this.service.appliedVersion, this.watch);
+    const { engine } = this.scripts;
     engine.clusterId = () => this.view?.clusterId ?? '';
     const run = engine.run.bind(engine);
     engine.run = (...all) => {
@@ -250,6 +277,7 @@ export class SimProcess implements PeerListener {
   }
 
   execute(request: KvRequest, timeoutMs: number, forwarded: boolean): Promise<KvReply> {
+    this.world.kinds.onRequest(request);
     // As the RPC server does.
     const known = request.type === 'get' ? this.plane.tryFastRead?.(request) : undefined;
     return known === undefined ? execute(this.plane, request, timeoutMs, forwarded) : Promise.resolve(known);
@@ -304,13 +332,21 @@ export class SimProcess implements PeerListener {
   }
 
   /**
-   * The service from which a session learns the node's cluster. Requests bypass it, because it times them with the real
-   * clock.
+   * The service of the Redis port, from which a session also learns the node's cluster. Its timers run on no thread
+   * (virtual-globals.ts), so its calls have to enter the main thread.
    */
   private newService(mode: Mode): RpcServer {
+    const { dataThread, world } = this;
     const currentView = (): ClusterView | undefined => this.view;
     const plane: KvPlane = {
-      ask: (request, timeoutMs, forwarded, caller) => this.plane.ask(request, timeoutMs, forwarded, caller),
+      ask: (request, timeoutMs, forwarded, caller) => {
+        world.kinds.onRequest(request);
+        dataThread.post(() => this.plane.ask(request, timeoutMs, forwarded, caller));
+      },
+      ...(mode === 'ecc' && {
+        tryFastRead: (request) => (dataThread.isFree ? this.plane.tryFastRead?.(request) : undefined),
+        whenSettled: (key, then) => dataThread.isFree && this.plane.whenSettled?.(key, then) === true,
+      }),
       notServing: undefined,
       shortage: undefined,
       get currentView() {
@@ -320,7 +356,13 @@ export class SimProcess implements PeerListener {
     const topology = new TopologyUpdates(() =>
       topologyOf(mode, { currentView: this.view, map: this.plane.map, appliedIndex: 0 }),
     );
-    return new RpcServer(plane, topology, NULL_METRICS);
+    return new RpcServer(
+      plane,
+      topology,
+      NULL_METRICS,
+      new Access(undefined, false),
+      new WorkingMemory({ scheduler: dataThread }),
+    );
   }
 
   private submit(requests: ControlRequests, onHandled: () => void): void {
@@ -353,6 +395,11 @@ export class SimProcess implements PeerListener {
     this.settings.onRegistry(this.view?.registry?.entries);
     this.plane.onEvents(events);
     if (events.some(({ type }) => type === 'view' || type === 'map')) this.topology.maybePublish();
+    this.service.publishedVersion = this.view?.clusterVersion ?? 0;
+    // The clients have no passwords, so the port learns only that the node has caught up.
+    if (!this.service.isCaughtUp && events.some(({ type }) => type === 'users')) this.service.access.setUsers([]);
+    const keyEvents = this.view?.keyEvents ?? '';
+    (keyEvents === '' ? this.openedPort : this.redisPort)?.pubSub.notifications.onSetting(keyEvents);
   }
 
   private check(event: ControlEvent): void {

@@ -81,6 +81,11 @@ export class SimThread implements Scheduler {
     return this.held;
   }
 
+  /** Whether a task that is posted now runs at once. */
+  get isFree(): boolean {
+    return !this.hasExited && this.waiting.length === 0 && !this.held && this.busyUntilMs <= this.time.nowMs;
+  }
+
   /** Grows with everything that the thread does. */
   get iterations(): number {
     return this.iterationCount;
@@ -94,7 +99,7 @@ export class SimThread implements Scheduler {
   /** Queues a task for the thread, from its own timers or from outside. */
   post(task: () => void): void {
     if (this.hasExited) return;
-    if (this.waiting.length === 0 && !this.held && this.busyUntilMs <= this.time.nowMs) {
+    if (this.isFree) {
       this.perform(task);
       return;
     }

@@ -18,6 +18,7 @@ import { maybeStaged } from './as-staged.js';
 import { askProcess } from './queues/queue-node.js';
 import type { SimProcess } from './sim-process.js';
 import type { World } from './world.js';
+import type { WasDisturbed } from './disturbances.js';
 
 const MAX_THINK_MS = 120;
 const POLL_MS = 100;
@@ -28,17 +29,18 @@ export class TransactionClients {
   readonly history = new AppendHistory('log');
   private readonly world: World;
   private readonly prng: Prng;
+  private readonly wasDisturbed: WasDisturbed;
   private lanes: readonly Promise<void>[] = [];
   private isStopped = false;
 
   constructor(world: World, prng: Prng) {
     this.world = world;
     this.prng = prng;
+    this.wasDisturbed = world.disturbances.fromNow();
   }
 
   start(): void {
-    const { workload, store } = this.world.parameters;
-    this.lanes = Array.from({ length: store === 'map' ? 0 : workload.transactionClients }, () => this.work());
+    this.lanes = Array.from({ length: this.world.parameters.workload.transactionClients }, () => this.work());
   }
 
   async finish(): Promise<void> {
@@ -57,21 +59,10 @@ export class TransactionClients {
       );
     }
     this.problem = undefined;
-    if (!this.keepsAllWrites) return;
+    if (this.wasDisturbed('log')) return;
     const anomaly = history.findAnomaly();
     if (anomaly !== undefined) world.invariants.fail('transactions are strictly serializable', anomaly);
     else world.reach.count('transaction histories found serializable');
-  }
-
-  /** Eviction, a declared loss and a rollback to the journals all remove acknowledged writes. */
-  private get keepsAllWrites(): boolean {
-    const { parameters, mode } = this.world;
-    const evicts = parameters.memoryRules.some(
-      ({ maxBytes, policy }) => maxBytes < Infinity && policy !== 'noeviction',
-    );
-    return (
-      !evicts && parameters.ecc?.loss === undefined && (mode.counts()['partitions with entries undone'] ?? 0) === 0
-    );
   }
 
   private async work(): Promise<void> {

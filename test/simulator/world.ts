@@ -10,34 +10,35 @@ import { isAdditionalWorker } from '../../src/core/cluster/membership/machines.j
 import type { Founder } from '../../src/core/cluster/membership/node-identity.js';
 import type { ClusterView } from '../../src/core/cluster/view.js';
 import type { PeerMessage, SnapshotMessage } from '../../src/core/raft/messages.js';
+import { CLOCK_TOLERANCE_MS } from '../../src/core/store/log/log-clock.js';
 import type { KvInput, KvResult } from '../checker/kv-model.js';
 import { HistoryRecorder } from '../checker/recorder.js';
+import type { SimClient } from './client.js';
 import { Coverage } from './coverage.js';
-import { DatabaseChecker } from './databases.js';
 import { DiscoveryChecker } from './discovery-checker.js';
 import { SimDisk } from './disk.js';
+import { Disturbances } from './disturbances.js';
 import { EccMode } from './ecc/ecc-mode.js';
 import { founderCount, locationOf } from './ecc/sim-locations.js';
 import { ExpiryChecker } from './expiry-checker.js';
 import { FaultCounts } from './fault-counts.js';
-import { HashWorkload } from './hashes.js';
 import { Invariants, CLUSTER_ISOLATION } from './invariants.js';
-import { LargeCollections } from './large-collections.js';
+import { SeenKinds } from './kinds.js';
 import { Machines } from './machines.js';
-import { GetOrSetChecker } from './makers.js';
 import { maybeMove } from './moving.js';
 import { Network } from './network.js';
 import { SimNode } from './node.js';
 import type { PeerListener, PeerPort } from './peer-links.js';
-import { QueueClients } from './queues/queue-clients.js';
 import { RaftMode } from './raft-mode.js';
+import type { SocketDeps } from './redis/sim-socket.js';
+import { SimRedisPort } from './redis/redis-port.js';
+import { Draw } from './scenario/draw.js';
 import type { RequestListener, RequestPort } from './requests.js';
 import type { Parameters } from './scenario/parameters.js';
 import type { SimMode } from './sim-mode.js';
 import type { SimProcess, ProcessWorld } from './sim-process.js';
 import type { Trace } from './trace.js';
 import { TransactionClients } from './transaction-clients.js';
-import { KeyPairChecker } from './twins.js';
 import { UserChecker } from './user-checker.js';
 import { VirtualTime } from './virtual-time.js';
 
@@ -66,13 +67,7 @@ export class World implements ProcessWorld {
   readonly logger: Logger;
   readonly faults: FaultCounts;
   readonly invariants: Invariants;
-  readonly keyPairs: KeyPairChecker;
-  readonly getOrSets: GetOrSetChecker;
-  readonly hashes: HashWorkload;
-  readonly queue: QueueClients;
   readonly transactions: TransactionClients;
-  readonly largeCollections: LargeCollections;
-  readonly databases: DatabaseChecker;
   readonly discovery: DiscoveryChecker;
   readonly expiry = new ExpiryChecker((invariant, details) => this.invariants.fail(invariant, details));
   readonly users = new UserChecker((invariant, details) => this.invariants.fail(invariant, details));
@@ -83,10 +78,15 @@ export class World implements ProcessWorld {
   readonly nodes: readonly SimNode[];
   /** A random stream for all other users. */
   readonly prng: Prng;
-  /** The random stream for how clients phrase their requests. */
-  readonly words: Prng;
-  /** The random stream for changes of users. */
-  readonly userPrng: Prng;
+  /** The random streams of the workloads, by name. */
+  readonly draw: Draw;
+  readonly disturbances = new Disturbances();
+  readonly kinds = new SeenKinds();
+  readonly sockets: SocketDeps;
+  /** The clients of the history. */
+  clients: readonly SimClient[] = [];
+  /** They are called with each new process, before it starts. */
+  readonly processListeners: ((proc: SimProcess) => void)[] = [];
   snapshotsSent = 0;
   /** Clients start no operations while this is set. */
   areClientsIdle = false;
@@ -111,18 +111,12 @@ export class World implements ProcessWorld {
     this.trace = trace;
     this.logger = logger;
     this.prng = new Prng(seed + parameters.salt * 2 ** 32).fork();
-    this.words = new Prng(seed ^ 0x5eed);
-    this.userPrng = new Prng(seed ^ 0xacce5);
-    const evicts = parameters.memoryRules.some(({ policy }) => policy !== 'noeviction');
-    const mayBeMissed = evicts || parameters.ecc?.loss !== undefined;
-    this.keyPairs = new KeyPairChecker(mayBeMissed, (invariant, details) => this.invariants.fail(invariant, details));
+    this.draw = new Draw(seed + (parameters.salt + (sibling === undefined ? 0 : 0.5)) * 2 ** 33);
     this.invariants = new Invariants(founderCount(parameters), () => this.time.nowMs);
     this.network = new Network(this.time, this.prng.fork(), parameters.network, this.faults);
     const { ecc } = parameters;
     this.reach = new Coverage(ecc === undefined ? 'raft' : 'ecc');
-    this.databases = new DatabaseChecker(mayBeMissed, this.reach, (invariant, details) =>
-      this.invariants.fail(invariant, details),
-    );
+    this.sockets = { time: this.time, network: this.network, prng: this.draw.stream('sockets') };
     const fail = (invariant: string, details: string): void => this.invariants.fail(invariant, details);
     this.discovery = new DiscoveryChecker({
       time: this.time,
@@ -131,11 +125,7 @@ export class World implements ProcessWorld {
       followsLeader: ecc === undefined,
       fail,
     });
-    this.getOrSets = new GetOrSetChecker(this.reach, fail);
-    this.hashes = new HashWorkload(this.reach, fail);
-    this.queue = new QueueClients(this, new Prng(seed ^ 0x11575));
     this.transactions = new TransactionClients(this, new Prng(seed ^ 0x2bc));
-    this.largeCollections = new LargeCollections(this.reach, fail);
     this.mode = ecc === undefined ? new RaftMode(this) : new EccMode(this, ecc);
     this.nodes = defaultFounders(parameters.nodes).map(({ nodeId }) => {
       const prng = this.prng.fork();
@@ -153,6 +143,16 @@ export class World implements ProcessWorld {
 
   get defect(): Defect | undefined {
     return this.firstDefect;
+  }
+
+  /** The most by which a wall clock has been wrong so far. */
+  get clockErrorMs(): number {
+    return Math.max(...this.nodes.map(({ clock }) => clock.maxErrorMs));
+  }
+
+  /** Whether the clocks are so close that no log has stepped its time, which shifts absolute times (I34). */
+  get areClocksRight(): boolean {
+    return 2 * this.clockErrorMs < CLOCK_TOLERANCE_MS;
   }
 
   /** Returns the host name that this cluster's network uses for an address. */
@@ -308,8 +308,12 @@ export class World implements ProcessWorld {
   }
 
   onProcess(proc: SimProcess): void {
-    this.queue.onProcess(proc);
+    for (const listener of this.processListeners) listener(proc);
     this.discovery.onProcess(proc);
+  }
+
+  openRedisPort(proc: SimProcess): SimRedisPort {
+    return new SimRedisPort(this, proc);
   }
 
   onEnded(host: string): void {

@@ -21,10 +21,14 @@ import { fakeRegistries } from './fake-registries.js';
 import { fakeSettings } from './fake-settings.js';
 import { RedisSocket } from './redis-socket.js';
 
-function describeNode(service: RpcServer, scripts: NodeScripts, owners: SlotOwners | undefined): RedisNode {
+export function describeNode(
+  service: RpcServer,
+  scripts: NodeScripts,
+  owners: SlotOwners | undefined,
+  pubSub = newPubSub(service.topology, '', scripts.engine.watch),
+): RedisNode {
   const identity = { runId: 'f'.repeat(40), version: '1.2.3', nodeId: 'n1', clusterId: 'c1', mode: 'raft' };
   const [registry] = fakeRegistries();
-  const pubSub = newPubSub(service.topology, '', scripts.engine.watch);
   return {
     serverMode: owners === undefined ? 'standalone' : 'cluster',
     owners,

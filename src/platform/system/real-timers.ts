@@ -9,7 +9,7 @@ export const { setTimeout, clearTimeout, setImmediate, queueMicrotask } = global
 const { performance } = globalThis;
 
 /** Returns the time of a monotonic clock, in ms. */
-export const nowMs = performance.now.bind(performance);
+export const nowMs = (): number => performance.now();
 
 export const realScheduler: Scheduler = {
   work: clientWork,

@@ -16,7 +16,7 @@ const VALUES = ['0', '7', '-3', '', 'text', '\xff\r\n\0'];
 const YEAR_2100_MS = 4_102_444_800_000;
 /** Short TTLs end while a workload runs. */
 export const MAX_TTL_MS = 40;
-const CALL_SCRIPT = 'return redis.call(unpack(ARGV))';
+export const CALL_SCRIPT = 'return redis.call(unpack(ARGV))';
 
 /** The command that decides the form of a reply: the one that a script calls, or the command itself. */
 export function effectiveCommand(words: Words): Words {
@@ -26,20 +26,20 @@ export function effectiveCommand(words: Words): Words {
 export class Workload {
   /** Selects the protocol and the database, and empties the server. */
   readonly setup: readonly Words[];
-  private readonly random: Prng;
-  private readonly families: readonly Family[];
+  protected readonly random: Prng;
+  protected readonly families: readonly Family[];
   /** Keys share a hash slot through this tag or through their database. In the other seeds they span partitions. */
   private readonly tag: string;
   /** Long members spread a collection over many pages. */
   private readonly padding: string;
   private readonly members: number;
   private lastId = 0;
-  private namedKeys: string[] = [];
+  protected namedKeys: string[] = [];
 
-  constructor(seed: number, families?: readonly Family[]) {
+  constructor(seed: number, families?: readonly Family[], tag?: string) {
     this.random = new Prng(seed);
     const database = this.pick([0, 0, 1, 9]);
-    this.tag = database === 9 || seed % 12 < 7 ? '' : `{${seed}}`;
+    this.tag = tag ?? (database === 9 || seed % 12 < 7 ? '' : `{${seed}}`);
     this.families = families ?? [
       'key',
       'string',
@@ -115,7 +115,7 @@ export class Workload {
     return this.expand(this.pick(TEMPLATES[family]));
   }
 
-  private expand(template: string): Words {
+  protected expand(template: string): Words {
     this.namedKeys = [];
     return template.split(' ').flatMap((token) => this.wordsOf(token));
   }
@@ -131,7 +131,7 @@ export class Workload {
     return Array.from({ length: repeats === '' ? 1 : this.random.between(1, 6) }, () => this.draw(name));
   }
 
-  private draw(name: string): string {
+  protected draw(name: string): string {
     const { random } = this;
     switch (name) {
       case 'value':

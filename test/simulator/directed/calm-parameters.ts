@@ -40,7 +40,7 @@ export const FAULT_FREE_RAFT: Parameters = {
   },
   addresses: { movingPercent: 0, neighbour: 'none' },
   disk: { minWriteMs: 0.5, maxWriteMs: 0.5, maxFileStepMs: 0.2 },
-  workload: { ...drawWorkload(new Draw(1)), clients: 0, queueWorkers: 0, nearReaders: 0, transactionClients: 0 },
+  workload: { ...drawWorkload(new Draw(1)), names: ['manual failovers'], clients: 0, stagingHost: undefined },
   faults: {
     minIntervalMs: 0,
     maxIntervalMs: 0,

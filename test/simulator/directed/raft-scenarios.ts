@@ -185,7 +185,7 @@ export const RAFT_SCENARIOS: Record<string, Scenario> = {
   ],
 
   'the leader changes while clients are blocked': [
-    { ...FAULT_FREE_RAFT, workload: { ...FAULT_FREE_RAFT.workload, queueWorkers: 8 } },
+    { ...FAULT_FREE_RAFT, workload: { ...FAULT_FREE_RAFT.workload, names: ['queue'], queueWorkers: 8 } },
     async (sim) => void (await handOver(sim)),
   ],
 

@@ -283,10 +283,7 @@ export const RESHAPE_SCENARIOS: Record<string, Scenario> = {
 
   'a cluster is reshaped and back under load': [
     withClients({
-      hashesPercent: 20,
-      databasesPercent: 5,
-      expiringPercent: 8,
-      getOrSetPercent: 5,
+      names: ['history', 'hashes', 'databases', 'expiring keys', 'computed values', 'transactions'],
       transactionClients: 2,
     }),
     async (sim) => {
@@ -296,7 +293,14 @@ export const RESHAPE_SCENARIOS: Record<string, Scenario> = {
   ],
 
   'near caches and blocked clients span a reshape': [
-    withClients({ clients: 1, keys: 6, maxValueBytes: 20, hashesPercent: 0, nearReaders: 1, queueWorkers: 3 }),
+    withClients({
+      clients: 1,
+      keys: 6,
+      maxValueBytes: 20,
+      names: ['history', 'near caches', 'queue'],
+      nearReaders: 1,
+      queueWorkers: 3,
+    }),
     (sim) => reshape(sim),
   ],
 

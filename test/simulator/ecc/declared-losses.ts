@@ -35,6 +35,8 @@ export class DeclaredLosses {
   private readonly keys: readonly string[];
   /** The keys that may disappear, for each group that is not yet fully redundant again. */
   private readonly open = new Map<number, OperationHandle<KvResult>[]>();
+  /** The functions that end the disturbances of those groups. */
+  private readonly disturbances = new Map<number, () => void>();
   private declared = 0;
   private restartedEmpty = 0;
   private recovered = 0;
@@ -66,6 +68,8 @@ export class DeclaredLosses {
   onRecovered({ id }: Group): void {
     for (const loss of this.open.get(id) ?? []) loss.done({ type: 'lose' }, this.world.time.nowMs);
     if (this.open.delete(id)) this.recovered++;
+    this.disturbances.get(id)?.();
+    this.disturbances.delete(id);
   }
 
   /** Acts as an operator who declares every loss from now on. It never rejects. */
@@ -93,6 +97,7 @@ export class DeclaredLosses {
   private onDeclared(before: Group, after: Group, map: ClusterMap): void {
     const what = `group ${after.id}, epoch ${after.epoch}`;
     this.declared++;
+    if (!this.disturbances.has(after.id)) this.disturbances.set(after.id, this.world.disturbances.begin());
     const living = survivorsOf(this.cluster, before).length;
     if (living >= (before.isSalvaging === true ? kOf(before) : neededMembers(before, kOf(before)))) {
       this.cluster.fail('only what is lost is declared lost', `${what}: ${living} members live`);

@@ -174,6 +174,7 @@ export class EccMode implements SimMode, EccCluster {
     this.evictions = new Evictions(world, this.keysToRead);
     this.logs = new LogChecker(this, ({ group, name }, entry, index) => {
       this.entryCounts.onCommitted(group, entry);
+      world.kinds.onEccEntry(entry);
       this.evictions.onCommitted(name, entry, index);
       this.sealed.onCommitted(name, entry);
     });

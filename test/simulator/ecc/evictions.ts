@@ -13,6 +13,7 @@ import { decodeHeadValue } from '../../../src/core/store/segments/fragments.js';
 import { type Location, locationAt } from '../../../src/core/store/segments/layout.js';
 import {
   isNumbered,
+  RECORD_BUCKET,
   RECORD_HEAD,
   RECORD_LAZY_FREE,
   type RecordRefs,
@@ -20,7 +21,6 @@ import {
 } from '../../../src/core/store/segments/record.js';
 import { NEAR_LEASE_MS } from '../../../src/service/near/messages.js';
 import { HASH_KEYS, historyKeysOf } from '../hashes.js';
-import { LARGE_KEYS } from '../large-collections.js';
 import type { World } from '../world.js';
 
 /** A record at the location that a committed command gave it. */
@@ -28,6 +28,7 @@ interface StoredRecord {
   readonly key: string;
   /** The number of records of its value, including itself, if it is the head record, or 0 for a fragment. */
   readonly records: number;
+  readonly isBucket: boolean;
   /** The index of the entry, and the previous record at that location, which returns if the entry is undone. */
   readonly index: number;
   readonly before: StoredRecord | undefined;
@@ -78,12 +79,13 @@ export class Evictions {
     }
   }
 
-  private read(record: Uint8Array): Pick<StoredRecord, 'key' | 'records'> {
+  private read(record: Uint8Array): Pick<StoredRecord, 'key' | 'records' | 'isBucket'> {
     const { view } = this;
     view.read(record, 0);
     const key = Buffer.from(view.key()).toString('latin1');
-    if (isNumbered(view.kind) || view.kind === RECORD_LAZY_FREE) return { key, records: 0 };
-    return { key, records: view.kind === RECORD_HEAD ? 1 + decodeHeadValue(view).count : 1 };
+    if (isNumbered(view.kind) || view.kind === RECORD_LAZY_FREE)
+      return { key, records: 0, isBucket: view.kind === RECORD_BUCKET };
+    return { key, records: view.kind === RECORD_HEAD ? 1 + decodeHeadValue(view).count : 1, isBucket: false };
   }
 
   private onEvicted(name: string, placed: ReadonlyMap<Location, StoredRecord>, records: RecordRefs): void {
@@ -91,7 +93,7 @@ export class Evictions {
     const key = found[0]?.key;
     // Buckets keep the key that their collection had before it was renamed.
     const matchesKey = (each: StoredRecord | undefined): boolean =>
-      each !== undefined && (each.key === key || [each.key, key].every((one) => LARGE_KEYS.includes(one ?? '')));
+      each !== undefined && (each.key === key || each.isBucket);
     if (key === undefined || !found.every(matchesKey)) {
       this.world.invariants.fail(
         'an eviction removes an existing value',
@@ -99,6 +101,7 @@ export class Evictions {
       );
       return;
     }
+    this.world.disturbances.onEvicted(key);
     if (HASH_KEYS.includes(key)) {
       if (found.some((each) => each !== undefined && each.records > 0)) this.onHashRemoved(key);
       return;
@@ -110,7 +113,7 @@ export class Evictions {
     const call = history.invoke('eviction', { key, input: { type } }, time.nowMs);
     const finish = (): void => call.done(type === 'delete' ? { type, deleted: true } : { type }, time.nowMs);
     // No client can observe it before near caches have dropped the key (I30).
-    if (this.world.parameters.workload.nearReaders > 0) time.after(1.1 * NEAR_LEASE_MS, finish);
+    if (this.world.parameters.workload.names.includes('near caches')) time.after(1.1 * NEAR_LEASE_MS, finish);
     else finish();
   }
 

@@ -253,6 +253,7 @@ export class PowerCuts {
       const index = Math.min(...kept);
       const fromMs = logs.undoAfter(name, index);
       this.deps.onUndone(name, index);
+      if (fromMs !== undefined) this.deps.world.disturbances.begin()();
       const slots = ownedSlots(map, after, position);
       if (fromMs !== undefined && slots !== undefined) this.undone.push({ ...slots, fromMs, untilMs: cluster.nowMs });
     }

@@ -68,6 +68,7 @@ class Search {
     for (let before: Reduction | undefined; before !== this.reduction && !this.isExhausted;) {
       before = this.reduction;
       await this.endEarlier();
+      await this.dropWorkloads();
       await this.dropFaults();
       await this.lower('nodes', this.present.nodes);
       await this.lower('clients', this.present.workload.clients);
@@ -107,6 +108,11 @@ class Search {
       const { safetyMs } = this.present;
       await this.attempt({ endMs: Math.floor(safetyMs - safetyMs / part) });
     }
+  }
+
+  private async dropWorkloads(): Promise<void> {
+    for (const name of this.present.workload.names)
+      await this.attempt({ workloads: this.present.workload.names.filter((other) => other !== name) });
   }
 
   /** Leaves out ever smaller parts of the schedule. */

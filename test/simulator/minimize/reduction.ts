@@ -12,6 +12,8 @@ export interface Reduction {
   readonly endMs?: number;
   /** The schedule indexes of the faults that are kept. */
   readonly schedule?: readonly number[];
+  /** The workloads that are kept. */
+  readonly workloads?: readonly string[];
   readonly nodes?: number;
   readonly clients?: number;
   /** The number of operations per client before everything is healed. */
@@ -38,6 +40,7 @@ export function applyReduction(parameters: Parameters, cut: Reduction): Paramete
     ),
     workload: {
       ...workload,
+      names: cut.workloads ?? workload.names,
       clients: cut.clients ?? workload.clients,
       maxOperations: cut.operations ?? workload.maxOperations,
       keys: cut.keys ?? workload.keys,
@@ -66,6 +69,7 @@ function isReduction(value: unknown): value is Reduction {
   for (const [name, field] of fields) {
     if (numbers.includes(name) && isCount(field)) continue;
     if (name === 'quietNetwork' && typeof field === 'boolean') continue;
+    if (name === 'workloads' && Array.isArray(field) && field.every((each) => typeof each === 'string')) continue;
     if (name === 'schedule' && Array.isArray(field) && field.every(isCount)) continue;
     return false;
   }

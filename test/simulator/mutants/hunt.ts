@@ -6,7 +6,7 @@
  * scripts that write nothing), `transactions`, `mixed` (ecc mode with older releases), `memory` (only working memory) or the name of a directed scenario. The
  * last line of the output is the outcome as JSON.
  */
-import { isMode, type Mode } from '../../../src/base/ids.js';
+import { isMode } from '../../../src/base/ids.js';
 import { WorkingMemorySimulation } from '../../actors/data/working-memory-simulation.js';
 import { runDelayedAck } from '../../core/replication/delayed-ack.js';
 import { simulateGroup } from '../../core/replication/group-play.js';
@@ -56,43 +56,42 @@ function runCluster(mode: string, seed: number): Promise<RunReport> {
   if (mode === 'mixed') return runMixed(seed);
   if (mode === 'near') return runNear(seed);
   if (mode === 'transactions') return runTransactions(seed);
-  if (mode === 'scripts') return runWith(seed, drawRaftParameters(new Draw(seed), true));
+  if (mode === 'scripts') return runScripts(seed);
   if (!isMode(mode)) throw new Error(`${mode} is no mode`);
-  const drawn = drawWithoutReshape(seed, mode);
-  return runWith(seed, { ...drawn, workload: { ...drawn.workload, transactionClients: 0 } });
+  return runWith(seed, drawParameters(seed, mode));
+}
+
+function runScripts(seed: number): Promise<RunReport> {
+  const drawn = drawRaftParameters(new Draw(seed), true);
+  return runWith(seed, {
+    ...drawn,
+    workload: { ...drawn.workload, names: ['history', 'expiring keys', 'computed values'] },
+  });
 }
 
 /** Reshapes and older releases have their own bugs, and would only make the search for the others slower. */
-function drawWithoutReshape(seed: number, mode: Mode): Parameters {
-  const drawn = drawParameters(seed, mode);
+function drawWithoutReshape(seed: number, ...workloads: readonly string[]): Parameters {
+  const drawn = drawParameters(seed, 'ecc', workloads);
   return { ...drawn, mixedReleases: undefined, ecc: drawn.ecc && { ...drawn.ecc, reshape: undefined } };
 }
 
 function runMixed(seed: number): Promise<RunReport> {
-  const drawn = drawWithoutReshape(seed, 'ecc');
+  const drawn = drawWithoutReshape(seed, 'history', 'pipelines', 'TTLs');
   return runWith(seed, { ...drawn, mixedReleases: drawMixedReleases(new Draw(seed), drawn.nodes, drawn.safetyMs) });
 }
 
 /** Runs many transactions and little else. */
 function runTransactions(seed: number): Promise<RunReport> {
-  const drawn = drawWithoutReshape(seed, 'ecc');
-  const quiet = { clients: 2, maxOperations: 5, nearReaders: 0, queueWorkers: 0 };
-  return runWith(seed, { ...drawn, workload: { ...drawn.workload, ...quiet, transactionClients: 8 } });
+  const drawn = drawWithoutReshape(seed, 'transactions');
+  return runWith(seed, { ...drawn, workload: { ...drawn.workload, clients: 2, transactionClients: 8 } });
 }
 
 /** Uses few keys, which are all cached, and written seldom enough for their copies to survive faults. */
 function runNear(seed: number): Promise<RunReport> {
-  const drawn = drawWithoutReshape(seed, 'ecc');
+  const drawn = drawWithoutReshape(seed, 'history', 'near caches');
   const keys = Math.min(drawn.workload.keys, 12);
   const few = { keys, keyNames: drawn.workload.keyNames.slice(0, keys), maxThinkMs: 60, maxValueBytes: 20 };
-  const workload = {
-    ...drawn.workload,
-    ...few,
-    nearReaders: 2,
-    queueWorkers: 0,
-    hashesPercent: 0,
-    transactionClients: 0,
-  };
+  const workload = { ...drawn.workload, ...few };
   return runWith(seed, { ...drawn, workload, ecc: drawn.ecc && { ...drawn.ecc, clocksPause: false } });
 }
 

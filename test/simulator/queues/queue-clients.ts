@@ -58,21 +58,14 @@ export class QueueClients {
     this.prng = prng;
   }
 
-  /** There are none if keys may be evicted, or with the Map store, which reports no changes. */
-  private get workers(): number {
-    const { workload, memoryRules, ecc, store } = this.world.parameters;
-    const isLossless = memoryRules.every(({ maxBytes }) => maxBytes === Infinity) && ecc?.loss === undefined;
-    return isLossless && (ecc !== undefined || store !== 'map') ? workload.queueWorkers : 0;
-  }
-
   start(): void {
-    if (this.workers === 0) return;
+    this.world.processListeners.push((proc) => this.onProcess(proc));
     for (let i = 0; i < PUSHERS; i++) void this.repeat((node) => this.produce(`pusher ${i}`, node));
-    for (let i = 0; i < this.workers; i++) void this.repeat((node) => this.consume(`worker ${i}`, node));
+    for (let i = 0; i < this.world.parameters.workload.queueWorkers; i++)
+      void this.repeat((node) => this.consume(`worker ${i}`, node));
   }
 
-  onProcess(proc: SimProcess): void {
-    if (this.workers === 0) return;
+  private onProcess(proc: SimProcess): void {
     const { time, network } = this.world;
     const links = new Map<string, QueueLink>();
     const linkTo = (address: string): QueueLink | undefined => {
@@ -90,7 +83,6 @@ export class QueueClients {
   async finish(): Promise<void> {
     const { world, waiting } = this;
     this.isStopped = true;
-    if (this.workers === 0) return;
     await this.until('queue clients are waiting for a reply', () => this.activeCount === waiting.size);
     await this.until('the cluster is not fully redundant', () => world.mode.divergence() === undefined);
     while (waiting.size > 0) {

@@ -105,6 +105,9 @@ const KIB = 1024;
 /** The key names of a run that has only small segments. */
 const SHORT_KEY_BYTES = 1_024;
 
+/** Between bursts of faults the groups become whole again, which plugs and migrations need. */
+const BURST = { everyMs: 2_500, lastsMs: 700 } as const;
+
 const SIZES = [1, 2, 3, 3, 4, 4, 5, 5, 5, 5, 6, 6] as const;
 
 export function drawEccParameters(draw: Draw): Parameters {
@@ -131,7 +134,10 @@ export function drawEccParameters(draw: Draw): Parameters {
   const groupsPerNode = mayHaveMany ? draw.one('groups a node', 1, 1, 1, 4) : 1;
   // Members should be down while values are evicted.
   const focus = eviction === undefined ? draw.one<FaultFocus>('trouble', ...FAULT_FOCUSES, 'losses') : 'both';
-  const faults = drawEccFaults(draw, focus);
+  const hasBursts = draw.percent('faults come in bursts', 35);
+  const isInBurst = ({ atMs }: ScheduledFault): boolean =>
+    !hasBursts || atMs % BURST.everyMs >= BURST.everyMs - BURST.lastsMs;
+  const faults = { ...drawEccFaults(draw, focus), ...(hasBursts && { maxDurationMs: BURST.lastsMs }) };
   const layout = eviction?.layout ?? drawLayout(draw);
   const hasZones = nodes > code.k + code.m && draw.percent('zones', 50);
   const workload =
@@ -157,10 +163,10 @@ export function drawEccParameters(draw: Draw): Parameters {
     network: drawLeaseNetwork(draw),
     addresses: drawAddresses(draw),
     disk: drawDisk(draw),
-    workload: journals?.settings.at(-1)?.persist === 'everysec' ? { ...workload, ...HISTORY_ONLY } : workload,
+    workload,
     faults,
     schedule: [
-      ...drawSchedule(draw, faults, nodes, { fromMs: faultsFromMs, untilMs: safetyMs }),
+      ...drawSchedule(draw, faults, nodes, { fromMs: faultsFromMs, untilMs: safetyMs }).filter(isInBurst),
       ...(loss === undefined ? [] : [drawLoss(draw, faultFreeMs, lossFollowsPause ? faultFreeMs : safetyMs)]),
       ...(stopsAll ? [drawStop(draw, faultFreeMs, safetyMs)] : []),
       ...(journals === undefined ? [] : drawPowerCut(draw, nodes, faultFreeMs, safetyMs)),
@@ -243,16 +249,6 @@ function drawStop(draw: Draw, faultFreeMs: number, safetyMs: number): ScheduledF
   const atMs = draw.between('time of the stop', faultFreeMs + 1_000, safetyMs - AFTER_STOP_MS);
   return { atMs, fault: ALL_STOPPED, victim: 0, seed: draw.stream('stop').uint32() };
 }
-
-/** If writes may be undone, only the history can allow for that, and it has only these kinds of requests. */
-const HISTORY_ONLY: Partial<WorkloadParameters> = {
-  expiringPercent: 0,
-  keyPairsPercent: 0,
-  getOrSetPercent: 0,
-  hashesPercent: 0,
-  databasesPercent: 0,
-  queueWorkers: 0,
-};
 
 function drawJournals(draw: Draw, faultFreeMs: number, stopsAll: boolean): JournalParameters {
   const prng = draw.stream('settings of persistence');

@@ -8,6 +8,8 @@ import type { SnapshotPolicy } from '../../../src/actors/control/snapshots/snaps
 import type { Mode } from '../../../src/base/ids.js';
 import type { MemoryRules } from '../../../src/core/store/reclaim/memory-limiter.js';
 import { drawMixedReleases, type MixedReleases } from '../mixed-releases.js';
+import { workloadNamed } from '../workloads/catalog.js';
+import { drawWorkloads, withWorkloads } from '../workloads/draw-workloads.js';
 import type { AddressParameters } from './address-parameters.js';
 import { Draw } from './draw.js';
 import { drawEccParameters, type EccParameters } from './ecc-parameters.js';
@@ -60,19 +62,20 @@ export interface Parameters {
   readonly detectsSlowNodes?: boolean;
   /** Whether nodes report no requests, and so probe at the low rate. Otherwise they always report some. */
   readonly isIdle?: boolean;
-  /** Whether overwrite-parameters.ts has drawn the run. */
-  readonly isOverwriting?: boolean;
   /** Set if some nodes start with an older release. */
   readonly mixedReleases?: MixedReleases | undefined;
   /** The parameters of ecc mode, or undefined in raft mode. */
   readonly ecc: EccParameters | undefined;
 }
 
-/** @param mode drawn like everything else when it is not given */
-export function drawParameters(seed: number, mode?: Mode): Parameters {
+/** The mode and the workloads are drawn like everything else unless they are given. */
+export function drawParameters(seed: number, mode?: Mode, names?: readonly string[]): Parameters {
   const draw = new Draw(seed);
   const isRaft = (mode ?? draw.one<Mode>('mode', 'raft', 'ecc')) === 'raft';
   const drawn = isRaft ? drawRaftParameters(draw) : drawEccParameters(draw);
   const mixedReleases = seed % 5 === 0 ? drawMixedReleases(draw, drawn.nodes, drawn.safetyMs) : undefined;
-  return { ...drawn, detectsSlowNodes: seed % 9 === 0, mixedReleases };
+  const parameters = { ...drawn, detectsSlowNodes: seed % 9 === 0, mixedReleases };
+  return names === undefined
+    ? drawWorkloads(parameters, draw)
+    : withWorkloads(parameters, names.map(workloadNamed), draw);
 }

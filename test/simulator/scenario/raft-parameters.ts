@@ -40,11 +40,6 @@ const UNLOGGED_SCRIPTS: Partial<WorkloadParameters> = {
   maxRetries: 1,
   readPercent: 80,
   scriptsPercent: 70,
-  expiringPercent: 25,
-  getOrSetPercent: 20,
-  keyPairsPercent: 0,
-  hashesPercent: 0,
-  databasesPercent: 0,
 };
 
 /** @param focusesOnScripts Whether the run sends scripts that write nothing to leaders with stale state. */

@@ -1,5 +1,5 @@
 /**
- * Draws the client workload. As with faults, each run omits some kinds of requests, so that the remaining ones are
+ * Draws the sizes of the workloads, and the operations of the history. As with faults, each run omits some kinds of requests, so that the remaining ones are
  * explored more deeply.
  */
 import type { Draw } from './draw.js';
@@ -13,6 +13,9 @@ export interface WriteMix {
 }
 
 export interface WorkloadParameters {
+  /** The workloads of the run (workloads/catalog.ts). */
+  readonly names: readonly string[];
+  /** The clients of the history. */
   readonly clients: number;
   readonly keys: number;
   /** Names of the keys by number; k0, k1, ... where there is none. */
@@ -33,30 +36,21 @@ export interface WorkloadParameters {
   readonly writes: WriteMix;
   /** The percentage of sets and deletes with a condition. */
   readonly conditionPercent: number;
-  /** Requests about keys with a time to live, which are not part of the history. */
-  readonly expiringPercent: number;
-  /** Transactions about pairs of keys (twins.ts), which are not part of the history either. */
-  readonly keyPairsPercent: number;
-  /** Requests that compute a value after a miss (makers.ts), which are not part of the history either. */
-  readonly getOrSetPercent: number;
-  /** Requests about hashes (hashes.ts). */
-  readonly hashesPercent: number;
-  /** Requests that use several databases (databases.ts). */
-  readonly databasesPercent: number;
   /** Operations that are sent as scripts in addition to the usual few. Most of them write nothing (I39). */
   readonly scriptsPercent: number;
-  /** Additional clients that block for the elements of a list (queues/). */
+  /** The numbers of clients in the workloads with a queue, near caches and transactions. */
   readonly queueWorkers: number;
-  /** Additional clients with a near cache, in ecc mode (ecc/near-readers.ts). */
   readonly nearReaders: number;
-  /** Additional clients whose transactions span partitions, in ecc mode (transaction-clients.ts). */
   readonly transactionClients: number;
+  /** The node whose Redis port runs every command as a staged batch, if any. */
+  readonly stagingHost: string | undefined;
   /** The number of operations per client before everything is healed, excluding the initial fill. */
   readonly maxOperations: number;
 }
 
 export function drawWorkload(draw: Draw): WorkloadParameters {
   return {
+    names: [],
     clients: draw.between('clients', 2, 8),
     keys: draw.between('keys', 1, 6),
     keyNames: [],
@@ -70,15 +64,11 @@ export function drawWorkload(draw: Draw): WorkloadParameters {
     readPercent: draw.one('reads', 20, 50, 80),
     writes: drawWrites(draw),
     conditionPercent: draw.one('conditions', 0, 40, 80),
-    expiringPercent: draw.one('times to live', 0, 8, 25),
-    keyPairsPercent: draw.one('twins', 0, 5, 20),
-    getOrSetPercent: draw.one('makers', 0, 5, 20),
-    hashesPercent: draw.one('hashes', 0, 10, 30),
-    databasesPercent: draw.one('databases', 0, 5, 20),
     scriptsPercent: 0,
-    queueWorkers: draw.one('workers of a queue', 0, 0, 1, 4),
-    nearReaders: draw.one('near readers', 0, 0, 2),
-    transactionClients: draw.one('transaction clients', 0, 0, 0, 4),
+    queueWorkers: draw.one('workers of a queue', 1, 4),
+    nearReaders: 2,
+    transactionClients: draw.one('transaction clients', 2, 4, 8),
+    stagingHost: draw.percent('a node stages every command', 15) ? 'n1' : undefined,
     maxOperations: Infinity,
   };
 }

@@ -5,11 +5,13 @@
  * Overlapping requests may execute in either order. A write therefore counts only if it was sent after the miss was
  * returned, and acknowledged before the set was sent.
  */
-import { assert } from '../../src/base/assert.js';
-import type { Prng } from '../../src/base/prng.js';
-import type { KvReply } from '../../src/core/store/replies.js';
-import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../src/core/store/requests.js';
-import type { Coverage } from './coverage.js';
+import { assert } from '../../../src/base/assert.js';
+import { DcacheError } from '../../../src/base/errors.js';
+import type { Prng } from '../../../src/base/prng.js';
+import type { KvReply } from '../../../src/core/store/replies.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/core/store/requests.js';
+import type { Coverage } from '../coverage.js';
+import type { Workload } from './workload.js';
 
 const KEYS = 3;
 /** Enough misses are kept for some to predate a failover. */
@@ -22,12 +24,30 @@ interface Miss {
 }
 
 /** A request, and the function that takes its reply. */
-export interface GetOrSetStep {
+interface GetOrSetStep {
   readonly request: KvRequest;
   readonly onReply: (reply: KvReply) => void;
 }
 
-export class GetOrSetChecker {
+export const COMPUTED_VALUES: Workload = {
+  name: 'computed values',
+  cannotBear: ['undone writes'],
+  covers: [],
+  start(run) {
+    const checker = new GetOrSetChecker(run.world.reach, run.fail);
+    for (const client of [run.storeClient(), run.storeClient()])
+      run.loop(async () => {
+        const { request, onReply } = checker.next(run.prng);
+        const variant = client.variantOf(request);
+        const reply = await client.send(variant.request);
+        const outcome = reply instanceof DcacheError ? reply : variant.meaning(reply);
+        if (!(outcome instanceof DcacheError)) onReply(outcome);
+      });
+    return undefined;
+  },
+};
+
+class GetOrSetChecker {
   private readonly fail: (invariant: string, details: string) => void;
   private readonly reach: Coverage;
   /** A logical clock that orders requests and replies. */

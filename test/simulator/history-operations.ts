@@ -18,13 +18,12 @@ const text = (value: Uint8Array): string => Buffer.from(value).toString('latin1'
 
 /** Keys whose number is a multiple of this mostly hold numbers. */
 const COUNTER_EVERY = 3;
-const EXPIRING_KEYS = 3;
 /** This exceeds the clock jumps of a run. */
 const DAY_MS = 24 * 60 * 60_000;
 const MAX_DAYS = 300;
 const SHORT_TTL_MS = 200;
 
-export class Workload {
+export class HistoryOperations {
   private readonly prng: Prng;
   private readonly parameters: WorkloadParameters;
   private readonly client: string;
@@ -65,19 +64,6 @@ export class Workload {
     return this.withTtl({ key, input: { type: 'set', value: this.newValue('=') } });
   }
 
-  /**
-   * Draws a request for a key with a TTL. Clocks jump, so its expiry time proves nothing. What is checked is that all
-   * nodes expire the same keys at the same entry, and that none reappears (expiry-checker.ts).
-   */
-  nextExpiring(): KvRequest & { readonly type: 'get' | 'set' | 'expire' } {
-    const { prng } = this;
-    const key = bytes(`t${prng.below(EXPIRING_KEYS)}`);
-    const lifetime = { type: 'ttl', ttlMs: prng.between(1, 3_000) } as const;
-    if (prng.chance(1, 2)) return { type: 'get', key };
-    if (prng.chance(1, 4)) return { type: 'expire', key, lifetime };
-    return { type: 'set', key, value: bytes(this.newValue('~')), lifetime, condition: ALWAYS, returnOld: false };
-  }
-
   /** Returns a request for a key that no other client uses. */
   shortLived(): Extract<KvRequest, { type: 'set' }> & { readonly lifetime: { readonly ttlMs: number } } {
     const lifetime = { type: 'ttl', ttlMs: SHORT_TTL_MS } as const;
@@ -115,7 +101,8 @@ export class Workload {
   }
 }
 
-export function toRequest({ key, input, lifetime = NO_EXPIRY }: Operation): KvRequest {
+/** @param returnOld Whether a set asks for the old value, which keeps it off the fast path. */
+export function toRequest({ key, input, lifetime = NO_EXPIRY }: Operation, returnOld: boolean): KvRequest {
   const name = bytes(key);
   switch (input.type) {
     case 'get':
@@ -123,7 +110,7 @@ export function toRequest({ key, input, lifetime = NO_EXPIRY }: Operation): KvRe
       return { type: input.type, key: name };
     case 'set': {
       const condition = input.condition ?? ALWAYS;
-      return { type: 'set', key: name, value: bytes(input.value), lifetime, condition, returnOld: true };
+      return { type: 'set', key: name, value: bytes(input.value), lifetime, condition, returnOld };
     }
     case 'delete':
       return { type: 'delete', key: name, condition: input.condition ?? ALWAYS };
@@ -136,7 +123,7 @@ export function toRequest({ key, input, lifetime = NO_EXPIRY }: Operation): KvRe
   }
 }
 
-export function toResult(reply: KvReply): KvResult {
+export function toResult(reply: KvReply, hasOld: boolean): KvResult {
   switch (reply.type) {
     case 'get':
       return { type: 'get', value: reply.value === null ? null : text(reply.value), version: reply.version };
@@ -144,7 +131,7 @@ export function toResult(reply: KvReply): KvResult {
       return { type: 'inspect', found: reply.found, version: reply.version };
     case 'set': {
       const { applied, version, old } = reply;
-      return { type: 'set', applied, version, old: old === null ? null : text(old) };
+      return { type: 'set', applied, version, ...(hasOld && { old: old === null ? null : text(old) }) };
     }
     case 'delete':
       return { type: 'delete', deleted: reply.deleted };

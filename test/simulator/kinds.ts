@@ -1,0 +1,91 @@
+/**
+ * Lists every kind of store request and log command, and counts those of a run. The compiler keeps the lists complete,
+ * and workloads/catalog.test.ts requires a workload for each.
+ */
+import type { EntryVisitor } from '../../src/core/replication/codecs/entry-codec.js';
+import { visitEntry } from '../../src/core/replication/codecs/entry-codec.js';
+import type { LoggedWrite } from '../../src/core/store/log/logged-writes.js';
+import type { HashChange, KvRequest } from '../../src/core/store/requests.js';
+
+const keysOf = <Name extends string>(all: Record<Name, 0>): readonly Name[] => Object.keys(all) as Name[];
+
+const REQUESTS = keysOf<KvRequest['type']>({
+  get: 0,
+  inspect: 0,
+  scan: 0,
+  count: 0,
+  set: 0,
+  delete: 0,
+  expire: 0,
+  increment: 0,
+  add: 0,
+  append: 0,
+  overwrite: 0,
+  'change-hash': 0,
+  transaction: 0,
+  flush: 0,
+});
+const HASH_CHANGES = keysOf<HashChange['type']>({
+  set: 0,
+  remove: 0,
+  increment: 0,
+  add: 0,
+  edit: 0,
+  rename: 0,
+  sweep: 0,
+});
+/** What a Raft log has besides requests. */
+const RAFT_WRITES = keysOf<Exclude<LoggedWrite['type'], KvRequest['type']>>({
+  piece: 0,
+  finish: 0,
+  execute: 0,
+  drop: 0,
+  repack: 0,
+  rewrite: 0,
+  stage: 0,
+  step: 0,
+  resolve: 0,
+});
+const ECC_COMMANDS = keysOf<keyof EntryVisitor>({
+  open: 0,
+  put: 0,
+  move: 0,
+  remove: 0,
+  override: 0,
+  seal: 0,
+  release: 0,
+  lose: 0,
+  clear: 0,
+  discard: 0,
+  plug: 0,
+  drop: 0,
+  setDue: 0,
+});
+
+export const KINDS = [
+  ...REQUESTS.map((name) => `request ${name}` as const),
+  ...HASH_CHANGES.map((name) => `hash change ${name}` as const),
+  ...RAFT_WRITES.map((name) => `raft write ${name}` as const),
+  ...ECC_COMMANDS.map((name) => `ecc command ${name}` as const),
+];
+
+export type Kind = (typeof KINDS)[number];
+
+export class SeenKinds {
+  readonly all = new Set<string>();
+  private readonly visitor: Partial<EntryVisitor> = Object.fromEntries(
+    ECC_COMMANDS.map((name) => [name, () => void this.all.add(`ecc command ${name}`)]),
+  );
+
+  /** Takes a request that a node has received, or a write of a Raft log. */
+  onRequest(request: KvRequest | LoggedWrite): void {
+    const { type } = request;
+    this.all.add((REQUESTS as readonly string[]).includes(type) ? `request ${type}` : `raft write ${type}`);
+    if (type === 'change-hash') this.all.add(`hash change ${request.change.type}`);
+    if (type === 'transaction') for (const part of request.requests) this.onRequest(part);
+  }
+
+  onEccEntry(entry: Uint8Array): void {
+    visitEntry(entry, this.visitor);
+  }
+}

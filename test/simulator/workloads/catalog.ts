@@ -1,0 +1,54 @@
+/** Lists the workloads. catalog.test.ts fails if a file is missing here. */
+import { assert } from '../../../src/base/assert.js';
+import { BLOCKING_POPS } from './blocking-pops.workload.js';
+import { COMMANDS } from './commands.workload.js';
+import { COMPUTED_VALUES } from './computed-values.workload.js';
+import { DATABASE_MOVES } from './databases.workload.js';
+import { EVENTS } from './events.workload.js';
+import { EXPIRING_KEYS } from './expiring-keys.workload.js';
+import { HASHES } from './hashes.workload.js';
+import { HISTORY } from './history.workload.js';
+import { KEY_PAIRS } from './key-pairs.workload.js';
+import { MANUAL_FAILOVERS } from './manual-failovers.workload.js';
+import { MULTI_KEY } from './multi-key.workload.js';
+import { NEAR_CACHES } from './near-caches.workload.js';
+import { PIPELINES } from './pipelines.workload.js';
+import { QUEUE } from './queue.workload.js';
+import { REDIS_HISTORY } from './redis-history.workload.js';
+import { SCANS } from './scans.workload.js';
+import { TRACKING } from './tracking.workload.js';
+import { TRANSACTIONS } from './transactions.workload.js';
+import { TTLS } from './ttls.workload.js';
+import { USERS } from './users.workload.js';
+import { WATCHED_COUNTERS } from './watched-counters.workload.js';
+import type { Workload } from './workload.js';
+
+export const WORKLOADS: readonly Workload[] = [
+  BLOCKING_POPS,
+  COMMANDS,
+  COMPUTED_VALUES,
+  DATABASE_MOVES,
+  EVENTS,
+  EXPIRING_KEYS,
+  HASHES,
+  HISTORY,
+  KEY_PAIRS,
+  MANUAL_FAILOVERS,
+  MULTI_KEY,
+  NEAR_CACHES,
+  PIPELINES,
+  QUEUE,
+  REDIS_HISTORY,
+  SCANS,
+  TRACKING,
+  TRANSACTIONS,
+  TTLS,
+  USERS,
+  WATCHED_COUNTERS,
+];
+
+export function workloadNamed(name: string): Workload {
+  const workload = WORKLOADS.find((each) => each.name === name);
+  assert(workload !== undefined, `there is a workload "${name}"`);
+  return workload;
+}

@@ -1,0 +1,22 @@
+/** Runs clients that block for the elements of a list, and checks the order in which they are served (queues/). */
+import { QueueClients } from '../queues/queue-clients.js';
+import type { Workload } from './workload.js';
+
+export const QUEUE: Workload = {
+  name: 'queue',
+  // It listens to the nodes' events itself, and the Map store reports no changes.
+  cannotBear: ['memory limits', 'declared losses', 'undone writes', 'flushes', 'keyspace events', 'the Map store'],
+  covers: [],
+  start(run) {
+    const clients = new QueueClients(run.world, run.prng);
+    clients.start();
+    return async () => {
+      let isFinished = false;
+      void clients.finish().then(() => (isFinished = true));
+      await run.until('', () => {
+        run.problem = clients.problem ?? run.problem;
+        return isFinished;
+      });
+    };
+  },
+};

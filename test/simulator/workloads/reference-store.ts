@@ -1,0 +1,48 @@
+/**
+ * Executes Redis commands on the Map store. It shares the commands' handlers with a node, which other tests compare with
+ * a real Redis, and none of its storage, routing or replication.
+ */
+import { assert } from '../../../src/base/assert.js';
+import { fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
+import { FEATURE_VERSIONS } from '../../../src/base/features.js';
+import { NULL_LOGGER } from '../../../src/base/log.js';
+import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
+import type { ScriptEngine } from '../../../src/core/store/scripts.js';
+import type { KvStore } from '../../../src/core/store/store.js';
+import { KeyWatch } from '../../../src/core/store/watch/key-watch.js';
+import { decodeReplies, encodeCommands } from '../../../src/redis/program/program.js';
+import { withoutReports } from '../../../src/redis/requests/program-request.js';
+import { NodeScripts } from '../../../src/redis/server/node-scripts.js';
+import { MapStore } from '../../oracle/map-store.js';
+import type { Words } from '../../redis-clients/differential/workload.js';
+import { newestStore } from '../../support/newest-formats.js';
+
+/** Time stands still here. */
+const NOW_MS = Date.UTC(2026, 0, 1);
+
+export class ReferenceStore {
+  private readonly store: KvStore;
+  private readonly engine: ScriptEngine;
+
+  /** @param needsSegments Takes a segment store instead, which writes each document whole. */
+  constructor(needsSegments: boolean) {
+    const version = needsSegments ? FEATURE_VERSIONS.json : NEWEST_CLUSTER_VERSION;
+    this.store = needsSegments ? newestStore() : new MapStore();
+    this.engine = new NodeScripts(NULL_LOGGER, () => version, new KeyWatch()).engine;
+  }
+
+  /** Returns the reply in Latin-1. */
+  run([name = '', ...args]: Words, keys: Iterable<string>): string {
+    const { store, engine } = this;
+    const command = [name.toLowerCase(), ...args].map(fromLatin1);
+    const requests = [...keys].map((key) => ({ type: 'get', key: fromLatin1(key) }) as const);
+    store.advanceTime(NOW_MS);
+    engine.begin((read) => store.read(read, NOW_MS), NOW_MS, undefined, true);
+    const program = encodeCommands({ watched: [], commands: [command], protocol: 2 });
+    const { encodedReply } = engine.run({ program, readsOnly: false }, requests);
+    const replies = decodeReplies(withoutReports(encodedReply));
+    store.apply({ type: 'transaction', key: fromLatin1('any'), unchanged: [], requests: engine.changes() });
+    assert(typeof replies === 'object' && !('refused' in replies), `the reference executes ${name}`);
+    return replies.map(toLatin1).join('');
+  }
+}
