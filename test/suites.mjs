@@ -39,6 +39,7 @@ const MEDIUM = [
   'platform/disk/lmdb/processes',
   'platform/threads/codec-pool/addon-identity',
   'redis-clients/clients',
+  'redis-clients/matrix/degraded',
   'redis/ordering/write-order',
   'redis/requests/staged-request',
   'redis/scripts/staged-run',

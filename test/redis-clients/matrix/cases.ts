@@ -55,7 +55,7 @@ function statesFor(type: KeyType | 'any', command: string, isVariant: boolean): 
 }
 
 /** The pipeline that runs a command in each context. `N` is a third key in the slot. */
-const PIPELINES = {
+export const PIPELINES = {
   alone: (command) => [command],
   pipelined: (command, lastWrites) => [...lastWrites, command],
   'multi+string': (command) => ['MULTI', command, 'INCR N', 'EXEC'],
@@ -93,7 +93,7 @@ export interface Row {
   readonly cases: readonly Case[];
 }
 
-function wordsOf(line: string, prefix: string): Words {
+export function wordsOf(line: string, prefix: string): Words {
   return line.split(' ').map((word) => (/^[KON]$/.test(word) ? prefix + word : (PLACEHOLDERS.get(word) ?? word)));
 }
 

@@ -75,7 +75,11 @@ function show(reply: Parsed): string {
 }
 
 /** Shows the replies to a case's pipeline. The command's own is the last, or the first result of EXEC. */
-function showReplies({ command }: Row, { pipeline, context }: Case, replies: readonly Parsed[]): string {
+export function showReplies(
+  { command }: Row,
+  { pipeline, context }: Pick<Case, 'pipeline' | 'context'>,
+  replies: readonly Parsed[],
+): string {
   const last = replies.at(-1) ?? '';
   const own =
     pipeline.at(-1)?.[0] === 'EXEC' && typeof last !== 'string'
@@ -122,7 +126,7 @@ class EventLog {
 }
 
 /** Returns the type, the contents and the presence of a TTL for each key. */
-async function inspect(socket: RedisSocket, row: Row, keys: readonly string[]): Promise<readonly string[]> {
+export async function inspect(socket: RedisSocket, row: Row, keys: readonly string[]): Promise<readonly string[]> {
   const types = await send(
     socket,
     keys.map((key) => ['TYPE', key]),
