@@ -102,6 +102,7 @@ export class NodeMemory {
     windowBytes: () => this.shape.k * LIMITS.maxTransferBytes,
     reclaimFor: (bytes) =>
       this.recordDemand(bytes + this.slackBytes - Math.min(this.borrowedBytes, this.slackBytes / 4)),
+    stopReclaiming: () => void (this.demandBytes = 0),
     memory: this,
   });
   private shape: NodeShape;

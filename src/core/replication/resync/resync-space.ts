@@ -33,6 +33,8 @@ export interface ResyncSpaceDeps {
   readonly windowBytes: () => number;
   /** Has this node reclaim memory until another `bytes` fit. */
   readonly reclaimFor: (bytes: number) => void;
+  /** Withdraws that request. */
+  readonly stopReclaiming: () => void;
   readonly memory: { readonly limitBytes: number; readonly heldBytes: number; readonly deferredBytes: number };
 }
 
@@ -64,6 +66,7 @@ export class ResyncSpace {
   private isStalled = false;
   private deficitSinceMs: number | undefined;
   private isConfirmed = false;
+  private isReclaiming = false;
   /** Set until the attempt ends, because the need seems to shrink as its streams run out of memory. */
   private isInfeasible = false;
   /** Set until the node is in sync, because the last position of a returning node looks like an added one. */
@@ -107,7 +110,11 @@ export class ResyncSpace {
     this.deficitSinceMs = deficitBytes === 0 ? undefined : (this.deficitSinceMs ?? nowMs);
     this.isConfirmed = nowMs - (this.deficitSinceMs ?? nowMs) >= CONFIRM_MS;
     this.isStalled = this.lowest !== undefined && nowMs - this.lowest.sinceMs >= MAX_WAIT_MS;
-    if (ownBytes !== undefined && this.isWaiting && this.isConfirmed) this.deps.reclaimFor(ownBytes);
+    const wasReclaiming = this.isReclaiming;
+    this.isReclaiming = ownBytes !== undefined && this.isWaiting && this.isConfirmed;
+    if (this.isReclaiming) this.deps.reclaimFor(ownBytes ?? 0);
+    // The segments are about to take that memory, and the node would then evict to free it a second time (I130).
+    else if (wasReclaiming) this.deps.stopReclaiming();
   }
 
   private get current(): Plan {
