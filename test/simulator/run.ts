@@ -76,7 +76,7 @@ export async function runWith(seed: number, parameters: Parameters, options: Run
     scheduleNeighbour(world, { seed, print, logger, onStarted: (neighbour) => clusters.push(neighbour) });
     cluster.start();
     let isDirected = false;
-    void options.direct?.(world).then(() => (isDirected = true));
+    void options.direct?.(world).then(() => (isDirected = true), onRejection);
     const isTimeToHeal = (): boolean => {
       const isLate = world.time.nextMs > parameters.safetyMs;
       if (isLate && options.direct !== undefined) world.invariants.fail('the scenario ends', 'a step still waits');

@@ -113,7 +113,9 @@ async function injectAtEveryEntry(
       .stage(...keys.flatMap((key) => advance(key, generation + 1)))
       .then((replies) => (state.isAcknowledged = replies !== undefined));
     const isOver = (): boolean => state.isAcknowledged && !logOf(sim, victim).hasBatch;
-    await sim.until('a batch advances', () => logOf(sim, victim).index >= index + entries || isOver(), TICK_MS);
+    const hasAdvanced = (): boolean => logOf(sim, victim).index >= index + entries || isOver();
+    // A manual failover leaves the cluster without a leader for a moment.
+    await sim.until('a batch advances', () => sim.world.leader() !== undefined && hasAdvanced(), TICK_MS);
     if (isOver()) break;
     await inject();
     await batch;

@@ -26,7 +26,7 @@ test('steps that do not contribute to a failure are removed, and the rest fails 
 
   const faults = report.parameters.schedule.map(({ fault }) => fault);
   expect(faults.sort()).toEqual(['clock jumped', 'node crashed']);
-  expect(report.parameters).toMatchObject({ nodes: 1, workload: { clients: 1, maxOperations: 1, keys: 1 } });
+  expect(report.parameters).toMatchObject({ nodes: 1, workload: { clients: 1, names: [], keys: 1 } });
   const again = await runWith(seed, applyReduction(parameters, parseReduction(JSON.stringify(reduction))), OPTIONS);
   expect(again.traceHash).toBe(report.traceHash);
   expect(again.verdict).toEqual(report.verdict);
