@@ -13,6 +13,7 @@ const MEDIUM = [
   'actors/recovery/checked-reads',
   'actors/recovery/record-reads',
   'actors/runtime/thread-actor',
+  'bin/slices',
   'checker/check',
   'checker/search',
   'cli/kv-commands',
@@ -132,6 +133,9 @@ export const LONG = [
 
 /** These exceptions to LONG give plain `npm test` a real cluster of each mode, and the unit tests of the load. */
 export const SHORT = ['process/ecc-serving', 'process/failover', 'process/load/'];
+
+/** Each test of these files simulates one seed. A soak run repeats them with new seeds, beside its round. */
+export const RANDOM_RUNS = { ecc: 'simulator/many-seeds.ecc', raft: 'simulator/many-seeds.raft' };
 
 /** The gate runs these long files, and leaves the others to the soak run. */
 export const GATE = [

@@ -33,6 +33,7 @@ export default defineConfig({
       'test/support/exit-on-interrupt.ts',
       'test/support/failure-logs.ts',
       'test/support/property-seed.ts',
+      'test/support/slice.ts',
     ],
     projects: [
       {

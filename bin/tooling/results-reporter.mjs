@@ -4,13 +4,21 @@ import { writeFileSync } from 'node:fs';
 /** @param {import('vitest/node').TestModule} module @returns {import('./test-report.mjs').FileResult} */
 function resultOf(module) {
   const { collectDuration, duration } = module.diagnostic();
+  const tests = [...module.children.allTests()];
+  const { first = 0, end = tests.length } = module.meta().slice ?? {};
   return {
     file: module.relativeModuleId,
     failed: module.state() === 'failed',
     seconds: (collectDuration + duration) / 1000,
-    tests: [...module.children.allTests()].map((test) => {
-      const { state, note } = test.result();
-      return { name: titlesOf(test).join(' '), state, skipReason: note ?? test.meta().skipReason };
+    nextTest: end < tests.length ? end : undefined,
+    tests: tests.slice(first, end).map((test) => {
+      const { state, note, errors } = test.result();
+      return {
+        name: titlesOf(test).join(' '),
+        state,
+        skipReason: note ?? test.meta().skipReason,
+        error: errors?.[0]?.message,
+      };
     }),
   };
 }

@@ -18,7 +18,10 @@ export function say(line) {
   process.stderr.write(`${line}\n`);
 }
 
-/** `command` and `args` of an installed tool, started through this Node: `.bin` shims differ between systems. */
+/**
+ * `command` and `args` of an installed tool, started through this Node: `.bin` shims differ between systems.
+ * @returns {[string, ...string[]]}
+ */
 export function installedTool(script, ...args) {
   return [process.execPath, join(ROOT, 'node_modules', script), ...args];
 }
@@ -49,10 +52,11 @@ export function runCaptured([command, ...args], { env = process.env, cwd = ROOT 
 
 /**
  * Runs a command in the project root on this terminal. Signals are forwarded to the child, and this process waits for
- * its exit, so that no process is left behind.
+ * its exit, so that no process is left behind. The option `signal` is an `AbortSignal` that terminates the child.
  * @returns {Promise<number>} Its exit code, or 128 + n if signal n killed it.
  */
-export function runAttached([command, ...args], { stdout = 'inherit', shell = false, env = process.env } = {}) {
+export function runAttached([command, ...args], options = {}) {
+  const { stdout = 'inherit', shell = false, env = process.env, signal: abortSignal } = options;
   return new Promise((resolve, reject) => {
     const child = spawn(command, args, { cwd: ROOT, env, shell, stdio: ['inherit', stdout, 'inherit'] });
     const forward = (signal) => {
@@ -63,7 +67,10 @@ export function runAttached([command, ...args], { stdout = 'inherit', shell = fa
     const onTerminal = [process.stdin, process.stdout, process.stderr].some((stream) => stream.isTTY);
     const signals = ['SIGINT', 'SIGTERM', 'SIGHUP'];
     for (const signal of signals) process.on(signal, forward);
+    const terminate = () => child.kill();
+    abortSignal?.addEventListener('abort', terminate);
     const settle = (finish) => {
+      abortSignal?.removeEventListener('abort', terminate);
       for (const signal of signals) process.off(signal, forward);
       finish();
     };

@@ -1,8 +1,9 @@
 /** Turns the results of a test run into its last lines: what was skipped and why, and how to repeat what failed. */
 
 /**
- * @typedef {{ name: string, state: string, skipReason?: string }} TestResult
- * @typedef {{ file: string, failed: boolean, seconds: number, tests: TestResult[] }} FileResult
+ * @typedef {{ name: string, state: string, skipReason?: string, error?: string }} TestResult
+ * @typedef {{ file: string, failed: boolean, seconds: number, tests: TestResult[], nextTest?: number }} FileResult
+ *   `nextTest` is the index of the first test after a slice.
  */
 
 /** @param {readonly FileResult[]} results @param {string} state */

@@ -21,7 +21,14 @@ export class VitestRuns {
   results = [];
   #options;
 
-  /** @param {{ run: 'short' | 'gate' | 'all', seed: number, isOneOfSeveral?: boolean }} options */
+  /**
+   * @param {object} options
+   * @param {'short' | 'gate' | 'all'} options.run
+   * @param {number} options.seed
+   * @param {boolean} [options.isOneOfSeveral]
+   * @param {{ firstTest: number, untilMs: number }} [options.slice] selects a part of the file (test/support/slice.ts)
+   * @param {AbortSignal} [options.signal] stops Vitest
+   */
   constructor(options) {
     this.#options = options;
   }
@@ -40,15 +47,16 @@ export class VitestRuns {
   async #run(config, command, args) {
     const directory = mkdtempSync(join(tmpdir(), 'dcache-results-'));
     const resultsFile = join(directory, 'results.json');
-    const { run, seed, isOneOfSeveral = false } = this.#options;
+    const { run, seed, isOneOfSeveral = false, slice, signal } = this.#options;
     const env = { ...process.env, TEST_COMPILED: '1', TEST_RESULTS: resultsFile, TEST_RUN: run, TEST_SEED: `${seed}` };
     if (isOneOfSeveral) env.VITEST_MAX_WORKERS = '1';
+    env.TEST_SLICE = slice && `${slice.firstTest}:${slice.untilMs}`;
     // Long runs need a line for each file, and the others print only failures.
     const reporter = run === 'short' || isOneOfSeveral ? 'minimal' : 'default';
     const reporters = [`--reporter=${reporter}`, '--reporter=./bin/tooling/results-reporter.mjs'];
     const exitCode = await runAttached(
       installedTool('vitest/vitest.mjs', 'run', '--config', config, '--root', '.', ...reporters, ...args),
-      { env },
+      { env, signal },
     );
     const results = existsSync(resultsFile) ? JSON.parse(readFileSync(resultsFile, 'utf8')) : [];
     rmSync(directory, { recursive: true });

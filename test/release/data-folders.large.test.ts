@@ -6,7 +6,7 @@ import { execFile, spawnSync } from 'node:child_process';
 import { existsSync, renameSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
-import { beforeAll, describe, expect, test } from 'vitest';
+import { beforeEach, describe, expect, test } from 'vitest';
 import { takeDefaultPorts, useDefaultLayout } from '../process/default-ports.js';
 import { needs } from '../support/requirements.js';
 import { dump, entriesOf, type Entry } from './contents.js';
@@ -43,7 +43,7 @@ async function expectContents(scenario: ReleaseScenario, old: Release): Promise<
   if (isAtLeast(old, '0.7.0')) await outputOf(process.execPath, 'documents.mjs', port);
 }
 
-beforeAll(takeDefaultPorts);
+beforeEach(takeDefaultPorts);
 
 describe.each(RELEASES)('of $release', (old) => {
   // Earlier releases write no values to disk in ecc mode.
