@@ -4,7 +4,8 @@
  *
  *     npm test                              the short run, for every change
  *     npm test -- --gate                    what CI runs: the essential long tests too
- *     npm test -- --soak MINUTES            the nemesis and the files that are due, with fresh seeds
+ *     npm test -- --soak MINUTES            new simulator seeds and the files that are due, in a checkout of HEAD
+ *     npm test -- --soak MINUTES --commit C    the same for another commit
  *     npm test -- --seed N                  shifts the seeds, as a soak run does
  *     npm test -- --all [--shard I/N]       every file and seed, or one of N parts of about equal duration
  *     npm test -- --all --record            also updates test/durations.json
@@ -145,10 +146,7 @@ await runMain(async (args) => {
   const startedAt = performance.now();
   requireSupportedNode();
   await ensureDependencies();
-  if (soakMinutes !== undefined) {
-    await runStep('build', build);
-    return soak(soakMinutes);
-  }
+  if (soakMinutes !== undefined) return soak(soakMinutes, options.commit);
   // Without a list, Vitest chooses the files.
   const files = shard.count > 1 ? planShard(shard) : run === 'gate' ? planGate() : undefined;
   if (shard.count > 1) say(`Shard ${shard.index} of ${shard.count}.`);

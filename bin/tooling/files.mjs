@@ -35,9 +35,9 @@ export function fingerprint(paths) {
   return digest.digest('hex');
 }
 
-/** Writes a file atomically. @param {string} path from the project root @param {string} text */
+/** Writes a file atomically. @param {string} path absolute, or from the project root @param {string} text */
 export function replaceFile(path, text) {
-  const absolute = join(ROOT, path);
+  const absolute = resolve(ROOT, path);
   mkdirSync(dirname(absolute), { recursive: true });
   writeFileSync(`${absolute}.new`, text);
   renameSync(`${absolute}.new`, absolute);

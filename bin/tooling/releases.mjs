@@ -9,17 +9,19 @@ import {
   mkdtempSync,
   readFileSync,
   readdirSync,
+  realpathSync,
   renameSync,
   rmSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { join, relative, resolve } from 'node:path';
 import { missingDependency } from './dependencies.mjs';
 import { ROOT } from './files.mjs';
 import { ToolError, runCaptured, say } from './run.mjs';
 
-const CACHE = join(ROOT, 'node_modules/.cache/dcache-releases');
+export const RELEASE_CACHE = 'node_modules/.cache/dcache-releases';
+const CACHE = join(ROOT, RELEASE_CACHE);
 
 const BUILD_TOOLS = ['typescript', 'esbuild', 'uplot'];
 
@@ -76,7 +78,12 @@ function linkPackages(folder) {
     if (missingDependency(packages, installed) !== undefined) return;
     writeFileSync(path, JSON.stringify({ ...lock, packages }));
   }
-  symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'), 'junction');
+  // The link is relative, because a soak run moves releases between its checkout and this clone.
+  symlinkSync(
+    relative(realpathSync(folder), realpathSync(join(ROOT, 'node_modules'))),
+    join(folder, 'node_modules'),
+    'junction',
+  );
 }
 
 /**

@@ -5,6 +5,7 @@ import { ToolError } from './run.mjs';
  * @typedef {object} TestOptions
  * @property {'short' | 'gate' | 'all'} run
  * @property {number | undefined} soakMinutes
+ * @property {string} commit the revision that a soak run checks out
  * @property {number} seed is added to the fixed seeds
  * @property {{ index: number, count: number }} shard of the full run
  * @property {boolean} record whether to update test/durations.json
@@ -19,17 +20,19 @@ const usageError = (/** @type {string} */ message) => new ToolError(message, 2);
 
 /** @param {readonly string[]} args @param {readonly string[]} allSteps @returns {TestOptions} */
 export function parseTestOptions(args, allSteps) {
-  const rest = args.flatMap((arg) => /^(--(?:only|seed|shard|soak))=(.*)$/.exec(arg)?.slice(1) ?? [arg]);
+  const rest = args.flatMap((arg) => /^(--(?:only|seed|shard|soak|commit))=(.*)$/.exec(arg)?.slice(1) ?? [arg]);
   const take = (name, length) => (rest.includes(name) ? rest.splice(rest.indexOf(name), length) : undefined);
   const [gate, all, record] = ['--gate', '--all', '--record'].map((name) => take(name, 1) !== undefined);
-  const [only, seed, shard, soak] = ['--only', '--seed', '--shard', '--soak'].map((name) =>
+  const [only, seed, shard, soak, commit] = ['--only', '--seed', '--shard', '--soak', '--commit'].map((name) =>
     take(name, 2)?.slice(1).join(),
   );
 
   if (gate && all) throw usageError('--gate is a part of --all. Give only one of them.');
   if (soak !== undefined && (gate || all || (only ?? seed) !== undefined || rest.length > 0)) {
-    throw usageError('--soak chooses its own tests and seeds, and takes no other argument.');
+    throw usageError('--soak chooses its own tests and seeds, and takes no other argument than --commit.');
   }
+  if (commit !== undefined && soak === undefined) throw usageError('--commit needs --soak.');
+  if (commit === '') throw usageError('--commit takes a revision, such as a hash or a tag.');
   if (shard !== undefined && !all) throw usageError('--shard needs --all.');
   if (record && !all) throw usageError('--record needs --all, because other runs shorten some files.');
   if ((gate || shard !== undefined) && rest.length > 0) {
@@ -44,6 +47,7 @@ export function parseTestOptions(args, allSteps) {
   return {
     run: all ? 'all' : gate ? 'gate' : 'short',
     soakMinutes: soak === undefined ? undefined : parseMinutes(soak),
+    commit: commit ?? 'HEAD',
     seed: parseSeed(seed ?? '0'),
     shard: parseShard(shard ?? '1/1'),
     record,

@@ -19,11 +19,19 @@ export const allFiles = () => filesUnder('test', (path) => path.endsWith('.test.
 export const isListed = (names, file) =>
   names.some((name) => (name.endsWith('/') ? file.startsWith(`test/${name}`) : file === `test/${name}.test.ts`));
 
-/** @param {string} file */
-export const isLong = (file) => isListed(LONG, file) && !isListed(SHORT, file);
+/** A soak run asks about every file before each job. @param {(file: string) => boolean} predicate */
+function memoized(predicate) {
+  /** @type {Map<string, boolean>} */
+  const answers = new Map();
+  return (/** @type {string} */ file) => {
+    if (!answers.has(file)) answers.set(file, predicate(file));
+    return answers.get(file) === true;
+  };
+}
 
-/** @param {string} file */
-export const isExclusive = (file) => isListed(EXCLUSIVE, file);
+export const isLong = memoized((file) => isListed(LONG, file) && !isListed(SHORT, file));
+
+export const isExclusive = memoized((file) => isListed(EXCLUSIVE, file));
 
 /** @param {string} file */
 export const isReleaseTest = (file) => file.startsWith('test/release/');

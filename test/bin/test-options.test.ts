@@ -7,7 +7,8 @@ const parse = (line: string): unknown => parseTestOptions(line.split(' ').filter
 test.each([
   ['', { run: 'short', steps: ['lint', 'tests'], vitestArgs: [] }],
   ['--gate', { run: 'gate', seed: 0, soakMinutes: undefined, steps: STEPS }],
-  ['--soak 15', { soakMinutes: 15 }],
+  ['--soak 15', { soakMinutes: 15, commit: 'HEAD' }],
+  ['--soak 15 --commit v1.0.0', { soakMinutes: 15, commit: 'v1.0.0' }],
   ['--only tests --seed=77 test/fuzz', { seed: 77, vitestArgs: ['test/fuzz'] }],
   ['--all --record', { run: 'all', record: true, shard: { index: 1, count: 1 }, steps: STEPS }],
   ['--all --shard=2/6', { shard: { index: 2, count: 6 }, vitestArgs: [] }],
@@ -21,6 +22,8 @@ test.each([
   ['--soak', 'number of minutes'],
   ['--soak 0', 'number of minutes'],
   ['--soak 15m', 'number of minutes'],
+  ['--commit HEAD', 'needs --soak'],
+  ['--soak 15 --commit', 'takes a revision'],
   ['--soak 15 --gate', 'no other argument'],
   ['--soak 15 test/fuzz', 'no other argument'],
   ['--seed -1', 'from 0 to'],
