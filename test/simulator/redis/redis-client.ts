@@ -22,7 +22,11 @@ export type Outcome = 'done' | 'not-done' | 'unknown';
 /** An error about the command itself, such as WRONGTYPE, counts as done. */
 export function outcomeOf(reply: string): Outcome {
   if (reply.startsWith('-ERR outcome unknown')) return 'unknown';
-  return /^-(TRYAGAIN|CLUSTERDOWN|LOADING|OOM|NOREPLICAS|ERR group \d+ has lost) /.test(reply) ? 'not-done' : 'done';
+  return /^-(TRYAGAIN|CLUSTERDOWN|LOADING|OOM|NOREPLICAS|ERR group \d+ has lost|ERR \S+ cannot write to its disk) /.test(
+    reply,
+  )
+    ? 'not-done'
+    : 'done';
 }
 
 export interface RedisClientOptions {

@@ -75,6 +75,10 @@ class SimSocket extends Duplex {
     onDestroyed(error);
   }
 
+  resetAndDestroy(): this {
+    return this.destroy();
+  }
+
   /** Fails the connection as the kernel does. */
   reset(code: string): void {
     this.own.thread.post(() => this.destroy(new Error(code)));
