@@ -2,13 +2,12 @@
  * Reads a value and changes its TTL in two steps, for an issuer that is not the key's primary
  * (docs/internals/exactly-once.md, I152). As one write, its completion record would carry the value to every replica.
  */
+import { THRESHOLDS } from '../base/thresholds.js';
 import type { KvRequest } from '../core/store/requests.js';
 import type { Ask, KvAnswer } from './ask.js';
 
 type Renewal = Extract<KvRequest, { readonly type: 'expire' }>;
 
-/** Below this size, a second request costs more than the copies of the value. */
-const MIN_SPLIT_BYTES = 1000;
 /** The weight of the latest value in the average size. */
 const LATEST_WEIGHT = 1 / 4;
 
@@ -21,7 +20,7 @@ export class Renewals {
   private averageBytes = 0;
 
   get shouldSplit(): boolean {
-    return this.averageBytes >= MIN_SPLIT_BYTES;
+    return this.averageBytes >= THRESHOLDS.splitRenewalBytes;
   }
 
   /** Records the size of a value that was renewed. */

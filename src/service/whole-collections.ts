@@ -4,6 +4,7 @@
  */
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
+import { THRESHOLDS } from '../base/thresholds.js';
 import type { Collection } from '../core/store/collection.js';
 import { type Field, fieldBytes } from '../core/store/collections/fields.js';
 import { decodePage } from '../core/store/collections/hash-answers.js';
@@ -12,8 +13,6 @@ import type { KvReply } from '../core/store/replies.js';
 import type { GetRequest } from '../core/store/requests.js';
 
 const CHUNK_BYTES = LIMITS.maxTransactionBytes / 4;
-/** The maximum number of fields per chunk. Each may be in a different bucket. */
-const CHUNK_FIELDS = 600;
 const MAX_ATTEMPTS = 3;
 
 /** The name of a collection that is being assembled ends in this mark and 18 more bytes. */
@@ -49,7 +48,10 @@ export function* pacedChunksOf(
       yield;
       continue;
     }
-    if (chunk.length === CHUNK_FIELDS || (bytes > 0 && bytes + fieldBytes(field) > Math.min(maxBytes, CHUNK_BYTES))) {
+    if (
+      chunk.length === THRESHOLDS.chunkFields ||
+      (bytes > 0 && bytes + fieldBytes(field) > Math.min(maxBytes, CHUNK_BYTES))
+    ) {
       yield chunk;
       [chunk, bytes] = [[], 0];
     }

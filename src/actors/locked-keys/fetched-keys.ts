@@ -9,6 +9,7 @@ import { DcacheError } from '../../base/errors.js';
 import { LargeMap } from '../../base/large-map.js';
 import { LIMITS } from '../../base/limits.js';
 import { Prng } from '../../base/prng.js';
+import { THRESHOLDS } from '../../base/thresholds.js';
 import type { Collection } from '../../core/store/collection.js';
 import { PAGE_FIELD, pageTagOf } from '../../core/store/collections/bucket-tables.js';
 import { type Field, FieldCursor, fieldsIn } from '../../core/store/collections/fields.js';
@@ -30,8 +31,6 @@ const MISSING_KEY: ReadReply = {
   expiresAtMs: null,
 };
 const NOT_FETCHED = rejected('OVERLOADED', 'the value has not been fetched yet');
-/** A collection of this size is fetched whole at its first miss. The size doubles with each further round trip. */
-const EAGER_FETCH_BYTES = 4 * 1024;
 const MAX_FULL_FETCH_BYTES = LIMITS.maxTransactionBytes;
 /** A range of a larger collection takes three round trips and runs for each branch, so a long one counts as too large. */
 const MAX_ROUND_TRIPS = 128;
@@ -99,7 +98,7 @@ export class FetchedKey {
     const reads = [...(missedReads?.values() ?? [])];
     if (this.roundTrips === MAX_ROUND_TRIPS) throw tooLarge('read');
     if (of !== undefined && missedFields !== undefined && !reads.some(isFullRead)) {
-      const isSmall = valueBytes <= Math.min(MAX_FULL_FETCH_BYTES, EAGER_FETCH_BYTES * 2 ** this.roundTrips++);
+      const isSmall = valueBytes <= Math.min(MAX_FULL_FETCH_BYTES, THRESHOLDS.eagerFetchBytes * 2 ** this.roundTrips++);
       const names = Array.from(missedFields, ([, name]) => name);
       if (programs > 1 && !isSmall) names.push(...this.pagesNear(missedFields, programs).map(fromLatin1));
       reads.push(isSmall ? fullRead(key, of) : { type: 'get', key, hash: { type: 'fields', names, of } });

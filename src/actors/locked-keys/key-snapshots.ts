@@ -7,6 +7,7 @@ import type { ByteWriter } from '../../base/byte-writer.js';
 import { ByteSlab, EMPTY_BYTES, fromLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import { THRESHOLDS } from '../../base/thresholds.js';
 import { unlessUndecodable } from '../../core/compression/undecodable-value.js';
 import { type Collection, collectionNumber, collectionOf } from '../../core/store/collection.js';
 import { STATE_FIELD } from '../../core/store/collections/bucket-tables.js';
@@ -35,8 +36,6 @@ export interface KeySnapshot {
   readonly isWhole: boolean;
 }
 
-/** The largest collection that is sent whole, and the largest page that is sent unasked. */
-const SMALL_BYTES = 2 * 1024;
 /** A page has at least half of `NEARBY_ELEMENTS` such elements. */
 const SMALL_ELEMENT_BYTES = 14;
 const NEARBY_ELEMENTS = 32;
@@ -77,7 +76,8 @@ export function snapshotOf(
   const { version, expiresAtMs, valueBytes, of, as, fieldCount = 0, reader } = found;
   const read = fullRead(key, of, as);
   const isCopied = (found.ttlMs ?? Infinity) < horizonMs && valueBytes <= LIMITS.largeValueBytes;
-  const isSmall = isCopied || valueBytes <= (of === undefined ? maxBytes : Math.min(maxBytes, SMALL_BYTES));
+  const isSmall =
+    isCopied || valueBytes <= (of === undefined ? maxBytes : Math.min(maxBytes, THRESHOLDS.snapshotCollectionBytes));
   const isLocal = isSmall && decisions.recordsNeeded(read).length === 0 && !decisions.refersToLostData(read);
   const fullValue = isLocal ? decisions.read(read, nowMs) : undefined;
   const value = fullValue?.type === 'get' ? fullValue.value : null;
@@ -110,7 +110,7 @@ function endPagesOf(reader: FieldReader, of: Collection | undefined, valueBytes:
   const get = (text: string): Uint8Array | undefined => {
     const name = fromLatin1(text);
     const value = reader.field(name) ?? undefined;
-    if (value !== undefined && value.length <= SMALL_BYTES) fields.push({ name, value });
+    if (value !== undefined && value.length <= THRESHOLDS.snapshotCollectionBytes) fields.push({ name, value });
     return value;
   };
   get(STATE_FIELD);

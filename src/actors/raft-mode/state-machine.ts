@@ -7,6 +7,7 @@
  */
 import { assert } from '../../base/assert.js';
 import { ENTRY_KIND } from '../../base/entry-kind.js';
+import { THRESHOLDS } from '../../base/thresholds.js';
 import {
   applyDictionaryCommand,
   NO_DICTIONARIES,
@@ -32,9 +33,6 @@ interface PendingEntry {
   /** Set if it has done a time slice of work for a staged batch, of which a lagging replica gets many at once. */
   needsPause?: boolean;
 }
-
-/** The deletes per time slice. They take a few milliseconds, including the cleaning that they cause. */
-const DELETES_PER_ITERATION = 256;
 
 export class StateMachine {
   readonly store: KvStore;
@@ -73,7 +71,7 @@ export class StateMachine {
    */
   work(entry: Entry): boolean {
     const pending = this.begin(entry);
-    if (pending.needsPause !== true) return pending.deletes?.execute(this.store, DELETES_PER_ITERATION) === true;
+    if (pending.needsPause !== true) return pending.deletes?.execute(this.store, THRESHOLDS.deletesPerSlice) === true;
     pending.needsPause = false;
     return true;
   }

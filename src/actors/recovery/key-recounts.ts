@@ -4,13 +4,12 @@
  */
 import type { JobHandle, JobProgress, JobState } from '../../base/scheduling/jobs.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
+import { THRESHOLDS } from '../../base/thresholds.js';
 import { type Group, kOf } from '../../core/cluster/map/cluster-map.js';
 import type { PrimaryPartition } from '../../core/replication/replica.js';
 import { progressAt } from '../../core/store/index/hash-index.js';
 import { KeyRecount } from '../../core/store/key-recount.js';
 import type { SegmentStore } from '../../core/store/segments/segment-store.js';
-
-const RECORDS_PER_STEP = 256;
 
 export interface KeyRecountsDeps {
   readonly scheduler: Scheduler;
@@ -72,7 +71,7 @@ export class KeyRecounts {
     const recount = this.running.get(store) ?? new KeyRecount(store);
     this.running.set(store, recount);
     const { nextTag } = recount;
-    const result = recount.step(RECORDS_PER_STEP);
+    const result = recount.step(THRESHOLDS.recountedRecords);
     this.progress = progressAt(recount.nextTag);
     if (result === 'unfinished') return recount.nextTag !== nextTag;
     this.running.delete(store);

@@ -25,6 +25,7 @@ import { errorFields, type Logger } from '../../base/log.js';
 import type { Paced } from '../../base/paced.js';
 import { AsyncJob, SEGMENTS_PER_STEP } from '../../base/scheduling/jobs.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
+import { THRESHOLDS } from '../../base/thresholds.js';
 import type { Group } from '../../core/cluster/map/cluster-map.js';
 import type { PrimaryPartition, Replica } from '../../core/replication/replica.js';
 import type { SegmentTable } from '../../core/store/segments/segment-table.js';
@@ -48,8 +49,6 @@ const ROUNDS = 3;
 const ROUND_MS = 1_000;
 /** The maximum number of doubtful segments. Further ones become doubtful when they are requested again. */
 const MAX_FAILED_SEGMENTS = 1_024;
-/** The segments discarded per entry. Finding their records scans the entire index. */
-const SEGMENTS_PER_ENTRY = 256;
 
 interface RebuildFailure {
   readonly position: number;
@@ -147,7 +146,7 @@ export class LossSweep {
         found.rounds.set(segment, rounds);
         if (rounds < ROUNDS) continue;
         if (!isDeclared) found.isDamaged = true;
-        else if (found.lost.length < SEGMENTS_PER_ENTRY) found.lost.push(segment);
+        else if (found.lost.length < THRESHOLDS.lostSegmentsPerEntry) found.lost.push(segment);
       }
       // The result belongs to an earlier epoch.
       if (this.group?.epoch !== group.epoch) return;

@@ -2,11 +2,11 @@
  * Accounts for the decoded records of one group, and keeps the recent ones for a second or two. That serves hot keys,
  * the upper pages of collections, and the later phases of a transaction without another round trip.
  */
+import { THRESHOLDS } from '../../base/thresholds.js';
 import type { NodeMemory } from '../../core/replication/memory/node-memory.js';
 import type { DecodedRecord } from '../../core/store/segments/decoded-record.js';
 
 const GENERATION_MS = 1_000;
-const GENERATION_BYTES = 256 * 1024;
 /** Under a small memory limit, a generation has this share of the node's slack. */
 const SLACK_SHARE = 1 / 64;
 
@@ -31,7 +31,9 @@ export class RecordCache {
 
   add(record: DecodedRecord): void {
     const { isLimited, slackBytes } = this.memory;
-    const maxBytes = isLimited ? Math.min(GENERATION_BYTES, slackBytes * SLACK_SHARE) : GENERATION_BYTES;
+    const maxBytes = isLimited
+      ? Math.min(THRESHOLDS.recordCacheBytes, slackBytes * SLACK_SHARE)
+      : THRESHOLDS.recordCacheBytes;
     if (record.heldBytes > maxBytes / 4) return;
     if (this.youngBytes + record.heldBytes > maxBytes) this.rotate();
     this.retain(record);

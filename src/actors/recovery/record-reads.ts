@@ -9,6 +9,7 @@
 import { errorFields, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
+import { THRESHOLDS } from '../../base/thresholds.js';
 import type { NodeMemory } from '../../core/replication/memory/node-memory.js';
 import type { Replica } from '../../core/replication/replica.js';
 import { DECODED_OBJECT_BYTES, type DecodedRecord, type RecordPart } from '../../core/store/segments/decoded-record.js';
@@ -21,14 +22,10 @@ import type { RecordHold } from './ports.js';
 import type { RangeOutcome, RangeReads } from './range-reads.js';
 import type { RecordCache } from './record-cache.js';
 
-/** The bytes in flight for one fetch and for all, which bound the backlog of the links and the work per iteration. */
-const FETCH_WINDOW_BYTES = 512 * 1024;
+/** The bytes in flight for all fetches, which bound the backlog of the links and the work per iteration. */
 const WINDOW_BYTES = 2 * 1024 * 1024;
 /** Without free memory, only the oldest fetch decodes more than this. */
 const SMALL_FETCH_BYTES = 32 * 1024;
-/** One rebuild costs about as much CPU time as this many separate range reads, or as this many batched ones. */
-const READS_PER_REBUILD = 16;
-const RECORDS_PER_REBUILD = 128;
 /** Under uniform traffic all segments become due together, so background rebuilds are this many range reads apart. */
 const READS_BETWEEN_REBUILDS = 64;
 /** The segments that a hold may have rebuilt for reading ahead. */
@@ -160,7 +157,7 @@ export class RecordReads {
     const { held, locations } = fetch;
     const table = this.deps.replica.state(held.position)?.store.table;
     // A record that needs no other shard completes immediately, and must count too.
-    const maxBytes = fetch.startedBytes - fetch.inFlightBytes + FETCH_WINDOW_BYTES;
+    const maxBytes = fetch.startedBytes - fetch.inFlightBytes + THRESHOLDS.fetchWindowBytes;
     while (fetch.next < locations.length && !held.isReleased) {
       if (fetch.startedBytes >= maxBytes && fetch.inFlightBytes === 0) this.resumeLater();
       if (fetch.startedBytes >= maxBytes || this.inFlightBytes >= WINDOW_BYTES) return false;
@@ -212,7 +209,7 @@ export class RecordReads {
       fetch.inFlightBytes += decoding.costBytes;
     }
     if (started.length === 0) return;
-    const isDense = started.length >= RECORDS_PER_REBUILD && 2 * bytes >= segment.length;
+    const isDense = started.length >= THRESHOLDS.recordsPerRebuild && 2 * bytes >= segment.length;
     const canRead = this.deps.ranges.canRead(position, segment);
     if (!canRead) held.rebuilds++;
     if (isDense || !canRead || segment.isRaw) return this.copyFromSegment(position, segment, started);
@@ -303,7 +300,11 @@ export class RecordReads {
   private maybePromote(position: number, { number, sizeBytes }: Segment, use: SegmentUse): void {
     const { segments, logger } = this.deps;
     use.reads++;
-    if (++this.readsSincePromotion < READS_BETWEEN_REBUILDS || use.reads < READS_PER_REBUILD || this.isPromoting)
+    if (
+      ++this.readsSincePromotion < READS_BETWEEN_REBUILDS ||
+      use.reads < THRESHOLDS.readsPerRebuild ||
+      this.isPromoting
+    )
       return;
     use.reads = this.readsSincePromotion = 0;
     if (!segments.canCache(sizeBytes)) return;

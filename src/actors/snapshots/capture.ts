@@ -8,6 +8,7 @@ import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { AsyncJob } from '../../base/scheduling/jobs.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
+import { THRESHOLDS } from '../../base/thresholds.js';
 import { EMPTY_REGISTRY, type Registry, writeRegistry } from '../../core/cluster/membership/registry.js';
 import type { NumberedDictionary, ValueCompressor } from '../../core/compression/value-compressor.js';
 import type { SegmentStore } from '../../core/store/segments/segment-store.js';
@@ -57,7 +58,6 @@ const DONE: CaptureReply = { cut: undefined, segments: EMPTY_BYTES };
 const GATE_PAUSES = 5;
 /** A collector that waits for staged batches asks again within this time. */
 const DEFER_BATCHES_MS = 2_000;
-const BATCH_BYTES = 480 * 1024;
 /** It is a multiple of the alignment of segments within a batch. */
 const HEADROOM_BYTES = 8;
 const MAX_CONCURRENT_REBUILDS = 4;
@@ -263,7 +263,11 @@ class NodeCapture {
     const rebuilds = segments.missing(MAX_CONCURRENT_REBUILDS).flatMap((cut) => this.rebuild(cut) ?? []);
     await Promise.all(rebuilds);
     batch.clear();
-    segments.moveTo(batch.skip(HEADROOM_BYTES), BATCH_BYTES * (rebuilds.length > 0 ? 2 : 1), this.conversions);
+    segments.moveTo(
+      batch.skip(HEADROOM_BYTES),
+      THRESHOLDS.backupBatchBytes * (rebuilds.length > 0 ? 2 : 1),
+      this.conversions,
+    );
     const bytes = batch.written().subarray(HEADROOM_BYTES);
     if (bytes.length === 0 && segments.missing(1).length > 0) throw interrupted('a segment can no longer be rebuilt');
     return bytes;

@@ -9,6 +9,7 @@ import { fromLatin1 } from '../../base/bytes.js';
 import { groupsOf } from '../../base/groups.js';
 import type { LargeMap } from '../../base/large-map.js';
 import { LIMITS } from '../../base/limits.js';
+import { THRESHOLDS } from '../../base/thresholds.js';
 import { pageTagOf } from '../../core/store/collections/bucket-tables.js';
 import { encodeFields, type Field, fieldsIn } from '../../core/store/collections/fields.js';
 import { encodeAny } from '../../core/store/collections/hash-answers.js';
@@ -17,7 +18,6 @@ import { describeRead, FetchedKey, pagesAround } from '../locked-keys/fetched-ke
 import { fullRead } from '../locked-keys/key-snapshots.js';
 
 const PART_BYTES = LIMITS.valuePieceBytes;
-const FIELDS_PER_PAGE = 2_000;
 const MAX_NAMES = 256;
 const MAX_READ_AHEAD = 16_384;
 const READ_AHEAD_FACTOR = 4;
@@ -153,7 +153,7 @@ export class StagedKey extends FetchedKey {
     const { key } = this;
     const { of, as } = this.snapshot;
     if (of === undefined) return { type: 'get', key, as, range: { first: from, last: from + PART_BYTES - 1 } };
-    return { type: 'get', key, hash: { type: 'page', from, limit: FIELDS_PER_PAGE, of } };
+    return { type: 'get', key, hash: { type: 'page', from, limit: THRESHOLDS.fieldsPerPage, of } };
   }
 
   /** A command such as BITCOUNT reads a long string in ranges of one length. */

@@ -10,6 +10,7 @@ import { LargeMap } from '../../base/large-map.js';
 import { LIMITS } from '../../base/limits.js';
 import { forEachPaced } from '../../base/paced.js';
 import { inSlices } from '../../base/scheduling/slices.js';
+import { THRESHOLDS } from '../../base/thresholds.js';
 import type { Collection } from '../../core/store/collection.js';
 import type { ReadKey } from '../../core/store/overlay/overlay-key.js';
 import type { GetReply } from '../../core/store/replies.js';
@@ -19,9 +20,6 @@ import type { KeySnapshot } from '../locked-keys/key-snapshots.js';
 import { Conflict, type KeySource, type ReadReceiver, type StagedRead } from './key-source.js';
 import { StagedKey } from './staged-key.js';
 
-/** A larger local value is copied in parts, like a remote one. */
-const MAX_IN_PLACE_BYTES = 4 * LIMITS.largeValueBytes;
-const ITEMS_PER_FETCH = 1_024;
 /** A round trip costs about as much as this many bytes in it. */
 const ROUND_TRIP_BYTES = 64 * 1024;
 
@@ -101,7 +99,12 @@ export class StagedKeys extends GuessedKeys<StagedKey> implements ReadReceiver {
         forEachPaced(incomplete, (known) => this.plan(known, costBytes)),
         this.source,
       );
-      for (const reads of groupsOf(readsFor(keysToFetch, incomplete), ITEMS_PER_FETCH, ITEMS_PER_FETCH, itemsOf))
+      for (const reads of groupsOf(
+        readsFor(keysToFetch, incomplete),
+        THRESHOLDS.itemsPerFetch,
+        THRESHOLDS.itemsPerFetch,
+        itemsOf,
+      ))
         await this.source.fetch(reads, this);
     }
     this.hasGuessed = false;
@@ -132,7 +135,7 @@ export class StagedKeys extends GuessedKeys<StagedKey> implements ReadReceiver {
 
   private tryInPlace({ snapshot, isWhole }: StagedKey, request: GetRequest): GetReply | undefined {
     const readsAll = isFullRead(request) || request.hash?.type === 'any';
-    if (readsAll && (isWhole || snapshot.valueBytes > MAX_IN_PLACE_BYTES)) return undefined;
+    if (readsAll && (isWhole || snapshot.valueBytes > THRESHOLDS.inPlaceBytes)) return undefined;
     const reply = this.source.tryRead(request);
     return reply?.type === 'get' && reply.version === snapshot.version ? reply : undefined;
   }
@@ -152,7 +155,7 @@ export class StagedKeys extends GuessedKeys<StagedKey> implements ReadReceiver {
   private maybePrefetch(known: StagedKey): boolean {
     const { of, valueBytes } = known.snapshot;
     if (known.isWhole || !this.missedTypes.has(of) || known.fullFetchCostBytes > this.costBytes) return false;
-    const isInPlace = valueBytes <= MAX_IN_PLACE_BYTES && this.source.isLocal(known.key);
+    const isInPlace = valueBytes <= THRESHOLDS.inPlaceBytes && this.source.isLocal(known.key);
     if (isInPlace || !this.tryRequestFullValue(known)) return false;
     this.incomplete.add(known);
     return true;

@@ -6,15 +6,10 @@
 import { appended, NO_ITEMS } from '../../base/short-lists.js';
 import { assert } from '../../base/assert.js';
 import { type BufferPool, withoutRecycling } from '../../base/buffer-pool.js';
+import { THRESHOLDS } from '../../base/thresholds.js';
 import { LOG_ENTRY_BYTES } from './codecs/entry-codec.js';
 import type { LogEntry } from './messages.js';
 import { Backlog } from './resync/backlog.js';
-
-/**
- * The number of dropped slots kept at the front before the array is copied, so that dropping stays cheap however long
- * the log is.
- */
-const MAX_DROPPED = 1024;
 
 /** Writes the entries of one log to the disk. */
 export interface LogJournal {
@@ -186,7 +181,7 @@ export class PartitionLog {
       this.dropped++;
       this.base++;
     }
-    if (this.dropped < MAX_DROPPED || this.dropped * 2 < this.entries.length) return;
+    if (this.dropped < THRESHOLDS.droppedLogSlots || this.dropped * 2 < this.entries.length) return;
     this.entries = this.entries.slice(this.dropped);
     this.ends = this.ends.slice(this.dropped);
     this.costs = this.costs.slice(this.dropped);

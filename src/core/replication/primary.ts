@@ -15,6 +15,7 @@
  */
 import { assert } from '../../base/assert.js';
 import { LIMITS } from '../../base/limits.js';
+import { THRESHOLDS } from '../../base/thresholds.js';
 import { type GroupMember, sameMember, UNDONE_VERSIONS } from '../cluster/map/cluster-map.js';
 import type { Declaration } from '../cluster/map/map-commands.js';
 import { type CompletionTable, writeChange } from '../store/completions/completion-table.js';
@@ -41,8 +42,6 @@ import type { LearnerProgress } from './resync/transfer-stream.js';
 /** I66 e: the first Append of a new group may have to wait for a link between processes that have just started. */
 const FIRST_CONNECTION_MS = 3_000;
 
-/** An entry larger than this accepts no further changes. */
-const FULL_ENTRY_BYTES = 64 * 1024;
 /** The retry delay for a peer whose map is behind. */
 const NOT_YET_PAUSE_MS = 10;
 const NO_PEERS: readonly PeerProgress[] = [];
@@ -222,7 +221,7 @@ export class Primary {
         const isReleasing = released.length + plugged.length > 0;
         if (isReleasing) this.releases.add(this.lastIndex, released, plugged);
         if (recorder.takeSealed() || isReleasing) this.awaitedIndex = this.lastIndex;
-        if (this.isSoleMember || recorder.openBytes >= FULL_ENTRY_BYTES) this.closeEntry();
+        if (this.isSoleMember || recorder.openBytes >= THRESHOLDS.fullEntryBytes) this.closeEntry();
       }
       this.deps.sums.end();
     }

@@ -6,12 +6,11 @@ import { ByteReader } from '../../base/byte-reader.js';
 import type { DcacheError, ErrorCode } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { NO_ITEMS } from '../../base/short-lists.js';
+import { THRESHOLDS } from '../../base/thresholds.js';
 import { readParts } from './codecs/request-codec.js';
 import type { KeyReply, KvReply } from './replies.js';
 import type { BulkSet, KeyRequest, KvRequest, SetRequest } from './requests.js';
 
-/** A primary executes a bulk set in one event-loop iteration. */
-const MAX_BULK_BYTES = 256 * 1024;
 /** A bulk set is admitted as a whole, so it takes at most this share of a node's memory limit. */
 const LIMIT_SHARE = 1 / 1024;
 /** What a set counts for beside its key and value. A primary reserves this much memory for each. */
@@ -28,7 +27,7 @@ const REFUSALS: readonly ErrorCode[] = [
 ];
 
 export function maxBulkBytes(memoryLimitBytes = Infinity): number {
-  return Math.min(MAX_BULK_BYTES, LIMIT_SHARE * memoryLimitBytes);
+  return Math.min(THRESHOLDS.bulkSetBytes, LIMIT_SHARE * memoryLimitBytes);
 }
 
 /** Returns whether a request may be part of a bulk set. Each such value is one record, and is compressed at once. */

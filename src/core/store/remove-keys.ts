@@ -3,6 +3,7 @@
  * Keys written meanwhile ahead of its position are deleted too, and those behind it stay; both were written while the
  * flush was in progress.
  */
+import { THRESHOLDS } from '../../base/thresholds.js';
 import { ALL_DATABASES, databaseOf } from './databases.js';
 import type { IndexWalk } from './index/database-tags.js';
 import { IndexCursor } from './index/hash-index.js';
@@ -22,7 +23,6 @@ export interface RemovedKeys {
 
 /** The index entries examined per key that may be removed, since other databases' keys may lie in between. */
 const VISITS_PER_KEY = 16;
-const READ_AHEAD_BYTES = 256 * 1024;
 
 /**
  * Removes up to `limit` keys with tags from `fromTag` on, from one database or from all.
@@ -87,7 +87,7 @@ function keysFrom(
   return { keys, end: undefined, missing: [] };
 }
 
-/** Returns the unreadable records among the next `limit` index entries, up to READ_AHEAD_BYTES. */
+/** Returns the unreadable records among the next `limit` index entries, up to a threshold of bytes. */
 function unreadableFrom({ partition }: SegmentStore, walk: IndexWalk, cursor: IndexCursor, limit: number): Location[] {
   const missing: Location[] = [];
   let [visits, bytes] = [0, 0];
@@ -95,7 +95,9 @@ function unreadableFrom({ partition }: SegmentStore, walk: IndexWalk, cursor: In
     const { location } = cursor;
     if (partition.isVerified(location)) continue;
     missing.push(location);
-    bytes += partition.table.get(segmentOf(location)).boundOfRecord(offsetOf(location), READ_AHEAD_BYTES);
-  } while (++visits < limit && bytes < READ_AHEAD_BYTES && walk.advance(cursor));
+    bytes += partition.table
+      .get(segmentOf(location))
+      .boundOfRecord(offsetOf(location), THRESHOLDS.removalReadAheadBytes);
+  } while (++visits < limit && bytes < THRESHOLDS.removalReadAheadBytes && walk.advance(cursor));
   return missing;
 }

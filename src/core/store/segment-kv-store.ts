@@ -14,6 +14,7 @@ import { LIMITS } from '../../base/limits.js';
 import { assert } from '../../base/assert.js';
 import { toLatin1 } from '../../base/bytes.js';
 import { Fnv32 } from '../../base/fnv.js';
+import { THRESHOLDS } from '../../base/thresholds.js';
 import type { ValueCompressor } from '../compression/value-compressor.js';
 import { CompletionTable } from './completions/completion-table.js';
 import { applyRewrite } from './compression/rewrite.js';
@@ -58,11 +59,6 @@ export interface SegmentKvStoreOptions {
   readonly pool?: SlabPool;
 }
 
-/**
- * The budget of each `advanceTime` call for expiry, cleaning and reaching a lowered memory limit. It amounts to a pause
- * of about a millisecond.
- */
-const MAINTENANCE_BYTES = 256 * 1024;
 const UNFOUNDED: HashSeed = { low: 0, high: 0 };
 
 export class SegmentKvStore implements KvStore {
@@ -166,7 +162,7 @@ export class SegmentKvStore implements KvStore {
   }
 
   advanceTime(timeMs: number): void {
-    this.protecting(undefined, () => this.segments.tick(timeMs, MAINTENANCE_BYTES));
+    this.protecting(undefined, () => this.segments.tick(timeMs, THRESHOLDS.advanceTimeBytes));
   }
 
   onFounded(clusterId: string): void {

@@ -17,6 +17,7 @@
 import { bytesEqual, EMPTY_BYTES } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Paced } from '../../base/paced.js';
+import { THRESHOLDS } from '../../base/thresholds.js';
 import { varintBytes } from '../../base/varint.js';
 import { PAGE_FIELD, ROOT_FIELD } from '../store/collections/bucket-tables.js';
 import type { Fields } from '../store/keyspace.js';
@@ -53,9 +54,6 @@ const MAX_MERGED_BYTES = 3 * 1024;
 const MAX_REUSED_PAGES = 24;
 /** The pages that are removed between two pauses. */
 const PAGES_PER_PIECE = 1_000;
-const MAX_UNSAVED_PAGES = 4_096;
-/** With write-only fields, the pages that have filled up are released whenever this many bytes have been appended. */
-const RELEASED_BYTES = 32 * 1024;
 
 export class CountedBTree extends TreeReader {
   isRootChanged = false;
@@ -222,7 +220,7 @@ export class CountedBTree extends TreeReader {
 
   /** Call this between two changes. It keeps the final `save` of a very large command short. */
   private maybeSavePages(): void {
-    if (this.changed !== undefined && this.changed.size > MAX_UNSAVED_PAGES) this.savePages();
+    if (this.changed !== undefined && this.changed.size > THRESHOLDS.unsavedPages) this.savePages();
   }
 
   private savePages(): void {
@@ -242,7 +240,7 @@ export class CountedBTree extends TreeReader {
   /** Saves and forgets all pages but those on the paths to the two ends, which further appends and `at(0)` need. */
   private maybeReleasePages(appendedBytes: number): void {
     this.appendedBytes += appendedBytes + 1;
-    if (this.appendedBytes < RELEASED_BYTES || this.isOnePage) return;
+    if (this.appendedBytes < THRESHOLDS.releasedPageBytes || this.isOnePage) return;
     this.appendedBytes = 0;
     const kept: Step[] = [];
     for (const rank of [0, this.count - 1]) kept.push(this.descend(rank, kept));

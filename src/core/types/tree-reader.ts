@@ -6,15 +6,13 @@ import { bytesEqual, EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import type { Paced } from '../../base/paced.js';
 import { PackedStrings } from '../../base/packed-strings.js';
+import { THRESHOLDS } from '../../base/thresholds.js';
 import { PAGE_FIELD, ROOT_FIELD } from '../store/collections/bucket-tables.js';
 import type { BranchMemo, Fields } from '../store/keyspace.js';
 import { decodeBranch, Page } from './page.js';
 import { RankIndex } from './rank-index.js';
 import { type RankRange, readPagesAhead } from './read-ahead.js';
 import { MAX_SEPARATOR_BYTES, type TreeForm, TreeRoot } from './tree-root.js';
-
-/** The bytes that are read between two pauses, which take a few milliseconds. */
-const BYTES_PER_PIECE = 128 * 1024;
 
 /** One step of a descent: a page and the index of the wanted item in it. */
 export interface Step {
@@ -97,7 +95,7 @@ export class TreeReader {
         const count = Math.min(page.length - index, end - rank);
         page.collect(index, index + count, found);
         rank += count;
-        if (rank === end || found.bytes >= BYTES_PER_PIECE) return rank === end;
+        if (rank === end || found.bytes >= THRESHOLDS.treeReadBytes) return rank === end;
         if (above === undefined || next === above.page.length) break;
         page = this.child(above.page, next, 0, keeps);
         index = 0;
@@ -125,7 +123,7 @@ export class TreeReader {
         leaf.collect(skipped, skipped + count, found);
         rank += count;
         skipped = 0;
-        if (rank === end || found.bytes >= BYTES_PER_PIECE) return rank === end;
+        if (rank === end || found.bytes >= THRESHOLDS.treeReadBytes) return rank === end;
       } while (++index < branch.length);
     }
     return true;

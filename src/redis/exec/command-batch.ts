@@ -8,6 +8,7 @@ import { assert } from '../../base/assert.js';
 import { bytesEqual, EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import { THRESHOLDS } from '../../base/thresholds.js';
 import { isRefusal } from '../../core/store/bulk-sets.js';
 import type { Script } from '../../core/store/requests.js';
 import type { Ask } from '../../service/ask.js';
@@ -58,7 +59,6 @@ interface Waiting {
 
 /** The limits of a batch, which amount to a few milliseconds of work for job-queue scripts. */
 const MAX_SCRIPTS = 64;
-const MAX_CALLS = 256;
 const MAX_ARGS = 1_000;
 const MAX_BYTES = LIMITS.maxTransactionBytes / 4;
 /** Each of these counts with the whole value, so a batch of them easily exceeds the limit and is then sent one by one. */
@@ -139,7 +139,7 @@ class CallBatch implements Batch {
   add(waiting: Waiting): boolean {
     const { bytes, words, digest, direct, kind } = waiting.call;
     const { length } = this.all;
-    const isFull = length === MAX_CALLS || this.scripts === MAX_SCRIPTS;
+    const isFull = length === THRESHOLDS.batchCalls || this.scripts === MAX_SCRIPTS;
     if (isFull || (length > 0 && (this.bytes + bytes > MAX_BYTES || this.words + words > MAX_ARGS))) return false;
     this.bytes += bytes;
     this.words += words;

@@ -2,6 +2,7 @@
 import type { Features } from '../../base/features.js';
 import { LIMITS } from '../../base/limits.js';
 import { ITEMS_PER_SLICE } from '../../base/paced.js';
+import { THRESHOLDS } from '../../base/thresholds.js';
 import { isStorableKey } from '../../core/store/request-checks.js';
 import type { Command } from '../definition/command.js';
 import { SMALL_WRITE_BYTES } from '../ordering/ordered-requests.js';
@@ -30,10 +31,6 @@ export interface RouteContext {
     readonly service: { readonly features: Features; areColocated(keys: readonly Uint8Array[]): boolean };
   };
 }
-
-/** The limits of one step, each of which amounts to 20 to 30 ms of work. */
-const MAX_STEP_KEYS = 2_000;
-const MAX_STEP_ELEMENTS = 4_000;
 
 interface UnitSize {
   /** The number of keys or of commands, whichever is larger. */
@@ -83,7 +80,8 @@ export function tierOf(context: RouteContext, command: Command, args: readonly B
 /** Returns the tier at which a command, transaction or script of this size begins. */
 export function firstTier({ node }: RouteContext, { items = 0, elements = 0, bytes = 0 }: Partial<UnitSize>): Tier {
   if (!node.service.features.stagedBatches) return 'unstaged';
-  const isLarge = items > MAX_STEP_KEYS || elements > MAX_STEP_ELEMENTS || bytes > LIMITS.maxTransactionBytes;
+  const isLarge =
+    items > THRESHOLDS.oneStepKeys || elements > THRESHOLDS.oneStepElements || bytes > LIMITS.maxTransactionBytes;
   return isLarge || node.alwaysStages ? 'staged' : 'one-step';
 }
 

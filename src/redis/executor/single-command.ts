@@ -7,6 +7,7 @@ import { MalformedBytes } from '../../base/byte-reader.js';
 import { bytesEqual, fromLatin1, toLatin1 } from '../../base/bytes.js';
 import type { Features } from '../../base/features.js';
 import { LIMITS } from '../../base/limits.js';
+import { THRESHOLDS } from '../../base/thresholds.js';
 import type { Collection } from '../../core/store/collection.js';
 import { ROOT_FIELD } from '../../core/store/collections/bucket-tables.js';
 import type { Field } from '../../core/store/collections/fields.js';
@@ -47,8 +48,6 @@ import { SmallString } from './small-string.js';
 
 /** The limits of a small command. They keep it far below those of a transaction. */
 const MAX_BYTES = 128 * 1024;
-const MAX_ELEMENTS = 1_000;
-const MAX_CHANGES = 256;
 /** The overhead counted for a command and for each of its arguments. */
 const ARG_OVERHEAD_BYTES = 8;
 
@@ -178,7 +177,7 @@ function isOnFields({ command: { group } }: SingleCommand): boolean {
 }
 
 function isOnFieldTtls({ command: { name, usage }, args }: SingleCommand): boolean {
-  return usage.includes('FIELDS numfields') && name !== 'hgetdel' && args.length <= MAX_CHANGES;
+  return usage.includes('FIELDS numfields') && name !== 'hgetdel' && args.length <= THRESHOLDS.singleCommandChanges;
 }
 
 function isPush({ command: { group, flags } }: SingleCommand): boolean {
@@ -190,7 +189,7 @@ const NEEDS_OVERLAY = new Error('the command needs an overlay');
 
 const QUOTA: CommandContext['quota'] = {
   allow(wanted) {
-    if (wanted > MAX_ELEMENTS) throw NEEDS_OVERLAY;
+    if (wanted > THRESHOLDS.singleCommandElements) throw NEEDS_OVERLAY;
     return wanted;
   },
 };
@@ -348,7 +347,7 @@ class SingleKeyContext implements CommandContext, Keyspace, CollectionFields {
   set(name: string, value: Uint8Array | undefined): void {
     if (this.wasEmptied) throw NEEDS_OVERLAY;
     if (name === ROOT_FIELD) this.root = value ?? null;
-    else if ((this.changes ??= new Map()).set(name, value).size > MAX_CHANGES) throw NEEDS_OVERLAY;
+    else if ((this.changes ??= new Map()).set(name, value).size > THRESHOLDS.singleCommandChanges) throw NEEDS_OVERLAY;
     this.hasUnsaved = true;
     this.count(name.length + (value?.length ?? 0));
   }

@@ -11,8 +11,6 @@ import { type KeyRequest, replacement } from '../../core/store/requests.js';
 import { STANDARD_LAYOUT } from '../../core/store/segments/layout.js';
 import type { DocumentKind } from '../../core/store/data-types.js';
 
-const MAX_BYTES = STANDARD_LAYOUT.fragmentAboveBytes;
-
 export class SmallString {
   /** The write that stores the current value, if that has been changed. */
   write: RequestOfType<'set'> | undefined;
@@ -40,14 +38,15 @@ export class SmallString {
     const stored = read({ type: 'inspect', key, isUse: true });
     if (stored.type !== 'inspect' || stored.fieldCount !== undefined || (stored.found && stored.as !== as))
       return undefined;
-    if (stored.valueBytes > MAX_BYTES) return readsOnly ? new SmallString(read, stored, as) : undefined;
+    if (stored.valueBytes > STANDARD_LAYOUT.fragmentAboveBytes)
+      return readsOnly ? new SmallString(read, stored, as) : undefined;
     const reply = read(as === undefined ? { type: 'get', key } : { type: 'get', key, as });
     return reply.type === 'get' ? new SmallString(read, stored, as, reply.value) : undefined;
   }
 
   /** The most bytes that the last request has handled. */
   get costBytes(): number {
-    return this.value === undefined ? MAX_BYTES : this.sizeBytes;
+    return this.value === undefined ? STANDARD_LAYOUT.fragmentAboveBytes : this.sizeBytes;
   }
 
   private get sizeBytes(): number {
@@ -70,7 +69,11 @@ export class SmallString {
         return { type: 'get', value: value && range ? value.subarray(...partOf(value.length, range)) : value, version };
       }
       case 'overwrite':
-        if (as !== undefined || request.value.length === 0 || request.offset + request.value.length > MAX_BYTES)
+        if (
+          as !== undefined ||
+          request.value.length === 0 ||
+          request.offset + request.value.length > STANDARD_LAYOUT.fragmentAboveBytes
+        )
           return undefined;
         this.put(request.key, overwritten(value ?? EMPTY_BYTES, request.offset, request.value));
         return { type: 'overwrite', valueBytes: this.sizeBytes, version };
@@ -88,7 +91,7 @@ export class SmallString {
   private tryRange(request: KeyRequest): KeyAnswer | undefined {
     if (request.type !== 'get' || request.range === undefined) return undefined;
     const [from, end] = partOf(this.stored.valueBytes, request.range);
-    const reply = end - from > MAX_BYTES ? undefined : this.read(request);
+    const reply = end - from > STANDARD_LAYOUT.fragmentAboveBytes ? undefined : this.read(request);
     return reply?.type === 'get' ? reply : undefined;
   }
 

@@ -6,6 +6,7 @@ import { MalformedBytes } from '../../base/byte-reader.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { ITEMS_PER_SLICE } from '../../base/paced.js';
+import { THRESHOLDS } from '../../base/thresholds.js';
 import type { KeyRequest, Script } from '../../core/store/requests.js';
 import type { ScriptReply } from '../../core/store/scripts.js';
 import { type ListRun, runCommands } from '../executor/command-list.js';
@@ -33,9 +34,6 @@ import { type ScriptHost, workSteps } from './redis-library.js';
 const FIELD_BYTES = 576;
 /** The share of the step limit after which a script gives up, so that little work is lost. */
 const STEP_LIMIT_RATIO = 0.5;
-/** These limit the effects, which are applied in one event-loop iteration too. */
-const MAX_WRITTEN_KEYS = 2_048;
-const MAX_WRITTEN_FIELDS = 4_096;
 const MAX_COMMAND_ARGS = 16_384;
 /** A command that handles more costs more than a round trip, so batching it would only make other clients wait. */
 const MAX_BATCHED_FIELDS = 256;
@@ -239,7 +237,8 @@ export class OneStepRun {
       onLargeElements: needsStaging,
       onPause: () => onBytes(0, ITEMS_PER_SLICE),
       onCommandEnd() {
-        if (usage.writtenKeys > MAX_WRITTEN_KEYS || usage.writtenFields > MAX_WRITTEN_FIELDS) needsStaging();
+        if (usage.writtenKeys > THRESHOLDS.scriptWrittenKeys || usage.writtenFields > THRESHOLDS.scriptWrittenFields)
+          needsStaging();
       },
     };
   }

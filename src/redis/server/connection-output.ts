@@ -7,6 +7,7 @@ import type { AwaitedClient } from '../../actors/data/working-memory.js';
 import { LIMITS } from '../../base/limits.js';
 import { clientWork } from '../../base/scheduling/scheduler.js';
 import { appended, NO_ITEMS } from '../../base/short-lists.js';
+import { THRESHOLDS } from '../../base/thresholds.js';
 import type { RedisClient } from '../client/redis-client.js';
 import { ReplyTurns } from '../client/reply-turns.js';
 import { isUnansweredWrite } from '../client/running-writes.js';
@@ -21,8 +22,6 @@ import { ReplySlot } from './reply-slot.js';
 
 /** The number of requests that a client may have in flight before the size of its replies is known. */
 const INITIAL_IN_FLIGHT = 128;
-/** This many bytes of replies are written without waiting for the rest of their batch. */
-const FLUSH_THRESHOLD_BYTES = 16 * 1024;
 
 export interface SharedOutputState {
   readonly output: ReplyBuffer;
@@ -123,7 +122,7 @@ export class ConnectionOutput {
   flushSoon(batch = this.input.batch): void {
     if (this.slots[0]?.reply === undefined || this.isFlushDue) return;
     if (this.connection.inFlight === 0) this.flush();
-    else if (batch.pendingCount === 0 || this.readyBytes >= FLUSH_THRESHOLD_BYTES) this.resumeLater();
+    else if (batch.pendingCount === 0 || this.readyBytes >= THRESHOLDS.flushedReplyBytes) this.resumeLater();
     else if (!this.isFlushScheduled) {
       this.isFlushScheduled = true;
       this.shared.scheduleFlush(this);

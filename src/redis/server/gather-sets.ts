@@ -1,6 +1,7 @@
 /** Finds the consecutive plain sets that a pipeline has delivered, and groups them by partition (I157). */
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import { THRESHOLDS } from '../../base/thresholds.js';
 import { BULK_PART_BYTES, isBulkPart, maxBulkBytes } from '../../core/store/bulk-sets.js';
 import { isStorableKey } from '../../core/store/request-checks.js';
 import type { SetRequest } from '../../core/store/requests.js';
@@ -10,8 +11,6 @@ import type { RedisRequest } from '../resp/request-parser.js';
 import { inDatabase } from '../spec/key-arguments.js';
 import { redirection } from './redirection.js';
 
-/** A run gains nothing unless it has several sets per partition, and a node of the default layout has twelve. */
-const MIN_SETS = 24;
 const MIN_SETS_PER_PARTITION = 2;
 
 /** The sets for one partition, and their positions in the run. */
@@ -57,8 +56,8 @@ export function gatherSets(
 ): GatheredSets {
   const { node, requests } = client;
   let count = 0;
-  while (count < MIN_SETS && looksPlain(command, requestAt(count))) count++;
-  if (count < MIN_SETS) return { count, groups: undefined };
+  while (count < THRESHOLDS.bulkRunSets && looksPlain(command, requestAt(count))) count++;
+  if (count < THRESHOLDS.bulkRunSets) return { count, groups: undefined };
   const maxBytes = maxBulkBytes(node.settings.ownLimitBytes || Infinity);
   const groups = new Map<number, SetGroup>();
   for (count = 0; count < maxCount; count++) {
@@ -75,7 +74,7 @@ export function gatherSets(
       group.positions.push(count);
     }
   }
-  const isWorthwhile = count >= Math.max(MIN_SETS, MIN_SETS_PER_PARTITION * groups.size);
+  const isWorthwhile = count >= Math.max(THRESHOLDS.bulkRunSets, MIN_SETS_PER_PARTITION * groups.size);
   return { count, groups: isWorthwhile ? groups.values() : undefined };
 }
 

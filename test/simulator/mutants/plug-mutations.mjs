@@ -131,9 +131,9 @@ export const PLUG_MUTATIONS = [
     name: 'predecessors-unbounded',
     breaks: 'I156 a: a primary keeps at most 32 predecessors',
     scenario: LAGGING,
-    file: PLUGGER,
-    find: 'const MAX_PREDECESSORS = 32;',
-    put: 'const MAX_PREDECESSORS = Infinity;',
+    file: 'src/base/thresholds.ts',
+    find: 'maxPredecessors: 32,',
+    put: 'maxPredecessors: Infinity,',
   },
   {
     name: 'rollback-keeps-the-successor',

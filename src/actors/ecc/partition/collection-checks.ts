@@ -3,14 +3,12 @@
  * iteration. Most of its work is to verify each bucket against what was sealed and to check that none is lost, so for a
  * large collection that is done in the preceding iterations. Buckets written meanwhile need neither check.
  */
+import { THRESHOLDS } from '../../../base/thresholds.js';
 import type { PrimaryPartition } from '../../../core/replication/replica.js';
 import { ROOT_BUCKET } from '../../../core/store/collections/bucket-tables.js';
 import { RECORD_COLLECTION_HEAD } from '../../../core/store/segments/record.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import type { KeyedRequest } from './decisions.js';
-
-/** The buckets checked per event-loop iteration, which takes a few milliseconds. */
-const BUCKETS_PER_ITERATION = 2_000;
 
 /**
  * The state of a check:
@@ -53,12 +51,12 @@ export class CollectionChecks {
     const hash = hashes.found(key);
     // The tables grow independently, so they are checked side by side. The root bucket precedes the page table.
     const rows = Math.max(hash.buckets, 1 + hash.pageBuckets);
-    if (hash.head === undefined || rows <= BUCKETS_PER_ITERATION) return 'none';
+    if (hash.head === undefined || rows <= THRESHOLDS.checkedBuckets) return 'none';
     const { run } = hash.head;
     const known = this.progress.get(pending);
     const progress = known?.run === run ? known : { run, losses, next: 0, isWhole: true };
     if (progress.next >= rows) return progress.isWhole && progress.losses === losses ? 'whole' : 'sound';
-    const end = Math.min(rows, progress.next + BUCKETS_PER_ITERATION);
+    const end = Math.min(rows, progress.next + THRESHOLDS.checkedBuckets);
     for (; progress.next < end; progress.next++) {
       if (!hash.isReadable(progress.next)) progress.isWhole = false;
       if (!hash.isReadable(ROOT_BUCKET + progress.next)) progress.isWhole = false;

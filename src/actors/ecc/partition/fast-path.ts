@@ -5,6 +5,7 @@
  */
 import type { ByteSlab } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
+import { THRESHOLDS } from '../../../base/thresholds.js';
 import { unlessUndecodable } from '../../../core/compression/undecodable-value.js';
 import type { PrimaryPartition } from '../../../core/replication/replica.js';
 import { NO_COST } from '../../../core/store/collections/collection-store.js';
@@ -34,9 +35,6 @@ import type { SlowPath } from './slow-path.js';
 
 type SetRequest = Extract<KeyWrite, { readonly type: 'set' }>;
 type ChangeRequest = Extract<KeyWrite, { readonly type: 'change-hash' }>;
-
-/** A larger reply takes the slow path, which accounts for its memory. */
-const MAX_BYTES = 64 * 1024;
 
 const NO_REPLIES: readonly KeyReply[] = [];
 
@@ -174,7 +172,7 @@ export class FastPath implements StampedReader {
     for (const name of hash.names) {
       const value = reader.field(name);
       bytes += value?.length ?? 0;
-      if (value === undefined || bytes > MAX_BYTES) return undefined;
+      if (value === undefined || bytes > THRESHOLDS.fastReplyBytes) return undefined;
       values.push(value ?? undefined);
     }
     return { type: 'get', value: encodeValues(values), version };

@@ -8,6 +8,7 @@ import type { Features } from '../../../base/features.js';
 import { errorFields, type Logger } from '../../../base/log.js';
 import { type JobHandle, type JobState, MAX_REMOTE_MS } from '../../../base/scheduling/jobs.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
+import { THRESHOLDS } from '../../../base/thresholds.js';
 import type { PrimaryPartition } from '../../../core/replication/replica.js';
 import {
   PartitionHistory,
@@ -23,14 +24,8 @@ import { COMPACTED_GAP_SHARE, type ReclaimOptions, type NeededSegment } from '..
 import type { SegmentRebuilder } from '../../recovery/ports.js';
 import { PrimaryRecompression } from './primary-recompression.js';
 
-/**
- * The budget of one step of expiry, cleaning or eviction after a lowered memory limit. It takes about a millisecond.
- */
-const STEP_BYTES = 64 * 1024;
 /** How long cleaning waits for a reply from the members that it has asked for memory. */
 const REPLY_TIMEOUT_MS = 50;
-/** The bytes that a step of upkeep moves, which takes about a millisecond. */
-const UPKEEP_BYTES = 256 * 1024;
 /** A partition's allowance of dead bytes is at most what it writes in about this time. */
 const RECENT_MS = 3_000;
 const FOR_MEMBERS: ReclaimOptions = { isLastResort: true, isForMembers: true };
@@ -126,7 +121,7 @@ export class PartitionMaintenance {
     const isRecompressing = this.recompression.step();
     this.stepUpkeep();
     const { store } = this.primary;
-    if (store.hasCleaningDebt) this.deps.change(() => store.catchUp(STEP_BYTES));
+    if (store.hasCleaningDebt) this.deps.change(() => store.catchUp(THRESHOLDS.maintenanceStepBytes));
     return this.stepExpiry() || isRecompressing || store.hasCleaningDebt;
   }
 
@@ -140,7 +135,10 @@ export class PartitionMaintenance {
     const nowMs = this.deps.clock.timeMs();
     if (this.deps.clock.maybeLogTime(nowMs)) this.deps.onChanged();
     if (!store.expirer.isDueAt(store.clockAt(nowMs)) && !store.mustEvict) return false;
-    return this.deps.change(() => store.tick(nowMs, STEP_BYTES, !this.group.defersMaintenance)).index > 0;
+    return (
+      this.deps.change(() => store.tick(nowMs, THRESHOLDS.maintenanceStepBytes, !this.group.defersMaintenance)).index >
+      0
+    );
   }
 
   private stepUpkeep(): void {
@@ -161,11 +159,15 @@ export class PartitionMaintenance {
         cleaner.toleratedDeadBytes = Math.min(store.recentBytes, memory.claimDeadBytes(nowMs));
         return false;
       case 'shrink':
-        return this.deps.change(() => cleaner.stepInOne(UPKEEP_BYTES) || cleaner.vacateOpen(UPKEEP_BYTES)).index > 0;
+        return (
+          this.deps.change(
+            () => cleaner.stepInOne(THRESHOLDS.upkeepStepBytes) || cleaner.vacateOpen(THRESHOLDS.upkeepStepBytes),
+          ).index > 0
+        );
       case 'compact':
         return (
           cleaner.needsCompaction(action.toleratedGaps) &&
-          this.deps.change(() => cleaner.compact(UPKEEP_BYTES)).index > 0
+          this.deps.change(() => cleaner.compact(THRESHOLDS.upkeepStepBytes)).index > 0
         );
       default:
         return assertNever(action, 'upkeep action');

@@ -8,6 +8,7 @@ import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { Metrics } from '../../../base/metrics.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
+import { THRESHOLDS } from '../../../base/thresholds.js';
 import { type Completion, completionBytes } from '../../../core/store/completions/completions.js';
 import { NO_EFFECTS } from '../../../core/store/log/effects.js';
 import { CLOCK_TOLERANCE_MS } from '../../../core/store/log/log-clock.js';
@@ -28,8 +29,7 @@ import type { DerivedKeys } from './derived-keys.js';
 import { type LockMode, type Message, NO_TOKEN, requestWith, type Response, type Token } from './messages.js';
 import { exchange, type PartitionRoutes } from './transaction-deps.js';
 
-/** Beyond these, a program that can be staged gives up, because each of its runs blocks the node. */
-const MAX_UNSTAGED_KEYS = 2_048;
+/** Beyond this, a program that can be staged gives up, because each of its runs blocks the node. */
 const MAX_UNSTAGED_RUNS = 16;
 /** Programs that take longer together run one by one. */
 const MAX_SHARED_RUN_MS = 100;
@@ -227,7 +227,8 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
   /** Locks and reads what the programs have asked for. The home partition is locked first, where contenders queue. */
   private async fetchMisses(programs: number): Promise<void> {
     const { home, keys } = this;
-    if (keys.size > (this.deps.mayEscalate ? MAX_UNSTAGED_KEYS : LIMITS.maxCrossPartitionKeys)) throw tooLarge('read');
+    if (keys.size > (this.deps.mayEscalate ? THRESHOLDS.unstagedKeys : LIMITS.maxCrossPartitionKeys))
+      throw tooLarge('read');
     this.deps.metrics.counter('transactionSteps', { step: 'round' }).add();
     const readsOf = this.byPartition(keys.takeReads(programs));
     if (home.token === NO_TOKEN && this.deps.mode !== 'mark') {

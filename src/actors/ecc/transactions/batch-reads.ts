@@ -7,6 +7,7 @@
 import { assert } from '../../../base/assert.js';
 import { toLatin1 } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
+import { THRESHOLDS } from '../../../base/thresholds.js';
 import type { ReadReply } from '../../../core/store/replies.js';
 import type { GetRequest, KeyRequest } from '../../../core/store/requests.js';
 import type { ScriptedTransaction } from '../../../core/store/scripts.js';
@@ -26,8 +27,6 @@ import { type ParticipantDeps, refuse, reply, respondAfter, PREFETCH_BYTES } fro
 import { onBatchProgress } from './resolver.js';
 
 const PART_BYTES = LIMITS.valuePieceBytes;
-/** A response ends after about this many keys and fields, so that other requests are served in between. */
-const ITEMS_PER_RESPONSE = 1_024;
 /** The most records that are decoded together for one read or step, unless it cannot be divided. */
 export const MAX_DECODED_RECORDS = 256;
 
@@ -95,7 +94,7 @@ export class BatchReads {
     let items = 0;
     if (isDivisible) response.varint(0);
     for (const read of isDivisible ? [] : reads) {
-      const isFull = response.length >= PART_BYTES || items >= ITEMS_PER_RESPONSE;
+      const isFull = response.length >= PART_BYTES || items >= THRESHOLDS.itemsPerResponse;
       if (read !== first && (isFull || decisions.recordsNeeded(read).length > 0)) break;
       items += namesOfRead(read);
       // The owner's clock decides what has expired, and the removal is logged (I2).

@@ -10,6 +10,7 @@ import { asDcacheError, type DcacheError, type ErrorCode } from '../../../base/e
 import { LIMITS } from '../../../base/limits.js';
 import { errorFields } from '../../../base/log.js';
 import { SLOT_COUNT } from '../../../base/slots.js';
+import { THRESHOLDS } from '../../../base/thresholds.js';
 import { completionsOf, FENCED } from '../../../core/store/completions/completions.js';
 import {
   isLongScript,
@@ -37,8 +38,6 @@ import type { Resolver } from './resolver.js';
 import { StagedAttempt } from './staged-attempt.js';
 import type { QueuedProgram } from './transaction-deps.js';
 
-/** The limits of a shared attempt. Its programs may run several times, each time without a pause. */
-const MAX_SHARED_KEYS = 1_024;
 /** An EVAL carries the text of its script, which has 40 KB in BullMQ. */
 const MAX_SHARED_BYTES = LIMITS.maxTransactionBytes;
 /** An attempt that waits longer for a partition releases its other locks. The time doubles with each timeout. */
@@ -385,7 +384,7 @@ function sharingCount(queue: readonly QueuedProgram[]): number {
     if (joinsAny !== true) maxCount = MAX_SHARED_REQUESTS;
     keys += names.length;
     bytes += pending.bytes;
-    if (count >= maxCount || keys > MAX_SHARED_KEYS || bytes > MAX_SHARED_BYTES) break;
+    if (count >= maxCount || keys > THRESHOLDS.sharedAttemptKeys || bytes > MAX_SHARED_BYTES) break;
     if (isLongScript(request) || isStaged(request)) break;
     count++;
   }

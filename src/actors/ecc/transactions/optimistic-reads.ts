@@ -12,6 +12,7 @@ import type { NodeId } from '../../../base/ids.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { Metrics } from '../../../base/metrics.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
+import { THRESHOLDS } from '../../../base/thresholds.js';
 import { CLOCK_TOLERANCE_MS } from '../../../core/store/log/log-clock.js';
 import type { ScriptedTransaction, ScriptEngine } from '../../../core/store/scripts.js';
 import type { PendingRequest } from '../../data/pending-request.js';
@@ -26,7 +27,6 @@ const TIMEOUT_MS = 1_000;
 /** How long a node whose message has failed is left out, so that it delays no programs with other keys. */
 const BACKOFF_MS = 2_000;
 /** Only a single program makes a larger batch. */
-const MAX_BATCH_KEYS = 256;
 const MAX_BATCH_BYTES = 64 * 1024;
 /** A response of this size includes no further values. */
 const MAX_RESPONSE_BYTES = 0.75 * LIMITS.maxTransactionBytes;
@@ -100,7 +100,10 @@ export class OptimisticReads {
   submit(pending: PendingRequest, request: ScriptedTransaction): void {
     const reads = request.requests.map(({ key }) => unread(key));
     const { open } = this;
-    const fits = open && open.keys + reads.length <= MAX_BATCH_KEYS && open.bytes + pending.bytes <= MAX_BATCH_BYTES;
+    const fits =
+      open &&
+      open.keys + reads.length <= THRESHOLDS.optimisticBatchKeys &&
+      open.bytes + pending.bytes <= MAX_BATCH_BYTES;
     const batch = (this.open = fits ? open : { programs: [], keys: 0, bytes: 0 });
     pending.setQueued(true);
     batch.keys += reads.length;
@@ -125,7 +128,7 @@ export class OptimisticReads {
   /** Never rejects. */
   private async complete(batch: Batch): Promise<void> {
     const { scheduler } = this.deps;
-    const queue = batch.keys > MAX_BATCH_KEYS ? this.wide : this.narrow;
+    const queue = batch.keys > THRESHOLDS.optimisticBatchKeys ? this.wide : this.narrow;
     await (queue.enter() ?? new Promise<void>((resolve) => scheduler.nextIteration(resolve)));
     if (!scheduler.work.hasTime()) await this.nextTurn(batch.programs[0]!);
     if (this.open === batch) this.open = undefined;

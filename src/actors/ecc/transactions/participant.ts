@@ -7,6 +7,7 @@ import { ByteWriter } from '../../../base/byte-writer.js';
 import { toLatin1, EMPTY_BYTES } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
+import { THRESHOLDS } from '../../../base/thresholds.js';
 import { writeChange } from '../../../core/store/completions/completion-table.js';
 import { FENCED } from '../../../core/store/completions/completions.js';
 import { type Effects, NO_EFFECTS } from '../../../core/store/log/effects.js';
@@ -35,7 +36,6 @@ import {
 import { effectsOfCommit, encodeRecord, type Intent, planIntent } from './records.js';
 import { onBatchProgress, QUERY_AFTER_MS } from './resolver.js';
 
-const MAX_PREFETCH_BYTES = 256 * 1024;
 const MAX_LOCK_REPLY_BYTES = LIMITS.maxForwardedBytes - 64 * 1024;
 
 export class Participant {
@@ -145,7 +145,7 @@ export class Participant {
         continue;
       }
       const maxBytes =
-        response.length < MAX_PREFETCH_BYTES && message.isBlind !== true ? PREFETCH_BYTES[lockset.mode] : 0;
+        response.length < THRESHOLDS.prefetchBytes && message.isBlind !== true ? PREFETCH_BYTES[lockset.mode] : 0;
       const consumers = watch?.consumersOf(key) ?? 0;
       const snapshot =
         trySnapshotOfString(store, key, maxBytes, consumers) ??

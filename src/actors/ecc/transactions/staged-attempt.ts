@@ -11,6 +11,7 @@ import { LIMITS } from '../../../base/limits.js';
 import { forEachPaced, type Paced } from '../../../base/paced.js';
 import { inSlices } from '../../../base/scheduling/slices.js';
 import { slotOf } from '../../../base/slots.js';
+import { THRESHOLDS } from '../../../base/thresholds.js';
 import { NO_EFFECTS } from '../../../core/store/log/effects.js';
 import type { ReadReply } from '../../../core/store/replies.js';
 import { requestBytes } from '../../../core/store/request-sizes.js';
@@ -30,7 +31,6 @@ import { capacityRefusal, type PartitionDemand, withCompressedPieces } from './b
 import type { BatchReads } from './batch-reads.js';
 import { replyForCoordinator, snapshotForCoordinator, storedForOwner, writeForOwner } from './clock-skew.js';
 
-const READS_PER_MESSAGE = 512;
 const POLL_MS = 50;
 /** The pieces are compressed if their data shrinks by this share. */
 const MIN_SAVED_SHARE = 1 / 4;
@@ -130,7 +130,7 @@ export class StagedAttempt extends Attempt<StagedAttemptDeps> implements KeySour
 
   /** A response answers as many of the first reads as fit (batch-reads.ts). */
   private async fetchFrom(part: Part, all: readonly StagedRead[], receiver: ReadReceiver): Promise<void> {
-    for (let reads of groupsOf(all, READS_PER_MESSAGE, LIMITS.valuePieceBytes, requestBytes)) {
+    for (let reads of groupsOf(all, THRESHOLDS.readsPerMessage, LIMITS.valuePieceBytes, requestBytes)) {
       while (reads.length > 0) {
         const body = await this.requestLocks(part, reads);
         let answered = 0;

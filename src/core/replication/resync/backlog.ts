@@ -11,11 +11,11 @@
 import { ByteReader } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
 import type { NodeId } from '../../../base/ids.js';
+import { THRESHOLDS } from '../../../base/thresholds.js';
 import type { LogEntry, LogPoint } from '../messages.js';
 
 /** Chunks grow with the backlog. One is sent as one Append, which takes a learner a few milliseconds to apply. */
 const MIN_CHUNK_BYTES = 1024;
-const MAX_CHUNK_BYTES = 128 * 1024;
 /** An upper bound on the size of an entry's epoch and length, including what a writer reserves for them. */
 const FRAMING_BYTES = 32;
 
@@ -70,7 +70,10 @@ export class Backlog {
     const neededBytes = FRAMING_BYTES + bytes.length;
     let chunk = this.chunks.at(-1);
     if (chunk === undefined || chunk.writer.length + neededBytes > chunk.writer.capacity) {
-      const usualBytes = Math.min(MAX_CHUNK_BYTES, Math.max(MIN_CHUNK_BYTES, Math.floor(this.heldBytes / 4)));
+      const usualBytes = Math.min(
+        THRESHOLDS.backlogChunkBytes,
+        Math.max(MIN_CHUNK_BYTES, Math.floor(this.heldBytes / 4)),
+      );
       const writer = new ByteWriter(neededBytes > usualBytes / 4 ? neededBytes : usualBytes);
       chunk = { prevIndex: index - 1, prevEpoch, writer, offset: this.writtenBytes, lastIndex: index };
       this.chunks.push(chunk);

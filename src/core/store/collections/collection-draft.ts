@@ -7,6 +7,7 @@
  * only those buckets. It reads any other only if that is available, and otherwise leaves the split or merge for later.
  */
 import { ByteSlab, concatBytes, copyBytes, copyInto, EMPTY_BYTES } from '../../../base/bytes.js';
+import { THRESHOLDS } from '../../../base/thresholds.js';
 import {
   type BucketRules,
   fitsOneRecord,
@@ -59,8 +60,7 @@ export interface BucketSource extends HashCounts, OverflowSource {
 export class BucketMissing extends Error {}
 
 const SLAB = new ByteSlab();
-/** The bytes of fields that one step of a sweep examines, and the overhead counted for each bucket. */
-const SWEEP_STEP_BYTES = 32 * 1024;
+/** The overhead that a sweep counts for each bucket. */
 const SWEEP_BUCKET_BYTES = 64;
 
 export class CollectionDraft implements HashCounts, OverflowSource {
@@ -216,7 +216,7 @@ export class CollectionDraft implements HashCounts, OverflowSource {
     const { nowMs } = this.rules;
     if (sweep === undefined || sweep.dueMs > nowMs) return 0;
     let { position, soonestMs } = sweep;
-    for (let bytes = 0; position < SCAN_END && bytes < SWEEP_STEP_BYTES;) {
+    for (let bytes = 0; position < SCAN_END && bytes < THRESHOLDS.sweepStepBytes;) {
       const { bucket, end } = scanRangeAt(position, this.buckets);
       const isFirst = position === sweep.position;
       const fields = this.ifAvailable(bucket);
@@ -226,7 +226,8 @@ export class CollectionDraft implements HashCounts, OverflowSource {
       // The head is written only together with a bucket.
       if (isFirst || kept !== fields) this.put(bucket, copyBytes(kept));
       soonestMs = Math.min(soonestMs, soonestExpiryIn(kept));
-      bytes += fields.length + SWEEP_BUCKET_BYTES + (this.removedOverflow === undefined ? 0 : SWEEP_STEP_BYTES / 8);
+      bytes +=
+        fields.length + SWEEP_BUCKET_BYTES + (this.removedOverflow === undefined ? 0 : THRESHOLDS.sweepStepBytes / 8);
       position = end;
     }
     this.adaptFieldTable();

@@ -7,6 +7,7 @@ import { assert } from '../../../base/assert.js';
 import { copyBytes } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
+import { THRESHOLDS } from '../../../base/thresholds.js';
 import { looksCompressible } from '../../compression/compressibility.js';
 import { type Collection, collectionNumber, EXPIRING_HASH } from '../collection.js';
 import { mayBeCompressed, minCompressedBucketBytes, type StoredForm } from '../compression/record-compression.js';
@@ -63,9 +64,6 @@ export interface CollectionStoreDeps {
   /** See `BucketRules`. */
   readonly earliestExpiryMs: () => number;
 }
-
-/** A change that writes more than this is compressed afterwards, in steps, so that it does not delay other requests. */
-const MAX_COMPRESSED_CHANGE_BYTES = 256 * 1024;
 
 /** An overflow record leaves this much for its header, so that sixteen of them fill a segment. */
 const RECORD_HEADER_BYTES = 24;
@@ -242,7 +240,7 @@ export class CollectionStore {
   private timingOf(key: Uint8Array, bytes: number): CollectionStore['timing'] {
     const { compression } = this.deps.values;
     if (compression?.isWantedFor(key) !== true) return 'never';
-    return compression.isImmediate && bytes <= MAX_COMPRESSED_CHANGE_BYTES ? 'now' : 'later';
+    return compression.isImmediate && bytes <= THRESHOLDS.compressedChangeBytes ? 'now' : 'later';
   }
 
   /** Returns the form in which the current change stores the value of the record with this tag. */

@@ -1,6 +1,7 @@
 /** This module reads a stored collection in place. */
 import { concatBytes, EMPTY_BYTES } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
+import { THRESHOLDS } from '../../../base/thresholds.js';
 import type { KeyHash } from '../index/key-hash.js';
 import type { FieldReader } from '../replies.js';
 import type { Location } from '../segments/layout.js';
@@ -17,8 +18,6 @@ import type { StoredValue } from './hash-answers.js';
 import { decodeHashHead, type HashHead } from './hash-head.js';
 import { findOverflow, mayMatchName, numbersOf, type Stub, stubsIn } from './overflow.js';
 
-/** The number of verified buckets that are remembered, which covers what a batch of small writes has read before. */
-const MAX_CACHED_BUCKETS = 128;
 const CACHE_CHAINS = 8;
 const NO_CHAINS: readonly (Verified | undefined)[] = Array.from({ length: CACHE_CHAINS }, () => undefined);
 /** The tags of very long names, because a request looks up each of its names many times. */
@@ -171,7 +170,7 @@ export class StoredCollection implements BucketSource, FieldReader {
     for (let known = this.verified?.[slot]; known !== undefined; known = known.next)
       if (known.bucket === bucket) return known.fields;
     const fields = this.records?.read(bucket, true);
-    if (fields !== undefined && this.verifiedCount++ < MAX_CACHED_BUCKETS) {
+    if (fields !== undefined && this.verifiedCount++ < THRESHOLDS.cachedBuckets) {
       const verified = (this.verified ??= NO_CHAINS.slice());
       verified[slot] = { bucket, fields, next: verified[slot] };
     }

@@ -5,6 +5,7 @@ import { copyBytes, EMPTY_BYTES } from '../../../base/bytes.js';
 import { invalid } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { appended, NO_ITEMS } from '../../../base/short-lists.js';
+import { THRESHOLDS } from '../../../base/thresholds.js';
 import { readAnswer, writeAnswer } from '../codecs/answer-codec.js';
 import { type KvReply, rejected, type Rejection, type WriteReply } from '../replies.js';
 import { type KvRequest, mayChange } from '../requests.js';
@@ -26,9 +27,6 @@ export const FENCED: Rejection = rejected(
   'OVERLOADED',
   'the write arrived after its sender had given up on it; nothing was changed, send it again',
 );
-
-/** The record of a larger reply is released at once, because its issuer may not write to that log again soon. */
-const MAX_UNRELEASED_BYTES = 32 * 1024;
 
 /** An issuer keeps no reply with fewer bytes of values. */
 const MIN_KEPT_BYTES = 64;
@@ -55,7 +53,7 @@ function replyBytes(reply: KvReply): number {
 
 export function needsRelease(reply: KvReply): boolean {
   const bytes = replyBytes(reply);
-  return bytes > MAX_UNRELEASED_BYTES && bytes <= LIMITS.maxRecordedReplyBytes;
+  return bytes > THRESHOLDS.unreleasedReplyBytes && bytes <= LIMITS.maxRecordedReplyBytes;
 }
 
 /** Returns false for the replies of writes that are refused or must run again. */
@@ -67,7 +65,7 @@ export function isApplied(reply: KvReply | undefined): reply is KvReply {
 export function encodeReply(reply: KvReply): Uint8Array {
   const bytes = replyBytes(reply);
   if (reply.type === 'rejected' || reply.type === 'pinned' || bytes > LIMITS.maxRecordedReplyBytes) return EMPTY_BYTES;
-  const writer = bytes > MAX_UNRELEASED_BYTES ? new ByteWriter(bytes + 64) : SCRATCH;
+  const writer = bytes > THRESHOLDS.unreleasedReplyBytes ? new ByteWriter(bytes + 64) : SCRATCH;
   writer.clear();
   writeAnswer(writer, reply);
   return writer.written();

@@ -1,13 +1,12 @@
 /** Holds the completion records of one stream. They share a buffer, so that a write leaves no objects to collect. */
 import { ByteReader } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
+import { THRESHOLDS } from '../../../base/thresholds.js';
 import type { WriteId } from './write-ids.js';
 
 const OBJECT_BYTES = 512;
 /** The memory of a large reply's own buffer and map entry. */
 const LARGE_OVERHEAD_BYTES = 320;
-const MAX_INLINE_BYTES = 256;
-const MIN_COMPACTED_BYTES = 1_024;
 
 export class StreamRecords {
   /** The table's tick of the last record. */
@@ -18,7 +17,7 @@ export class StreamRecords {
   private largeBytes = 0;
   /** The highest recorded sequence number. Callers only read it. */
   highest = -1;
-  private compactAtBytes = MIN_COMPACTED_BYTES;
+  private compactAtBytes = THRESHOLDS.compactedCompletionBytes;
 
   /** The estimated memory. */
   get bytes(): number {
@@ -32,8 +31,8 @@ export class StreamRecords {
     else if (records.length > this.compactAtBytes) this.compact(acknowledged);
     if (this.largeBytes > 0) this.dropLargeBelow(acknowledged);
     this.highest = Math.max(this.highest, sequence);
-    records.varint(sequence).varint(count > MAX_INLINE_BYTES ? 0 : count);
-    if (count <= MAX_INLINE_BYTES) return copyShort(source, records, count);
+    records.varint(sequence).varint(count > THRESHOLDS.inlineCompletionBytes ? 0 : count);
+    if (count <= THRESHOLDS.inlineCompletionBytes) return copyShort(source, records, count);
     this.largeBytes += count - (this.large?.get(sequence)?.length ?? 0);
     (this.large ??= new Map()).set(sequence, source.raw(count).slice());
   }
@@ -69,7 +68,7 @@ export class StreamRecords {
       if (sequence < acknowledged) reader.skip(count);
       else copyShort(reader, records.varint(sequence).varint(count), count);
     }
-    this.compactAtBytes = Math.max(MIN_COMPACTED_BYTES, 2 * records.length);
+    this.compactAtBytes = Math.max(THRESHOLDS.compactedCompletionBytes, 2 * records.length);
   }
 }
 

@@ -2,12 +2,9 @@
  * This module queues the records that were written uncompressed, by their index tags, which survive cleaning. A record
  * waits for about a second, so that one which is overwritten or deleted sooner is never compressed.
  */
+import { THRESHOLDS } from '../../../base/thresholds.js';
 
 const DELAY_MS = 1_000;
-/** Once the waiting records have this many bytes they are all due, which bounds the memory that they take. */
-const MAX_WAITING_BYTES = 256 * 1024;
-/** Beyond this, records are left to a pass over the whole store. */
-const MAX_RECORDS = 50_000;
 
 export class DeferredRecords {
   /** Whether there are uncompressed records that are not in the queue. The caller resets it. */
@@ -29,12 +26,12 @@ export class DeferredRecords {
 
   /** Whether records are due, or would be at any time. */
   get isUrgent(): boolean {
-    return this.due.size > 0 || this.waitingBytes >= MAX_WAITING_BYTES;
+    return this.due.size > 0 || this.waitingBytes >= THRESHOLDS.waitingRecordBytes;
   }
 
   add(tag: number, bytes: number): void {
     if (this.waiting.has(tag) || this.due.has(tag)) return;
-    if (this.waiting.size + this.due.size >= MAX_RECORDS) return void (this.isIncomplete = true);
+    if (this.waiting.size + this.due.size >= THRESHOLDS.waitingRecords) return void (this.isIncomplete = true);
     this.waiting.set(tag, bytes);
     this.waitingBytes += bytes;
   }
@@ -43,7 +40,7 @@ export class DeferredRecords {
   advance(nowMs: number, mayWait: boolean): void {
     if (this.waiting.size === 0) return;
     this.waitingSinceMs = Math.min(this.waitingSinceMs, nowMs);
-    if (mayWait && nowMs - this.waitingSinceMs < DELAY_MS && this.waitingBytes < MAX_WAITING_BYTES) return;
+    if (mayWait && nowMs - this.waitingSinceMs < DELAY_MS && this.waitingBytes < THRESHOLDS.waitingRecordBytes) return;
     if (this.due.size === 0) [this.due, this.waiting] = [this.waiting, this.due];
     else for (const [tag, bytes] of this.waiting) this.due.set(tag, bytes);
     this.waiting.clear();

@@ -1,5 +1,6 @@
 /** This module computes the stored forms that records should have now. It changes nothing. */
 import { bytesEqual } from '../../../base/bytes.js';
+import { THRESHOLDS } from '../../../base/thresholds.js';
 import { looksCompressible, MAX_RATIO } from '../../compression/compressibility.js';
 import { unlessUndecodable } from '../../compression/undecodable-value.js';
 import { findHead, KEY_POINTER } from '../collections/bucket-records.js';
@@ -18,8 +19,6 @@ import {
 
 /** The memory of an index entry, which each new page adds. */
 const INDEX_ENTRY_BYTES = 12;
-/** The rewritten records of a key share one new head, up to this many bytes of their values. */
-const MAX_REWRITE_BYTES = 64 * 1024;
 
 /** Returns whether an uncompressed record is worth an attempt. The record need not have been verified. */
 export function isCandidate(record: RecordView, layout: SegmentLayout): boolean {
@@ -134,7 +133,7 @@ export class RewritePlanner {
 
   private push(key: Uint8Array, record: RewrittenRecord): void {
     const last = this.rewrites.at(-1);
-    const hasSpace = this.triedBytes - this.triedAtLastRewrite < MAX_REWRITE_BYTES;
+    const hasSpace = this.triedBytes - this.triedAtLastRewrite < THRESHOLDS.rewriteBytes;
     if (last !== undefined && hasSpace && bytesEqual(last.key, key)) {
       // Records whose tags collide are offered once for each of them.
       if (last.records.every(({ number }) => number !== record.number)) last.records.push(record);

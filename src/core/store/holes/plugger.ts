@@ -2,6 +2,7 @@
  * This module empties segments into the holes of others (docs/internals/holes.md). It chooses the targets, lets the planner
  * fill them, and issues the commands. Only a data holder in ecc mode uses it.
  */
+import { THRESHOLDS } from '../../../base/thresholds.js';
 import { tracksReads } from '../reclaim/eviction-policy.js';
 import type { PartialDeletes } from '../reclaim/expirer.js';
 import type { KeyUse } from '../reclaim/key-use.js';
@@ -23,13 +24,8 @@ const TARGET_SHARE = { min: 1 / 32, max: 1 / 8 } as const;
 const MIN_PLUGGED_SHARE = 1 / 64;
 /** The search ends after this many such targets. */
 const MAX_MISSES = 4;
-/** The bounds on one step: the length of its targets in units of the largest segment, and the records of its source. */
+/** The length of the targets of one step, in units of the largest segment. */
 const MAX_TARGETS = 16;
-const MAX_RECORDS = 8_192;
-/** It bounds what a lagging member is sent after its removal (I156 e). */
-const MAX_PREDECESSORS = 32;
-/** The open segment is merged once it is this full. The rest is for the writes that come before the next check. */
-const RIPE_SHARE = 3 / 4;
 const CHECKS_PER_SEGMENT = 16;
 /** Moving this share of the open segment is cheaper than sending its dead bytes later. */
 const MAX_MOVED_SHARE = 1 / 4;
@@ -84,7 +80,8 @@ export class Plugger {
     const { store, limiter, placement } = this.deps;
     const head = store.table.maybe(placement.headOf('write'));
     const checkBytes = (head?.sizeBytes ?? store.table.nextSegmentBytes) / CHECKS_PER_SEGMENT;
-    if (head === undefined || head.length < RIPE_SHARE * head.sizeBytes || this.planned.has(head)) return checkBytes;
+    if (head === undefined || head.length < THRESHOLDS.ripeShare * head.sizeBytes || this.planned.has(head))
+      return checkBytes;
     if (this.mayPlug && !tracksReads(limiter.policy) && limiter.mayClean) this.merge(head);
     return checkBytes;
   }
@@ -122,7 +119,7 @@ export class Plugger {
     const visited = new Set<Segment>();
     let [budgetBytes, misses] = [MAX_TARGETS * store.table.layout.largestBytes, 0];
     for (let target = first; target !== undefined; target = this.bestTarget(source, minShare, visited)) {
-      if (store.predecessors.size + targets.size >= MAX_PREDECESSORS) break;
+      if (store.predecessors.size + targets.size >= THRESHOLDS.maxPredecessors) break;
       const minBytes = MIN_PLUGGED_SHARE * target.length;
       if (planner.waitingBytes < minBytes) break;
       visited.add(target);
@@ -167,7 +164,7 @@ export class Plugger {
   private bestTarget(source: Segment, minShare: number, visited?: ReadonlySet<Segment>): Segment | undefined {
     const { store, limiter } = this.deps;
     const needsProtected = tracksReads(limiter.policy) && source.isProtected;
-    if (store.predecessors.size >= MAX_PREDECESSORS) return undefined;
+    if (store.predecessors.size >= THRESHOLDS.maxPredecessors) return undefined;
     return store.table.sparsest.best(minShare, (segment) => {
       const { number, length, liveBytes } = segment;
       if (segment === source || visited?.has(segment) === true) return false;
@@ -188,7 +185,7 @@ export class Plugger {
   private liveRecordsOf(source: Segment): readonly SourceRecord[] | undefined {
     const { store } = this.deps;
     const { view } = this;
-    if (source.liveRecordCount > MAX_RECORDS || (source.state === 'sealed' && !store.isIntact(source)))
+    if (source.liveRecordCount > THRESHOLDS.pluggedRecords || (source.state === 'sealed' && !store.isIntact(source)))
       return undefined;
     const records: SourceRecord[] = [];
     let liveBytes = 0;

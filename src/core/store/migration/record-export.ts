@@ -5,6 +5,7 @@
  */
 import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import { slotOf, type SlotRange } from '../../../base/slots.js';
+import { THRESHOLDS } from '../../../base/thresholds.js';
 import { type NumberedRecords, recordsUnder } from '../collections/bucket-records.js';
 import { decodeHashHead } from '../collections/hash-head.js';
 import { FIRST_TAG, IndexCursor } from '../index/hash-index.js';
@@ -29,9 +30,6 @@ import { RunCopy } from './run-copy.js';
 const RECORD_COST_BYTES = 128;
 /** The work for an index entry that is not copied. */
 const VISIT_COST_BYTES = 32;
-const PARTS_PER_DROP = 256;
-/** Changed keys wait for the end of the traversal, which saves sending them twice, unless there are more than this. */
-const MAX_DEFERRED_KEYS = 4_096;
 
 export interface ExportOptions extends RoundSizes {
   /** The slots that each partition of the target receives from this store, in ascending order. */
@@ -114,7 +112,7 @@ export class RecordExport implements RecordObserver {
     this.check();
     this.budget = roundBytes;
     this.dropAbandoned();
-    if (this.isTraversing && this.pending.smallCount > MAX_DEFERRED_KEYS) {
+    if (this.isTraversing && this.pending.smallCount > THRESHOLDS.deferredMigrationKeys) {
       this.budget -= roundBytes / 2;
       this.pending.sendSmall(this.sendChanged);
       this.budget += roundBytes / 2;
@@ -197,7 +195,7 @@ export class RecordExport implements RecordObserver {
   private dropAbandoned(): void {
     for (let copy = this.abandoned.at(-1); copy !== undefined && this.hasBudget; copy = this.abandoned.at(-1)) {
       const batch = this.batches[copy.name.stream];
-      const numbers = copy.sent.take(PARTS_PER_DROP);
+      const numbers = copy.sent.take(THRESHOLDS.partsPerDrop);
       if (numbers === undefined) {
         batch?.expiring(-copy.expiringBytes);
         this.abandoned.pop();

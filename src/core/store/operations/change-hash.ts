@@ -1,5 +1,6 @@
 /** This module implements changes to a hash, such as HSET. */
 import { EMPTY_BYTES, fromLatin1 } from '../../../base/bytes.js';
+import { THRESHOLDS } from '../../../base/thresholds.js';
 import { largeBytesFor, stepsFor } from '../collections/bucket-sizes.js';
 import type { CollectionDraft } from '../collections/collection-draft.js';
 import { type Field, fieldBytes } from '../collections/fields.js';
@@ -102,9 +103,6 @@ export function prepareChange(
 export type ChangedFields = Pick<CollectionDraft, 'fieldCount' | 'get' | 'expiryOf' | 'set' | 'delete'> &
   Partial<Pick<CollectionDraft, 'sweep' | 'sweepStep' | 'batched'>>;
 
-/** Fewer fields seldom share a bucket. */
-const MIN_BATCHED_FIELDS = 32;
-
 /** Returns the number of new fields. */
 function setEach(draft: ChangedFields, fields: readonly Field[], onlyNew: boolean): number {
   let count = 0;
@@ -118,7 +116,7 @@ function setBatched(draft: ChangedFields, fields: readonly Field[], onlyNew: boo
 
 function setAll(draft: ChangedFields, fields: readonly Field[], onlyNew = false): number {
   return (
-    (fields.length < MIN_BATCHED_FIELDS ? undefined : setBatched(draft, fields, onlyNew)) ??
+    (fields.length < THRESHOLDS.batchedFields ? undefined : setBatched(draft, fields, onlyNew)) ??
     setEach(draft, fields, onlyNew)
   );
 }

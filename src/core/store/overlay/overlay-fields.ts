@@ -7,6 +7,7 @@ import { ByteSlab, EMPTY_BYTES, toLatin1 } from '../../../base/bytes.js';
 import { LargeMap } from '../../../base/large-map.js';
 import { LIMITS } from '../../../base/limits.js';
 import { finished, forEachPaced, ITEMS_PER_SLICE, type Paced } from '../../../base/paced.js';
+import { THRESHOLDS } from '../../../base/thresholds.js';
 import type { Collection } from '../collection.js';
 import { eachFieldIn, encodeFields, type Field, fieldBytes, fieldsIn, writeField } from '../collections/fields.js';
 import { encodeAny, encodeNamedFields, decodeNamedFields, decodePage, pageOf } from '../collections/hash-answers.js';
@@ -42,8 +43,6 @@ export interface KnownField {
 }
 
 const SLAB = new ByteSlab();
-/** The bytes that are encoded between two pauses. */
-const PIECE_BYTES = 256 * 1024;
 
 export class OverlayFields implements ChangedFields {
   readonly of: Collection;
@@ -179,7 +178,7 @@ export class OverlayFields implements ChangedFields {
   }
 
   private get isLarge(): boolean {
-    return this.fieldCount + this.known.size > ITEMS_PER_SLICE || this.valueBytes > PIECE_BYTES;
+    return this.fieldCount + this.known.size > ITEMS_PER_SLICE || this.valueBytes > THRESHOLDS.encodedFieldBytes;
   }
 
   /** Returns the current fields. */
@@ -201,7 +200,7 @@ export class OverlayFields implements ChangedFields {
     yield* forEachPaced(fields, (field) => (size += fieldBytes(field)));
     const bytes = new Uint8Array(size);
     for (const field of fields) {
-      for (at = writeField(bytes, at, field); at > pausedAt + PIECE_BYTES; pausedAt = at) yield;
+      for (at = writeField(bytes, at, field); at > pausedAt + THRESHOLDS.encodedFieldBytes; pausedAt = at) yield;
     }
     return (this.encoded = bytes);
   }

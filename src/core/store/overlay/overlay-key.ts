@@ -7,6 +7,7 @@ import { concatBytes, EMPTY_BYTES } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { Paced } from '../../../base/paced.js';
+import { THRESHOLDS } from '../../../base/thresholds.js';
 import type { Collection } from '../collection.js';
 import type { DocumentKind } from '../data-types.js';
 import { nameOf } from '../databases.js';
@@ -31,9 +32,6 @@ import { longestPatchedKey } from '../segments/patches.js';
 import { splicesBetween } from './document-diff.js';
 import { OverlayFields } from './overlay-fields.js';
 import { CHUNK_BYTES, PatchedString } from './patched-string.js';
-
-/** A string of this size costs about as much to fetch as another round trip. */
-const REMOTE_FULL_READ_BYTES = 64 * 1024;
 
 /** Reads the current state of a stored key. */
 export type ReadKey = (request: Extract<KeyRequest, { readonly type: 'get' | 'inspect' }>) => ReadReply;
@@ -261,7 +259,7 @@ export class OverlayKey implements ValueKeys {
 
   /** A string up to this size is read whole, because it is one record or because each read is a round trip. */
   get fullReadBytes(): number {
-    return this.overlay.remote === undefined ? STANDARD_LAYOUT.fragmentAboveBytes : REMOTE_FULL_READ_BYTES;
+    return this.overlay.remote === undefined ? STANDARD_LAYOUT.fragmentAboveBytes : THRESHOLDS.remoteFullReadBytes;
   }
 
   get isPatched(): boolean {
@@ -274,7 +272,7 @@ export class OverlayKey implements ValueKeys {
     if (type === 'append' && !this.isWorthPatching(value)) return undefined;
     const offset = type === 'append' ? this.valueBytes : request.offset;
     const valueBytes = Math.max(this.valueBytes, offset + value.length);
-    if (valueBytes <= (remote === undefined ? CHUNK_BYTES : REMOTE_FULL_READ_BYTES)) return undefined;
+    if (valueBytes <= (remote === undefined ? CHUNK_BYTES : THRESHOLDS.remoteFullReadBytes)) return undefined;
     if (!allowsLargeElements || key.length > longestPatchedKey(STANDARD_LAYOUT)) return undefined;
     if (valueBytes > LIMITS.maxValueBytes && !allowsLongStrings) return undefined;
     checkKey(key);

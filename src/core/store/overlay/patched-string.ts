@@ -1,14 +1,10 @@
 /** This module holds the overwritten parts of a string in an overlay, so that the rest is neither read nor written. */
+import { THRESHOLDS } from '../../../base/thresholds.js';
 import type { KeyRequest } from '../requests.js';
 import { pageBytesAt, pagesBetween } from '../segments/extents.js';
 import { STANDARD_LAYOUT } from '../segments/layout.js';
 
 export const CHUNK_BYTES = 1024;
-/** Adjacent changes are joined into requests of about this size. */
-const MAX_JOINED_BYTES = 256 * 1024;
-/** Each new page is a record. A string that gains more than this many does so in several writes. */
-const MAX_NEW_PAGES = 4_096;
-const PAGES_PER_EXTENSION = 32;
 
 /** A part of the string. The offsets of the changed range count from the start of the string. */
 interface Chunk {
@@ -58,14 +54,14 @@ export class PatchedString {
   }
 
   get hasLargeGrowth(): boolean {
-    return pagesBetween(STANDARD_LAYOUT, this.baseBytes, this.length) > MAX_NEW_PAGES;
+    return pagesBetween(STANDARD_LAYOUT, this.baseBytes, this.length) > THRESHOLDS.newPagesPerWrite;
   }
 
   /** Returns writes that extend the string with zeros before `writes`, so that no step of a batch adds many pages. */
   extensions(key: Uint8Array): KeyRequest[] {
     const writes: KeyRequest[] = [];
     for (let offset = this.baseBytes; this.hasLargeGrowth;) {
-      const stepBytes = PAGES_PER_EXTENSION * pageBytesAt(STANDARD_LAYOUT, offset);
+      const stepBytes = THRESHOLDS.pagesPerExtension * pageBytesAt(STANDARD_LAYOUT, offset);
       offset += stepBytes - (offset % stepBytes);
       if (offset >= this.length) break;
       writes.push({ type: 'overwrite', key, offset, value: new Uint8Array(1) });
@@ -81,7 +77,8 @@ export class PatchedString {
     for (const { from, end } of [...this.chunks.values()].sort((a, b) => b.from - a.from)) {
       const next = ranges.at(-1);
       const joins =
-        next !== undefined && (isSmall || (next.from - end < CHUNK_BYTES && next.end - from <= MAX_JOINED_BYTES));
+        next !== undefined &&
+        (isSmall || (next.from - end < CHUNK_BYTES && next.end - from <= THRESHOLDS.joinedPatchBytes));
       if (joins) next.from = from;
       else ranges.push({ from, end });
     }

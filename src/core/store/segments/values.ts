@@ -4,6 +4,7 @@
  * remove.
  */
 import { assert } from '../../../base/assert.js';
+import { THRESHOLDS } from '../../../base/thresholds.js';
 import { recordsUnder, type VisitContent } from '../collections/bucket-records.js';
 import { decodeHashHead } from '../collections/hash-head.js';
 import { LazyFree } from '../collections/lazy-free.js';
@@ -42,8 +43,6 @@ export const MIN_FRAGMENT_BYTES = 2048;
 /** The most that the length and padding of a value add to the size of an empty record. */
 const MAX_HEADER_GROWTH_BYTES = 8;
 const NO_REFS = new RecordRefs();
-/** A collection with at most this many buckets is deleted in one step, because freeing it lazily would cost more. */
-const MAX_EAGER_DELETE_BUCKETS = 16;
 /**
  * If there is no memory for a lazy-free record, a collection with at most this many buckets is also deleted in one
  * step. Their list fits in one log entry.
@@ -356,7 +355,7 @@ export class Values {
     const { count } = decodeHeadValue(view);
     if (count > MAX_BUCKETS_PER_STEP) return true;
     // Overflow records are found through their buckets, which only lazy freeing has repaired if they are damaged.
-    const isLarge = count > MAX_EAGER_DELETE_BUCKETS || decodeHashHead(view).overflowBytes > 0;
+    const isLarge = count > THRESHOLDS.eagerDeleteBuckets || decodeHashHead(view).overflowBytes > 0;
     return (this.limiter.supportsCollections && isLarge && this.lazyFree.hasSpaceFor(view)) || !this.isWhole(view);
   }
 

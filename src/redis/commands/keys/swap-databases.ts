@@ -5,6 +5,7 @@
 import { EMPTY_BYTES, fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LargeMap } from '../../../base/large-map.js';
+import { THRESHOLDS } from '../../../base/thresholds.js';
 import { keyIn } from '../../../core/store/databases.js';
 import type { Ask } from '../../../service/ask.js';
 import { SWAP_LABEL } from '../../../service/whole-collections.js';
@@ -28,7 +29,6 @@ import { tempKeyInSlot } from '../../requests/temporary-key.js';
 import { isError, OK, type Reply } from '../../resp/replies.js';
 import { moveSilently } from './rename-commands.js';
 
-const NAMES_PER_TRANSACTION = 1_000;
 /** The names are listed first, because a scan would meet the moved keys again. */
 const MAX_NAME_BYTES = 128 * 1024 ** 2;
 const NAME_OVERHEAD_BYTES = 64;
@@ -120,7 +120,7 @@ function swapDatabases(client: RedisClient, args: readonly Buffer[]): Reply | Pr
     let [done, steps] = [0, 0];
     try {
       while (done < names.length) {
-        for await (const count of swapAll(client, ask, names.slice(done, done + NAMES_PER_TRANSACTION).map(swapOf))) {
+        for await (const count of swapAll(client, ask, names.slice(done, done + THRESHOLDS.swappedNames).map(swapOf))) {
           done += count;
           if (++steps === 2) countFallback(client, 'keys');
         }

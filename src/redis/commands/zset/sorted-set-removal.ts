@@ -1,6 +1,7 @@
 /** Removes sorted-set ranges of any size. A range too large for one step is removed in several. */
 import { DcacheError } from '../../../base/errors.js';
 import { yieldUpFront, type Paced } from '../../../base/paced.js';
+import { THRESHOLDS } from '../../../base/thresholds.js';
 import { ALWAYS } from '../../../core/store/requests.js';
 import type { RankRange } from '../../../core/types/read-ahead.js';
 import { SortedSet } from '../../../core/types/sorted-set.js';
@@ -9,8 +10,6 @@ import { ITEMS_PER_STEP, type Removal, removalCommand } from '../../fallback/ind
 import { type CommandContext, type Handler, notifyRemoval } from '../../spec/handler.js';
 import { type RangeKind, rangeOf, sizeOf } from './sorted-set-ranges.js';
 
-/** The most members removed by one log entry. This many take a node a few tenths of a second. */
-const MAX_UNSTAGED_MEMBERS = 10_000;
 /** The cost of a member in items. Each member has a field in its own bucket, whereas list elements share a page. */
 const ITEMS_PER_MEMBER = 25;
 
@@ -45,7 +44,11 @@ const removeHandler = (name: string, kind: RangeKind): Handler =>
     // Deleting the key reads no member.
     if (remaining === 0) context.keyspace.ask({ type: 'delete', key: set.key, condition: ALWAYS });
     else if (shouldRebuild(context, size, remaining)) yield* rebuildWithoutRange(context, set, ranks);
-    else if (size > MAX_UNSTAGED_MEMBERS && context.isStaged !== true && REMOVALS[kind].isRepeatable?.(args) !== false)
+    else if (
+      size > THRESHOLDS.unstagedMembers &&
+      context.isStaged !== true &&
+      REMOVALS[kind].isRepeatable?.(args) !== false
+    )
       throw new DcacheError('VALUE_TOO_LARGE', `${size} members are too many to remove atomically`);
     else {
       yield* yieldUpFront(size * ITEMS_PER_MEMBER);
