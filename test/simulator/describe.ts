@@ -8,12 +8,21 @@ export function describeFailure({ seed, mode, verdict, parameters }: RunReport, 
   const what = `seed ${seed} (${mode}, ${parameters.nodes} nodes) failed: ${describeVerdict(verdict)}`;
   if (traced) return what;
   const again = commandOf({ seed, mode, parameters });
-  return `${what}\nto see how: ${again} --trace --history history.jsonl\nto shorten it: ${again} --minimize`;
+  const lowered = describeThresholds(parameters)
+    .map((line) => `\n${line}`)
+    .join('');
+  return `${what}${lowered}\nto see how: ${again} --trace --history history.jsonl\nto shorten it: ${again} --minimize`;
 }
 
 /** Returns the command that repeats a run. */
 export function commandOf({ seed, mode, parameters }: Pick<RunReport, 'seed' | 'mode' | 'parameters'>): string {
   return `npm run simulate -- --mode ${mode} --seed ${seed} --workloads '${parameters.workload.names.join()}'`;
+}
+
+/** Returns a line with the lowered thresholds, if there are any. */
+function describeThresholds({ thresholds = {} }: Parameters): readonly string[] {
+  const all = Object.entries(thresholds).map(([name, value]) => `${name}=${value}`);
+  return all.length === 0 ? [] : [`  thresholds: ${all.join(' ')}`];
 }
 
 function describeVerdict(verdict: Verdict): string {
@@ -42,6 +51,7 @@ export function describeSchedule({ parameters, verdict }: RunReport): string {
   const code = ecc === undefined ? '' : `RS(${ecc.code.k},${ecc.code.m}), `;
   return [
     `  ${code}${describeSize(parameters)}`,
+    ...describeThresholds(parameters),
     ...schedule.map(({ atMs, fault, victim }) => {
       const target = victim === 'leader' ? 'the leader' : `n${victim + 1}`;
       return `  ${String(atMs).padStart(6)} ms  ${fault.padEnd(34)}${target}`;

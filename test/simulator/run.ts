@@ -12,6 +12,7 @@ import { SimCluster, type Verdict } from './cluster.js';
 import type { FaultCounts } from './fault-counts.js';
 import { scheduleNeighbour } from './neighbour.js';
 import { drawParameters, type Parameters } from './scenario/parameters.js';
+import { useThresholds } from './thresholds.js';
 import { Trace } from './trace.js';
 import { useVirtualGlobals } from './virtual-globals.js';
 import { promisesSettled } from './virtual-time.js';
@@ -63,6 +64,15 @@ export function run(seed: number, mode: Mode | undefined, options: RunOptions = 
 
 /** A run with other parameters than the seed has. */
 export async function runWith(seed: number, parameters: Parameters, options: RunOptions = {}): Promise<RunReport> {
+  const restoreThresholds = useThresholds(parameters);
+  try {
+    return await runWorld(seed, parameters, options);
+  } finally {
+    restoreThresholds();
+  }
+}
+
+async function runWorld(seed: number, parameters: Parameters, options: RunOptions): Promise<RunReport> {
   const { print, logger } = options;
   const world = new World(seed, parameters, { name: 'the cluster', trace: new Trace(print), logger });
   const onRejection = (error: unknown): void => world.onDefect('some node', error);

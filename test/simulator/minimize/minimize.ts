@@ -69,6 +69,7 @@ class Search {
       before = this.reduction;
       await this.endEarlier();
       await this.dropWorkloads();
+      await this.restoreThresholds();
       await this.dropFaults();
       await this.lower('nodes', this.present.nodes);
       await this.lower('clients', this.present.workload.clients);
@@ -113,6 +114,16 @@ class Search {
   private async dropWorkloads(): Promise<void> {
     for (const name of this.present.workload.names)
       await this.attempt({ workloads: this.present.workload.names.filter((other) => other !== name) });
+  }
+
+  /** Restores ever smaller parts of the lowered thresholds. */
+  private async restoreThresholds(): Promise<void> {
+    const lowered = (): readonly string[] => Object.keys(this.present.thresholds ?? {});
+    for (let size = lowered().length; size > 0; size >>= 1) {
+      for (let from = 0; from < lowered().length && !this.isExhausted;) {
+        if (!(await this.attempt({ thresholds: lowered().toSpliced(from, size) }))) from += size;
+      }
+    }
   }
 
   /** Leaves out ever smaller parts of the schedule. */

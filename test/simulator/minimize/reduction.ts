@@ -14,6 +14,8 @@ export interface Reduction {
   readonly schedule?: readonly number[];
   /** The workloads that are kept. */
   readonly workloads?: readonly string[];
+  /** The thresholds that stay lowered. */
+  readonly thresholds?: readonly string[];
   readonly nodes?: number;
   readonly clients?: number;
   /** The number of operations per client before everything is healed. */
@@ -35,6 +37,9 @@ export function applyReduction(parameters: Parameters, cut: Reduction): Paramete
     salt: cut.salt,
     nodes,
     safetyMs,
+    thresholds: Object.fromEntries(
+      Object.entries(parameters.thresholds ?? {}).filter(([name]) => cut.thresholds?.includes(name) ?? true),
+    ),
     schedule: kept.map((scheduled) =>
       scheduled.victim === 'leader' ? scheduled : { ...scheduled, victim: scheduled.victim % nodes },
     ),
@@ -69,7 +74,8 @@ function isReduction(value: unknown): value is Reduction {
   for (const [name, field] of fields) {
     if (numbers.includes(name) && isCount(field)) continue;
     if (name === 'quietNetwork' && typeof field === 'boolean') continue;
-    if (name === 'workloads' && Array.isArray(field) && field.every((each) => typeof each === 'string')) continue;
+    const isNames = name === 'workloads' || name === 'thresholds';
+    if (isNames && Array.isArray(field) && field.every((each) => typeof each === 'string')) continue;
     if (name === 'schedule' && Array.isArray(field) && field.every(isCount)) continue;
     return false;
   }

@@ -16,6 +16,7 @@ import { drawEccParameters, type EccParameters } from './ecc-parameters.js';
 import type { FaultParameters, ScheduledFault } from './fault-parameters.js';
 import type { NetworkParameters } from './network-parameters.js';
 import { drawRaftParameters } from './raft-parameters.js';
+import { drawThresholds, type Thresholds, withoutEarlyStaging } from './threshold-parameters.js';
 import type { WorkloadParameters } from './workload-parameters.js';
 
 export interface DiskParameters {
@@ -64,6 +65,8 @@ export interface Parameters {
   readonly isIdle?: boolean;
   /** Set if some nodes start with an older release. */
   readonly mixedReleases?: MixedReleases | undefined;
+  /** The internal thresholds that differ from those of production. */
+  readonly thresholds?: Thresholds;
   /** The parameters of ecc mode, or undefined in raft mode. */
   readonly ecc: EccParameters | undefined;
 }
@@ -74,7 +77,8 @@ export function drawParameters(seed: number, mode?: Mode, names?: readonly strin
   const isRaft = (mode ?? draw.one<Mode>('mode', 'raft', 'ecc')) === 'raft';
   const drawn = isRaft ? drawRaftParameters(draw) : drawEccParameters(draw);
   const mixedReleases = seed % 5 === 0 ? drawMixedReleases(draw, drawn.nodes, drawn.safetyMs) : undefined;
-  const parameters = { ...drawn, detectsSlowNodes: seed % 9 === 0, mixedReleases };
+  const all = { ...drawn, detectsSlowNodes: seed % 9 === 0, mixedReleases, thresholds: drawThresholds(draw) };
+  const parameters = drawn.store === 'map' ? withoutEarlyStaging(all) : all;
   return names === undefined
     ? drawWorkloads(parameters, draw)
     : withWorkloads(parameters, names.map(workloadNamed), draw);

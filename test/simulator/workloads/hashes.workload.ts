@@ -7,6 +7,7 @@ import { LargeCollections } from '../large-collections.js';
 import { maybeInTransaction } from '../rephrase.js';
 import { MAX_RETRIES, type StoreClient } from '../store-client.js';
 import type { WorkloadRun } from './workload-run.js';
+import { withoutEarlyStaging } from '../scenario/threshold-parameters.js';
 import type { Workload } from './workload.js';
 
 export const HASHES: Workload = {
@@ -14,6 +15,7 @@ export const HASHES: Workload = {
   // The history finds the partition of an undone write by its key, which a field is not.
   cannotBear: ['undone writes', 'flushes'],
   covers: ['request change-hash', 'hash change set', 'hash change remove', 'hash change increment'],
+  prepare: withoutEarlyStaging,
   start(run) {
     const { prng, world, fail } = run;
     const hashes = new HashWorkload(world.reach, fail);

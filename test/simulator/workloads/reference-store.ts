@@ -16,6 +16,7 @@ import { NodeScripts } from '../../../src/redis/server/node-scripts.js';
 import { MapStore } from '../../oracle/map-store.js';
 import type { Words } from '../../redis-clients/differential/workload.js';
 import { newestStore } from '../../support/newest-formats.js';
+import { asInProduction } from '../thresholds.js';
 
 /** Time stands still here. */
 const NOW_MS = Date.UTC(2026, 0, 1);
@@ -39,9 +40,14 @@ export class ReferenceStore {
     store.advanceTime(NOW_MS);
     engine.begin((read) => store.read(read, NOW_MS), NOW_MS, undefined, true);
     const program = encodeCommands({ watched: [], commands: [command], protocol: 2 });
-    const { encodedReply } = engine.run({ program, readsOnly: false }, requests);
+    const { encodedReply } = asInProduction(() => engine.run({ program, readsOnly: false }, requests));
     const replies = decodeReplies(withoutReports(encodedReply));
-    store.apply({ type: 'transaction', key: fromLatin1('any'), unchanged: [], requests: engine.changes() });
+    store.apply({
+      type: 'transaction',
+      key: fromLatin1('any'),
+      unchanged: [],
+      requests: asInProduction(() => engine.changes()),
+    });
     assert(typeof replies === 'object' && !('refused' in replies), `the reference executes ${name}`);
     return replies.map(toLatin1).join('');
   }
