@@ -7,5 +7,6 @@ import { V8_FLAGS } from './tooling/v8-flags.mjs';
 await runMain(async (args) => {
   await prepare();
   const program = await bundle('test/simulator/main.ts', 'dist/simulator/simulate.mjs');
-  return runAttached([process.execPath, ...V8_FLAGS, '--enable-source-maps', program, ...args]);
+  const recorder = new URL('tooling/record-coverage.mjs', import.meta.url).href;
+  return runAttached([process.execPath, ...V8_FLAGS, '--enable-source-maps', '--import', recorder, program, ...args]);
 });

@@ -21,6 +21,7 @@ test.each([
   [['--seeds', '0'], '--seeds is a whole number from 1'],
   [['--cut', '{'], 'JSON'],
   [['--minimize', '--seeds', '2'], 'for one seed'],
+  [['--report', 'nowhere'], 'recorded no run in "nowhere"'],
   [['--sed', '1'], "'--sed'"],
 ])('%j is refused with the reason', async (args, why) => {
   const { code, text } = await output(...args);

@@ -2,6 +2,7 @@
 import { parseArgs } from 'node:util';
 import { isMode, type Mode } from '../../src/base/ids.js';
 import { parseReduction, type Reduction } from './minimize/reduction.js';
+import { hasRecords } from './reach/records.js';
 import { WORKLOADS } from './workloads/catalog.js';
 
 /** With at least this many seeds of one mode, a run fails if some situation was never reached. */
@@ -30,6 +31,8 @@ Runs a whole cluster in one process on virtual time, everything about it drawn f
   --history FILE    writes what the clients saw as JSON lines
   --minimize        shortens a seed that fails, while the same thing is broken first, and prints what is left of its schedule
   --cut JSON        runs a seed as it was shortened: what --minimize has printed
+  --coverage DIR    adds the branches and features that the runs reach to DIR, which processes may share
+  --report DIR      runs nothing, and prints the branch coverage and the uncombined features of all runs in DIR
   --help
 
 Exit codes:
@@ -52,6 +55,8 @@ export interface Arguments {
   readonly history: string | undefined;
   readonly minimize: boolean;
   readonly cut: Reduction | undefined;
+  readonly coverage: string | undefined;
+  readonly report: string | undefined;
   readonly help: boolean;
 }
 
@@ -78,13 +83,15 @@ function parse(args: readonly string[]): Arguments | string {
       history: { type: 'string' },
       minimize: { type: 'boolean', default: false },
       cut: { type: 'string' },
+      coverage: { type: 'string' },
+      report: { type: 'string' },
       help: { type: 'boolean', default: false },
     },
   });
   const [firstSeed, seeds] = [Number(values.seed), Number(values.seeds)];
   if (!Number.isSafeInteger(firstSeed) || firstSeed < 0) return `--seed is a whole number, not "${values.seed}"`;
   if (!Number.isSafeInteger(seeds) || seeds < 1) return `--seeds is a whole number from 1, not "${values.seeds}"`;
-  const { mode, trace, history, minimize, help } = values;
+  const { mode, trace, history, minimize, coverage, report, help } = values;
   if (mode !== undefined && !isMode(mode)) return `--mode is raft or ecc, not "${mode}"`;
   const workloads = values.workloads?.split(',');
   const known = WORKLOADS.map(({ name }) => name);
@@ -92,5 +99,19 @@ function parse(args: readonly string[]): Arguments | string {
   if (unknown !== undefined) return `--workloads takes ${known.join(', ')}, not "${unknown}"`;
   const cut = values.cut === undefined ? undefined : parseReduction(values.cut);
   if ((minimize || cut !== undefined) && seeds !== 1) return '--minimize and --cut are for one seed, leave --seeds out';
-  return { mode, workloads, firstSeed, seeds, keepGoing: values['keep-going'], trace, history, minimize, cut, help };
+  if (report !== undefined && !hasRecords(report)) return `--coverage has recorded no run in "${report}"`;
+  return {
+    mode,
+    workloads,
+    firstSeed,
+    seeds,
+    keepGoing: values['keep-going'],
+    trace,
+    history,
+    minimize,
+    cut,
+    coverage,
+    report,
+    help,
+  };
 }

@@ -10,6 +10,8 @@ import { EXIT_CODES, HELP, parseArguments, COVERAGE_SEEDS, type Arguments } from
 import { commandOf, describeFailure, describeSchedule, describeSize } from './describe.js';
 import { minimize } from './minimize/minimize.js';
 import { applyReduction, NOTHING } from './minimize/reduction.js';
+import { describePairsByMode, featuresOfRun, type RunFeatures } from './reach/feature-pairs.js';
+import { describeRecords, recordFeatures } from './reach/records.js';
 import { runWith, type RunReport } from './run.js';
 import { drawParameters } from './scenario/parameters.js';
 import { Totals } from './totals.js';
@@ -29,13 +31,21 @@ export async function simulate(args: readonly string[], out: (line: string) => v
     out(HELP);
     return EXIT_CODES.passed;
   }
+  if (parsed.report !== undefined) {
+    out(await describeRecords(parsed.report));
+    return EXIT_CODES.passed;
+  }
   const { firstSeed, seeds } = parsed;
+  const runs: RunFeatures[] = [];
   const totals = new Map<Mode, Totals>();
   let exitCode: number = EXIT_CODES.passed;
   for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     const report = await runSeed(seed, parsed, out);
     const modeTotals = totals.get(report.mode) ?? new Totals(report.mode);
     totals.set(report.mode, modeTotals.add(report));
+    const features = featuresOfRun(report);
+    runs.push(features);
+    if (parsed.coverage !== undefined) recordFeatures(parsed.coverage, features);
     if (report.verdict.type === 'passed') continue;
     out(describeFailure(report, parsed.trace));
     if (exitCode === EXIT_CODES.passed) exitCode = EXIT_CODES[report.verdict.type];
@@ -43,6 +53,7 @@ export async function simulate(args: readonly string[], out: (line: string) => v
     if (!parsed.keepGoing) return exitCode;
   }
   for (const modeTotals of totals.values()) out(modeTotals.describe());
+  if (seeds >= COVERAGE_SEEDS) for (const text of describePairsByMode(runs)) out(text);
   return exitCode === EXIT_CODES.passed && parsed.workloads === undefined
     ? checkCoverage(totals.values(), out)
     : exitCode;
