@@ -52,7 +52,8 @@ test('the README says in its first paragraph what dcache is', () => {
 
 test('the figures of the README and its picture are those of the performance page', () => {
   const shown = read('README.md') + read('docs/images/resident-memory.svg');
-  const figures = shown.match(/\b\d+,(?!000\b)\d{3}\b/g) ?? [];
+  // readme-bills.test.ts checks the amounts of money.
+  const figures = shown.match(/(?<!\$)\b\d+,(?!000\b)\d{3}\b/g) ?? [];
   const performance = read('docs/reference/performance.md');
   expect(figures.length).toBeGreaterThan(0);
   expect(figures.filter((figure) => !performance.includes(` ${figure} `))).toEqual([]);

@@ -36,10 +36,11 @@ export default class Estimate extends BaseCommand {
   static override description =
     'Measures a sample in the real store, and plans the memory, cores, disk and settings of a cluster, whose shape ' +
     '--zones, --mode, --nodes, --k and --m choose. It prices memory, cores and traffic between zones, also for Valkey ' +
-    'with one and two replicas. It needs no cluster, and only reads from a server.';
+    'with one and two replicas, and with reads from them. It needs no cluster, and only reads from a server.';
   static override examples = [
     '<%= config.bin %> estimate --data-size 200gb --value-size 300 --reads 50k --writes 2k --zones 3',
     '<%= config.bin %> estimate redis://10.0.0.9:6379 --zones 3 --traffic-price 0',
+    '<%= config.bin %> estimate redis://10.0.0.9:6379 --zones 3 --valkey-reads replica --near-hit-ratio 80%',
     '<%= config.bin %> estimate shard1.rdb shard2.rdb shard3.rdb --eviction lru --reads 20k --writes 2k',
     '<%= config.bin %> estimate sample.rdb --data-size 1tb --k 4 --m 2',
   ];

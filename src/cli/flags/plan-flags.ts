@@ -10,6 +10,7 @@ import type { Shape } from '../../transfer/estimate/cluster-memory.js';
 import { type PlanOptions, USUAL_SHAPES } from '../../transfer/estimate/estimate.js';
 import { USUAL_KEY_BYTES } from '../../transfer/estimate/described-sample.js';
 import { DEFAULT_PRICES, type Prices, VALKEY_HEADROOM_PERCENT } from '../../transfer/estimate/pricing.js';
+import { READ_SOURCES } from '../../transfer/estimate/read-traffic.js';
 import { CLIENT_KINDS } from '../../transfer/estimate/request-costs.js';
 import { codeForZones, MIN_ZONES } from '../../transfer/estimate/zones.js';
 import { codeFlags, compressionFlags, nodeOptions, shapeFlags } from './node-flags.js';
@@ -18,6 +19,8 @@ import { parsePercentage, parsePrice, parseRate, parseSize } from './typed-numbe
 /** The lower bound catches a size without its unit. */
 const DATA_BYTES = { min: 1024 ** 2, max: 1024 ** 5 } as const;
 const MAX_HEADROOM_PERCENT = 90;
+/** Some reads must reach the servers, or a workload without writes would have no break-even rate. */
+const MAX_HIT_PERCENT = 99.9;
 
 const priceFlag = (unit: string, byDefault: number): Interfaces.OptionFlag<string | undefined> =>
   Flags.string({ description: `dollars per ${unit} [default: ${byDefault}]`, helpValue: 'PRICE' });
@@ -60,6 +63,15 @@ export const planFlags = {
     description: "whether clients reach each key's primary, or use the plain Redis port [default: cluster]",
     options: CLIENT_KINDS,
   })(),
+  'valkey-reads': Flags.option({
+    description:
+      "whether Valkey's clients read from primaries, or from a replica in their zone, which may be stale [default: primary]",
+    options: READ_SOURCES,
+  })(),
+  'near-hit-ratio': Flags.string({
+    description: 'share of the reads that a cache in the client answers, on both sides [default: 0]',
+    helpValue: 'PERCENT',
+  }),
   'memory-price': priceFlag('GiB and month', DEFAULT_PRICES.memoryPrice),
   'core-price': priceFlag('core and month', DEFAULT_PRICES.corePrice),
   'traffic-price': priceFlag('GB between zones', DEFAULT_PRICES.trafficPrice),
@@ -94,6 +106,8 @@ export async function planRequestOf(flags: PlanFlags): Promise<PlanRequest> {
     if (ecc === undefined) throw invalid('--workers needs ecc mode');
     resolveWorkers({ workers }, chosen.nodes);
   }
+  const nearHitRatio = nearHitRatioOf(flags);
+  if (nearHitRatio > 0 && ecc === undefined) throw invalid('--near-hit-ratio needs ecc mode');
   const common = { zones, workers, eviction: evictionOf(flags) };
   const isOnly = [mode, nodes, k, m, zones, workers].some((flag) => flag !== undefined);
   const rateOf = (flag: 'reads' | 'writes'): number | undefined =>
@@ -120,9 +134,15 @@ export async function planRequestOf(flags: PlanFlags): Promise<PlanRequest> {
     },
     valueBytes: sizeOf('value-size', '2kb', 0, LIMITS.maxValueBytes),
     clients: flags.clients,
+    valkeyReads: flags['valkey-reads'],
+    nearHitRatio,
     prices: pricesOf(flags),
     valkeyHeadroomPercent: parsePercentage('valkey-headroom', flags['valkey-headroom'], MAX_HEADROOM_PERCENT),
   };
+}
+
+function nearHitRatioOf({ 'near-hit-ratio': text = '0' }: PlanFlags): number {
+  return parsePercentage('near-hit-ratio', text, MAX_HIT_PERCENT) / 100;
 }
 
 function evictionOf({ eviction }: PlanFlags): Shape['eviction'] {

@@ -4,11 +4,12 @@ import { counted, type OmissionReport } from '../../base/omission-report.js';
 import type { Estimate, ShapeEstimate } from '../../transfer/estimate/estimate.js';
 import type { Bill } from '../../transfer/estimate/pricing.js';
 import type { ValkeyPlan } from '../../transfer/estimate/purchase.js';
+import type { ReadBill } from '../../transfer/estimate/read-traffic.js';
 import { purchaseLines, recommendationLines } from './purchase-lines.js';
 import { narrowTable } from './tables.js';
 
 const HEAD = ['Cluster', 'Failures', 'Machines', 'In use', 'Per machine', 'To buy', 'Cores'];
-const BILL_HEAD = ['Monthly bill', 'Memory', 'Cores', 'Traffic', 'Total'];
+const BILL_HEAD = ['Monthly bill', 'Memory', 'Cores', 'Server traffic', 'Read traffic', 'Total'];
 
 export function estimateLines(estimate: Estimate, leftOut: OmissionReport): readonly string[] {
   const { shapes, valkey, plan, expiredKeys, keysExpiredSinceSave, sourceBytes } = estimate;
@@ -32,8 +33,10 @@ export function estimateLines(estimate: Estimate, leftOut: OmissionReport): read
     ),
     '',
     narrowTable(BILL_HEAD, [
-      ...shapes.filter(({ problem }) => problem === null).map((shape) => billRowOf(nameOf(shape), shape.bill)),
-      ...rivals.map((rival) => billRowOf(valkeyNameOf(rival), rival.bill)),
+      ...shapes
+        .filter(({ problem }) => problem === null)
+        .map((shape) => billRowOf(nameOf(shape), shape.bill, shape.reads)),
+      ...rivals.flatMap(valkeyBillRowsOf),
     ]),
     '',
     ...assumptionLines(estimate),
@@ -86,17 +89,32 @@ function valkeyRowOf(valkey: ValkeyPlan): readonly string[] {
 
 const valkeyNameOf = ({ replicas }: ValkeyPlan): string => `Valkey, ${counted(replicas, 'replica', 'replicas')}`;
 
-function billRowOf(name: string, { memory, cpu, traffic, total }: Bill): readonly string[] {
-  return [name, ...[memory, cpu, traffic, total].map(dollars)];
+function billRowOf(name: string, { memory, cpu, traffic }: Bill, reads: ReadBill): readonly string[] {
+  return [name, ...[memory, cpu, traffic, reads.traffic, reads.total].map(dollars)];
+}
+
+function valkeyBillRowsOf(valkey: ValkeyPlan): readonly (readonly string[])[] {
+  const { primary, replica } = valkey.readsFrom;
+  return [
+    billRowOf(valkeyNameOf(valkey), valkey.bill, primary),
+    ...(replica.traffic < primary.traffic ? [billRowOf('  with replica reads', valkey.bill, replica)] : []),
+  ];
 }
 
 function assumptionLines({ prices, valkeyHeadroomPercent, plan }: Estimate): readonly string[] {
   const { memoryPrice, corePrice, trafficPrice } = prices;
+  const nearHitRatio = plan.workload?.nearHitRatio ?? 0;
   return [
     `Assumed prices: $${memoryPrice} per GiB and month (--memory-price), $${corePrice} per core and month (--core-price),`,
     `and $${trafficPrice} per GB between zones (--traffic-price). A Valkey machine has ${valkeyHeadroomPercent}% free (--valkey-headroom).`,
-    (plan.machinesByZone?.length ?? 1) === 1
-      ? 'All machines are assumed to be in one zone, where traffic is free; otherwise give --zones.'
-      : 'The request rates are assumed to last all month. Traffic with clients is left out on both sides.',
+    ...((plan.machinesByZone?.length ?? 1) === 1
+      ? ['All machines are assumed to be in one zone, where traffic is free; otherwise give --zones.']
+      : [
+          'The request rates are assumed to last all month, from clients in all zones. What they write is left out on both sides.',
+          "Replica reads stay in the client's own zone if it has a copy, and may be stale. dcache reads only from primaries.",
+        ]),
+    ...(nearHitRatio > 0
+      ? [`A cache in the clients answers ${amount(100 * nearHitRatio)}% of the reads on both sides (--near-hit-ratio).`]
+      : []),
   ];
 }

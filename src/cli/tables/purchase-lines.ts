@@ -49,8 +49,8 @@ function loadLines({ workload, load, machinesByZone, settings }: Purchase): read
   ];
 }
 
-export function recommendationLines({ plan, valkey: [oneReplica] }: Estimate): readonly string[] {
-  const { choice, reason, bill, rival, breakEven, cheaperShape, costlySlot, settings } = plan;
+export function recommendationLines({ plan, valkey: [oneReplica], valkeyReads }: Estimate): readonly string[] {
+  const { choice, reason, reads, rival, breakEven, cheaperShape, costlySlot, settings } = plan;
   const lines = [`${CHOICES[choice]}: ${reason}.`];
   if (breakEven !== null) {
     const { requestsPerSecond, writeShare } = breakEven;
@@ -60,14 +60,15 @@ export function recommendationLines({ plan, valkey: [oneReplica] }: Estimate): r
   } else if (rival !== null && settings['mode'] !== 'raft') {
     lines.push('This shape is not cheaper than Valkey even without requests.');
   }
+  if (valkeyReads === 'primary') lines.push(...replicaReadLines(plan));
   if (
     choice !== 'valkey' &&
     oneReplica !== undefined &&
     (rival?.replicas ?? 0) > 1 &&
-    oneReplica.bill.total < bill.total
+    oneReplica.readsFrom[valkeyReads].total < reads.total
   )
     lines.push(
-      `If tolerating one failure is enough, Valkey with one replica costs less: ${dollars(oneReplica.bill.total)}.`,
+      `If tolerating one failure is enough, Valkey with one replica costs less: ${dollars(oneReplica.readsFrom[valkeyReads].total)}.`,
     );
   if (costlySlot !== null) {
     const { name, share, evenPurchaseBytes } = costlySlot;
@@ -77,10 +78,27 @@ export function recommendationLines({ plan, valkey: [oneReplica] }: Estimate): r
   }
   if (cheaperShape !== null) {
     const { machines, k, m, bill: its } = cheaperShape;
-    const beats = choice === 'valkey' && its.total < (rival?.bill.total ?? 0) ? ', which is less than Valkey' : '';
+    const total = its.total + reads.traffic;
+    const beats =
+      choice === 'valkey' && total < (rival?.readsFrom[valkeyReads].total ?? 0) ? ', which is less than Valkey' : '';
     lines.push(
-      `With ${counted(machines, 'machine', 'machines')}, dcache tolerates as much for ${dollars(its.total)}${beats}: --nodes ${machines} --k ${k} --m ${m}`,
+      `With ${counted(machines, 'machine', 'machines')}, dcache tolerates as much for ${dollars(total)}${beats}: --nodes ${machines} --k ${k} --m ${m}`,
     );
   }
   return lines;
+}
+
+/** Says how the comparison changes if Valkey's clients read from replicas. */
+function replicaReadLines({ rival, reads, replicaReadsBreakEven }: Estimate['plan']): readonly string[] {
+  if (rival === null) return [];
+  const { primary, replica } = rival.readsFrom;
+  if (replica.traffic >= primary.traffic) return [];
+  const comparison = replica.total <= reads.total ? 'less' : 'still more';
+  const limit =
+    replicaReadsBreakEven === null
+      ? ''
+      : ` This shape is then cheaper up to ${amount(replicaReadsBreakEven.requestsPerSecond)} requests a second.`;
+  return [
+    `If reads may be stale (--valkey-reads replica), Valkey costs ${dollars(replica.total)}, which is ${comparison} than dcache.${limit}`,
+  ];
 }

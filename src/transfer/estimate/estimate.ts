@@ -1,5 +1,6 @@
 /** Compares the memory and the monthly bill of a sampled data set on some cluster shapes with those on Valkey. */
 import type { CompressionRules } from '../../actors/compression/compressed-writes.js';
+import { formatBytes } from '../../base/amounts.js';
 import { assert } from '../../base/assert.js';
 import type { Mode } from '../../base/ids.js';
 import { type DataType, asDocument } from '../../core/store/data-types.js';
@@ -18,6 +19,7 @@ import {
   type ValkeyCopy,
   type ValkeyPlan,
 } from './purchase.js';
+import type { ReadBill, ReadSource } from './read-traffic.js';
 import { type Comparison, recommend, type Recommendation } from './recommendation.js';
 import type { ClientKind, Rates } from './request-costs.js';
 import type { DataSample, SampledKey } from './sample.js';
@@ -33,6 +35,9 @@ export const USUAL_SHAPES: readonly Shape[] = [
 /** A request for a collection is assumed to carry at most this much of it. */
 const COLLECTION_REQUEST_BYTES = 1024;
 
+/** A near cache keeps no larger values (docs/guides/client-side-caching.md). */
+const NEAR_VALUE_BYTES = 16 * 1024;
+
 /** A smaller difference in memory is within the error of the estimate. */
 const MARGIN = 0.1;
 
@@ -43,6 +48,8 @@ export interface PlanOptions {
   /** The default is the mean of the sample. */
   readonly valueBytes?: number | undefined;
   readonly clients?: ClientKind | undefined;
+  readonly nearHitRatio?: number | undefined;
+  readonly valkeyReads?: ReadSource | undefined;
   readonly prices?: Prices;
   readonly settings?: Settings;
   readonly valkeyHeadroomPercent?: number;
@@ -70,6 +77,7 @@ export interface ShapeEstimate extends Omit<ClusterMemory, 'problem'> {
   /** Per machine. */
   readonly cores: number;
   readonly bill: Bill;
+  readonly reads: ReadBill;
 }
 
 export interface TypeEstimate {
@@ -93,6 +101,8 @@ export interface Estimate {
   /** With one and with two replicas. It is empty without `sourceBytes`. */
   readonly valkey: readonly ValkeyPlan[];
   readonly valkeyHeadroomPercent: number;
+  /** Where Valkey's clients are assumed to read, for the choice and the break-even rate of the plan. */
+  readonly valkeyReads: ReadSource;
   readonly prices: Prices;
   readonly plan: Purchase & Recommendation;
   readonly expiredKeys: number;
@@ -109,7 +119,7 @@ export async function estimate(
   const size = await measure(sample, rules);
   const { counts, redisBytes, expired } = sample;
   const { planned = shapes[0], rates, settings = {}, clients = 'cluster', prices = DEFAULT_PRICES } = options;
-  const { valkeyHeadroomPercent = VALKEY_HEADROOM_PERCENT } = options;
+  const { valkeyHeadroomPercent = VALKEY_HEADROOM_PERCENT, valkeyReads = 'primary', nearHitRatio = 0 } = options;
   assert(planned !== undefined, 'there is a shape');
   const valkey =
     redisBytes === undefined
@@ -117,6 +127,7 @@ export async function estimate(
       : { usedBytes: redisBytes, machineBytes: Math.ceil(redisBytes / (1 - valkeyHeadroomPercent / 100)) };
   const requests = {
     clients,
+    nearHitRatio,
     keyBytes: meanOf(sample, ({ key }) => key.length) ?? USUAL_KEY_BYTES,
     valueBytes: options.valueBytes ?? meanOf(sample, requestBytesOf) ?? 0,
     storedShare: size.uncompressedBytes === 0 ? 1 : size.bytes / size.uncompressedBytes,
@@ -127,6 +138,7 @@ export async function estimate(
     workload: rates && { rates, ...requests },
     prices,
     valkey,
+    valkeyReads,
     busiestSlot: busiestSlotOf(sample.keys, size),
     largestSlot: largestSlotOf(sample.keys, size),
     sortedSetBytes: size.bytesByType.get('zset'),
@@ -153,6 +165,7 @@ export async function estimate(
     valkey:
       valkey === undefined ? [] : [1, 2].map((replicas) => planValkey(replicas, valkey, planned.zones, comparison)),
     valkeyHeadroomPercent,
+    valkeyReads,
     prices,
     plan: {
       ...purchaseOf(planCluster(withPolicy(planned), comparison), comparison.workload, settings),
@@ -160,8 +173,18 @@ export async function estimate(
     },
     expiredKeys: expired.before,
     keysExpiredSinceSave: expired.since,
-    notes: [...sample.notes, ...policyNotes(sample, planned.eviction), ...priceNotes(prices)],
+    notes: [
+      ...sample.notes,
+      ...policyNotes(sample, planned.eviction),
+      ...priceNotes(prices),
+      ...nearCacheNotes(requests),
+    ],
   };
+}
+
+function nearCacheNotes({ nearHitRatio = 0, valueBytes }: Comparison['requests']): readonly string[] {
+  if (nearHitRatio === 0 || valueBytes <= NEAR_VALUE_BYTES) return [];
+  return [`the near cache keeps no values above ${formatBytes(NEAR_VALUE_BYTES)}, so --near-hit-ratio may be too high`];
 }
 
 function requestBytesOf({ type, bytes, scale }: SampledKey): number {
@@ -175,7 +198,7 @@ function meanOf({ keys }: DataSample, bytesOf: (key: SampledKey) => number): num
   return count === 0 ? undefined : Math.round(bytes / count);
 }
 
-function compare({ shape, memory, cores, bill }: Cluster, valkey: ValkeyCopy | undefined): ShapeEstimate {
+function compare({ shape, memory, cores, bill, reads }: Cluster, valkey: ValkeyCopy | undefined): ShapeEstimate {
   const { nodes, code, workers } = shape;
   const copies = memory.toleratedFailures + 1;
   const purchaseBytes = nodes * memory.machineBytes;
@@ -198,6 +221,7 @@ function compare({ shape, memory, cores, bill }: Cluster, valkey: ValkeyCopy | u
     purchaseVerdict: memory.problem === undefined ? verdictOf(purchaseRatio) : 'does-not-fit',
     cores,
     bill,
+    reads,
   };
 }
 

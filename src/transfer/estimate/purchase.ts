@@ -4,6 +4,7 @@ import { heapBoundOf } from '../../node/memory/usable-memory.js';
 import { type ClusterMemory, memoryOn, type Placed, type Shape } from './cluster-memory.js';
 import type { HotSlot } from './hot-slots.js';
 import { type Bill, billOf, MAX_UTILIZATION, type Prices } from './pricing.js';
+import { type ReadBill, readBillOf, type ReadSource } from './read-traffic.js';
 import {
   busyCores,
   forecastLoad,
@@ -46,6 +47,7 @@ export interface Cluster {
   /** Undefined without request rates, and in raft mode. */
   readonly load: LoadForecast | undefined;
   readonly bill: Bill;
+  readonly reads: ReadBill;
   /** Why this cluster cannot hold the data or serve the load. */
   readonly problem: string | undefined;
 }
@@ -83,7 +85,8 @@ export function planCluster(given: Shape, demand: Demand, memoryFor = memoryByWo
   const load = code && demand.workload && forecastLoad(demand.workload, code, { machines, workers, zones });
   const memoryBytes = machines * memory.machineBytes;
   const bill = billOf({ memoryBytes, cores: machines * cores, zoneBytes: load?.zoneBytes ?? 0 }, demand.prices);
-  return { shape, memory, cores, load, bill, problem: problemOf(shape, memory, demand) };
+  const reads = readBillOf(bill, { copies: 1, zones }, demand);
+  return { shape, memory, cores, load, bill, reads, problem: problemOf(shape, memory, demand) };
 }
 
 function problemOf(shape: Cluster['shape'], memory: ClusterMemory, demand: Demand): string | undefined {
@@ -116,7 +119,9 @@ export interface ValkeyPlan {
   readonly purchaseBytes: number;
   /** Per machine. */
   readonly cores: number;
+  /** `bill` leaves out the traffic with clients, and `readsFrom` adds that of their reads. */
   readonly bill: Bill;
+  readonly readsFrom: Readonly<Record<ReadSource, ReadBill>>;
 }
 
 /** Gives each copy a machine. A load that needs several cores is sharded, with the primaries spread over the machines. */
@@ -131,7 +136,9 @@ export function planValkey(
   const cores = Math.max(1, Math.ceil(busy / MAX_UTILIZATION / machines)) + SPARE_CORES;
   const purchaseBytes = machines * machineBytes;
   const bill = billOf({ memoryBytes: purchaseBytes, cores: machines * cores, zoneBytes }, prices);
-  return { replicas, machines, totalBytes: machines * usedBytes, machineBytes, purchaseBytes, cores, bill };
+  const readsAt = (copies: number): ReadBill => readBillOf(bill, { copies, zones }, { workload, prices });
+  const readsFrom = { primary: readsAt(1), replica: readsAt(machines) };
+  return { replicas, machines, totalBytes: machines * usedBytes, machineBytes, purchaseBytes, cores, bill, readsFrom };
 }
 
 export interface Purchase {
@@ -146,7 +153,9 @@ export interface Purchase {
   readonly diskBytes: number;
   readonly workload: Workload | null;
   readonly load: LoadForecast | null;
+  /** `bill` leaves out the traffic with clients, and `reads` adds that of their reads. */
   readonly bill: Bill;
+  readonly reads: ReadBill;
   readonly settings: Settings;
   readonly helmValues: object;
   readonly problem: string | null;
@@ -154,7 +163,7 @@ export interface Purchase {
 
 /** @param passedOn Further settings, such as `persist`. */
 export function purchaseOf(cluster: Cluster, workload: Workload | undefined, passedOn: Settings): Purchase {
-  const { shape, memory, cores, load, bill, problem } = cluster;
+  const { shape, memory, cores, load, bill, reads, problem } = cluster;
   const { nodes: machines, code, zones, eviction, workers } = shape;
   const { machineBytes, maxMemoryBytes } = memory;
   const diskFactor = code === undefined ? RAFT_DISK_FACTOR : (DISK_FACTORS[passedOn['persist'] ?? 'stop'] ?? 1);
@@ -177,6 +186,7 @@ export function purchaseOf(cluster: Cluster, workload: Workload | undefined, pas
     workload: workload ?? null,
     load: load ?? null,
     bill,
+    reads,
     settings: { ...layout, ...settings },
     helmValues: {
       ...layout,

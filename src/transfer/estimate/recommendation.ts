@@ -14,6 +14,7 @@ import {
   type ValkeyCopy,
   type ValkeyPlan,
 } from './purchase.js';
+import type { ReadSource } from './read-traffic.js';
 import { NO_REQUESTS, type Rates, scaledRates, totalRateOf, type Workload } from './request-costs.js';
 import { codeForZones, MIN_ZONES, survivesZone } from './zones.js';
 
@@ -29,6 +30,8 @@ export interface Comparison extends Demand {
   /** The requests apart from their rates, which may be unknown. */
   readonly requests: Omit<Workload, 'rates'>;
   readonly valkey: ValkeyCopy | undefined;
+  /** The default is `primary`, with which reads cost both sides the same. */
+  readonly valkeyReads?: ReadSource;
   readonly largestSlot?: HotSlot | undefined;
   readonly sortedSetBytes?: number | undefined;
 }
@@ -57,6 +60,8 @@ export interface Recommendation {
   readonly rival: ValkeyPlan | null;
   /** Null if dcache is not cheaper at any rate, and in raft mode. */
   readonly breakEven: BreakEven | null;
+  /** The break-even rate if Valkey's clients read from replicas, whether or not `choice` assumes that. */
+  readonly replicaReadsBreakEven: BreakEven | null;
   readonly cheaperShape: CheaperShape | null;
   readonly costlySlot: CostlySlot | null;
 }
@@ -77,6 +82,7 @@ export function recommend(shape: Shape, comparison: Comparison): Recommendation 
     ...choose(cluster, rival, { costlySlot, cheaperShape }, comparison),
     rival: rival ?? null,
     breakEven: breakEven ?? null,
+    replicaReadsBreakEven: breakEvenOf(shape, { ...comparison, valkeyReads: 'replica' }) ?? null,
     cheaperShape: cheaperShape ?? null,
     costlySlot: costlySlot ?? null,
   };
@@ -86,17 +92,22 @@ function rivalOf({ shape, memory }: Cluster, comparison: Comparison): ValkeyPlan
   return comparison.valkey && planValkey(memory.toleratedFailures, comparison.valkey, shape.zones, comparison);
 }
 
+/** Returns a Valkey's whole bill, with the reads of its clients. */
+function totalOf({ readsFrom }: ValkeyPlan, { valkeyReads = 'primary' }: Comparison): number {
+  return readsFrom[valkeyReads].total;
+}
+
 function choose(
   cluster: Cluster,
   rival: ValkeyPlan | undefined,
   remedies: Remedies,
   comparison: Comparison,
 ): Pick<Recommendation, 'choice' | 'reason'> {
-  const { shape, bill, load, problem } = cluster;
+  const { shape, reads, load, problem } = cluster;
   if (problem !== undefined) return { choice: 'valkey', reason: `this cluster would not suffice, because ${problem}` };
   if (rival === undefined) return { choice: 'unknown', reason: 'the memory of the source is unknown' };
-  const bills = `${dollars(bill.total)} a month against ${dollars(rival.bill.total)} for as many failures`;
-  if (bill.total >= rival.bill.total)
+  const bills = `${dollars(reads.total)} a month against ${dollars(totalOf(rival, comparison))} for as many failures`;
+  if (reads.total >= totalOf(rival, comparison))
     return {
       choice: 'valkey',
       reason: `dcache costs ${bills}, because ${causeOf(cluster, rival, remedies, comparison)}`,
@@ -113,13 +124,16 @@ function causeOf(cluster: Cluster, rival: ValkeyPlan, remedies: Remedies, compar
   const { data, valkey, sortedSetBytes = 0 } = comparison;
   const excessOf = (item: keyof Bill): number => bill[item] - rival.bill[item];
   const item = ITEMS.reduce((worst, each) => (excessOf(each) > excessOf(worst) ? each : worst));
+  const readExcess = cluster.reads.traffic - rival.readsFrom[comparison.valkeyReads ?? 'primary'].traffic;
+  if (readExcess > 0 && (excessOf('total') < 0 || readExcess > excessOf(item)))
+    return `its reads cross zones, which costs ${dollars(readExcess)} more than Valkey's reads from replicas`;
   const purchaseBytes = shape.nodes * memory.machineBytes;
   if (slot !== undefined) {
     const slotCost = bill.memory * (1 - slot.evenPurchaseBytes / purchaseBytes);
     if (slotCost > Math.min(excessOf('total'), excessOf(item)))
       return `${slot.name} has ${Math.round(100 * slot.share)}% of the data, and every machine needs room for it`;
   }
-  if (cheaperShape !== undefined && cheaperShape.bill.total < rival.bill.total)
+  if (cheaperShape !== undefined && cheaperShape.bill.total + readExcess < rival.bill.total)
     return `${shape.nodes} machines with this code are a costly shape for the data`;
   if (item === 'traffic' && excessOf(item) > 0)
     return `its traffic between zones costs ${dollars(excessOf(item))} more, mostly for writes`;
@@ -161,7 +175,8 @@ function breakEvenOf(shape: Shape, comparison: Comparison): BreakEven | undefine
   const isCheaperAt = (rate: number): boolean => {
     const loaded = { ...comparison, workload: { ...requests, rates: scaledRates(mix, rate) } };
     const cluster = planCluster(shape, loaded, memoryFor);
-    return cluster.problem === undefined && cluster.bill.total < (rivalOf(cluster, loaded)?.bill.total ?? 0);
+    const rival = rivalOf(cluster, loaded);
+    return cluster.problem === undefined && rival !== undefined && cluster.reads.total < totalOf(rival, loaded);
   };
   let rate = [givenRate, 0].find(isCheaperAt);
   if (rate === undefined) return undefined;

@@ -6,7 +6,7 @@
 import type { Code } from '../../core/cluster/code-layout.js';
 import { type EntrySize, requestCostsOf } from './pricing.js';
 import { BATCH_KEYS, BATCH_US, HOP, IDLE_NODE, MEASURED_COPIES, type SystemName, UNIT_COSTS } from './unit-costs.js';
-import { crossingShare } from './zones.js';
+import { crossingShare, placedCrossingShare } from './zones.js';
 
 /** Requests per second. */
 export type Rates = Readonly<Record<'reads' | 'writes' | 'mgets' | 'msets' | 'scripts', number>>;
@@ -19,6 +19,8 @@ export type ClientKind = (typeof CLIENT_KINDS)[number];
 export interface Workload extends EntrySize {
   readonly rates: Rates;
   readonly clients: ClientKind;
+  /** The share of the reads that a cache in the client answers, in dcache and in Valkey alike. The default is 0. */
+  readonly nearHitRatio?: number;
 }
 
 const KIB = 1024;
@@ -31,9 +33,21 @@ export function scaledRates({ reads, writes, mgets, msets, scripts }: Rates, by:
 
 const writtenKeys = ({ writes, msets }: Rates): number => writes + BATCH_KEYS * msets;
 
+/** Returns the rates of the requests that reach a server. */
+function servedRates({ rates, nearHitRatio = 0 }: Workload): Rates {
+  return { ...rates, reads: rates.reads * (1 - nearHitRatio), mgets: rates.mgets * (1 - nearHitRatio) };
+}
+
+/** Returns the bytes per second that reads carry between clients and servers. */
+export function readBytes(workload: Workload): number {
+  const { reads, mgets } = servedRates(workload);
+  return (reads + BATCH_KEYS * mgets) * (workload.valueBytes + HOP.bytes);
+}
+
 /** Returns the cores that the requests keep busy on this many copies of each key. */
 function coresOf(system: SystemName, workload: Workload, copies: number): number {
-  const { rates, valueBytes, clients } = workload;
+  const { valueBytes, clients } = workload;
+  const rates = servedRates(workload);
   const { getUs, setUs } = requestCostsOf(system, workload, UNIT_COSTS);
   const small = requestCostsOf(
     system,
@@ -65,7 +79,7 @@ function replicatedBytes(system: SystemName, workload: Workload, replicas: numbe
   return (writtenKeys(workload.rates) * setBytes * replicas) / (MEASURED_COPIES - 1);
 }
 
-/** Returns the share of the traffic within a group that goes to another machine or zone. */
+/** Returns the share of the traffic between any two members that goes to another machine or zone. */
 function peerShare(members: number, domains: number): number {
   return members === 1 ? 0 : (crossingShare(members, domains) * members) / (members - 1);
 }
@@ -102,17 +116,20 @@ export function forecastLoad(
 ): LoadForecast {
   const { rates, valueBytes, clients } = workload;
   const { k, m } = code;
-  const requestBytes = (writtenKeys(rates) + rates.reads + BATCH_KEYS * rates.mgets) * (valueBytes + HOP.bytes);
+  const requestBytes = writtenKeys(rates) * (valueBytes + HOP.bytes) + readBytes(workload);
   const hopBytes = clients === 'plain' ? requestBytes : 0;
-  const peerBytes = replicatedBytes('dcache', workload, m) + machines * workers * IDLE_NODE.bytesPerSecond;
-  const bytesBetween = (domains: number): number =>
-    Math.round(hopBytes * crossingShare(machines, domains) + peerBytes * peerShare(k + m, domains));
+  const copyBytes = replicatedBytes('dcache', workload, m);
+  const idleBytes = machines * workers * IDLE_NODE.bytesPerSecond;
+  const bytesBetween = (domains: number, copyShare: number): number =>
+    Math.round(
+      hopBytes * crossingShare(machines, domains) + copyBytes * copyShare + idleBytes * peerShare(k + m, domains),
+    );
   const valkey = forecastValkey(workload, m, zones);
   return {
     busyCores: busyCores(workload, code, machines * workers),
     valkeyBusyCores: valkey.busyCores,
-    networkBytes: bytesBetween(machines),
-    zoneBytes: bytesBetween(zones),
+    networkBytes: bytesBetween(machines, 1),
+    zoneBytes: bytesBetween(zones, placedCrossingShare(code, machines, zones)),
     valkeyZoneBytes: valkey.zoneBytes,
     clientZoneBytes: Math.round(requestBytes * (1 - 1 / zones)),
   };

@@ -1,6 +1,10 @@
 /** Computes what follows from spreading equal machines over zones as evenly as possible. Pure. */
+import type { NodeId } from '../../base/ids.js';
 import { type Code, defaultCode } from '../../core/cluster/code-layout.js';
+import { defaultGroups, defaultNode, GROUPS_PER_NODE } from '../../core/cluster/default-layout.js';
+import { settle } from '../../core/cluster/placement/balance.js';
 import { plannedTolerance } from '../../core/cluster/placement/layout.js';
+import { countInZone, interleaved } from '../../core/cluster/placement/zones.js';
 import { MAX_WISE_WIDTH } from '../../service/reports/status/layout-advice.js';
 
 /** Of two zones, one has at least half of the votes. */
@@ -14,6 +18,49 @@ export function spread(count: number, zones: number): readonly number[] {
 /** Returns the share of all ordered pairs of items, including each with itself, that are in different zones. */
 export function crossingShare(count: number, zones: number): number {
   return 1 - spread(count, zones).reduce((sum, inZone) => sum + inZone ** 2, 0) / count ** 2;
+}
+
+const placedShares = new Map<string, number>();
+
+/**
+ * Returns the share of the copies from primaries to their parity holders that cross zones, in the groups that a new
+ * cluster with one worker per machine gets. Results are cached, because a search asks for each shape many times.
+ */
+export function placedCrossingShare({ k, m }: Code, machines: number, zones: number): number {
+  if (m === 0 || zones === 1) return 0;
+  if (zones >= machines) return 1;
+  const key = [k, m, machines, zones].join();
+  const known = placedShares.get(key);
+  if (known !== undefined) return known;
+  const nodes = new Map(
+    Array.from({ length: machines }, (_, i) => [
+      defaultNode(i + 1).nodeId,
+      {
+        machine: String(i),
+        zone: String(i % zones),
+        limitBytes: Infinity,
+        maxPositions: Infinity,
+        roomBytes: Infinity,
+      },
+    ]),
+  );
+  const zoneOf = (nodeId: NodeId): string => nodes.get(nodeId)?.zone ?? '';
+  const initial = defaultGroups(interleaved([...nodes.keys()], zoneOf), k, m, GROUPS_PER_NODE * machines);
+  const groups = settle({
+    k,
+    m,
+    nodes,
+    groups: initial.map((holders, id) => ({ id, holders })),
+    usableBytes: (limitBytes) => limitBytes,
+    weightOf: () => 1,
+    bytesOf: () => 0,
+  });
+  let crossing = 0;
+  for (const { holders } of groups)
+    for (const primary of holders.slice(0, k)) crossing += m - countInZone(holders.slice(k), zoneOf(primary), zoneOf);
+  const share = crossing / (groups.length * k * m);
+  placedShares.set(key, share);
+  return share;
 }
 
 /** Returns the widest advisable code that survives one of at least `MIN_ZONES` zones. */

@@ -102,6 +102,15 @@ test('two of three reads at a plain port cross one of three zones', () => {
   expect(Number(plan(SIX, 1, { reads: 1e6 }, {}, PLAIN).load?.zoneBytes) / 1e6 / 1024).toBeCloseTo(2 / 3, 1);
 });
 
+test.each([
+  [3, 5, 1.47],
+  [3, 6, 1.33],
+  [4, 6, 1.5],
+])('with RS(%i,2) on %i machines in three zones, %d copies of a write cross zones', (k, nodes, copies) => {
+  const { load } = plan({ nodes, code: { k, m: 2 }, zones: 3, workers: 1 }, 1, { writes: 1e6 });
+  expect((2 * Number(load?.zoneBytes)) / Number(load?.networkBytes)).toBeCloseTo(copies, 2);
+});
+
 test('workers follow the load and the heap, and too few are a problem', () => {
   expect(plan(SIX, 30, { reads: 120_000 })).toMatchObject({ workers: 2, cores: 3, problem: null });
   expect(plan(FIVE, 600).workers).toBe(2);

@@ -27,7 +27,7 @@ export function inZoneOrder(nodeIds: readonly NodeId[], observed: Observations):
 }
 
 /** The nodes of each failure domain keep their order and are spaced evenly. */
-function interleaved(nodeIds: readonly NodeId[], zoneOf: (nodeId: NodeId) => string): readonly NodeId[] {
+export function interleaved(nodeIds: readonly NodeId[], zoneOf: (nodeId: NodeId) => string): readonly NodeId[] {
   const zones = new Map<string, NodeId[]>();
   for (const nodeId of nodeIds) {
     const zone = zoneOf(nodeId);
