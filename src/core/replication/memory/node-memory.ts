@@ -197,8 +197,8 @@ export class NodeMemory {
     this.targetBytes = maxBytes;
     this.isLimited = maxBytes !== Infinity;
     for (const { sums } of this.users) sums.invalidate();
-    // The new grants must not use up the slack, which overwrites and consumers need.
-    this.limitTo(partitionsHeld(this.shape) * defaultGrantBytes(maxBytes, this.shape));
+    // The grants that replace the voided ones must not use up the slack, which overwrites and consumers need.
+    this.limitTo(isLowered ? partitionsHeld(this.shape) * defaultGrantBytes(maxBytes, this.shape) : 0);
     this.onShortageEnded();
     return isLowered ? 'lowered' : 'raised';
   }
