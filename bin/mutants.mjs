@@ -4,11 +4,13 @@
  * undetected, if a mutation no longer applies, or if the unmodified program fails a seed that caught a bug.
  *
  * A bug that names a directed scenario gets one run of it. For the others, the seed that last caught the bug is tried
- * first. A change to the sources can make it miss, which only costs time.
+ * first. A change to the sources can make it miss, which only costs time. `--mode random` ignores the scenarios, and so
+ * measures what random runs find unaided.
  */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
 import { ECC_MUTATIONS } from '../test/simulator/mutants/ecc-mutations.mjs';
 import { MUTATIONS } from '../test/simulator/mutants/mutations.mjs';
@@ -36,6 +38,9 @@ const MODES = {
   near: ECC_MUTATIONS.filter(({ world }) => world === 'near'),
   transactions: ECC_MUTATIONS.filter(({ world }) => world === 'transactions'),
 };
+/** Random runs are not expected to catch all of these, so this mode runs only on request. */
+const RANDOM = 'random';
+MODES[RANDOM] = MODES.directed.filter((mutation) => ECC_MUTATIONS.includes(mutation));
 const CONTROL = 'no bug';
 
 /**
@@ -131,9 +136,16 @@ const USAGE = `npm run mutants -- [flags]
 Plants each bug of test/simulator/mutants/ in turn and runs the simulator until it notices.
 
   --mode NAME       only those of ${Object.keys(MODES).join(', ')}
-  --only NAME,NAME  only these
+                    ${RANDOM} leaves the ecc bugs that name a directed scenario to random runs
+  --only NAME,NAME  only these; the name of a list, such as plug, stands for all its bugs
   --record          save the seeds that caught them, to be tried first next time
   --max-seeds N     give up after so many (${DEFAULT_MAX_SEEDS})`;
+
+async function bugsNamed(name) {
+  const list = join(ROOT, `test/simulator/mutants/${name}-mutations.mjs`);
+  if (!existsSync(list)) return [name];
+  return Object.values(await import(pathToFileURL(list).href)).flatMap((all) => all.map((bug) => bug.name));
+}
 
 function parseFlags(args) {
   try {
@@ -162,12 +174,12 @@ await runMain(async (args) => {
   if (!/^[1-9][0-9]*$/.test(values['max-seeds'] ?? '1')) {
     throw new ToolError(`--max-seeds takes an integer from 1 up, not "${values['max-seeds']}".`, 2);
   }
-  const modes = values.mode === undefined ? Object.keys(MODES) : [values.mode];
+  const modes = values.mode === undefined ? Object.keys(MODES).filter((name) => name !== RANDOM) : [values.mode];
   if (modes.some((name) => MODES[name] === undefined)) {
     throw new ToolError(`--mode is ${Object.keys(MODES).join(', ')}, not "${values.mode}".`, 2);
   }
   const maxSeeds = Number(values['max-seeds'] ?? DEFAULT_MAX_SEEDS);
-  const names = values.only?.split(',');
+  const names = values.only && (await Promise.all(values.only.split(',').map(bugsNamed))).flat();
   const chosenOf = (name) => MODES[name].filter((mutation) => names?.includes(mutation.name) ?? true);
   const count = modes.reduce((sum, name) => sum + chosenOf(name).length, 0);
   const all = modes.flatMap((name) => MODES[name].map((mutation) => mutation.name));
@@ -181,7 +193,11 @@ await runMain(async (args) => {
     for (const name of modes) {
       const chosen = chosenOf(name);
       if (chosen.length === 0) continue;
-      survivors.push(...(await huntAll(name, chosen, { maxSeeds, folder, record: values.record })));
+      const options = { maxSeeds, folder, record: values.record };
+      const unaided = () => chosen.map((mutation) => ({ ...mutation, scenario: undefined }));
+      survivors.push(
+        ...(await (name === RANDOM ? huntAll('ecc', unaided(), options) : huntAll(name, chosen, options))),
+      );
     }
   } finally {
     rmSync(folder, { recursive: true });

@@ -5,6 +5,14 @@ const RANGE_READS = 'src/actors/recovery/range-reads.ts';
 /** @type {readonly import('./mutations.mjs').Mutation[]} */
 export const RANGE_MUTATIONS = [
   {
+    name: 'expired-string-removed-without-fragments',
+    breaks: 'I159: a request fetches the fragments of the expired string that it removes',
+    file: 'src/core/store/records-needed.ts',
+    find: 'return needed.size > 0 ? needed : neededForRemains(store, request.key, timeMs);',
+    put: `if (request.type === 'inspect' || request.type === 'change-hash') return needed;
+  return needed.size > 0 ? needed : neededForRemains(store, request.key, timeMs);`,
+  },
+  {
     name: 'range-unverified',
     breaks: 'I58: no unverified byte reaches a client',
     scenario: 'a shard is corrupt during a range read',
