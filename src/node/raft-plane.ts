@@ -6,9 +6,9 @@ import { type DataPlane, type DataStats, type WritableMemory, writableMemory } f
 import { DataSide } from '../actors/raft-mode/data-side.js';
 import { Router } from '../actors/raft-mode/raft-router.js';
 import { StateMachine } from '../actors/raft-mode/state-machine.js';
-import { batchInProgress, Captures, type PartitionToCut } from '../actors/snapshots/capture.js';
+import { storeToCut } from '../actors/raft-mode/store-to-cut.js';
+import { Captures } from '../actors/snapshots/capture.js';
 import { DcacheError } from '../base/errors.js';
-import { LIMITS } from '../base/limits.js';
 import { eventLoopScheduler } from '../base/scheduling/scheduler.js';
 import type { ClusterView } from '../core/cluster/view.js';
 import { observeCompletions } from '../core/store/completions/completion-table.js';
@@ -20,7 +20,6 @@ import type { SegmentStore } from '../core/store/segments/segment-store.js';
 import { KeyEventBuffer } from '../core/store/watch/key-event-buffer.js';
 import { LinkForwarder } from '../net/grpc/session/link-forwarder.js';
 import { SnapshotFolder, snapshotFolder } from '../platform/disk/snapshot-folder.js';
-import { awaitReply } from '../service/ask.js';
 import { compressionOf } from './config/config.js';
 import { pieceSizesOfNode } from './config/stage-everything.js';
 import type { NodePlane, NodePlaneDeps } from './node-plane.js';
@@ -100,20 +99,8 @@ export class RaftPlane implements NodePlane, DataPlane {
       scheduler: eventLoopScheduler,
       compressor: compression.compressor,
       registry: () => this.currentView?.registry,
-      partitions: () => this.partitionsToCut(),
+      partitions: () => storeToCut(store, this.router, this.dataSide),
     });
-  }
-
-  private async partitionsToCut(): Promise<readonly PartitionToCut[]> {
-    const { router, dataSide, kvStore } = this;
-    if (!kvStore.batches.isEmpty) throw batchInProgress();
-    // A read is answered here once this node has applied its ReadIndex.
-    await awaitReply((caller) => router.ask({ type: 'count' }, LIMITS.defaultRequestTimeoutMs, false, caller));
-    const settled: PartitionToCut['settled'] = () =>
-      dataSide.isBetweenEntries && kvStore.batches.isEmpty
-        ? { store: kvStore.segmentStore, timeMs: router.readTimeMs() }
-        : undefined;
-    return [{ number: 0, settled }];
   }
 
   get loader(): DataSide {

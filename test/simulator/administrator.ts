@@ -1,6 +1,8 @@
 /** Sends an operator's requests to the current leader. */
 import { DcacheError, asDcacheError } from '../../src/base/errors.js';
 import type { ControlActor } from '../../src/actors/control/control-actor.js';
+import type { RegistryEntry } from '../../src/core/cluster/membership/registry.js';
+import { policyNamed } from '../../src/core/store/reclaim/eviction-policy.js';
 import type { World } from './world.js';
 
 export type Step = (control: ControlActor) => Promise<void>;
@@ -32,6 +34,23 @@ export function reportDefect(world: World, error: unknown): boolean {
   const isExpected = error instanceof DcacheError && error.code !== 'INTERNAL';
   if (!isExpected) world.onDefect('administrator', error);
   return !isExpected;
+}
+
+/** Changes live settings without validating them. Returns whether the change is known to be in force. */
+export async function changeSettings(world: World, settings: readonly RegistryEntry[]): Promise<boolean> {
+  const values = new Map(settings);
+  const policy = policyNamed(values.get('config:maxmemory-policy') ?? '');
+  if (policy !== undefined) world.policies.add(policy);
+  if (values.has('config:maxmemory')) values.set('config:maxmemory-was-set', 'yes');
+  const revision = world.leader()?.proc?.view?.registry?.revision ?? 0;
+  const change = { revision, changeId: `${world.time.events} ${settings.join()}`, entries: [...values] };
+  let isApplied = false;
+  try {
+    await atLeader(world, async (control) => void (isApplied = await control.changeRegistry(change)));
+  } catch (error) {
+    reportDefect(world, error);
+  }
+  return isApplied;
 }
 
 export function pause(world: World, ms: number): Promise<void> {

@@ -23,6 +23,8 @@ const COMMON_POINTS = [
   'key spaces equal to their reference',
   'events and messages received',
   'invalidations received',
+  'backups checked',
+  'evicted keys seen to be missing',
 ] as const;
 /** Memory limits and near caches are drawn only in ecc mode. */
 const ECC_POINTS = [

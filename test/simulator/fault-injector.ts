@@ -5,11 +5,15 @@
  */
 import { assert } from '../../src/base/assert.js';
 import { Prng } from '../../src/base/prng.js';
-import type { FaultKind } from './fault-counts.js';
+import { type FaultKind, POWER_CUT, scheduledKindsOf } from './fault-counts.js';
 import type { Fault, FaultContext } from './fault-kinds.js';
+import { FaultTriggers } from './fault-triggers.js';
 import type { SimNode } from './node.js';
 import type { ScheduledFault } from './scenario/fault-parameters.js';
 import type { World } from './world.js';
+
+/** The other faults have times that the rest of the run depends on. */
+const TRIGGERED_FAULTS = [...scheduledKindsOf('raft'), ...scheduledKindsOf('ecc'), POWER_CUT];
 
 export class FaultInjector {
   private readonly world: World;
@@ -24,9 +28,12 @@ export class FaultInjector {
   /** Starts injecting faults. */
   start(): void {
     const { parameters, time } = this.world;
+    const triggers = new FaultTriggers(this.world);
     for (const scheduled of parameters.schedule) {
       time.at(scheduled.atMs, () => {
-        if (!this.healed) this.inject(scheduled);
+        if (!parameters.faults.areTriggered || !TRIGGERED_FAULTS.includes(scheduled.fault)) this.inject(scheduled);
+        else if (!triggers.isWaiting)
+          triggers.wait(new Prng(~scheduled.seed >>> 0), (victim) => this.inject(scheduled, victim));
       });
     }
   }
@@ -46,12 +53,13 @@ export class FaultInjector {
     }
   }
 
-  private inject({ fault, victim: chosen, seed }: ScheduledFault): void {
+  private inject({ fault, victim: chosen, seed }: ScheduledFault, involved?: SimNode): void {
+    if (this.healed) return;
     const { world } = this;
     const faultKind = this.kinds.get(fault);
     assert(faultKind !== undefined, `the mode has a fault "${fault}"`);
     const prng = new Prng(seed);
-    const victim = (chosen === 'leader' ? world.leader() : world.nodes[chosen]) ?? prng.pick(world.nodes);
+    const victim = involved ?? (chosen === 'leader' ? world.leader() : world.nodes[chosen]) ?? prng.pick(world.nodes);
     if (!faultKind.inject(this.contextOf(prng), victim)) return;
     world.trace.record(world.time.nowMs, victim.host, 'mishap', fault);
     if (faultKind.counted !== 'when it happens') world.faults.add(fault);

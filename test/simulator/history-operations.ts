@@ -146,3 +146,7 @@ export function toResult(reply: KvReply, hasOld: boolean): KvResult {
 
 /** Converts a refusal by the store, which is the increment of a value that is not a number. */
 export const REFUSED_INCREMENT: KvResult = { type: 'incr', value: null };
+
+export function historyKeys({ keys, keyNames }: WorkloadParameters): readonly string[] {
+  return Array.from({ length: keys }, (_, i) => keyNames[i] ?? `k${i}`);
+}

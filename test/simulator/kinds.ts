@@ -2,8 +2,8 @@
  * Lists every kind of store request and log command, and counts those of a run. The compiler keeps the lists complete,
  * and workloads/catalog.test.ts requires a workload for each.
  */
-import type { EntryVisitor } from '../../src/core/replication/codecs/entry-codec.js';
-import { visitEntry } from '../../src/core/replication/codecs/entry-codec.js';
+import { messageTypeOf } from '../../src/actors/ecc/transactions/messages.js';
+import { type EntryVisitor, visitEntry } from '../../src/core/replication/codecs/entry-codec.js';
 import type { LoggedWrite } from '../../src/core/store/log/logged-writes.js';
 import type { HashChange, KvRequest } from '../../src/core/store/requests.js';
 
@@ -34,13 +34,12 @@ const HASH_CHANGES = keysOf<HashChange['type']>({
   rename: 0,
   sweep: 0,
 });
-/** What a Raft log has besides requests. */
-const RAFT_WRITES = keysOf<Exclude<LoggedWrite['type'], KvRequest['type']>>({
+/** What a Raft log has besides requests. Only earlier releases write `repack`. */
+const RAFT_WRITES = keysOf<Exclude<LoggedWrite['type'], KvRequest['type'] | 'repack'>>({
   piece: 0,
   finish: 0,
   execute: 0,
   drop: 0,
-  repack: 0,
   rewrite: 0,
   stage: 0,
   step: 0,
@@ -72,20 +71,34 @@ export const KINDS = [
 export type Kind = (typeof KINDS)[number];
 
 export class SeenKinds {
+  /** It also has the types of transaction messages. */
   readonly all = new Set<string>();
+  /** Learns of each occurrence, with the hosts that are involved. The first of them is where it happens. */
+  onKind: ((kind: string, hosts: readonly string[]) => void) | undefined;
+  private hosts: readonly string[] = [];
   private readonly visitor: Partial<EntryVisitor> = Object.fromEntries(
-    ECC_COMMANDS.map((name) => [name, () => void this.all.add(`ecc command ${name}`)]),
+    ECC_COMMANDS.map((name) => [name, this.add.bind(this, `ecc command ${name}`)]),
   );
 
   /** Takes a request that a node has received, or a write of a Raft log. */
-  onRequest(request: KvRequest | LoggedWrite): void {
+  onRequest(request: KvRequest | LoggedWrite, host: string): void {
     const { type } = request;
-    this.all.add((REQUESTS as readonly string[]).includes(type) ? `request ${type}` : `raft write ${type}`);
-    if (type === 'change-hash') this.all.add(`hash change ${request.change.type}`);
-    if (type === 'transaction') for (const part of request.requests) this.onRequest(part);
+    this.hosts = [host];
+    this.add((REQUESTS as readonly string[]).includes(type) ? `request ${type}` : `raft write ${type}`);
+    if (type === 'change-hash') this.add(`hash change ${request.change.type}`);
+    if (type !== 'transaction') return;
+    const message = messageTypeOf(request);
+    if (message !== undefined) this.add(`message ${message}`);
+    for (const part of request.requests) this.onRequest(part, host);
   }
 
-  onEccEntry(entry: Uint8Array): void {
+  onEccEntry(entry: Uint8Array, hosts: readonly string[]): void {
+    this.hosts = hosts;
     visitEntry(entry, this.visitor);
+  }
+
+  private add(kind: string): void {
+    this.all.add(kind);
+    this.onKind?.(kind, this.hosts);
   }
 }

@@ -76,6 +76,6 @@ function parametersOf(parameters: Parameters): Parameters {
       maxThinkMs: 60,
       names: ['history'],
     },
-    ecc: ecc && { ...ecc, loss: undefined },
+    ecc: ecc && { ...ecc, loss: undefined, joiners: undefined },
   };
 }

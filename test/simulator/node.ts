@@ -7,6 +7,7 @@ import type { NodeId } from '../../src/base/ids.js';
 import type { Prng } from '../../src/base/prng.js';
 import { FIRST_CLUSTER_VERSION } from '../../src/core/cluster/cluster-version.js';
 import { foundersDigest, PEER_PROTOCOL, type Founder } from '../../src/core/cluster/membership/node-identity.js';
+import type { MemoryRules } from '../../src/core/store/reclaim/memory-limiter.js';
 import { WallClock } from './clock.js';
 import type { SimDisk } from './disk.js';
 import { locationOf } from './ecc/sim-locations.js';
@@ -104,11 +105,17 @@ export class SimNode {
       disk: this.currentDisk,
       clock: this.clock,
       clockRate: this.clockRate,
-      memoryRules: this.world.parameters.memoryRulesOf?.[this.host] ?? prng.pick(this.world.parameters.memoryRules),
+      memoryRules: this.drawMemoryRules(),
       prng: prng.fork(),
       crash: () => this.crash(),
     });
     this.currentProcess.start();
+  }
+
+  private drawMemoryRules(): MemoryRules {
+    const { parameters, mode } = this.world;
+    const drawn = parameters.memoryRulesOf?.[this.host] ?? this.options.prng.pick(parameters.memoryRules);
+    return mode.memoryRulesFor?.(this.currentDisk, drawn) ?? drawn;
   }
 
   /** Kills the process immediately. */

@@ -7,12 +7,16 @@ import { WorkingMemory } from '../../src/actors/data/working-memory.js';
 import { DataSide } from '../../src/actors/raft-mode/data-side.js';
 import { Router } from '../../src/actors/raft-mode/raft-router.js';
 import { StateMachine } from '../../src/actors/raft-mode/state-machine.js';
+import { storeToCut } from '../../src/actors/raft-mode/store-to-cut.js';
+import { Captures } from '../../src/actors/snapshots/capture.js';
+import { assert } from '../../src/base/assert.js';
 import { ENTRY_KIND } from '../../src/base/entry-kind.js';
 import { NULL_METRICS } from '../../src/base/metrics.js';
 import type { DictionaryCommand } from '../../src/core/cluster/dictionaries/dictionaries.js';
 import { decodeDictionaryCommand } from '../../src/core/cluster/dictionaries/dictionary-codec.js';
 import type { ValueCompressor } from '../../src/core/compression/value-compressor.js';
 import type { Entry } from '../../src/core/raft/types.js';
+import { decodeWriteBatch } from '../../src/core/store/log/write-batch.js';
 import type { Caller, WriteReply } from '../../src/core/store/replies.js';
 import type { KvRequest } from '../../src/core/store/requests.js';
 import { SegmentKvStore } from '../../src/core/store/segment-kv-store.js';
@@ -25,17 +29,19 @@ import { countByDictionary } from './compressed-records.js';
 import { DictionaryCounts } from './dictionary-counts.js';
 import { RAFT_FAULTS } from './fault-counts.js';
 import { FAULTS } from './fault-kinds.js';
+import { HASH_KEYS, historyKeysOf } from './hashes.js';
+import { historyKeys } from './history-operations.js';
 import type { Invariants } from './invariants.js';
 import { issuerIn } from './issuer.js';
 import type { SimNode } from './node.js';
 import { SIM_PIECES } from './piece-sizes.js';
 import { RequestSender } from './requests.js';
+import { minLimitOf } from './scenario/node-parameters.js';
 import type { StoreKind } from './scenario/parameters.js';
 import { simCompression } from './sim-compression.js';
 import type { PlaneDeps, PlaneSetup, SimMode, SimPlane } from './sim-mode.js';
 import { SimSnapshotFiles } from './snapshot-files.js';
 import type { World } from './world.js';
-import { decodeWriteBatch } from '../../src/core/store/log/write-batch.js';
 
 /** The node's state machine, with checks. */
 class CheckedStateMachine extends StateMachine {
@@ -73,6 +79,7 @@ function newStore(kind: StoreKind, compressor: ValueCompressor, keyEvents: KeyEv
 export class RaftSimPlane implements SimPlane {
   readonly map = undefined;
   readonly stateMachine: StateMachine;
+  readonly captures: Captures;
   private readonly router: Router;
   private readonly compression: Compression;
   private readonly dataSide: DataSide;
@@ -101,6 +108,7 @@ export class RaftSimPlane implements SimPlane {
       wallMs: () => clock.nowMs(),
       memoryRules,
       pieceSizes: SIM_PIECES,
+      defersBatches: (nowMs) => this.captures.gate.defersBatches(nowMs),
       logger: world.logger.child(`${host} router`),
       compression,
       scripts: parts.scripts,
@@ -117,6 +125,15 @@ export class RaftSimPlane implements SimPlane {
       logger: world.logger.child(`${host} data`),
       onSnapshotWritten: (written) => parts.sendToControl((control) => control.snapshotWritten(written)),
       onFailure: (error) => parts.onDefect(error),
+    });
+    this.captures = new Captures({
+      scheduler: thread,
+      compressor: compression.compressor,
+      registry: () => this.router.currentView?.registry,
+      partitions: () => {
+        assert(store instanceof SegmentKvStore, 'a backup copies segments');
+        return storeToCut(store, this.router, this.dataSide);
+      },
     });
   }
 
@@ -141,6 +158,7 @@ export class RaftSimPlane implements SimPlane {
   }
 
   stop(): void {
+    this.captures.stop();
     this.compression.stop();
     this.router.stop();
     this.dataSide.stop();
@@ -152,11 +170,13 @@ export class RaftMode implements SimMode {
   readonly earlyEndReason = undefined;
   readonly keysToRead = [];
   readonly faults = RAFT_FAULTS;
+  readonly maxMinReplicas = 0;
   private readonly world: World;
   /** The running incarnation's state, by host. */
   private readonly planes = new Map<string, RaftSimPlane>();
   private readonly dictionaries = new DictionaryCounts();
   private seenIndex = 0;
+  private lastEviction = { host: '', index: 0 };
 
   constructor(world: World) {
     this.world = world;
@@ -172,14 +192,37 @@ export class RaftMode implements SimMode {
     return { plane, controlOptions: {}, controlDeps: {} };
   }
 
-  onEvent(_host: string, event: ControlEvent): void {
+  onEvent(host: string, event: ControlEvent): void {
     // world.invariants checks everything else that control sides do.
     if (event.type === 'dictionaries') this.dictionaries.onDictionaries(event.dictionaries);
     for (const { index, type, data } of event.type === 'committed' ? event.entries : []) {
       if (index <= this.seenIndex || type !== 'normal' || data[0] !== ENTRY_KIND.writes) continue;
       this.seenIndex = index;
-      for (const write of decodeWriteBatch(data).writes) this.world.kinds.onRequest(write);
+      for (const write of decodeWriteBatch(data).writes) this.world.kinds.onRequest(write, host);
     }
+  }
+
+  get primaries(): readonly (string | undefined)[] {
+    return [this.world.leader()?.host];
+  }
+
+  get minLimitBytes(): number {
+    return minLimitOf(this.world.parameters);
+  }
+
+  /** Every node applies an eviction, also after a restart. To clients, it happens when the first one does. */
+  onEvicted(host: string, key: string): void {
+    const { history, time, parameters, disturbances } = this.world;
+    const index = this.planes.get(host)?.stateMachine.appliedIndex ?? 0;
+    const last = this.lastEviction;
+    if (index < last.index || (index === last.index && host !== last.host)) return;
+    this.lastEviction = { host, index };
+    disturbances.onEvicted(key);
+    const keys = HASH_KEYS.includes(key)
+      ? historyKeysOf(key)
+      : historyKeys(parameters.workload).filter((each) => each === key);
+    for (const each of keys)
+      history.invoke('eviction', { key: each, input: { type: 'lose' } }, time.nowMs).done({ type: 'lose' }, time.nowMs);
   }
 
   onHeartbeat(): void {

@@ -19,9 +19,14 @@ export async function readmit(world: World, node: SimNode): Promise<void> {
   world.trace.record(world.time.nowMs, host, 'removed');
   node.crash();
   node.loseDisk();
+  await admit(world, node);
+  node.start();
+}
+
+/** Makes the cluster expect the node. It never rejects. */
+export async function admit(world: World, { host }: SimNode): Promise<void> {
   await untilApplied(world, (control) => control.expectNode(host), 'INVALID_ARGUMENT');
   world.trace.record(world.time.nowMs, host, 'expected');
-  node.start();
 }
 
 /**

@@ -6,8 +6,13 @@
  */
 import type { Forwarder } from '../../src/actors/data/request-router.js';
 import type { RpcServer } from '../../src/actors/rpc-server.js';
+import { assert } from '../../src/base/assert.js';
+import { ByteReader } from '../../src/base/byte-reader.js';
+import { ByteWriter } from '../../src/base/byte-writer.js';
 import { DcacheError } from '../../src/base/errors.js';
 import type { Prng } from '../../src/base/prng.js';
+import { readAnswer, writeAnswer } from '../../src/core/store/codecs/answer-codec.js';
+import { readRequest, writeRequest } from '../../src/core/store/codecs/request-codec.js';
 import type { Caller, KvReply } from '../../src/core/store/replies.js';
 import { isWrite, type KvRequest } from '../../src/core/store/requests.js';
 import type { ClusterPin } from '../../src/net/grpc/cluster-pin.js';
@@ -89,8 +94,12 @@ export class RequestSender implements Forwarder {
       serve: async () => {
         if (!isFor(expectedId, listener)) return undefined;
         listener.service.checkFounded(expectedId);
-        const reply = await listener.execute(request, timeoutMs, forwarded);
-        return { reply, listener, clusterId: listener.service.topology.current.clusterId };
+        const result = await listener.execute(forwarded ? viaLink(request) : request, timeoutMs, forwarded);
+        return {
+          reply: forwarded ? replyViaLink(result) : result,
+          listener,
+          clusterId: listener.service.topology.current.clusterId,
+        };
       },
       timeoutMs: maxWaitMs,
       onTimeout: () =>
@@ -114,6 +123,22 @@ export class RequestSender implements Forwarder {
       );
     });
   }
+}
+
+/** Nodes use the codecs of their links, so that a run notices what those omit or distort. */
+function viaLink(request: KvRequest): KvRequest {
+  const writer = new ByteWriter();
+  writeRequest(writer, request);
+  return readRequest(new ByteReader(writer.finish()));
+}
+
+function replyViaLink(reply: KvReply): KvReply {
+  if (reply.type === 'pinned' || reply.type === 'rejected') return reply;
+  const writer = new ByteWriter();
+  writeAnswer(writer, reply);
+  const answer = readAnswer(new ByteReader(writer.finish()));
+  assert(answer.type !== 'failed' && answer.type !== 'by-session', 'a reply is decoded as one');
+  return answer;
 }
 
 /** Checks the first message of a session. */

@@ -8,6 +8,7 @@ import type { ControlOptions, ControlDeps, ControlRequests } from '../../src/act
 import type { ControlEvent } from '../../src/actors/control/events.js';
 import type { DataPlane } from '../../src/actors/data/data-plane.js';
 import type { Checkpoints } from '../../src/actors/ecc/disk/checkpoints.js';
+import type { Captures } from '../../src/actors/snapshots/capture.js';
 import type { Prng } from '../../src/base/prng.js';
 import type { Heartbeat } from '../../src/core/cluster/leases/heartbeat.js';
 import type { NodeIdentity } from '../../src/core/cluster/membership/node-identity.js';
@@ -27,7 +28,11 @@ import type { SimThread } from './thread.js';
 export type SimPlane = Pick<
   DataPlane,
   'ask' | 'tryFastRead' | 'holdable' | 'whenSettled' | 'onEvents' | 'leave' | 'onStopping' | 'drain' | 'stop' | 'map'
-> & { readonly checkpoints?: Checkpoints; readonly trainer?: DictionaryTrainer | undefined };
+> & {
+  readonly captures: Pick<Captures, 'step'>;
+  readonly checkpoints?: Checkpoints;
+  readonly trainer?: DictionaryTrainer | undefined;
+};
 
 export interface PlaneDeps {
   readonly host: string;
@@ -65,6 +70,8 @@ export interface SimMode {
   readonly faultKinds: readonly Fault[];
   /** The kinds of faults of this mode. */
   readonly faults: readonly FaultKind[];
+  /** Returns the flags that a process starts with. By default they are the drawn ones. */
+  memoryRulesFor?(disk: SimDisk, drawn: MemoryRules): MemoryRules;
   newPlane(deps: PlaneDeps): PlaneSetup;
   /** Called with each event from a control side to its main thread. */
   onEvent(host: string, event: ControlEvent): void;
@@ -81,6 +88,13 @@ export interface SimMode {
   onHealed(): void;
   /** Returns why the run ends here without a failure, or undefined if it continues. */
   readonly earlyEndReason: string | undefined;
+  /** The host of each partition's primary. */
+  readonly primaries: readonly (string | undefined)[];
+  /** The lowest memory limit and the highest `min-replicas-to-write` that the cluster would accept now. */
+  readonly minLimitBytes: number;
+  readonly maxMinReplicas: number;
+  /** Called when a node's store evicts a key. */
+  onEvicted(host: string, key: string): void;
   /** Keys that are read once more after the recovery. */
   readonly keysToRead: readonly string[];
   /** The counts of actions and checks, with the same names in every run of the mode. */

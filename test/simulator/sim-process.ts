@@ -32,7 +32,6 @@ import { TopologyUpdates, topologyOf } from '../../src/service/topology.js';
 import { execute } from '../support/callers.js';
 import type { WallClock } from './clock.js';
 import { CrashedInWrite, type SimDisk } from './disk.js';
-import type { Disturbances } from './disturbances.js';
 import type { FaultCounts } from './fault-counts.js';
 import { Hop } from './hop.js';
 import type { Invariants } from './invariants.js';
@@ -59,7 +58,6 @@ export interface ProcessWorld extends PeerWorld, RequestWorld {
   readonly mode: SimMode;
   onEvent(host: string, event: ControlEvent): void;
   readonly kinds: SeenKinds;
-  readonly disturbances: Disturbances;
   onProcess(proc: SimProcess): void;
   openRedisPort(proc: SimProcess): SimRedisPort;
   /** Called when the incarnation ends. */
@@ -176,7 +174,7 @@ export class SimProcess implements PeerListener {
       if (nodeIdentity.mode === 'ecc' || this.view?.role === 'leader') sweeper.onDue(key);
     };
     this.watch.onRemoved = (reason, record) => {
-      if (reason === 'evict') world.disturbances.onEvicted(toLatin1(record.key()));
+      if (reason === 'evict') world.mode.onEvicted(host, toLatin1(record.key()));
     };
     this.control = new ControlActor(
       {
@@ -277,7 +275,7 @@ export class SimProcess implements PeerListener {
   }
 
   execute(request: KvRequest, timeoutMs: number, forwarded: boolean): Promise<KvReply> {
-    this.world.kinds.onRequest(request);
+    this.world.kinds.onRequest(request, this.host);
     // As the RPC server does.
     const known = request.type === 'get' ? this.plane.tryFastRead?.(request) : undefined;
     return known === undefined ? execute(this.plane, request, timeoutMs, forwarded) : Promise.resolve(known);
@@ -340,7 +338,7 @@ export class SimProcess implements PeerListener {
     const currentView = (): ClusterView | undefined => this.view;
     const plane: KvPlane = {
       ask: (request, timeoutMs, forwarded, caller) => {
-        world.kinds.onRequest(request);
+        world.kinds.onRequest(request, this.host);
         dataThread.post(() => this.plane.ask(request, timeoutMs, forwarded, caller));
       },
       ...(mode === 'ecc' && {

@@ -1,6 +1,7 @@
 /** Aggregates the statistics of many runs. */
 import type { Mode } from '../../src/base/ids.js';
 import { FaultCounts, faultsOf } from './fault-counts.js';
+import { KINDS } from './kinds.js';
 import type { RunReport } from './run.js';
 
 export class Totals {
@@ -18,6 +19,7 @@ export class Totals {
   snapshotsSent = 0;
   undecidedHistories = 0;
   beyondTolerance = 0;
+  private readonly kinds = new Set<string>();
   private readonly counts = new Map<string, number>();
 
   constructor(mode: Mode) {
@@ -40,6 +42,7 @@ export class Totals {
     for (const [name, count] of Object.entries(report.counts)) {
       this.counts.set(name, (this.counts.get(name) ?? 0) + count);
     }
+    for (const kind of report.kinds) this.kinds.add(kind);
     this.faults.addAll(report.faults);
     return this;
   }
@@ -49,10 +52,12 @@ export class Totals {
     return this.counts;
   }
 
-  /** Returns the kinds of faults that never occurred, and the situations that no run reached. */
+  /** Returns the kinds of faults, requests and log commands that never occurred, and the situations that no run reached. */
   uncovered(): readonly string[] {
     const points = [...this.counts].flatMap(([name, count]) => (count === 0 ? [name.trim()] : []));
-    return [...this.faults.missing(faultsOf(this.mode)), ...points];
+    const otherMode = this.mode === 'ecc' ? 'raft' : 'ecc';
+    const kinds = KINDS.filter((kind) => !this.kinds.has(kind) && !kind.startsWith(otherMode));
+    return [...this.faults.missing(faultsOf(this.mode)), ...kinds, ...points];
   }
 
   describe(): string {

@@ -11,6 +11,7 @@ import type { Founder } from '../../src/core/cluster/membership/node-identity.js
 import type { ClusterView } from '../../src/core/cluster/view.js';
 import type { PeerMessage, SnapshotMessage } from '../../src/core/raft/messages.js';
 import { CLOCK_TOLERANCE_MS } from '../../src/core/store/log/log-clock.js';
+import type { EvictionPolicy } from '../../src/core/store/reclaim/eviction-policy.js';
 import type { KvInput, KvResult } from '../checker/kv-model.js';
 import { HistoryRecorder } from '../checker/recorder.js';
 import type { SimClient } from './client.js';
@@ -82,6 +83,8 @@ export class World implements ProcessWorld {
   readonly draw: Draw;
   readonly disturbances = new Disturbances();
   readonly kinds = new SeenKinds();
+  /** The eviction policies that may have been in force so far. */
+  readonly policies: Set<EvictionPolicy>;
   readonly sockets: SocketDeps;
   /** The clients of the history. */
   clients: readonly SimClient[] = [];
@@ -108,6 +111,7 @@ export class World implements ProcessWorld {
     this.machines = sibling?.machines ?? new Machines();
     this.faults = sibling?.faults ?? new FaultCounts();
     this.parameters = parameters;
+    this.policies = new Set(parameters.memoryRules.map(({ policy }) => policy));
     this.trace = trace;
     this.logger = logger;
     this.prng = new Prng(seed + parameters.salt * 2 ** 32).fork();

@@ -1,13 +1,9 @@
 /** Forces writes and failures between the steps of a capture (docs/internals/backup.md). */
-import { DcacheError } from '../../../src/base/errors.js';
 import { Prng } from '../../../src/base/prng.js';
-import { SpooledCapture } from '../../../src/redis/backup/spooled-capture.js';
 import type { CaptureRequest } from '../../../src/service/capture-messages.js';
-import { collectCapture } from '../../../src/service/collect-capture.js';
-import { memorySpool, stringsIn } from '../../support/memory-spool.js';
-import { ECC } from './calm-parameters.js';
+import { stringsIn } from '../../support/memory-spool.js';
+import { takeBackup } from '../take-backup.js';
 import { A, B, type Director, FILLER, fillerKeys, type Scenario } from './director.js';
-import { ZSTANDARD } from '../../support/compression.js';
 
 interface Backup {
   readonly moment: string;
@@ -16,34 +12,10 @@ interface Backup {
 
 /** @param before Delays a step on its way to the primary of B. */
 export async function backUp(sim: Director, before?: (request: CaptureRequest) => Promise<void>): Promise<Backup> {
-  const spool = memorySpool();
-  const prng = new Prng(1);
-  const collected = await collectCapture({
-    spool,
-    plan: () =>
-      Promise.resolve({
-        clusterId: sim.plane(sim.primary(A)).clusterId,
-        partitionCount: sim.ecc.map.groups.length * ECC.code.k,
-        addresses: sim.world.nodes.filter(({ proc }) => proc !== undefined).map(({ host }) => host),
-        groupsWithLoss: [],
-      }),
-    connect: (host) => ({
-      send: async (request) => {
-        if (host === sim.primary(B).host) await before?.(request);
-        const reply = await sim.ecc.plane(host)?.capture(request);
-        if (reply === undefined) throw new DcacheError('UNREACHABLE', `${host} is down`);
-        return reply;
-      },
-      close: () => undefined,
-    }),
-    sleep: (ms) => sim.pass(ms),
-    random: () => prng.uint32() / 2 ** 32,
-    onProgress: () => undefined,
+  const capture = await takeBackup(sim.world, new Prng(1), async (host, request) => {
+    if (host === sim.primary(B).host) await before?.(request);
   });
-  return {
-    moment: collected.moment,
-    values: stringsIn(new SpooledCapture(collected, spool, ZSTANDARD, ECC.layout)),
-  };
+  return { moment: capture.moment, values: stringsIn(capture) };
 }
 
 const FILLED = Object.fromEntries(fillerKeys(B).map((key) => [key, FILLER]));

@@ -17,7 +17,7 @@ import { commandsOf } from '../../checker/append-history.js';
 import { atLeader, pause } from '../administrator.js';
 import { asStaged } from '../as-staged.js';
 import { trueWallMs } from '../clock.js';
-import { EccMode } from '../ecc/ecc-mode.js';
+import { type EccMode, eccOf } from '../ecc/ecc-mode.js';
 import type { EccSimPlane } from '../ecc/ecc-plane.js';
 import type { SimNode } from '../node.js';
 import { askProcess } from '../queues/queue-node.js';
@@ -180,8 +180,7 @@ export class Director {
   // ------------------------------------------------------------------ nodes
 
   get ecc(): EccMode {
-    assert(this.world.mode instanceof EccMode, 'the scenario runs in ecc mode');
-    return this.world.mode;
+    return eccOf(this.world);
   }
 
   get leader(): SimNode {

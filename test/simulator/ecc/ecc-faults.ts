@@ -308,14 +308,18 @@ function beyondTolerance(mode: EccMode): Fault {
       const survivors = prng.between(0, Math.max(0, living.length - mode.map.m - 1));
       const victims = [...living];
       for (let i = 0; i < survivors; i++) victims.splice(prng.below(victims.length), 1);
-      for (const node of victims) {
-        node.crash();
-        context.startLater(node);
-      }
+      for (const node of victims) destroy(mode, context, node);
       mode.onLossInjected();
       return victims.length > 0;
     },
   };
+}
+
+/** A journal would let the node return with its data. */
+function destroy(mode: EccMode, context: FaultContext, node: SimNode): void {
+  node.crash();
+  if (context.world.parameters.ecc?.journals !== undefined) mode.folders.wipe(node.disk);
+  context.startLater(node);
 }
 
 /** Pauses m members of a group until they are removed, and then crashes another member. The group can be salvaged (I61). */
@@ -343,10 +347,7 @@ function crashAfterRemovals(mode: EccMode, context: FaultContext): boolean {
     const isWaiting = current !== undefined && paused.some(({ host }) => inSyncMember(current, host) !== undefined);
     if (isWaiting && !isLate) return void world.time.after(REMOVAL_POLL_MS, poll);
     for (const { proc } of paused) proc.resume();
-    if (victim.proc !== undefined) {
-      victim.crash();
-      context.startLater(victim);
-    }
+    if (victim.proc !== undefined) destroy(mode, context, victim);
     mode.onLossInjected();
   };
   poll();

@@ -2,6 +2,8 @@
  * Implements ecc mode in the simulator: data links, data sides, and the checkers that inspect them after every event.
  */
 import type { ControlEvent } from '../../../src/actors/control/events.js';
+import { assert } from '../../../src/base/assert.js';
+import type { NodeId } from '../../../src/base/ids.js';
 import type { Prng } from '../../../src/base/prng.js';
 import type { Heartbeat } from '../../../src/core/cluster/leases/heartbeat.js';
 import {
@@ -13,14 +15,25 @@ import {
   sameMember,
 } from '../../../src/core/cluster/map/cluster-map.js';
 import type { MapCommand } from '../../../src/core/cluster/map/map-commands.js';
+import { primariesOf } from '../../../src/core/cluster/map/slot-table.js';
+import { shardCountsOf } from '../../../src/core/cluster/placement/shard-counts.js';
+import { widestCodeOf } from '../../../src/core/cluster/reshape/reshape.js';
 import type { PeerMessage } from '../../../src/core/raft/messages.js';
-import { usableBytesWith } from '../../../src/core/replication/memory/memory-reserve.js';
+import {
+  minMemoryLimitBytes,
+  sufficientLimitBytes,
+  usableBytesWith,
+} from '../../../src/core/replication/memory/memory-reserve.js';
+import type { MemoryRules } from '../../../src/core/store/reclaim/memory-limiter.js';
 import { findLeaks } from '../../support/leftovers.js';
 import { DictionaryCounts } from '../dictionary-counts.js';
+import type { SimDisk } from '../disk.js';
 import { ECC_FAULTS } from '../fault-counts.js';
 import type { Fault } from '../fault-kinds.js';
+import { historyKeys } from '../history-operations.js';
 import { followerProblem } from '../raft-mode.js';
 import type { EccParameters } from '../scenario/ecc-parameters.js';
+import { minLimitOf } from '../scenario/node-parameters.js';
 import type { PlaneDeps, PlaneSetup, SimMode } from '../sim-mode.js';
 import type { World } from '../world.js';
 import { DataNet } from './data-net.js';
@@ -84,6 +97,11 @@ const COUNTED_COMMANDS = [
   'cancel-reshape',
   'switch-slots',
 ] as const;
+
+export function eccOf({ mode }: World): EccMode {
+  assert(mode instanceof EccMode, 'the run is in ecc mode');
+  return mode;
+}
 
 export class EccMode implements SimMode, EccCluster {
   readonly faults = ECC_FAULTS;
@@ -174,10 +192,12 @@ export class EccMode implements SimMode, EccCluster {
     this.evictions = new Evictions(world, this.keysToRead);
     this.logs = new LogChecker(this, ({ group, name }, entry, index) => {
       this.entryCounts.onCommitted(group, entry);
-      world.kinds.onEccEntry(entry);
+      world.kinds.onEccEntry(entry, groupOf(this.map, group)?.holders ?? []);
       this.evictions.onCommitted(name, entry, index);
       this.sealed.onCommitted(name, entry);
     });
+    this.logs.onLogged = (proc, { group }, entry) =>
+      world.kinds.onEccEntry(entry, [proc.host, ...(proc.group(group)?.holders ?? [])]);
     this.powerCuts = new PowerCuts({
       world,
       cluster: this,
@@ -286,6 +306,10 @@ export class EccMode implements SimMode, EccCluster {
     return this.planes.get(host);
   }
 
+  memoryRulesFor(disk: SimDisk, drawn: MemoryRules): MemoryRules {
+    return this.folders.memoryRulesFor(disk, drawn);
+  }
+
   newPlane(deps: PlaneDeps): PlaneSetup {
     const { world, ecc, net, logs, shards, folders } = this;
     const onRebuild = (): void => void this.rebuilds++;
@@ -360,8 +384,29 @@ export class EccMode implements SimMode, EccCluster {
   }
 
   get keysToRead(): readonly string[] {
-    const { keys, keyNames } = this.world.parameters.workload;
-    return Array.from({ length: keys }, (_, i) => keyNames[i] ?? `k${i}`);
+    return historyKeys(this.world.parameters.workload);
+  }
+
+  get primaries(): readonly (string | undefined)[] {
+    return this.map.groups.length === 0 ? [undefined] : primariesOf(this.map);
+  }
+
+  get minLimitBytes(): number {
+    const { map, ecc, world } = this;
+    if (map.groups.length === 0) return minLimitOf(world.parameters);
+    const shape = { ...widestCodeOf(map), layout: ecc.layout };
+    const limitOf = (nodeId: NodeId): number =>
+      sufficientLimitBytes(minMemoryLimitBytes(shape), { ...shape, shardCounts: shardCountsOf(map, nodeId) });
+    return Math.max(...map.groups.flatMap(({ holders }) => holders.map(limitOf)));
+  }
+
+  get maxMinReplicas(): number {
+    return Math.min(this.map.m, this.map.reshape?.from.m ?? Infinity);
+  }
+
+  /** Only a committed eviction enters the history (evictions.ts), but other workloads must not wait for that. */
+  onEvicted(_host: string, key: string): void {
+    this.world.disturbances.onEvicted(key);
   }
 
   check(): void {
@@ -420,6 +465,8 @@ export class EccMode implements SimMode, EccCluster {
       if (problem !== undefined) return `group ${group.id} in epoch ${group.epoch}: ${problem}`;
     }
     for (const proc of this.running) {
+      for (const { name, state } of proc.states())
+        if (state.store.predecessors.size > 0) return `I156 a: ${proc.host} keeps a predecessor in ${name}`;
       if (proc.map.history?.version !== map.history?.version) return `${proc.host} has not applied the last switch`;
       for (const { name, state } of proc.states())
         for (const id of state.notes.all.keys()) return `I45: ${proc.host} keeps transaction ${id} in ${name}`;

@@ -28,14 +28,12 @@ import type { Caller, KvReply } from '../../../src/core/store/replies.js';
 import type { KvRequest } from '../../../src/core/store/requests.js';
 import { isScripted, type FastRequest } from '../../../src/core/store/scripts.js';
 import { pinTo } from '../../../src/net/grpc/cluster-pin.js';
-import type { CaptureReply, CaptureRequest } from '../../../src/service/capture-messages.js';
 import type { Holdable } from '../../../src/service/near/near-holds.js';
 import type { MemoryDisk } from '../../support/memory-disk.js';
 import { PoisoningBufferPool } from '../../support/poisoning-buffer-pool.js';
 import { issuerIn } from '../issuer.js';
 import { unknownFeatureIn } from '../mixed-releases.js';
 import { SIM_PIECES } from '../piece-sizes.js';
-import { runOn } from '../queues/queue-node.js';
 import { RequestSender } from '../requests.js';
 import type { EccParameters } from '../scenario/ecc-parameters.js';
 import { simCompression } from '../sim-compression.js';
@@ -129,8 +127,7 @@ export class EccSimPlane implements SimPlane {
 
   constructor(shared: EccPlaneDeps, deps: PlaneDeps) {
     const { world, ecc, net, logs, shards, folders, newestMap, onRebuild } = shared;
-    const { host, nodeIdentity, thread, prng, clock, disk } = deps;
-    const memoryRules = folders.memoryRulesFor(disk, deps.memoryRules);
+    const { host, nodeIdentity, thread, prng, clock, disk, memoryRules } = deps;
     const { nodeId, incarnation } = nodeIdentity;
     assert(isIncarnation(incarnation), 'an incarnation is drawn from its range');
     const self = { nodeId, incarnation };
@@ -321,8 +318,8 @@ export class EccSimPlane implements SimPlane {
   }
 
   /** Resolves with undefined if the process ends first. */
-  capture(request: CaptureRequest): Promise<CaptureReply | undefined> {
-    return runOn(this.proc.thread, () => this.side.captures.step(request));
+  get captures(): SimPlane['captures'] {
+    return this.side.captures;
   }
 
   get clusterId(): string {

@@ -14,6 +14,7 @@ import { NearSession } from '../../../src/service/near/near-session.js';
 import { primaryOfKey } from '../../../src/service/topology.js';
 import type { SimPlane } from '../sim-mode.js';
 import type { SimProcess } from '../sim-process.js';
+import { historyKeys } from '../history-operations.js';
 import type { World } from '../world.js';
 
 /** The keys that clients write. */
@@ -58,8 +59,7 @@ export class NearReader {
 
   private work(): void {
     const { prng, world, links } = this;
-    const { keys, keyNames } = world.parameters.workload;
-    const names = Array.from({ length: Math.min(keys, MAX_KEYS) }, (_, i) => keyNames[i] ?? `k${i}`);
+    const names = historyKeys(world.parameters.workload).slice(0, MAX_KEYS);
     const missing = names.filter((name) => !this.readNear(name));
     if (missing.length > 0) this.fetch(prng.pick(missing));
     if (this.nowMs() - this.renewedAtMs > NEAR_LEASE_MS / 3) {

@@ -8,7 +8,6 @@ import { encodeMapCommand } from '../../../src/core/cluster/map/map-codec.js';
 import type { MapCommand } from '../../../src/core/cluster/map/map-commands.js';
 import { isMessage, isScripted } from '../../../src/core/store/scripts.js';
 import { pause } from '../administrator.js';
-import type { ReshapeParameters } from '../scenario/ecc-parameters.js';
 import type { World } from '../world.js';
 import type { EccCluster } from './ecc-cluster.js';
 
@@ -21,14 +20,13 @@ export class Reshapes {
   constructor(world: World, cluster: EccCluster) {
     this.world = world;
     this.cluster = cluster;
-    const planned = world.parameters.ecc?.reshape;
-    if (planned !== undefined) world.time.at(planned.atMs, () => void this.run(planned));
   }
 
   /** Resolves once the reshape has begun, or the safety phase is over. */
   async begin({ k, m }: Code, groups: number): Promise<void> {
     const version = this.version;
-    const hosts = this.world.nodes.map(({ host }) => host as NodeId);
+    const members = this.world.leader()?.proc?.view?.members.map(({ nodeId }) => nodeId);
+    const hosts = this.world.nodes.map(({ host }) => host as NodeId).filter((host) => members?.includes(host) ?? true);
     const holders = defaultGroups(hosts, k, m, groups);
     await this.proposeUntil({ type: 'begin-reshape', version, k, m, holders }, () => this.version !== version);
   }
@@ -44,17 +42,8 @@ export class Reshapes {
     return this.cluster.map.history?.version ?? 0;
   }
 
-  private async run({ code, groups, cancelsAfterMs, stallsFence }: ReshapeParameters): Promise<void> {
-    if (stallsFence) this.stallFirstFence();
-    await this.begin(code, groups);
-    for (const delayMs of cancelsAfterMs) {
-      await pause(this.world, delayMs);
-      await this.cancel();
-    }
-  }
-
   /** A fence is short and often comes after the safety phase, so random faults almost never hit one. */
-  private stallFirstFence(): void {
+  stallFirstFence(): void {
     const { world } = this;
     const isFenced = (): boolean => this.cluster.map.reshape?.migration?.phase === 'fenced';
     world.holdRequest = async (_host, request) => {
@@ -67,7 +56,7 @@ export class Reshapes {
 
   private async proposeUntil(command: MapCommand, isApplied: () => boolean): Promise<void> {
     const { world } = this;
-    while (!isApplied() && world.time.nowMs < world.parameters.safetyMs) {
+    while (!isApplied() && world.time.nowMs < world.healedAtMs) {
       const proc = world.leader()?.proc;
       if (
         proc?.view !== undefined &&

@@ -55,7 +55,7 @@ export function applyReduction(parameters: Parameters, cut: Reduction): Paramete
         ? { ...network, lossPerMille: 0, duplicatePerMille: 0, stragglePerMille: 0, callLossPerMille: 0 }
         : network,
     ecc:
-      ecc === undefined || nodes === parameters.nodes ? ecc : { ...ecc, code: defaultCode(nodes), reshape: undefined },
+      ecc === undefined || nodes === parameters.nodes ? ecc : { ...ecc, code: defaultCode(nodes), joiners: undefined },
   };
 }
 

@@ -69,26 +69,25 @@ function runScripts(seed: number): Promise<RunReport> {
   });
 }
 
-/** Reshapes and older releases have their own bugs, and would only make the search for the others slower. */
-function drawWithoutReshape(seed: number, ...workloads: readonly string[]): Parameters {
-  const drawn = drawParameters(seed, 'ecc', workloads);
-  return { ...drawn, mixedReleases: undefined, ecc: drawn.ecc && { ...drawn.ecc, reshape: undefined } };
+/** Older releases have their own bugs, and would only make the search for the others slower. */
+function drawFocused(seed: number, ...workloads: readonly string[]): Parameters {
+  return { ...drawParameters(seed, 'ecc', workloads), mixedReleases: undefined };
 }
 
 function runMixed(seed: number): Promise<RunReport> {
-  const drawn = drawWithoutReshape(seed, 'history', 'pipelines', 'TTLs');
+  const drawn = drawFocused(seed, 'history', 'pipelines', 'TTLs');
   return runWith(seed, { ...drawn, mixedReleases: drawMixedReleases(new Draw(seed), drawn.nodes, drawn.safetyMs) });
 }
 
 /** Runs many transactions and little else. */
 function runTransactions(seed: number): Promise<RunReport> {
-  const drawn = drawWithoutReshape(seed, 'transactions');
+  const drawn = drawFocused(seed, 'transactions');
   return runWith(seed, { ...drawn, workload: { ...drawn.workload, clients: 2, transactionClients: 8 } });
 }
 
 /** Uses few keys, which are all cached, and written seldom enough for their copies to survive faults. */
 function runNear(seed: number): Promise<RunReport> {
-  const drawn = drawWithoutReshape(seed, 'history', 'near caches');
+  const drawn = drawFocused(seed, 'history', 'near caches');
   const keys = Math.min(drawn.workload.keys, 12);
   const few = { keys, keyNames: drawn.workload.keyNames.slice(0, keys), maxThinkMs: 60, maxValueBytes: 20 };
   const workload = { ...drawn.workload, ...few };

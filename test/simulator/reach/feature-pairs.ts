@@ -45,7 +45,7 @@ const SETTINGS: readonly Setting[] = [
   { name: 'journals', onlyIn: 'ecc', isIn: ({ ecc }) => ecc?.journals !== undefined },
   { name: 'undone writes', onlyIn: 'ecc', isIn: ({ ecc }) => ecc?.journals?.settings.at(-1)?.persist === 'everysec' },
   { name: 'declared losses', onlyIn: 'ecc', isIn: ({ ecc }) => ecc?.loss !== undefined },
-  { name: 'a reshape', onlyIn: 'ecc', isIn: ({ ecc }) => ecc?.reshape !== undefined },
+  { name: 'triggered faults', isIn: ({ faults }) => faults.areTriggered === true },
   { name: 'zones', onlyIn: 'ecc', isIn: ({ ecc }) => (ecc?.zones ?? 1) > 1 },
   { name: 'replacement of nodes', onlyIn: 'ecc', isIn: ({ ecc }) => (ecc?.replaceAfterMs ?? 0) > 0 },
   { name: 'stopped clocks', onlyIn: 'ecc', isIn: ({ ecc }) => ecc?.clocksPause === true },

@@ -49,19 +49,7 @@ export interface JournalParameters {
   readonly fileBytes: number;
 }
 
-/** A reshape that an operator asks for during the safety phase. */
-export interface ReshapeParameters {
-  readonly atMs: number;
-  readonly code: Code;
-  readonly groups: number;
-  /** The delay before each request to go back. */
-  readonly cancelsAfterMs: readonly number[];
-  /** Whether imports are delayed during the first fence, so that it is lifted. */
-  readonly stallsFence: boolean;
-}
-
 export interface EccParameters {
-  readonly reshape?: ReshapeParameters | undefined;
   /** If it is undefined, data is written only at a stop. */
   readonly journals?: JournalParameters | undefined;
   readonly code: Code;
@@ -94,7 +82,7 @@ export interface EccParameters {
   /** The number of zones, to which nodes are assigned round-robin. */
   readonly zones: number;
   /** The last nodes, which are not founders. They join as the founders' workers, or as announced nodes. */
-  readonly joiners?: { readonly count: number; readonly as: 'workers' | 'nodes' };
+  readonly joiners?: { readonly count: number; readonly as: 'workers' | 'nodes' } | undefined;
   /** The number of initial nodes. */
   readonly groupsPerNode: number;
   /** Whether a pause also stops the machine's clock, so that leases prove nothing and reads are confirmed. */
@@ -113,7 +101,7 @@ const SIZES = [1, 2, 3, 3, 4, 4, 5, 5, 5, 5, 6, 6] as const;
 export function drawEccParameters(draw: Draw): Parameters {
   const founding = draw.percent('many nodes', 4) ? draw.one('how many', 8, 9) : draw.one('nodes', ...SIZES);
   const code = drawCode(draw, founding);
-  const nodes = founding + draw.one('founders beyond a group', 0, 0, 0, 1, 1, 2, 4);
+  const nodes = founding + draw.one('founders beyond a group', 0, 0, 0, 0, 0, 1, 1, 1, 2, 4);
   const tickMs = draw.one('tick', 30, 50);
   const electionTicks = draw.one('election ticks', 8, 10);
   const faultFreeMs = draw.one('calm', 0, 1_000, 1_500);
@@ -122,8 +110,7 @@ export function drawEccParameters(draw: Draw): Parameters {
     : undefined;
   const lossFollowsPause = loss !== undefined && draw.percent('loss after a pause', 50);
   const stopsAll = !lossFollowsPause && draw.percent('all nodes are stopped', 36);
-  const journals =
-    loss === undefined && draw.percent('journals', 45) ? drawJournals(draw, faultFreeMs, stopsAll) : undefined;
+  const journals = draw.percent('journals', 40) ? drawJournals(draw, faultFreeMs, stopsAll) : undefined;
   const afterMs = stopsAll || journals !== undefined ? AFTER_STOP_MS : 0;
   // Other faults would interrupt the removals and the salvage.
   const faultsFromMs = faultFreeMs + (lossFollowsPause ? SALVAGE_MS : 0);
@@ -134,10 +121,11 @@ export function drawEccParameters(draw: Draw): Parameters {
   const groupsPerNode = mayHaveMany ? draw.one('groups a node', 1, 1, 1, 4) : 1;
   // Members should be down while values are evicted.
   const focus = eviction === undefined ? draw.one<FaultFocus>('trouble', ...FAULT_FOCUSES, 'losses') : 'both';
-  const hasBursts = draw.percent('faults come in bursts', 35);
+  const drawnFaults = drawEccFaults(draw, focus);
+  const hasBursts = drawnFaults.areTriggered !== true && draw.percent('faults come in bursts', 35);
   const isInBurst = ({ atMs }: ScheduledFault): boolean =>
     !hasBursts || atMs % BURST.everyMs >= BURST.everyMs - BURST.lastsMs;
-  const faults = { ...drawEccFaults(draw, focus), ...(hasBursts && { maxDurationMs: BURST.lastsMs }) };
+  const faults = { ...drawnFaults, ...((hasBursts || drawnFaults.areTriggered) && { maxDurationMs: BURST.lastsMs }) };
   const layout = eviction?.layout ?? drawLayout(draw);
   const hasZones = nodes > code.k + code.m && draw.percent('zones', 50);
   const workload =
@@ -145,8 +133,6 @@ export function drawEccParameters(draw: Draw): Parameters {
       ? drawEccWorkload(draw, code, nodes * groupsPerNode)
       : drawOversizedWorkload(draw, eviction, code, nodes * groupsPerNode);
   const memoryRules = eviction?.memoryRules ?? drawMemoryRules(draw, code, layout);
-  // With a limit, an operator's request might be refused for lack of memory.
-  const reshapes = memoryRules.every(({ maxBytes }) => maxBytes === Infinity) && draw.percent('reshape', 45);
   return {
     mode: 'ecc',
     salt: 0,
@@ -178,7 +164,6 @@ export function drawEccParameters(draw: Draw): Parameters {
     store: 'segments',
     compresses: draw.percent('compression', 40),
     ecc: {
-      reshape: reshapes ? drawReshape(draw, nodes, faultFreeMs) : undefined,
       journals,
       code,
       timings: drawTimings(draw, tickMs * electionTicks),
@@ -230,7 +215,7 @@ function drawEviction(draw: Draw, { k, m }: Code): Eviction | undefined {
     ),
   );
   const minBytes = minMemoryLimitBytes({ k, m, layout });
-  const policy = draw.one<EvictionPolicy>('eviction', 'lru', 'lru', 'ttl');
+  const policy = draw.one<EvictionPolicy>('eviction', 'lru', 'lru', 'ttl', 'volatile-lru');
   // All nodes have the same limit, because a node that returns with less cannot hold its share for minutes.
   return { layout, memoryRules: [{ maxBytes: minBytes + draw.one('cap', 0, 0, 128 * KIB), policy }] };
 }
@@ -323,7 +308,7 @@ function drawOversizedWorkload(draw: Draw, { memoryRules }: Eviction, code: Code
     readPercent: draw.one('reads', 20, 50),
     maxValueBytes: draw.one('value size of too much', 4_000, 8_000),
     largeOneIn: 1,
-    hasTtl: memoryRules.some(({ policy }) => policy === 'ttl'),
+    hasTtl: memoryRules.some(({ policy }) => policy !== 'lru'),
   };
 }
 
@@ -349,24 +334,12 @@ function drawCode(draw: Draw, nodes: number): Code {
   return draw.one('code', ...codesFor(nodes, nodes > 2 && draw.percent('parity', 90) ? 1 : 0));
 }
 
-function codesFor(nodes: number, minParity: number): readonly Code[] {
+export function codesFor(nodes: number, minParity: number): readonly Code[] {
   const codes: Code[] = [];
   for (let k = 1; k <= nodes; k++) {
     for (let m = minParity; m <= 3; m++) if (checkCode(k, m, nodes) === undefined) codes.push({ k, m });
   }
   return codes;
-}
-
-/** It begins early, because no migration begins while a group lacks a member. */
-function drawReshape(draw: Draw, nodes: number, faultFreeMs: number): ReshapeParameters {
-  const prng = draw.stream('shape');
-  return {
-    atMs: prng.between(Math.max(0, faultFreeMs - 300), faultFreeMs + 1_000),
-    code: prng.pick(codesFor(Math.min(nodes, 7), nodes > 2 ? 1 : 0)),
-    groups: prng.pick([1, 2, nodes, nodes]),
-    cancelsAfterMs: Array.from({ length: prng.pick([0, 0, 1, 2]) }, () => prng.between(1, 800)),
-    stallsFence: draw.percent('fence stalled', 60),
-  };
 }
 
 /**

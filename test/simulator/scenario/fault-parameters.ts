@@ -22,6 +22,8 @@ export interface FaultParameters {
   /** Rate of the fastest and slowest monotonic clock, off 1 by at most this many percent. */
   readonly driftPercent: number;
   readonly maxClockJumpMs: number;
+  /** Whether faults wait for a certain operation (fault-triggers.ts). */
+  readonly areTriggered?: boolean;
 }
 
 export interface WeightedFault {
@@ -48,6 +50,7 @@ export function drawFaults(draw: Draw, kinds: readonly FaultKind[]): FaultParame
     kinds: drawKinds(draw, kinds, draw.one('kinds of mishaps', 20, 50, 80)),
     driftPercent: draw.one('drift', 0, 1, 10, 50),
     maxClockJumpMs: draw.one('clock jumps', 100, 10_000, 3_600_000),
+    areTriggered: draw.percent('triggered faults', 50),
   };
 }
 

@@ -1,8 +1,10 @@
 /** Draws the configuration of a node in either mode, and the parameters of its disk. */
 import type { FlowLimits } from '../../../src/actors/control/control-options.js';
 import type { SnapshotPolicy } from '../../../src/actors/control/snapshots/snapshot-store.js';
+import { minMemoryLimitBytes } from '../../../src/core/replication/memory/memory-reserve.js';
+import { MIN_MAX_MEMORY_BYTES } from '../../../src/node/config/config.js';
 import type { Draw } from './draw.js';
-import type { DiskParameters } from './parameters.js';
+import type { DiskParameters, Parameters } from './parameters.js';
 
 /** Narrow windows as often as those of a real node, so that messages are cut and senders wait. */
 export function drawFlow(draw: Draw): FlowLimits {
@@ -35,4 +37,9 @@ export function drawDisk(draw: Draw): DiskParameters {
 /** The delay between the threads of a process. */
 export function drawHopMs(draw: Draw): number {
   return draw.one('hop', 0.02, 0.2, 2);
+}
+
+/** Returns the lowest memory limit that the nodes of a new cluster accept. */
+export function minLimitOf({ ecc }: Parameters): number {
+  return ecc === undefined ? MIN_MAX_MEMORY_BYTES : minMemoryLimitBytes({ ...ecc.code, layout: ecc.layout });
 }

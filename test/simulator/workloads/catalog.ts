@@ -1,13 +1,17 @@
 /** Lists the workloads. catalog.test.ts fails if a file is missing here. */
 import { assert } from '../../../src/base/assert.js';
+import { BACKUPS } from './backups.workload.js';
 import { BLOCKING_POPS } from './blocking-pops.workload.js';
 import { COMMANDS } from './commands.workload.js';
 import { COMPUTED_VALUES } from './computed-values.workload.js';
 import { DATABASE_MOVES } from './databases.workload.js';
 import { EVENTS } from './events.workload.js';
 import { EXPIRING_KEYS } from './expiring-keys.workload.js';
+import { FLUSHES } from './flushes.workload.js';
+import { FULL_CACHE } from './full-cache.workload.js';
 import { HASHES } from './hashes.workload.js';
 import { HISTORY } from './history.workload.js';
+import { JOINS } from './joins.workload.js';
 import { KEY_PAIRS } from './key-pairs.workload.js';
 import { MANUAL_FAILOVERS } from './manual-failovers.workload.js';
 import { MULTI_KEY } from './multi-key.workload.js';
@@ -15,7 +19,9 @@ import { NEAR_CACHES } from './near-caches.workload.js';
 import { PIPELINES } from './pipelines.workload.js';
 import { QUEUE } from './queue.workload.js';
 import { REDIS_HISTORY } from './redis-history.workload.js';
+import { RESHAPES } from './reshapes.workload.js';
 import { SCANS } from './scans.workload.js';
+import { SETTINGS } from './settings.workload.js';
 import { TRACKING } from './tracking.workload.js';
 import { TRANSACTIONS } from './transactions.workload.js';
 import { TTLS } from './ttls.workload.js';
@@ -24,14 +30,18 @@ import { WATCHED_COUNTERS } from './watched-counters.workload.js';
 import type { Workload } from './workload.js';
 
 export const WORKLOADS: readonly Workload[] = [
+  BACKUPS,
   BLOCKING_POPS,
   COMMANDS,
   COMPUTED_VALUES,
   DATABASE_MOVES,
   EVENTS,
   EXPIRING_KEYS,
+  FLUSHES,
+  FULL_CACHE,
   HASHES,
   HISTORY,
+  JOINS,
   KEY_PAIRS,
   MANUAL_FAILOVERS,
   MULTI_KEY,
@@ -39,7 +49,9 @@ export const WORKLOADS: readonly Workload[] = [
   PIPELINES,
   QUEUE,
   REDIS_HISTORY,
+  RESHAPES,
   SCANS,
+  SETTINGS,
   TRACKING,
   TRANSACTIONS,
   TTLS,

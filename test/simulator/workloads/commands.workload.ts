@@ -12,7 +12,7 @@ import { endOfReply } from '../../support/redis-socket.js';
 import type { WasDisturbed } from '../disturbances.js';
 import { NO_REPLY, outcomeOf, type SimRedisClient } from '../redis/redis-client.js';
 import { CommandGenerator, type Unit } from './command-generator.js';
-import { ReferenceStore } from './reference-store.js';
+import { ReferenceStore, TOO_LARGE } from './reference-store.js';
 import { drawLength } from './values.js';
 import type { WorkloadRun } from './workload-run.js';
 import type { Workload } from './workload.js';
@@ -150,13 +150,15 @@ class CommandClient {
   private compare(space: KeySpace, commands: readonly Words[], replies: readonly string[], sent = commands): boolean {
     const { run } = this;
     const { reference, generator, prefix } = space;
-    const expected = commands.map((words) => normalize(words, parse(reference.run(words, generator.usedKeys))));
+    const known = commands.map((words) => reference.run(words, generator.usedKeys));
+    const expected = known.map((reply, i) => normalize(commands[i] ?? [], parse(reply)));
     const actual = replies.map((reply, i) => normalize(commands[i] ?? [], parse(reply)));
     // Lua has one value for both kinds of null.
     const shown = (all: readonly Parsed[]): string =>
       sent[0]?.[0] === 'EVAL' ? JSON.stringify(all).replaceAll('"*-1"', () => '"$-1"') : JSON.stringify(all);
     if (shown(actual) === shown(expected)) return true;
     this.end(space);
+    if (known.includes(TOO_LARGE)) return false;
     if (space.wasDisturbed(prefix) || (generator.hasUsedTimes && !run.world.areClocksRight)) return false;
     const text = sent
       .map((words) => words.map((word) => word.slice(0, 24)).join(' '))

@@ -5,27 +5,11 @@
 import type { Draw } from '../scenario/draw.js';
 import type { Parameters } from '../scenario/parameters.js';
 import { WORKLOADS } from './catalog.js';
-import type { Condition, Workload } from './workload.js';
+import { conditionsOf } from './conditions.js';
+import type { Workload } from './workload.js';
 
 /** The percentage of the workloads that a run takes. */
-const DENSITIES = [8, 15, 25, 45];
-
-/** Returns what the run contains, apart from its workloads. */
-export function conditionsOf(parameters: Parameters): readonly Condition[] {
-  const { mode, store, memoryRules, ecc, mixedReleases, schedule } = parameters;
-  const limits = memoryRules.filter(({ maxBytes }) => maxBytes < Infinity);
-  const holds: Partial<Record<Condition, boolean>> = {
-    [`${mode} mode`]: true,
-    'the Map store': store === 'map',
-    'older releases': mixedReleases !== undefined,
-    'memory limits': limits.length > 0,
-    eviction: limits.some(({ policy }) => policy !== 'noeviction'),
-    'declared losses': ecc?.loss !== undefined,
-    'undone writes': ecc?.journals?.settings.at(-1)?.persist === 'everysec',
-  };
-  const names = Object.keys(holds) as readonly Condition[];
-  return [...names.filter((name) => holds[name]), ...schedule.map(({ fault }) => fault)];
-}
+const DENSITIES = [8, 8, 15, 15, 30];
 
 /** Adds the workloads in this order, except for those that conflict with the run or with an earlier one. */
 export function withWorkloads(drawn: Parameters, workloads: readonly Workload[], draw: Draw): Parameters {

@@ -1,6 +1,10 @@
 /** Lets several clients change the same hashes (hashes.ts) and large collections (large-collections.ts). */
 import { DcacheError } from '../../../src/base/errors.js';
 import type { KvReply } from '../../../src/core/store/replies.js';
+import { isScripted } from '../../../src/core/store/scripts.js';
+import { isTooLargeResult } from '../../../src/redis/program/program.js';
+import { encodedReplyOf } from '../../../src/redis/requests/program-request.js';
+import { asStaged } from '../as-staged.js';
 import { HASH_KEYS, type HashWork, HashWorkload } from '../hashes.js';
 import { REFUSED_INCREMENT } from '../history-operations.js';
 import { LargeCollections } from '../large-collections.js';
@@ -13,7 +17,7 @@ import type { Workload } from './workload.js';
 export const HASHES: Workload = {
   name: 'hashes',
   // The history finds the partition of an undone write by its key, which a field is not.
-  cannotBear: ['undone writes', 'flushes'],
+  cannotBear: ['undone writes'],
   covers: ['request change-hash', 'hash change set', 'hash change remove', 'hash change increment'],
   prepare: withoutEarlyStaging,
   start(run) {
@@ -27,6 +31,10 @@ export const HASHES: Workload = {
     };
   },
 };
+
+function isTooLarge(reply: KvReply | DcacheError): boolean {
+  return !(reply instanceof DcacheError) && reply.type === 'transaction' && isTooLargeResult(encodedReplyOf(reply));
+}
 
 async function perform(run: WorkloadRun, client: StoreClient, work: HashWork, maxRetries: number): Promise<void> {
   const { request: original, calls, onReply } = work;
@@ -43,7 +51,10 @@ async function perform(run: WorkloadRun, client: StoreClient, work: HashWork, ma
     original.type === 'transaction'
       ? { request: original, meaning: (reply: KvReply) => reply }
       : maybeInTransaction(original, run.prng);
-  const reply = await client.send(request, maxRetries);
+  let reply = await client.send(request, maxRetries);
+  // The Redis port does the same with a script that takes too many steps.
+  if (isScripted(request) && isTooLarge(reply) && run.world.parameters.store === 'segments')
+    reply = await client.send(asStaged(request), maxRetries);
   const outcome = reply instanceof DcacheError ? reply : meaning(reply);
   onReply(outcome);
   for (const [i, handle] of handles.entries()) {

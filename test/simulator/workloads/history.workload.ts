@@ -15,10 +15,12 @@ export const HISTORY: Workload = {
     'request append',
     'raft write piece',
     'raft write finish',
+    'raft write drop',
     'ecc command open',
     'ecc command put',
     'ecc command remove',
     'ecc command seal',
+    'ecc command lose',
   ],
   start(run) {
     for (const client of run.world.clients) run.loop(() => client.perform(client.drawOperation()));

@@ -19,7 +19,7 @@ export const PIPELINES: Workload = {
   name: 'pipelines',
   weight: 2,
   cannotBear: [],
-  covers: ['ecc command move', 'ecc command release', 'ecc command plug', 'ecc command drop'],
+  covers: ['raft write rewrite', 'ecc command move', 'ecc command release', 'ecc command plug', 'ecc command drop'],
   start(run) {
     const clients = Array.from({ length: CLIENTS }, (_, i) => new Overwriter(run, `pipe${i}:`));
     for (const client of clients) run.loop(() => client.step());

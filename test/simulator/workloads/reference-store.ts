@@ -21,6 +21,9 @@ import { asInProduction } from '../thresholds.js';
 /** Time stands still here. */
 const NOW_MS = Date.UTC(2026, 0, 1);
 
+/** A node would run the command as a staged batch, which the reference cannot. */
+export const TOO_LARGE = '-TOOLARGE\r\n';
+
 export class ReferenceStore {
   private readonly store: KvStore;
   private readonly engine: ScriptEngine;
@@ -32,7 +35,7 @@ export class ReferenceStore {
     this.engine = new NodeScripts(NULL_LOGGER, () => version, new KeyWatch()).engine;
   }
 
-  /** Returns the reply in Latin-1. */
+  /** Returns the reply in Latin-1, or TOO_LARGE. */
   run([name = '', ...args]: Words, keys: Iterable<string>): string {
     const { store, engine } = this;
     const command = [name.toLowerCase(), ...args].map(fromLatin1);
@@ -42,6 +45,7 @@ export class ReferenceStore {
     const program = encodeCommands({ watched: [], commands: [command], protocol: 2 });
     const { encodedReply } = asInProduction(() => engine.run({ program, readsOnly: false }, requests));
     const replies = decodeReplies(withoutReports(encodedReply));
+    if (replies === 'tooLarge') return TOO_LARGE;
     store.apply({
       type: 'transaction',
       key: fromLatin1('any'),

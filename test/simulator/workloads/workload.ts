@@ -1,23 +1,9 @@
 /** Defines a workload: something that clients or operators do during a run, with its own check. */
-import type { FaultKind } from '../fault-counts.js';
 import type { Draw } from '../scenario/draw.js';
 import type { Parameters } from '../scenario/parameters.js';
 import type { Kind } from '../kinds.js';
+import type { Condition } from './conditions.js';
 import type { WorkloadRun } from './workload-run.js';
-
-/** What a run may contain. `conditionsOf` in draw-workloads.ts finds those that follow from its parameters. */
-export type Condition =
-  | FaultKind
-  | 'raft mode'
-  | 'ecc mode'
-  | 'the Map store'
-  | 'older releases'
-  | 'memory limits'
-  | 'eviction'
-  | 'declared losses'
-  | 'undone writes'
-  | 'flushes'
-  | 'keyspace events';
 
 /** Runs once all faults have healed and the workload's loops have ended. It fails through `WorkloadRun.fail`. */
 export type Check = () => Promise<void>;
@@ -30,7 +16,7 @@ export interface Workload {
   readonly cannotBear: readonly Condition[];
   /** What it adds to a run, for the sake of the workloads that cannot bear that. */
   readonly causes?: readonly Condition[];
-  /** The kinds of requests and log commands that it reaches. A test verifies this, and that all kinds are listed. */
+  /** The kinds of requests and log commands that it reaches. A test verifies that all kinds are listed. */
   readonly covers: readonly Kind[];
   /** Changes the drawn parameters, for example to add a node that will join. */
   prepare?(parameters: Parameters, draw: Draw): Parameters;

@@ -1,12 +1,20 @@
 /**
  * Checks the hard guarantee that no node ever exceeds its memory limit. It inspects a node after each event-loop
  * iteration, and counts the nodes that run short of memory. After a change at run time, the limit in force may exceed the
- * configured one, but only by what the node already held, and it then only falls, except in a resync (I48 d).
+ * configured one, but only by what the node already held or had promised, and it then only falls, except in a resync (I48 d).
  */
+import { type NodeShape, sufficientLimitBytes } from '../../../../src/core/replication/memory/memory-reserve.js';
 import type { NodeMemory } from '../../../../src/core/replication/memory/node-memory.js';
 import { type FaultCounts, LOW_MEMORY } from '../../fault-counts.js';
 import type { EccCluster } from '../ecc-cluster.js';
 import type { EccProcess } from '../ecc-process.js';
+
+interface Limits {
+  readonly shape: NodeShape;
+  readonly configuredBytes: number;
+  readonly maxBytes: number;
+  readonly limitBytes: number;
+}
 
 export class LimitChecker {
   private readonly cluster: EccCluster;
@@ -14,7 +22,7 @@ export class LimitChecker {
   /** The hosts of the incarnations that have been low on memory. */
   private readonly short = new WeakSet<NodeMemory>();
   /** The limits of each incarnation at its last check. */
-  private readonly last = new WeakMap<NodeMemory, { readonly maxBytes: number; readonly limitBytes: number }>();
+  private readonly last = new WeakMap<NodeMemory, Limits>();
 
   constructor(cluster: EccCluster, faults: FaultCounts) {
     this.cluster = cluster;
@@ -42,14 +50,17 @@ export class LimitChecker {
 
   private checkDescent({ host, replicas }: EccProcess, memory: NodeMemory): void {
     const { limitBytes } = memory;
-    const { maxBytes } = memory.rules;
     const last = this.last.get(memory);
-    this.last.set(memory, { maxBytes, limitBytes });
+    const [shape, configuredBytes] = [memory['shape'], memory.rules.maxBytes];
+    // A reshape or a move may have given the node more positions than the configured limit allows for.
+    const isSame = last?.shape === shape && last.configuredBytes === configuredBytes;
+    const maxBytes = isSame ? last.maxBytes : sufficientLimitBytes(configuredBytes, shape);
+    this.last.set(memory, { shape, configuredBytes, maxBytes, limitBytes });
     const isChanged = last?.maxBytes !== maxBytes;
     if (limitBytes <= (isChanged ? maxBytes : last.limitBytes)) return;
     const mayRise = isChanged || [...replicas.values()].some(({ isInSync }) => !isInSync);
     // The grants, the reserve and the slack of a valid limit fit within it.
-    if (mayRise && limitBytes <= memory.heldBytes + maxBytes) return;
+    if (mayRise && limitBytes <= memory['usedBytes'] + maxBytes) return;
     this.cluster.fail('I48: the limit in force falls to its target', `${host} goes by ${limitBytes} for ${maxBytes}`);
   }
 

@@ -52,6 +52,8 @@ export class LogChecker {
   private readonly finalIndexes = new Map<string, number>();
   private readonly onCommitted: (partition: PartitionView, entry: Uint8Array, index: number) => void;
   private committedCount = 0;
+  /** Called with each entry that a primary has logged and not yet committed. */
+  onLogged: ((proc: EccProcess, partition: PartitionView, entry: Uint8Array) => void) | undefined;
 
   /**
    * @param onCommitted Called with each entry of a partition, in the iteration in which the first member considers it
@@ -130,6 +132,7 @@ export class LogChecker {
       const entry = log.entryAt(index);
       if (entry === undefined || track.seen.get(index)?.digest.startsWith(`${entry.epoch}:`) === true) continue;
       track.seen.set(index, seenAs(entry));
+      if (replica.primary(position) !== undefined) this.onLogged?.(proc, partition, entry.bytes);
     }
     if (replica.primary(position) !== undefined && state.appliedIndex > before) {
       this.checkMembers(proc, partition);

@@ -87,6 +87,7 @@ export class PlugChecker {
       const { checksum, length, currentBlock } = target;
       const bytes = target.bytes.slice(0, length);
       if (primary.isActing) this.fail(watched, plug.target, 'f: only a data holder issues plugs');
+      this.checkConditions(watched, plug.target);
       this.checkTarget(watched, target);
       const expected = recordsAfter(plug, table.get(plug.source), target);
       execute(plug);
@@ -100,6 +101,14 @@ export class PlugChecker {
       const lagging = group === undefined ? [] : membersOf(group, kOf(group), watched.partition.position);
       watched.pending.set(plug.target, { index, checksum, bytes, lagging });
     };
+  }
+
+  private checkConditions(watched: Watched, number: number): void {
+    const { proc, partition } = watched;
+    const { joining = [], inSync = [], holders = [] } = proc.group(partition.group) ?? {};
+    if (joining.length > 0 || inSync.length < holders.length)
+      this.fail(watched, number, 'c: there is no plug while a holder is out of sync');
+    if (proc.memory?.rules.reusesHoles === false) this.fail(watched, number, 'there is no plug under `reuse-holes no`');
   }
 
   private checkTarget(watched: Watched, target: Segment): void {

@@ -1,0 +1,48 @@
+/**
+ * Changes the erasure code and the number of groups, and sometimes goes back. ecc/invariants/migration-checker.ts
+ * watches each migration. A reshape that waits for memory must finish once the limit is lifted.
+ */
+import { atLeader, changeSettings, reportDefect } from '../administrator.js';
+import { eccOf } from '../ecc/ecc-mode.js';
+import { codesFor } from '../scenario/ecc-parameters.js';
+import { conditionsOf } from './conditions.js';
+import type { Workload } from './workload.js';
+
+const PATIENCE_MS = 5_000;
+
+export const RESHAPES: Workload = {
+  name: 'reshapes',
+  weight: 2,
+  cannotBear: ['raft mode'],
+  covers: [],
+  start(run) {
+    const { world, prng } = run;
+    const ecc = eccOf(world);
+    if (prng.chance(3, 5)) ecc.reshapes.stallFirstFence();
+    const reshape = async (): Promise<void> => {
+      const members = world.leader()?.proc?.view?.members.length ?? 0;
+      if (members === 0 || ecc.map.groups.length === 0) return;
+      const code = prng.pick(codesFor(Math.min(members, 7), members > 2 ? 1 : 0));
+      const cancel = ecc.map.reshape !== undefined;
+      if (cancel && !prng.chance(1, 6)) return;
+      // The leader's own plan reserves memory for segments of the real sizes, and never has few groups.
+      if (prng.chance(2, 3))
+        return cancel ? ecc.reshapes.cancel() : ecc.reshapes.begin(code, prng.pick([1, 2, members, members]));
+      const request = { ...(!cancel && code), cancel, dryRun: false, minReplicas: 0, heldBackBy: [] };
+      await atLeader(world, async (control) => void (await control.reshape(request))).catch((error: unknown) =>
+        reportDefect(world, error),
+      );
+    };
+    // No migration begins while a group lacks a member, so the first request comes early.
+    run.loop(reshape, 1_000);
+    return async () => {
+      const liftAtMs = world.time.nowMs + PATIENCE_MS;
+      let hasLimit = conditionsOf(world.parameters).includes('memory limits');
+      await run.until('the reshape does not end', async () => {
+        if (hasLimit && world.time.nowMs > liftAtMs)
+          hasLimit = !(await changeSettings(world, [['config:maxmemory', '0']]));
+        return ecc.map.reshape === undefined;
+      });
+    };
+  },
+};
