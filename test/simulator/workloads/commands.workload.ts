@@ -196,7 +196,9 @@ class CommandClient {
     if (replies?.at(-1)?.startsWith('*2') !== true) return this.end(space);
     reference.run(fields.length > 0 ? ['HDEL', key, ...fields] : ['DEL', key], [key]);
     await run.pause(ttlMs);
-    while ((await this.send(space, [['EXISTS', marker]]))?.[0] !== ':0\r\n') {
+    // A hash whose fields have all expired exists until it is swept.
+    const isEmptied = fields.length > 0 && reference.run(['EXISTS', key], [key]) === ':0\r\n';
+    while ((await this.send(space, [['EXISTS', marker, ...(isEmptied ? [key] : [])]]))?.[0] !== ':0\r\n') {
       if (run.isHealed || !this.spaces.includes(space)) return this.end(space);
       await run.pause(ttlMs);
     }

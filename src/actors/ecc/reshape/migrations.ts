@@ -108,7 +108,9 @@ export class Migrations {
       return range === undefined ? [] : { range, name: { group: target.id, position } };
     });
     const { stepBytes, largeValueBytes } = deps.pieceSizes ?? PIECE_SIZES;
-    const totalBytes = Math.min(STEPS_PER_ROUND * stepBytes, MEMORY_SHARE * deps.spec.memory.largestWriteBytes);
+    // A node whose positions need more than its limit has no memory for writes, until that is raised.
+    const memoryBytes = Math.max(stepBytes, MEMORY_SHARE * deps.spec.memory.largestWriteBytes);
+    const totalBytes = Math.min(STEPS_PER_ROUND * stepBytes, memoryBytes);
     return new MigrationSource({
       ranges: parts.map(({ range }) => range),
       targets: parts.map(({ name }) => name),
