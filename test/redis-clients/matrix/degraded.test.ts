@@ -90,8 +90,8 @@ async function observeRow(row: Row, cases: typeof CASES, isDegraded: boolean): P
       const replies = showReplies(row, { pipeline, context: 'alone' }, await cluster.send(pipeline));
       Object.assign(cluster.port.node, { alwaysStages: false });
       const contents = await cluster.drive(inspect(cluster.socket, row, [key, other]));
-      // These commands pick elements at random.
-      const isRandom = /RAND|SPOP/.test(row.text) && fate === 'present';
+      // These commands pick elements at random, or return as many as are at hand.
+      const isRandom = /RAND|SPOP|SCAN/.test(row.text) && fate === 'present';
       lines.push(`${form}, ${fate}, ${context}: ${isRandom ? replies.charAt(0) : [replies, ...contents].join(' | ')}`);
     }
     return lines;
@@ -104,9 +104,24 @@ let restore: () => void;
 beforeAll(() => void (restore = withoutBackgroundWork()));
 afterAll(() => restore());
 
-test.each(MATRIX.map((row, index) => [row.text, row, index] as const))('%s', async (_, row, index) => {
-  const cases = CASES.filter((_case, i) => (SEED + index + i) % STRIDE === 0);
+async function compare(row: Row, cases: typeof CASES): Promise<void> {
   const healthy = await observeRow(row, cases, false);
   expect(healthy.filter((line) => /-(TRYAGAIN|CLUSTERDOWN|OOM)/.test(line))).toEqual([]);
   expect(await observeRow(row, cases, true)).toEqual(healthy);
-});
+}
+
+test.each(MATRIX.map((row, index) => [row.text, row, index] as const))('%s', (_, row, index) =>
+  compare(
+    row,
+    CASES.filter((_case, i) => (SEED + index + i) % STRIDE === 0),
+  ),
+);
+
+test.each(MATRIX.filter(({ text }) => /^(SETRANGE|SETBIT|JSON.SET) /.test(text)))(
+  'a committed patch is not mistaken for one of an evicted key: $text',
+  (row) =>
+    compare(
+      row,
+      CASES.filter(({ fate, context }) => fate === 'present' && context === 'across partitions'),
+    ),
+);

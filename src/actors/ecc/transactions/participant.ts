@@ -302,13 +302,14 @@ export class Participant {
     let index = token.serial;
     // Even without an intent, only an entry of its own proves that this node is not a deposed primary.
     if (token.epoch !== transactions.epoch) {
+      const planned = (type === 'commit' ? intent?.onCommit : intent?.onAbort) ?? NO_EFFECTS;
+      // This comes first, because a key whose first record is not local looks missing.
+      if (!steps.hasRecords(pending, asWrite(key, planned))) return;
       const isMissing = (patched: Uint8Array): boolean => primary.store.lookUp(patched, nowMs) === 'miss';
-      const effects = intent && (type === 'commit' ? effectsOfCommit(intent, isMissing) : intent.onAbort);
-      const write = asWrite(key, effects ?? NO_EFFECTS);
-      if (!steps.hasRecords(pending, write)) return;
-      index = this.logAnnounced(write, nowMs, () => {
+      const effects = intent !== undefined && type === 'commit' ? effectsOfCommit(intent, isMissing) : planned;
+      index = this.logAnnounced(asWrite(key, effects), nowMs, () => {
         primary.setNote(intent === undefined ? NO_NOTE : id, undefined);
-        this.logCompletions(effects ?? NO_EFFECTS);
+        this.logCompletions(effects);
       });
       if (lockset !== undefined) locks.table.release(lockset);
     }
