@@ -3,7 +3,7 @@
  * iteration, and counts the nodes that run short of memory. After a change at run time, the limit in force may exceed the
  * configured one, but only by what the node already held or had promised, and it then only falls, except in a resync (I48 d).
  */
-import { type NodeShape, sufficientLimitBytes } from '../../../../src/core/replication/memory/memory-reserve.js';
+import { type NodeShape, reserveBytes, slackBytes, sufficientLimitBytes } from '../../../../src/core/replication/memory/memory-reserve.js';
 import type { NodeMemory } from '../../../../src/core/replication/memory/node-memory.js';
 import { type FaultCounts, LOW_MEMORY } from '../../fault-counts.js';
 import type { EccCluster } from '../ecc-cluster.js';
@@ -59,8 +59,9 @@ export class LimitChecker {
     const isChanged = last?.maxBytes !== maxBytes;
     if (limitBytes <= (isChanged ? maxBytes : last.limitBytes)) return;
     const mayRise = isChanged || [...replicas.values()].some(({ isInSync }) => !isInSync);
-    // The grants, the reserve and the slack of a valid limit fit within it.
-    if (mayRise && limitBytes <= memory['usedBytes'] + maxBytes) return;
+    // The grants, the reserve and the slack of a valid limit fit within it. The last two grow with the limit.
+    const overheadAt = (bytes: number): number => reserveBytes(bytes, shape) + slackBytes(bytes, shape);
+    if (mayRise && limitBytes <= memory['usedBytes'] + maxBytes + overheadAt(limitBytes) - overheadAt(maxBytes)) return;
     this.cluster.fail('I48: the limit in force falls to its target', `${host} goes by ${limitBytes} for ${maxBytes}`);
   }
 
