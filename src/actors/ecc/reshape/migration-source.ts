@@ -186,6 +186,8 @@ export class MigrationSource {
     records.mayThrottle = this.stage === 'copying' && !this.lacksMemory;
     // One round usually takes the last changes and the commit records together, once those are committed.
     if (this.stage === 'draining' && !service.isDrained) return this.schedule(POLL_MS);
+    // The getter invalidates the node's memory sums, to which a round may add line sums.
+    void primary.store;
     records.writeRound();
     if (records.failure !== undefined) return this.fail(records.failure);
     const { pendingBytes } = records;
