@@ -3,7 +3,12 @@
  * iteration, and counts the nodes that run short of memory. After a change at run time, the limit in force may exceed the
  * configured one, but only by what the node already held or had promised, and it then only falls, except in a resync (I48 d).
  */
-import { type NodeShape, reserveBytes, slackBytes, sufficientLimitBytes } from '../../../../src/core/replication/memory/memory-reserve.js';
+import {
+  type NodeShape,
+  reserveBytes,
+  slackBytes,
+  sufficientLimitBytes,
+} from '../../../../src/core/replication/memory/memory-reserve.js';
 import type { NodeMemory } from '../../../../src/core/replication/memory/node-memory.js';
 import { type FaultCounts, LOW_MEMORY } from '../../fault-counts.js';
 import type { EccCluster } from '../ecc-cluster.js';
