@@ -59,6 +59,7 @@ import { ParityChecker } from './invariants/parity-checker.js';
 import { PlugChecker } from './invariants/plug-checker.js';
 import { ReleaseChecker } from './invariants/release-checker.js';
 import { SealedSegments } from './invariants/sealed-segments.js';
+import { SegmentChecker } from './invariants/segment-checker.js';
 import { ShardChecker } from './invariants/shard-checker.js';
 import { ReportedLimits } from './invariants/reported-limits.js';
 import { checkSuccessor, checkShares } from './invariants/share-checker.js';
@@ -135,6 +136,7 @@ export class EccMode implements SimMode, EccCluster {
   private readonly states = new StateChecker(this);
   readonly shards: ShardChecker;
   private readonly sealed = new SealedSegments();
+  private readonly segments = new SegmentChecker(this, this.sealed, this.segmentFlips);
   private readonly parity: ParityChecker;
   private readonly decodability: DecodabilityChecker;
   private readonly plugs: PlugChecker;
@@ -431,6 +433,7 @@ export class EccMode implements SimMode, EccCluster {
     this.rebuildAtMs = this.nowMs + REBUILD_EVERY_MS;
     for (const proc of this.running) {
       this.memory.check(proc);
+      this.segments.check(proc);
       this.dictionaries.check(proc);
       this.migrations.checkCounts(proc);
     }
@@ -492,6 +495,7 @@ export class EccMode implements SimMode, EccCluster {
     for (const proc of this.running) {
       this.states.checkAll(proc);
       this.memory.check(proc);
+      this.segments.check(proc);
       this.dictionaries.check(proc);
       this.migrations.checkCounts(proc);
     }

@@ -131,9 +131,10 @@ export const PLUG_MUTATIONS = [
     name: 'predecessors-unbounded',
     breaks: 'I156 a: a primary keeps at most 32 predecessors',
     scenario: LAGGING,
-    file: 'src/base/thresholds.ts',
-    find: 'maxPredecessors: 32,',
-    put: 'maxPredecessors: Infinity,',
+    edits: [
+      { file: PLUGGER, find: 'targets.size >= THRESHOLDS.maxPredecessors', put: 'targets.size >= Infinity' },
+      { file: PLUGGER, find: 'predecessors.size >= THRESHOLDS.maxPredecessors', put: 'predecessors.size >= Infinity' },
+    ],
   },
   {
     name: 'rollback-keeps-the-successor',

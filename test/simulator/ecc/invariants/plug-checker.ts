@@ -3,6 +3,7 @@
  * until every member has applied the plug. parity-checker.ts and state-checker.ts verify what the other members make of it.
  */
 import { bytesEqual } from '../../../../src/base/bytes.js';
+import { THRESHOLDS } from '../../../../src/base/thresholds.js';
 import {
   groupOf,
   type GroupMember,
@@ -19,8 +20,6 @@ import type { Segment } from '../../../../src/core/store/segments/segment.js';
 import { type EccCluster, processOf } from '../ecc-cluster.js';
 import type { EccProcess, PartitionView } from '../ecc-process.js';
 import type { SegmentFlips } from '../segment-flips.js';
-
-const MAX_PREDECESSORS = 32;
 
 /** A plug that some member may not have applied. */
 interface PendingPlug {
@@ -116,7 +115,8 @@ export class PlugChecker {
     const unapplied = [...watched.pending].filter(([, plug]) => this.laggingOf(watched, plug).length > 0);
     if (unapplied.some(([other]) => other === number))
       this.fail(watched, number, 'a: a number is plugged again only when all members have applied its last plug');
-    if (unapplied.length >= MAX_PREDECESSORS) this.fail(watched, number, `a: at most ${MAX_PREDECESSORS} predecessors`);
+    const { maxPredecessors } = THRESHOLDS;
+    if (unapplied.length >= maxPredecessors) this.fail(watched, number, `a: at most ${maxPredecessors} predecessors`);
     if (hashBytes(bytes, length, 0) !== checksum) this.fail(watched, number, 'b: a target matches its checksum');
     if (liveBytes === 0) this.fail(watched, number, 'b: a target has live records');
     if (beforeDrop !== undefined) this.fail(watched, number, 'c: a segment that a backup has yet to send is no target');
