@@ -407,6 +407,7 @@ export class Evictor {
       this.evictedTotal++;
       const location = locationAt(segment.number, offset);
       freed += this.partialDeletes.remove(this.store.tagOf(this.view), location, this.view, 'evict');
+      staysDue ||= segment.isLive(offset);
     }
     if (staysDue) this.ttl.exhausted.add(segment);
     else this.commands.setDue(segment.number, Infinity);

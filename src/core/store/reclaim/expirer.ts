@@ -165,6 +165,8 @@ export class Expirer {
           const location = locationAt(segment.number, offset);
           const reason = isFlushed ? 'delete' : 'expire';
           freed += this.partialDeletes.remove(this.store.tagOf(view), location, view, reason);
+          // Only this node knows of a delete in progress, so the next primary must find its head again.
+          if (segment.isLive(offset)) this.soonestMs = Math.min(this.soonestMs, nowMs + MAX_POSTPONEMENT_MS);
           budget -= REMOVE_COST_BYTES;
         } else if (view.expiresAtMs < this.soonestMs) {
           this.soonestMs = view.expiresAtMs;
@@ -249,7 +251,7 @@ export class PartialDeletes {
   private readonly store: PartitionStore;
   private readonly values: Values;
   private readonly view = new RecordView();
-  private pending: PendingDelete[] = [];
+  private pending = new Map<Location, PendingDelete>();
   /** The number of the segment that the first partial delete waits for, or 0 if unknown. */
   private awaited = 0;
 
@@ -267,27 +269,27 @@ export class PartialDeletes {
     const deletesInOneStep = view.kind === RECORD_COLLECTION_HEAD || this.values.isWhole(view);
     if (deletesInOneStep) return this.values.remove(tag, location, view, reason);
     const { serial } = this.store.table.get(segmentOf(location));
-    this.pending.push({ location, serial, reason });
+    this.pending.set(location, { location, serial, reason });
     return this.values.removeFragments(view, reason);
   }
 
   /** Continues the deletes in progress as far as their bytes are now local. Returns the bytes that have become dead. */
   step(): number {
-    if (this.pending.length === 0 || this.store.table.maybe(this.awaited)?.isRaw === false) return 0;
-    const before = this.pending;
-    this.pending = [];
+    if (this.pending.size === 0 || this.store.table.maybe(this.awaited)?.isRaw === false) return 0;
+    const before = this.pending.values();
+    this.pending = new Map();
     this.awaited = 0;
     let freed = 0;
     for (const each of before) {
       if (!this.exists(each)) continue;
       if (this.readHead(each)) freed += this.remove(this.store.tagOf(this.view), each.location, this.view, each.reason);
-      else this.pending.push(each);
+      else this.pending.set(each.location, each);
     }
     return freed;
   }
 
   get isInProgress(): boolean {
-    return this.pending.length > 0;
+    return this.pending.size > 0;
   }
 
   /** The number of a non-local segment that a delete in progress needs, or 0 if there is none. */
@@ -297,13 +299,12 @@ export class PartialDeletes {
   }
 
   private firstMissing(): number {
-    while (this.pending[0] !== undefined) {
-      const [first] = this.pending;
+    for (const first of this.pending.values()) {
       if (this.exists(first)) {
         if (!this.readHead(first)) return segmentOf(first.location);
         return this.values.missingSegment(this.view);
       }
-      this.pending.shift();
+      this.pending.delete(first.location);
     }
     return 0;
   }
