@@ -5,7 +5,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { bytesEqual } from '../../../../src/base/bytes.js';
 import { lineSumsOf } from '../../../../src/core/store/segments/line-sums.js';
-import { RecordView } from '../../../../src/core/store/segments/record.js';
+import { RECORD_HEAD, RECORD_LAZY_FREE, RecordView } from '../../../../src/core/store/segments/record.js';
 import type { Segment } from '../../../../src/core/store/segments/segment.js';
 import type { EccCluster } from '../ecc-cluster.js';
 import type { EccProcess } from '../ecc-process.js';
@@ -51,7 +51,10 @@ export class SegmentChecker {
     const { view } = this;
     for (let offset = 0; offset < length; offset += view.sizeBytes) {
       segment.read(offset, view);
-      if (segment.isLive(offset) && view.expiresAtMs > 0 && view.expiresAtMs < segment.soonestExpiryMs)
+      if (view.expiresAtMs === 0 || !segment.isLive(offset)) continue;
+      // These outlive their expiry while the rest of their value is deleted, and are looked for at intervals.
+      const mayOutlive = view.kind === RECORD_LAZY_FREE || view.kind === RECORD_HEAD;
+      if (mayOutlive ? segment.soonestExpiryMs === Infinity : view.expiresAtMs < segment.soonestExpiryMs)
         return 'I160: a due time is never too late';
     }
     return undefined;
