@@ -47,8 +47,8 @@ export const EXACTLY_ONCE_MUTATIONS = [
     breaks: 'I83: an applied write has a record',
     scenario: 'records are needed after a failover in ecc mode',
     file: 'src/actors/ecc/transactions/participant.ts',
-    find: 'this.logCompletions(effects);',
-    put: '',
+    find: 'reservedBytes: 0 });\n      this.logCompletions(effects);',
+    put: 'reservedBytes: 0 });',
   },
   {
     name: 'staged-commit-has-no-record',

@@ -341,7 +341,7 @@ export const TRANSACTION_MUTATIONS = [
     breaks: 'I43: an apply waits for the segments that it needs',
     scenario: 'an apply needs a segment of a dead primary',
     file: 'src/actors/ecc/transactions/participant.ts',
-    find: 'if (!steps.hasRecords(pending, write)) return;',
+    find: 'if (!steps.hasRecords(pending, asWrite(key, planned))) return;',
     put: '',
   },
   {
@@ -349,8 +349,8 @@ export const TRANSACTION_MUTATIONS = [
     breaks: 'I43: an apply is never refused',
     scenario: 'memory fills up and the epoch changes before the apply',
     file: 'src/actors/ecc/transactions/participant.ts',
-    find: 'if (!steps.hasRecords(pending, write))',
-    put: 'if (!steps.hasRecords(pending, write) || !this.tryAdmit(pending, write, nowMs))',
+    find: 'if (!steps.hasRecords(pending, asWrite(key, planned)))',
+    put: 'if (!steps.hasRecords(pending, asWrite(key, planned)) || !this.tryAdmit(pending, asWrite(key, planned), nowMs))',
   },
   {
     name: 'flush-passes-intents',
