@@ -25,9 +25,7 @@ export class Reshapes {
   /** Resolves once the reshape has begun, or the safety phase is over. */
   async begin({ k, m }: Code, groups: number): Promise<void> {
     const version = this.version;
-    const members = this.world.leader()?.proc?.view?.members.map(({ nodeId }) => nodeId);
-    const hosts = this.world.nodes.map(({ host }) => host as NodeId).filter((host) => members?.includes(host) ?? true);
-    const holders = defaultGroups(hosts, k, m, groups);
+    const holders = defaultGroups(this.hosts, k, m, groups);
     await this.proposeUntil({ type: 'begin-reshape', version, k, m, holders }, () => this.version !== version);
   }
 
@@ -36,6 +34,12 @@ export class Reshapes {
     const layoutNow = (): number | undefined => this.cluster.map.reshape?.to.layout;
     const layout = layoutNow();
     if (layout !== undefined) await this.proposeUntil({ type: 'cancel-reshape', layout }, () => layoutNow() !== layout);
+  }
+
+  /** The nodes that are members, or all if nobody leads. */
+  get hosts(): readonly NodeId[] {
+    const members = this.world.leader()?.proc?.view?.members.map(({ nodeId }) => nodeId);
+    return this.world.nodes.map(({ host }) => host as NodeId).filter((host) => members?.includes(host) ?? true);
   }
 
   private get version(): number {

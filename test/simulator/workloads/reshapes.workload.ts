@@ -20,8 +20,8 @@ export const RESHAPES: Workload = {
     const ecc = eccOf(world);
     if (prng.chance(3, 5)) ecc.reshapes.stallFirstFence();
     const reshape = async (): Promise<void> => {
-      const members = world.leader()?.proc?.view?.members.length ?? 0;
-      if (members === 0 || ecc.map.groups.length === 0) return;
+      const members = ecc.reshapes.hosts.length;
+      if (world.leader() === undefined || ecc.map.groups.length === 0) return;
       const code = prng.pick(codesFor(Math.min(members, 7), members > 2 ? 1 : 0));
       const cancel = ecc.map.reshape !== undefined;
       if (cancel && !prng.chance(1, 6)) return;
