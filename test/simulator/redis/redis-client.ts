@@ -29,6 +29,15 @@ export function outcomeOf(reply: string): Outcome {
     : 'done';
 }
 
+/** Splits the reply of an array. */
+export function itemsOf(array: string): readonly string[] {
+  const bytes = Buffer.from(array, 'latin1');
+  const items: string[] = [];
+  for (let at = array.indexOf('\n') + 1; at < array.length; at += items.at(-1)?.length ?? 0)
+    items.push(array.slice(at, endOfReply(bytes, at)));
+  return items;
+}
+
 export interface RedisClientOptions {
   /** The host in the simulated network. */
   readonly host: string;

@@ -8,9 +8,8 @@
 import { normalize, parse, type Parsed } from '../../redis-clients/differential/comparable-replies.js';
 import type { Words } from '../../redis-clients/differential/workload.js';
 import { decodeReply, scalarsOf } from '../../support/redis-replies.js';
-import { endOfReply } from '../../support/redis-socket.js';
 import type { WasDisturbed } from '../disturbances.js';
-import { NO_REPLY, outcomeOf, type SimRedisClient } from '../redis/redis-client.js';
+import { itemsOf, NO_REPLY, outcomeOf, type SimRedisClient } from '../redis/redis-client.js';
 import { CommandGenerator, type Unit } from './command-generator.js';
 import { ReferenceStore, TOO_LARGE } from './reference-store.js';
 import { drawLength } from './values.js';
@@ -203,14 +202,6 @@ class CommandClient {
       await run.pause(ttlMs);
     }
   }
-}
-
-function itemsOf(array: string): readonly string[] {
-  const bytes = Buffer.from(array, 'latin1');
-  const items: string[] = [];
-  for (let at = array.indexOf('\n') + 1; at < array.length; at += items.at(-1)?.length ?? 0)
-    items.push(array.slice(at, endOfReply(bytes, at)));
-  return items;
 }
 
 /** Shows two long texts from just before their first difference. */
