@@ -152,9 +152,11 @@ class CommandClient {
     const known = commands.map((words) => reference.run(words, generator.usedKeys));
     const expected = known.map((reply, i) => normalize(commands[i] ?? [], parse(reply)));
     const actual = replies.map((reply, i) => normalize(commands[i] ?? [], parse(reply)));
-    // Lua has one value for both kinds of null.
+    // Lua has one value for both kinds of null, and rounds large integers.
+    const asInLua = (text: string): string =>
+      text.replaceAll('"*-1"', () => '"$-1"').replaceAll(/":-?\d{16,}"/g, '"large"');
     const shown = (all: readonly Parsed[]): string =>
-      sent[0]?.[0] === 'EVAL' ? JSON.stringify(all).replaceAll('"*-1"', () => '"$-1"') : JSON.stringify(all);
+      sent[0]?.[0] === 'EVAL' ? asInLua(JSON.stringify(all)) : JSON.stringify(all);
     if (shown(actual) === shown(expected)) return true;
     this.end(space);
     if (known.includes(TOO_LARGE)) return false;
