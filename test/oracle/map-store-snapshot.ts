@@ -1,7 +1,7 @@
 /**
  * Serializes the state of a `MapStore` as a byte stream.
  *
- *   snapshot := format(1 byte) lastVersion timeMs uploadCount upload* count record*
+ *   snapshot := format(1 byte) lastVersion timeMs completions uploadCount upload* count record*
  *   upload   := number isGone(1 byte) length value                    (the received part of a large value)
  *   record   := keyLength key valueLength value version kind(1 byte) expiry    (expiry: 0 for none, else time in ms)
  *
@@ -29,6 +29,8 @@ export interface MapStoreState {
   readonly records: ReadonlyMap<string, MapRecord>;
   readonly lastVersion: number;
   readonly timeMs: number;
+  /** See `CompletionTable.encode`. */
+  readonly completions: readonly Uint8Array[];
   /** The unfinished large values, by upload number. */
   readonly uploads: ReadonlyMap<number, Uint8Array | 'gone'>;
 }
@@ -43,7 +45,9 @@ export class MapStoreSnapshot implements StoreSnapshot {
 
   *pieces(): Iterable<Uint8Array> {
     const writer = new ByteWriter(PIECE_BYTES);
-    writer.uint8(FORMAT).varint(this.state.lastVersion).varint(this.state.timeMs).varint(this.state.uploads.size);
+    writer.uint8(FORMAT).varint(this.state.lastVersion).varint(this.state.timeMs).varint(this.state.completions.length);
+    for (const chunk of this.state.completions) writer.lengthAndBytes(chunk);
+    writer.varint(this.state.uploads.size);
     for (const [upload, value] of this.state.uploads) {
       const isGone = value === 'gone';
       writer.varint(upload).uint8(isGone ? 1 : 0);
@@ -82,6 +86,8 @@ export class MapStoreRestore implements StoreRestore {
     if (format !== FORMAT) throw new MalformedBytes(`store snapshot of format ${format}, this version reads ${FORMAT}`);
     const lastVersion = reader.varint();
     const timeMs = reader.varint();
+    const completions: Uint8Array[] = [];
+    for (let left = reader.varint(); left > 0; left--) completions.push(copyBytes(reader.lengthAndBytes()));
     const uploadCount = reader.varint();
     const uploads = new Map<number, Uint8Array | 'gone'>();
     for (let i = 0; i < uploadCount; i++) {
@@ -102,6 +108,6 @@ export class MapStoreRestore implements StoreRestore {
       records.set(key, { value, ...kind, version, expiresAtMs: expiresAtMs === 0 ? Infinity : expiresAtMs });
     }
     reader.end();
-    this.replaceState({ records, lastVersion, timeMs, uploads });
+    this.replaceState({ records, lastVersion, timeMs, completions, uploads });
   }
 }

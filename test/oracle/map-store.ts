@@ -44,7 +44,7 @@ interface Expiry {
 type Write<Type extends WriteRequest['type']> = Extract<WriteRequest, { type: Type }>;
 
 export class MapStore implements KvStore {
-  readonly completions = new CompletionTable();
+  completions = new CompletionTable();
   /** It stays empty, because this store stages nothing. */
   readonly batches = new LoggedBatches();
   memoryRules = NO_LIMIT;
@@ -230,6 +230,7 @@ export class MapStore implements KvStore {
       records: new Map(this.records),
       lastVersion: this.lastVersion,
       timeMs: this.logTimeMs,
+      completions: this.completions.encode(),
       uploads: new Map(this.uploads),
     });
   }
@@ -244,6 +245,8 @@ export class MapStore implements KvStore {
     this.heldBytes = 0;
     this.lastVersion = state.lastVersion;
     this.logTimeMs = state.timeMs;
+    this.completions = new CompletionTable();
+    for (const chunk of state.completions) this.completions.apply(chunk);
     this.uploads = new Map(state.uploads);
     for (const [key, record] of state.records) this.put(key, record);
   }

@@ -14,6 +14,8 @@ import { pause } from './administrator.js';
  * timed out.
  */
 const TIMEOUT_MS = 60_000;
+/** Under the smallest flow limits, a follower that lags catches up by one entry per round trip. */
+const MS_PER_ENTRY = 50;
 const POLL_INTERVAL_MS = 100;
 const OPERATIONS_PER_CLIENT = 3;
 const PAUSE_MS = 50;
@@ -26,7 +28,7 @@ export interface Recovery {
 
 export function recover(world: World, clients: readonly SimClient[], workloads: readonly WorkloadRun[]): Recovery {
   const { time } = world;
-  const deadlineMs = time.nowMs + TIMEOUT_MS;
+  const deadlineMs = time.nowMs + TIMEOUT_MS + MS_PER_ENTRY * world.invariants.commitIndex;
   const state = { isFinished: false, problem: undefined as string | undefined };
   let unanswered = clients.length;
   const checked = Promise.all(workloads.map((workload) => workload.finish()));

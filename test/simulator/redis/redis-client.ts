@@ -17,6 +17,9 @@ export const NO_REPLY = '-ERR outcome unknown: the connection has ended\r\n';
 /** The last checks send long pipelines, which a slow cluster must be allowed to finish. */
 const HEALED_TIMEOUT_MS = 30_000;
 
+/** In RESP3 this confirmation is a push message. */
+const SUBSCRIBED = '>3\r\n$10\r\npsubscribe\r\n';
+
 export type Outcome = 'done' | 'not-done' | 'unknown';
 
 /** An error about the command itself, such as WRONGTYPE, counts as done. */
@@ -69,15 +72,12 @@ export class SimRedisClient {
     return this.socket !== undefined;
   }
 
-  /**
-   * Sends the commands in one write, and resolves with their replies in Latin-1.
-   * @param length The number of replies. A subscription has none in RESP3.
-   */
-  async send(pipeline: readonly Words[], length = pipeline.length): Promise<string[]> {
+  /** Sends the commands in one write, and resolves with their replies in Latin-1. A subscription names one pattern. */
+  async send(pipeline: readonly Words[]): Promise<string[]> {
     const { trace, time, healedAtMs } = this.world;
     const { host, timeoutMs } = this.options;
     const socket = (this.socket ??= this.open());
-    const replies = Array.from({ length }, () => new Promise<string>((resolve) => this.awaited.push(resolve)));
+    const replies = pipeline.map(() => new Promise<string>((resolve) => this.awaited.push(resolve)));
     const bulk = (word: string): string => `$${word.length}\r\n${word}\r\n`;
     socket.write(pipeline.map((words) => `*${words.length}\r\n${words.map(bulk).join('')}`).join(''), 'latin1');
     const cancel = this.thread.after(time.nowMs < healedAtMs ? timeoutMs : HEALED_TIMEOUT_MS, () => this.close(socket));
@@ -119,7 +119,8 @@ export class SimRedisClient {
   }
 
   private onReply(reply: string): void {
-    const take = reply.startsWith('>') ? this.options.onPush : this.awaited.shift();
+    const isMessage = reply.startsWith('>') && !reply.startsWith(SUBSCRIBED);
+    const take = isMessage ? this.options.onPush : this.awaited.shift();
     if (take === undefined)
       this.world.invariants.fail('each reply has its command', JSON.stringify(reply.slice(0, 80)));
     else take(reply);

@@ -71,6 +71,7 @@ export function drawRaftParameters(
       ...drawWorkload(draw),
       scriptsPercent: draw.one('scripts', 0, 0, 40, 80),
       ...(focusesOnScripts && UNLOGGED_SCRIPTS),
+      ...(store === 'map' && { stagingHost: undefined }),
     },
     faults,
     schedule: drawSchedule(draw, faults, nodes, { fromMs: 0, untilMs: safetyMs }),

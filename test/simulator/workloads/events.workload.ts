@@ -8,7 +8,8 @@ import type { Workload } from './workload.js';
 
 const SUBSCRIBE = [
   ['HELLO', '3'],
-  ['PSUBSCRIBE', '__keyspace@0__:event *', 'news'],
+  ['PSUBSCRIBE', '__keyspace@0__:event *'],
+  ['PSUBSCRIBE', 'news'],
 ];
 
 export const EVENTS: Workload = {
@@ -34,8 +35,11 @@ export const EVENTS: Workload = {
     /** Returns the messages that its commands must cause, or undefined if one of them has failed. */
     const round = async (): Promise<readonly string[] | undefined> => {
       isEnabled ||= (await writer.ask('CONFIG', 'SET', 'notify-keyspace-events', 'KA')) === '+OK\r\n';
-      // In RESP3 the confirmations are push messages, so only HELLO and PING have replies.
-      if (!subscriber.isConnected) await subscriber.send([...SUBSCRIBE, ['PING']], 2);
+      for (const words of subscriber.isConnected ? [] : SUBSCRIBE) {
+        if (!(await subscriber.ask(...words)).startsWith('-')) continue;
+        subscriber.close();
+        break;
+      }
       const key = `event ${count++}`;
       const steps: readonly (readonly [string, ...string[]])[] = [
         [`${key} set`, 'SET', key, 'value'],
