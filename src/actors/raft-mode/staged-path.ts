@@ -264,11 +264,18 @@ export class StagedPath {
       this.deps.metrics.counter('stagedEntries', { phase: 'stage' }).add();
       await this.validate(running);
     }
-    pending.enter('applying');
-    const outcome = await this.log(
-      [{ type: 'resolve', batch, commits: true }],
-      completionsOf(pending.writeId, encodedReply),
-    );
+    const completions = completionsOf(pending.writeId, encodedReply);
+    const propose = (): Promise<EntryOutcome> => {
+      pending.enter('applying');
+      return this.log([{ type: 'resolve', batch, commits: true }], completions);
+    };
+    let outcome = await propose();
+    // The log may have no room for a large reply right behind the pieces, and would have none after a new attempt either.
+    for (; outcome === 'not-done'; outcome = await propose()) {
+      pending.enter('accepted');
+      await this.sleep(RETRY_MS);
+      await this.validate(running);
+    }
     if (outcome === 'unknown')
       throw new DcacheError(
         'OUTCOME_UNKNOWN',
