@@ -50,7 +50,11 @@ const CONTROL = 'no bug';
 async function buildHunt(mutation, outfile) {
   const esbuild = await import('esbuild');
   const edits = mutation === undefined ? [] : editsOf(mutation);
-  const replaced = new Map(edits.map((edit) => [join(ROOT, edit.file), sourceWithBug(mutation.name, edit)]));
+  const replaced = new Map();
+  for (const edit of edits) {
+    const path = join(ROOT, edit.file);
+    replaced.set(path, sourceWithBug(mutation.name, edit, replaced.get(path)));
+  }
   const used = new Set();
   const plugin = {
     name: 'planted-bug',

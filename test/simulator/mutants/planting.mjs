@@ -13,11 +13,11 @@ export const editsOf = (mutation) => ('edits' in mutation ? mutation.edits : [mu
 /**
  * @param {string} name of the mutation
  * @param {import('./mutations.mjs').Edit} edit
+ * @param {string} source of the edit's file, which may have earlier edits
  * @returns {string} the source of the edit's file with the bug in it
  * @throws {ToolError} unless the text to replace occurs exactly once
  */
-export function sourceWithBug(name, { file, find, put }) {
-  const source = readFileSync(join(ROOT, file), 'utf8');
+export function sourceWithBug(name, { file, find, put }, source = readFileSync(join(ROOT, file), 'utf8')) {
   const times = source.split(find).length - 1;
   if (times !== 1) throw new ToolError(`${name} does not apply: its text occurs ${times} times in ${file}.`);
   return source.replace(find, () => put);
