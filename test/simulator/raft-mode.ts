@@ -11,6 +11,7 @@ import { storeToCut } from '../../src/actors/raft-mode/store-to-cut.js';
 import { Captures } from '../../src/actors/snapshots/capture.js';
 import { assert } from '../../src/base/assert.js';
 import { ENTRY_KIND } from '../../src/base/entry-kind.js';
+import { LIMITS } from '../../src/base/limits.js';
 import { NULL_METRICS } from '../../src/base/metrics.js';
 import type { DictionaryCommand } from '../../src/core/cluster/dictionaries/dictionaries.js';
 import { decodeDictionaryCommand } from '../../src/core/cluster/dictionaries/dictionary-codec.js';
@@ -20,6 +21,7 @@ import { decodeWriteBatch } from '../../src/core/store/log/write-batch.js';
 import type { Caller, WriteReply } from '../../src/core/store/replies.js';
 import type { KvRequest } from '../../src/core/store/requests.js';
 import { SegmentKvStore } from '../../src/core/store/segment-kv-store.js';
+import { STANDARD_LAYOUT } from '../../src/core/store/segments/layout.js';
 import type { KvStore } from '../../src/core/store/store.js';
 import { KeyEventBuffer } from '../../src/core/store/watch/key-event-buffer.js';
 import { pinTo } from '../../src/net/grpc/cluster-pin.js';
@@ -91,6 +93,7 @@ export class RaftSimPlane implements SimPlane {
       scheduler: thread,
       logger: world.logger.child(`${host} compression`),
       metrics: NULL_METRICS,
+      maxBytes: Math.min(LIMITS.maxCompressedBytes, STANDARD_LAYOUT.fragmentAboveBytes),
       submit,
       view: () => this.router.currentView,
       stores: () => (store instanceof SegmentKvStore ? [store.segmentStore] : []),

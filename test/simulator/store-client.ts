@@ -15,6 +15,8 @@ import { RequestSender } from './requests.js';
 import { SimThread } from './thread.js';
 import type { World } from './world.js';
 
+/** The last requests must succeed, and a large value takes many of the simulator's tiny steps. */
+const HEALED_TIMEOUT_MS = 3_000;
 const FIRST_PAUSE_MS = 20;
 export const LONGEST_PAUSE_MS = 250;
 /** Enough retries for a request to succeed once all faults have healed. */
@@ -42,7 +44,8 @@ export class StoreClient {
 
   /** Never rejects. */
   async send(request: KvRequest, maxRetries = 0): Promise<KvReply | DcacheError> {
-    const { timeoutMs } = this.world.parameters.workload;
+    const { parameters, time, healedAtMs } = this.world;
+    const timeoutMs = Math.max(parameters.workload.timeoutMs, time.nowMs < healedAtMs ? 0 : HEALED_TIMEOUT_MS);
     let pauseMs = FIRST_PAUSE_MS;
     for (let tried = 0; ; tried++) {
       const address = this.nextAddress();

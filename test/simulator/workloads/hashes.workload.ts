@@ -53,8 +53,10 @@ async function perform(run: WorkloadRun, client: StoreClient, work: HashWork, ma
       : maybeInTransaction(original, run.prng);
   let reply = await client.send(request, maxRetries);
   // The Redis port does the same with a script that takes too many steps.
-  if (isScripted(request) && isTooLarge(reply) && run.world.parameters.store === 'segments')
-    reply = await client.send(asStaged(request), maxRetries);
+  if (isScripted(request) && isTooLarge(reply)) {
+    const canStage = run.world.parameters.store === 'segments';
+    reply = canStage ? await client.send(asStaged(request), maxRetries) : new DcacheError('OVERLOADED', 'too large');
+  }
   const outcome = reply instanceof DcacheError ? reply : meaning(reply);
   onReply(outcome);
   for (const [i, handle] of handles.entries()) {
