@@ -132,7 +132,7 @@ export const FEATURE_VERSIONS = {
 
   /** Nodes send each other their subscriber counts (net/protocols/pubsub/subscriber-counts.ts). */
   subscriberCounts: 12,
-  /** Raft replicas add to hexadecimal values (`MemoryRules.addsToHex`). */
+  /** Raft replicas add to hexadecimal values (`Formats.addsToHex`). */
   hexAdditions: 12,
   /** Wait queues let a registration change its position, so that blocked clients can share it (I95). */
   sharedWaits: 12,
@@ -158,9 +158,9 @@ export const FEATURE_VERSIONS = {
   /** `protect-collections` is `no` by default. This depends on the version at which the cluster was founded. */
   evictsCollectionsByDefault: 13,
 
-  /** Raft replicas sample only keys with a TTL when they evict by expiry (`MemoryRules.samplesKeys`). */
+  /** Raft replicas sample only keys with a TTL when they evict by expiry (`Formats.samplesKeys`). */
   keySamples: 14,
-  /** Raft replicas judge every overwrite by stored sizes (`MemoryRules.comparesStored`). */
+  /** Raft replicas judge every overwrite by stored sizes (`Formats.comparesStored`). */
   storedGrowth: 14,
   /** The map lists the nodes that are saving or loading their values (I144). */
   plannedRestarts: 14,
@@ -181,9 +181,9 @@ export const FEATURE_VERSIONS = {
   expiryOverrides: 15,
   /** Members report whether they have room for dead records, so that primaries can put off cleaning (I151). */
   deferredCleaning: 15,
-  /** The head of a large string holds the size of its fragments (`MemoryRules.summarizesHeads`). */
+  /** The head of a large string holds the size of its fragments (`Formats.summarizesHeads`). */
   headSummaries: 15,
-  /** A short append writes a short fragment (`MemoryRules.appendsTails`). */
+  /** A short append writes a short fragment (`Formats.appendsTails`). */
   stringTails: 15,
   /** A commit index that nothing waits for is sent as a notice, which gets no reply (I155). */
   commitNotices: 15,

@@ -5,6 +5,7 @@
 import { appliedVersion, featuresOf } from '../../base/features.js';
 import { LIMITS } from '../../base/limits.js';
 import type { ClusterView } from '../../core/cluster/view.js';
+import { formatRulesFor } from '../../core/store/formats.js';
 import type { LogTime } from '../../core/store/log/log-clock.js';
 import type { LoggedWrite } from '../../core/store/log/logged-writes.js';
 import { limitWithSlack, type MemoryRules, sameRules } from '../../core/store/reclaim/memory-limiter.js';
@@ -105,17 +106,7 @@ export class LogMaintenance {
       maxBytes: usesSlack === true ? limitWithSlack(maxBytes) : maxBytes,
       policy: policy === 'volatile-lru' && !features.liveSettings ? 'ttl' : policy,
       ...(features.largeValueRetention && policy === 'lru' && { keepsLarge: true }),
-      ...(features.collections && { supportsCollections: true }),
-      ...(features.smallRecords && { hasSmallRecords: true }),
-      ...(features.largeElements && { hasLargeElements: true }),
-      ...(features.patchedAppends && { patchesAppends: true }),
-      ...(features.protectedKeys && { protectsKeys: true }),
-      ...(features.hexAdditions && { addsToHex: true }),
-      ...(features.keyUse && { followsUse: true }),
-      ...(features.keySamples && { samplesKeys: true }),
-      ...(features.storedGrowth && { comparesStored: true }),
-      ...(features.headSummaries && { summarizesHeads: true }),
-      ...(features.stringTails && { appendsTails: true }),
+      ...formatRulesFor(features),
       ...(features.keyUse && policy === 'lru' && evictsCollections === true && { evictsCollections }),
     };
   }

@@ -305,7 +305,7 @@ export class EntryRecorder implements LocationCommands {
   move(to: Location, from: Location, tag: number, sizeBytes: number, isRenewed = false): void {
     this.makeSpace(sizeBytes);
     this.store.move(to, from, tag, sizeBytes, isRenewed);
-    this.writer.move(to, from, tag, this.bytesAt(to, sizeBytes), isRenewed && this.store.logsRenewals);
+    this.writer.move(to, from, tag, this.bytesAt(to, sizeBytes), isRenewed && this.store.formats.logsRenewals);
     // I150 b: a learner may lack the source's segment, and no entry may end between the two commands.
     const expiresAtMs = this.store.table.overrideAt(to);
     if (expiresAtMs !== undefined) this.logOverride(to, expiresAtMs, undefined);
@@ -351,7 +351,7 @@ export class EntryRecorder implements LocationCommands {
   setDue(number: number, dueMs: number): void {
     const { state, soonestExpiryMs } = this.store.table.get(number);
     // The other members free a segment as soon as they apply its release.
-    if (this.store.logsDueTimes && dueMs > soonestExpiryMs && state !== 'releasing') {
+    if (this.store.formats.logsDueTimes && dueMs > soonestExpiryMs && state !== 'releasing') {
       this.makeSpace(0);
       this.writer.setDue(number, dueMs);
     }
@@ -385,7 +385,7 @@ export class EntryRecorder implements LocationCommands {
       number,
       segment.checksum,
       segment.bytes.subarray(0, segment.length),
-      this.store.logsSparseReleases,
+      this.store.formats.logsSparseReleases,
     );
   }
 

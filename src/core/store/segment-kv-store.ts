@@ -29,7 +29,8 @@ import { type LoggedWrite, UPLOAD_GONE } from './log/logged-writes.js';
 import { ReadMarks } from './log/read-marks.js';
 import { Uploads } from './log/uploads.js';
 import { tracksReads } from './reclaim/eviction-policy.js';
-import { FORMAT_RULES, formatLevelOf, formatRulesOf, type MemoryRules, sameRules } from './reclaim/memory-limiter.js';
+import { FORMAT_RULES, formatLevelOf, formatRulesOf } from './formats.js';
+import { type MemoryRules, sameRules } from './reclaim/memory-limiter.js';
 import { resetAges } from './legacy/eviction-orders.js';
 import { ownKeysOf } from './reclaim/own-keys.js';
 import { type RemovedKeys, removeKeys } from './remove-keys.js';
@@ -136,15 +137,15 @@ export class SegmentKvStore implements KvStore {
       policy,
       ...(keepsLarge && { keepsLarge }),
       ...(evictsCollections && { evictsCollections }),
-      ...formatRulesOf(formatLevelOf(limiter)),
+      ...formatRulesOf(formatLevelOf(limiter.formats)),
     };
   }
 
   setMemoryRules(rules: MemoryRules): void {
     if (!sameRules(rules, this.memoryRules)) this.segments.setLimit(rules.maxBytes, rules.policy, rules.keepsLarge);
     const { limiter, evictor, partition, placement } = this.segments;
-    if (rules.followsUse === true && !limiter.followsUse) resetAges(partition.table, placement.headOf('move'));
-    for (const rule of FORMAT_RULES) limiter[rule] ||= rules[rule] === true;
+    if (rules.followsUse === true && !limiter.formats.followsUse) resetAges(partition.table, placement.headOf('move'));
+    for (const rule of FORMAT_RULES) limiter.formats[rule] ||= rules[rule] === true;
     limiter.evictsCollections = rules.evictsCollections === true;
     evictor.adoptRules();
   }
@@ -207,7 +208,10 @@ export class SegmentKvStore implements KvStore {
       case 'rewrite':
         // A staged batch has reserved memory for the present form of its keys, and for the compressed form of its writes.
         if (
-          this.batches.isLocked(write.key, ({ state }) => state === 'committed' && this.segments.limiter.protectsKeys)
+          this.batches.isLocked(
+            write.key,
+            ({ state }) => state === 'committed' && this.segments.limiter.formats.protectsKeys,
+          )
         )
           this.segments.values.compression?.onRefused();
         else if (this.compression.acceptsRewrite(write)) applyRewrite(this.segments, write);
@@ -225,7 +229,7 @@ export class SegmentKvStore implements KvStore {
   /** Runs `work` without evicting the keys of the write or of a staged batch (I80 a). */
   private protecting<Result>(write: WriteRequest | undefined, work: () => Result): Result {
     const { limiter, evictor, allocator } = this.segments;
-    if (!limiter.protectsKeys || !limiter.isLimited) return work();
+    if (!limiter.formats.protectsKeys || !limiter.isLimited) return work();
     let own: ReadonlyMap<string, Uint8Array> | undefined;
     const ownKeys = (): typeof own => write && (own ??= ownKeysOf(write));
     evictor.isKeyProtected = (key) => ownKeys()?.has(toLatin1(key)) === true || this.batches.isLocked(key);
@@ -371,7 +375,7 @@ export class SegmentKvStore implements KvStore {
     const before = this.segments;
     this.segments = this.newStore(this.seed);
     this.segments.setLimit(before.limiter.maxBytes, before.limiter.policy);
-    for (const rule of FORMAT_RULES) this.segments.limiter[rule] = before.limiter[rule];
+    for (const rule of FORMAT_RULES) this.segments.limiter.formats[rule] = before.limiter.formats[rule];
     this.segments.limiter.evictsCollections = before.limiter.evictsCollections;
     this.segments.evictor.adoptRules();
     this.segments.tick(before.clockMs, 0);

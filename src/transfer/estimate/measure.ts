@@ -17,7 +17,8 @@ import { Recompression } from '../../core/store/compression/recompression.js';
 import { type SampledValue, sampleValues, withOwners } from '../../core/store/compression/sample-values.js';
 import { type DataType, isCollection } from '../../core/store/data-types.js';
 import { ALL_DATABASES } from '../../core/store/databases.js';
-import { type MemoryRules, NO_LIMIT } from '../../core/store/reclaim/memory-limiter.js';
+import { NEWEST_FORMATS } from '../../core/store/formats.js';
+import { NO_LIMIT } from '../../core/store/reclaim/memory-limiter.js';
 import { requestBytes } from '../../core/store/request-sizes.js';
 import { ALWAYS, type KeyWrite, type Lifetime, NO_EXPIRY } from '../../core/store/requests.js';
 import { SegmentKvStore } from '../../core/store/segment-kv-store.js';
@@ -27,25 +28,6 @@ import { chunksOf } from '../../service/whole-collections.js';
 import type { Weighted } from './priority-sample.js';
 import { type DataSample, PART_BYTES, type SampledKey } from './sample.js';
 
-/** The formats of a new cluster. The type makes a format that is added later a compile error here. */
-const FORMATS: Required<
-  Omit<
-    MemoryRules,
-    'maxBytes' | 'policy' | 'ceilingBytes' | 'usesSlack' | 'reusesHoles' | 'keepsLarge' | 'evictsCollections'
-  >
-> = {
-  supportsCollections: true,
-  hasSmallRecords: true,
-  hasLargeElements: true,
-  patchesAppends: true,
-  protectsKeys: true,
-  addsToHex: true,
-  followsUse: true,
-  samplesKeys: true,
-  comparesStored: true,
-  summarizesHeads: true,
-  appendsTails: true,
-};
 const DICTIONARY = 1;
 /** A record has the same size with any expiry time, and the store's clock never advances. */
 const SOME_TTL: Lifetime = { type: 'ttl', ttlMs: 60_000 };
@@ -159,7 +141,7 @@ class SampleStore {
     });
     this.writes = writes;
     this.store = new SegmentKvStore({ compressor });
-    this.store.setMemoryRules({ ...NO_LIMIT, ...FORMATS });
+    this.store.setMemoryRules({ ...NO_LIMIT, ...NEWEST_FORMATS });
     this.store.segmentStore.values.compression = this.recompression = new Recompression({
       compressor,
       isImmediate: true,

@@ -29,7 +29,7 @@ test('cleaning moves no record in which a bit has flipped since it started on th
   const { partition, cleaner } = store;
   partition.verifiesBytes = true;
   // Otherwise only segments of tiny records are cleaned in several steps.
-  partition.logsSparseReleases = false;
+  partition.formats.logsSparseReleases = false;
   const keys = Array.from({ length: 600 }, (_, i) => bytes(`key ${i}`));
   for (const [i, key] of keys.entries()) store.set(key, bytes('v'.repeat(40)), 1 + i, 1_000);
   store.defersCleaning = true;

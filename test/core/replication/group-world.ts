@@ -220,8 +220,8 @@ export class GroupSimulation {
     const node = this.members.serving(position);
     const primary = node?.replica?.primary(position);
     if (node?.self === undefined || primary?.serving !== true || primary.isFull) return;
-    primary.store.partition.logsSparseReleases = primary.store.partition.logsOverrides = true;
-    primary.store.partition.logsPlugs = true;
+    primary.store.partition.formats.logsSparseReleases = primary.store.partition.formats.logsOverrides = true;
+    primary.store.partition.formats.logsPlugs = true;
     const key = `key-${prng.below(KEYS)}`;
     const isDelete = prng.below(6) === 0;
     const value = isDelete ? undefined : `${this.writes}`.padEnd(prng.pick(VALUE_BYTES), '.');

@@ -1,7 +1,8 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { formatDecimal, parseDecimal } from '../../../src/core/store/number-values.js';
-import { formatRulesOf, NO_LIMIT } from '../../../src/core/store/reclaim/memory-limiter.js';
+import { formatRulesOf } from '../../../src/core/store/formats.js';
+import { NO_LIMIT } from '../../../src/core/store/reclaim/memory-limiter.js';
 import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
 
 function sum(terms: readonly string[]): string {

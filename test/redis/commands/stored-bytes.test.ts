@@ -34,7 +34,7 @@ test('a full store lets commands remove from collections of an earlier cluster v
   const redis = new CommandFixture();
   const { store } = redis.cache;
   const { limiter, partition } = store.segmentStore;
-  [redis.cache.clusterVersion, limiter.hasSmallRecords] = [7, false];
+  [redis.cache.clusterVersion, limiter.formats.hasSmallRecords] = [7, false];
   for (let i = 0; i < 2_000; i += 100) {
     const pairs = Array.from({ length: 100 }, (_, j) => `${i + j} ${element(i + j)}`).join(' ');
     for (const command of ['hset hash', 'zadd zset', 'rpush list']) redis.line(`${command} ${pairs}`);

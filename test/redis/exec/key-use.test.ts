@@ -1,6 +1,7 @@
 /** Tests which commands count as a use of their key (I100 a). The matrix has a row for every command with keys. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { formatRulesOf, type MemoryRules } from '../../../src/core/store/reclaim/memory-limiter.js';
+import { formatRulesOf } from '../../../src/core/store/formats.js';
+import type { MemoryRules } from '../../../src/core/store/reclaim/memory-limiter.js';
 import { offsetOf, segmentOf } from '../../../src/core/store/segments/layout.js';
 import type { SegmentStore } from '../../../src/core/store/segments/segment-store.js';
 import { type Context, MATRIX } from '../../redis-clients/matrix/cases.js';

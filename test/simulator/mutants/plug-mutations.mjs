@@ -68,8 +68,8 @@ export const PLUG_MUTATIONS = [
     breaks: 'I156: there is no plug before the cluster version allows it',
     scenario: 'a primary overwrites before and after the last node is upgraded',
     file: 'src/actors/ecc/partition/partition-deps.ts',
-    find: 'partition.logsPlugs = features.plugs;',
-    put: 'partition.logsPlugs = true;',
+    find: 'formats.logsPlugs = features.plugs;',
+    put: 'formats.logsPlugs = true;',
   },
   {
     name: 'plug-despite-the-setting',

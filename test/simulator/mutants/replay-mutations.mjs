@@ -47,8 +47,8 @@ export const REPLAY_MUTATIONS = [
     breaks: 'a release without sparse releases is sent none',
     world: 'mixed',
     file: 'src/actors/ecc/partition/partition-deps.ts',
-    find: 'partition.logsSparseReleases = features.sparseReleases;',
-    put: 'partition.logsSparseReleases = true;',
+    find: 'formats.logsSparseReleases = features.sparseReleases;',
+    put: 'formats.logsSparseReleases = true;',
   },
   {
     name: 'image-without-retained-states',

@@ -3,7 +3,7 @@
  * (partition-service.ts).
  */
 import type { DcacheError } from '../../../base/errors.js';
-import type { Features } from '../../../base/features.js';
+import { type Features, hasAllFeatures } from '../../../base/features.js';
 import type { Logger } from '../../../base/log.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
 import type { PrimaryPartition } from '../../../core/replication/replica.js';
@@ -109,20 +109,21 @@ export interface Serving {
 
 /** Lets the partition's store write the formats that all members support by now. */
 export function adoptFormats(deps: PartitionServiceDeps): void {
-  const { limiter, partition } = deps.primary.store;
-  if (limiter.patchesAppends && partition.logsDueTimes) return;
+  const { formats } = deps.primary.store.partition;
+  if (formats.isNewest) return;
   const features = deps.features();
-  partition.logsRenewals = features.keyUse;
-  partition.logsSparseReleases = features.sparseReleases;
-  partition.logsOverrides = features.expiryOverrides;
-  partition.logsPlugs = features.plugs;
-  partition.logsDueTimes = features.dueTimes;
-  limiter.supportsCollections ||= features.collections;
-  limiter.hasSmallRecords ||= features.smallRecords;
-  limiter.hasLargeElements ||= features.largeElements;
-  limiter.patchesAppends ||= features.patchedAppends;
-  limiter.summarizesHeads ||= features.headSummaries;
-  limiter.appendsTails ||= features.stringTails;
+  formats.logsRenewals = features.keyUse;
+  formats.logsSparseReleases = features.sparseReleases;
+  formats.logsOverrides = features.expiryOverrides;
+  formats.logsPlugs = features.plugs;
+  formats.logsDueTimes = features.dueTimes;
+  formats.supportsCollections ||= features.collections;
+  formats.hasSmallRecords ||= features.smallRecords;
+  formats.hasLargeElements ||= features.largeElements;
+  formats.patchesAppends ||= features.patchedAppends;
+  formats.summarizesHeads ||= features.headSummaries;
+  formats.appendsTails ||= features.stringTails;
+  formats.isNewest = hasAllFeatures(features);
 }
 
 /** Returns whether the write has been resolved, and so must not take effect any more (I84). */

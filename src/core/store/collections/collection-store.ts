@@ -151,9 +151,9 @@ export class CollectionStore {
     const origin = source.head?.origin ?? key;
     const largeBytes = largeBytesFor(partition.table.layout, origin);
     // A paged collection proves that the cluster version has risen, even to a primary that has not heard of it yet.
-    const mayOverflow = limiter.hasLargeElements || source.overflowBytes > 0;
+    const mayOverflow = limiter.formats.hasLargeElements || source.overflowBytes > 0;
     const pieceBytes = pieceBytesFor(partition.table.layout, origin);
-    const isCurrent = mayOverflow || limiter.hasSmallRecords || source.pageBuckets > 0;
+    const isCurrent = mayOverflow || limiter.formats.hasSmallRecords || source.pageBuckets > 0;
     const rules = {
       nowMs: this.deps.wallMs(),
       earliestExpiryMs: this.deps.earliestExpiryMs(),
@@ -174,7 +174,7 @@ export class CollectionStore {
    * or is paged or has overflow records implies them.
    */
   private hasAnySize(hash: StoredCollection | undefined): boolean {
-    if (this.deps.limiter.supportsCollections) return true;
+    if (this.deps.limiter.formats.supportsCollections) return true;
     return hash !== undefined && (hash.valueBytes > LIMITS.maxValueBytes || hash.pageBuckets + hash.overflowBytes > 0);
   }
 
@@ -272,7 +272,7 @@ export class CollectionStore {
   /** Returns whether a draft may be written without `makeSpace`. */
   canAppend({ valueBytes }: CollectionDraft, { bytes }: HashPlan): boolean {
     const { limiter, placement } = this.deps;
-    const isAllowed = limiter.supportsCollections || valueBytes <= LIMITS.maxValueBytes;
+    const isAllowed = limiter.formats.supportsCollections || valueBytes <= LIMITS.maxValueBytes;
     return isAllowed && !limiter.isLimited && bytes <= placement.availableBytes('write');
   }
 
@@ -294,7 +294,7 @@ export class CollectionStore {
     }
     const { bytes, largestBytes } = plan;
     // A transaction is admitted as a whole, and none of its parts may be refused.
-    const isAdmitted = allocator.isReserved && this.deps.limiter.hasLargeElements;
+    const isAdmitted = allocator.isReserved && this.deps.limiter.formats.hasLargeElements;
     if (!isAdmitted && (bytes - plan.overflowBytes > LIMITS.maxHashChangeBytes || bytes > LIMITS.maxLargeChangeBytes)) {
       throw tooLarge('the change touches too much of the hash: change fewer fields at a time');
     }

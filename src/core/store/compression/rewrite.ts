@@ -52,9 +52,9 @@ export function applyRewrite(store: SegmentStore, rewrite: Rewrite): void {
   if (planned === undefined) return;
   const { limiter, allocator } = store;
   // Entries from before cluster version 11 may evict, and must replay identically (I79).
-  if (limiter.protectsKeys && planned.growthBytes > limiter.headroomBytes) return;
+  if (limiter.formats.protectsKeys && planned.growthBytes > limiter.headroomBytes) return;
   const makeSpace = (): Head | undefined => tryMakeSpace(store, planned);
-  const head = limiter.protectsKeys ? allocator.withoutEviction(makeSpace) : makeSpace();
+  const head = limiter.formats.protectsKeys ? allocator.withoutEviction(makeSpace) : makeSpace();
   if (head === undefined) return store.values.compression?.onRefused();
   // Making space may have moved or evicted the records, but has not changed them.
   const prepared = prepare(store, planned, false);
@@ -103,7 +103,7 @@ function prepare(
     const isUndivided = number !== undefined && extents?.undividedSpan(number) !== undefined;
     const hasBlocks = isUndivided && areBlocks(store, forms);
     // Raft replicas have `followsUse` from cluster version 13 on, and primaries always.
-    if (hasBlocks ? !store.limiter.followsUse : forms.length > 1 !== isUndivided) continue;
+    if (hasBlocks ? !store.limiter.formats.followsUse : forms.length > 1 !== isUndivided) continue;
     if (compares && unlessUndecodable(() => isEquivalent(partition.contents, found, forms)) !== true) continue;
     records.push(record);
     if (hasBlocks) blockCount += forms.length;

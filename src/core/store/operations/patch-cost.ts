@@ -77,7 +77,8 @@ function onlyTailOf(store: SegmentStore, [first, ...others]: readonly KeyRequest
 function staysSmall(store: SegmentStore, patches: readonly KeyRequest[]): boolean {
   const { fragmentAboveBytes } = store.partition.table.layout;
   const key = patches[0]?.key;
-  if (!store.limiter.appendsTails || key === undefined || store.lookUp(key, store.clockMs) !== 'hit') return false;
+  if (!store.limiter.formats.appendsTails || key === undefined || store.lookUp(key, store.clockMs) !== 'hit')
+    return false;
   return (
     store.entry.valueBytes <= fragmentAboveBytes &&
     patches.every((patch) => patch.type !== 'overwrite' || patch.offset + patch.value.length <= fragmentAboveBytes)
@@ -235,7 +236,7 @@ function addCost(
   cost.lengthens = true;
   const grows = (patch: KeyRequest): boolean =>
     patch.type === 'overwrite' && patch.offset + patch.value.length > length;
-  if (store.limiter.appendsTails && patches.some(grows))
+  if (store.limiter.formats.appendsTails && patches.some(grows))
     for (const { bytes } of tailOf(layout, extents)) add(bytes, 1, true);
   for (const request of patches) {
     // A string that is still small is rewritten whole.

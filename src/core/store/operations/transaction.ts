@@ -44,7 +44,8 @@ export const transaction = {
     for (const request of requests) keys.dropExpiredKeysOf(request);
     const patches = costOfPatches(keys.segments, requests);
     const refusal =
-      patchRefusal(patches) ?? transactionRefusal(patches.others, bytesOf, keys.segments.limiter.hasLargeElements);
+      patchRefusal(patches) ??
+      transactionRefusal(patches.others, bytesOf, keys.segments.limiter.formats.hasLargeElements);
     if (refusal !== undefined) return refusal;
     const answered = requests.reduce((sum, request) => sum + fieldReplyBytes(keys, request), 0);
     if (answered > LIMITS.maxTransactionBytes) return limitExceeded(`return ${answered} bytes`);
@@ -55,10 +56,10 @@ export const transaction = {
     }
     // Memory is reclaimed before the versions are compared, because a checked key may be evicted.
     const { limiter, allocator } = keys.segments;
-    if (limiter.isLimited && limiter.supportsCollections) {
+    if (limiter.isLimited && limiter.formats.supportsCollections) {
       // A pop also rewrites pages, and must succeed in a full store.
       const others = patches.others.filter(({ type }) => type !== 'change-hash');
-      const all: Growth = limiter.comparesStored
+      const all: Growth = limiter.formats.comparesStored
         ? growthOfAll(keys.segments, patches, growth, keys.timeMs)
         : { growthBytes: growth + patches.growth + growthBytes(others, bytesOf), lengthens: true };
       keys.segments.admitGrowth(all.growthBytes, mayUseReserve, all.lengthens);
@@ -74,7 +75,7 @@ export const transaction = {
     if (!unchanged.every((seen) => isUnchanged(seen, keys.find(seen.key), keys.clockOffsetMs)))
       return { type: 'transaction', replies: null };
     // Replicas of release 0.2.0 may refuse a part for lack of memory, and all replicas must decide alike.
-    const replies = limiter.supportsCollections
+    const replies = limiter.formats.supportsCollections
       ? allocator.withReservation(() => executeAll(keys, all))
       : executeAll(keys, all);
     return { type: 'transaction', replies };
@@ -121,7 +122,7 @@ export const transaction = {
  */
 function needsDryRun(keys: StoreKeys, requests: readonly KeyRequest[]): boolean {
   const { limiter } = keys.segments;
-  if (limiter.isLimited || !limiter.hasLargeElements) return true;
+  if (limiter.isLimited || !limiter.formats.hasLargeElements) return true;
   if (!keys.logsRequests) return !fillsSmallCollection(keys, requests);
   let fields = 0;
   for (const request of requests) {

@@ -317,7 +317,7 @@ export class Cleaner {
     } = this;
     const maxBytes = RAFT_DEAD_SEGMENTS * table.layout.largestBytes;
     if (
-      !limiter.hasLargeElements ||
+      !limiter.formats.hasLargeElements ||
       (limiter.isLimited && (limiter.isTight || 2 * limiter.chargedBytes > limiter.maxBytes))
     )
       return false;
@@ -325,7 +325,7 @@ export class Cleaner {
   }
 
   private get cleansWholeVictims(): boolean {
-    return this.store.verifiesBytes && this.store.logsSparseReleases;
+    return this.store.verifiesBytes && this.store.formats.logsSparseReleases;
   }
 
   private get isWanted(): boolean {

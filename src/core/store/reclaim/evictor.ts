@@ -145,9 +145,9 @@ export class Evictor {
   }
 
   get exemption(): Exemption {
-    const { policy, supportsCollections, evictsCollections } = this.limiter;
+    const { policy, formats, evictsCollections } = this.limiter;
     if (policy !== 'lru') return 'persistent';
-    return supportsCollections && !evictsCollections ? 'collections' : 'none';
+    return formats.supportsCollections && !evictsCollections ? 'collections' : 'none';
   }
 
   /** See `VictimSegments.coldestAt`. It is 0 under a policy that does not follow use. */
@@ -184,7 +184,7 @@ export class Evictor {
   }
 
   private get order(): SegmentOrder {
-    return this.limiter.followsUse ? this.s3Fifo : this.clock;
+    return this.limiter.formats.followsUse ? this.s3Fifo : this.clock;
   }
 
   private victimKind(): 'none' | 'segments' | 'values' {

@@ -30,7 +30,7 @@ export class KeyUse {
 
   /** It is false for the orders of earlier Raft logs, which know only a mark for reads. */
   get isTracked(): boolean {
-    return this.limiter.followsUse && tracksReads(this.limiter.policy);
+    return this.limiter.formats.followsUse && tracksReads(this.limiter.policy);
   }
 
   /** Counts a use of every record with this tag. A spurious one is harmless. */
@@ -41,7 +41,7 @@ export class KeyUse {
       const uses = this.nextCount(location);
       if (uses === 1 || (uses > 1 && tag !== this.lastTag)) table.touch(location, uses);
     }
-    if (this.limiter.followsUse) this.lastTag = tag;
+    if (this.limiter.formats.followsUse) this.lastTag = tag;
   }
 
   /** Counts a write as a use if the key exists. Call it before the write. */
@@ -57,7 +57,7 @@ export class KeyUse {
     const segment = this.store.table.get(segmentOf(location));
     const offset = offsetOf(location);
     if (!segment.isTouched(offset)) return 1;
-    if (!this.limiter.followsUse || !segment.isProtected) return 0;
+    if (!this.limiter.formats.followsUse || !segment.isProtected) return 0;
     const uses = segment.usesOf(offset);
     return uses < MAX_PROTECTED_USES && segment.canCount(offset, uses) ? uses + 1 : 0;
   }

@@ -7,6 +7,7 @@
  * Part of the limit is reserved: one segment, so that cleaning always has somewhere to move records, and a share for
  * dead bytes, without which cleaning would move almost everything to gain almost nothing.
  */
+import { FORMAT_RULES, type FormatRules, type Formats } from '../formats.js';
 import { MAX_STORE_BYTES, type SegmentLayout } from '../segments/layout.js';
 import type { PartitionStore } from '../segments/partition-store.js';
 import { segmentCharge } from '../segments/segment.js';
@@ -37,8 +38,8 @@ const INDEX_BYTES_PER_ENTRY = 12;
 const INDEX_SLACK_BYTES = 64 * 1024;
 const INDEX_FIXED_BYTES = 4096;
 
-/** A store's memory limit and eviction policy. */
-export interface MemoryRules {
+/** A store's memory limit, eviction policy and format rules. */
+export interface MemoryRules extends FormatRules {
   /** The limit on everything that is counted, or Infinity for no limit. */
   readonly maxBytes: number;
   readonly policy: EvictionPolicy;
@@ -58,82 +59,6 @@ export interface MemoryRules {
   readonly keepsLarge?: true;
   /** With `lru`, collections without a TTL are evicted like other keys, instead of last. It requires `followsUse`. */
   readonly evictsCollections?: boolean;
-  /**
-   * Collections may have any size, are deleted by removing their heads, and are evicted last. It applies from cluster
-   * version 5 on, and stays in force once set.
-   */
-  readonly supportsCollections?: true;
-  /**
-   * Collections have small buckets and a page table (collections/bucket-tables.ts). It applies from cluster version 8 on,
-   * requires `supportsCollections`, and stays in force once set.
-   */
-  readonly hasSmallRecords?: true;
-  /**
-   * Large fields have overflow records (collections/overflow.ts), and extend the limit of a transaction. It applies from
-   * cluster version 9 on, requires `hasSmallRecords`, and stays in force once set.
-   */
-  readonly hasLargeElements?: true;
-  /**
-   * An append to a large string is a patch (segments/patches.ts). It applies from cluster version 10 on, requires
-   * `hasLargeElements`, and stays in force once set.
-   */
-  readonly patchesAppends?: true;
-  /**
-   * The keys of the current write and of staged batches are not evicted, and those of committed batches may be rewritten
-   * (I80). A write that lacks space can always clean (`withOverdraft`). It applies from cluster version 11 on, requires
-   * `patchesAppends`, and stays in force once set.
-   */
-  readonly protectsKeys?: true;
-  /** Additions read hexadecimal values. It applies from cluster version 12 on, and stays in force once set. */
-  readonly addsToHex?: true;
-  /**
-   * `lru` and `volatile-lru` evict by orders/s3-fifo.ts, as they always do in ecc mode. It applies from cluster version 13
-   * on, and stays in force once set.
-   */
-  readonly followsUse?: true;
-  /**
-   * The samples of `ttl` count keys with a TTL instead of records, as they always do in ecc mode. It applies from cluster
-   * version 14 on, and stays in force once set.
-   */
-  readonly samplesKeys?: true;
-  /**
-   * Transactions and uploads are admitted by stored sizes instead of lengths, and overwrites may use a part of the
-   * consumers' reserve (operations/replacements.ts). It applies from cluster version 14 on, and stays in force once set.
-   */
-  readonly comparesStored?: true;
-  /**
-   * The head of a new large string ends with a summary (segments/fragments.ts). It applies from cluster version 15 on, and
-   * stays in force once set.
-   */
-  readonly summarizesHeads?: true;
-  /** Bytes at the end of a string go into its tail (segments/tails.ts). It applies from cluster version 15 on, and stays in force once set. */
-  readonly appendsTails?: true;
-}
-
-/** The rules that stay in force once set. Each requires those before it, so logs and snapshots store their number. */
-export const FORMAT_RULES = [
-  'supportsCollections',
-  'hasSmallRecords',
-  'hasLargeElements',
-  'patchesAppends',
-  'protectsKeys',
-  'addsToHex',
-  'followsUse',
-  'samplesKeys',
-  'comparesStored',
-  'summarizesHeads',
-  'appendsTails',
-] as const;
-type FormatRule = (typeof FORMAT_RULES)[number];
-
-export function formatLevelOf(rules: Readonly<Partial<Record<FormatRule, boolean>>>): number {
-  return FORMAT_RULES.findLastIndex((rule) => rules[rule] === true) + 1;
-}
-
-export function formatRulesOf(level: number): Pick<MemoryRules, FormatRule> {
-  const rules: Partial<Record<FormatRule, true>> = {};
-  for (const rule of FORMAT_RULES.slice(0, level)) rules[rule] = true;
-  return rules;
 }
 
 /** The share of `liveLimitBytes` up to which a store has headroom. */
@@ -185,28 +110,8 @@ export interface SharedMemory {
 export class MemoryLimiter {
   /** See `MemoryRules.keepsLarge`. */
   keepsLarge = false;
-  /** See `MemoryRules.supportsCollections`. */
-  supportsCollections = false;
-  /** See `MemoryRules.hasSmallRecords`. */
-  hasSmallRecords = false;
-  /** See `MemoryRules.hasLargeElements`. */
-  hasLargeElements = false;
-  /** See `MemoryRules.patchesAppends`. */
-  patchesAppends = false;
-  /** See `MemoryRules.protectsKeys`. */
-  protectsKeys = false;
-  /** See `MemoryRules.addsToHex`. */
-  addsToHex = false;
-  /** See `MemoryRules.followsUse`. */
-  followsUse = false;
-  /** See `MemoryRules.samplesKeys`. */
-  samplesKeys = false;
-  /** See `MemoryRules.comparesStored`. */
-  comparesStored = false;
-  /** See `MemoryRules.summarizesHeads`. */
-  summarizesHeads = false;
-  /** See `MemoryRules.appendsTails`. */
-  appendsTails = false;
+  /** The formats of `store`. Each limiter starts with the rules of the first release. */
+  readonly formats: Formats;
   /**
    * True in ecc mode, where one replica decides for all. In raft mode each replica decides, and must agree with earlier
    * releases. `share` sets it.
@@ -228,6 +133,8 @@ export class MemoryLimiter {
 
   constructor(store: PartitionStore) {
     this.store = store;
+    this.formats = store.formats;
+    this.formats.clearRules();
   }
 
   /** A store that shares its node's memory goes by the node's policy. */
@@ -297,18 +204,18 @@ export class MemoryLimiter {
 
   /** The equivalent for writes that lengthen nothing. */
   get overwriteReserveBytes(): number {
-    return this.comparesStored ? Math.floor(this.consumerReserveBytes * OVERWRITE_RESERVE_SHARE) : 0;
+    return this.formats.comparesStored ? Math.floor(this.consumerReserveBytes * OVERWRITE_RESERVE_SHARE) : 0;
   }
 
   /** See `HexRule`. In ecc mode the sum is logged, so replicas need not agree on the rule. */
   admitHex(): boolean {
-    return this.addsToHex || this.usesNodeLimit;
+    return this.formats.addsToHex || this.usesNodeLimit;
   }
 
   /** Delegates the memory accounting to `shared` from now on. */
   share(shared: SharedMemory): void {
     this.shared = shared;
-    this.usesNodeLimit = this.followsUse = this.samplesKeys = true;
+    this.usesNodeLimit = this.formats.followsUse = this.formats.samplesKeys = true;
   }
 
   /** Whether cleaning may continue now. */
@@ -318,7 +225,7 @@ export class MemoryLimiter {
 
   /** See `SharedMemory.mayPlug`. */
   get mayPlug(): boolean {
-    return this.store.logsPlugs && this.shared?.mayPlug === true;
+    return this.formats.logsPlugs && this.shared?.mayPlug === true;
   }
 
   /** See `SharedMemory.awaitsDiscards`. */
@@ -381,7 +288,7 @@ export class MemoryLimiter {
    * reserved writes or a new limit can use up the reserve for moves, and only cleaning can restore it.
    */
   withOverdraft<Result>(work: () => Result): Result {
-    this.mayOverdraw = this.protectsKeys;
+    this.mayOverdraw = this.formats.protectsKeys;
     try {
       return work();
     } finally {

@@ -60,7 +60,7 @@ export class SpaceAllocator {
     this.deps.expirer.step(nowMs, EXPIRY_SCAN_BYTES);
     const old = partition.find(tag, key, 0, key.length);
     const oldExpires = partition.found.expiresAtMs > 0;
-    const isOverwrite = limiter.comparesStored && old !== 0 && length <= values.valueBytes(partition.found);
+    const isOverwrite = limiter.formats.comparesStored && old !== 0 && length <= values.valueBytes(partition.found);
     const oldBytes = old === 0 ? 0 : values.storedBytes(tag, old, partition.found);
     const growth = totalBytes - oldBytes;
     // The growth of a value in pieces is not known yet, so any reserve suffices here.
@@ -72,7 +72,7 @@ export class SpaceAllocator {
   /** Ensures that a run whose value has `length` may grow by `bytes`, if `admit` has left that open. */
   admitPiece({ key, tag, fragmentBytes }: FragmentRun, bytes: number, length: number): void {
     const { partition, limiter, values } = this.deps;
-    if (!limiter.isLimited || !limiter.comparesStored) return;
+    if (!limiter.isLimited || !limiter.formats.comparesStored) return;
     const keptBytes = limiter.policy === 'noeviction' ? partition.table.liveBytes : this.keptBytes;
     const excessBytes = keptBytes + bytes - limiter.liveLimitBytes - limiter.overwriteReserveBytes;
     const old = excessBytes > 0 ? partition.find(tag, key, 0, key.length) : 0;
@@ -229,7 +229,7 @@ export class SpaceAllocator {
       if (evicted === 0) throw this.fullError(bytes);
       freed += evicted;
       // Eviction by TTL releases no segment, so cleaning must resume.
-      if (limiter.protectsKeys && freed >= segmentBytes) cleanings = freed = 0;
+      if (limiter.formats.protectsKeys && freed >= segmentBytes) cleanings = freed = 0;
     }
   }
 

@@ -13,6 +13,7 @@ import type { Paced } from '../../../base/paced.js';
 import { ValueCompressor } from '../../compression/value-compressor.js';
 import { RecordContents } from '../compression/record-contents.js';
 import { sweepDueMs } from '../collections/hash-head.js';
+import { Formats } from '../formats.js';
 import { applyPlug, type Plug } from '../holes/plug.js';
 import { Predecessors } from '../holes/predecessors.js';
 import { FIRST_TAG, HashIndex, IndexCursor } from '../index/hash-index.js';
@@ -61,16 +62,7 @@ export class PartitionStore extends RecordLookup implements LocationCommands {
   clearing: Clearing | undefined = undefined;
   /** The numbers of the segments that may hold flushed records. */
   readonly flushedIn = new Set<number>();
-  /** Whether the other members can be told that a moved record is renewed, as from cluster version 13 on. */
-  logsRenewals = false;
-  /** Whether a release may omit the records that its entry has moved, as from cluster version 14 on (I146). */
-  logsSparseReleases = false;
-  /** Whether a TTL change may be an override, as in ecc mode from cluster version 15 on (I150). */
-  logsOverrides = false;
-  /** Whether records may be plugged into holes, as in ecc mode from cluster version 15 on (I156). */
-  logsPlugs = false;
-  /** Whether the other members can be told when a segment is due again, as from cluster version 16 on (I160). */
-  logsDueTimes = false;
+  readonly formats = new Formats();
 
   /**
    * Appends a record to an open segment that has space for it, copying the arguments. The record is not visible before

@@ -44,7 +44,7 @@ export function mayHavePages(layout: SegmentLayout, head: RecordView): boolean {
 /** Returns whether an overwrite is executed as a patch. It looks up the key. */
 function isPatch(store: SegmentStore, { key, offset, value, removedBytes }: Patch): boolean {
   const { found, table } = store.partition;
-  if (!store.limiter.hasLargeElements || key.length > longestPatchedKey(table.layout)) return false;
+  if (!store.limiter.formats.hasLargeElements || key.length > longestPatchedKey(table.layout)) return false;
   if (removedBytes !== undefined)
     return (
       store.lookUp(key, store.clockMs) === 'hit' && found.kind === RECORD_HEAD && mayHavePages(table.layout, found)
@@ -55,7 +55,7 @@ function isPatch(store: SegmentStore, { key, offset, value, removedBytes }: Patc
   const endsLate = offset + value.length > table.layout.fragmentAboveBytes;
   if (found.kind !== RECORD_HEAD) return endsLate;
   // A small string with a tail becomes one record again.
-  if (store.limiter.appendsTails && !endsLate && store.entry.valueBytes <= table.layout.fragmentAboveBytes)
+  if (store.limiter.formats.appendsTails && !endsLate && store.entry.valueBytes <= table.layout.fragmentAboveBytes)
     return false;
   return mayHavePages(table.layout, found);
 }
@@ -65,7 +65,7 @@ function tailOffset(store: SegmentStore, key: Uint8Array, { length }: Uint8Array
   const { limiter, entry, partition } = store;
   const { found } = partition;
   const { layout } = partition.table;
-  if (!limiter.appendsTails || key.length > longestPatchedKey(layout)) return undefined;
+  if (!limiter.formats.appendsTails || key.length > longestPatchedKey(layout)) return undefined;
   if (length === 0 || length > maxPatchedBytes(layout)) return undefined;
   if (store.lookUp(key, store.clockMs) !== 'hit' || !entry.isString) return undefined;
   const { valueBytes } = entry;
@@ -84,7 +84,8 @@ function maxPatchedBytes({ largestBytes }: SegmentLayout): number {
 
 /** Returns the patch as which a request is executed, or undefined if it is not one. It looks up the key. */
 export function patchOf(store: SegmentStore, request: KvRequest): Patch | undefined {
-  if (request.type !== 'overwrite' && (request.type !== 'append' || !store.limiter.patchesAppends)) return undefined;
+  if (request.type !== 'overwrite' && (request.type !== 'append' || !store.limiter.formats.patchesAppends))
+    return undefined;
   const { key, value } = request;
   const offset = tailOffset(store, key, value);
   if (request.type === 'overwrite') {
@@ -161,7 +162,7 @@ function planPatch(store: SegmentStore, patch: Patch): PatchPlan {
   const small = exists && run === undefined ? entry.value() : EMPTY_BYTES;
   const extents =
     run === undefined
-      ? new Extents(table.layout, store.limiter.summarizesHeads ? 0 : undefined)
+      ? new Extents(table.layout, store.limiter.formats.summarizesHeads ? 0 : undefined)
       : Extents.of(partition, found);
   assert(extents !== undefined, 'the fragments of a value that is patched are local');
   const oldCount = extents.count;

@@ -392,7 +392,7 @@ export class SegmentStore {
       this.maintain(0);
       return false;
     }
-    if (partition.logsOverrides && partition.found.sizeBytes >= MIN_OVERRIDDEN_BYTES) {
+    if (partition.formats.logsOverrides && partition.found.sizeBytes >= MIN_OVERRIDDEN_BYTES) {
       this.overrideExpiry(key, tag, expiresAtMs);
       return true;
     }
@@ -432,7 +432,7 @@ export class SegmentStore {
 
   /** Returns the most bytes that a TTL change writes again, of a value of that length. */
   rewrittenBytes(valueBytes: number): number {
-    return this.partition.logsOverrides ? Math.min(valueBytes, MIN_OVERRIDDEN_BYTES) : valueBytes;
+    return this.partition.formats.logsOverrides ? Math.min(valueBytes, MIN_OVERRIDDEN_BYTES) : valueBytes;
   }
 
   /**

@@ -356,7 +356,9 @@ export class Values {
     if (count > MAX_BUCKETS_PER_STEP) return true;
     // Overflow records are found through their buckets, which only lazy freeing has repaired if they are damaged.
     const isLarge = count > THRESHOLDS.eagerDeleteBuckets || decodeHashHead(view).overflowBytes > 0;
-    return (this.limiter.supportsCollections && isLarge && this.lazyFree.hasSpaceFor(view)) || !this.isWhole(view);
+    return (
+      (this.limiter.formats.supportsCollections && isLarge && this.lazyFree.hasSpaceFor(view)) || !this.isWhole(view)
+    );
   }
 
   private otherDbKeysWithout({ bytes, keyStart, keyEnd }: RecordView): OtherDbCounts {
@@ -458,7 +460,7 @@ export class Values {
     const fragments = this.fragmentsOf(run);
     const { layout } = this.store.table;
     const isPlain = !fragments.some(({ isCompressed }) => isCompressed);
-    const { summarizesHeads } = this.limiter;
+    const { summarizesHeads } = this.limiter.formats;
     if (isPlain && !(summarizesHeads && mayListExtents(layout, run.count))) return encodeHeadValue(run);
     const extents = new Extents(layout, summarizesHeads ? run.fragmentBytes : undefined);
     for (const { contentBytes } of fragments) extents.append(contentBytes);

@@ -2,7 +2,7 @@
  * This module serializes, as numbers, all state outside the partition that a store's later decisions depend on.
  * Snapshots and the state hash use it.
  */
-import { FORMAT_RULES, formatLevelOf } from '../reclaim/memory-limiter.js';
+import { FORMAT_RULES, formatLevelOf } from '../formats.js';
 import type { SegmentStore } from '../segments/segment-store.js';
 
 /** The policies by their number in a snapshot. */
@@ -34,11 +34,11 @@ export function decisionStateOf(store: SegmentStore): readonly number[] {
     ...store.expirer.position,
     ...store.evictor.position,
     ...store.values.otherDbKeys,
-    ...(store.limiter.supportsCollections
+    ...(store.limiter.formats.supportsCollections
       ? [NEXT_LIST, ...store.values.lazyFree.position, NEXT_LIST, ...store.evictor.exempt.state]
       : []),
-    ...(store.limiter.followsUse ? [USE_LIST, ...useStateOf(store)] : []),
-    ...(store.limiter.hasSmallRecords ? [LEVEL_BASE - formatLevelOf(store.limiter)] : []),
+    ...(store.limiter.formats.followsUse ? [USE_LIST, ...useStateOf(store)] : []),
+    ...(store.limiter.formats.hasSmallRecords ? [LEVEL_BASE - formatLevelOf(store.limiter.formats)] : []),
   ];
 }
 
@@ -55,10 +55,10 @@ export function restoreDecisionState(store: SegmentStore, all: readonly number[]
   const [lazyFreeAt, exemptAt] = [state.indexOf(NEXT_LIST), state.lastIndexOf(NEXT_LIST)];
   store.values.restore(expiringBytes, largeValues, keyCount, state.slice(21, lazyFreeAt < 0 ? undefined : lazyFreeAt));
   const level = Math.max(Number(lazyFreeAt >= 0), LEVEL_BASE - (state.at(-1) ?? 0));
-  for (const rule of FORMAT_RULES.slice(0, level)) store.limiter[rule] = true;
+  for (const rule of FORMAT_RULES.slice(0, level)) store.limiter.formats[rule] = true;
   if (lazyFreeAt >= 0) {
     store.values.lazyFree.restore(state.slice(lazyFreeAt + 1, exemptAt));
-    store.evictor.exempt.restore(state.slice(exemptAt + 1, store.limiter.hasSmallRecords ? -1 : undefined));
+    store.evictor.exempt.restore(state.slice(exemptAt + 1, store.limiter.formats.hasSmallRecords ? -1 : undefined));
   }
   store.cleaner.restore(state.slice(9, 13));
   store.expirer.restore(state.slice(13, 17));

@@ -239,7 +239,7 @@ describe('a planned rewrite', () => {
 
   test.each([true, false])('leaves a key that was read marked as used (S3-FIFO: %s)', (followsUse) => {
     const store = opened({ isImmediate: false });
-    store.segments.limiter.followsUse = followsUse;
+    store.segments.limiter.formats.followsUse = followsUse;
     store.limit({ maxBytes: 4_000 * KIB, policy: 'lru' });
     store.setFields('h', manyFields(100, 150));
     store.segments.touch(bytes('h'));

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import { formatRulesOf, type MemoryRules } from '../../../../src/core/store/reclaim/memory-limiter.js';
+import { formatRulesOf } from '../../../../src/core/store/formats.js';
+import type { MemoryRules } from '../../../../src/core/store/reclaim/memory-limiter.js';
 import type { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
 import { applyHistory, HISTORY_LIMIT_BYTES as maxBytes, newReplica } from '../reclaim/mixed-history.js';
 

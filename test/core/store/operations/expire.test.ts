@@ -63,7 +63,7 @@ describe.each(Object.entries(VALUES))('a TTL change of %s', (_, write) => {
     { logsOverrides: false, isLocal: true },
   ])('visits no fragment (%j)', ({ logsOverrides, isLocal }) => {
     const [store, keys] = setUp();
-    store.partition.logsOverrides = logsOverrides;
+    store.partition.formats.logsOverrides = logsOverrides;
     write(keys);
     if (!isLocal) dropSealed(store);
     const version = keys.find(key)?.version;
@@ -89,9 +89,9 @@ describe.each(Object.entries(VALUES))('a TTL change of %s', (_, write) => {
 
   it('from before cluster version 15 needs them only to add or remove the TTL', () => {
     const [store, keys] = setUp();
-    store.limiter.summarizesHeads = false;
+    store.limiter.formats.summarizesHeads = false;
     write(keys);
-    store.limiter.summarizesHeads = true;
+    store.limiter.formats.summarizesHeads = true;
     for (const change of [...CHANGES, SOON]) {
       keys.write(change);
       expectExactCount(store);

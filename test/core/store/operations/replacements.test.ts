@@ -1,6 +1,6 @@
 /** Tests that the growth of an overwrite follows from the stored sizes of both values. */
 import { describe, expect, test } from 'vitest';
-import { FORMAT_RULES, formatRulesOf } from '../../../../src/core/store/reclaim/memory-limiter.js';
+import { FORMAT_RULES, formatRulesOf } from '../../../../src/core/store/formats.js';
 import { ALWAYS, type KeyRequest, type KeyWrite, NO_EXPIRY } from '../../../../src/core/store/requests.js';
 import { costOfWrite } from '../../../../src/core/store/write-cost.js';
 import { noise } from '../../../support/noise.js';
@@ -109,7 +109,7 @@ describe('a full store in raft mode', () => {
     const store = storeWith('blocks', false);
     store.limit({ maxBytes: 16 * 1024 ** 2, policy: 'noeviction' });
     for (const { segmentStore } of isNewest ? [] : [store.leader, store.follower])
-      for (const rule of FORMAT_RULES) segmentStore.limiter[rule] = AT_VERSION_13[rule] === true;
+      for (const rule of FORMAT_RULES) segmentStore.limiter.formats[rule] = AT_VERSION_13[rule] === true;
     let count = 0;
     for (const length of [15_000, 100]) {
       const filler = noise(1, length);

@@ -11,7 +11,7 @@ const deadBytes = ({ partition }: SegmentStore): number => partition.table.writt
 it('a small store moves little while it is written to, and releases the memory when it is cleaned while idle', () => {
   const eager = smallStore({ layout: STANDARD_LAYOUT });
   // From cluster version 9 on, a small store of raft mode is not cleaned eagerly either.
-  eager.limiter.hasLargeElements = false;
+  eager.limiter.formats.hasLargeElements = false;
   const whenIdle = smallStore({ layout: STANDARD_LAYOUT, cleansWhenIdle: true });
   let maxDead = 0;
   for (const store of [eager, whenIdle]) {

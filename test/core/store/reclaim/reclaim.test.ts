@@ -72,7 +72,7 @@ describe('with lru, a step', () => {
 
   function filled(moves: (partition: PartitionStore) => Mirror): SegmentStore {
     const store = smallStore({ policy: 'lru', intercept: moves });
-    store.limiter.followsUse = true;
+    store.limiter.formats.followsUse = true;
     for (let i = 0; i < VALUES; i++) store.set(key(i), patterned(300, i), i, 0);
     return store;
   }
@@ -126,7 +126,7 @@ it('a bit that flips in the length of a dead record aborts the cleaning of its s
   const { partition, cleaner } = store;
   partition.verifiesBytes = true;
   // Otherwise only segments of tiny records are cleaned in several steps.
-  partition.logsSparseReleases = false;
+  partition.formats.logsSparseReleases = false;
   for (let i = 0; i < 1_000; i++) store.set(bytes(`key-${i}`), patterned(200, i), i, 0);
   // Each change cleans a little.
   for (let i = 0; i < 1_000 && cleaner.position[0] === 0; i++) if (i % 3 > 0) store.delete(bytes(`key-${i}`), 0);

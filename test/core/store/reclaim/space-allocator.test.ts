@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { fromLatin1 } from '../../../../src/base/bytes.js';
 import { SipKeyHash } from '../../../../src/core/store/index/key-hash.js';
 import type { EvictionPolicy } from '../../../../src/core/store/reclaim/eviction-policy.js';
-import { FORMAT_RULES } from '../../../../src/core/store/reclaim/memory-limiter.js';
+import { FORMAT_RULES } from '../../../../src/core/store/formats.js';
 import { SegmentStore } from '../../../../src/core/store/segments/segment-store.js';
 import { hashOfStore } from '../../../../src/core/store/snapshot/state-hash.js';
 
@@ -18,7 +18,7 @@ class FullStore {
   constructor(maxBytes: number, valueBytes: number, policy: EvictionPolicy, protectsKeys: boolean) {
     const store = (this.store = new SegmentStore({ hash: new SipKeyHash({ low: 1, high: 2 }), maxBytes, policy }));
     const rules = FORMAT_RULES.slice(0, protectsKeys ? undefined : FORMAT_RULES.indexOf('protectsKeys'));
-    for (const rule of rules) store.limiter[rule] = true;
+    for (const rule of rules) store.limiter.formats[rule] = true;
     this.value = new Uint8Array(valueBytes);
     while (store.partition.table.liveBytes + 2 * valueBytes < store.limiter.liveLimitBytes) this.set(this.keys++);
   }

@@ -5,7 +5,7 @@ import { Prng } from '../../../../src/base/prng.js';
 import { KvDecisions } from '../../../../src/core/store/kv-decisions.js';
 import { overwritten } from '../../../../src/core/store/operations/append.js';
 import { costOfPatches } from '../../../../src/core/store/operations/patch-cost.js';
-import { FORMAT_RULES } from '../../../../src/core/store/reclaim/memory-limiter.js';
+import { FORMAT_RULES } from '../../../../src/core/store/formats.js';
 import { recordsNeeded } from '../../../../src/core/store/records-needed.js';
 import type { GetRequest } from '../../../../src/core/store/requests.js';
 import { offsetOf, segmentOf, STANDARD_LAYOUT } from '../../../../src/core/store/segments/layout.js';
@@ -71,7 +71,7 @@ test('a byte of a 16 MiB string rewrites one fragment at first, and then one pag
 
 test('before cluster version 9 the whole string is rewritten', () => {
   const [store, keys] = setUp();
-  store.limiter.hasLargeElements = false;
+  store.limiter.formats.hasLargeElements = false;
   keys.write(patch(MIB));
   expect(store.recentBytes).toBeGreaterThan(MIB);
 });
@@ -80,7 +80,7 @@ test('an append rewrites the whole string before cluster version 10, and then on
   const [store, keys] = setUp();
   keys.put(key, new Uint8Array(MIB), Infinity);
   const written = [false, true, true].map((patchesAppends) => {
-    store.limiter.patchesAppends = patchesAppends;
+    store.limiter.formats.patchesAppends = patchesAppends;
     store.recentBytes = 0;
     expect(keys.write({ type: 'append', key, value: bytes('x') }).type).toBe('append');
     return store.recentBytes;
@@ -92,9 +92,13 @@ test('an append rewrites the whole string before cluster version 10, and then on
 
 test('patched appends survive a snapshot', () => {
   const [[store], [restored]] = [setUp(), setUp()];
-  for (const rule of FORMAT_RULES) restored.limiter[rule] = false;
+  for (const rule of FORMAT_RULES) restored.limiter.formats[rule] = false;
   restoreDecisionState(restored, decisionStateOf(store));
-  expect(restored.limiter).toMatchObject({ hasSmallRecords: true, hasLargeElements: true, patchesAppends: true });
+  expect(restored.limiter.formats).toMatchObject({
+    hasSmallRecords: true,
+    hasLargeElements: true,
+    patchesAppends: true,
+  });
 });
 
 test('appends stay within their cost, and start over when their string is evicted', () => {

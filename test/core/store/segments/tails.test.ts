@@ -75,7 +75,7 @@ describe('short appends', () => {
     { why: 'the cluster version is below 15', length: 4 * KIB, appendsTails: false },
   ])('leave a string in one record if $why', ({ length, appendsTails }) => {
     const store = smallStore({ layout: STANDARD_LAYOUT });
-    store.limiter.appendsTails = appendsTails;
+    store.limiter.formats.appendsTails = appendsTails;
     const keys = decisionsOf(store);
     keys.put(key, patterned(length, 1), Infinity);
     keys.write(append(bytes('x')));

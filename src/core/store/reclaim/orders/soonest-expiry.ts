@@ -35,7 +35,7 @@ export class SoonestExpiryOrder {
   readonly exhausted = new WeakSet<Segment>();
   private readonly store: PartitionStore;
   private readonly commands: LocationCommands;
-  private readonly limiter: Pick<MemoryLimiter, 'samplesKeys'>;
+  private readonly limiter: Pick<MemoryLimiter, 'formats'>;
   private readonly isEvictable: (view: RecordView) => boolean;
   private readonly view = new RecordView();
   private readonly cursor = new IndexCursor();
@@ -44,7 +44,7 @@ export class SoonestExpiryOrder {
   constructor(
     store: PartitionStore,
     commands: LocationCommands,
-    limiter: Pick<MemoryLimiter, 'samplesKeys'>,
+    limiter: Pick<MemoryLimiter, 'formats'>,
     isEvictable: (view: RecordView) => boolean,
   ) {
     this.store = store;
@@ -63,7 +63,7 @@ export class SoonestExpiryOrder {
     const { index } = this.store;
     let lowest = Infinity;
     let [location, candidates] = [0, 0];
-    const { samplesKeys } = this.limiter;
+    const { samplesKeys } = this.limiter.formats;
     const maxVisits = samplesKeys ? MAX_VISITS : SAMPLES;
     let more = index.seek(cursor, avalanche(++this.draws)) || index.seek(cursor, LOWEST_TAG);
     for (let visits = 0; visits < maxVisits && candidates < SAMPLES && more; visits++) {
@@ -95,7 +95,7 @@ export class SoonestExpiryOrder {
   /** A segment's soonest expiry is only a lower bound, so the search continues while another could have an earlier one. */
   private search(): Location {
     const passed = new Set<Segment>();
-    const maxCompared = this.limiter.samplesKeys ? MAX_COMPARED : 1;
+    const maxCompared = this.limiter.formats.samplesKeys ? MAX_COMPARED : 1;
     let [best, bestExpiryMs] = [0, Infinity];
     for (let compared = 0; compared < maxCompared;) {
       const due = this.store.table.soonest.best(-Infinity, (segment) => segment.isRaw && !passed.has(segment));

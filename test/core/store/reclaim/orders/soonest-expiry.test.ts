@@ -56,7 +56,7 @@ function lastingValuesLeft(
   write: (store: SegmentStore, key: Uint8Array, expiresAtMs: number) => void,
 ): number {
   const store = smallStore({ policy: 'ttl', maxBytes: 4 * 1024 * 1024 });
-  store.limiter.samplesKeys = samplesKeys;
+  store.limiter.formats.samplesKeys = samplesKeys;
   const lasting = Array.from({ length: 30 }, (_, i) => bytes(`day${i}`));
   for (let i = 0; i < 300; i++) {
     if (i < 60 && i % 2 === 0) write(store, lasting[i / 2]!, 86_400_000);

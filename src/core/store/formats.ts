@@ -1,0 +1,101 @@
+/**
+ * This module lists the formats that a store may write and the rules by which it decides, beyond those of the first
+ * release. Each is off until the cluster's version has its feature (base/features.ts).
+ *
+ * Raft replicas must decide alike, so they take the *rules* from the log. In ecc mode only a primary decides, and it
+ * takes them from the cluster's version (`adoptFormats`), together with the forms of its log entries.
+ */
+import type { Feature, Features } from '../../base/features.js';
+
+export class Formats {
+  /** Collections may have any size, are deleted by removing their heads, and are evicted last. */
+  supportsCollections = false;
+  /** Collections have small buckets and a page table (collections/bucket-tables.ts). */
+  hasSmallRecords = false;
+  /** Large fields have overflow records (collections/overflow.ts), and extend the limit of a transaction. */
+  hasLargeElements = false;
+  /** An append to a large string is a patch (segments/patches.ts). */
+  patchesAppends = false;
+  /**
+   * The keys of the current write and of staged batches are not evicted, and those of committed batches may be rewritten
+   * (I80). A write that lacks space can always clean (`withOverdraft`).
+   */
+  protectsKeys = false;
+  /** Additions read hexadecimal values. */
+  addsToHex = false;
+  /** `lru` and `volatile-lru` evict by reclaim/orders/s3-fifo.ts, as they always do in ecc mode. */
+  followsUse = false;
+  /** The samples of `ttl` count keys with a TTL instead of records, as they always do in ecc mode. */
+  samplesKeys = false;
+  /**
+   * Transactions and uploads are admitted by stored sizes instead of lengths, and overwrites may use a part of the
+   * consumers' reserve (operations/replacements.ts).
+   */
+  comparesStored = false;
+  /** The head of a new large string ends with a summary (segments/fragments.ts). */
+  summarizesHeads = false;
+  /** Bytes at the end of a string go into its tail (segments/tails.ts). */
+  appendsTails = false;
+
+  // The remaining fields apply only in ecc mode.
+
+  /** The other members can be told that a moved record is renewed. */
+  logsRenewals = false;
+  /** A release may omit the records that its entry has moved (I146). */
+  logsSparseReleases = false;
+  /** A TTL change may be an override (I150). */
+  logsOverrides = false;
+  /** Records may be plugged into holes (I156). */
+  logsPlugs = false;
+  /** Raised due times are replicated (I160). */
+  logsDueTimes = false;
+  /** The primary has adopted the newest version that this release knows, so no further format can follow. */
+  isNewest = false;
+
+  /** Returns to the rules of the first release. */
+  clearRules(): void {
+    for (const rule of FORMAT_RULES) this[rule] = false;
+    this.isNewest = false;
+  }
+}
+
+/** The feature that enables each rule. Each requires those before it, so logs and snapshots store their number. */
+const RULE_FEATURES = {
+  supportsCollections: 'collections',
+  hasSmallRecords: 'smallRecords',
+  hasLargeElements: 'largeElements',
+  patchesAppends: 'patchedAppends',
+  protectsKeys: 'protectedKeys',
+  addsToHex: 'hexAdditions',
+  followsUse: 'keyUse',
+  samplesKeys: 'keySamples',
+  comparesStored: 'storedGrowth',
+  summarizesHeads: 'headSummaries',
+  appendsTails: 'stringTails',
+} as const satisfies { readonly [Rule in keyof Formats]?: Feature };
+
+type FormatRule = keyof typeof RULE_FEATURES;
+/** The rules as the Raft log carries them. A rule stays in force once set. */
+export type FormatRules = { readonly [Rule in FormatRule]?: true };
+
+export const FORMAT_RULES = Object.keys(RULE_FEATURES) as readonly FormatRule[];
+
+export function formatLevelOf(rules: Readonly<Partial<Record<FormatRule, boolean>>>): number {
+  return FORMAT_RULES.findLastIndex((rule) => rules[rule] === true) + 1;
+}
+
+export function formatRulesOf(level: number): FormatRules {
+  const rules: Partial<Record<FormatRule, true>> = {};
+  for (const rule of FORMAT_RULES.slice(0, level)) rules[rule] = true;
+  return rules;
+}
+
+/** Returns the rules that a Raft leader logs for these features. */
+export function formatRulesFor(features: Features): FormatRules {
+  const rules: Partial<Record<FormatRule, true>> = {};
+  for (const rule of FORMAT_RULES) if (features[RULE_FEATURES[rule]]) rules[rule] = true;
+  return rules;
+}
+
+/** The rules of a new cluster. */
+export const NEWEST_FORMATS = formatRulesOf(FORMAT_RULES.length);
