@@ -1,6 +1,6 @@
 /**
  * `npm run bench -- bill` measures the unit costs of five default nodes beside Valkey with two replicas, and prices a table of
- * workloads on both. docs/reference/benchmarking.md has the method and the source of the table. Measuring needs Linux and `ss`.
+ * workloads on both. docs/internals/benchmarks.md has the method and the source of the table. Measuring needs Linux and `ss`.
  *
  *   --workloads=FILE        the table (bill/workload-table.ts); without it only the unit costs are printed
  *   --save=FILE             writes the unit costs

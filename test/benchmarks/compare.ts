@@ -125,7 +125,7 @@ async function startTargets(flags: Flags, signal: AbortSignal): Promise<Target[]
   // Valkey alone comes last, which makes it the reference.
   for (const program of ['redis-server', flags.valkey]) {
     if (versionOf(program) === undefined) {
-      console.error(`${program} is skipped, because it cannot be run; see docs/reference/benchmarking.md`);
+      console.error(`${program} is skipped, because it cannot be run; see docs/internals/benchmarks.md`);
       continue;
     }
     for (const replicas of [1, 0])

@@ -6,7 +6,7 @@ import { Prng } from '../../base/prng.js';
 import { type DataSample, PART_BYTES } from './sample.js';
 import { VALKEY_MEMORY } from './unit-costs.js';
 
-/** The median of the workloads in docs/reference/benchmarking.md. */
+/** The median of the workloads in docs/internals/benchmarks.md. */
 export const USUAL_KEY_BYTES = 36;
 const MADE_UP_KEYS = 64;
 /** In a smaller source, the server's own memory would distort the result. */

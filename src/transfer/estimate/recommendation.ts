@@ -18,7 +18,7 @@ import type { ReadSource } from './read-traffic.js';
 import { NO_REQUESTS, type Rates, scaledRates, totalRateOf, type Workload } from './request-costs.js';
 import { codeForZones, MIN_ZONES, survivesZone } from './zones.js';
 
-/** The mix that is assumed without rates. It is the median of the workloads in docs/reference/benchmarking.md. */
+/** The mix that is assumed without rates. It is the median of the workloads in docs/internals/benchmarks.md. */
 const USUAL_MIX: Rates = { ...NO_REQUESTS, reads: 0.86, writes: 0.14 };
 /** Another shape is named only if it saves this share of the bill. */
 const MIN_SAVING = 0.05;

@@ -1,4 +1,4 @@
-/** Measures the unit costs of one value size on new servers (docs/reference/benchmarking.md). */
+/** Measures the unit costs of one value size on new servers (docs/internals/benchmarks.md). */
 import { Redis } from 'ioredis';
 import { readSockets, TrafficMeter } from '../../../src/bench/measure/node-sampler.js';
 import { cpuSecondsOf } from '../../../src/bench/measure/proc.js';

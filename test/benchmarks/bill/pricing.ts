@@ -1,6 +1,6 @@
 /**
  * Models the monthly bill of workloads on dcache and on Valkey with two replicas, from measured unit costs
- * (docs/reference/benchmarking.md). Unlike `dcache estimate`, it leaves out the fixed costs of machines. It is pure.
+ * (docs/internals/benchmarks.md). Unlike `dcache estimate`, it leaves out the fixed costs of machines. It is pure.
  */
 import { median } from '../../../src/bench/measure/statistics.js';
 import {
