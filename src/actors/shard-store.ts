@@ -29,6 +29,7 @@ import { UndecodableValue } from '../core/compression/undecodable-value.js';
 import { type GroupImage, heldBytesOf } from '../core/replication/group-image.js';
 import type { ImageHistory } from '../core/replication/image-history.js';
 import type { NodeMemory } from '../core/replication/memory/node-memory.js';
+import { appendRefusal } from '../core/replication/append-refusal.js';
 import { type DataMessage, isRoutine } from '../core/replication/messages.js';
 import type { Caller, KvReply } from '../core/store/replies.js';
 import type { KvRequest } from '../core/store/requests.js';
@@ -354,14 +355,22 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
           deps.scheduler.background.onClientWork();
         if (groups === undefined) continue;
         const group = groups.groups.get(message.group);
-        // The sender's map differs from this node's.
-        if (group === undefined) deps.metrics.counter('misdirected', {}).add();
+        if (group === undefined) this.onUnknownGroup(from, message);
         else if (isResync) groups.resync.receive(message, group.onMessage.bind(group, from, message, nowMs));
         else group.onMessage(from, message, nowMs);
       }
     } catch (error) {
       this.fail(error);
     }
+  }
+
+  /**
+   * The sender's map differs from this node's. Without a reply, a primary would repeat its Append only with the next
+   * probe, and a short link timeout would end the learner's attempt first.
+   */
+  private onUnknownGroup(from: GroupMember, message: DataMessage): void {
+    this.deps.metrics.counter('misdirected', {}).add();
+    if (message.type === 'append') this.peers.links?.send(from.nodeId, appendRefusal(message, 'not-yet', 'none'));
   }
 
   onConnected(peer: GroupMember): void {

@@ -13,6 +13,7 @@ import type { DataReport } from '../cluster/leases/heartbeat.js';
 import type { Group, GroupMember } from '../cluster/map/cluster-map.js';
 import type { CompletionTable } from '../store/completions/completion-table.js';
 import { adoptUse, useBytes } from '../store/reclaim/segment-use.js';
+import { appendRefusal } from './append-refusal.js';
 import type { GroupHoldings } from './group-image.js';
 import { GroupRoles } from './group-roles.js';
 import type { GroupRolesDeps } from './group-roles-deps.js';
@@ -402,19 +403,7 @@ export class GroupReplica {
 
   /** The sender's map gives this node another role, so one of the two maps is behind. */
   private replyNotYet(from: GroupMember, message: Extract<DataMessage, { type: 'append' }>): void {
-    const { group, position, epoch, joinIndex, prevIndex } = message;
-    const status = epoch < this.group.epoch ? 'stale' : 'not-yet';
-    this.deps.port.send(from.nodeId, {
-      type: 'append-reply',
-      group,
-      position,
-      status,
-      epoch,
-      joinIndex,
-      index: prevIndex,
-      appliedIndex: 0,
-      freeBytes: 0,
-      pressure: this.deps.memory.pressure,
-    });
+    const status = message.epoch < this.group.epoch ? 'stale' : 'not-yet';
+    this.deps.port.send(from.nodeId, appendRefusal(message, status, this.deps.memory.pressure));
   }
 }

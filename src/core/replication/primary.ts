@@ -386,6 +386,7 @@ export class Primary {
 
   onConnected(peer: GroupMember): void {
     this.replicaOf(peer)?.rewind();
+    this.learners.onConnected(peer);
   }
 
   onDisconnected(peer: GroupMember): void {

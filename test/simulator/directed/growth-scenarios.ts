@@ -1,7 +1,8 @@
 /** Lets positions move and be replaced in a cache that evicts (docs/internals/placement.md, I130). */
 import { minMemoryLimitBytes } from '../../../src/core/replication/memory/memory-reserve.js';
 import type { MemoryRules } from '../../../src/core/store/reclaim/memory-limiter.js';
-import { atLeader } from '../administrator.js';
+import { atLeader, reportDefect } from '../administrator.js';
+import { readmit } from '../readmission.js';
 import type { Parameters } from '../scenario/parameters.js';
 import { ECC, faultFreeEcc } from './calm-parameters.js';
 import { type Director, type Scenario, setOf } from './director.js';
@@ -10,6 +11,14 @@ const CODE = { k: 2, m: 1 };
 const REPLACE_AFTER_MS = 1_000;
 const MIN_BYTES = minMemoryLimitBytes({ ...CODE, layout: ECC.layout });
 const LARGE: MemoryRules = { maxBytes: 2 * MIN_BYTES, policy: 'lru' };
+/** The link timeout is below the delay of a probe. */
+const SHORT_LINK_TIMEOUT = {
+  ...ECC.timings,
+  heartbeatMs: 40,
+  leaseMs: 120,
+  heartbeatTimeoutMs: 133,
+  linkTimeoutMs: 150,
+};
 const VALUE = 'x'.repeat(3_000);
 
 function fourNodes(fourth: MemoryRules): Parameters {
@@ -28,6 +37,27 @@ async function fillUp(sim: Director): Promise<number> {
   // Idle compaction follows, and may evict a few values for its moves.
   await sim.pass(13_000);
   return evictions(sim);
+}
+
+/** @param slowdown How many times slower the disks of the followers are. */
+function removalWithShortLinkTimeout(nodes: number, slowdown: number): Scenario {
+  const steps = async (sim: Director): Promise<void> => {
+    const { world } = sim;
+    const node = sim.node('n4');
+    await sim.moveLeadershipFrom(node);
+    for (const each of world.nodes) if (each !== sim.leader && each !== node) each.disk.slowDown(slowdown);
+    node.hasBeenRemoved = true;
+    atLeader(world, (control) => control.removeNode(node.host)).catch((error: unknown) => reportDefect(world, error));
+    await sim.until('the positions move', () => positionsOf(sim, node.host) === 0);
+    sim.expect(
+      'no move is given up',
+      sim.ecc.commands.filter(({ type }) => type === 'stop-joining'),
+      [],
+    );
+    for (const { disk } of world.nodes) disk.recover();
+    await readmit(world, node);
+  };
+  return [{ ...faultFreeEcc({ code: CODE, timings: SHORT_LINK_TIMEOUT }), nodes }, steps];
 }
 
 export const GROWTH_SCENARIOS: Record<string, Scenario> = {
@@ -66,6 +96,10 @@ export const GROWTH_SCENARIOS: Record<string, Scenario> = {
       sim.expect('I19: a larger node has a larger share', positionsOf(sim, 'n1') >= 1.8 * Math.max(...counts));
     },
   ],
+
+  // The first Append of a move then arrives before the map.
+  'positions move to nodes that apply the map late': removalWithShortLinkTimeout(4, 40),
+  'positions move to nodes that have no link to their primaries yet': removalWithShortLinkTimeout(8, 1),
 
   'a node of a full cache stays down': [
     fourNodes(LARGE),

@@ -150,6 +150,13 @@ export class Learners {
     if (learner.declaredEpoch !== this.epoch) learner.counted = false;
   }
 
+  /** A node that shared no group with this one gets its link only after the opening Append, which is then lost. */
+  onConnected(peer: GroupMember): void {
+    const learner = this.learners.get(peer.nodeId);
+    if (learner !== undefined && sameMember(learner.progress.member, peer) && !learner.stream.hasStarted)
+      learner.progress.reopen();
+  }
+
   onDisconnected(peer: GroupMember): void {
     const learner = this.learners.get(peer.nodeId);
     if (learner === undefined || !sameMember(learner.progress.member, peer)) return;
