@@ -198,6 +198,18 @@ export const STAGED_SCENARIOS: Record<string, Scenario> = {
     FAULT_FREE_RAFT,
     (sim) => injectAtEveryEntry(sim, [A], A, () => failDisk(sim, sim.leader.disk, 'isHung'), DISK_STRIDE),
   ],
+  'the commit of a batch is larger than the room that its pieces leave in the log': [
+    {
+      ...FAULT_FREE_RAFT,
+      nodes: 1,
+      flow: { ...FAULT_FREE_RAFT.flow, maxUncommittedBytes: 8_000, maxCommittedBytesPerReady: 100 },
+    },
+    async (sim) => {
+      const value = 'x'.repeat(20_000);
+      await sim.ask(sim.leader, setOf(A, value));
+      sim.expect('the batch commits', (await sim.stage(`getex ${A} ex 9000`))?.[0] === value);
+    },
+  ],
   'the leader crashes at every entry of a batch': [
     FAULT_FREE_RAFT,
     (sim) => injectAtEveryEntry(sim, [A], A, () => sim.failOver(A)),
