@@ -57,6 +57,23 @@ export const RESHAPE_MEMORY_SCENARIOS: Record<string, Scenario> = {
     },
   ],
 
+  'a migration begins while the reserve exceeds the memory limit': [
+    limited('noeviction'),
+    async (sim) => {
+      const values = await load(sim);
+      const memories = sim.ecc.incarnations.flatMap(({ memory }) => memory ?? []);
+      for (const memory of memories)
+        Object.defineProperty(memory, 'largestWriteBytes', { value: -1, configurable: true });
+      await begin(sim);
+      await sim.until('a migration begins', () => sim.ecc.map.reshape?.migration !== undefined);
+      await sim.pass();
+      for (const memory of memories) Reflect.deleteProperty(memory, 'largestWriteBytes');
+      await configure(sim, 0, 4 * LIMIT_BYTES, 'noeviction');
+      await untilReshaped(sim);
+      await expectContents(sim, values);
+    },
+  ],
+
   'a reshape waits for memory across a failover': [
     limited('noeviction'),
     async (sim) => {
