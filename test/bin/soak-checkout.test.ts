@@ -8,7 +8,7 @@ import { withCheckout } from '../../bin/tooling/soak-checkout.mjs';
 import { needs } from '../support/requirements.js';
 
 let root: string;
-let told: string[];
+let printed: string[];
 
 const git = (...args: string[]): void =>
   void execFileSync('git', ['-c', 'user.name=A', '-c', 'user.email=a@example.com', ...args], { cwd: root });
@@ -30,12 +30,12 @@ const inCheckout = <T>(use: (checkout: string) => T | Promise<T>, revision = 'HE
     root,
     revision,
     async (checkout) => use(checkout),
-    (line) => void told.push(line),
+    (line) => void printed.push(line),
   );
 
 describe('the checkout of a soak run', needs('git', spawnSync('git', ['--version']).status === 0), () => {
   beforeEach(() => {
-    [root, told] = [mkdtempSync(join(tmpdir(), 'dcache-soak-')), []];
+    [root, printed] = [mkdtempSync(join(tmpdir(), 'dcache-soak-')), []];
     git('init', '--quiet');
     write(root, '.gitignore', 'node_modules\n.test-runs\n');
     write(root, 'node_modules/.package-lock.json', '{}');
@@ -51,7 +51,7 @@ describe('the checkout of a soak run', needs('git', spawnSync('git', ['--version
       rmSync(join(root, 'node_modules'), { recursive: true });
       expect([read(checkout, 'code'), read(checkout, 'node_modules/a/index.js')]).toEqual(['first', 'package']);
     });
-    expect(told).toContain('These uncommitted changes are not tested:\n   M code');
+    expect(printed).toContain('These uncommitted changes are not tested:\n   M code');
   });
 
   test('can have an earlier commit, but no unknown one', async () => {

@@ -1,6 +1,6 @@
 /**
  * Counts the hits and misses of commands as Valkey does. In a command that reads, the first access through each key
- * argument counts, unless it is a write. A destination is cleared first, so it does not count. Arguments are told apart
+ * argument counts, unless it is a write. A destination is cleared first, so it does not count. Arguments are distinguished
  * by identity, so a key that is named twice counts twice.
  */
 import { LIMITS } from '../../base/limits.js';

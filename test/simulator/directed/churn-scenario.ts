@@ -1,7 +1,7 @@
 /**
  * Overwrites the keys of one group at random, and lets a drawn event follow a plug within milliseconds: two failures, a
- * flush, a backup, a restart or a power cut (docs/internals/holes.md, I156). Random runs seldom hit that moment, and have
- * neither backups nor flushes of all keys. Each key has one writer, so the values that it may have are known.
+ * flush, a backup, a restart or a power cut (docs/internals/holes.md, I156). Few random runs have a plug as their trigger.
+ * Each key has one writer, so the values that it may have are known.
  */
 import { fromLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';

@@ -36,7 +36,7 @@ export class Reshapes {
     if (layout !== undefined) await this.proposeUntil({ type: 'cancel-reshape', layout }, () => layoutNow() !== layout);
   }
 
-  /** The nodes that are members, or all if nobody leads. */
+  /** The nodes that are members, or all if there is no leader. */
   get hosts(): readonly NodeId[] {
     const members = this.world.leader()?.proc?.view?.members.map(({ nodeId }) => nodeId);
     return this.world.nodes.map(({ host }) => host as NodeId).filter((host) => members?.includes(host) ?? true);
