@@ -13,6 +13,7 @@ import { HASHES } from './hashes.workload.js';
 import { HISTORY } from './history.workload.js';
 import { JOINS } from './joins.workload.js';
 import { KEY_PAIRS } from './key-pairs.workload.js';
+import { LARGE_ELEMENTS } from './large-elements.workload.js';
 import { MANUAL_FAILOVERS } from './manual-failovers.workload.js';
 import { MULTI_KEY } from './multi-key.workload.js';
 import { NEAR_CACHES } from './near-caches.workload.js';
@@ -43,6 +44,7 @@ export const WORKLOADS: readonly Workload[] = [
   HISTORY,
   JOINS,
   KEY_PAIRS,
+  LARGE_ELEMENTS,
   MANUAL_FAILOVERS,
   MULTI_KEY,
   NEAR_CACHES,

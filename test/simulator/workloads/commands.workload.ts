@@ -38,7 +38,6 @@ export const COMMANDS: Workload = {
     'hash change edit',
     'hash change rename',
     'hash change sweep',
-    'raft write execute',
   ],
   start(run) {
     const clients = Array.from({ length: CLIENTS }, (_, i) => new CommandClient(run, `cmd${i}:`));
