@@ -318,7 +318,7 @@ function beyondTolerance(mode: EccMode): Fault {
 /** A journal would let the node return with its data. */
 function destroy(mode: EccMode, context: FaultContext, node: SimNode): void {
   node.crash();
-  if (context.world.parameters.ecc?.journals !== undefined) mode.folders.wipe(node.disk);
+  if (context.world.parameters.ecc?.journals !== undefined) mode.powerCuts.destroyJournal(node);
   context.startLater(node);
 }
 

@@ -72,6 +72,8 @@ export interface PowerCutsDeps {
   onUndone(name: string, index: number): void;
 }
 
+const keyOf = ({ id }: Group, { incarnation }: GroupMember): string => `${id} ${incarnation}`;
+
 export class PowerCuts {
   private readonly deps: PowerCutsDeps;
   /** The incarnations whose journals are used although they are incomplete. */
@@ -80,6 +82,7 @@ export class PowerCuts {
    * For each partition, the largest version that a primary could have assigned, and the number of rollbacks by then.
    */
   private readonly versions = new Map<string, { readonly version: number; readonly undone: number }>();
+  private readonly destroyed = new Map<string, ReturnType<ValueDirs['imageOf']>>();
   private readonly undone: (SlotRange & { readonly fromMs: number; readonly untilMs: number })[] = [];
   /** The time from which nodes start with journals, in runs that enable them after a stop. */
   private switchedOnAtMs = Infinity;
@@ -137,6 +140,17 @@ export class PowerCuts {
       if (self !== undefined) this.poweredOff.push(self);
     }
     for (const node of victims) node.crash();
+  }
+
+  /** Deletes the journal of a node that is down. An `undo` that was proposed from it may still be committed. */
+  destroyJournal({ host, disk }: SimNode): void {
+    const { cluster, folders } = this.deps;
+    for (const group of cluster.map.groups) {
+      const member = group.inSync.find(({ nodeId }) => nodeId === host);
+      const image = member && folders.imageOf(group, member);
+      if (member !== undefined && image !== undefined) this.destroyed.set(keyOf(group, member), image);
+    }
+    folders.wipe(disk);
   }
 
   /** Whether the group can go back to the member's journal. */
@@ -247,7 +261,8 @@ export class PowerCuts {
       const name = `${after.id}.${position}`;
       const kept = membersOf(after, k, position).map(({ nodeId }) => {
         const member = before.inSync.find((other) => other.nodeId === nodeId);
-        const image = member && folders.imageOf(before, member)?.partitions.find((each) => each.position === position);
+        const saved = member && (folders.imageOf(before, member) ?? this.destroyed.get(keyOf(before, member)));
+        const image = saved?.partitions.find((each) => each.position === position);
         return image === undefined ? 0 : logs.lastCommittedIn(name, image);
       });
       const index = Math.min(...kept);

@@ -32,13 +32,7 @@ export const COMMANDS: Workload = {
   name: 'commands',
   weight: 2,
   cannotBear: ['the Map store'],
-  covers: [
-    'request overwrite',
-    'hash change add',
-    'hash change edit',
-    'hash change rename',
-    'hash change sweep',
-  ],
+  covers: ['request overwrite', 'hash change add', 'hash change edit', 'hash change rename', 'hash change sweep'],
   start(run) {
     const clients = Array.from({ length: CLIENTS }, (_, i) => new CommandClient(run, `cmd${i}:`));
     for (const client of clients) run.loop(() => client.step());

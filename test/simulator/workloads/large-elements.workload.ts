@@ -29,7 +29,10 @@ export const LARGE_ELEMENTS: Workload = {
       await client.ask('DEL', key);
     }, 2_000);
     return async () => {
-      await run.insist(client, Array.from({ length: count }, (_, i) => ['DEL', `${KEY} ${i}.`]));
+      await run.insist(
+        client,
+        Array.from({ length: count }, (_, i) => ['DEL', `${KEY} ${i}.`]),
+      );
     };
   },
 };
