@@ -5,6 +5,8 @@ import type { Workload } from './workload.js';
 
 export const QUEUE: Workload = {
   name: 'queue',
+  // Most runs exclude it.
+  weight: 4,
   // It listens to the nodes' events itself, and the Map store reports no changes.
   cannotBear: ['memory limits', 'declared losses', 'undone writes', 'flushes', 'keyspace events', 'the Map store'],
   covers: [],
