@@ -1,16 +1,20 @@
 import { expect, test } from 'vitest';
 import { describeFailure } from '../describe.js';
-import { run } from '../run.js';
+import { run, runWith } from '../run.js';
+import { drawParameters } from '../scenario/parameters.js';
 
 // Among what it evicts are fragments of values that are being written.
 test('no node exceeds a small memory limit while large values are being written', async () => {
-  const report = await run(9879, 'ecc');
+  const report = await runWith(5, drawParameters(5, 'ecc', ['history', 'full cache']));
   expect(report.verdict.type, describeFailure(report)).toBe('passed');
+  expect(report.counts['values evicted']).toBeGreaterThan(0);
+  expect(report.counts['entries of partitions with large values']).toBeGreaterThan(0);
 });
 
-test('a client whose request still hangs after all faults are healed may be skipped (I24)', async () => {
-  const report = await run(406, 'ecc');
+test('blocked clients are served in their order once all faults are healed (I24)', async () => {
+  const report = await runWith(106, drawParameters(106, 'ecc', ['queue']));
   expect(report.verdict.type, describeFailure(report)).toBe('passed');
+  expect(report.counts['waits served in their order']).toBeGreaterThan(0);
 });
 
 test('a run of ecc mode is deterministic for a seed', async () => {
