@@ -13,8 +13,8 @@ import type { Workload } from './workload.js';
 
 const MAX_LASTING_KEYS = 20;
 const DEPTH = 8;
-/** This many keys exceed the smallest memory limit. */
-const MIN_KEYS = 320;
+/** Faults and tiny flow limits leave too little time to fill the smallest limit that a node accepts. */
+const RAFT_LIMIT_BYTES = 300_000;
 
 interface Written {
   readonly key: string;
@@ -30,7 +30,12 @@ export const FULL_CACHE: Workload = {
   covers: [],
   prepare: (parameters, draw) => ({
     ...parameters,
-    memoryRules: [{ maxBytes: minLimitOf(parameters), policy: draw.one('policy of a full cache', ...POLICIES) }],
+    memoryRules: [
+      {
+        maxBytes: parameters.mode === 'raft' ? RAFT_LIMIT_BYTES : minLimitOf(parameters),
+        policy: draw.one('policy of a full cache', ...POLICIES),
+      },
+    ],
   }),
   start(run) {
     const { world, prng, fail } = run;
@@ -57,17 +62,13 @@ export const FULL_CACHE: Workload = {
     const setOf = ({ key, length, hasTtl }: Written): Words => {
       return ['SET', key, textOf(key, length), ...(hasTtl ? ['EX', String(prng.between(9_000, 90_000))] : [])];
     };
-    const step = async (): Promise<void> => {
+    run.loop(async () => {
       const [fresh, old] = [Array.from({ length: DEPTH }, draw), written.length > 0 ? [prng.pick(written)] : []];
       const replies = await client.send([...fresh.map(setOf), ...old.map(({ key }) => ['GET', key])]);
       written.push(...fresh.filter((_, i) => replies[i] === '+OK\r\n'));
       for (const each of old) check(each, replies[DEPTH] ?? NO_REPLY);
-    };
-    const wasEvicted = world.disturbances.fromNow();
-    run.loop(step, 60);
+    }, 60);
     return async () => {
-      // Faults and tiny flow limits often leave too little time to fill the cache.
-      while (sent.length < MIN_KEYS && !wasEvicted('cached')) await step();
       for (const each of written.slice(0, MAX_LASTING_KEYS))
         check(each, (await run.insist(client, [['GET', each.key]]))[0] ?? NO_REPLY);
       await run.insist(
