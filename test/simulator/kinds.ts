@@ -2,10 +2,11 @@
  * Lists every kind of store request and log command, and counts those of a run. The compiler keeps the lists complete,
  * and workloads/catalog.test.ts requires a workload for each.
  */
-import { messageTypeOf } from '../../src/actors/ecc/transactions/messages.js';
+import { decodeMessage, messageTypeOf } from '../../src/actors/ecc/transactions/messages.js';
 import { type EntryVisitor, visitEntry } from '../../src/core/replication/codecs/entry-codec.js';
 import type { LoggedWrite } from '../../src/core/store/log/logged-writes.js';
 import type { HashChange, KvRequest } from '../../src/core/store/requests.js';
+import { isScripted } from '../../src/core/store/scripts.js';
 
 const keysOf = <Name extends string>(all: Record<Name, 0>): readonly Name[] => Object.keys(all) as Name[];
 
@@ -89,6 +90,10 @@ export class SeenKinds {
     if (type !== 'transaction') return;
     const message = messageTypeOf(request);
     if (message !== undefined) this.add(`message ${message}`);
+    const decoded =
+      (message === 'prepare' || message === 'decide') && isScripted(request) && decodeMessage(request.script.program);
+    // In ecc mode the effects of programs are visible only in these messages.
+    if (decoded && 'effects' in decoded) for (const write of decoded.effects.writes) this.onRequest(write, host);
     for (const part of request.requests) this.onRequest(part, host);
   }
 

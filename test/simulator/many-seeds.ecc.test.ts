@@ -1,3 +1,3 @@
 import { testManySeeds } from './many-seeds.js';
 
-testManySeeds('ecc', { all: 80, short: 2 });
+testManySeeds('ecc', { all: 300, short: 2 });
