@@ -43,9 +43,13 @@ export class StoreClient {
   }
 
   /** Never rejects. */
-  async send(request: KvRequest, maxRetries = 0): Promise<KvReply | DcacheError> {
+  async send(request: KvRequest, maxRetries = 0, minTimeoutMs = 0): Promise<KvReply | DcacheError> {
     const { parameters, time, healedAtMs } = this.world;
-    const timeoutMs = Math.max(parameters.workload.timeoutMs, time.nowMs < healedAtMs ? 0 : HEALED_TIMEOUT_MS);
+    const timeoutMs = Math.max(
+      minTimeoutMs,
+      parameters.workload.timeoutMs,
+      time.nowMs < healedAtMs ? 0 : HEALED_TIMEOUT_MS,
+    );
     let pauseMs = FIRST_PAUSE_MS;
     for (let tried = 0; ; tried++) {
       const address = this.nextAddress();
