@@ -138,9 +138,11 @@ export class Director {
   }
 
   async until(claim: string, holds: () => boolean | Promise<boolean>, pollMs = POLL_MS): Promise<void> {
-    const deadlineMs = this.world.time.nowMs + TIMEOUT_MS;
+    const { time, invariants, mode } = this.world;
+    const deadlineMs = time.nowMs + TIMEOUT_MS;
     for (; !(await holds()); await this.pass(pollMs))
-      if (this.world.time.nowMs > deadlineMs) this.world.invariants.fail(claim, `not within ${TIMEOUT_MS} ms`);
+      if (time.nowMs > deadlineMs)
+        invariants.fail(claim, `not within ${TIMEOUT_MS} ms; ${mode.divergence() ?? 'the cluster has converged'}`);
   }
 
   /** Works like `until`, but calls `act` right after the first event that makes the claim hold. */

@@ -41,7 +41,10 @@ async function backUp(sim: Director, position: number): Promise<() => void> {
   await sim.stopAll();
   const restore = sim.ecc.folders.backUp(holder(sim, position).disk);
   sim.startAll();
+  // Each new dictionary causes rewrites, sooner than the replicas learn that the previous ones are committed.
+  sim.world.isTrainingStopped = true;
   await sim.untilHealthy();
+  sim.world.isTrainingStopped = false;
   await sim.pass(500);
   return restore;
 }
