@@ -34,6 +34,7 @@ export default defineConfig({
       'test/support/failure-logs.ts',
       'test/support/property-seed.ts',
       'test/support/slice.ts',
+      'test/support/unplanted-errors.ts',
     ],
     projects: [
       {

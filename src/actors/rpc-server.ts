@@ -36,6 +36,7 @@ import type { DataPlane } from './data/data-plane.js';
 import { Outcomes } from './data/outcomes.js';
 import { retryWindowOf, SHORTAGE_RETRY_MS, LONGEST_PAUSE_MS } from './data/request-retries.js';
 import { WorkingMemory } from './data/working-memory.js';
+import { InternalErrors } from '../service/containment/internal-errors.js';
 
 /** The executor of requests: the shard store, or its counterpart in raft mode. */
 export interface KvPlane extends Pick<
@@ -79,6 +80,8 @@ export class RpcServer {
    * snapshot.
    */
   publishedVersion = 0;
+  /** Where the listeners record internal errors. The node sets it. */
+  errors = new InternalErrors();
   /** Why the network keeps this node from serving, if it does. The node sets it (redis/client-failover.ts). */
   isolation: Isolation | undefined;
   /** Retires the compression dictionaries. The node sets it (service/dictionary-retirement.ts). */

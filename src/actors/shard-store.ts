@@ -102,6 +102,7 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
     this.router = new EccRouter({
       self: self.nodeId,
       forwarder,
+      containment: deps.containment,
       scheduler,
       unavailableGroups: this.unavailableGroups,
       serve: this.serve.bind(this),

@@ -1,5 +1,6 @@
 /**
- * Assertions stay on in production: a broken invariant must stop the node before it can spread to the others.
+ * Assertions stay on in production: a broken invariant must be contained before it can spread to other nodes
+ * (docs/internals/containment.md).
  */
 
 /** Signals a broken invariant. This is always a bug in dcache, never the fault of its input. */
@@ -14,5 +15,7 @@ export function assert(condition: unknown, message: string): asserts condition {
 
 /** Marks the default branch of a switch over a closed union. It compiles only if every case is handled. */
 export function assertNever(value: never, what = 'case'): never {
-  throw new InvariantViolation(`unhandled ${what}: ${JSON.stringify(value)}`);
+  // The other fields of a message may hold a user's data.
+  const kind: unknown = typeof value === 'object' && value !== null ? Reflect.get(value, 'type') : value;
+  throw new InvariantViolation(`unhandled ${what}: ${JSON.stringify(kind)}`);
 }

@@ -205,6 +205,20 @@ export const ERRORS = {
     false,
     'Fewer nodes are in sync than min-replicas-to-write requires.',
   ),
+  INTERNAL_NOT_APPLIED: row(
+    'INTERNAL',
+    EXIT_INTERNAL,
+    'not-done',
+    false,
+    'A bug in dcache made the request fail before it had any effect; please report it.',
+  ),
+  QUARANTINED: row(
+    'FAILED_PRECONDITION',
+    EXIT_UNAVAILABLE,
+    'not-done',
+    false,
+    'The key, job or partition has triggered a bug in dcache, and is refused so that it does no further harm.',
+  ),
 } as const satisfies Record<string, ErrorRow>;
 
 export type ErrorCode = keyof typeof ERRORS;
@@ -256,6 +270,20 @@ export class UnsafeAddress extends DcacheError {
 export function asDcacheError(error: unknown): DcacheError {
   if (error instanceof DcacheError) return error;
   return new DcacheError('INTERNAL', reasonOf(error), { cause: error });
+}
+
+/** Returns whether a thrown value is a bug in dcache, rather than a refusal or the report of a bug that was contained. */
+export function isInternalError(error: unknown): boolean {
+  return !(error instanceof DcacheError) || (error.code === 'INTERNAL' && error.cause !== undefined);
+}
+
+/** Returns the reply to a request that has met a bug (I163). It has no details, because those may quote other data. */
+export function internalFailure(mayHaveApplied: boolean): DcacheError {
+  const outcome = mayHaveApplied ? 'the write may or may not have been applied' : 'nothing was changed';
+  return new DcacheError(
+    mayHaveApplied ? 'INTERNAL' : 'INTERNAL_NOT_APPLIED',
+    `internal error, ${outcome}; \`dcache cluster bug-report\` collects the details`,
+  );
 }
 
 /** Returns the message of a thrown value. */

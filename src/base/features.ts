@@ -200,6 +200,8 @@ export const FEATURE_VERSIONS = {
   deferralReports: 16,
   /** The result of a program reports its hits and misses (redis/program/lookup-report.ts). */
   lookupReports: 16,
+  /** The registry lists quarantines, suspect copies and void writes, and all nodes act on them (I165 to I167). */
+  containment: 16,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

@@ -64,6 +64,9 @@ export const LIMITS = {
   maxOneStepScriptBytes: 64 * KIB,
   /** The total size of a cluster's function libraries, which travel with the member list. */
   maxRegistryBytes: 512 * KIB,
+  /** The keys and jobs that the registry lists as triggers of internal errors, and the keys that one error may add. */
+  maxTriggers: 256,
+  maxKeysPerStrike: 32,
   /** The maximum number of steps of a script that runs in one event-loop iteration. */
   maxScriptSteps: 1_000_000,
   /** The maximum total size of the strings and tables that such a script allocates, whether or not it keeps them. */

@@ -247,6 +247,13 @@ export const METRICS = {
     help: 'With --persist everysec or always: groups in which this node is in sync but which are not yet on its disk.',
     labels: [],
   },
+  internalErrors: {
+    type: 'counter',
+    name: 'dcache_internal_errors_total',
+    help: 'Bugs that this node has met, by what it had to discard: a request, a change, its copy of a partition, or itself.',
+    labels: ['scope'],
+    values: ['request', 'change', 'copy', 'node'],
+  },
   lostFiles: {
     type: 'gauge',
     name: 'dcache_lost_files',

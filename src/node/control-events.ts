@@ -27,11 +27,13 @@ import type { StartCommands } from './monitoring/start-commands.js';
 import type { NodeListener } from './node-listener.js';
 import { ReceivedMaps } from './received-maps.js';
 import type { ClientFailover } from './redis/client-failover.js';
+import type { Containment } from '../service/containment/containment.js';
 
 export interface ControlEventsDeps {
   readonly config: NodeConfig;
   readonly logger: Logger;
   readonly metrics: Metrics;
+  readonly containment: Containment;
   readonly listener: NodeListener;
   readonly dataPlane: DataPlane;
   readonly rpcServer: RpcServer;
@@ -78,7 +80,11 @@ export class ControlEvents {
 
   onEvents(copies: readonly ControlEvent[]): void {
     const events = copies.map((event) => (event.type === 'map' ? { ...event, map: this.maps.take(event.map) } : event));
-    for (const event of events) if (event.type === 'view') this.deps.settings.onView(event.view);
+    for (const event of events) {
+      if (event.type !== 'view') continue;
+      this.deps.settings.onView(event.view);
+      this.deps.containment.onView(event.view);
+    }
     this.deps.dataPlane.onEvents(events);
     this.maybePublishTopology();
     for (const event of events) {

@@ -110,6 +110,7 @@ export class EccPlane implements NodePlane {
     metrics.gauge('disk', { of: 'journal' }, () => this.store.checkpoints?.journalBytes ?? 0);
     metrics.gauge('unsavedGroups', {}, () => this.persistence.report.unsavedGroups);
     this.store = new ShardStore({
+      containment: deps.containment,
       workingMemory: deps.workingMemory,
       pieceSizes: pieceSizesOfNode(),
       disk: {

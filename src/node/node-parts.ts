@@ -59,6 +59,8 @@ import { PeerScripts } from './redis/peer-scripts.js';
 import { RedisPorts } from './redis/redis-ports.js';
 import { workerCountPath } from './workers/worker-count.js';
 import { importJson } from '../redis/rdb/dump-json.js';
+import { Containment } from '../service/containment/containment.js';
+import { InternalErrors } from '../service/containment/internal-errors.js';
 
 /** The reply to a client that speaks plaintext to a TLS port. */
 const REDIS: PortProtocol = {
@@ -76,6 +78,7 @@ export class NodeParts implements ControlEventsDeps {
   readonly logger: Logger;
   readonly listener: NodeListener;
   readonly metrics = new MetricsRecorder();
+  readonly containment: Containment;
   readonly commitGauge: CommitGauge;
   readonly memory: ProcessMemory;
   readonly plane: NodePlane;
@@ -111,6 +114,15 @@ export class NodeParts implements ControlEventsDeps {
     this.logger = logger;
     this.listener = listener;
     this.nodeIdentity = newNodeIdentity(config);
+    const errorLogger = logger.child('containment');
+    this.containment = new Containment({
+      nodeId: config.nodeId,
+      errors: new InternalErrors({ logger: errorLogger, metrics: this.metrics, wallMs: Date.now }),
+      scheduler: eventLoopScheduler,
+      logger: errorLogger,
+      wallMs: Date.now,
+      commit: (plan) => this.admin.registry.commit(() => plan(this.admin.registry.entries)),
+    });
     this.logHealth = new LogHealth(config, logger, () => {
       // Clients that take this node for the leader or a primary would otherwise wait for it. A lone node has no others to send them to.
       this.dataPlane.setOutOfService(this.dataPlane.currentView?.size === 1 ? undefined : this.logHealth.problem);
@@ -143,6 +155,7 @@ export class NodeParts implements ControlEventsDeps {
       config,
       logger,
       metrics: this.metrics,
+      containment: this.containment,
       nodeIdentity: this.nodeIdentity,
       lease: this.lease,
       security: this.security,
@@ -188,6 +201,7 @@ export class NodeParts implements ControlEventsDeps {
     });
     this.rpcServer = new RpcServer(dataPlane, this.topology, this.metrics, new Access(logins, false), workingMemory);
     const { rpcServer } = this;
+    rpcServer.errors = this.containment.errors;
     rpcServer.normalizeDocument = importJson;
     rpcServer.throttle = (request, caller) => this.pubSub.window.throttle(request, caller);
     this.activity = new ActivityWatch(

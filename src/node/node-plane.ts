@@ -17,6 +17,7 @@ import type { NodeConfig } from './config/config.js';
 import type { NodeSettings } from './config/node-settings.js';
 import type { ProcessMemory } from './memory/process-memory.js';
 import type { Persistence } from './persistence.js';
+import type { Containment } from '../service/containment/containment.js';
 
 export interface NodePlane {
   /** The store, which receives requests and events directly. */
@@ -47,6 +48,7 @@ export interface NodePlaneDeps {
   readonly settings: NodeSettings;
   readonly logger: Logger;
   readonly metrics: Metrics;
+  readonly containment: Containment;
   readonly nodeIdentity: NodeIdentity;
   readonly security: Security;
   readonly scripts: ScriptEngine;

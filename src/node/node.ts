@@ -244,6 +244,7 @@ export class Node {
   private async release(saves = false): Promise<void> {
     const { parts } = this;
     parts.plane.stop();
+    parts.containment.stop();
     parts.activity.stop();
     parts.starts.stop();
     parts.files.stop();

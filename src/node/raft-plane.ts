@@ -66,6 +66,7 @@ export class RaftPlane implements NodePlane, DataPlane {
     observeCompletions(workingMemory.retained, () => [store.completions]);
     const stateMachine = new StateMachine(store);
     this.router = new Router({
+      containment: deps.containment,
       metrics,
       workingMemory,
       pieceSizes: pieceSizesOfNode(),

@@ -6,6 +6,6 @@ test('assert passes on a true condition and throws InvariantViolation on a false
   expect(() => assert(false, 'commit never goes back')).toThrow(new InvariantViolation('commit never goes back'));
 });
 
-test('assertNever reports the unhandled value', () => {
-  expect(() => assertNever({ type: 'new' } as never, 'message')).toThrow('unhandled message: {"type":"new"}');
+test('assertNever reports the type of the unhandled value, and none of its data', () => {
+  expect(() => assertNever({ type: 'new', key: 'secret' } as never, 'message')).toThrow(/^unhandled message: "new"$/);
 });

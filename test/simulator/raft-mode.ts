@@ -103,6 +103,7 @@ export class RaftSimPlane implements SimPlane {
     const store = newStore(world.parameters.store, compression.compressor, keyEvents);
     this.stateMachine = new CheckedStateMachine(host, world.invariants, store);
     this.router = new Router({
+      containment: parts.containment,
       stateMachine: this.stateMachine,
       issuer: issuerIn(world, () => clock.nowMs()),
       forwarder: new RequestSender(world, { host, thread }, prng.fork(), pinTo(parts.clusterId)),

@@ -23,6 +23,7 @@ import type { SimDisk } from './disk.js';
 import type { FaultKind } from './fault-counts.js';
 import type { Fault } from './fault-kinds.js';
 import type { SimThread } from './thread.js';
+import type { Containment } from '../../src/service/containment/containment.js';
 
 /** The data side of one incarnation, on its main thread. */
 export type SimPlane = Pick<
@@ -44,6 +45,7 @@ export interface PlaneDeps {
   readonly memoryRules: MemoryRules;
   readonly minReplicas: () => number;
   readonly watch: KeyWatch;
+  readonly containment: Containment;
   readonly scripts: ScriptEngine;
   /** Returns the node's cluster as its main thread knows it, or an empty string until then. */
   readonly clusterId: () => string;

@@ -44,6 +44,9 @@ import type { Parameters } from './scenario/parameters.js';
 import type { SimMode, SimPlane } from './sim-mode.js';
 import { SimSnapshotFiles } from './snapshot-files.js';
 import { MachineClock, SimThread } from './thread.js';
+import type { RegistryChange } from '../../src/core/cluster/membership/registry.js';
+import type { Containment } from '../../src/service/containment/containment.js';
+import { SimContainment } from './sim-containment.js';
 
 /** The time that an exiting process gives its sockets to flush. */
 const FLUSH_GRACE_MS = 5;
@@ -59,6 +62,8 @@ export interface ProcessWorld extends PeerWorld, RequestWorld {
   onEvent(host: string, event: ControlEvent): void;
   readonly kinds: SeenKinds;
   onProcess(proc: SimProcess): void;
+  /** Proposes the change at the leader, as the node's gRPC call would. */
+  changeRegistry(from: SimProcess, change: RegistryChange): Promise<boolean>;
   openRedisPort(proc: SimProcess): SimRedisPort;
   /** Called when the incarnation ends. */
   onEnded(host: string): void;
@@ -94,6 +99,7 @@ export class SimProcess implements PeerListener {
   readonly machine: MachineClock;
   readonly control: ControlActor;
   readonly plane: SimPlane;
+  readonly containment: Containment;
   readonly transport: SimPeerTransport;
   readonly watch = new KeyWatch();
   /** What the node reports for Sentinel discovery until it begins to stop. */
@@ -149,6 +155,14 @@ export class SimProcess implements PeerListener {
     this.transport = new SimPeerTransport(world, { host, thread: this.controlThread }, prng.fork(), (message) =>
       world.invariants.onSend(disk, message),
     );
+    this.containment = new SimContainment({
+      nodeId: nodeIdentity.nodeId,
+      thread: this.dataThread,
+      clock,
+      logger: world.logger.child(`${host} containment`),
+      propose: (change) => world.changeRegistry(this, change),
+      onDefect,
+    });
     const { plane, controlOptions, controlDeps } = world.mode.newPlane({
       host,
       nodeIdentity,
@@ -159,6 +173,7 @@ export class SimProcess implements PeerListener {
       memoryRules: this.settings.memoryRules,
       minReplicas: () => this.settings.minReplicas,
       watch: this.watch,
+      containment: this.containment,
       scripts: this.newScriptEngine(),
       clusterId: () => this.view?.clusterId ?? '',
       submit: (requests, onHandled) => this.submit(requests, onHandled),
@@ -168,6 +183,7 @@ export class SimProcess implements PeerListener {
     this.plane = plane;
     this.service = this.newService(nodeIdentity.mode);
     const { service, scripts, settings } = this;
+    service.errors = this.containment.errors;
     this.parts = { service, scripts, settings, clientAddress: nodeIdentity.clientAddress };
     const sweeper = new FieldSweeper({ plane: service.plane, scheduler: this.dataThread, logger: NULL_LOGGER });
     this.watch.onSweepDue = (key) => {
@@ -391,6 +407,7 @@ export class SimProcess implements PeerListener {
   private onEvents(events: readonly ControlEvent[]): void {
     for (const event of events) if (event.type === 'view') this.view = event.view;
     this.settings.onRegistry(this.view?.registry?.entries);
+    if (this.view !== undefined) this.containment.onView(this.view);
     this.plane.onEvents(events);
     if (events.some(({ type }) => type === 'view' || type === 'map')) this.topology.maybePublish();
     this.service.publishedVersion = this.view?.clusterVersion ?? 0;

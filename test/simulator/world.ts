@@ -42,6 +42,9 @@ import type { Trace } from './trace.js';
 import { TransactionClients } from './transaction-clients.js';
 import { UserChecker } from './user-checker.js';
 import { VirtualTime } from './virtual-time.js';
+import type { RegistryChange } from '../../src/core/cluster/membership/registry.js';
+import { atLeader, pause } from './administrator.js';
+import { DcacheError } from '../../src/base/errors.js';
 
 /** An unexpected failure of the simulated program: an assertion, or an unhandled error. */
 export interface Defect {
@@ -309,6 +312,19 @@ export class World implements ProcessWorld {
       default:
         this.trace.record(nowMs, host, event.type, event.ticket, event.reason);
     }
+  }
+
+  async changeRegistry({ host }: SimProcess, change: RegistryChange): Promise<boolean> {
+    const travel = (): Promise<void> => pause(this, this.network.delayMs());
+    await travel();
+    const leader = this.leader()?.host ?? host;
+    const isConnected = (): boolean => leader === host || this.network.connects(host, leader);
+    if (!isConnected()) throw new DcacheError('UNREACHABLE', 'the leader is cut off');
+    let isApplied = false;
+    await atLeader(this, async (control) => void (isApplied = await control.changeRegistry(change)));
+    await travel();
+    if (!isConnected()) throw new DcacheError('OUTCOME_UNKNOWN', 'the leader is cut off');
+    return isApplied;
   }
 
   onProcess(proc: SimProcess): void {

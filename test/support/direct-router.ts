@@ -4,6 +4,7 @@ import { RequestRouter, type RequestRouterDeps } from '../../src/actors/data/req
 import { assert } from '../../src/base/assert.js';
 import { EMPTY_BYTES } from '../../src/base/bytes.js';
 import type { Scheduler } from '../../src/base/scheduling/scheduler.js';
+import { localContainment } from './containment.js';
 
 const MAX_BACKOFF_MS = 20;
 
@@ -14,7 +15,14 @@ export class DirectRouter extends RequestRouter<RequestRouterDeps> {
   protected readonly route: (pending: PendingRequest) => void;
 
   constructor(scheduler: Scheduler, execute: (pending: PendingRequest) => void) {
-    super({ scheduler, forwarder: { forward: () => assert(false, 'there is no other node') } }, MAX_BACKOFF_MS);
+    super(
+      {
+        containment: localContainment(),
+        scheduler,
+        forwarder: { forward: () => assert(false, 'there is no other node') },
+      },
+      MAX_BACKOFF_MS,
+    );
     this.route = execute;
   }
 

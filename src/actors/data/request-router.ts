@@ -19,6 +19,7 @@ import { type PendingRequest, PendingRequests, onBehalfOf, pendingOf } from './p
 import { RequestRetries, retryWindowOf } from './request-retries.js';
 import { PEER_WINDOW_BYTES, RequestWindow } from './request-window.js';
 import { type IssuerDeps, WritesInDoubt } from './writes-in-doubt.js';
+import type { Containment } from '../../service/containment/containment.js';
 
 /** Forwards a request to another node. */
 export interface Forwarder {
@@ -36,6 +37,7 @@ export interface Forwarder {
 export interface RequestRouterDeps {
   readonly forwarder: Forwarder;
   readonly scheduler: Scheduler;
+  readonly containment: Containment;
   /** If omitted, this node gives writes no IDs. */
   readonly issuer?: IssuerDeps | undefined;
 }
@@ -203,6 +205,14 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
   /** Drops parked requests that have timed out. */
   dropSettled(): void {
     this.parked = this.parked.filter(({ settled }) => !settled);
+  }
+
+  /** Fails the request and returns true if it names a quarantined key (I167 d). Call it each time that it is routed. */
+  protected refuseIfQuarantined(pending: PendingRequest): boolean {
+    const { containment } = this.deps;
+    const refusal = containment.isActive ? containment.refusalOf(pending.request) : undefined;
+    if (refusal !== undefined) pending.failed(refusal);
+    return refusal !== undefined;
   }
 
   /** Parks the request until `unpark`, or fails it if waiting is futile. */

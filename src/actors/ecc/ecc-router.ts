@@ -249,6 +249,7 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
 
   protected route(pending: PendingRequest): void {
     const { request } = pending;
+    if (this.refuseIfQuarantined(pending)) return;
     if (this.routes.length === 0) return this.park(pending);
     if (!('key' in request) && request.partition === undefined) return void this.routeToAll(pending);
     const route = this.routeOf(request);

@@ -29,6 +29,7 @@ import type { RebuildPool } from '../recovery/segment-solver.js';
 import type { WrittenSnapshot, SnapshotFiles } from '../snapshots/snapshot-files.js';
 import type { DiskDeps } from './disk/checkpoints.js';
 import type { RestoredImages } from './restored-images.js';
+import type { Containment } from '../../service/containment/containment.js';
 
 export interface DataPeer {
   readonly nodeId: NodeId;
@@ -104,6 +105,7 @@ export interface ShardStoreDeps extends ShardStoreEvents {
   /** Returns the wall-clock time in ms since 1970, which decides expiry. */
   readonly wallMs: () => number;
   readonly forwarder: Forwarder;
+  readonly containment: Containment;
   readonly issuer?: IssuerDeps | undefined;
   /** Reads the lease that the control thread publishes. Its times are on the scheduler's clock. */
   readonly readLease: () => PublishedLease;

@@ -24,6 +24,8 @@ const REFUSALS: readonly ErrorCode[] = [
   'STORE_FULL',
   'NO_REPLICAS',
   'NOT_ALLOWED',
+  'INTERNAL_NOT_APPLIED',
+  'QUARANTINED',
 ];
 
 export function maxBulkBytes(memoryLimitBytes = Infinity): number {

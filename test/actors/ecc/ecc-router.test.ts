@@ -15,6 +15,7 @@ import { type KvRequest, ALWAYS, NO_EXPIRY } from '../../../src/core/store/reque
 import { applyAll, incarnationOf, newMap } from '../../core/cluster/some-maps.js';
 import { CLUSTER, member } from '../../core/cluster/some-members.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
+import { localContainment } from '../../support/containment.js';
 
 const MAP = newMap(2, 1);
 /** n2 has left group 1, whose position 0 it held: n1 leads in its place. */
@@ -59,6 +60,7 @@ beforeEach(() => {
   hasServices = true;
   unavailableGroups = new UnavailableGroups();
   router = new EccRouter({
+    containment: localContainment(),
     self: 'n1' as NodeId,
     forwarder: {
       forward: (address, request, _, caller) =>

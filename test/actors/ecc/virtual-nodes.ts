@@ -32,6 +32,7 @@ import { copyOfBorrowed } from '../../support/copy-of-borrowed.js';
 import { MemoryDisk, ValueFiles } from '../../support/memory-disk.js';
 import { MemorySnapshotFiles } from '../../support/memory-snapshot-files.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
+import { localContainment } from '../../support/containment.js';
 
 export class VirtualNode {
   readonly self: GroupMember;
@@ -74,6 +75,7 @@ export class VirtualNode {
     for (const image of images) restoredImages.add(image);
     this.saved = restoredImages.incarnations;
     this.side = new ShardStore({
+      containment: localContainment(),
       restoredImages,
       disk: { disk: this.disk, rules: nodes.diskRules, persist: () => nodes.persist },
       self: this.self,

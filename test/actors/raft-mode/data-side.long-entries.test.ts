@@ -24,6 +24,7 @@ import { scripted, replyOf } from '../../redis/scripts/empty-cache.js';
 import { MemorySnapshotFiles } from '../../support/memory-snapshot-files.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 import { firstEntryOf } from './first-entry.js';
+import { localContainment } from '../../support/containment.js';
 
 const JOBS = 5_000;
 const LAST_JOB = `job${JOBS}`;
@@ -73,6 +74,7 @@ beforeEach(async () => {
   const watch = new KeyWatch();
   stateMachine = new StateMachine(new SegmentKvStore({ keyEvents: new KeyEventBuffer(watch) }));
   router = new Router({
+    containment: localContainment(),
     stateMachine,
     forwarder: { forward: () => undefined },
     scheduler,

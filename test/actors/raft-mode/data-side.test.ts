@@ -17,6 +17,7 @@ import { headerAt } from '../../support/batch-header.js';
 import { MemorySnapshotFiles } from '../../support/memory-snapshot-files.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 import { waitFor } from '../../support/wait-for.js';
+import { localContainment } from '../../support/containment.js';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
@@ -30,6 +31,7 @@ class Fixture {
   constructor(files = new MemorySnapshotFiles()) {
     this.files = files;
     const router = new Router({
+      containment: localContainment(),
       stateMachine: this.stateMachine,
       forwarder: {
         forward: (...[, , , caller]) => caller.onFailure(new DcacheError('UNREACHABLE', 'there is nobody')),

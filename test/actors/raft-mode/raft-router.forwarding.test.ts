@@ -14,6 +14,7 @@ import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/core/store/reque
 import { MapStore } from '../../oracle/map-store.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 import { firstEntryOf } from './first-entry.js';
+import { localContainment } from '../../support/containment.js';
 
 const REPLY: KvReply = { type: 'set', applied: true, version: 1, old: null };
 const SET: KvRequest = {
@@ -60,6 +61,7 @@ class Fixture {
   readonly submitted: { readonly requests: ControlRequests; readonly take: () => void }[] = [];
   readonly forwardedTo: string[] = [];
   readonly router = new Router({
+    containment: localContainment(),
     stateMachine: new StateMachine(new MapStore()),
     forwarder: {
       forward: (clientAddress, _, __, caller) => {

@@ -27,6 +27,7 @@ import { newCompressor, recompressionFor } from '../../support/compression.js';
 import { NEWEST_RULES } from '../../support/newest-formats.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 import { firstEntryOf } from './first-entry.js';
+import { localContainment } from '../../support/containment.js';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const set = (value: string, changed: object = {}): KvRequest => {
@@ -104,6 +105,7 @@ beforeEach(() => {
     store: () => new SegmentKvStore().segmentStore,
   });
   router = new Router({
+    containment: localContainment(),
     compression: { writes, recompression, onApplied: () => undefined },
     stateMachine: new StateMachine(Object.assign(new MapStore(), { memoryRules: NEWEST_RULES })),
     forwarder: {

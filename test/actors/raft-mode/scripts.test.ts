@@ -24,6 +24,7 @@ import { longIncrement, scripted, replyOf } from '../../redis/scripts/empty-cach
 import { newestStore } from '../../support/newest-formats.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 import { firstEntryOf } from './first-entry.js';
+import { localContainment } from '../../support/containment.js';
 
 const K = { keys: ['k'] };
 const INCR = "return redis.call('INCR', KEYS[1])";
@@ -68,6 +69,7 @@ beforeEach(() => {
   const watch = new KeyWatch();
   store = newestStore({ keyEvents: new KeyEventBuffer(watch) });
   router = new Router({
+    containment: localContainment(),
     stateMachine: new StateMachine(store),
     forwarder: { forward: (_, request) => void forwarded.push(request) },
     scheduler,

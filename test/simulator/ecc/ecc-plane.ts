@@ -150,6 +150,7 @@ export class EccSimPlane implements SimPlane {
     };
     const buffers = new PoisoningBufferPool();
     this.side = new ShardStore({
+      containment: deps.containment,
       restoredImages,
       buffers,
       disk: { disk: values, rules: diskRulesOf(ecc), persist: this.persistNow },

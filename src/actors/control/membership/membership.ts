@@ -52,6 +52,7 @@ import type { RaftStateMachine } from '../../raft-state-machine.js';
 import type { JoinAnswer } from '../ports.js';
 import { AppliedWaiters } from '../raft/applied-waiters.js';
 import type { MemberTable } from './member-table.js';
+import { withoutContainment } from '../../../core/cluster/containment/containment-entries.js';
 
 const SMALL_CHANGE_BYTES = 64;
 
@@ -383,9 +384,10 @@ export class Membership {
     if (change.revision < current().revision) return false;
     if (change.revision > current().revision)
       throw new DcacheError('NO_LEADER', 'the leader is still catching up; try again in a moment');
-    const bytes = registryBytes(applyRegistryChange(current(), change));
+    const bytes = registryBytes(withoutContainment(applyRegistryChange(current(), change)));
     // A change that leaves the libraries alone, such as a pause, must fit even then.
-    if (bytes > LIMITS.maxRegistryBytes + (registryBytes(change) < SMALL_CHANGE_BYTES ? 16 * SMALL_CHANGE_BYTES : 0)) {
+    const isSmall = registryBytes(withoutContainment(change)) < SMALL_CHANGE_BYTES;
+    if (bytes > LIMITS.maxRegistryBytes + (isSmall ? 16 * SMALL_CHANGE_BYTES : 0)) {
       const message = `the function libraries would have ${bytes} bytes, at most ${LIMITS.maxRegistryBytes} are allowed`;
       throw new DcacheError('VALUE_TOO_LARGE', `${message}; nothing was changed`);
     }

@@ -37,7 +37,8 @@ export class RecordLookup {
   /** Called when a fragment or bucket of the value with this version is found not to exist. */
   onFragmentMissing: (version: number) => void = () => undefined;
   protected readonly scratch = new RecordView();
-  private lastKey: Uint8Array = EMPTY_BYTES;
+  /** The key of the last `keyTag`, which is also the likely trigger of an internal error. Callers only read it. */
+  lastKey: Uint8Array = EMPTY_BYTES;
   private lastTag = 0;
 
   constructor(pool: SlabPool, layout: SegmentLayout, hash: KeyHash, clock?: SegmentClock) {

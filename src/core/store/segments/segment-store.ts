@@ -85,6 +85,10 @@ export class SegmentStore {
    * `cleaningDebtBytes`.
    */
   defersCleaning = false;
+  /** Set while expiry, cleaning and eviction are quarantined. Only what a write needs for its own space continues. */
+  pausesMaintenance = false;
+  /** Whether they are running. It stays set if they throw, and so tells the trigger of an internal error (I167). */
+  isMaintaining = false;
   private cleaningDebtBytes = 0;
   /** The bytes still to be written before a merge is considered again. */
   private untilMergeBytes = 0;
@@ -503,10 +507,11 @@ export class SegmentStore {
    */
   tick(nowMs: number, budgetBytes: number, mayClean = true): void {
     this.advanceClock(nowMs);
+    if (!this.tryBeginMaintenance()) return;
     this.expirer.step(this.clock, budgetBytes);
     if (this.mustEvict) this.allocator.evictTo(this.limiter.liveLimitBytes, budgetBytes);
     if (mayClean) this.cleaner.step(budgetBytes);
-    this.limiter.settle();
+    this.endMaintenance();
   }
 
   /** Runs `Reclaim.step`, which changes the store. */
@@ -634,15 +639,16 @@ export class SegmentStore {
 
   /** Does some of the deferred cleaning, about `budgetBytes` of moves. */
   catchUp(budgetBytes: number): void {
+    if (!this.tryBeginMaintenance()) return void (this.cleaningDebtBytes = 0);
     if (this.untilMergeBytes < 0) this.untilMergeBytes = this.plugger.maybeMerge();
     const bytes = Math.min(this.cleaningDebtBytes, budgetBytes / CLEANING_PER_BYTE);
     this.cleaningDebtBytes = this.cleaner.step(bytes * CLEANING_PER_BYTE) ? this.cleaningDebtBytes - bytes : 0;
-    this.limiter.settle();
+    this.endMaintenance();
   }
 
   /** Does the cleaning and expiry that the writes of one atomic step have deferred. */
   maintainAfter(writes: number, writtenBytes: number): void {
-    this.expirer.step(this.clock, writes * EXPIRY_PER_WRITE_BYTES);
+    if (this.tryBeginMaintenance()) this.expirer.step(this.clock, writes * EXPIRY_PER_WRITE_BYTES);
     this.catchUp((writtenBytes + writes * CHANGE_BYTES) * CLEANING_PER_BYTE);
   }
 
@@ -651,9 +657,20 @@ export class SegmentStore {
     this.recentBytes += writtenBytes;
     this.untilMergeBytes -= writtenBytes;
     if (this.defersCleaning) return void (this.cleaningDebtBytes += writtenBytes + CHANGE_BYTES);
+    if (!this.tryBeginMaintenance()) return;
     if (this.untilMergeBytes < 0) this.untilMergeBytes = this.plugger.maybeMerge();
     this.cleaner.step((writtenBytes + CHANGE_BYTES) * CLEANING_PER_BYTE);
     this.expirer.step(this.clock, EXPIRY_PER_WRITE_BYTES);
+    this.endMaintenance();
+  }
+
+  private tryBeginMaintenance(): boolean {
+    if (this.pausesMaintenance) this.limiter.settle();
+    return (this.isMaintaining = !this.pausesMaintenance);
+  }
+
+  private endMaintenance(): void {
     this.limiter.settle();
+    this.isMaintaining = false;
   }
 }

@@ -512,6 +512,8 @@ export interface DocumentRequest {
  *   STORE_FULL         RESOURCE_EXHAUSTED   not done     no
  *   DATA_OMITTED       DATA_LOSS            not done     no
  *   NO_REPLICAS        FAILED_PRECONDITION  not done     no
+ *   INTERNAL_NOT_APPLIED INTERNAL           not done     no
+ *   QUARANTINED        FAILED_PRECONDITION  not done     no
  */
 export interface ErrorReply {
   /** The error code, from the first column above. */

@@ -1,0 +1,91 @@
+/** Records the internal errors of a node, for its log, its status and its metrics (docs/internals/containment.md). */
+import { channel } from 'node:diagnostics_channel';
+import { DcacheError } from '../../base/errors.js';
+import { errorFields, type LogFields, type Logger, NULL_LOGGER } from '../../base/log.js';
+import { type LabelsOf, type Metrics, NULL_METRICS } from '../../base/metrics.js';
+
+export type ErrorScope = LabelsOf<'internalErrors'>['scope'];
+
+/** The occurrences of an error at one place. It has no keys or values. */
+export interface InternalErrorReport {
+  readonly scope: ErrorScope;
+  /** The class and message, and the innermost function. */
+  readonly summary: string;
+  /** The frames, one per line. */
+  readonly stack: string;
+  readonly count: number;
+  readonly firstAtMs: number;
+  readonly lastAtMs: number;
+}
+
+/** Receives `{ error, scope }` for each internal error of this thread. Tests fail on those that they have not planted. */
+export const INTERNAL_ERROR_CHANNEL = channel('dcache:internal-error');
+
+const MAX_REPORTS = 32;
+const MAX_SUMMARY_LENGTH = 160;
+/** Each place is logged at most once in this time. */
+const LOG_INTERVAL_MS = 10_000;
+
+const MESSAGES: Readonly<Record<ErrorScope, string>> = {
+  request: 'an internal error has made a request fail',
+  change: 'an internal error has interrupted a change, which is rolled back',
+  copy: 'an internal error has made the copy of a partition suspect',
+  node: 'an internal error ends the node',
+};
+
+export interface InternalErrorsDeps {
+  readonly logger: Logger;
+  readonly metrics: Metrics;
+  readonly wallMs: () => number;
+}
+
+export class InternalErrors {
+  private readonly deps: InternalErrorsDeps;
+  /** By scope and stack, least recent first. */
+  private readonly places = new Map<string, { readonly report: InternalErrorReport; readonly loggedAtMs: number }>();
+
+  constructor(deps: InternalErrorsDeps = { logger: NULL_LOGGER, metrics: NULL_METRICS, wallMs: () => Date.now() }) {
+    this.deps = deps;
+  }
+
+  /** The latest places, most recent first. */
+  get reports(): readonly InternalErrorReport[] {
+    return [...this.places.values()].map(({ report }) => report).reverse();
+  }
+
+  /** Records the error, or the one that it wraps, and returns its summary. */
+  record(thrown: unknown, scope: ErrorScope, fields: LogFields = {}): string {
+    const { logger, metrics, wallMs } = this.deps;
+    const error = thrown instanceof DcacheError && thrown.code === 'INTERNAL' ? (thrown.cause ?? thrown) : thrown;
+    const frames = error instanceof Error ? (error.stack ?? '').split('\n').filter((line) => /^ +at /.test(line)) : [];
+    const stack = frames.map((frame) => frame.trim()).join('\n');
+    const summary = summaryOf(error, stack);
+    const name = `${scope} ${stack}`;
+    const nowMs = wallMs();
+    const before = this.places.get(name);
+    const count = (before?.report.count ?? 0) + 1;
+    const report = { scope, summary, stack, count, firstAtMs: before?.report.firstAtMs ?? nowMs, lastAtMs: nowMs };
+    // A full table forgets places, so the oldest one bounds the rate of new ones.
+    const [oldest] = this.places;
+    const replaced = before === undefined && this.places.size >= MAX_REPORTS ? oldest : undefined;
+    const loggedAtMs = (before ?? replaced?.[1])?.loggedAtMs ?? -Infinity;
+    const isLogged = scope === 'node' || Math.abs(nowMs - loggedAtMs) >= LOG_INTERVAL_MS;
+    this.places.delete(replaced?.[0] ?? name);
+    this.places.set(name, { report, loggedAtMs: isLogged ? nowMs : loggedAtMs });
+    metrics.counter('internalErrors', { scope }).add();
+    if (isLogged) logger.error({ ...fields, scope, count, ...errorFields(error) }, MESSAGES[scope]);
+    INTERNAL_ERROR_CHANNEL.publish({ error, scope });
+    return summary;
+  }
+}
+
+function summaryOf(error: unknown, stack: string): string {
+  if (!(error instanceof Error)) return `a thrown ${typeof error}`;
+  // The messages of the runtime quote the data that they reject.
+  const message = error.message
+    .split('\n')[0]!
+    .replace(/(^|[\s(])['"`].*['"`]/, '$1"..."')
+    .replace(/\b(Received|Cannot convert) .*/, '$1 ...');
+  const place = /^at (?:async |new )?(\S+) \(/.exec(stack.split('\n').find((frame) => !/^at assert/.test(frame)) ?? '');
+  return `${error.name}: ${message}`.slice(0, MAX_SUMMARY_LENGTH) + (place === null ? '' : ` in ${place[1]}`);
+}
