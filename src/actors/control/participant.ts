@@ -242,7 +242,8 @@ export class Participant {
   /** Returns the leader-only services. Throws NO_LEADER. */
   leading(): LeaderState & { readonly membership: Membership; readonly users: UserAdmin } {
     if (!this.isLeader) throw notLeaderError();
-    if (!this.hasAppliedOwnTerm) throw leaderNotReadyError();
+    // An entry after an uncommitted founding would bind this node to that cluster id (cluster-identity.ts).
+    if (!this.hasAppliedOwnTerm || this.deps.state.members.clusterId === undefined) throw leaderNotReadyError();
     return { membership: this.membership, users: this.userAdmin, term: this.appliedTerm };
   }
 

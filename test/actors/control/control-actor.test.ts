@@ -74,7 +74,7 @@ class Fixture {
     this.control = new ControlActor(
       {
         nodeIdentity: { ...SELF, incarnation },
-        founders: [],
+        founders: [1, 2, 3].map((i) => ({ nodeId: `n${i}` as NodeId, controlAddress: `127.0.0.1:720${i}` })),
         timings: { tickMs: 50, heartbeatTicks: 2, electionTicks: 6, hangMs: 500 },
         seed: 1,
         snapshots: { minLogBytes: 1 << 20, keptEntries: 10 },
@@ -131,4 +131,20 @@ test("a log read that fails during a peer's message fails the node, and not the 
   node.log.corruption = corruption;
   await node.receive({ type: 'append', to: 1, from: 2, term: 1, prevIndex: 0, prevTerm: 0, entries: [], commit: 0 });
   expect(node.failures).toEqual([corruption]);
+});
+
+test('the first leader proposes no change before its founding entry is committed', async () => {
+  let vote: PeerMessage | undefined;
+  while ((vote = node.sent.find(({ type }) => type === 'pre-vote')) === undefined) await node.scheduler.advance(50);
+  const from = { to: 1, from: 2, term: vote.term, rejected: false };
+  await node.receive({ ...from, type: 'pre-vote-response' });
+  await node.receive({ ...from, type: 'vote-response' });
+  await node.receive({ ...from, type: 'append-response', index: 1, hintIndex: 0, hintTerm: 0 });
+  expect([node.control.status()?.hardState.commit, node.log.lastIndex()]).toEqual([1, 2]);
+
+  // A later entry would bind this node to a cluster id that the next leader may replace.
+  const refusal = node.control.expectNode('n4').catch((error: unknown) => error);
+  await node.scheduler.settle();
+  expect(node.log.lastIndex()).toBe(2);
+  expect(await refusal).toMatchObject({ code: 'NO_LEADER' });
 });
