@@ -43,6 +43,9 @@ import { SnapshotStore } from './snapshots/snapshot-store.js';
 import { type SnapshotSending, SnapshotTransfer } from './snapshots/snapshot-transfer.js';
 import { ViewPublisher } from './view-publisher.js';
 
+/** An election normally ends sooner. */
+const FIND_LEADER_MS = 3_000;
+
 export class ControlActor implements PeerHandler {
   private readonly options: ControlOptions;
   private readonly deps: ControlDeps;
@@ -56,6 +59,8 @@ export class ControlActor implements PeerHandler {
   private readonly logWatch: LogWatch | undefined;
   /** Set until the node has enrolled in a cluster. */
   private founding: Founding | undefined;
+  /** When to ask the members for their leader. It is set while this node knows none, and cannot reach some member. */
+  private findLeaderAtMs: number | undefined;
   /** Set once the node has enrolled in a cluster. */
   private participant: Participant | undefined;
   private readonly knownPeers: KnownPeers;
@@ -110,10 +115,7 @@ export class ControlActor implements PeerHandler {
       self: options.nodeIdentity,
       founders: options.founders,
       transport: deps.transport,
-      onFound: (nodeIdentity) => {
-        if (nodeIdentity.clusterId !== '' && nodeIdentity.clusterId === this.identity.clusterId)
-          this.registerPeer(nodeIdentity);
-      },
+      onFound: (nodeIdentity) => this.onPeerFound(nodeIdentity),
       onFailure: (error) => this.context.fail(error),
     });
     this.clock = new RaftClock({
@@ -341,6 +343,14 @@ export class ControlActor implements PeerHandler {
     this.registerPeer(nodeIdentity);
   }
 
+  /** A founder that lacks the cluster id replies only if it has found this node at a configured address too (PeerGate). */
+  private onPeerFound(nodeIdentity: NodeIdentity): void {
+    const { clusterId } = this.identity;
+    const isLateFounder = nodeIdentity.clusterId === '' && !this.deps.transport.connected().has(nodeIdentity.raftId);
+    if (clusterId !== undefined && (nodeIdentity.clusterId === clusterId || isLateFounder))
+      this.registerPeer({ ...nodeIdentity, clusterId });
+  }
+
   /** Records a peer's identity. Throws NODE_ID_IN_USE if the peer is a duplicate of a running node. */
   private registerPeer(nodeIdentity: NodeIdentity): void {
     // A node that is not a member yet has no member list to consult.
@@ -379,7 +389,18 @@ export class ControlActor implements PeerHandler {
   onPeerUnreachable(raftId: number): void {
     this.participant?.onPeerUnreachable(raftId);
     if (this.identity.clusterId !== undefined && this.peers.hasOtherAddresses) this.knownPeers.search();
+    this.maybeFindLeader();
     this.emitView();
+  }
+
+  /** If this node and the leader have both moved, each dials the other's old address. */
+  private maybeFindLeader(): void {
+    const nowMs = this.deps.scheduler.nowMs();
+    if (this.participant?.leader !== 0 || this.identity.clusterId === undefined) this.findLeaderAtMs = undefined;
+    else if (nowMs >= (this.findLeaderAtMs ??= nowMs + FIND_LEADER_MS)) {
+      this.findLeaderAtMs = nowMs + FIND_LEADER_MS;
+      this.knownPeers.findLeader([...this.deps.transport.connected().values()]);
+    }
   }
 
   onRefusedByPeer(nodeId: string, message: string): void {

@@ -6,7 +6,8 @@
  *   belonged to a node of another cluster, whose leader still sends messages there for the same raft id. It therefore
  *   accepts messages from a cluster member only if it has discovered that very process itself.
  * - When many machines restart with new addresses, the log still has the old ones. Each node that is probed learns this
- *   node's new address from the probe, and replies with its own.
+ *   node's new address from the probe, and replies with its own. A leader that is no founder has no configured
+ *   address, so a node that cannot reach it asks another member for it.
  */
 import { DcacheError } from '../../../base/errors.js';
 import type { Founder, NodeIdentity } from '../../../core/cluster/membership/node-identity.js';
@@ -15,7 +16,7 @@ import { HELLO_TIMEOUT_MS, type PeerTransport } from '../ports.js';
 export interface KnownPeersDeps {
   readonly self: NodeIdentity;
   readonly founders: readonly Founder[];
-  readonly transport: Pick<PeerTransport, 'hello'>;
+  readonly transport: Pick<PeerTransport, 'hello' | 'join'>;
   onFound(nodeIdentity: NodeIdentity): void;
   /** Called on an internal error. */
   onFailure(error: unknown): void;
@@ -26,6 +27,7 @@ export class KnownPeers {
   /** Incarnations by node id. */
   private readonly found = new Map<string, number>();
   private isSearching = false;
+  private leaderQueries = 0;
 
   constructor(deps: KnownPeersDeps) {
     this.deps = deps;
@@ -50,6 +52,23 @@ export class KnownPeers {
     Promise.all(others.map(({ controlAddress }) => this.ask(controlAddress)))
       .finally(() => (this.isSearching = false))
       .catch((error: unknown) => this.deps.onFailure(error));
+  }
+
+  /**
+   * Probes the leader, at the address that one of the members names. They take turns. A follower answers a join request
+   * with that address, and the leader refuses one from a member.
+   */
+  findLeader(memberAddresses: readonly string[]): void {
+    const address = memberAddresses[this.leaderQueries++ % memberAddresses.length];
+    if (address === undefined) return;
+    this.deps.transport
+      .join(address, false, HELLO_TIMEOUT_MS)
+      .then(async (answer) => {
+        if (answer.type === 'ask-leader' && answer.controlAddress !== undefined) await this.ask(answer.controlAddress);
+      })
+      .catch((error: unknown) => {
+        if (!(error instanceof DcacheError)) this.deps.onFailure(error);
+      });
   }
 
   private async ask(controlAddress: string): Promise<void> {
