@@ -58,7 +58,8 @@ export class UseReports {
         const segment = table.maybe(pass.nextNumber++);
         if (segment === undefined) continue;
         const use = useOf(table, segment, pass.withCounts);
-        segments.push(use);
+        // The link encodes the report later, and reads keep changing the segment's own bits.
+        segments.push({ ...use, touched: use.touched.slice() });
         bytes += Math.max(MIN_SEGMENT_BYTES, useBytes([use]));
       }
       const report: UseReport = { type: 'use-report', group: this.deps.group, position, segments };
