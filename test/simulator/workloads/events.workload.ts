@@ -1,6 +1,6 @@
 /**
  * Subscribes to keyspace events and to a channel, while another client writes new keys and publishes. Faults may lose
- * messages, but none arrives twice or for a refused command, and all arrive once the cluster has healed (I25).
+ * messages, but none arrives twice on a connection or for a refused command, and all arrive once the cluster has healed (I25).
  */
 import { decodeReply, scalarsOf } from '../../support/redis-replies.js';
 import { NO_REPLY, outcomeOf } from '../redis/redis-client.js';
@@ -21,15 +21,17 @@ export const EVENTS: Workload = {
     const { prng, world, fail } = run;
     const wasDisturbed = world.disturbances.fromNow();
     const [received, refused] = [new Set<string>(), new Set<string>()];
+    // A message that is delayed on its way to another node may reach the next connection too.
+    const onConnection = new Set<string>();
     const onPush = (push: string): void => {
       const [kind, , channel, text] = scalarsOf(decodeReply(`*${push.slice(1)}`));
       if (kind !== 'pmessage') return;
       const message = `${String(channel).replace('__keyspace@0__:', '')} ${text}`;
-      if (received.has(message) && !wasDisturbed('event ')) fail('a message arrives at most once', message);
-      received.add(message);
+      if (onConnection.has(message) && !wasDisturbed('event ')) fail('a message arrives at most once', message);
+      for (const messages of [received, onConnection]) messages.add(message);
       world.reach.count('events and messages received');
     };
-    const [writer, subscriber] = [run.redisClient(), run.redisClient({ onPush })];
+    const [writer, subscriber] = [run.redisClient(), run.redisClient({ onPush, onClosed: () => onConnection.clear() })];
     let [count, isEnabled] = [0, false];
 
     /** Returns the messages that its commands must cause, or undefined if one of them has failed. */

@@ -36,6 +36,8 @@ export const RESHAPES: Workload = {
     // No migration begins while a group lacks a member, so the first request comes early.
     run.loop(reshape, 1_000);
     return async () => {
+      // A request may still be in the Raft log. It is decided once a later entry is committed.
+      await run.until('the Raft log commits nothing', () => changeSettings(world, []));
       const liftAtMs = world.time.nowMs + PATIENCE_MS;
       let hasLimit = conditionsOf(world.parameters).includes('memory limits');
       await run.until('the reshape does not end', async () => {

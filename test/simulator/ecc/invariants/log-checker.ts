@@ -46,7 +46,7 @@ export class LogChecker {
   private readonly lastCommitted = new Map<string, number>();
   /** By partition and index. */
   private readonly committedAtMs = new Map<string, number>();
-  /** The largest index that any node has declared durable, by partition. */
+  /** The largest index that any member has declared durable, by partition. */
   private readonly durable = new Map<string, number>();
   /** The last index of each ended incarnation, by member and partition. */
   private readonly finalIndexes = new Map<string, number>();
@@ -117,7 +117,8 @@ export class LogChecker {
     const track = this.historyOf(state);
     const { log } = state;
     const before = track.appliedIndex;
-    if (log.durableIndex > (this.durable.get(name) ?? 0)) this.durable.set(name, log.durableIndex);
+    // A learner's retained state counts all that it has as durable, also what no primary has declared so.
+    if (replica.isInSync && log.durableIndex > (this.durable.get(name) ?? 0)) this.durable.set(name, log.durableIndex);
     if (track.appliedMap === proc.map && this.isUnchanged(partition, track)) return;
     for (let index = before + 1; index <= state.appliedIndex; index++) {
       const entry = log.entryAt(index);
