@@ -198,9 +198,17 @@ export class NodeMemory {
     this.isLimited = maxBytes !== Infinity;
     for (const { sums } of this.users) sums.invalidate();
     // The grants that replace the voided ones must not use up the slack, which overwrites and consumers need.
-    this.limitTo(isLowered ? partitionsHeld(this.shape) * defaultGrantBytes(maxBytes, this.shape) : 0);
+    this.limitTo(isLowered ? this.grantsUnderTarget() : 0);
     this.onShortageEnded();
     return isLowered ? 'lowered' : 'raised';
+  }
+
+  /** Near the minimum limit, not even an empty node has memory for a default grant to each partition. */
+  private grantsUnderTarget(): number {
+    const { targetBytes, shape } = this;
+    this.setLimit(targetBytes);
+    const grantsBytes = partitionsHeld(shape) * defaultGrantBytes(targetBytes, shape);
+    return Math.max(0, Math.min(grantsBytes, targetBytes - this.reserveBytes - this.slackBytes));
   }
 
   /** Continues a descent. Half of the memory that has been freed comes off the limit, and writes may use the rest. */

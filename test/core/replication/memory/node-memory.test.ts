@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { NodeMemory, type MemoryUser } from '../../../../src/core/replication/memory/node-memory.js';
 import { MemorySumsCache } from '../../../../src/core/replication/resync/memory-sums-cache.js';
 import type { EvictionPolicy } from '../../../../src/core/store/reclaim/eviction-policy.js';
-import { STANDARD_LAYOUT } from '../../../../src/core/store/segments/layout.js';
+import { MAX_SEGMENTS, SegmentLayout, STANDARD_LAYOUT } from '../../../../src/core/store/segments/layout.js';
 import { SlabPool } from '../../../../src/core/store/segments/slab-pool.js';
 
 const MIB = 1024 * 1024;
@@ -76,6 +76,16 @@ test('a reset to a limit that is too low for the shard positions leaves memory f
   memory.applyLimit();
   memory.join(user(4 * MIB));
   expect(memory.isShort).toBe(false);
+});
+
+test('an empty node with many partitions goes by a lowered limit at once', () => {
+  const layout = new SegmentLayout([{ count: 400, bytes: 4 * 1024 }, { count: MAX_SEGMENTS, bytes: 16 * 1024 }]);
+  const shape = { k: 6, m: 2, layout, shardCounts: { data: 6, parity: 2, partitions: 18 } };
+  const rules = { maxBytes: 32 * MIB, policy: 'lru' as const, ceilingBytes: Infinity };
+  const memory = new NodeMemory(new SlabPool(), rules, shape);
+  rules.maxBytes = 2.25 * MIB;
+  expect(memory.applyLimit()).toBe('lowered');
+  expect(memory.limitBytes).toBe(rules.maxBytes);
 });
 
 test.each([32, 34, 36, 40].map((bits) => 2 ** bits + MIB))(
