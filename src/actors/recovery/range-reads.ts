@@ -298,9 +298,9 @@ export class RangeReads {
 }
 
 /** Returns the local segment of a range's stripe, or its predecessor if the range names that (I156 a). */
-function dataShardOf(
+export function dataShardOf(
   { table, predecessors }: PartitionStore,
-  { stripe, checksum }: ShardRange,
+  { stripe, checksum }: Pick<ShardRange, 'stripe' | 'checksum'>,
 ): Pick<Segment, 'words' | 'sizeBytes' | 'checksum'> | undefined {
   const predecessor = predecessors.get(stripe);
   if (predecessor?.segment.checksum === checksum)

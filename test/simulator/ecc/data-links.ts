@@ -41,6 +41,8 @@ export interface DataLinksDeps {
   readonly handler: DataLinkHandler;
   readonly prng: Prng;
   readonly buffers: BufferPool;
+  /** Called with each message of this node, even if the link is down. */
+  onSend?(to: NodeId, message: DataMessage): void;
   /** Called before this node handles messages. */
   onDelivery(from: GroupMember, messages: readonly DataMessage[]): void;
 }
@@ -112,6 +114,7 @@ export class SimDataLinks implements DataLinks {
   }
 
   send(to: NodeId, message: DataMessage): void {
+    this.deps.onSend?.(to, message);
     const link = this.links.get(to);
     if (link?.remote === undefined) return;
     link.waiting.push(copyOfBorrowed(message));

@@ -48,6 +48,7 @@ import { EccProcess } from './ecc-process.js';
 import { SimFoldWorker } from './fold-worker.js';
 import { admissionMismatch } from './invariants/admission-checker.js';
 import type { LogChecker } from './invariants/log-checker.js';
+import { NoticeChecker } from './invariants/notice-checker.js';
 import type { ReportedLimits } from './invariants/reported-limits.js';
 import type { ShardChecker } from './invariants/shard-checker.js';
 import { checkTrimming, diskRulesOf } from './power-cuts.js';
@@ -208,6 +209,7 @@ export class EccSimPlane implements SimPlane {
       onSnapshotWritten: (written) => deps.sendToControl((control) => control.snapshotWritten(written)),
       onFailure: (error) => deps.onDefect(error),
     });
+    const notices = new NoticeChecker((invariant, details) => world.invariants.fail(invariant, `${host}: ${details}`));
     this.links = new SimDataLinks({
       net,
       host,
@@ -219,6 +221,7 @@ export class EccSimPlane implements SimPlane {
       handler: this.side,
       buffers,
       prng: prng.fork(),
+      onSend: (to, message) => notices.onSend(to, message),
       onDelivery: (from, messages) => {
         const feature = unknownFeatureIn(messages, nodeIdentity.newestVersion);
         if (feature !== undefined)
@@ -293,6 +296,14 @@ export class EccSimPlane implements SimPlane {
 
   get stores(): ShardStore['stores'] {
     return this.side.stores;
+  }
+
+  get storeStats(): ShardStore['storeStats'] {
+    return this.side.storeStats;
+  }
+
+  get figures(): Pick<ShardStore, 'ecc' | 'writable' | 'appliedIndex'> {
+    return this.side;
   }
 
   get trainer(): DictionaryTrainer | undefined {

@@ -2,6 +2,7 @@
  * Checks I156 at the primaries: what each plug takes as its target and changes in it, and that the predecessor is served
  * until every member has applied the plug. parity-checker.ts and state-checker.ts verify what the other members make of it.
  */
+import { dataShardOf } from '../../../../src/actors/recovery/range-reads.js';
 import { bytesEqual } from '../../../../src/base/bytes.js';
 import { THRESHOLDS } from '../../../../src/base/thresholds.js';
 import {
@@ -11,6 +12,8 @@ import {
   kOf,
   membersOf,
 } from '../../../../src/core/cluster/map/cluster-map.js';
+import { visitEntry } from '../../../../src/core/replication/codecs/entry-codec.js';
+import type { GroupReplica } from '../../../../src/core/replication/group-replica.js';
 import type { Primary } from '../../../../src/core/replication/primary.js';
 import { EntryRecorder } from '../../../../src/core/replication/recorded-store.js';
 import type { Plug } from '../../../../src/core/store/holes/plug.js';
@@ -53,6 +56,7 @@ export interface PlugCheckerDeps {
 export class PlugChecker {
   private readonly deps: PlugCheckerDeps;
   private readonly watched = new Map<Primary, Watched>();
+  private readonly watchedCopies = new WeakSet<GroupReplica>();
 
   constructor(deps: PlugCheckerDeps) {
     this.deps = deps;
@@ -74,6 +78,41 @@ export class PlugChecker {
     }
   }
 
+  /** The store passes to a replica or to a retained copy, and neither frees predecessors. */
+  private watchResignation(primary: Primary, watched: Watched): void {
+    const resign = primary.resign.bind(primary);
+    primary.resign = () => {
+      resign();
+      for (const { segment } of watched.partition.state.store.predecessors.all())
+        this.fail(watched, segment.number, 'a: only a primary keeps predecessors');
+    };
+  }
+
+  /** A former primary that applies the rest of its log cannot know which version of a target the shards have. */
+  private watchRetainedCopy(watched: Watched): void {
+    const { proc, partition } = watched;
+    const { replica, position } = partition;
+    if (this.watchedCopies.has(replica) || replica.parity !== undefined) return;
+    this.watchedCopies.add(replica);
+    const { retained } = replica['roles'];
+    const giveUpReplay = retained.giveUpReplay.bind(retained);
+    retained.giveUpReplay = () => {
+      const versions: (readonly [number: number, checksum: number])[] = [];
+      for (const { log, appliedIndex } of retained.offer(position) === undefined ? [] : retained.states)
+        for (const { bytes } of log.slice(appliedIndex + 1, log.lastIndex, Infinity))
+          visitEntry(bytes, {
+            plug: ({ target, checksum, successorChecksum }) =>
+              versions.push([target, checksum], [target, successorChecksum]),
+          });
+      giveUpReplay();
+      for (const [number, checksum] of versions) {
+        const isKept = replica.shardsOf(number).data.some((shard) => shard.checksum === checksum);
+        if (!isKept && !this.deps.segmentFlips.hasHit(proc, partition.group, number))
+          this.fail(watched, number, 'e: a retained copy has both versions of the target of a pending plug');
+      }
+    };
+  }
+
   /** Only the moment of the command shows which records were live. */
   private watch(primary: Primary, watched: Watched): void {
     const recorder = primary.store.commands;
@@ -81,6 +120,8 @@ export class PlugChecker {
     const { table } = watched.partition.state.store;
     const execute = recorder.plug.bind(recorder);
     this.watched.set(primary, watched);
+    this.watchResignation(primary, watched);
+    this.watchRetainedCopy(watched);
     recorder.plug = (plug) => {
       const target = table.get(plug.target);
       const { checksum, length, currentBlock } = target;
@@ -136,6 +177,8 @@ export class PlugChecker {
     const mayDiffer = this.deps.segmentFlips.hasHit(proc, partition.group, number);
     if (served === undefined || !(mayDiffer || bytesEqual(served.bytes, plug.bytes)))
       this.fail(watched, number, 'a: the predecessor is served until all members have applied the plug');
+    if (dataShardOf(partition.state.store, { stripe: number, checksum: plug.checksum })?.checksum !== plug.checksum)
+      this.fail(watched, number, 'a: range reads get the predecessor too');
   }
 
   /** A removed or dead member holds nothing that may be used. */
