@@ -35,7 +35,9 @@ export const RAFT_FAULTS = [
 
 /** Faults that affect only the control connections, or only the data links. */
 const DATA_LINK_FAULTS = ['control links cut', 'data link cut', 'data links stalled', 'data link reset'] as const;
-const MEMORY_FAULTS = ['bit flipped in a parity shard', 'bit flipped in a segment'] as const;
+/** The nodes are cut off from their peers until they have been removed from their groups, and survive. */
+export const DEPOSED = 'nodes deposed';
+const MEMORY_FAULTS = ['bit flipped in a parity shard', 'bit flipped in a segment', 'bit flipped in a delta'] as const;
 /** It results from the clients' writes, in runs that write more than fits. */
 export const LOW_MEMORY = 'node short of memory';
 const MULTI_NODE_FAULTS = ['several nodes crashed', 'several nodes paused'] as const;
@@ -62,6 +64,7 @@ export type FaultKind =
   | (typeof RAFT_FAULTS)[number]
   | (typeof DATA_LINK_FAULTS)[number]
   | (typeof MEMORY_FAULTS)[number]
+  | typeof DEPOSED
   | typeof LOW_MEMORY
   | (typeof MULTI_NODE_FAULTS)[number]
   | typeof ZONE_CRASHED
@@ -72,6 +75,7 @@ export type FaultKind =
 export const ECC_FAULTS: readonly FaultKind[] = [
   ...RAFT_FAULTS.filter((kind) => kind !== 'all nodes crashed'),
   ...DATA_LINK_FAULTS,
+  DEPOSED,
   ...MEMORY_FAULTS,
   LOW_MEMORY,
   ...MULTI_NODE_FAULTS,

@@ -2,7 +2,9 @@
  * Lets faults strike just after a certain kind of request or log command, at a node that is involved in it. Faults at
  * random times almost never hit the millisecond in which a rare operation is half done.
  *
- * Each run ranks all kinds at random, and its trigger is the best one that has occurred so far.
+ * Each run ranks all kinds at random, and a trigger is the best one that has occurred so far. Half of the faults have a
+ * ranking of their own. Half of the triggers first clog some links, so that the members are at different stages of the
+ * operation when the fault strikes (as in FoundationDB's simulation).
  */
 import type { Prng } from '../../src/base/prng.js';
 import type { SimNode } from './node.js';
@@ -12,6 +14,8 @@ import type { World } from './world.js';
 const MAX_WAIT_MS = 1_500;
 /** The delays cover the way of a message, a commit and its notice. */
 const DELAYS_MS = [0, 0, 0.2, 1, 3, 12];
+/** Shorter than any timeout. */
+const CLOG_MS = 40;
 /** Nearly every entry has one of these. */
 const COMMON = /^ecc command (open|put|remove)$/;
 
@@ -31,17 +35,23 @@ export class FaultTriggers {
 
   /** @param strike Is called without a node if the trigger has not occurred in time. */
   wait(prng: Prng, strike: (victim: SimNode | undefined) => void): void {
-    const { kinds, time, nodes, trace } = this.world;
+    const { kinds, time, nodes, trace, mode } = this.world;
     const wait = ++this.waits;
-    const trigger = (): string | undefined => [...kinds.all].sort((a, b) => this.rankOf(a) - this.rankOf(b))[0];
+    const ranking = prng.chance(1, 2) ? wait : 0;
+    const trigger = (): string | undefined =>
+      [...kinds.all].sort((a, b) => this.rankOf(a, ranking) - this.rankOf(b, ranking))[0];
     let known = { count: 0, trigger: trigger() };
     kinds.onKind = (kind, hosts) => {
       if (known.count !== kinds.all.size) known = { count: kinds.all.size, trigger: trigger() };
       if (kind !== known.trigger || hosts.length === 0) return;
       kinds.onKind = undefined;
-      const host = prng.pick(prng.chance(1, 3) ? hosts.slice(0, 1) : hosts);
+      const host = prng.pick(prng.chance(1, 2) ? hosts.slice(0, 1) : hosts);
       trace.record(time.nowMs, host, 'trigger', kind);
-      time.after(prng.pick(DELAYS_MS), () => strike(nodes.find((node) => node.host === host)));
+      const clogs = prng.chance(1, 2);
+      if (clogs) mode.clog?.(hosts, CLOG_MS, prng);
+      time.after(clogs ? prng.below(CLOG_MS) : prng.pick(DELAYS_MS), () =>
+        strike(nodes.find((node) => node.host === host)),
+      );
     };
     time.after(MAX_WAIT_MS, () => {
       if (wait !== this.waits || !this.isWaiting) return;
@@ -51,10 +61,11 @@ export class FaultTriggers {
   }
 
   /** Log commands are preferred, because a fault during one concerns all members. */
-  private rankOf(kind: string): number {
+  private rankOf(kind: string, ranking: number): number {
+    const name = `trigger ${ranking}: ${kind}`;
     const weight = kind.startsWith('ecc command') && !COMMON.test(kind) ? 6 : 1;
-    const rank = this.ranks.get(kind) ?? this.world.draw.stream(`trigger: ${kind}`).below(1_000_000) / weight;
-    this.ranks.set(kind, rank);
+    const rank = this.ranks.get(name) ?? this.world.draw.stream(name).below(1_000_000) / weight;
+    this.ranks.set(name, rank);
     return rank;
   }
 }

@@ -72,7 +72,7 @@ export const KINDS = [
 export type Kind = (typeof KINDS)[number];
 
 export class SeenKinds {
-  /** It also has the types of transaction messages. */
+  /** It also has bulk sets and the types of transaction messages. */
   readonly all = new Set<string>();
   /** Learns of each occurrence, with the hosts that are involved. The first of them is where it happens. */
   onKind: ((kind: string, hosts: readonly string[]) => void) | undefined;
@@ -88,6 +88,7 @@ export class SeenKinds {
     this.add((REQUESTS as readonly string[]).includes(type) ? `request ${type}` : `raft write ${type}`);
     if (type === 'change-hash') this.add(`hash change ${request.change.type}`);
     if (type !== 'transaction') return;
+    if (request.isBulk === true) this.add('bulk set');
     const message = messageTypeOf(request);
     if (message !== undefined) this.add(`message ${message}`);
     const decoded =

@@ -86,6 +86,8 @@ export interface SimMode {
   check(): void;
   /** Returns how the healed cluster deviates from the expected state, or undefined. */
   divergence(): string | undefined;
+  /** Holds back some of the replication traffic between these hosts for a moment, which is no fault by itself. */
+  clog?(hosts: readonly string[], durationMs: number, prng: Prng): void;
   /** Called when all faults are healed. */
   onHealed(): void;
   /** Returns why the run ends here without a failure, or undefined if it continues. */

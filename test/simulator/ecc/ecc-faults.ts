@@ -7,6 +7,7 @@ import { groupOf, inSyncMember, kOf } from '../../../src/core/cluster/map/cluste
 import {
   ALL_STOPPED,
   DELAYED_CRASH_FAULTS,
+  DEPOSED,
   FAULT_BEYOND_TOLERANCE,
   BENIGN_FAULTS,
   MEMORY_LOSS_FAULTS,
@@ -16,6 +17,8 @@ import {
 } from '../fault-counts.js';
 import { FAULTS, pause, type Fault, type FaultContext } from '../fault-kinds.js';
 import type { SimNode } from '../node.js';
+import { flipDeltas } from './delta-flips.js';
+import { depose } from './deposition.js';
 import type { EccMode } from './ecc-mode.js';
 import type { EccProcess } from './ecc-process.js';
 import { zoneOfHost } from './sim-zones.js';
@@ -37,6 +40,7 @@ export function eccFaults(mode: EccMode): readonly Fault[] {
   return [
     ...known,
     ...dataLinkFaults(mode),
+    { fault: DEPOSED, counted: 'here', inject: (context, victim) => depose(mode, context, victim) },
     ...flippedBits(mode),
     ...multiNodeFaults(mode),
     allStopped(mode),
@@ -151,6 +155,7 @@ function flippedBits(mode: EccMode): readonly Fault[] {
       const flip = segmentFlips.flipSome(proc, prng);
       return flip && (() => segmentFlips.isUnrepaired(flip));
     }),
+    { fault: 'bit flipped in a delta', counted: 'when it happens', inject: (...args) => flipDeltas(mode, ...args) },
   ];
 }
 

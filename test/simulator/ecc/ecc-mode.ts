@@ -358,6 +358,16 @@ export class EccMode implements SimMode, EccCluster {
     if (this.ecc.loss === 'person') void this.losses.acceptAll();
   }
 
+  clog([first = '', ...others]: readonly string[], durationMs: number, prng: Prng): void {
+    if (this.isHealed) return;
+    for (const other of new Set(others)) {
+      if (other === first || prng.chance(1, 3)) continue;
+      const [from, to] = prng.chance(1, 2) ? [first, other] : [other, first];
+      this.net.cut(from, to);
+      this.world.time.after(durationMs, () => this.net.restore(from, to));
+    }
+  }
+
   onHealed(): void {
     this.isHealed = true;
     this.net.heal();

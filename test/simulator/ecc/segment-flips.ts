@@ -55,7 +55,9 @@ export class SegmentFlips {
         .map((segment) => ({ group, position, segment }));
     });
     if (found.length === 0) return undefined;
-    const { group, position, segment } = prng.pick(found);
+    // Cleaning, plugs and releases will soon touch the segments with the most dead bytes.
+    const sparsest = found.toSorted((a, b) => b.segment.deadShare - a.segment.deadShare).slice(0, 3);
+    const { group, position, segment } = prng.pick(prng.chance(2, 3) ? sparsest : found);
     const [from, to] = prng.pick(this.spans(segment));
     const at = prng.between(from, to - 1);
     const { bytes, number, checksum } = segment;

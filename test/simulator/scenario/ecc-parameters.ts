@@ -10,6 +10,7 @@ import { NO_LIMIT, type MemoryRules } from '../../../src/core/store/reclaim/memo
 import { MAX_SEGMENTS, SegmentLayout } from '../../../src/core/store/segments/layout.js';
 import {
   ALL_STOPPED,
+  DEPOSED,
   DISK_FULL,
   DISK_HUNG,
   type FaultKind,
@@ -95,6 +96,8 @@ const SHORT_KEY_BYTES = 1_024;
 
 /** Between bursts of faults the groups become whole again, which plugs and migrations need. */
 const BURST = { everyMs: 2_500, lastsMs: 700 } as const;
+
+const BIT_FLIPS: readonly FaultKind[] = ['bit flipped in a segment', 'bit flipped in a delta'];
 
 const SIZES = [1, 2, 3, 3, 4, 4, 5, 5, 5, 5, 6, 6] as const;
 
@@ -349,15 +352,22 @@ export function codesFor(nodes: number, minParity: number): readonly Code[] {
 function drawEccFaults(draw: Draw, focus: FaultFocus): FaultParameters {
   const loses = focus === 'losses';
   const kinds = scheduledKindsOf('ecc').filter((fault) => hasFocus(fault, focus));
+  const common = drawFaults(draw, kinds);
+  const drawn = drawKinds(draw, kinds, draw.one('kinds of mishaps', 30, 60, 90));
+  // These matter only if they meet an operation in progress, so some runs have as many of them as of all others.
+  const favoured = draw.percent('some faults are favoured', common.areTriggered === true ? 80 : 40)
+    ? draw.one<readonly FaultKind[]>('favoured faults', [DEPOSED], [DEPOSED], [DEPOSED], BIT_FLIPS)
+    : [];
+  const weight = Math.ceil(drawn.reduce((sum, each) => sum + each.weight, 0) / favoured.length);
   return {
-    ...drawFaults(draw, kinds),
+    ...common,
     minIntervalMs: loses ? 20 : draw.one('shortest interval', 50, 400),
     maxIntervalMs: loses ? draw.one('longest interval', 200, 500) : draw.one('longest interval', 500, 1_500),
     maxDurationMs: loses
       ? draw.one('longest mishap', 100, 1_000, 3_000)
       : draw.one('longest mishap', 300, 1_000, 3_000, 5_000),
     leaderPercent: draw.one('leaders struck', 10, 30, 60),
-    kinds: drawKinds(draw, kinds, draw.one('kinds of mishaps', 30, 60, 90)),
+    kinds: [...drawn, ...favoured.map((fault) => ({ fault, weight }))],
     // This is the drift between two clocks that err in opposite directions. It is below what leases tolerate.
     driftPercent: draw.one('drift', 0, 1, 4),
   };
