@@ -24,6 +24,11 @@ const COMMON_POINTS = [
   'events and messages received',
   'invalidations received',
   'backups checked',
+  'nodes removed',
+  'status reports checked',
+  'commands refused for lack of permission',
+  'emulated requests compared',
+  'stream entries acknowledged',
   'evicted keys seen to be missing',
 ] as const;
 /** Memory limits and near caches are drawn only in ecc mode. */

@@ -177,7 +177,7 @@ export function pause(context: FaultContext, { proc }: SimNode, threads: 'both' 
  * of the voters must keep their disks, in both halves during a membership change. Every node that lost its disk earlier
  * must have been replaced.
  */
-function mayLoseDisk(world: World, victim: SimNode): boolean {
+export function mayLoseDisk(world: World, victim: SimNode): boolean {
   const intact = new Set<number>();
   for (const { disk } of world.nodes.filter((node) => node !== victim)) {
     const identity = disk.identity();

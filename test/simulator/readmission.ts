@@ -12,13 +12,15 @@ const PAUSE_MS = 200;
 /**
  * Resolves when the node has been restarted, or stays because the others have no capacity for its positions. It never
  * rejects.
+ * @param whileOut Runs once the node has been removed and wiped.
  */
-export async function readmit(world: World, node: SimNode): Promise<void> {
+export async function readmit(world: World, node: SimNode, whileOut?: () => Promise<void>): Promise<void> {
   const { host } = node;
   if (!(await untilApplied(world, (control) => control.removeNode(host), 'NOT_A_MEMBER'))) return;
   world.trace.record(world.time.nowMs, host, 'removed');
   node.crash();
   node.loseDisk();
+  await whileOut?.();
   await admit(world, node);
   node.start();
 }

@@ -41,6 +41,7 @@ import { SimPeerTransport, type PeerListener, type PeerWorld } from './peer-link
 import type { RedisPortParts, SimRedisPort } from './redis/redis-port.js';
 import type { RequestListener, RequestWorld } from './requests.js';
 import type { Parameters } from './scenario/parameters.js';
+import { SIM_LOGINS } from './sim-logins.js';
 import type { SimMode, SimPlane } from './sim-mode.js';
 import { SimSnapshotFiles } from './snapshot-files.js';
 import { MachineClock, SimThread } from './thread.js';
@@ -374,7 +375,7 @@ export class SimProcess implements PeerListener {
       plane,
       topology,
       NULL_METRICS,
-      new Access(undefined, false),
+      new Access(SIM_LOGINS, false),
       new WorkingMemory({ scheduler: dataThread }),
     );
   }
@@ -411,8 +412,9 @@ export class SimProcess implements PeerListener {
     this.plane.onEvents(events);
     if (events.some(({ type }) => type === 'view' || type === 'map')) this.topology.maybePublish();
     this.service.publishedVersion = this.view?.clusterVersion ?? 0;
-    // The clients have no passwords, so the port learns only that the node has caught up.
-    if (!this.service.isCaughtUp && events.some(({ type }) => type === 'users')) this.service.access.setUsers([]);
+    const { enforcesUsers = false } = this.world.parameters.workload;
+    for (const event of events)
+      if (event.type === 'users') this.service.access.setUsers(enforcesUsers ? event.users : []);
     const keyEvents = this.view?.keyEvents ?? '';
     (keyEvents === '' ? this.openedPort : this.redisPort)?.pubSub.notifications.onSetting(keyEvents);
   }

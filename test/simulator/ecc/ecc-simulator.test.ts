@@ -12,7 +12,7 @@ test('no node exceeds a small memory limit while large values are being written'
 });
 
 test('blocked clients are served in their order once all faults are healed (I24)', async () => {
-  const report = await runWith(106, drawParameters(106, 'ecc', ['queue']));
+  const report = await runWith(32, drawParameters(32, 'ecc', ['queue']));
   expect(report.verdict.type, describeFailure(report)).toBe('passed');
   expect(report.counts['waits served in their order']).toBeGreaterThan(0);
 });

@@ -11,7 +11,7 @@ import type { PortGuard } from '../../../src/net/security/port-guard.js';
 import type { NodeSettings } from '../../../src/node/config/node-settings.js';
 import type { NodeScripts } from '../../../src/redis/server/node-scripts.js';
 import { RedisServer } from '../../../src/redis/server/redis-server.js';
-import { UNRESTRICTED_IDENTITY } from '../../../src/service/access.js';
+import { type Identity, UNRESTRICTED_IDENTITY } from '../../../src/service/access.js';
 import { describeNode } from '../../support/fake-redis-port.js';
 import { atLeader } from '../administrator.js';
 import type { SimProcess } from '../sim-process.js';
@@ -54,7 +54,12 @@ export class SimRedisPort {
     scripts.engine.subscribers = pubSub;
     own.thread.onExit(() => pubSub.close());
     const links = new ClientLinks(service, logger, pubSub);
-    this.links = { ...own, accept: (socket) => links.take(socket, UNRESTRICTED_IDENTITY) };
+    // A cluster with users needs authentication between its nodes.
+    const peer: Identity = {
+      ...UNRESTRICTED_IDENTITY,
+      ...(world.parameters.workload.enforcesUsers && { node: 'proven' }),
+    };
+    this.links = { ...own, accept: (socket) => links.take(socket, peer) };
 
     let accept = (socket: Socket): void => void socket.destroy();
     const guard: PortGuard = {

@@ -44,6 +44,8 @@ export interface WorkloadParameters {
   readonly transactionClients: number;
   /** The node whose Redis port runs every command as a staged batch, if any. */
   readonly stagingHost: string | undefined;
+  /** Whether the ports apply the cluster's users. Otherwise every client may do everything. */
+  readonly enforcesUsers?: boolean;
   /** The number of operations per client before everything is healed, excluding the initial fill. */
   readonly maxOperations: number;
 }

@@ -14,6 +14,7 @@ import type { Workload } from './workload.js';
 export const BACKUPS: Workload = {
   name: 'backups',
   cannotBear: ['the Map store'],
+  partners: ['pipelines'],
   covers: [],
   start(run) {
     const client = run.redisClient();

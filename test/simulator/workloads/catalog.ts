@@ -4,6 +4,7 @@ import { BACKUPS } from './backups.workload.js';
 import { BLOCKING_POPS } from './blocking-pops.workload.js';
 import { COMMANDS } from './commands.workload.js';
 import { COMPUTED_VALUES } from './computed-values.workload.js';
+import { CONSUMER_GROUPS } from './consumer-groups.workload.js';
 import { DATABASE_MOVES } from './databases.workload.js';
 import { EVENTS } from './events.workload.js';
 import { EXPIRING_KEYS } from './expiring-keys.workload.js';
@@ -11,18 +12,23 @@ import { FLUSHES } from './flushes.workload.js';
 import { FULL_CACHE } from './full-cache.workload.js';
 import { HASHES } from './hashes.workload.js';
 import { HISTORY } from './history.workload.js';
+import { HOT_KEYS } from './hot-keys.workload.js';
 import { JOINS } from './joins.workload.js';
 import { KEY_PAIRS } from './key-pairs.workload.js';
 import { LARGE_ELEMENTS } from './large-elements.workload.js';
 import { MANUAL_FAILOVERS } from './manual-failovers.workload.js';
 import { MULTI_KEY } from './multi-key.workload.js';
 import { NEAR_CACHES } from './near-caches.workload.js';
+import { OLD_REQUESTS } from './old-requests.workload.js';
+import { PERMISSIONS } from './permissions.workload.js';
 import { PIPELINES } from './pipelines.workload.js';
 import { QUEUE } from './queue.workload.js';
 import { REDIS_HISTORY } from './redis-history.workload.js';
+import { REMOVALS } from './removals.workload.js';
 import { RESHAPES } from './reshapes.workload.js';
 import { SCANS } from './scans.workload.js';
 import { SETTINGS } from './settings.workload.js';
+import { STATUS } from './status.workload.js';
 import { TRACKING } from './tracking.workload.js';
 import { TRANSACTIONS } from './transactions.workload.js';
 import { TTLS } from './ttls.workload.js';
@@ -35,6 +41,7 @@ export const WORKLOADS: readonly Workload[] = [
   BLOCKING_POPS,
   COMMANDS,
   COMPUTED_VALUES,
+  CONSUMER_GROUPS,
   DATABASE_MOVES,
   EVENTS,
   EXPIRING_KEYS,
@@ -42,18 +49,23 @@ export const WORKLOADS: readonly Workload[] = [
   FULL_CACHE,
   HASHES,
   HISTORY,
+  HOT_KEYS,
   JOINS,
   KEY_PAIRS,
   LARGE_ELEMENTS,
   MANUAL_FAILOVERS,
   MULTI_KEY,
   NEAR_CACHES,
+  OLD_REQUESTS,
+  PERMISSIONS,
   PIPELINES,
   QUEUE,
   REDIS_HISTORY,
+  REMOVALS,
   RESHAPES,
   SCANS,
   SETTINGS,
+  STATUS,
   TRACKING,
   TRANSACTIONS,
   TTLS,

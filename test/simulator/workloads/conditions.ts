@@ -13,6 +13,7 @@ export type Condition =
   | 'declared losses'
   | 'undone writes'
   | 'flushes'
+  | 'changes of the default user'
   | 'keyspace events';
 
 /** Returns what the run contains, apart from its workloads. */

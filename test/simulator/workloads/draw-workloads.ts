@@ -4,12 +4,13 @@
  */
 import type { Draw } from '../scenario/draw.js';
 import type { Parameters } from '../scenario/parameters.js';
-import { WORKLOADS } from './catalog.js';
+import { workloadNamed, WORKLOADS } from './catalog.js';
 import { conditionsOf } from './conditions.js';
 import type { Workload } from './workload.js';
 
 /** The percentage of the workloads that a run takes. */
 const DENSITIES = [8, 8, 15, 15, 30];
+const PARTNER_PERCENT = 67;
 
 /** Adds the workloads in this order, except for those that conflict with the run or with an earlier one. */
 export function withWorkloads(drawn: Parameters, workloads: readonly Workload[], draw: Draw): Parameters {
@@ -37,7 +38,11 @@ export function drawWorkloads(parameters: Parameters, draw: Draw): Parameters {
   // A run without two workloads that it can bear takes the next ones.
   for (let count = ranked.filter(({ rank }) => rank < 100 * density).length; ; count++) {
     const workloads = ranked.slice(0, count).map(({ workload }) => workload);
-    const result = withWorkloads(parameters, workloads, draw);
+    const chosen = withWorkloads(parameters, workloads, draw).workload.names;
+    const partners = chosen
+      .flatMap((name) => workloadNamed(name).partners ?? [])
+      .filter((name) => draw.percent(`partner: ${name}`, PARTNER_PERCENT));
+    const result = withWorkloads(parameters, [...new Set([...chosen, ...partners])].map(workloadNamed), draw);
     if (result.workload.names.length >= 2 || count >= ranked.length) return result;
   }
 }

@@ -9,6 +9,7 @@ const MAX_MACHINES_WITH_WORKERS = 4;
 export const JOINS: Workload = {
   name: 'joins',
   cannotBear: ['raft mode'],
+  partners: ['pipelines'],
   covers: [],
   prepare(parameters, draw) {
     const { nodes, ecc } = parameters;

@@ -9,6 +9,7 @@ import type { Words } from '../../redis-clients/differential/workload.js';
 import { decodeReply, scalarsOf } from '../../support/redis-replies.js';
 import { outcomeOf, type SimRedisClient } from '../redis/redis-client.js';
 import { textOf } from './values.js';
+import type { WorkloadRun } from './workload-run.js';
 import type { Workload } from './workload.js';
 
 const MAX_CHECKER_STEPS = 100_000;
@@ -62,6 +63,9 @@ export const MULTI_KEY: Workload = {
         return perform(client, prng.pick(groups), prng.pick(inputs));
       });
     }
+    const expiring = run.redisClient();
+    let rounds = 0;
+    run.loop(() => meetExpired(run, expiring, `multi expired${rounds++}:`), 4 * run.thinkMs);
     return async () => {
       const client = run.redisClient();
       for (const keys of groups) await run.until('a key stays locked', () => perform(client, keys, { type: 'get' }));
@@ -75,6 +79,30 @@ export const MULTI_KEY: Workload = {
     };
   },
 };
+
+/**
+ * Sends a command for keys that have just expired, and whose records may still exist. Each key has a marker in its slot
+ * that gets the same TTL with it, so once the markers are gone, the clocks of those partitions have passed the time.
+ */
+async function meetExpired(run: WorkloadRun, client: SimRedisClient, prefix: string): Promise<void> {
+  const { prng, world } = run;
+  const wasDisturbed = world.disturbances.fromNow();
+  const keys = Array.from({ length: prng.between(2, 3) }, (_, i) => `${prefix}${i}`);
+  const markers = keys.map((key) => `{${key}}`);
+  const ttlMs = prng.between(1, 20);
+  const written = await client.send([
+    ['MULTI'],
+    ...[...keys, ...markers].map((key) => ['SET', key, 'old', 'PX', `${ttlMs}`]),
+    ['EXEC'],
+  ]);
+  if (written.at(-1) !== `*${2 * keys.length}\r\n${'+OK\r\n'.repeat(2 * keys.length)}`) return;
+  await run.pause(ttlMs);
+  if ((await client.ask('EXISTS', ...markers)) !== ':0\r\n') return;
+  const name = prng.pick(['DEL', 'DEL', 'UNLINK', 'EXISTS', 'TOUCH']);
+  const reply = await client.ask(name, ...keys);
+  if (outcomeOf(reply) === 'done' && reply !== ':0\r\n' && !wasDisturbed(prefix))
+    run.fail('expired keys count as missing', `${name} ${keys.join(' ')}: ${reply.trimEnd()}`);
+}
 
 function commandOf(keys: readonly string[], input: KvInput): Words {
   if (input.type === 'set')

@@ -5,6 +5,7 @@ import type { Workload } from './workload.js';
 export const NEAR_CACHES: Workload = {
   name: 'near caches',
   cannotBear: ['raft mode'],
+  partners: ['Redis history'],
   covers: [],
   start({ world, prng }) {
     const length = world.parameters.workload.nearReaders;

@@ -14,6 +14,7 @@ export const RESHAPES: Workload = {
   name: 'reshapes',
   weight: 2,
   cannotBear: ['raft mode'],
+  partners: ['pipelines'],
   covers: [],
   start(run) {
     const { world, prng } = run;

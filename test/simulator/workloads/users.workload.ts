@@ -11,6 +11,7 @@ const LONGEST_PAUSE_MS = 800;
 export const USERS: Workload = {
   name: 'users',
   cannotBear: [],
+  causes: ['changes of the default user'],
   covers: [],
   start(run) {
     const { world } = run;

@@ -16,6 +16,8 @@ export interface Workload {
   readonly cannotBear: readonly Condition[];
   /** What it adds to a run, for the sake of the workloads that cannot bear that. */
   readonly causes?: readonly Condition[];
+  /** The workloads whose keys it shares or whose data it moves. Each joins two of three runs that have this one. */
+  readonly partners?: readonly string[];
   /** The kinds of requests and log commands that it reaches. A test verifies that all kinds are listed. */
   readonly covers: readonly Kind[];
   /** Changes the drawn parameters, for example to add a node that will join. */

@@ -79,7 +79,10 @@ test('a reset to a limit that is too low for the shard positions leaves memory f
 });
 
 test('an empty node with many partitions goes by a lowered limit at once', () => {
-  const layout = new SegmentLayout([{ count: 400, bytes: 4 * 1024 }, { count: MAX_SEGMENTS, bytes: 16 * 1024 }]);
+  const layout = new SegmentLayout([
+    { count: 400, bytes: 4 * 1024 },
+    { count: MAX_SEGMENTS, bytes: 16 * 1024 },
+  ]);
   const shape = { k: 6, m: 2, layout, shardCounts: { data: 6, parity: 2, partitions: 18 } };
   const rules = { maxBytes: 32 * MIB, policy: 'lru' as const, ceilingBytes: Infinity };
   const memory = new NodeMemory(new SlabPool(), rules, shape);
