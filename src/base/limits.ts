@@ -67,6 +67,10 @@ export const LIMITS = {
   /** The keys and jobs that the registry lists as triggers of internal errors, and the keys that one error may add. */
   maxTriggers: 256,
   maxKeysPerStrike: 32,
+  /** The latest void writes that the registry lists, in raft mode. */
+  maxVoidWrites: 32,
+  /** The entries that the control thread sends at a time to a main thread that rebuilds its store. */
+  maxReplayBytes: 4 * 1024 * 1024,
   /** The maximum number of steps of a script that runs in one event-loop iteration. */
   maxScriptSteps: 1_000_000,
   /** The maximum total size of the strings and tables that such a script allocates, whether or not it keeps them. */

@@ -135,6 +135,7 @@ export class NodeParts implements ControlEventsDeps {
     this.memory = openProcessMemory(logger.child('memory'));
     const watch = new KeyWatch();
     this.scripts = new NodeScripts(logger.child('scripts'), () => this.rpcServer.appliedVersion, watch);
+    this.scripts.engine.onInternalError = (error) => void this.containment.errors.record(error, 'request');
     this.scripts.engine.clusterId = () => this.topology.current.clusterId;
     this.scripts.engine.isExpiryPaused = () => this.settings.pausedSinceMs !== undefined;
     const settings = new NodeSettings(

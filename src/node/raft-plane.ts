@@ -51,7 +51,8 @@ export class RaftPlane implements NodePlane, DataPlane {
       scheduler: eventLoopScheduler,
       logger: logger.child('compression'),
       metrics,
-      view: () => this.currentView,
+      // A suspect leader must not train dictionaries.
+      view: () => (this.router.isSuspect ? undefined : this.currentView),
       stores: () => [store.segmentStore],
       submit,
     });
@@ -85,6 +86,8 @@ export class RaftPlane implements NodePlane, DataPlane {
       submit,
     });
     this.dataSide = new DataSide({
+      containment: deps.containment,
+      wallMs: () => Date.now(),
       scheduler: eventLoopScheduler,
       router: this.router,
       compression,

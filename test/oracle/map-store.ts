@@ -51,6 +51,9 @@ export class MapStore implements KvStore {
   clockOffsetMs = 0;
   /** This store does not model a pause. */
   expiryPause = undefined;
+  pausesMaintenance = false;
+  readonly isMaintaining = false;
+  readonly lastKey = new Uint8Array();
   private records = new Map<string, MapRecord>();
   private readonly expiries = new Heap<Expiry>((a, b) => a.atMs < b.atMs || (a.atMs === b.atMs && a.key < b.key));
   private heldBytes = 0;
@@ -96,6 +99,15 @@ export class MapStore implements KvStore {
 
   takeReadMarks(): readonly number[] {
     return [];
+  }
+
+  discard(): void {
+    this.completions = new CompletionTable();
+    this.memoryRules = NO_LIMIT;
+    this.records = new Map();
+    this.uploads = new Map();
+    this.dropStaleExpiries();
+    this.heldBytes = this.lastVersion = this.logTimeMs = this.clockOffsetMs = 0;
   }
 
   onFounded(): void {

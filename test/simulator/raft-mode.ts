@@ -95,7 +95,7 @@ export class RaftSimPlane implements SimPlane {
       metrics: NULL_METRICS,
       maxBytes: Math.min(LIMITS.maxCompressedBytes, STANDARD_LAYOUT.fragmentAboveBytes),
       submit,
-      view: () => this.router.currentView,
+      view: () => (this.router.isSuspect ? undefined : this.router.currentView),
       stores: () => (store instanceof SegmentKvStore ? [store.segmentStore] : []),
     });
     this.compression = compression;
@@ -121,6 +121,8 @@ export class RaftSimPlane implements SimPlane {
     });
     this.compression.start();
     this.dataSide = new DataSide({
+      containment: parts.containment,
+      wallMs: () => clock.nowMs(),
       scheduler: thread,
       router: this.router,
       compression,
@@ -139,6 +141,18 @@ export class RaftSimPlane implements SimPlane {
         return storeToCut(store, this.router, this.dataSide);
       },
     });
+  }
+
+  get notServing(): string | undefined {
+    return this.router.notServing;
+  }
+
+  get isRestoring(): boolean {
+    return this.router.isRestoring;
+  }
+
+  get isSuspect(): boolean {
+    return this.router.isSuspect;
   }
 
   ask(request: KvRequest, timeoutMs: number, forwarded: boolean, caller: Caller): void {
@@ -278,6 +292,7 @@ export class RaftMode implements SimMode {
   private problemOf(node: SimNode, leader: SimNode): string | undefined {
     const problem = followerProblem(node, leader);
     if (problem !== undefined) return problem;
+    if (this.planes.get(node.host)?.isSuspect === true) return 'has a suspect store';
     const applied = this.planes.get(node.host)?.stateMachine.appliedIndex;
     const needed = this.planes.get(leader.host)?.stateMachine.appliedIndex;
     return applied === needed ? undefined : `has applied ${applied} of ${needed}`;

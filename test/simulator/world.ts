@@ -302,6 +302,10 @@ export class World implements ProcessWorld {
         this.discovery.onView(host, event.view);
         return;
       }
+      case 'replay-start':
+      case 'replay':
+        this.trace.record(nowMs, host, event.type, event.ticket);
+        return;
       case 'snapshot-due':
         this.trace.record(nowMs, host, 'snapshot due');
         return;

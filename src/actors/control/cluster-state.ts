@@ -22,7 +22,7 @@ import { type ConfState, EMPTY_CONF_STATE, type Entry, type Snapshot } from '../
 import type { ControlEvent } from './events.js';
 import type { ClusterIdentity } from './membership/cluster-identity.js';
 import { MemberTable } from './membership/member-table.js';
-import { decodeDescription } from './snapshots/snapshot-description.js';
+import { decodeDescription, verdictCountOf } from './snapshots/snapshot-description.js';
 import type { SnapshotStore } from './snapshots/snapshot-store.js';
 
 export interface ClusterStateDeps {
@@ -124,7 +124,8 @@ export class ClusterState {
     const file = snapshots.currentFile();
     if (snapshot === 'unavailable' || file === undefined) return;
     snapshots.onRestore(file.name, index);
-    this.deps.emit({ type: 'restore', file, index, term: snapshot.metadata.term });
+    const { term } = snapshot.metadata;
+    this.deps.emit({ type: 'restore', file, index, term, ...verdictCountOf(this.members) });
   }
 }
 

@@ -121,6 +121,16 @@ export interface ControlRequests {
   readonly reads: readonly number[];
   /** The index up to which the state machine has applied the log. */
   readonly applied: number;
+  readonly replay?: ReplayRequest;
+  /** Asks a leader to hand over to one of these voters, because its store is suspect. */
+  readonly handOverTo?: readonly number[];
+}
+
+/** Asks for a part of the committed log again. It is answered by `replay-start` or `replay`. */
+export interface ReplayRequest {
+  readonly ticket: number;
+  /** The first entry that is wanted, or 0 for the snapshot. */
+  readonly fromIndex: number;
 }
 
 /** Returns the bytes that a batch of requests occupies in the control actor's mailbox. */

@@ -11,6 +11,14 @@ import type { DropReason, Refusal } from '../../core/raft/messages.js';
 import type { Entry } from '../../core/raft/types.js';
 import type { SnapshotFile } from '../snapshots/snapshot-files.js';
 
+export interface SnapshotToRestore {
+  readonly file: SnapshotFile;
+  readonly index: number;
+  readonly term: number;
+  /** The number of verdicts on void writes that precede it, unless that is 0 (I166). */
+  readonly verdictCount?: number;
+}
+
 export type ControlEvent =
   /** The view has changed. */
   | { readonly type: 'view'; readonly view: ClusterView }
@@ -35,7 +43,16 @@ export type ControlEvent =
   /** Entries to apply in order. The receiver acknowledges them by reporting the last index as `applied`. */
   | { readonly type: 'committed'; readonly entries: readonly Entry[] }
   /** The state in this file replaces everything applied so far. It is acknowledged like `committed`. */
-  | { readonly type: 'restore'; readonly file: SnapshotFile; readonly index: number; readonly term: number }
+  | ({ readonly type: 'restore' } & SnapshotToRestore)
+  /** In raft mode, the state from which a replay starts, or starts again because its next entry has been compacted. */
+  | {
+      readonly type: 'replay-start';
+      readonly ticket: number;
+      readonly snapshot: SnapshotToRestore | undefined;
+      readonly dictionaries: Dictionaries;
+    }
+  /** The next entries of a replay. After the last ones, the next `committed` follows without a gap. */
+  | { readonly type: 'replay'; readonly ticket: number; readonly entries: readonly Entry[]; readonly isLast: boolean }
   /**
    * In ecc mode, follows every `committed` and `restore` with the cluster map as of `index`. The receiver acknowledges
    * this event with `applied` instead of those events.

@@ -37,6 +37,7 @@ import type { ClusterIdentity } from './membership/cluster-identity.js';
 import type { LeaderState } from './membership/join-requests.js';
 import { Membership } from './membership/membership.js';
 import type { ControlSender } from './ports.js';
+import { replayEvent } from './raft/log-replay.js';
 import { submitToRaft } from './raft/raft-requests.js';
 import { ticketOfReadContext } from './raft/read-context.js';
 import type { SnapshotStore } from './snapshots/snapshot-store.js';
@@ -80,6 +81,8 @@ export class Participant {
   private appliedTerm = 0;
   /** The highest index that reads on this node are waiting for. */
   private awaitedIndex = 0;
+  /** The last entry that the main thread has been sent as committed. */
+  private deliveredIndex = 0;
 
   constructor(deps: ParticipantDeps) {
     this.deps = deps;
@@ -164,7 +167,10 @@ export class Participant {
 
   /** Submits the proposals and reads of one event-loop iteration. Returns the results that are known immediately. */
   ask(requests: ControlRequests): readonly ControlEvent[] {
-    return submitToRaft(requests, this.raft, this.deps.options.nodeIdentity.incarnation);
+    const { replay, handOverTo } = requests;
+    const events = submitToRaft(requests, this.raft, this.deps.options.nodeIdentity.incarnation);
+    if (handOverTo !== undefined) this.handOverLeadership(handOverTo);
+    return replay === undefined ? events : [...events, replayEvent(this.deps.log, replay, this.deliveredIndex)];
   }
 
   /** The main thread has applied everything up to `index`. */
@@ -266,10 +272,12 @@ export class Participant {
   }
 
   /** Transfers leadership to the best other voter, if this node is leader. Returns false if there is no candidate. */
-  handOverLeadership(): boolean {
+  handOverLeadership(candidates?: readonly number[]): boolean {
     const status = this.status();
     if (status.softState.role !== 'leader') return false;
-    const others = status.peers.filter((peer) => peer.id !== status.id && !peer.learner);
+    const others = status.peers.filter(
+      (peer) => peer.id !== status.id && !peer.learner && candidates?.includes(peer.id) !== false,
+    );
     const active = others.filter(({ recentlyActive }) => recentlyActive);
     // The core resets its record of active peers at each successful quorum check, until their next responses.
     const reachable = active.length > 0 ? active : others.filter(({ id }) => this.deps.transport.connected().has(id));
@@ -352,6 +360,7 @@ export class Participant {
   private onCommitted(entries: readonly Entry[]): void {
     const last = entries.at(-1);
     this.appliedTerm = last?.term ?? this.appliedTerm;
+    this.deliveredIndex = last?.index ?? this.deliveredIndex;
     // Only a follower's own reads need its store, so it applies entries in large batches.
     const isAwaited = this.isLeader || this.ecc !== undefined || (entries[0]?.index ?? 0) <= this.awaitedIndex;
     if (isAwaited || payloadBytes(entries) >= MIN_TRANSFER_BYTES) this.deps.emit(committedEvent(entries));

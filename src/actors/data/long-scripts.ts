@@ -38,10 +38,15 @@ export function tooManyChanges(count: number): DcacheError | undefined {
 export class LongScripts {
   private readonly scheduler: Scheduler;
   private readonly onProgress: () => void;
+  private readonly failureOf: ((error: unknown) => DcacheError) | undefined;
   private current: InProgress | undefined;
 
-  /** @param onProgress Called when requests that had to wait may be retried. */
-  constructor(scheduler: Scheduler, onProgress: () => void) {
+  /**
+   * @param onProgress Called when requests that had to wait may be retried.
+   * @param failureOf Returns the reply to a script whose step has thrown (I163).
+   */
+  constructor(scheduler: Scheduler, onProgress: () => void, failureOf?: (error: unknown) => DcacheError) {
+    this.failureOf = failureOf;
     this.scheduler = scheduler;
     this.onProgress = onProgress;
   }
@@ -105,14 +110,21 @@ export class LongScripts {
     return this.current;
   }
 
+  private onError({ pending }: InProgress, error: unknown): void {
+    if (this.failureOf === undefined) throw error;
+    this.drop();
+    pending.failed(this.failureOf(error));
+    this.onProgress();
+  }
+
   private stepLater(own: InProgress): void {
     this.scheduler.work.nextIteration('eval', () => {
       if (this.inProgress !== own || own.script.isInvalidated) return this.onProgress();
       try {
         own.outcome = own.script.step();
       } catch (error) {
-        if (!(error instanceof KeyNeeded)) throw error;
-        own.outcome = error;
+        if (error instanceof KeyNeeded) own.outcome = error;
+        else return this.onError(own, error);
       }
       if (own.outcome === undefined) this.stepLater(own);
       else this.scheduler.nextIteration(this.onProgress);

@@ -61,7 +61,9 @@ export function onControlEvent(store: EventTargets, event: ControlEvent): void {
     case 'not-proposed':
     case 'read-ready':
     case 'read-refused':
-      return; // The shard store makes no proposals and no reads.
+    case 'replay-start':
+    case 'replay':
+      return; // The shard store makes no proposals, reads or replays.
     default:
       assertNever(event, 'control event');
   }

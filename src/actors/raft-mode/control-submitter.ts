@@ -24,6 +24,8 @@ export class ControlSubmitter {
   private readonly deps: ControlSubmitterDeps;
   private readonly onSpace: () => void;
   private reportedApplied = 0;
+  /** The last entry that has been acknowledged although the store is suspect. */
+  private skippedIndex = 0;
   /** Set while a standalone report of the applied index is scheduled. */
   private cancelReport: (() => void) | undefined;
   /** The number of batches that the control side has not taken yet; at most MAX_IN_FLIGHT. */
@@ -42,7 +44,7 @@ export class ControlSubmitter {
   /** Submits the requests of one event-loop iteration, which may be none, and reports the applied index. */
   flush(proposals: readonly Proposal[], readIndexId: number | undefined): void {
     if (proposals.length === 0 && readIndexId === undefined) return this.reportAppliedLater();
-    const applied = (this.reportedApplied = this.deps.stateMachine.appliedIndex);
+    const applied = (this.reportedApplied = this.appliedIndex);
     this.submit({ proposals, reads: readIndexId === undefined ? [] : [readIndexId], applied });
   }
 
@@ -53,17 +55,27 @@ export class ControlSubmitter {
     });
   }
 
+  /** Reports entries that are not applied. The control side would otherwise stop, and never reach the verdict. */
+  acknowledge(index: number): void {
+    this.skippedIndex = index;
+    this.reportAppliedLater();
+  }
+
+  private get appliedIndex(): number {
+    return Math.max(this.deps.stateMachine.appliedIndex, this.skippedIndex);
+  }
+
   stop(): void {
     this.cancelReport?.();
   }
 
   /** Nothing waits for the report, so it piggybacks on the next requests if they come soon. */
   private reportAppliedLater(): void {
-    const { scheduler, stateMachine } = this.deps;
-    if (this.cancelReport !== undefined || stateMachine.appliedIndex === this.reportedApplied) return;
+    const { scheduler } = this.deps;
+    if (this.cancelReport !== undefined || this.appliedIndex === this.reportedApplied) return;
     this.cancelReport = scheduler.after(REPORT_MS, () => {
       this.cancelReport = undefined;
-      const applied = stateMachine.appliedIndex;
+      const applied = this.appliedIndex;
       if (applied === this.reportedApplied || this.isFull) return;
       this.reportedApplied = applied;
       this.submit({ proposals: [], reads: [], applied });

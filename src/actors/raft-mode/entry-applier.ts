@@ -2,6 +2,7 @@
 import type { Entry } from '../../core/raft/types.js';
 import type { ReadPath } from './read-path.js';
 import type { RouterDeps } from './router-deps.js';
+import type { StateMachine } from './state-machine.js';
 import type { WritePath } from './write-path.js';
 
 /** A node that is behind the commit index yields after this time. It exceeds the budget of clients' work. */
@@ -13,6 +14,16 @@ interface EntryApplierDeps extends Pick<RouterDeps, 'stateMachine' | 'scheduler'
   onApplied(entry: Entry): void;
 }
 
+/** The state machine has thrown `cause`, so the store may be damaged. */
+export class InterruptedEntry extends Error {
+  readonly index: number;
+
+  constructor(index: number, cause: unknown) {
+    super(`entry ${index} could not be applied`, { cause });
+    this.index = index;
+  }
+}
+
 export class EntryApplier {
   /** The committed entries that are not yet applied. The first is in progress. Read-only for other classes. */
   unapplied: readonly Entry[] = [];
@@ -22,22 +33,36 @@ export class EntryApplier {
     this.deps = deps;
   }
 
-  /** Returns false if it has yielded, and some of the entries are left in `unapplied`. */
+  /**
+   * Returns false if it has yielded, and some of the entries are left in `unapplied`.
+   * @throws InterruptedEntry
+   */
   tryApply(entries: readonly Entry[]): boolean {
     const { stateMachine, scheduler, writes, reads } = this.deps;
     const endMs = scheduler.nowMs() + MAX_APPLY_MS;
     scheduler.background.onClientWork();
     this.unapplied = [];
     for (const [index, entry] of entries.entries()) {
-      if (stateMachine.work(entry) || (index > 0 && scheduler.nowMs() > endMs)) {
+      const replies = this.tryFinish(entry, index > 0 ? endMs : Infinity);
+      if (replies === undefined) {
         this.unapplied = entries.slice(index);
         reads.onEntryStarted(entry.index, (key) => stateMachine.isSettled(key));
         return false;
       }
-      const replies = stateMachine.apply(entry);
       writes.onApplied(entry.index, entry.term, replies);
       this.deps.onApplied(entry);
     }
     return true;
+  }
+
+  /** Returns undefined if the entry needs another time slice. */
+  private tryFinish(entry: Entry, endMs: number): ReturnType<StateMachine['apply']> | undefined {
+    const { stateMachine, scheduler } = this.deps;
+    try {
+      const mustYield = stateMachine.work(entry) || (endMs < Infinity && scheduler.nowMs() > endMs);
+      return mustYield ? undefined : stateMachine.apply(entry);
+    } catch (error) {
+      throw new InterruptedEntry(entry.index, error);
+    }
   }
 }

@@ -3,20 +3,23 @@
  * propose maintenance entries.
  */
 import type { LogTime } from '../../core/store/log/log-clock.js';
+import type { Compression } from '../compression/compression.js';
 import type { ControlSubmitter } from './control-submitter.js';
 import type { LockedReads } from './locked-reads.js';
 import type { LogMaintenance } from './log-maintenance.js';
 import type { ReadPath } from './read-path.js';
+import type { RequestErrors } from './request-errors.js';
 import type { ReservedKeys } from './reserved-keys.js';
 import type { RouterDeps } from './router-deps.js';
 import type { ScriptPath } from './script-path.js';
 import type { StagedPath } from './staged-path.js';
-import type { WritePath } from './write-path.js';
+import type { Proposal, WritePath } from './write-path.js';
 
 /** The interval at which expiry and unanswered read-index requests are checked. */
 export const HOUSEKEEPING_MS = 50;
 
 interface HousekeepingDeps extends Pick<RouterDeps, 'scheduler' | 'stateMachine' | 'compression'> {
+  readonly errors: RequestErrors;
   readonly reads: ReadPath;
   readonly writes: WritePath;
   readonly staged: StagedPath;
@@ -76,7 +79,24 @@ export class Housekeeping {
     const recompression = deps.compression?.recompression;
     if (!deps.isLeader()) return recompression?.onBecameFollower();
     if (!deps.mayPropose() || maintenance.isInProgress || control.isFull) return;
-    const proposal = maintenance.maybePropose(deps.leaderTime(), recompression?.next(deps.scheduler.nowMs()));
+    const proposal = this.maybeEncode(recompression);
     if (proposal !== undefined) control.submit({ proposals: [proposal], reads: [], applied: 0 });
+  }
+
+  /** Planning changes no data. If recompression fails, it starts again, and the time advances without it. */
+  private maybeEncode(recompression: Compression['recompression'] | undefined): Proposal | undefined {
+    const { deps } = this;
+    const now = deps.leaderTime();
+    try {
+      const rewrites = deps.errors.isPaused('maintenance') ? undefined : recompression?.next(deps.scheduler.nowMs());
+      return deps.maintenance.maybePropose(
+        now,
+        rewrites?.filter((write) => !deps.errors.namesQuarantinedKey(write)),
+      );
+    } catch (error) {
+      deps.errors.record(error);
+      recompression?.onBecameFollower();
+      return deps.maintenance.maybePropose(now, undefined);
+    }
   }
 }

@@ -32,6 +32,7 @@ export interface LogMaintenanceDeps {
   readonly writes: WritePath;
   readonly reserved: ReservedKeys;
   memoryRules(): MemoryRules;
+  isQuarantined(): boolean;
   view(): ClusterView | undefined;
 }
 
@@ -92,6 +93,7 @@ export class LogMaintenance {
       timeMs,
       clockOffsetMs,
       pausedSinceMs: this.deps.clock.pausedSinceMs,
+      pausesMaintenance: this.deps.isQuarantined(),
       memoryRules: isInEffect ? undefined : memoryRules,
       readMarks: store.takeReadMarks(),
       awaitedKeys: this.deps.reserved.takeAnnouncements(),

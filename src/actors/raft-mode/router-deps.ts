@@ -17,6 +17,8 @@ export type RouterEvent = Exclude<
   {
     type:
       | 'restore'
+      | 'replay-start'
+      | 'replay'
       | 'snapshot-due'
       | 'users'
       | 'dictionaries'

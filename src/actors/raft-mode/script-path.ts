@@ -22,10 +22,12 @@ import { KeyReserved } from '../../core/store/watch/reservations.js';
 import type { LongScripts } from '../data/long-scripts.js';
 import { onBehalfOf } from '../data/pending-request.js';
 import type { ReservationWaits } from '../data/reservation-waits.js';
+import type { RequestErrors } from './request-errors.js';
 import { type PendingScript, scriptReply, type UnloggedScripts } from './unlogged-scripts.js';
 
 export interface ScriptPathDeps {
   readonly engine: ScriptEngine;
+  readonly errors: RequestErrors;
   readonly long: LongScripts;
   readonly unlogged: UnloggedScripts;
   readonly reservations: ReservationWaits;
@@ -64,6 +66,13 @@ interface Group {
 
 /** The maximum number of scripts in one transaction. */
 const MAX_BATCHED = 256;
+/** The refusals of a shared transaction that one of its scripts may have caused. */
+const CAUSED_BY_ONE: ReadonlySet<DcacheError['code']> = new Set([
+  'STORE_FULL',
+  'VALUE_TOO_LARGE',
+  'INTERNAL_NOT_APPLIED',
+  'QUARANTINED',
+]);
 
 export class ScriptPath {
   private readonly deps: ScriptPathDeps;
@@ -188,15 +197,15 @@ export class ScriptPath {
     return true;
   }
 
-  /** Returns undefined if the script has to wait for a lock or a reservation. */
+  /** Returns undefined if the script has to wait for a lock or a reservation, or has failed. */
   private unlessLocked<Result>(pending: PendingScript, run: () => Result): Result | undefined {
     try {
       return run();
     } catch (error) {
-      if (!(error instanceof KeyNeeded)) throw error;
       this.waiting = this.waiting.filter((each) => each !== pending);
       if (error instanceof KeyReserved) this.deps.reservations.park(pending, error.key);
-      else this.deps.onLocked(pending);
+      else if (error instanceof KeyNeeded) this.deps.onLocked(pending);
+      else pending.failed(this.deps.errors.failureOf(error));
       return undefined;
     }
   }
@@ -255,7 +264,24 @@ export class ScriptPath {
   }
 
   /** @param isRestart Whether a script has used the group's turn already. */
-  private runAsBatch({ keys, scripts }: Group, wallMs: number, isRestart = false): void {
+  private runAsBatch(group: Group, wallMs: number, isRestart = false): void {
+    try {
+      this.runGroup(group, wallMs, isRestart);
+    } catch (error) {
+      // The cause is in their combined effects, and shows when each runs alone (I163).
+      const { scripts } = group;
+      const failure = this.deps.errors.failureOf(
+        error,
+        scripts.some(({ mayHaveApplied }) => mayHaveApplied),
+      );
+      for (const pending of scripts.toReversed()) {
+        if (scripts.length === 1 || pending.mayHaveApplied) pending.failed(failure);
+        else if (!pending.settled) this.runAloneLater(pending);
+      }
+    }
+  }
+
+  private runGroup({ keys, scripts }: Group, wallMs: number, isRestart: boolean): void {
     const { engine, beginReads, unlogged } = this.deps;
     engine.begin(beginReads(), wallMs, undefined, this.deps.supportsCollections());
     const answers: Uint8Array[] = [];
@@ -338,12 +364,12 @@ export class ScriptPath {
         this.waiting.unshift(...scripts);
       },
       onFailure: (error: DcacheError) => {
-        const isSizeError = error.code === 'STORE_FULL' || error.code === 'VALUE_TOO_LARGE';
+        const hasOneCause = CAUSED_BY_ONE.has(error.code);
         const isReturned = error.code === 'NO_LEADER' || error.code === 'KEY_LOCKED';
-        if (!isReturned && (!isSizeError || scripts.length === 1)) return settle((pending) => pending.failed(error));
+        if (!isReturned && (!hasOneCause || scripts.length === 1)) return settle((pending) => pending.failed(error));
         settle((pending) => {
           pending.enter('accepted');
-          if (isSizeError) this.separated.add(pending);
+          if (hasOneCause) this.separated.add(pending);
         });
         this.waiting.unshift(...scripts);
         this.deps.runLater();

@@ -2,9 +2,9 @@
  * Runs staged batches on the leader in raft mode, and finishes those that earlier leaders have left
  * (docs/internals/staged-batches.md).
  */
-import { asDcacheError, DcacheError } from '../../base/errors.js';
+import { DcacheError, internalFailure } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { errorFields, type Logger } from '../../base/log.js';
+import type { Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
 import { type Paced, forEachPaced, ITEMS_PER_SLICE } from '../../base/paced.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
@@ -22,6 +22,7 @@ import { splitStagedProgram } from '../../core/store/staged/staged-program.js';
 import type { KvStore } from '../../core/store/store.js';
 import type { KeyWatch } from '../../core/store/watch/key-watch.js';
 import { KeyReserved } from '../../core/store/watch/reservations.js';
+import { quarantineError } from '../../service/containment/containment.js';
 import type { PendingRequest } from '../data/pending-request.js';
 import { commandOf } from '../data/request-turns.js';
 import { waitedMsOf } from '../data/reservation-waits.js';
@@ -32,8 +33,10 @@ import { Conflict, copyHorizonMs, type KeySource } from '../staged/key-source.js
 import { type StagedOutcome, runStaged, withKeyOverhead } from '../staged/run-staged.js';
 import type { LeaderLocks, LockHolder } from './leader-locks.js';
 import { LockWaiters } from './lock-waiters.js';
+import type { RequestErrors } from './request-errors.js';
 import type { ReservedKeys } from './reserved-keys.js';
 import { type PendingScript, scriptReply } from './unlogged-scripts.js';
+import { isContained } from './verdicts.js';
 import type { EntryOutcome, WritePath } from './write-path.js';
 
 const ENTRY_TIMEOUT_MS = 2 * LIMITS.defaultRequestTimeoutMs;
@@ -45,6 +48,7 @@ const MAX_COMPRESSION_WAITS = 4;
 export interface StagedPathDeps {
   readonly engine: ScriptEngine | undefined;
   readonly store: KvStore;
+  readonly errors: RequestErrors;
   readonly locks: LeaderLocks;
   readonly reserved: ReservedKeys;
   readonly writes: WritePath;
@@ -58,6 +62,7 @@ export interface StagedPathDeps {
   /** Returns this leader's term once it has applied all entries of earlier ones, and otherwise 0. */
   term(): number;
   isWithinEntry(): boolean;
+  isSuspect(): boolean;
   readTimeMs(): number;
   /** Returns whether a backup is waiting for a moment without batches. */
   defersBatches(): boolean;
@@ -88,6 +93,8 @@ export class StagedPath {
   private flushes: PendingRequest[] = [];
   /** The ids of the batches that this node is applying. */
   private readonly applying = new Set<string>();
+  /** The programs of whose batch a step is void (I166). */
+  private readonly damaged = new WeakSet<LockHolder>();
   private sleepers: (() => void)[] = [];
   /** While it is positive, requests that have waited for a lock are on their way to the log, and programs wait. */
   private yielding = 0;
@@ -121,6 +128,11 @@ export class StagedPath {
     return true;
   }
 
+  /** Makes the running programs start again, because they may have read a store that is discarded. */
+  onSuspect(): void {
+    for (const holder of this.deps.locks.holders) holder.isInvalidated = holder.isWounded = true;
+  }
+
   /** Call it when entries have been applied, and periodically. */
   onProgress(): void {
     const { deps } = this;
@@ -136,7 +148,8 @@ export class StagedPath {
     if (term === 0) return;
     for (const [id, { isResolved }] of store.batches.all) {
       const isOrphan = ![...locks.holders].some(({ batch }) => batch === id);
-      if ((isResolved || isOrphan) && !this.applying.has(id)) void this.finish(id, term);
+      if ((isResolved || isOrphan) && !this.applying.has(id) && !deps.errors.isPaused('batches'))
+        void this.finish(id, term);
     }
     while (this.flushes.every(({ settled }) => settled)) {
       const program = this.queue.shift();
@@ -147,7 +160,7 @@ export class StagedPath {
 
   /** Settles the request, or returns it to the router. Never rejects. */
   private async complete(running: Running): Promise<void> {
-    const { scheduler, locks, logger } = this.deps;
+    const { scheduler, locks, errors } = this.deps;
     const { pending, holder } = running;
     let reservedKey: Uint8Array | undefined;
     let needsMemory = false;
@@ -162,8 +175,7 @@ export class StagedPath {
           reservedKey = error.key;
           break;
         }
-        const failure = error instanceof Conflict ? undefined : asDcacheError(error);
-        if (failure?.code === 'INTERNAL') logger.error(errorFields(error), 'a staged batch failed');
+        const failure = error instanceof Conflict ? undefined : errors.failureOf(error, pending.mayHaveApplied);
         if (failure !== undefined) pending.failed(failure);
         failedMs = scheduler.nowMs() - startMs;
         holder.batch = undefined;
@@ -219,6 +231,8 @@ export class StagedPath {
     if (isStopped) return encodedReply;
     await this.validate(running);
     if (outcome.writes.length + events.length === 0) return encodedReply;
+    if (outcome.writes.some((write) => this.deps.errors.namesQuarantinedKey(write)))
+      throw quarantineError('a key of the request');
     await this.commit(running, (await inSlices(this.plan(outcome, existing), source)).pieces, encodedReply);
     return encodedReply;
   }
@@ -285,7 +299,10 @@ export class StagedPath {
     requireDone(outcome);
     this.onProgress();
     // The reply follows the invalidations and events, unless another leader applies the steps.
-    while (this.deps.store.batches.all.has(batch) && this.isWanted(running)) await this.nextProgress();
+    const isApplying = (): boolean => this.deps.store.batches.all.has(batch) && this.isWanted(running);
+    while (!this.damaged.has(holder) && (isApplying() || (this.deps.isSuspect() && !pending.settled)))
+      await this.nextProgress();
+    if (this.damaged.has(holder)) throw internalFailure(true);
   }
 
   /** Applies a batch, after aborting it unless it has an outcome. Never rejects. */
@@ -294,7 +311,7 @@ export class StagedPath {
     this.applying.add(id);
     for (
       let batch = deps.store.batches.all.get(id);
-      batch !== undefined && deps.term() === term;
+      batch !== undefined && deps.term() === term && !deps.errors.isPaused('batches');
       batch = deps.store.batches.all.get(id)
     ) {
       const piece = batch.state === 'committed' ? batch.pieces.get(batch.first) : undefined;
@@ -305,7 +322,10 @@ export class StagedPath {
       for (const key of keys ?? []) deps.reserved.maybeAnnounce(key);
       const outcome = await this.log([write]);
       if (typeof outcome === 'string') await this.sleep(RETRY_MS);
-      else if (outcome?.type === 'rejected')
+      else if (isContained(outcome)) {
+        for (const holder of deps.locks.holders) if (holder.batch === id) this.damaged.add(holder);
+        await this.sleep(RETRY_MS);
+      } else if (outcome?.type === 'rejected')
         deps.logger.error({ reason: outcome.message }, 'a key of a staged batch was dropped');
       else if (piece !== undefined) deps.metrics.counter('stagedEntries', { phase: 'apply' }).add();
       // Pieces are not compressed, because their dictionary could be dropped before they are applied.

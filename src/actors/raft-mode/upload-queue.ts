@@ -77,6 +77,11 @@ export class UploadQueue {
     return this.uploads.some(({ isSoleMember, pending }) => isSoleMember && !pending.settled);
   }
 
+  /** The upload that `next` works on. */
+  get first(): Upload | undefined {
+    return this.uploads[0];
+  }
+
   get isEmpty(): boolean {
     return this.uploads.length + this.dropped.length === 0;
   }

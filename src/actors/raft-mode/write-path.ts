@@ -21,7 +21,9 @@ import { requestBytes } from '../../core/store/request-sizes.js';
 import type { KeyWrite, ReadRequest, WriteRequest } from '../../core/store/requests.js';
 import type { PendingRequest } from '../data/pending-request.js';
 import { PIECE_SIZES, type PieceSizes } from '../data/piece-sizes.js';
+import type { RequestErrors } from './request-errors.js';
 import { type PackPiece, UploadQueue, type UploadStep } from './upload-queue.js';
+import { isContained, NOT_APPLIED, VOID_ENTRY } from './verdicts.js';
 
 export type PendingWrite = PendingRequest<WriteRequest>;
 
@@ -55,6 +57,9 @@ export class WritePath {
     readonly completions: readonly Completion[] | undefined;
     readonly onOutcome: (outcome: EntryOutcome) => void;
   }[] = [];
+  private readonly errors: RequestErrors;
+  /** The writes that `takeProposals` has left out. They fail at its end, because their callers may add others. */
+  private readonly refused: (readonly [PendingWrite, DcacheError])[] = [];
   private readonly uploads: UploadQueue;
   private readonly compress: (write: KeyWrite) => KeyWrite;
   /** Called for each applied write, even if no caller is waiting for it any more. */
@@ -74,12 +79,14 @@ export class WritePath {
 
   /** @param compress Compresses values. By default they are left unchanged. */
   constructor(
+    errors: RequestErrors,
     allowsLargeElements: () => boolean,
     sizes: PieceSizes = PIECE_SIZES,
     compress = (write: KeyWrite): KeyWrite => write,
     onDone?: WritePath['onDone'],
     packPiece?: PackPiece,
   ) {
+    this.errors = errors;
     this.onDone = onDone;
     this.compress = compress;
     this.uploads = new UploadQueue(sizes, allowsLargeElements, packPiece);
@@ -184,18 +191,22 @@ export class WritePath {
    */
   takeProposals(header: () => BatchHeader): Proposal[] {
     const proposals: Proposal[] = [];
+    if (this.proposeQueue(proposals, header)) {
+      this.proposeEntries(proposals, header);
+      this.proposeUploads(proposals, header);
+    }
+    if (this.refused.length > 0) for (const [write, error] of this.refused.splice(0)) write.failed(error);
+    return proposals;
+  }
+
+  /** Returns false if nothing may follow the last proposal. */
+  private proposeQueue(proposals: Proposal[], header: () => BatchHeader): boolean {
     let batch: PendingWrite[] = [];
     let batchBytes = 0;
     const cut = (): void => {
       if (batch.length === 0) return;
-      const ticket = this.nextTicket++;
-      for (const write of batch) write.enter('applying');
-      this.proposed.set(ticket, { writes: batch });
-      const writes = batch.map(({ request }) => this.asLogged(this.noted.settle(request)));
-      proposals.push({
-        ticket,
-        data: encodeWriteBatch({ writes, completions: batch.map(completionsIn), ...header() }),
-      });
+      const writes = batch.map((write) => this.tryPrepare(write));
+      this.proposeBatch(proposals, batch, writes, header());
       batch = [];
       batchBytes = 0;
     };
@@ -211,33 +222,105 @@ export class WritePath {
       if (!this.isLastLong) continue;
       cut();
       this.queue = queue.slice(index + 1);
-      return proposals;
+      return false;
     }
     cut();
+    return true;
+  }
+
+  /** Returns the write as it is logged, or undefined if it is refused. Its key may have been quarantined while it waited. */
+  private tryPrepare(write: PendingWrite): WriteRequest | undefined {
+    let refusal = this.errors.refusalOf(write.request);
+    try {
+      if (refusal === undefined) return this.asLogged(this.noted.settle(write.request));
+    } catch (error) {
+      refusal = this.errors.failureOf(error);
+    }
+    this.refused.push([write, refusal]);
+    return undefined;
+  }
+
+  /**
+   * Proposes the writes as one entry. If that cannot be encoded, each gets an entry of its own, so that only the cause
+   * fails (I163).
+   * @param prepared The results of `tryPrepare` for the batch.
+   */
+  private proposeBatch(
+    proposals: Proposal[],
+    batch: readonly PendingWrite[],
+    prepared: readonly (WriteRequest | undefined)[],
+    header: BatchHeader,
+  ): void {
+    const writes = prepared.filter((write) => write !== undefined);
+    if (writes.length < batch.length) batch = batch.filter((_, position) => prepared[position] !== undefined);
+    let data: Proposal['data'];
+    try {
+      data = encodeWriteBatch({ writes, completions: batch.map(completionsIn), ...header });
+    } catch (error) {
+      return this.onNotEncoded(proposals, batch, writes, header, this.errors.failureOf(error));
+    }
+    for (const write of batch) write.enter('applying');
+    proposals.push(this.proposalOf({ writes: batch }, data));
+  }
+
+  private onNotEncoded(
+    proposals: Proposal[],
+    batch: readonly PendingWrite[],
+    writes: readonly WriteRequest[],
+    header: BatchHeader,
+    failure: DcacheError,
+  ): void {
+    for (const [position, write] of batch.entries()) {
+      if (batch.length === 1) this.refused.push([write, failure]);
+      else
+        this.proposeBatch(
+          proposals,
+          [write],
+          [writes[position]],
+          position === 0 ? header : { ...header, readMarks: [] },
+        );
+    }
+  }
+
+  private proposalOf(proposed: Proposed, data: Proposal['data']): Proposal {
+    this.proposed.set(this.nextTicket, proposed);
+    return { ticket: this.nextTicket++, data };
+  }
+
+  private proposeEntries(proposals: Proposal[], header: () => BatchHeader): void {
     for (let entry = this.entries.shift(); entry !== undefined; entry = this.entries.shift()) {
-      const ticket = this.nextTicket++;
-      this.proposed.set(ticket, { writes: [], onOutcome: entry.onOutcome });
-      proposals.push({
-        ticket,
-        data: encodeWriteBatch({
+      try {
+        const data = encodeWriteBatch({
           ...header(),
           writes: entry.writes.map((write) => this.settled(write)),
           completions: [entry.completions],
-        }),
-      });
+        });
+        proposals.push(this.proposalOf({ writes: [], onOutcome: entry.onOutcome }, data));
+      } catch (error) {
+        this.errors.record(error);
+        entry.onOutcome(NOT_APPLIED);
+      }
     }
-    for (let step = this.uploads.next(); step !== undefined; step = this.uploads.next()) {
-      const ticket = this.nextTicket++;
-      this.proposed.set(ticket, proposedBy(step));
-      const completions = step.type === 'finish' ? [completionsIn(step.upload.pending)] : undefined;
-      proposals.push({
-        ticket,
-        data: encodeWriteBatch({ ...header(), writes: [this.settled(step.write)], completions }),
-      });
-      // Compressing a piece takes milliseconds, so the next one waits for a later event-loop iteration.
-      if (step.write.type === 'piece' && step.write.isCompressed === true) break;
+  }
+
+  private proposeUploads(proposals: Proposal[], header: () => BatchHeader): void {
+    let step: UploadStep | undefined;
+    try {
+      for (; (step = this.uploads.next()) !== undefined; step = undefined) {
+        const refusal = step.type === 'drop' ? undefined : this.errors.refusalOf(step.upload.pending.request);
+        if (refusal !== undefined) throw refusal;
+        const completions = step.type === 'finish' ? [completionsIn(step.upload.pending)] : undefined;
+        const data = encodeWriteBatch({ ...header(), writes: [this.settled(step.write)], completions });
+        proposals.push(this.proposalOf(proposedBy(step), data));
+        // Compressing a piece takes milliseconds, so the next one waits for a later event-loop iteration.
+        if (step.write.type === 'piece' && step.write.isCompressed === true) break;
+      }
+    } catch (error) {
+      const failure = this.errors.failureOf(error);
+      const { first } = this.uploads;
+      if (step !== undefined) for (const write of this.uploads.onRefused(step)) this.refused.push([write, failure]);
+      else if (first !== undefined && this.uploads.abandon(first)) this.refused.push([first.pending, failure]);
     }
-    return proposals;
   }
 
   private asLogged(write: WriteRequest): WriteRequest {
@@ -254,9 +337,7 @@ export class WritePath {
 
   /** Builds a proposal that no client waits for. It advances the log time and carries the leader's header fields. */
   proposeMaintenance(header: BatchHeader, writes: readonly LoggedWrite[] = []): Proposal {
-    const ticket = this.nextTicket++;
-    this.proposed.set(ticket, { writes: [] });
-    return { ticket, data: encodeWriteBatch({ ...header, writes }) };
+    return this.proposalOf({ writes: [] }, encodeWriteBatch({ ...header, writes }));
   }
 
   onProposed(ticket: number, index: number, term: number): void {
@@ -299,15 +380,27 @@ export class WritePath {
   onApplied(index: number, term: number, replies: readonly (WriteReply | undefined)[]): void {
     for (const entry of this.awaited.get(index) ?? []) {
       if (entry.step?.type === 'piece') this.onPieceApplied(entry.step, entry.term === term, replies[0]);
+      // A void write leaves its upload in the store.
+      if (entry.step?.type === 'finish' && entry.term === term && isContained(replies[0]))
+        this.uploads.onRefused(entry.step);
       entry.onOutcome?.(entry.term === term ? replies[0] : 'not-done');
       entry.writes.forEach((write, position) => {
-        const reply = replies[position];
+        const reply = replies[replies === VOID_ENTRY ? 0 : position];
         if (entry.term !== term || reply === undefined) return write.failed(lostLeadership());
-        if (!isRecordRequest(write.request)) this.onDone?.(write.request, reply);
+        if (!isRecordRequest(write.request)) this.reportDone(write.request, reply);
         write.done(reply);
       });
     }
     this.awaited.delete(index);
+  }
+
+  /** The write has been applied, so it gets its reply even if its events are lost. */
+  private reportDone(request: WriteRequest, reply: WriteReply): void {
+    try {
+      this.onDone?.(request, reply);
+    } catch (error) {
+      this.errors.record(error);
+    }
   }
 
   /** Handles a snapshot that covers the log up to `index`. The outcome of the proposals in that range is unknown. */

@@ -71,7 +71,8 @@ const REJECTIONS = [
  */
 export interface Rejection {
   readonly type: 'rejected';
-  readonly code: (typeof REJECTIONS)[number];
+  /** The last three are the outcomes of void writes in raft mode, which leave the node as errors (I166). */
+  readonly code: (typeof REJECTIONS)[number] | 'INTERNAL' | 'INTERNAL_NOT_APPLIED' | 'QUARANTINED';
   readonly message: string;
 }
 

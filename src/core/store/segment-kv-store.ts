@@ -113,6 +113,22 @@ export class SegmentKvStore implements KvStore {
     this.segments.expiryPause = pause;
   }
 
+  get pausesMaintenance(): boolean {
+    return this.segments.pausesMaintenance;
+  }
+
+  set pausesMaintenance(isPaused: boolean) {
+    this.segments.pausesMaintenance = isPaused;
+  }
+
+  get isMaintaining(): boolean {
+    return this.segments.isMaintaining;
+  }
+
+  get lastKey(): Uint8Array {
+    return this.segments.partition.lastKey;
+  }
+
   /** The underlying segment store, for inspection. */
   get segmentStore(): SegmentStore {
     return this.segments;
@@ -296,8 +312,19 @@ export class SegmentKvStore implements KvStore {
     this.compression.setDictionaries(open, known);
   }
 
-  dropUploads(): void {
-    this.uploads.dropAll(this.segments);
+  dropUploads(keepsFragments = false): void {
+    if (keepsFragments) this.uploads.restore([]);
+    else this.uploads.dropAll(this.segments);
+  }
+
+  discard(): void {
+    this.readMarks.take();
+    this.compression.setDictionaries(0, new Set());
+    const empty = { uploads: [], batches: new Map(), completions: new CompletionTable() };
+    this.replace(
+      { seed: UNFOUNDED, founded: false, lastVersion: 0, clockOffsetMs: 0, ...empty },
+      this.newStore(UNFOUNDED),
+    );
   }
 
   read(request: ReadRequest, nowMs: number): ReadReply {
@@ -374,6 +401,9 @@ export class SegmentKvStore implements KvStore {
   private startEmpty(): void {
     const before = this.segments;
     this.segments = this.newStore(this.seed);
+    // Nothing else could free its memory if a later step threw.
+    before.dispose();
+    this.pausesMaintenance = before.pausesMaintenance;
     this.segments.setLimit(before.limiter.maxBytes, before.limiter.policy);
     for (const rule of FORMAT_RULES) this.segments.limiter.formats[rule] = before.limiter.formats[rule];
     this.segments.limiter.evictsCollections = before.limiter.evictsCollections;
@@ -382,7 +412,6 @@ export class SegmentKvStore implements KvStore {
     this.clockOffsetMs = before.clockOffsetMs;
     this.expiryPause = before.expiryPause;
     this.segments.values.compression = before.values.compression;
-    before.dispose();
     this.options.keyEvents?.watch.onAllChanged();
   }
 

@@ -48,6 +48,8 @@ export interface StoreRestore {
   write(piece: Uint8Array): void;
   /** Installs the snapshot. If the snapshot is incomplete, it throws as `write` does and leaves the store unchanged. */
   finish(): void;
+  /** Frees what has been loaded, if the snapshot will not be finished. */
+  abort?(): void;
 }
 
 export interface KvStore {
@@ -96,8 +98,19 @@ export interface KvStore {
    * `known` lists the dictionaries that have not been dropped.
    */
   setDictionaries(open: number, known: ReadonlySet<number>): void;
-  /** Drops the unfinished uploads of large values, because the log's term has changed. */
-  dropUploads(): void;
+  /**
+   * Drops the unfinished uploads of large values, because the log's term has changed.
+   * @param keepsFragments Set if removing their fragments has failed. They then stay until the next flush.
+   */
+  dropUploads(keepsFragments?: boolean): void;
+  /** Whether expiry, cleaning and eviction are skipped, as the last batch has set it (I166 d). */
+  pausesMaintenance: boolean;
+  /** After an exception, whether it has interrupted expiry, cleaning or eviction. */
+  readonly isMaintaining: boolean;
+  /** The key that was looked up last, which is borrowed. */
+  readonly lastKey: Uint8Array;
+  /** Returns to the state before the first entry, without relying on the present one, which may be damaged. */
+  discard(): void;
   /**
    * Executes a read at the log time. `nowMs` is used only to compute the remaining TTL. The caller owns the buffers in
    * the reply.

@@ -6,7 +6,6 @@ import { NO_ITEMS } from '../../base/short-lists.js';
 import { MalformedBytes } from '../../base/byte-reader.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import type { Features } from '../../base/features.js';
-import { errorFields } from '../../base/log.js';
 import type { Paced } from '../../base/paced.js';
 import { UndecodableValue } from '../../core/compression/undecodable-value.js';
 import { nameOf } from '../../core/store/databases.js';
@@ -34,6 +33,7 @@ export interface EngineDeps {
   /** The commands that programs may call. */
   readonly table: ReadonlyMap<string, Command>;
   readonly log: ScriptLog;
+  readonly onInternalError: (error: unknown) => void;
   /** The subscribers to key changes on this node. */
   readonly watch: KeyWatch | undefined;
   readonly subscribers: KnownSubscribers | undefined;
@@ -224,7 +224,7 @@ export class ProgramRun {
     if (error instanceof CommandError || error instanceof UndecodableValue) return abortedResult(error.message);
     if (error instanceof RangeError) return abortedResult('the script takes too much memory and was stopped');
     // A defect does not end the process, because the same script would end the next node as well.
-    if (this.overlay.remote?.isGuessing() !== true) this.engine.log.error(errorFields(error), 'a script failed');
+    if (this.overlay.remote?.isGuessing() !== true) this.engine.onInternalError(error);
     return abortedResult('the script hit an internal error of the server');
   }
 }

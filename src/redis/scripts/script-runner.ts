@@ -5,6 +5,7 @@
  */
 import { type Features, featuresOf } from '../../base/features.js';
 import { LIMITS } from '../../base/limits.js';
+import { errorFields } from '../../base/log.js';
 import type { Paced } from '../../base/paced.js';
 import type { Usage } from '../../base/retained-memory.js';
 import type { RemoteKeys } from '../../core/store/overlay/overlay-key.js';
@@ -45,6 +46,8 @@ export class ScriptRunner implements ScriptEngine, EngineDeps {
   subscribers: KnownSubscribers | undefined;
   clusterId: () => string = () => '';
   isExpiryPaused: () => boolean = () => false;
+  /** Records a bug that has stopped a program without effect (I163). */
+  onInternalError = (error: unknown): void => this.log.error(errorFields(error), 'a script failed');
   stagedLimits: StagedLimits = STAGED_LIMITS;
   readonly table: ReadonlyMap<string, Command>;
   readonly log: ScriptLog;

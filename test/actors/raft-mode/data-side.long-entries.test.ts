@@ -90,6 +90,8 @@ beforeEach(async () => {
   });
   router.nextIteration = (task) => void iterations.push(task);
   side = new DataSide({
+    containment: localContainment(),
+    wallMs: () => 0,
     scheduler,
     router,
     stateMachine,

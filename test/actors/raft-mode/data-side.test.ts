@@ -44,6 +44,8 @@ class Fixture {
       submit: () => undefined,
     });
     this.side = new DataSide({
+      containment: localContainment(),
+      wallMs: () => 0,
       scheduler: eventLoopScheduler,
       router,
       stateMachine: this.stateMachine,

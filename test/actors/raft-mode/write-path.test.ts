@@ -1,5 +1,6 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { PIECE_SIZES } from '../../../src/actors/data/piece-sizes.js';
+import { RequestErrors } from '../../../src/actors/raft-mode/request-errors.js';
 import { type PendingWrite, WritePath } from '../../../src/actors/raft-mode/write-path.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { LIMITS } from '../../../src/base/limits.js';
@@ -10,6 +11,7 @@ import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
 import { headerAt } from '../../support/batch-header.js';
 import { pendingRequest } from '../../support/callers.js';
 import { newestStore } from '../../support/newest-formats.js';
+import { localContainment } from '../../support/containment.js';
 
 /** A write whose outcome the test reads. */
 interface Tracked {
@@ -28,7 +30,7 @@ const reply = (valueBytes: number): WriteReply => ({ type: 'append', valueBytes,
 
 let path: WritePath;
 beforeEach(() => {
-  path = new WritePath(() => true);
+  path = new WritePath(new RequestErrors(localContainment()), () => true);
 });
 
 /** Submits writes, and returns their single proposal. */
@@ -156,7 +158,12 @@ describe('a large value', () => {
   let nextIndex: number;
 
   beforeEach(() => {
-    path = new WritePath(() => true, { ...PIECE_SIZES, largeValueBytes: 10, pieceBytes: 4, maxInFlightBytes: 8 });
+    path = new WritePath(new RequestErrors(localContainment()), () => true, {
+      ...PIECE_SIZES,
+      largeValueBytes: 10,
+      pieceBytes: 4,
+      maxInFlightBytes: 8,
+    });
     large = track(LARGE);
     path.add(large.write);
     nextIndex = 1;

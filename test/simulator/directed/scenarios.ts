@@ -41,6 +41,7 @@ import { SAVED_COPY_SCENARIOS } from './saved-copy-scenarios.js';
 import { SETTING_SCENARIOS } from './setting-scenarios.js';
 import { SPLICE_SCENARIOS } from './splice-scenarios.js';
 import { STAGED_SCENARIOS } from './staged-scenarios.js';
+import { VOID_WRITE_SCENARIOS } from './void-write-scenarios.js';
 import { VOTER_SCENARIOS } from './voter-scenarios.js';
 
 export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
@@ -83,6 +84,7 @@ export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
     ...RESTART_SCENARIOS,
     ...GROWTH_SCENARIOS,
     ...HEALING_SCENARIOS,
+    ...VOID_WRITE_SCENARIOS,
     ...VOTER_SCENARIOS,
     ...RESHAPE_SCENARIOS,
     ...RESHAPE_FAULT_SCENARIOS,

@@ -3,6 +3,8 @@
  * replaced by `put`. Each bug breaks a rule that a guarantee of dcache depends on, so the simulator must detect it.
  */
 
+import { VOID_WRITE_MUTATIONS } from './void-write-mutations.mjs';
+
 /**
  * @typedef {{file: string, find: string, put: string}} Edit
  * @typedef {{name: string, breaks: string, scenario?: string, world?: 'group' | 'memory' | 'mixed' | 'near' | 'scripts' | 'transactions'} & (Edit | {edits: readonly Edit[]})} Mutation
@@ -26,6 +28,7 @@ const lateWrites = (early) => ({
 
 /** @type {readonly Mutation[]} */
 export const MUTATIONS = [
+  ...VOID_WRITE_MUTATIONS,
   {
     name: 'own-vote-and-ack-before-flush',
     scenario: 'each of two nodes with unequal speeds leads without the third',
@@ -382,8 +385,8 @@ export const MUTATIONS = [
     name: 'events-told-by-whoever-leads',
     breaks: 'I25: only the process that has proposed an entry publishes its events',
     file: 'src/actors/raft-mode/raft-router.ts',
-    find: 'onApplied(this.ownTerms.has(entry.term))',
-    put: 'onApplied(this.isLeader())',
+    find: 'onApplied(this.ownTerms.has(term) &&',
+    put: 'onApplied(this.isLeader() && term > 0 &&',
   },
   {
     name: 'long-script-deaf-to-changes',

@@ -9,6 +9,7 @@
  */
 import { ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
+import { voidWritesIn } from '../../../core/cluster/containment/void-writes.js';
 import { NO_DICTIONARIES, type Dictionaries } from '../../../core/cluster/dictionaries/dictionaries.js';
 import { decodeDictionaries, encodeDictionaries } from '../../../core/cluster/dictionaries/dictionary-codec.js';
 import { EMPTY_MAP, type ClusterMap } from '../../../core/cluster/map/cluster-map.js';
@@ -71,4 +72,12 @@ export function decodeDescription(data: Uint8Array): SnapshotDescription {
     format <= FORMAT_WITHOUT_DICTIONARIES ? NO_DICTIONARIES : decodeDictionaries(reader.lengthAndBytes());
   reader.end();
   return { file: { name, bytes, checksum }, members, map, users, dictionaries };
+}
+
+/** Returns the field of that name for a snapshot with these members. */
+export function verdictCountOf({ registry }: { readonly registry?: Members['registry'] }): {
+  readonly verdictCount?: number;
+} {
+  const last = voidWritesIn(registry?.entries ?? []).at(-1);
+  return last === undefined ? {} : { verdictCount: last.number };
 }

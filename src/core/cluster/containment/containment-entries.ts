@@ -6,7 +6,7 @@ export type RegistryEntries = Iterable<RegistryEntry>;
 
 const PREFIX = 'bug:';
 
-export type EntryKind = 'key' | 'job' | 'suspect' | 'write';
+export type EntryKind = 'key' | 'job' | 'suspect' | 'store' | 'write';
 
 export function entryName(kind: EntryKind, subject: string): string {
   return `${PREFIX}${kind}:${subject}`;

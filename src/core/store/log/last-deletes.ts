@@ -27,13 +27,20 @@ export function withLastDeletes(all: readonly KeyRequest[]): {
 
 /** The final deletes of one entry while they are being executed. */
 export class LastDeletes {
+  /** The key that is being deleted, or was deleted last. Callers only read it. */
+  key: Uint8Array | undefined;
   private readonly bytes: Uint8Array;
+  private readonly omits: ((key: Uint8Array) => boolean) | undefined;
   private readonly reader: ByteReader;
   /** A filter with a bit set for each key that remained at the first lookup. */
   private filter: Uint8Array | undefined;
 
-  /** @param bytes The encoded deletes, which are borrowed for as long as this object is used. */
-  constructor(bytes: Uint8Array) {
+  /**
+   * @param bytes The encoded deletes, which are borrowed for as long as this object is used.
+   * @param omits Selects the keys that stay, because deleting them fails (I166).
+   */
+  constructor(bytes: Uint8Array, omits?: (key: Uint8Array) => boolean) {
+    this.omits = omits;
     this.bytes = bytes;
     this.reader = new ByteReader(bytes);
   }
@@ -44,8 +51,10 @@ export class LastDeletes {
    */
   execute(store: KvStore, count: number): boolean {
     const { reader } = this;
-    for (let left = count; left > 0 && reader.remaining > 0; left--)
-      store.apply({ type: 'delete', key: reader.lengthAndBytes(), condition: ALWAYS });
+    for (let left = count; left > 0 && reader.remaining > 0; left--) {
+      const key = (this.key = reader.lengthAndBytes());
+      if (this.omits?.(key) !== true) store.apply({ type: 'delete', key, condition: ALWAYS });
+    }
     return reader.remaining > 0;
   }
 

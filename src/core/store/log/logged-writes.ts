@@ -26,7 +26,11 @@ export type BatchWrite = { readonly batch: string } & (
   | { readonly type: 'stage'; readonly piece: PlannedPiece }
   | { readonly type: 'resolve'; readonly commits: boolean }
   /** Executes the next step of a resolved batch. */
-  | { readonly type: 'step' }
+  | {
+      readonly type: 'step';
+      /** Selects the keys that are deleted instead of written. It comes from a verdict, and is not logged (I166). */
+      readonly drops?: (key: Uint8Array) => boolean;
+    }
 );
 
 export type LoggedWrite =

@@ -5,7 +5,7 @@
  *   batch   := ENTRY_KIND.writes format(1 byte) timeMs(varint) offset awaited pause rules count(varint) mark(varint)* count(varint) write*
  *   offset  := clockOffsetMs(varint) from format 5 on; earlier formats have none, and mean 0
  *   awaited := count(varint) key(length, bytes)* from format 6 on
- *   pause   := pausedSinceMs(varint) in format 7
+ *   pause   := pausedSinceMs(varint) in format 7 | (0(1 byte) | 1(1 byte) pausedSinceMs(varint)) in format 8
  *   rules   := 0(1 byte) | (1..8)(1 byte) maxBytes(varint, 0: no limit) policy(1 byte)
  *   write   := (36(1 byte) completions)? kind(1 byte) fields       completions from cluster version 11 on
  *
@@ -28,8 +28,10 @@ import { requestBytes } from '../request-sizes.js';
 import { readPlannedPiece, writePlannedPiece } from '../staged/pieces.js';
 import { loggedKeyAndValueBytes, type LoggedWrite } from './logged-writes.js';
 
-/** The newest format. It is written only while expiry is paused, which needs cluster version 10. */
-const FORMAT = 7;
+/** The newest format. It means that maintenance is quarantined, which needs cluster version 16. */
+const FORMAT = 8;
+/** It is written only while expiry is paused, which needs cluster version 10. */
+const WITH_PAUSE = 7;
 /** It is written only with awaited keys, which need cluster version 10. */
 const WITH_AWAITED_KEYS = 6;
 /** It is written only with a clock offset, which needs cluster version 7. */
@@ -68,6 +70,8 @@ export interface WriteBatch {
   readonly clockOffsetMs?: number;
   /** The start of the pause of expiry, during which every batch has it (expiry-pause.ts). */
   readonly pausedSinceMs?: number | undefined;
+  /** Whether the store skips expiry, cleaning and eviction for this batch (I166 d). */
+  readonly pausesMaintenance?: boolean;
   /** Keys with blocked clients that this batch or a following one writes. They do not affect the store. */
   readonly awaitedKeys?: readonly Uint8Array[] | undefined;
   /** The memory rules in force from this batch on, or undefined if they are unchanged. */
@@ -93,6 +97,7 @@ export function encodeWriteBatch(batch: WriteBatch): Uint8Array<ArrayBuffer> {
   writer.uint8(ENTRY_KIND.writes).uint8(format).varint(batch.timeMs);
   if (format >= WITH_OFFSET) writer.varint(clockOffsetMs);
   if (format >= WITH_AWAITED_KEYS) writeByteStrings(writer, awaitedKeys);
+  if (format > WITH_PAUSE) writer.uint8(Number(pausedSinceMs !== undefined));
   if (pausedSinceMs !== undefined) writer.varint(pausedSinceMs);
   encodeRules(writer, batch.memoryRules);
   writer.varint(batch.readMarks.length);
@@ -122,7 +127,7 @@ export function decodeWriteBatch(bytes: Uint8Array): WriteBatch {
   const timeMs = reader.varint();
   const clockOffsetMs = format > WITHOUT_OFFSET ? reader.varint() : 0;
   const awaitedKeys = format > WITH_OFFSET ? readByteStrings(reader) : undefined;
-  const pause = format > WITH_AWAITED_KEYS ? { pausedSinceMs: reader.varint() } : undefined;
+  const pause = format > WITH_AWAITED_KEYS ? decodePauses(reader, format) : undefined;
   const memoryRules = decodeRules(reader);
   const markCount = reader.varint();
   const readMarks: number[] = [];
@@ -142,8 +147,14 @@ export function decodeWriteBatch(bytes: Uint8Array): WriteBatch {
   return clockOffsetMs > 0 ? { ...batch, clockOffsetMs } : batch;
 }
 
-function formatOf({ pausedSinceMs, awaitedKeys, clockOffsetMs = 0, writes }: WriteBatch): number {
-  if (pausedSinceMs !== undefined) return FORMAT;
+function decodePauses(reader: ByteReader, format: number): Pick<WriteBatch, 'pausedSinceMs' | 'pausesMaintenance'> {
+  if (format === WITH_PAUSE) return { pausedSinceMs: reader.varint() };
+  return { pausesMaintenance: true, ...(reader.uint8() === 1 && { pausedSinceMs: reader.varint() }) };
+}
+
+function formatOf({ pausesMaintenance, pausedSinceMs, awaitedKeys, clockOffsetMs = 0, writes }: WriteBatch): number {
+  if (pausesMaintenance === true) return FORMAT;
+  if (pausedSinceMs !== undefined) return WITH_PAUSE;
   if (awaitedKeys !== undefined) return WITH_AWAITED_KEYS;
   if (clockOffsetMs > 0) return WITH_OFFSET;
   return writes.some(needsFormat4) ? WITHOUT_OFFSET : BEFORE_VERSION_2;

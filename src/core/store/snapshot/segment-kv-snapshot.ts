@@ -136,6 +136,11 @@ export class SegmentKvRestore implements StoreRestore {
     });
   }
 
+  abort(): void {
+    this.pending?.store.dispose();
+    this.pending = undefined;
+  }
+
   private onFrame(frame: Uint8Array): void {
     const [unread] = this.unread;
     if (unread !== undefined) {
@@ -157,8 +162,7 @@ export class SegmentKvRestore implements StoreRestore {
     try {
       step();
     } catch (error) {
-      this.pending?.store.dispose();
-      this.pending = undefined;
+      this.abort();
       throw error;
     }
   }

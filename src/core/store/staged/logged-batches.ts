@@ -10,10 +10,13 @@ import type { KvDecisions } from '../kv-decisions.js';
 import type { BatchWrite, ValueWrite } from '../log/logged-writes.js';
 import { costOfPatches, isSplice } from '../operations/patch-cost.js';
 import { rejected, type Rejection, type WriteReply } from '../replies.js';
-import type { KvRequest, WriteRequest } from '../requests.js';
+import { keysOfRequest } from '../request-keys.js';
+import { ALWAYS, type KeyRequest, type KvRequest, type WriteRequest } from '../requests.js';
 import { decodePiece, type PlannedPiece } from './pieces.js';
 import { type BatchStep, executeStaged, joinEdits, StagedBatch } from './staged-batch.js';
 import { canSuspend, suspendTtl } from './suspended-ttls.js';
+
+type StepWrite = Extract<BatchWrite, { readonly type: 'step' }>;
 
 const DONE: WriteReply = { type: 'transaction', replies: [] };
 const CONFLICT: WriteReply = { type: 'transaction', replies: null };
@@ -82,7 +85,7 @@ export class LoggedBatches {
   apply(decisions: KvDecisions, write: BatchWrite): WriteReply {
     const batch = this.all.get(write.batch);
     if (write.type === 'stage') return this.stage(decisions, write.batch, batch ?? new LoggedBatch(), write.piece);
-    if (write.type === 'step') return batch?.isResolved === true ? this.step(decisions, write.batch, batch) : DONE;
+    if (write.type === 'step') return batch?.isResolved === true ? this.step(decisions, write, batch) : DONE;
     batch?.resolve(write.commits);
     return batch?.state === 'committed' ? DONE : CONFLICT;
   }
@@ -110,10 +113,10 @@ export class LoggedBatches {
     });
   }
 
-  private step(decisions: KvDecisions, id: string, batch: LoggedBatch): WriteReply {
+  private step(decisions: KvDecisions, { batch: id, drops }: StepWrite, batch: LoggedBatch): WriteReply {
     const { segments: store } = decisions;
     const step = batch.nextStep();
-    const { writes, events, value } = step;
+    const { writes, events, value } = drops === undefined ? step : withoutKeys(step, drops);
     batch.onApplied(step);
     if (batch.pieces.size === 0 && this.all.delete(id)) this.endCount++;
     store.limiter.reservedBytes = this.reservedBytes;
@@ -129,6 +132,15 @@ export class LoggedBatches {
     store.values.keyEvents?.onEvents(events);
     return rejection ?? DONE;
   }
+}
+
+/** Makes the step equal to one after which the keys are evicted (I54). */
+function withoutKeys(step: BatchStep, drops: (key: Uint8Array) => boolean): BatchStep {
+  const writes = step.writes.flatMap((write): KeyRequest[] => {
+    const dropped = keysOfRequest(write).filter(drops);
+    return dropped.length === 0 ? [write] : dropped.map((key) => ({ type: 'delete', key, condition: ALWAYS }));
+  });
+  return { ...step, writes, events: step.events.filter(({ key }) => !drops(key)) };
 }
 
 function setFromParts(decisions: KvDecisions, write: ValueWrite, parts: readonly Uint8Array[]): WriteReply {

@@ -54,6 +54,12 @@ test('the start of a pause of expiry is decoded', () => {
   );
 });
 
+test('a pause of maintenance is decoded, with or without one of expiry', () => {
+  const plain = { timeMs: 1, memoryRules: undefined, readMarks: [], writes: [], awaitedKeys: [] };
+  for (const paused of [{ pausesMaintenance: true }, { pausesMaintenance: true, pausedSinceMs: 5 }])
+    expect(decodeWriteBatch(encodeWriteBatch({ ...plain, ...paused }))).toEqual({ ...plain, ...paused });
+});
+
 test('a batch round-trips', () => {
   fc.assert(
     fc.property(someBatch, (batch) => {
@@ -95,7 +101,7 @@ test('only a batch with awaited keys has format 6', () => {
 
 test('a format, kind, policy, lifetime or condition of a later version is refused by name', () => {
   const batch = (...bytes: number[]): Uint8Array => Uint8Array.of(ENTRY_KIND.writes, ...bytes);
-  expect(() => decodeWriteBatch(batch(8, 0, 0))).toThrow('write batch of format 8, this version reads 2 to 7');
+  expect(() => decodeWriteBatch(batch(9, 0, 0))).toThrow('write batch of format 9, this version reads 2 to 8');
   expect(() => decodeWriteBatch(batch(2, 0, 1, 5, 9))).toThrow('eviction policy of unknown kind 9');
   expect(() => decodeWriteBatch(batch(2, 0, 0, 0, 1, 99))).toThrow('write of unknown kind 99');
   expect(() => decodeWriteBatch(batch(2, 0, 0, 0, 1, 3, 1, 65, 9))).toThrow('lifetime of unknown kind 9');
