@@ -46,13 +46,15 @@ const ECC_POINTS = [
   'reshapes finished',
 ] as const;
 
-export type CoveragePoint = (typeof COMMON_POINTS)[number] | (typeof ECC_POINTS)[number];
+const RAFT_POINTS = ['one-off errors in entries', 'writes made void'] as const;
+
+export type CoveragePoint = (typeof RAFT_POINTS)[number] | (typeof COMMON_POINTS)[number] | (typeof ECC_POINTS)[number];
 
 export class Coverage {
   private readonly times: Map<CoveragePoint, number>;
 
   constructor(mode: Mode) {
-    const points = mode === 'ecc' ? [...COMMON_POINTS, ...ECC_POINTS] : COMMON_POINTS;
+    const points = mode === 'ecc' ? [...COMMON_POINTS, ...ECC_POINTS] : [...COMMON_POINTS, ...RAFT_POINTS];
     this.times = new Map(points.map((name) => [name, 0]));
   }
 

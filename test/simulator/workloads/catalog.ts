@@ -1,5 +1,6 @@
 /** Lists the workloads. catalog.test.ts fails if a file is missing here. */
 import { assert } from '../../../src/base/assert.js';
+import { APPLY_ERRORS } from './apply-errors.workload.js';
 import { BACKUPS } from './backups.workload.js';
 import { BLOCKING_POPS } from './blocking-pops.workload.js';
 import { COMMANDS } from './commands.workload.js';
@@ -37,6 +38,7 @@ import { WATCHED_COUNTERS } from './watched-counters.workload.js';
 import type { Workload } from './workload.js';
 
 export const WORKLOADS: readonly Workload[] = [
+  APPLY_ERRORS,
   BACKUPS,
   BLOCKING_POPS,
   COMMANDS,
