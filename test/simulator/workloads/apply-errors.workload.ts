@@ -19,6 +19,7 @@ const MAX_PAUSE_MS = 1_500;
 export const APPLY_ERRORS: Workload = {
   name: 'apply errors',
   cannotBear: ['ecc mode', 'the Map store', 'older releases'],
+  partners: ['history'],
   covers: [],
   start(run) {
     const { world, prng } = run;
