@@ -338,7 +338,7 @@ export class Participant {
   /** Sends messages to peers. Snapshots take a separate path, because the message does not contain the state. */
   private send(messages: readonly PeerMessage[]): void {
     const { transport, traffic } = this.deps;
-    transport.send(messages.filter(({ type }) => type !== 'snapshot'));
+    transport.send(messages.filter((each) => each.type !== 'snapshot' && !this.membership.isTooNewForReceiver(each)));
     this.ecc?.onRaftSends();
     for (const message of messages) if (message.type === 'snapshot') void traffic.send(message);
   }

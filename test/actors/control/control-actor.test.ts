@@ -133,13 +133,18 @@ test("a log read that fails during a peer's message fails the node, and not the 
   expect(node.failures).toEqual([corruption]);
 });
 
-test('the first leader proposes no change before its founding entry is committed', async () => {
+/** Node 2 elects this node, and acknowledges only the empty entry before the founding entry. */
+async function becomeFirstLeader(): Promise<void> {
   let vote: PeerMessage | undefined;
   while ((vote = node.sent.find(({ type }) => type === 'pre-vote')) === undefined) await node.scheduler.advance(50);
   const from = { to: 1, from: 2, term: vote.term, rejected: false };
   await node.receive({ ...from, type: 'pre-vote-response' });
   await node.receive({ ...from, type: 'vote-response' });
   await node.receive({ ...from, type: 'append-response', index: 1, hintIndex: 0, hintTerm: 0 });
+}
+
+test('the first leader proposes no change before its founding entry is committed', async () => {
+  await becomeFirstLeader();
   expect([node.control.status()?.hardState.commit, node.log.lastIndex()]).toEqual([1, 2]);
 
   // A later entry would bind this node to a cluster id that the next leader may replace.
@@ -147,4 +152,26 @@ test('the first leader proposes no change before its founding entry is committed
   await node.scheduler.settle();
   expect(node.log.lastIndex()).toBe(2);
   expect(await refusal).toMatchObject({ code: 'NO_LEADER' });
+});
+
+test.each([
+  [NEWEST_CLUSTER_VERSION, true],
+  [NEWEST_CLUSTER_VERSION - 1, false],
+])('whether a late founder that supports version %i gets the founding entry: %s', async (newestVersion, isSent) => {
+  await becomeFirstLeader();
+  const late = {
+    nodeId: 'n3' as NodeId,
+    raftId: 3,
+    controlAddress: '127.0.0.1:7203',
+    newestVersion,
+    clusterVersion: 1,
+  };
+  node.control.admitPeer({ ...SELF, ...late });
+  node.sent.length = 0;
+  await node.receive({ type: 'heartbeat-response', to: 1, from: 3, term: 1, readCounter: 0 });
+  await node.scheduler.advance(50);
+  const entries = node.sent.flatMap((message) =>
+    message.type === 'append' && message.to === 3 ? message.entries : [],
+  );
+  expect(entries.some(({ index }) => index === 2)).toBe(isSent);
 });

@@ -111,7 +111,7 @@ export class ClusterIdentity {
   }
 }
 
-function memberCommandIn(entry: Entry): MemberCommand | undefined {
+export function memberCommandIn(entry: Entry): MemberCommand | undefined {
   if (entry.type !== 'normal' || entry.data[0] !== ENTRY_KIND.members) return undefined;
   return decodeMemberCommand(entry.data);
 }

@@ -47,10 +47,12 @@ import {
   type RegistryChange,
 } from '../../../core/cluster/membership/registry.js';
 import type { NodeAddress } from '../../../core/cluster/view.js';
+import type { PeerMessage } from '../../../core/raft/messages.js';
 import type { ConfState } from '../../../core/raft/types.js';
 import type { RaftStateMachine } from '../../raft-state-machine.js';
 import type { JoinAnswer } from '../ports.js';
 import { AppliedWaiters } from '../raft/applied-waiters.js';
+import { memberCommandIn } from './cluster-identity.js';
 import type { MemberTable } from './member-table.js';
 import { withoutContainment } from '../../../core/cluster/containment/containment-entries.js';
 
@@ -134,6 +136,18 @@ export class Membership {
    */
   proposeFounding(clusterId: ClusterId, founders: readonly Founder[]): void {
     this.proposeCommand(planFounding(clusterId, founders, (raftId) => this.peerIdentities.get(raftId)));
+  }
+
+  /**
+   * Returns whether the message would give a founder a founding entry whose version its release does not support. The
+   * entry's author had not heard from that founder, and handshakes refuse it only once the entry is applied.
+   */
+  isTooNewForReceiver(message: PeerMessage): boolean {
+    if (message.type !== 'append' || this.deps.members.clusterId !== undefined) return false;
+    const newestVersion = this.peerIdentities.get(message.to)?.newestVersion ?? Infinity;
+    return message.entries
+      .map(memberCommandIn)
+      .some((command) => command?.type === 'found' && (command.version ?? 0) > newestVersion);
   }
 
   onTick(): void {
