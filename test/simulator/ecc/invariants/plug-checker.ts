@@ -145,7 +145,8 @@ export class PlugChecker {
 
   private checkConditions(watched: Watched, number: number): void {
     const { proc, partition } = watched;
-    const { joining = [], inSync = [], holders = [] } = proc.group(partition.group) ?? {};
+    // A plug may follow a promotion within the same batch of events, after which `proc.map` changes.
+    const { joining, inSync, holders } = partition.replica['group'];
     if (joining.length > 0 || inSync.length < holders.length)
       this.fail(watched, number, 'c: there is no plug while a holder is out of sync');
     if (proc.memory?.rules.reusesHoles === false) this.fail(watched, number, 'there is no plug under `reuse-holes no`');
