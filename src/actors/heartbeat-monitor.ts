@@ -28,7 +28,7 @@ import { planDictionaryRestore } from '../core/cluster/loss/saved-copies.js';
 import { type ClusterMap, groupOf } from '../core/cluster/map/cluster-map.js';
 import { encodeMapCommand } from '../core/cluster/map/map-codec.js';
 import type { MapCommand } from '../core/cluster/map/map-commands.js';
-import { NodeObserver } from '../core/cluster/map/node-observer.js';
+import { NodeObserver, type NodeObserverDeps } from '../core/cluster/map/node-observer.js';
 import type { Observations } from '../core/cluster/map/observations.js';
 import { removalReason } from '../core/cluster/map/removal-reason.js';
 import type { WorkerLocations } from '../core/cluster/membership/machines.js';
@@ -60,6 +60,7 @@ export interface HeartbeatMonitorDeps {
   /** Returns the members of the cluster. */
   readonly members: () => readonly NodeId[];
   readonly workers?: (() => WorkerLocations) | undefined;
+  readonly suspects?: NodeObserverDeps['suspects'];
   readonly clusterVersion: () => number;
   /**
    * Returns whether the cluster is founded and this node has applied all committed entries, including one of this term.
@@ -119,6 +120,7 @@ export class HeartbeatMonitor {
       timeoutFactor: deps.raft.timeoutFactor,
       members: deps.members,
       workers: deps.workers,
+      suspects: deps.suspects,
       clusterVersion: deps.clusterVersion,
       dictionaries: () => deps.dictionaries().list,
     });

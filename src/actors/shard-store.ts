@@ -25,12 +25,11 @@ import {
 import { shardCountsOf } from '../core/cluster/placement/shard-counts.js';
 import { widestCodeOf } from '../core/cluster/reshape/reshape.js';
 import type { ClusterView } from '../core/cluster/view.js';
-import { UndecodableValue } from '../core/compression/undecodable-value.js';
 import { type GroupImage, heldBytesOf } from '../core/replication/group-image.js';
 import type { ImageHistory } from '../core/replication/image-history.js';
 import type { NodeMemory } from '../core/replication/memory/node-memory.js';
 import { appendRefusal } from '../core/replication/append-refusal.js';
-import { type DataMessage, isRoutine } from '../core/replication/messages.js';
+import { type DataMessage, isRoutine, type Unsendable } from '../core/replication/messages.js';
 import type { Caller, KvReply } from '../core/store/replies.js';
 import type { KvRequest } from '../core/store/requests.js';
 import type { FastRequest } from '../core/store/scripts.js';
@@ -93,6 +92,8 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
   private stopped = false;
   /** Whether a core has failed, so that there are no images to export. Only this class sets it. */
   hasFailed = false;
+  /** It stays set if an error interrupts that change, which concerns all groups. */
+  private isChangingMap = false;
 
   constructor(deps: ShardStoreDeps) {
     const { self, scheduler, forwarder, readLease, files, logger, layout = STANDARD_LAYOUT } = deps;
@@ -144,6 +145,11 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
     });
     this.checkpoints = deps.disk && openCheckpoints(deps, this, deps.disk);
     this.leaving = new Leave(self, scheduler);
+    deps.containment.subscribe(() => {
+      this.groups?.onQuarantines();
+      // This may be called in the middle of a step.
+      if (deps.containment.isActive) scheduler.soon(() => this.guarded(() => this.router.onRolesChanged()));
+    });
     this.ticks = new Ticks({
       scheduler,
       isIdle: () => this.isIdle,
@@ -183,15 +189,9 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
   tryFastRead(request: FastRequest): KvReply | undefined {
     const service = this.serviceOf(request.key);
     if (service === undefined || this.stopped) return undefined;
-    try {
-      const reply = service.tryFastRead(request, this.slab);
-      if (reply !== undefined) this.deps.scheduler.background.onClientWork();
-      return reply;
-    } catch (error) {
-      // The slow path answers with that error.
-      if (!(error instanceof UndecodableValue)) this.fail(error);
-      return undefined;
-    }
+    const reply = service.tryFastRead(request, this.slab);
+    if (reply !== undefined) this.deps.scheduler.background.onClientWork();
+    return reply;
   }
 
   holdable(key: Uint8Array): Holdable | undefined {
@@ -245,13 +245,14 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
   }
 
   /**
-   * Returns the images that this node's next incarnation could resume from, in group order, or none if a core has
-   * failed. Call it once, after `stop`.
+   * Returns the images that this node's next incarnation could resume from, in group order, without what an
+   * internal error has made suspect. Call it once, after `stop`.
    */
   exportImages(): readonly GroupImage[] {
     assert(this.stopped, 'an image is cut after the last acknowledgement');
-    if (this.hasFailed) return [];
-    const images = [...this.restoredImages.exportImages(), ...(this.groups?.exportImages(this.appliedIndex) ?? [])];
+    if (this.isChangingMap) return [];
+    const live = this.groups?.exportImages(this.appliedIndex, (group) => this.checkpoints?.covers(group) === true);
+    const images = [...this.restoredImages.exportImages(), ...(live ?? [])];
     return images.sort((a, b) => a.group - b.group);
   }
 
@@ -374,6 +375,15 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
     if (message.type === 'append') this.peers.links?.send(from.nodeId, appendRefusal(message, 'not-yet', 'none'));
   }
 
+  onUnsendable(to: GroupMember, message: Unsendable, error: unknown): void {
+    this.ticks.wake();
+    this.guarded(() => {
+      const group = this.groups?.groups.get(message.group);
+      if (group === undefined) this.deps.containment.errors.record(error, 'request');
+      else group.onUnsendable(to, message, error);
+    });
+  }
+
   onConnected(peer: GroupMember): void {
     this.ticks.wake();
     this.guarded(() => this.groups?.notifyReplicas((replica) => replica.onConnected(peer)));
@@ -399,12 +409,14 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
 
   onMap(index: number, map: ClusterMap): void {
     const hasChanged = map !== this.map;
+    this.isChangingMap = true;
     this.map = map;
     this.newestIndex = index;
     this.droppedDictionaries = this.compression.droppedDictionaries;
     this.checkpoints?.applySetting();
     this.unavailableGroups.onMap(map);
     if (hasChanged) {
+      this.deps.containment.onMap(map);
       this.router.onSlots(map);
       this.checkpoints?.onFence(map.reshape?.migration?.phase === 'fenced');
       this.memory?.onPositions(shardCountsOf(map, this.deps.self.nodeId), widestCodeOf(map));
@@ -413,6 +425,7 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
     if (hasChanged || !this.restoredImages.isSettled) this.groups?.onMap(map, index);
     // Groups take their roles one by one, and a report in between must not count for this map.
     this.mapLog.onMap(index);
+    this.isChangingMap = false;
     // This comes last, because this node's former partitions may need dictionaries that have been dropped since.
     this.compression.onApplied(index);
     this.lease.onMapApplied(index);
@@ -505,7 +518,7 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
     if (this.leaving.isLeaving) this.leaving.onMap(this.map, this.router.shortage !== undefined);
   }
 
-  /** A core that throws cannot continue, so the node exits and later resyncs from its peers. */
+  /** The outermost boundary. What no partition has contained ends the node, which later resyncs from its peers. */
   guarded(work: () => void): void {
     if (this.stopped) return;
     try {
@@ -515,7 +528,7 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
     }
   }
 
-  private fail(error: unknown): void {
+  fail(error: unknown): void {
     this.stopped = this.hasFailed = true;
     this.ticks.stop();
     this.deps.onFailure(asDcacheError(error));

@@ -84,7 +84,8 @@ export class ByteReader {
   /** Skips the zeros that ByteWriter.align wrote. */
   align(unitBytes: number): void {
     for (; this.position % unitBytes !== 0; this.position++) {
-      if (this.peek() !== 0) throw new MalformedBytes(`padding is not zero at byte ${this.position}`);
+      if (this.position >= this.limit || this.bytes[this.position] !== 0)
+        throw new MalformedBytes(`padding is not zero at byte ${this.position}`);
     }
   }
 
@@ -95,14 +96,14 @@ export class ByteReader {
 
   /** Returns a view of the next `count` bytes. */
   raw(count: number): Uint8Array {
-    if (count > this.remaining) throw this.tooShort(count);
+    if (count > this.limit - this.position) throw this.tooShort(count);
     const part = this.bytes.subarray(this.position, this.position + count);
     this.position += count;
     return part;
   }
 
   skip(count: number): void {
-    if (count > this.remaining) throw this.tooShort(count);
+    if (count > this.limit - this.position) throw this.tooShort(count);
     this.position += count;
   }
 
@@ -113,7 +114,7 @@ export class ByteReader {
 
   /** Throws unless everything has been read. */
   end(): void {
-    if (this.remaining > 0) throw new MalformedBytes(`${this.remaining} bytes too many`);
+    if (this.position < this.limit) throw new MalformedBytes(`${this.remaining} bytes too many`);
   }
 
   private tooShort(count: number): MalformedBytes {

@@ -274,7 +274,7 @@ export function asDcacheError(error: unknown): DcacheError {
 
 /** Returns whether a thrown value is a bug in dcache, rather than a refusal or the report of a bug that was contained. */
 export function isInternalError(error: unknown): boolean {
-  return !(error instanceof DcacheError) || (error.code === 'INTERNAL' && error.cause !== undefined);
+  return !(error instanceof DcacheError) || (error.code === 'INTERNAL' && !error.message.startsWith('internal error'));
 }
 
 /** Returns the reply to a request that has met a bug (I163). It has no details, because those may quote other data. */

@@ -38,11 +38,14 @@ export const NULL_LOGGER: Logger = {
   child: () => NULL_LOGGER,
 };
 
+/** The key under which `errorFields` passes the error itself to a logger. It is not written. */
+export const THROWN = Symbol('thrown');
+
 /**
  * Returns the fields that describe an error: its message, its code if it has one, its stack, and the messages of its
  * causes.
  */
-export function errorFields(error: unknown): LogFields {
+export function errorFields(error: unknown): LogFields & { readonly [THROWN]?: Error } {
   if (!(error instanceof Error)) return { error: String(error) };
   const code = 'code' in error && typeof error.code === 'string' ? error.code : undefined;
   const causes: string[] = [];
@@ -56,5 +59,6 @@ export function errorFields(error: unknown): LogFields {
     code,
     causes: causes.length > 0 ? causes.join(' <- ') : undefined,
     stack: error.stack,
+    [THROWN]: error,
   };
 }

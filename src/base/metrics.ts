@@ -147,7 +147,7 @@ export const METRICS = {
     name: 'dcache_data_link_faults_total',
     help: 'Data links that this node closed, by reason: checksum mismatch, timeout, backlog, and others.',
     labels: ['reason'],
-    values: ['garbage', 'checksum', 'oversize', 'malformed', 'silent', 'backlog'],
+    values: ['garbage', 'checksum', 'oversize', 'malformed', 'silent', 'backlog', 'internal'],
   },
   dataLinkRefusals: {
     type: 'counter',

@@ -74,6 +74,7 @@ export class EccPlane implements NodePlane {
     this.forwarder = new LinkForwarder({
       self: this.linkSelf,
       logger: logger.child('forwarder'),
+      onInternalError: deps.containment.errors.onRequestError,
       metrics,
       dialer,
       memory: deps.workingMemory,
@@ -99,6 +100,7 @@ export class EccPlane implements NodePlane {
       checkpoints: () => this.store.checkpoints,
       codecOf: (k, m) => new ErasureCodec(erasureCode(k, m), chooseKernel().kernel),
       heldBytes: () => this.store.storeStats.bytes,
+      errors: deps.containment.errors,
       unsavedBytes: () => this.store.unsavedBytes,
       print: deps.print,
       isClusterServing: () => this.store.isClusterServing,
@@ -141,7 +143,7 @@ export class EccPlane implements NodePlane {
       scrubIntervalMs: settings.scrubIntervalMs,
       rebuildDelayMs: settings.rebuildDelayMs,
       confirmsReads: settings.confirmsReads,
-      logger: logger.child('data'),
+      logger: deps.containment.errors.recording(logger.child('data')),
       metrics,
       openCoding: (k, m) => this.openCoding(k, m),
       submit: deps.submit,
@@ -167,6 +169,7 @@ export class EccPlane implements NodePlane {
       self: this.linkSelf,
       clusterVersion: () => appliedVersion(this.store.currentView),
       handler: this.store,
+      onInternalError: service.errors.onRequestError,
       buffers: this.deps.memory.buffers,
       onForwarding: (connection, from) =>
         service.access.trustsNodes || protectsNodes(config.security)
@@ -194,7 +197,7 @@ export class EccPlane implements NodePlane {
     this.deps.control()?.stopHeartbeats().catch(this.deps.onFailure);
     await Promise.all([this.forwardingServer?.close(FORWARDING_GRACE_MS), persistence.stop()]);
     await persistence.write(this.store.exportImages());
-    if (this.store.hasFailed) throw new Error('the store failed while the node was stopping, so no image was written');
+    if (this.store.hasFailed) throw new Error('the store has failed, so some values may not have been written');
   }
 
   async close(): Promise<void> {

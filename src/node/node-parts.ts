@@ -135,7 +135,6 @@ export class NodeParts implements ControlEventsDeps {
     this.memory = openProcessMemory(logger.child('memory'));
     const watch = new KeyWatch();
     this.scripts = new NodeScripts(logger.child('scripts'), () => this.rpcServer.appliedVersion, watch);
-    this.scripts.engine.onInternalError = (error) => void this.containment.errors.record(error, 'request');
     this.scripts.engine.clusterId = () => this.topology.current.clusterId;
     this.scripts.engine.isExpiryPaused = () => this.settings.pausedSinceMs !== undefined;
     const settings = new NodeSettings(
@@ -202,7 +201,7 @@ export class NodeParts implements ControlEventsDeps {
     });
     this.rpcServer = new RpcServer(dataPlane, this.topology, this.metrics, new Access(logins, false), workingMemory);
     const { rpcServer } = this;
-    rpcServer.errors = this.containment.errors;
+    rpcServer.errors = this.scripts.engine.errors = this.containment.errors;
     rpcServer.normalizeDocument = importJson;
     rpcServer.throttle = (request, caller) => this.pubSub.window.throttle(request, caller);
     this.activity = new ActivityWatch(
@@ -270,6 +269,7 @@ export class NodeParts implements ControlEventsDeps {
       ownAddress: nodeIdentity.clientAddress,
       dialer: this.security.dialer,
       logger: logger.child('pubsub'),
+      onInternalError: rpcServer.errors.onRequestError,
       watch,
       features: () => featuresOf(rpcServer.appliedVersion),
       setKeyEvents: (letters, forwardToLeader) => this.admin.setKeyEvents(letters, forwardToLeader),

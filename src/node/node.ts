@@ -5,7 +5,7 @@
 import { beatMs } from '../actors/control/main-watchdog.js';
 import { parseAddress } from '../base/address.js';
 import { assert } from '../base/assert.js';
-import { asDcacheError, reasonOf } from '../base/errors.js';
+import { asDcacheError, isInternalError, reasonOf } from '../base/errors.js';
 import { errorFields, type Logger } from '../base/log.js';
 import { sharedLiveness, TIMER } from '../base/progress.js';
 import { eventLoopScheduler } from '../base/scheduling/scheduler.js';
@@ -190,16 +190,19 @@ export class Node {
     );
   }
 
-  private fail(error: unknown): void {
+  /** Ends the node without a handover. After an internal error it first saves what is not suspect. `stop` awaits that. */
+  fail(error: unknown): void {
     if (this.stopping !== undefined) {
       const isShutdownError = asDcacheError(error).code === 'SHUTTING_DOWN';
       if (!isShutdownError) this.logger.error(errorFields(error), 'an error occurred while the node was stopping');
       return;
     }
+    const isBug = isInternalError(error);
+    if (isBug) this.parts.containment.errors.record(error, 'node');
     this.logger.fatal(errorFields(error), 'the node failed');
     // Resources that are still being opened must be released too. A failed start releases its own.
     this.stopping = this.starting.then(
-      () => this.release(),
+      () => this.release(isBug && this.config.ecc !== undefined),
       () => undefined,
     );
     this.stopping.catch((unclean: unknown) => this.logger.error(errorFields(unclean), 'the node did not stop cleanly'));

@@ -15,7 +15,7 @@ import type { Persist } from '../core/cluster/membership/members.js';
 import { decodeImage, type ImageSource, type ReadImage } from '../core/replication/codecs/image-codec.js';
 import { encodeImage } from '../core/replication/codecs/image-writer.js';
 import { freeImage, type GroupImage, heldBytesOf } from '../core/replication/group-image.js';
-import { JournalReplay, type ReadJournal, type ReplayDeps } from '../core/replication/journal-replay.js';
+import { FailedEntry, JournalReplay, type ReplayDeps } from '../core/replication/journal-replay.js';
 import { STANDARD_LAYOUT } from '../core/store/segments/layout.js';
 import type { SlabPool } from '../core/store/segments/slab-pool.js';
 import { spaceAt } from '../platform/disk/free-space.js';
@@ -24,6 +24,7 @@ import type { PersistenceReport } from '../service/reports/cluster-report.js';
 import { diskShortage } from '../service/reports/status/sentences.js';
 import type { SaveCheck } from '../service/stop-safety.js';
 import { ImageRetention, type ImageRetentionDeps } from './image-retention.js';
+import type { InternalErrors } from '../service/containment/internal-errors.js';
 
 const DISK_CHECK_MS = 10_000;
 const PROGRESS_INTERVAL_MS = 2_000;
@@ -41,6 +42,7 @@ export interface PersistenceDeps extends Pick<ImageRetentionDeps, 'isClusterServ
   /** The memory limit, or Infinity if there is none. */
   readonly maxBytes: number;
   readonly logger: Logger;
+  readonly errors: InternalErrors;
   /** The pool into which images are read. */
   readonly pool?: SlabPool;
   /** Returns the current persistence mode. */
@@ -53,6 +55,8 @@ export interface PersistenceDeps extends Pick<ImageRetentionDeps, 'isClusterServ
   /** Prints a line for the operator who is waiting for the node. */
   readonly print: (line: string) => void;
 }
+
+type Replayed = ReturnType<JournalReplay['finish']>;
 
 export class Persistence {
   readonly restoredImages: RestoredImages;
@@ -150,11 +154,17 @@ export class Persistence {
     const refuse = (error: unknown): never => this.refuse(reasonOf(error), OWNERSHIP_HINT);
     const [groups, files] = await Promise.all([this.folder.groups(), this.folder.journalFiles()]).catch(refuse);
     const progress = new Progress(print);
-    let left = groups.length + files.length;
+    let left = 0;
     const onFile = (): void => progress.maybeLog(`${self.nodeId} is loading its values: ${left--} files left`);
     this.isReading = true;
-    const read = await this.readImages(groups, files.length > 0, onFile);
-    const { images, journal } = await this.replay(read, files, onFile);
+    // The running node contains the error when it meets a failed entry again, and serves its other partitions.
+    const load = async (failed: readonly FailedEntry[]): Promise<Replayed> => {
+      left = groups.length + files.length;
+      this.unread.length = 0;
+      const found = await this.replay(await this.readImages(groups, files.length > 0, onFile), files, failed, onFile);
+      return found instanceof FailedEntry ? load([found, ...failed]) : found;
+    };
+    const { images, journal } = await load([]);
     for (const image of images) this.restoredImages.add(image);
     if (this.unread.length > 0 || (await this.copies.hasUndecidedFiles().catch(refuse)))
       this.restoredImages.noteUnreadFile();
@@ -193,10 +203,12 @@ export class Persistence {
   private async replay(
     read: readonly ReadImage[],
     files: readonly number[],
+    failed: readonly FailedEntry[],
     onFile: () => void,
-  ): Promise<{ readonly images: readonly ReadImage[]; readonly journal: ReadJournal | undefined }> {
-    const { logger, codecOf, maxBytes } = this.deps;
-    const replay = new JournalReplay(read, { pool: this.restoredImages.pool, layout: STANDARD_LAYOUT, codecOf });
+  ): Promise<Replayed | FailedEntry> {
+    const { logger, codecOf, maxBytes, errors } = this.deps;
+    const { pool } = this.restoredImages;
+    const replay = new JournalReplay(read, { pool, layout: STANDARD_LAYOUT, codecOf, failed });
     for (const number of files) {
       onFile();
       const take = function* (source: ImageSource): Generator<void, void> {
@@ -204,13 +216,18 @@ export class Persistence {
         if (source.readInto(bytes)) yield* replay.take(number, bytes);
         else replay.skipUnreadable(number);
       };
-      await this.folder.read(this.folder.journalPath(number), take).catch((error: unknown) => {
+      const failure = await this.folder.read(this.folder.journalPath(number), take).catch((error: unknown) => {
+        if (error instanceof FailedEntry) return error;
         if (isMediaError(error)) return replay.skipUnreadable(number);
         this.refuse(
           reasonOf(error),
           error instanceof MalformedBytes ? 'start the release that wrote them' : OWNERSHIP_HINT,
         );
       });
+      if (!(failure instanceof FailedEntry)) continue;
+      errors.record(failure.cause, 'copy', { group: failure.group, position: failure.position });
+      for (const image of replay.finish().images) freeImage(image, pool);
+      return failure;
     }
     for (const number of replay.damagedFiles) {
       const file = this.folder.journalPath(number);

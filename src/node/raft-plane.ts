@@ -42,6 +42,7 @@ export class RaftPlane implements NodePlane, DataPlane {
     this.forwarder = new LinkForwarder({
       self: { clusterId: () => this.currentView?.clusterId ?? '', clientAddress: nodeIdentity.clientAddress },
       logger: logger.child('forwarder'),
+      onInternalError: deps.containment.errors.onRequestError,
       metrics,
       dialer: security.dialer,
       memory: workingMemory,

@@ -10,6 +10,7 @@ import { diskShortage } from '../../src/service/reports/status/sentences.js';
 import { incarnationOf } from '../core/cluster/some-maps.js';
 import { someImage } from '../core/replication/some-images.js';
 import { until } from '../support/until.js';
+import { InternalErrors } from '../../src/service/containment/internal-errors.js';
 
 /** One shard of 4 KiB. */
 const IMAGE: GroupImage = { ...someImage(), partitions: [], retained: new SegmentCandidates() };
@@ -29,7 +30,14 @@ function withLimit(maxBytes: number, isClusterServing = false): Persistence {
     checkpoints: () => undefined,
     codecOf: () => expect.unreachable('there is no journal'),
   };
-  return new Persistence({ ...node, ...unused, persist: () => 'stop', heldBytes: () => 1, print: () => undefined });
+  return new Persistence({
+    ...node,
+    ...unused,
+    errors: new InternalErrors(),
+    persist: () => 'stop',
+    heldBytes: () => 1,
+    print: () => undefined,
+  });
 }
 
 test('the free disk space is compared with the memory limit from the start', async () => {

@@ -1,5 +1,5 @@
 /** Sends an operator's requests to the current leader. */
-import { DcacheError, asDcacheError } from '../../src/base/errors.js';
+import { DcacheError, asDcacheError, isInternalError } from '../../src/base/errors.js';
 import type { ControlActor } from '../../src/actors/control/control-actor.js';
 import type { RegistryEntry } from '../../src/core/cluster/membership/registry.js';
 import { policyNamed } from '../../src/core/store/reclaim/eviction-policy.js';
@@ -31,7 +31,7 @@ export function atLeader(world: World, step: Step): Promise<void> {
  * @returns Whether it was such an error.
  */
 export function reportDefect(world: World, error: unknown): boolean {
-  const isExpected = error instanceof DcacheError && error.code !== 'INTERNAL';
+  const isExpected = !isInternalError(error);
   if (!isExpected) world.onDefect('administrator', error);
   return !isExpected;
 }

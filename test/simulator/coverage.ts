@@ -44,6 +44,9 @@ const ECC_POINTS = [
   'migrations aborted',
   'fences lifted',
   'reshapes finished',
+  'exceptions planted',
+  'copies made suspect',
+  'requests for quarantined keys',
 ] as const;
 
 const RAFT_POINTS = ['one-off errors in entries', 'writes made void'] as const;

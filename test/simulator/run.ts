@@ -17,6 +17,7 @@ import { Trace } from './trace.js';
 import { useVirtualGlobals } from './virtual-globals.js';
 import { promisesSettled } from './virtual-time.js';
 import { World } from './world.js';
+import { removePlantedBugs } from './ecc/planted-bugs.js';
 
 export interface RunReport {
   readonly seed: number;
@@ -69,6 +70,7 @@ export async function runWith(seed: number, parameters: Parameters, options: Run
     return await runWorld(seed, parameters, options);
   } finally {
     restoreThresholds();
+    removePlantedBugs();
   }
 }
 

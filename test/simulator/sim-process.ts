@@ -184,7 +184,7 @@ export class SimProcess implements PeerListener {
     this.plane = plane;
     this.service = this.newService(nodeIdentity.mode);
     const { service, scripts, settings } = this;
-    service.errors = this.containment.errors;
+    service.errors = this.scripts.engine.errors = this.containment.errors;
     this.parts = { service, scripts, settings, clientAddress: nodeIdentity.clientAddress };
     const sweeper = new FieldSweeper({ plane: service.plane, scheduler: this.dataThread, logger: NULL_LOGGER });
     this.watch.onSweepDue = (key) => {

@@ -3,7 +3,7 @@
  * (src/client), it retries requests that are definitely not done, and always retries reads.
  */
 import { assert } from '../../src/base/assert.js';
-import { asDcacheError, type DcacheError } from '../../src/base/errors.js';
+import { asDcacheError, type DcacheError, isInternalError } from '../../src/base/errors.js';
 import type { Prng } from '../../src/base/prng.js';
 import type { KvReply } from '../../src/core/store/replies.js';
 import { isWrite, type KvRequest } from '../../src/core/store/requests.js';
@@ -14,6 +14,7 @@ import { maybeScripted, pickVariant, type RequestVariant } from './rephrase.js';
 import { RequestSender } from './requests.js';
 import { SimThread } from './thread.js';
 import type { World } from './world.js';
+import { orInternalFailure } from './program-failures.js';
 
 /** The last requests must succeed, and a large value takes many of the simulator's tiny steps. */
 const HEALED_TIMEOUT_MS = 3_000;
@@ -54,10 +55,10 @@ export class StoreClient {
     for (let tried = 0; ; tried++) {
       const address = this.nextAddress();
       try {
-        return await this.sender.execute(address, request, timeoutMs, false);
+        return orInternalFailure(await this.sender.execute(address, request, timeoutMs, false));
       } catch (error) {
         const failure = asDcacheError(error);
-        if (failure.code === 'INTERNAL') this.world.onDefect(address, error);
+        if (isInternalError(failure)) this.world.onDefect(address, error);
         if (!mayRetry(failure, request)) return failure;
         this.endpoint++;
         if (tried >= maxRetries) return failure;

@@ -8,6 +8,7 @@ import type { ClusterAdmin } from '../../src/service/cluster-admin.js';
 import { type Topology, TopologyUpdates } from '../../src/service/topology.js';
 import { askBy, type Execute } from './callers.js';
 import { raftTopology } from './topology.js';
+import { PlantedBug } from './planted-bug.js';
 
 /** The last cluster version in which large requests take the routes of src/redis/fallback/. */
 export const UNSTAGED_VERSION: number = FEATURE_VERSIONS.stagedBatches - 1;
@@ -77,7 +78,7 @@ export class FakeCache {
   }
 }
 
-const unexpectedCall = (): Promise<never> => Promise.reject(new Error('not part of this test'));
+const unexpectedCall = (): Promise<never> => Promise.reject(new PlantedBug());
 
 export const NO_ADMIN: ClusterAdmin = {
   reshape: () => Promise.reject(new Error('this cache has no groups')),

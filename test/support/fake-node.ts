@@ -83,7 +83,7 @@ export function mapAnswers(values = new Map<string, Uint8Array>()): Answer {
       case 'count':
         return { type: 'count', keys: values.size };
       default:
-        throw new Error(`a ${request.type} is not part of this test`);
+        throw new DcacheError('INVALID_ARGUMENT', `a ${request.type} is not part of this test`);
     }
   };
 }

@@ -5,6 +5,7 @@ import { NEWEST_CLUSTER_VERSION } from '../../src/core/cluster/cluster-version.j
 import { KeyWatch } from '../../src/core/store/watch/key-watch.js';
 import { PubSub, type PubSubDeps } from '../../src/net/protocols/pubsub/pubsub.js';
 import { PLAIN } from '../../src/net/security/dialer.js';
+import { InternalErrors } from '../../src/service/containment/internal-errors.js';
 
 export function newPubSub(topology: PubSubDeps['topology'], ownAddress = '', watch = new KeyWatch()): PubSub {
   const setKeyEvents = (letters: string): Promise<void> => Promise.resolve(pubSub.notifications.onSetting(letters));
@@ -15,6 +16,7 @@ export function newPubSub(topology: PubSubDeps['topology'], ownAddress = '', wat
     setKeyEvents,
     features: () => featuresOf(NEWEST_CLUSTER_VERSION),
     dialer: PLAIN,
+    onInternalError: new InternalErrors().onRequestError,
     logger: NULL_LOGGER,
   });
   return pubSub;

@@ -38,14 +38,14 @@ export function tooManyChanges(count: number): DcacheError | undefined {
 export class LongScripts {
   private readonly scheduler: Scheduler;
   private readonly onProgress: () => void;
-  private readonly failureOf: ((error: unknown) => DcacheError) | undefined;
+  private readonly failureOf: (error: unknown) => DcacheError;
   private current: InProgress | undefined;
 
   /**
    * @param onProgress Called when requests that had to wait may be retried.
    * @param failureOf Returns the reply to a script whose step has thrown (I163).
    */
-  constructor(scheduler: Scheduler, onProgress: () => void, failureOf?: (error: unknown) => DcacheError) {
+  constructor(scheduler: Scheduler, onProgress: () => void, failureOf: (error: unknown) => DcacheError) {
     this.failureOf = failureOf;
     this.scheduler = scheduler;
     this.onProgress = onProgress;
@@ -111,7 +111,6 @@ export class LongScripts {
   }
 
   private onError({ pending }: InProgress, error: unknown): void {
-    if (this.failureOf === undefined) throw error;
     this.drop();
     pending.failed(this.failureOf(error));
     this.onProgress();

@@ -7,10 +7,13 @@ import type { KvAnswer } from '../../service/ask.js';
 import type { Activity } from '../../service/reports/activity/activity.js';
 import type { RequestCounts } from '../../service/reports/activity/request-counts.js';
 import { type OutcomeObserver, pendingOf, type PendingRequest } from './pending-request.js';
+import type { InternalErrors } from '../../service/containment/internal-errors.js';
+import { mayHaveEffect } from '../../core/store/scripts.js';
 
 interface OutcomesDeps {
   readonly counts: RequestCounts;
   readonly activity: Activity;
+  readonly errors: InternalErrors;
   readonly topology: { readonly mode: string };
 }
 
@@ -48,7 +51,17 @@ export class Outcomes implements OutcomeObserver {
     if (from !== undefined) this.deps.activity.onReply(request, answer, ms, from);
   }
 
-  onFailure({ request, from, askedAtMs }: PendingRequest, error: DcacheError): void {
+  onFailure(pending: PendingRequest, error: DcacheError): DcacheError {
+    const failure = this.deps.errors.failureOf(error, mayHaveEffect(pending.request));
+    this.countFailure(pending, failure);
+    return failure;
+  }
+
+  onListenerError(error: unknown): void {
+    this.deps.errors.onRequestError(error);
+  }
+
+  private countFailure({ request, from, askedAtMs }: PendingRequest, error: DcacheError): void {
     if (isBulkSet(request)) {
       // After a refusal the sets are sent again, and are counted then.
       if (!isRefusal(error)) this.onBulkSet(request, error.code, askedAtMs, from);

@@ -25,7 +25,10 @@ import { isTransition, type RequestStage } from './request-stages.js';
 /** Observes a request's outcome before the listener does. */
 export interface OutcomeObserver {
   onReply(pending: PendingRequest, answer: KvAnswer): void;
-  onFailure(pending: PendingRequest, error: DcacheError): void;
+  /** Returns the error for the listener. */
+  onFailure(pending: PendingRequest, error: DcacheError): DcacheError;
+  /** Called when the listener has thrown, which must not interrupt the executor. */
+  onListenerError(error: unknown): void;
 }
 
 /** The set of in-flight requests that a request belongs to. */
@@ -211,15 +214,34 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
 
   private deliver(reply: KvReply): void {
     if (reply.type === 'rejected') return this.replyWithFailure(new DcacheError(reply.code, reply.message));
-    this.observer?.onReply(this, reply);
-    this.answered(reply);
+    const { observer } = this;
+    if (observer === undefined) return this.answered(reply);
+    try {
+      observer.onReply(this, reply);
+      this.answered(reply);
+    } catch (error) {
+      this.onListenerError(observer, error);
+    }
   }
 
   private replyWithFailure(error: DcacheError): void {
     if (this.retries?.tryRetry(this, error) === true) return;
-    this.observer?.onFailure(this, error);
-    this.refused(error);
+    const { observer } = this;
+    if (observer === undefined) return this.refused(error);
+    try {
+      this.refused(observer.onFailure(this, error));
+    } catch (thrown) {
+      this.onListenerError(observer, thrown);
+    }
   }
+
+  private onListenerError(observer: OutcomeObserver, error: unknown): void {
+    observer.onListenerError(error);
+    this.onReplyLost();
+  }
+
+  /** Called when an internal error has interrupted `answered` or `refused`, so that the client may wait in vain. */
+  protected onReplyLost(): void {}
 }
 
 export function keyLocked(): DcacheError {

@@ -43,6 +43,7 @@ import { importTargetOf, isIdempotent } from './transactions/messages.js';
 import { OptimisticReads, type OptimisticReadsDeps } from './transactions/optimistic-reads.js';
 import { CoordinatorState } from './transactions/transaction-deps.js';
 import type { UnavailableGroups } from './unavailable-groups.js';
+import { partitionRefusal } from './partition-refusals.js';
 
 /** The maximum backoff of a request that another node has refused. */
 const RECHECK_MS = 20;
@@ -223,6 +224,8 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
   }
 
   private readRouteOf(key: Uint8Array): Route | undefined {
+    const { containment } = this.deps;
+    if (containment.isActive && containment.quarantines.ofKey(key) !== undefined) return undefined;
     const route = this.draining ? undefined : this.routes[this.slots.indexOf(slotOf(key))];
     return route === undefined || this.doubts?.delaysReads(route.number) === true ? undefined : route;
   }
@@ -297,6 +300,9 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
     const { name, primary, address } = route;
     const unavailable = this.isImpaired ? this.deps.unavailableGroups.withoutPrimary(name) : undefined;
     if (unavailable !== undefined) return pending.failed(this.shortage ?? unavailable);
+    const { containment } = this.deps;
+    const refusal = containment.isActive ? partitionRefusal(containment, this.map, name, pending.request) : undefined;
+    if (refusal !== undefined) return pending.failed(refusal);
     if (primary === undefined) return this.park(pending);
     if (pending.hasDeadline && !this.forwardOrder.tryAdmit(pending)) return;
     if (this.doubts?.tryAdmit(pending, route.number) === false) return;

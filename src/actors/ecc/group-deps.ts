@@ -13,7 +13,7 @@ import type { RoomRequests } from './room-requests.js';
 import type { CoordinatorState, PartitionRoutes } from './transactions/transaction-deps.js';
 import type { UnavailableGroups } from './unavailable-groups.js';
 
-type Services = 'scheduler' | 'wallMs' | 'logger' | 'metrics' | 'workingMemory' | 'scripts' | 'watch';
+type Services = 'scheduler' | 'wallMs' | 'logger' | 'metrics' | 'workingMemory' | 'scripts' | 'watch' | 'containment';
 type Settings = 'recoveryRate' | 'rebuildDelayMs' | 'pieceSizes' | 'pausedSinceMs';
 
 /** The dependencies that the node provides to its groups. */
@@ -47,6 +47,8 @@ export interface NodeDeps extends Pick<ShardStoreDeps, Services | Settings>, Pic
   isDiskStuck(): boolean;
   /** Called when the data that this node restored for that group from disk is less than it had acknowledged. */
   onStaleDisk(group: number): void;
+  /** Ends the node after an internal error. */
+  onUncontained(error: unknown): void;
 }
 
 /** The dependencies that LocalGroups adds for each of its groups. */

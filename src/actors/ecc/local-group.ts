@@ -18,7 +18,16 @@ import {
 } from '../../core/cluster/map/cluster-map.js';
 import { ownedSlots, shareOfSlots } from '../../core/cluster/map/slot-table.js';
 import { positionReserveBytes } from '../../core/replication/memory/memory-reserve.js';
-import type { DataShard, DataMessage, GroupPort, ShardRequest } from '../../core/replication/messages.js';
+import {
+  type DataShard,
+  type DataMessage,
+  type ErrorReport,
+  type GroupPort,
+  isForRecovery,
+  type RecoveryMessage,
+  type ShardRequest,
+  type Unsendable,
+} from '../../core/replication/messages.js';
 import type { PrimaryPartition, Replica } from '../../core/replication/replica.js';
 import { tracksReads } from '../../core/store/reclaim/eviction-policy.js';
 import type { PartitionStore } from '../../core/store/segments/partition-store.js';
@@ -31,6 +40,8 @@ import { ReadConfirmation } from './read-confirmation.js';
 import { ServiceFactory } from './service-factory.js';
 import { UseReports } from './use-reports.js';
 import { lacksReplicas } from './write-redundancy.js';
+import { guardedScheduler } from '../../base/scheduling/scheduler.js';
+import { GroupErrors } from './group-errors.js';
 
 /** Long enough for an orchestrator to stop the remaining nodes after the first one has handed over. */
 const DEFERRED_MAINTENANCE_MS = 30_000;
@@ -40,6 +51,7 @@ export class LocalGroup implements GroupPort {
   readonly replica: Replica;
   readonly recovery: Recovery;
   readonly handOver: HandOver;
+  readonly errors: GroupErrors;
   /** The services of the partitions of which this node is primary, by position. Read-only for other classes. */
   readonly services: (PartitionService | undefined)[] = [];
   /** Whether the group will step in this event-loop iteration. Owned by GroupSteps. */
@@ -76,8 +88,21 @@ export class LocalGroup implements GroupPort {
     this.group = group;
     this.deps = deps;
     this.factory = new ServiceFactory(this, deps);
+    this.errors = new GroupErrors({
+      ...deps,
+      group: group.id,
+      self: spec.self,
+      replica: () => this.replica,
+      nowMs: () => scheduler.nowMs(),
+      onReported: () => this.onRolesChanged(),
+    });
     const replica = (this.replica = newReplica(this));
-    this.recovery = new Recovery(group, replica, { primary: (position) => this.services[position]?.primary }, deps);
+    this.recovery = new Recovery(
+      group,
+      replica,
+      { primary: (position) => this.services[position]?.primary },
+      { ...deps, scheduler: guardedScheduler(scheduler, (task) => this.recover(task)) },
+    );
     this.passesJob = scheduler.background.add({ name: 'resync-compare', step: () => this.stepPasses() });
     const asking = { self: spec.self, k: spec.k, scheduler, send: links.send.bind(links) };
     this.confirmation = deps.confirmsReads ? new ReadConfirmation(group, asking) : undefined;
@@ -117,18 +142,38 @@ export class LocalGroup implements GroupPort {
 
   onMessage(from: GroupMember, message: DataMessage, nowMs: number): void {
     const { steps } = this.deps;
-    if (message.type === 'range-request') return this.recovery.ranges.onRequest(from, message);
-    if (message.type === 'range-reply') return this.recovery.ranges.onReply(from, message);
-    if (message.type === 'shard-request') this.serveShards(from, message);
-    else if (message.type === 'shard-reply') {
-      if (this.confirmation?.onReply(from, message) !== true) this.recovery.onReply(from, message);
-    } else if (message.type === 'shard-suspect') this.deps.suspect(message.group, message.stripe);
-    else this.replica.onMessage(from, message, nowMs);
+    if (isForRecovery(message)) {
+      this.recover(this.onRecoveryMessage.bind(this, from, message));
+      if (message.type === 'range-request' || message.type === 'range-reply') return;
+    } else this.replica.onMessage(from, message, nowMs);
     if (message.type === 'transfer-taken') this.recovery.onTransferred(message.position, message.number);
     if (message.type === 'discard-reply') this.services[message.position]?.maintenance.wake(this);
     // A replica has replied synchronously, if at all.
     const isFinished = message.type === 'append' || message.type === 'commit-notice';
     if (!isFinished || steps.deps.reclaim.isInProgress) steps.later(this);
+  }
+
+  private onRecoveryMessage(from: GroupMember, message: RecoveryMessage): void {
+    if (message.type === 'range-request') this.recovery.ranges.onRequest(from, message);
+    else if (message.type === 'range-reply') this.recovery.ranges.onReply(from, message);
+    else if (message.type === 'shard-request') this.serveShards(from, message);
+    else if (message.type === 'shard-suspect') this.deps.suspect(message.group, message.stripe);
+    else if (this.confirmation?.onReply(from, message) !== true) this.recovery.onReply(from, message);
+  }
+
+  /** The boundary of the recovery actor. It verifies all that it restores, and its reads have timeouts (I162). */
+  private recover(work: () => void): void {
+    try {
+      work();
+    } catch (error) {
+      if (!this.errors.isReported(error)) this.errors.record(error);
+    }
+  }
+
+  /** Handles a message that cannot be encoded, or that its receiver cannot read. */
+  onUnsendable(to: GroupMember, message: Unsendable, error: unknown): void {
+    if (!this.replica.onUnsendable(to, message, error)) this.errors.record(error, message.position);
+    this.deps.steps.later(this);
   }
 
   /**
@@ -147,6 +192,7 @@ export class LocalGroup implements GroupPort {
     this.committed = NO_ITEMS;
     if (needed.length > 0) for (const segment of needed.splice(0)) this.recovery.onNeeded(...segment);
     if (rolesChanged) this.applyRoles();
+    if (rolesChanged && this.errors.step()) this.deps.steps.later(this);
     for (const position of committed) this.services[position]?.onProgress();
     if (this.hasDiskProgress) {
       this.hasDiskProgress = false;
@@ -202,6 +248,10 @@ export class LocalGroup implements GroupPort {
   onRolesChanged(): void {
     this.rolesChanged = true;
     if (!this.isFlushing) this.deps.steps.later(this);
+  }
+
+  onInternalError(report: ErrorReport): void {
+    this.errors.onReport(report);
   }
 
   onMisdirected(): void {
@@ -346,7 +396,7 @@ export class LocalGroup implements GroupPort {
   }
 
   maintenance(): void {
-    this.recovery.maintenance();
+    this.recover(() => this.recovery.maintenance());
     for (const [position, holds] of this.factory.holds) {
       const primary = this.services[position]?.primary;
       if (holds.isEmpty || primary?.serving !== true) continue;
@@ -380,7 +430,7 @@ export class LocalGroup implements GroupPort {
     for (let position = 0; position < this.deps.spec.k; position++) {
       const primary = this.replica.primary(position);
       const before = this.services[position];
-      if (before?.primary === primary) before?.onProgress();
+      if (before?.primary === primary && primary?.isInterrupted !== true) before?.onProgress();
       else {
         this.services[position] = undefined;
         before?.end();

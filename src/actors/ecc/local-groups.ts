@@ -39,6 +39,7 @@ import type { Coding } from './ports.js';
 import { Migrations, type MigrationsDeps } from './reshape/migrations.js';
 import type { RestoredImages } from './restored-images.js';
 import { ResyncJobs } from './resync-jobs.js';
+import type { SuspectCopy } from '../../core/cluster/containment/suspect-copies.js';
 
 /** No node has this ID. */
 const NO_NODE = '' as NodeId;
@@ -113,6 +114,7 @@ export class LocalGroups {
       reclaim: this.reclaim,
       onRolesChanged: () => {
         this.listServices();
+        deps.containment.setSuspects(this.suspects);
         deps.onRolesChanged();
       },
       onReportDue: () => deps.onReportDue(),
@@ -157,6 +159,18 @@ export class LocalGroups {
     return [...this.groups.values()].flatMap((group) => (group.defersReclaim ? [] : [...group.primaryServices()]));
   }
 
+  /** The suspect copies that only the leader can take out of their groups. */
+  private get suspects(): readonly SuspectCopy[] {
+    const { nodeId, incarnation } = this.deps.spec.self;
+    return [...this.groups.values()].flatMap(({ id: group, replica }) =>
+      replica.isInSync ? replica.suspectPositions.map((position) => ({ nodeId, incarnation, group, position })) : [],
+    );
+  }
+
+  onQuarantines(): void {
+    for (const service of this.services) service.onQuarantines();
+  }
+
   private get missingSegments(): number {
     let owed = 0;
     for (const { parity } of this.replicas()) owed += parity?.owed().length ?? 0;
@@ -184,6 +198,8 @@ export class LocalGroups {
 
   /** No value of which this node is primary is compressed with a dictionary numbered lower than this (I21). */
   get oldestDictionary(): number {
+    // A suspect copy has no service, and its replicas still hold the values.
+    if (this.suspects.length > 0) return 0;
     return Math.min(Number.MAX_SAFE_INTEGER, ...this.services.map(({ maintenance }) => maintenance.oldestDictionary));
   }
 
@@ -437,15 +453,20 @@ export class LocalGroups {
   }
 
   /** Returns the groups' images, omitting shard positions of which nothing is held. Call it after `stop`. */
-  exportImages(mapIndex: number): readonly GroupImage[] {
+  exportImages(mapIndex: number, isJournaled: (group: number) => boolean): readonly GroupImage[] {
     const { clusterId, self } = this.deps.spec;
-    const images = [...this.groups.values()].map(({ id, replica }) => ({
-      ...replica.exportImages(),
-      history: this.deps.historyOf(id),
-      clusterId,
-      nodeId: self.nodeId,
-      mapIndex,
-    }));
+    // I165: the journal precedes the error, so it stays as after a crash.
+    const isLeftOut = ({ id, replica }: LocalGroup): boolean =>
+      replica.isTorn || (replica.suspectPositions.length > 0 && isJournaled(id));
+    const images = [...this.groups.values()]
+      .filter((group) => !isLeftOut(group))
+      .map(({ id, replica }) => ({
+        ...replica.exportImages(),
+        history: this.deps.historyOf(id),
+        clusterId,
+        nodeId: self.nodeId,
+        mapIndex,
+      }));
     return images.filter((image) => image.incarnations.length > 0 || heldBytesOf(image) > 0);
   }
 

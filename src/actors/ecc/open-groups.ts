@@ -42,6 +42,7 @@ export interface StoreParts
   readonly resyncWatch: ResyncWatch;
   readonly router: EccRouter;
   guarded(work: () => void): void;
+  fail(error: unknown): void;
   report(): void;
 }
 
@@ -77,6 +78,7 @@ export function openGroups(deps: ShardStoreDeps, parts: StoreParts, clusterId: C
     scheduler,
     historyOf: (group) => parts.historyOf(group),
     onStaleDisk: (group) => parts.onStaleDisk(group),
+    onUncontained: (error) => parts.fail(error),
     onReportDue: () => parts.report(),
     spec: { self, clusterId, memory, compressor: compression.compressor, pace, supportsReplay, supportsNotices },
     compress: (write) => compression.writes.of(write),

@@ -12,7 +12,7 @@ import type { DataReport } from '../../core/cluster/leases/heartbeat.js';
 import type { GroupMember } from '../../core/cluster/map/cluster-map.js';
 import type { ErasureCodec } from '../../core/erasure/erasure-codec.js';
 import type { FoldPool } from '../../core/replication/fold-queue.js';
-import type { DataMessage } from '../../core/replication/messages.js';
+import type { DataMessage, Unsendable } from '../../core/replication/messages.js';
 import type { newGroupReplica } from '../../core/replication/replica.js';
 import type { MemoryRules } from '../../core/store/reclaim/memory-limiter.js';
 import type { ScriptEngine } from '../../core/store/scripts.js';
@@ -72,6 +72,8 @@ export interface DataLinkHandler {
    */
   onConnected(peer: GroupMember): void;
   onDisconnected(peer: GroupMember): void;
+  /** Called when an internal error has kept a message from being encoded here, or read by `to`. It is not repeated. */
+  onUnsendable(to: GroupMember, message: Unsendable, error: unknown): void;
   /**
    * Called when the connection on which this node receives from `peer` is replaced or lost. Anything that `peer` was
    * sending on the previous one may be lost.

@@ -15,17 +15,25 @@ import { Decisions } from './partition/decisions.js';
 import { PartitionService } from './partition/partition-service.js';
 import type { ReadConfirmation } from './read-confirmation.js';
 import { replicaRefusal } from './write-redundancy.js';
+import { guardedScheduler } from '../../base/scheduling/scheduler.js';
+import type { GroupErrors } from './group-errors.js';
+import { partitionLabel } from './partition-refusals.js';
+import { ErrorBoundary } from './partition/error-boundary.js';
 
 interface ServedGroup extends SteppingGroup {
   readonly id: number;
   readonly group: Group;
   readonly replica: Replica;
   readonly recovery: Recovery;
+  readonly errors: GroupErrors;
   readonly confirmation: ReadConfirmation | undefined;
   readonly services: readonly (PartitionService | undefined)[];
   readonly isImporting: boolean;
   readonly lacksReplicas: boolean;
 }
+
+/** No group has this many epochs. */
+const EPOCH_RANGE = 2 ** 28;
 
 export class ServiceFactory {
   /** The near-cache holds of every partition for which this node has ever been primary, by position. */
@@ -42,7 +50,19 @@ export class ServiceFactory {
   create(position: number, primary: PrimaryPartition, slots: SlotRange | undefined): PartitionService {
     const { group } = this;
     const { id } = group;
-    const { spec, lease: leases, scheduler, logger, metrics, pieceSizes, routes, gate, wallMs } = this.deps;
+    const { spec, lease: leases, logger, metrics, pieceSizes, routes, gate, wallMs, containment } = this.deps;
+    const boundary = new ErrorBoundary({
+      primary,
+      contain: (error, culprit) =>
+        group.replica.primary(position) === primary || primary.isInterrupted
+          ? group.errors.contain(position, error, culprit)
+          : group.errors.record(error, position),
+      record: (error) => group.errors.record(error, position),
+    });
+    const scheduler = guardedScheduler(this.deps.scheduler, boundary.guard);
+    const label = partitionLabel({ group: id, position });
+    // I164 b: a restart keeps the epoch, but its tokens must differ too.
+    const tenure = group.replica.epoch + primary.restarts * EPOCH_RANGE;
     const lease = new GroupLease(leases, id);
     const clock = new PartitionClock(primary, {
       wallMs,
@@ -56,6 +76,9 @@ export class ServiceFactory {
       primary,
       lease,
       scheduler,
+      boundary,
+      quarantines: () => containment.quarantines,
+      isPaused: (job) => containment.isActive && containment.quarantines.ofJob(job, label) !== undefined,
       pieceSizes,
       logger,
       clock,
@@ -67,10 +90,10 @@ export class ServiceFactory {
       watch: this.deps.watch,
       holds: this.holds.get(position) ?? this.newHolds(position),
       confirmation: group.confirmation,
-      decisions: new Decisions(primary, group.replica.epoch, () => clock.timeMs()),
+      decisions: new Decisions(primary, tenure, () => clock.timeMs()),
       transactions: {
         partition: slots === undefined ? -1 : rangeCode(slots),
-        epoch: group.replica.epoch,
+        epoch: tenure,
         routes,
         gate,
         shared: this.deps.coordinatorState,

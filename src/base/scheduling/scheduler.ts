@@ -4,7 +4,7 @@
  */
 import { BackgroundQueue } from './background-queue.js';
 import { flushPolicy } from './flush-policy.js';
-import type { BackgroundWork, JobState } from './jobs.js';
+import type { BackgroundWork, JobName, JobState } from './jobs.js';
 import { type ClientWork, WorkQueue, type WorkQueueDeps } from './work-queue.js';
 
 export interface Scheduler {
@@ -88,8 +88,8 @@ export const eventLoopScheduler: Scheduler = {
   },
 };
 
-/** Returns a scheduler that runs every task through `guard`. */
-export function guardedScheduler(scheduler: Scheduler, guard: (task: () => void) => void): Scheduler {
+/** Returns a scheduler that runs every task through `guard`, which is also told the job of a background step. */
+export function guardedScheduler(scheduler: Scheduler, guard: (task: () => void, job?: JobName) => void): Scheduler {
   const guarded = (task: () => void) => (): void => guard(task);
   // Every write batches the same task, which is therefore wrapped only once.
   let batched: { readonly task: () => void; readonly run: () => void } | undefined;
@@ -107,7 +107,7 @@ export function guardedScheduler(scheduler: Scheduler, guard: (task: () => void)
           progress: () => job.progress?.(),
           step: () => {
             let state: JobState = 'done';
-            guard(() => (state = job.step()));
+            guard(() => (state = job.step()), job.name);
             return state;
           },
         }),

@@ -53,6 +53,8 @@ export async function runNode(options: NodeOptions, print: (line: string) => voi
     };
     const { node, closeLog } = await startNode(options, listener, programName());
     running = node;
+    const onUncaught = (error: unknown): void => node.fail(error);
+    process.on('uncaughtException', onUncaught);
     try {
       const { nodeId, clientListen, dataFolder } = node.config;
       print(`${nodeId} listens on ${clientListen}, data in ${dataFolder}`);
@@ -77,9 +79,12 @@ export async function runNode(options: NodeOptions, print: (line: string) => voi
       print(`${nodeId} has stopped`);
       return reason ?? 'stopped';
     } catch (error) {
+      // The node has logged whatever else goes wrong while it ends.
+      await node.stop().catch(() => undefined);
       warnOfUnwrittenValues();
       throw error;
     } finally {
+      process.off('uncaughtException', onUncaught);
       await closeLog();
     }
   } finally {

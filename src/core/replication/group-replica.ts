@@ -17,11 +17,20 @@ import { appendRefusal } from './append-refusal.js';
 import type { GroupHoldings } from './group-image.js';
 import { GroupRoles } from './group-roles.js';
 import type { GroupRolesDeps } from './group-roles-deps.js';
-import type { Append, DataMessage, DataShard, RecoveryMessage, ShardReply, TransferReleased } from './messages.js';
+import type {
+  Append,
+  DataMessage,
+  DataShard,
+  RecoveryMessage,
+  ShardReply,
+  TransferReleased,
+  Unsendable,
+} from './messages.js';
 import type { ParityShards } from './parity-shards.js';
 import type { PartitionState } from './partition-state.js';
 import type { Primary } from './primary.js';
 import type { LearnerProgress } from './resync/transfer-stream.js';
+import { blameEntries, blameOf } from './suspect-copy.js';
 
 type PartitionMessage = Exclude<DataMessage, RecoveryMessage>;
 type Shards = Pick<ShardReply, 'data' | 'parity'>;
@@ -193,7 +202,12 @@ export class GroupReplica {
 
   onMessage(from: GroupMember, message: PartitionMessage, nowMs: number): void {
     this.roles.sums.begin();
-    this.take(from, message, nowMs);
+    try {
+      this.take(from, message, nowMs);
+    } catch (error) {
+      const blame = blameOf(this.roles.state(message.position), message.type === 'append' ? message.entries : []);
+      this.roles.contain(message.position, error, true, blame);
+    }
     this.roles.sums.end();
     if (this.roles.absences.isAny) this.roles.absences.maybeTrimBacklogs();
   }
@@ -264,7 +278,13 @@ export class GroupReplica {
   flush(nowMs: number): void {
     if (this.roles.primaries.length === 0) return;
     this.roles.sums.begin();
-    for (const primary of this.roles.primaries) primary.flush(nowMs);
+    for (const primary of this.roles.primaries) {
+      try {
+        primary.flush(nowMs);
+      } catch (error) {
+        this.roles.contain(primary.position, error, true);
+      }
+    }
     this.roles.sums.end();
     if (this.roles.absences.isAny) this.roles.absences.maybeTrimBacklogs();
   }
@@ -273,6 +293,39 @@ export class GroupReplica {
     this.roles.sums.begin();
     this.roles.passes.step();
     this.roles.sums.end();
+  }
+
+  // ------------------------------------------------------------------ internal errors
+
+  /** The data positions whose copies are suspect (I165). */
+  get suspectPositions(): readonly number[] {
+    return [...this.roles.suspects.keys()];
+  }
+
+  get suspectStores(): readonly PartitionState['store'][] {
+    return [...this.roles.suspects.values()].flatMap((state) => state?.store ?? []);
+  }
+
+  /** Whether an error that ends the node has interrupted a change of this group. */
+  get isTorn(): boolean {
+    return this.roles.sums.isChanging;
+  }
+
+  /** Restarts the primary of a partition after an error in the code around it (I164). */
+  restartPrimary(position: number, error: unknown): void {
+    if (this.primary(position) !== undefined) this.roles.contain(position, error, true);
+  }
+
+  /** Handles a message that cannot be encoded, or read by its receiver. Returns whether the copy has become suspect. */
+  onUnsendable(to: GroupMember, { position, joinIndex, firstIndex, lastIndex }: Unsendable, error: unknown): boolean {
+    const holding = this.roles.holdings[position];
+    if (holding?.role !== 'primary') return false;
+    const { log } = holding.state;
+    const entries = log.slice(Math.max(firstIndex, log.firstIndex), Math.min(lastIndex, log.lastIndex), Infinity);
+    const blocksCommits = joinIndex === 0 && entries.some(({ index }) => index > holding.primary.commitIndex);
+    if (blocksCommits) this.roles.contain(position, error, false, blameEntries(entries));
+    else if (joinIndex > 0) holding.primary.onUnsendable(to, joinIndex);
+    return blocksCommits;
   }
 
   // ------------------------------------------------------------------ corrupt shards
@@ -362,7 +415,8 @@ export class GroupReplica {
   shardsOf(stripe: number): Shards {
     const held: DataShard[] = [];
     for (let position = 0; position < this.deps.k; position++) {
-      const store = this.state(position)?.store ?? this.roles.retained.storeAt(position);
+      const store =
+        (this.state(position) ?? this.roles.suspects.get(position))?.store ?? this.roles.retained.storeAt(position);
       const segment = store?.table.maybe(stripe);
       if (segment?.isShard === true && segment.isRaw)
         held.push({ position, checksum: segment.checksum, bytes: segment.bytes.subarray(0, segment.length) });
@@ -383,7 +437,8 @@ export class GroupReplica {
   // ------------------------------------------------------------------ inside
 
   private get isBroken(): boolean {
-    return [...this.roles.receivers()].some(({ isBroken }) => isBroken);
+    const isSuspectLearner = this.roles.suspects.size > 0 && this.roles.joinIndex > 0;
+    return isSuspectLearner || [...this.roles.receivers()].some(({ isBroken }) => isBroken);
   }
 
   private maybeHold(from: GroupMember, append: Append): void {

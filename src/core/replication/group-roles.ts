@@ -44,11 +44,14 @@ import { SegmentCandidates } from './resync/segment-candidates.js';
 import { SegmentPasses } from './resync/segment-passes.js';
 import { TransferPace } from './resync/transfer-pace.js';
 import { RetainedCopy } from './retained-copy.js';
+import { type Blame, blameOf } from './suspect-copy.js';
 
 export class GroupRoles {
   /** Set at a parity position. */
   readonly parity: ParityShards | undefined;
-  readonly sums = new MemorySumsCache(() => countMemory(this.holdings, this.parity, this.retained));
+  readonly sums = new MemorySumsCache(() =>
+    countMemory(this.holdings, this.parity, this.retained, this.suspects.values()),
+  );
   /** The primaries among the holdings. */
   primaries: readonly Primary[] = [];
   readonly absences: Absences;
@@ -56,6 +59,8 @@ export class GroupRoles {
   private group: Group;
   /** The holdings by data position. Read-only for other classes. */
   readonly holdings: (Holding | undefined)[];
+  /** The suspect copies by data position, which have no holding (I165). Read-only for other classes. */
+  readonly suspects = new Map<number, PartitionState | undefined>();
   private readonly folds: readonly (ParityFolds | undefined)[];
   readonly passes: SegmentPasses;
   private readonly missing: MissingStripes;
@@ -204,12 +209,47 @@ export class GroupRoles {
     this.orphans = orphans;
     // This comes first too, because the new configuration may commit entries that a removed member lacks.
     this.markAbsences();
-    for (let position = 0; position < k; position++) this.assumeRole(position);
+    for (let position = 0; position < k; position++) {
+      try {
+        if (!this.suspects.has(position)) this.assumeRole(position);
+      } catch (error) {
+        this.contain(position, error, true);
+      }
+    }
     this.markAbsences();
-    this.primaries = this.holdings.flatMap((holding) => (holding?.role === 'primary' ? [holding.primary] : []));
+    this.listPrimaries();
     // The listed segments have been adopted, and the others are useless.
     if (this.isInSync) this.retained.clear();
     this.deps.port.onRolesChanged();
+  }
+
+  private listPrimaries(): void {
+    this.primaries = this.holdings.flatMap((holding) => (holding?.role === 'primary' ? [holding.primary] : []));
+  }
+
+  /**
+   * Discards what an internal error may have left inconsistent in a partition (I162). It does nothing if that has been
+   * done, as when the error passes several boundaries.
+   * @param mayRestart Whether a primary may continue with its store, if that is intact.
+   */
+  contain(position: number, error: unknown, mayRestart: boolean, blame?: Blame): void {
+    const holding = this.holdings[position];
+    const primary = holding?.role === 'primary' ? holding.primary : undefined;
+    if (this.suspects.has(position) || (mayRestart && primary?.isInterrupted === true)) return;
+    const state = stateOf(holding);
+    const report = { position, error, ...(blame ?? blameOf(state)) };
+    this.sums.invalidate();
+    this.parity?.resetInterrupted();
+    if (mayRestart && primary?.tryRestart() === true)
+      return this.deps.port.onInternalError({ ...report, scope: 'change' });
+    primary?.freeze();
+    // A pass must not outlive the receiver for which it compares segments.
+    if (this.joinIndex > 0) this.passes.finish();
+    this.holdings[position] = undefined;
+    this.suspects.set(position, state);
+    this.listPrimaries();
+    this.deps.journal?.abandonImage();
+    this.deps.port.onInternalError({ ...report, scope: 'copy' });
   }
 
   markAbsences(): void {
@@ -265,7 +305,7 @@ export class GroupRoles {
 
   /** Relinquishes all roles and hands over their state. Called when the process exits and acknowledges nothing more. */
   exportImages(): GroupHoldings {
-    if ([...this.receivers()].some(({ isComplete }) => !isComplete)) this.releaseRoles();
+    if (this.suspects.size > 0 || [...this.receivers()].some(({ isComplete }) => !isComplete)) this.releaseRoles();
     const held = this.holdings.flatMap((_, position) => this.detach(position) ?? []);
     if (held.length === 0 && !this.mayReplay) this.giveUpReplay();
     this.passes.finish();
@@ -364,6 +404,7 @@ export class GroupRoles {
         isPrimaryOf: (other) => this.holdings[other]?.role === 'primary',
         discardOwnShards: (firstStripe) => this.discardShards(position, firstStripe),
         newStore: () => new RecordedStore(state, this.deps),
+        onError: (error) => this.contain(position, error, true),
         memory: this.deps.memory,
         sums: this.sums,
         pace: this.deps.pace ?? new TransferPace(),
@@ -454,6 +495,9 @@ export class GroupRoles {
     if (this.joinIndex > 0) this.passes.finish();
     this.joinIndex = 0;
     for (let position = 0; position < this.deps.k; position++) this.drop(position);
+    if (this.suspects.size > 0) this.deps.journal?.onRoleReleased();
+    for (const [position, state] of this.suspects) this.retained.onSuspectReleased(position, state);
+    this.suspects.clear();
     this.missing.clear();
     if (!this.retained.mayReplay) this.giveUpReplay();
   }

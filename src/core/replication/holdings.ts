@@ -20,8 +20,16 @@ export function stateOf(holding: Holding | undefined): PartitionState | undefine
   return holding?.role === 'primary' ? holding.state : holding?.receiver.state;
 }
 
-export function countMemory(holdings: Holdings, parity: ParityShards | undefined, retained: RetainedCopy): MemorySums {
+export function countMemory(
+  holdings: Holdings,
+  parity: ParityShards | undefined,
+  retained: RetainedCopy,
+  suspects: Iterable<PartitionState | undefined>,
+): MemorySums {
   let heldBytes = (parity?.overheadBytes ?? 0) + retained.overheadBytes;
+  for (const state of suspects)
+    if (state !== undefined)
+      heldBytes += state.store.index.heldBytes + state.store.table.overheadBytes + state.log.heldBytes;
   let reservedBytes = 0;
   let transientBytes = 0;
   let liveBytes = 0;

@@ -27,6 +27,22 @@ import { SegmentCandidates } from './resync/segment-candidates.js';
 
 export interface ReplayDeps extends ImageMemory {
   codecOf(k: number, m: number): ErasureCodec;
+  /** The entries that an earlier attempt could not apply. They stay in their logs, with all that follows them. */
+  readonly failed?: readonly FailedEntry[];
+}
+
+/** An internal error while an entry was applied. The replay cannot continue, and its images must be freed. */
+export class FailedEntry extends Error {
+  readonly group: number;
+  readonly position: number;
+  readonly index: number;
+
+  constructor(group: number, position: number, index: number, cause: unknown) {
+    super(`entry ${index} of partition ${group}.${position} cannot be applied`, { cause });
+    this.group = group;
+    this.position = position;
+    this.index = index;
+  }
 }
 
 /** The journal state from which the next incarnation continues. */
@@ -187,6 +203,7 @@ export class JournalReplay {
 class ReplayedGroup {
   private image: ReadImage;
   private readonly parity: ParityShards | undefined;
+  private readonly failed: readonly FailedEntry[];
   /** The partitions by position. */
   private readonly partitions = new Map<number, { readonly state: PartitionState; readonly applier: EntryApplier }>();
 
@@ -194,6 +211,7 @@ class ReplayedGroup {
     const { shardPosition, logStarts } = image;
     const k = logStarts.length;
     this.image = image;
+    this.failed = deps.failed?.filter(({ group }) => group === image.group) ?? [];
     this.parity =
       shardPosition < k ? undefined : new ParityShards(deps.codecOf(k, m), shardPosition - k, deps.layout, deps.pool);
     this.parity?.attach(image.parity, image.partitions);
@@ -226,8 +244,17 @@ class ReplayedGroup {
     if (partition === undefined || index > partition.state.log.lastIndex) {
       throw new MalformedBytes(`the journal lacks entry ${index}, which it marks as flushed`);
     }
-    applyThrough(partition.state, index, partition.applier);
-    partition.state.log.dropThrough(index);
+    const { state, applier } = partition;
+    const failed = this.failed.find((entry) => entry.position === position && entry.index > state.appliedIndex);
+    const last = Math.min(index, (failed?.index ?? Infinity) - 1);
+    try {
+      applyThrough(state, last, applier);
+    } catch (error) {
+      throw error instanceof MalformedBytes
+        ? error
+        : new FailedEntry(this.image.group, position, state.appliedIndex + 1, error);
+    }
+    state.log.dropThrough(last);
   }
 
   discard(stripes: readonly number[]): void {

@@ -10,6 +10,7 @@ import type { SegmentUse } from '../store/reclaim/segment-use.js';
 import type { HeadlessFragment } from '../store/segments/fragments.js';
 import type { SegmentMetadata, SegmentImage } from '../store/segments/segment-image.js';
 import type { Pressure } from './memory/pressure.js';
+import type { Culprit } from '../cluster/containment/strikes.js';
 
 /**
  * One entry of a partition's log: the changes made by one request, including the cleaning and expiry that it triggered.
@@ -348,6 +349,12 @@ export type DataMessage =
   | DiscardReply
   | RecoveryMessage;
 
+export function isForRecovery(message: DataMessage): message is RecoveryMessage {
+  const { type } = message;
+  if (type === 'append' || type === 'append-reply') return false;
+  return type === 'range-request' || type === 'range-reply' || type.startsWith('shard-');
+}
+
 export function isBorrowed(message: DataMessage): message is BorrowedMessage {
   return message.type === 'transfer-segment' || message.type === 'shard-reply';
 }
@@ -403,6 +410,8 @@ export interface GroupPort {
   onCommittedMissing(): void;
   /** Called when this node has become primary of a partition, has started serving it, or has stopped. */
   onRolesChanged(): void;
+  /** Called when an internal error has made a primary restart, or a copy suspect. No change may be made from it. */
+  onInternalError(report: ErrorReport): void;
 }
 
 /** Returns whether the message is steady-state replication traffic, which triggers no timed work. */
@@ -411,4 +420,39 @@ export function isRoutine(message: DataMessage): boolean {
     return true;
   if (message.type === 'append') return message.askedBytes === 0;
   return message.type === 'append-reply' && message.status === 'matched' && message.pressure === 'none';
+}
+
+/** An internal error in a partition. */
+export interface ErrorReport {
+  readonly position: number;
+  readonly error: unknown;
+  readonly scope: 'change' | 'copy';
+  /** The entry that has failed, if the error concerns one that other members have too. */
+  readonly index?: number | undefined;
+  /** Undefined if the log does not tell. */
+  readonly culprit?: Culprit | undefined;
+}
+
+/** What a sender remembers of a message, without its bytes, in case that it cannot be sent. */
+export interface Unsendable {
+  readonly group: number;
+  /** The partition, or -1 for a message of the recovery actor. */
+  readonly position: number;
+  /** The attempt of the learner that it is for, or 0. */
+  readonly joinIndex: number;
+  /** The range of its entries, which may be empty. */
+  readonly firstIndex: number;
+  readonly lastIndex: number;
+}
+
+export function asUnsendable(message: DataMessage): Unsendable {
+  const entries = message.type === 'append' ? message.entries : [];
+  const isStreamed = message.type === 'append' || message.type.startsWith('transfer-');
+  return {
+    group: message.group,
+    position: isStreamed && 'position' in message ? message.position : -1,
+    joinIndex: 'joinIndex' in message ? message.joinIndex : 0,
+    firstIndex: entries[0]?.index ?? 1,
+    lastIndex: entries.at(-1)?.index ?? 0,
+  };
 }

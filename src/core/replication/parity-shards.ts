@@ -82,6 +82,8 @@ export class ParityShards {
   private shardBytes = 0;
   /** The highest stripe number of any shard, or 0 if there are none. */
   private highest = 0;
+  /** The stripe whose bytes and record disagree, while a change is in progress. */
+  private changing: number | undefined = undefined;
 
   /**
    * @param parityIndex 0..m-1.
@@ -192,9 +194,11 @@ export class ParityShards {
     assert(stripe?.checksums.get(position) === checksum, 'only a recorded segment is unfolded');
     const segment = paddedTo(this.layout.sizeBytes(number), bytes);
     assert(hashBytes(segment, bytes.length, 0) === checksum, CHANGED);
+    this.changing = number;
     this.record(number, stripe, position, undefined);
     if (stripe.checksums.size === 0) this.dropStripe(number, stripe);
     else this.xorInto(position, segment, stripe.block, 'unfold');
+    this.changing = undefined;
   }
 
   /**
@@ -210,6 +214,7 @@ export class ParityShards {
     }
     const stripe = this.stripes.get(number);
     assert(stripe?.checksums.get(position) === checksum, 'only a recorded segment is plugged');
+    this.changing = number;
     this.record(number, stripe, position, undefined);
     this.foldIn(position, number, delta, successorChecksum);
   }
@@ -227,6 +232,12 @@ export class ParityShards {
     if (stripe === undefined) return;
     for (const [position, checksum] of stripe.checksums) this.missing.add(position, number, checksum);
     this.dropStripe(number, stripe);
+  }
+
+  /** Resets the shard whose change an internal error has interrupted, if any (I165 b). */
+  resetInterrupted(): void {
+    if (this.changing !== undefined) this.reset(this.changing);
+    this.changing = undefined;
   }
 
   /** Drops the shard of a stripe that has only empty segments, which are then neither recorded nor owed (I147). */
@@ -438,10 +449,12 @@ export class ParityShards {
   }
 
   private foldIn(position: number, number: number, segment: Uint8Array, checksum: number): void {
+    this.changing = number;
     this.lazyCopy?.before(number);
     const stripe = this.stripes.get(number) ?? this.addStripe(number);
     this.xorInto(position, segment, stripe.block);
     this.record(number, stripe, position, checksum);
+    this.changing = undefined;
   }
 
   /** Records which segment of a position the shard contains, if any. */

@@ -190,7 +190,10 @@ export class EntryApplier implements EntryVisitor {
    * @throws MalformedBytes
    */
   apply(bytes: Uint8Array): EntryHeader {
-    return visitEntry(bytes, this, this.lists);
+    this.store.applying = 0;
+    const header = visitEntry(bytes, this, this.lists);
+    this.store.applying = undefined;
+    return header;
   }
 
   open(segment: number, head: Head): void {
@@ -199,11 +202,13 @@ export class EntryApplier implements EntryVisitor {
   }
 
   put(to: Location, tag: number, supersedes: RecordRefs, record: Uint8Array): void {
+    this.store.applying = tag;
     this.append(to, record);
     this.store.put(to, tag, this.withoutAwaited(supersedes));
   }
 
   move(to: Location, from: Location, tag: number, record: Uint8Array, isRenewed?: boolean): void {
+    this.store.applying = 'maintenance';
     this.append(to, record);
     if (this.isAwaited(from)) this.store.moveIn(to, from, tag, record.length);
     else this.store.move(to, from, tag, record.length, isRenewed);
@@ -211,6 +216,7 @@ export class EntryApplier implements EntryVisitor {
 
   plug(plug: LoggedPlug): void {
     const { store, hooks } = this;
+    store.applying = 'maintenance';
     assert(hooks.awaited.size === 0, 'I156 c: a learner that still lacks segments gets no plug');
     const target = store.table.get(plug.target);
     assert(target.checksum === plug.checksum, 'a member plugs the same segment as the primary');
@@ -255,6 +261,7 @@ export class EntryApplier implements EntryVisitor {
   }
 
   release(number: number, checksum: number, bytes: Uint8Array): void {
+    this.store.applying = 'maintenance';
     if (this.hooks.awaited.has(number)) {
       this.hooks.onAwaitedReleased(number, bytes, checksum);
       return;

@@ -33,6 +33,8 @@ export interface PrimaryDeps extends LearnersDeps, Pick<DiscardsDeps, 'discardOw
   readonly isPrimaryOf: (position: number) => boolean;
   /** Creates the store that executes requests on `state`, which by then is applied to the end of its log. */
   readonly newStore: () => RecordedStore;
+  /** Called when an internal error has interrupted a change, before it is thrown on. */
+  readonly onError: (error: unknown) => void;
   /** The node's memory accounting. */
   readonly memory: NodeMemory;
   /** The group's cached memory sums. */

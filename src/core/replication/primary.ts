@@ -35,15 +35,18 @@ import { type Note, type Notes, COMPLETIONS_NOTE, type NoteChange } from './note
 import { advance, applierTo, applyThrough, lastHeader, unappliedCost, withAllNotes } from './partition-state.js';
 import { AppendSender, PeerProgress } from './peers.js';
 import type { PartitionConfiguration, PrimaryDeps } from './primary-deps.js';
-import type { RecordedStore } from './recorded-store.js';
+import type { EntryRecorder, RecordedStore } from './recorded-store.js';
 import { Learners } from './resync/learners.js';
 import type { LearnerProgress } from './resync/transfer-stream.js';
+import { isInternalError } from '../../base/errors.js';
 
 /** I66 e: the first Append of a new group may have to wait for a link between processes that have just started. */
 const FIRST_CONNECTION_MS = 3_000;
 
 /** The retry delay for a peer whose map is behind. */
 const NOT_YET_PAUSE_MS = 10;
+/** I164 c: more than the writes that are retried after a restart. */
+const ISOLATED_CHANGES = 65_536;
 const NO_PEERS: readonly PeerProgress[] = [];
 
 export class Primary {
@@ -58,8 +61,8 @@ export class Primary {
   readonly memory: PrimaryMemory;
   readonly discards: Discards;
   readonly versions: KeyVersions;
-  /** The last log index when this node became primary. */
-  private readonly inheritedIndex: number;
+  /** The last log index when this node became primary, or restarted. */
+  private inheritedIndex: number;
   /**
    * The newest state. It is set once all members have promised the epoch and all inherited entries are committed and
    * applied.
@@ -71,6 +74,19 @@ export class Primary {
   /** The last entry for whose application on the replicas something may wait (I155 a). */
   private awaitedIndex = 0;
   private sendsNotices = false;
+  /**
+   * I164: after an internal error, it waits for `resume` and then for its log to commit. Until then `newest` serves only
+   * to roll that log back.
+   */
+  private phase: 'running' | 'interrupted' | 'restarting' = 'running';
+  /** Set while the log, or the state that follows the commit index, is being changed. */
+  private isTorn = false;
+  private isolatedChanges = 0;
+  private pausesMaintenance = false;
+  /** The number of changes that have begun, and that number when an entry was last logged. Callers only read these three. */
+  changeCount = 0;
+  loggedChangeCount = 0;
+  restarts = 0;
 
   constructor(deps: PrimaryDeps, configuration: PartitionConfiguration) {
     const { state, name, folds, isPrimaryOf, port } = deps;
@@ -123,6 +139,10 @@ export class Primary {
     return this.deps.state.log.lastIndex + (isOpen ? 1 : 0);
   }
 
+  get position(): number {
+    return this.deps.name.position;
+  }
+
   get commitIndex(): number {
     return this.deps.state.appliedIndex;
   }
@@ -134,7 +154,7 @@ export class Primary {
 
   /** Whether this primary has taken over and has neither released nor fenced the partition. Its replies still need a lease. */
   get serving(): boolean {
-    return this.newest !== undefined && this.releasedEpoch < this.epoch && !this.isFenced;
+    return this.newest !== undefined && this.releasedEpoch < this.epoch && !this.isFenced && this.phase === 'running';
   }
 
   /** Whether its store has uncommitted changes. */
@@ -149,7 +169,7 @@ export class Primary {
 
   /** Whether `flush` has nothing to do until the next input. */
   get isIdle(): boolean {
-    const isSettled = this.newest !== undefined && !this.isAhead && this.learners.isEmpty;
+    const isSettled = this.newest !== undefined && !this.isAhead && this.learners.isEmpty && this.phase === 'running';
     return isSettled && this.replicas.every((peer) => this.sender.isSettled(peer, this.awaitedIndexOf(peer)));
   }
 
@@ -190,7 +210,7 @@ export class Primary {
   }
 
   /**
-   * Lets `work` change the store, and records the changes even if it throws. The changes of one event-loop iteration
+   * Lets `work` change the store, and records the changes even if it throws a refusal. The changes of one event-loop iteration
    * share an entry, which `flush` closes. The returned `index` is what a reply must wait for, or 0 if nothing changed.
    * @param isOneStep Whether the change must be in a single entry, so that no later primary continues with only a part
    *   of it.
@@ -204,28 +224,41 @@ export class Primary {
     const { newest } = this;
     assert(this.serving && newest !== undefined, 'only a primary that serves changes its partition');
     const { recorder } = newest;
-    if (isOneStep && !sharesEntry) recorder.cut();
-    const before = recorder.openBytes;
-    const piecesBefore = recorder.pieceCount;
-    let hasChanged: boolean;
-    let result: Result;
+    this.changeCount++;
     this.deps.sums.begin();
     try {
-      result = isOneStep ? newest.inOneEntry(work) : work();
-    } finally {
-      hasChanged = recorder.openBytes !== before || recorder.pieceCount > piecesBefore;
-      this.append(recorder.takePieces());
-      if (hasChanged) {
-        this.versions.onChanged(this.lastIndex, recorder.takeTags());
-        const [released, plugged] = [recorder.takeReleased(), recorder.takePlugged()];
-        const isReleasing = released.length + plugged.length > 0;
-        if (isReleasing) this.releases.add(this.lastIndex, released, plugged);
-        if (recorder.takeSealed() || isReleasing) this.awaitedIndex = this.lastIndex;
-        if (this.isSoleMember || recorder.openBytes >= THRESHOLDS.fullEntryBytes) this.closeEntry();
+      if (isOneStep && !sharesEntry) recorder.cut();
+      const { openBytes, pieceCount } = recorder;
+      let result: Result;
+      try {
+        result = isOneStep ? newest.inOneEntry(work) : work();
+      } catch (error) {
+        if (!isInternalError(error)) this.logChange(recorder, openBytes, pieceCount);
+        throw error;
       }
+      return { result, index: this.logChange(recorder, openBytes, pieceCount) };
+    } catch (error) {
+      if (isInternalError(error)) this.deps.onError(error);
+      throw error;
+    } finally {
       this.deps.sums.end();
     }
-    return { result, index: hasChanged ? this.lastIndex : 0 };
+  }
+
+  /** Returns the index of the change that has followed that state of the recorder, or 0 if there has been none. */
+  private logChange(recorder: EntryRecorder, bytesBefore: number, piecesBefore: number): number {
+    const { openBytes } = recorder;
+    const hasChanged = openBytes !== bytesBefore || recorder.pieceCount > piecesBefore;
+    this.append(recorder.takePieces());
+    if (!hasChanged) return 0;
+    this.versions.onChanged(this.lastIndex, recorder.takeTags());
+    const [released, plugged] = [recorder.takeReleased(), recorder.takePlugged()];
+    const isReleasing = released.length + plugged.length > 0;
+    if (isReleasing) this.releases.add(this.lastIndex, released, plugged);
+    if (recorder.takeSealed() || isReleasing) this.awaitedIndex = this.lastIndex;
+    const isIsolated = this.isolatedChanges > 0 && this.isolatedChanges-- > 0;
+    if (this.isSoleMember || isIsolated || openBytes >= THRESHOLDS.fullEntryBytes) this.closeEntry();
+    return this.lastIndex;
   }
 
   /**
@@ -280,12 +313,21 @@ export class Primary {
   removeAllKeys(mayClear: boolean, id?: WriteId): { readonly removed: number; readonly index: number } {
     assert(this.serving && this.newest !== undefined, 'only a primary that serves changes its partition');
     const { newest } = this;
-    this.deps.sums.begin();
+    return this.logDirectly(() => this.flushKeys(newest, mayClear, id));
+  }
+
+  private flushKeys(
+    newest: RecordedStore,
+    mayClear: boolean,
+    id: WriteId | undefined,
+  ): ReturnType<Primary['removeAllKeys']> {
     this.append(newest.recorder.takeEntry());
     const index = this.deps.state.log.lastIndex + 1;
     newest.recorder.observer?.onAllChanged('the keys were flushed');
     // The buckets that a staged batch has written for another database have no head yet.
     const clears = mayClear && newest.notes.batchBytes === 0;
+    // Only its entry could roll a flush back.
+    this.isTorn = true;
     const removed = clears ? newest.clear(index) : newest.segments.flush(this.versions.versionAt(index));
     if (id !== undefined) writeChange(newest.recorder.completions, id, encodeReply({ type: 'flush', removed }), 0);
     this.append(newest.recorder.openBytes > 0 ? newest.recorder.takeEntry() : [encodeHeader(newest.header())]);
@@ -295,8 +337,21 @@ export class Primary {
     newest.recorder.takeSealed();
     this.awaitedIndex = this.lastIndex;
     this.maybeCommit();
-    this.deps.sums.end();
     return { removed, index };
+  }
+
+  /** Works like `change`, for work that closes its own entries. */
+  private logDirectly<Result>(work: () => Result): Result {
+    this.changeCount++;
+    this.deps.sums.begin();
+    try {
+      return work();
+    } catch (error) {
+      this.deps.onError(error);
+      throw error;
+    } finally {
+      this.deps.sums.end();
+    }
   }
 
   /** The newest notes. */
@@ -318,16 +373,21 @@ export class Primary {
   /** Appends an entry that is only a header, so that the next primary learns the store's time and clock offset (I34). */
   logTime(): void {
     assert(this.serving && this.newest !== undefined, 'only a primary that serves changes its partition');
-    this.deps.sums.begin();
-    this.append(this.newest.recorder.takeEntry());
-    this.append([encodeHeader(this.newest.header())]);
-    this.maybeCommit();
-    this.deps.sums.end();
+    const { newest } = this;
+    this.logDirectly(() => {
+      this.append(newest.recorder.takeEntry());
+      this.append([encodeHeader(newest.header())]);
+      this.maybeCommit();
+    });
   }
 
   private append(entries: readonly Uint8Array[]): void {
+    if (entries.length === 0) return;
     const { log } = this.deps.state;
+    this.isTorn = true;
+    this.loggedChangeCount = this.changeCount;
     for (const bytes of entries) log.push({ index: log.lastIndex + 1, epoch: this.epoch, bytes });
+    this.isTorn = false;
   }
 
   /** Closes the current entry, so that subsequent changes go into a new one. */
@@ -335,6 +395,67 @@ export class Primary {
     if (this.newest === undefined) return;
     this.append(this.newest.recorder.takeEntry());
     this.maybeCommit();
+  }
+
+  // ------------------------------------------------------------------ internal errors
+
+  /** Whether it has a `store`. */
+  get hasTakenOver(): boolean {
+    return this.newest !== undefined;
+  }
+
+  /** Whether an internal error has stopped it, and its requests have yet to be given up. */
+  get isInterrupted(): boolean {
+    return this.phase === 'interrupted';
+  }
+
+  /** Stops serving, and rolls back all that is not in the log. Returns false if the copy is suspect instead (I164 a). */
+  tryRestart(): boolean {
+    const { state, journal } = this.deps;
+    const { log } = state;
+    this.phase = 'interrupted';
+    this.restarts++;
+    journal?.abandonImage();
+    const abandoned = this.isTorn ? undefined : this.newest?.recorder.tryAbandon();
+    if (abandoned === undefined) return false;
+    this.releases.dropAfter(log.lastIndex);
+    const header = { ...lastHeader(state), notes: undefined };
+    for (let i = 0; i < abandoned; i++)
+      log.push({ index: log.lastIndex + 1, epoch: this.epoch, bytes: encodeHeader(header) });
+    this.inheritedIndex = log.lastIndex;
+    return true;
+  }
+
+  /** Stops for good, without touching the store or the log. */
+  freeze(): void {
+    this.phase = 'interrupted';
+    this.learners.close();
+  }
+
+  /**
+   * Lets it take over again. Call it once nothing refers to the interrupted work.
+   * @param isCauseKnown Otherwise it may lie in an entry, or in what is sent (I164 c).
+   */
+  resume(isCauseKnown: boolean): void {
+    this.phase = 'restarting';
+    if (isCauseKnown) return;
+    this.isolatedChanges = ISOLATED_CHANGES;
+    for (const peer of this.replicas) peer.rewind();
+    for (const peer of [...this.learners.open()]) this.learners.break(peer);
+  }
+
+  /** See `SegmentStore.pausesMaintenance`. */
+  setMaintenancePaused(isPaused: boolean): void {
+    this.pausesMaintenance = isPaused;
+    if (this.newest !== undefined) this.newest.segments.pausesMaintenance = isPaused;
+  }
+
+  /** Ends the attempt of a learner to which a message cannot be sent. The next one must not replay the same entries. */
+  onUnsendable(learner: GroupMember, joinIndex: number): void {
+    const progress = this.learners.progressOf(learner, joinIndex);
+    if (progress === undefined) return;
+    this.learners.break(progress);
+    this.deps.state.log.backlog.clear();
   }
 
   // ------------------------------------------------------------------ configuration
@@ -467,8 +588,9 @@ export class Primary {
     const { newest, learners, sender } = this;
     const { state } = this.deps;
     if (newest !== undefined && newest.recorder.openBytes > 0) this.closeEntry();
+    if (this.phase === 'restarting') this.maybeCommit();
     for (const peer of this.replicas) sender.sendTo(peer, this.epoch, nowMs, this.awaitedIndexOf(peer));
-    if (learners.isEmpty) state.log.dropThrough(this.commitIndex);
+    if (learners.isEmpty) state.log.dropThrough(state.appliedIndex);
     else this.flushLearners(nowMs);
   }
 
@@ -485,7 +607,7 @@ export class Primary {
   private flushLearners(nowMs: number): void {
     const { newest, learners, sender } = this;
     const { memory, state } = this.deps;
-    if (newest !== undefined) {
+    if (newest !== undefined && this.phase === 'running') {
       const header = (): EntryHeader => withAllNotes(lastHeader(state), newest.notes, this.uncommittedCompletions());
       learners.cut(this.delaysResync ? undefined : header, memory.hasCacheSpace('ahead'), nowMs);
     }
@@ -549,7 +671,7 @@ export class Primary {
   }
 
   private maybeCommit(): void {
-    if (!this.allPromised) return;
+    if (!this.allPromised || this.phase === 'interrupted') return;
     const { learners } = this;
     const { log } = this.deps.state;
     const hasLearners = !learners.isEmpty;
@@ -564,7 +686,9 @@ export class Primary {
     log.durableIndex = Math.max(log.durableIndex, Math.min(flushed, this.commitIndex));
     if (hasLearners) learners.maybeCount(this.commitIndex);
     this.maybeTakeOver();
+    this.isTorn = true;
     this.releases.free(this.minAppliedIndex());
+    this.isTorn = false;
   }
 
   /** A replica may know of more committed entries than a primary does just after a failover. */
@@ -575,6 +699,7 @@ export class Primary {
   private commitThrough(index: number): void {
     const { state, folds, name, port } = this.deps;
     const commitsAwaited = state.appliedIndex < this.awaitedIndex && index >= this.awaitedIndex;
+    this.isTorn = true;
     if (this.newest === undefined) applyThrough(state, index, applierTo(state.store, folds, new Set()));
     else {
       while (state.appliedIndex < index) {
@@ -584,6 +709,7 @@ export class Primary {
         if (state.store.clearing !== undefined) this.newest.clears.delete(state.appliedIndex);
       }
     }
+    this.isTorn = false;
     // Cleaning for that member waits for these releases, and would add the next entry only after them.
     if (commitsAwaited && this.memory.isMemberShort && this.memory.isReleasing) this.announceCommit();
     port.onCommitted(name.position, index);
@@ -591,12 +717,14 @@ export class Primary {
 
   private maybeTakeOver(): void {
     const { newStore, port } = this.deps;
-    if (this.newest !== undefined || this.commitIndex < this.inheritedIndex) return;
+    if ((this.newest !== undefined && this.phase === 'running') || this.commitIndex < this.inheritedIndex) return;
     this.newest = newStore();
+    this.phase = 'running';
+    this.newest.segments.pausesMaintenance = this.pausesMaintenance;
     this.versions.recorder = this.newest.recorder;
     this.newest.segments.limiter.share(this.memory);
     // The previous primary may have left incomplete large values.
-    if (this.deps.state.store.headless.count > 0) this.change(() => this.store.dropHeadless());
+    if (this.deps.state.store.headless.count > 0 && this.serving) this.change(() => this.store.dropHeadless());
     this.deps.state.store.movedBelow = 0;
     this.adoptSlots();
     port.onRolesChanged();

@@ -30,7 +30,7 @@ import {
 import { PLUGGED_RECORD_BYTES } from './codecs/plug-codec.js';
 import { changeBytes, changeCost, type NoteChange, type Notes, completionsChange } from './notes.js';
 import type { PartitionState } from './partition-state.js';
-import { undoEntry } from './undo-entry.js';
+import { undoCommands, undoEntry } from './undo-entry.js';
 
 interface RecordedStoreOptions {
   readonly maxKeyBytes?: number | undefined;
@@ -160,6 +160,13 @@ export class EntryRecorder implements LocationCommands {
    * rest were lost.
    */
   private justOpened = false;
+  /**
+   * While a command is in progress, the length of those before it. Otherwise -1. A command that copies a record is
+   * recorded first, so that the store is still unchanged if that fails (I164).
+   */
+  private lengthBefore = -1;
+  /** Whether the store differs from what has been recorded, in a way that cannot be rolled back. */
+  private isTorn = false;
 
   /**
    * @param currentHeader Returns the counters of the executing store. It is called each time an entry is closed, so that
@@ -245,11 +252,32 @@ export class EntryRecorder implements LocationCommands {
   cut(): void {
     if (this.openBytes === 0) return;
     if (this.completions.length > 0) this.notes = appended(this.notes, completionsChange(this.completions.written()));
+    this.lengthBefore = this.writer.length;
     this.pieces = appended(this.pieces, this.writer.finish(this.currentHeader(), this.notes));
+    this.lengthBefore = -1;
     this.completions.reset();
     this.notes = NO_ITEMS;
     this.noteBytes = this.openCost = 0;
     this.overrideCosts = undefined;
+  }
+
+  /**
+   * Rolls back and forgets all that has not been taken, after an internal error. Returns the number of entries that it
+   * would have made, or undefined if the store cannot be restored. The recorder must not be used for changes afterwards.
+   */
+  tryAbandon(): number | undefined {
+    const { store, writer, lengthBefore } = this;
+    if (this.isTorn || lengthBefore > writer.length || !store.tryDropUnplaced()) return undefined;
+    const pieces = this.takePieces();
+    undoCommands(store, writer.commands(lengthBefore < 0 ? writer.length : lengthBefore));
+    for (const piece of pieces.toReversed()) undoEntry(store, piece);
+    writer.reset();
+    this.completions.reset();
+    this.notes = NO_ITEMS;
+    this.noteBytes = 0;
+    this.lengthBefore = -1;
+    this.observer = undefined;
+    return pieces.length + 1;
   }
 
   /** Closes the current entry, and adds entries that are only a header. */
@@ -278,9 +306,10 @@ export class EntryRecorder implements LocationCommands {
   }
 
   open(segment: number, head: Head): void {
-    this.makeSpace(0);
+    this.begin(0);
     this.store.open(segment, head);
     this.writer.open(segment, head);
+    this.end();
     this.openCost += segmentCharge(this.store.table.layout.sizeBytes(segment));
     this.justOpened = true;
   }
@@ -288,33 +317,39 @@ export class EntryRecorder implements LocationCommands {
   put(to: Location, tag: number, supersedes: RecordRefs): void {
     const { record } = this;
     this.store.readAt(to, record);
-    this.makeSpace(record.sizeBytes);
-    this.observer?.onPut(to, tag, supersedes);
     const headless = record.kind === RECORD_HEAD ? this.store.headless.list() : NO_ITEMS;
-    this.store.put(to, tag, supersedes);
+    this.begin(record.sizeBytes, false);
+    this.observer?.onPut(to, tag, supersedes);
     this.adopted.clear();
+    // Only the store can tell which fragments a head adopts.
+    if (headless.length === 0) this.writer.put(to, tag, supersedes, this.bytesAt(to, record.sizeBytes), this.adopted);
+    this.isTorn = true;
+    this.store.put(to, tag, supersedes);
     for (const fragment of headless) {
       if (this.store.headless.has(fragment.location)) continue;
       this.adopted.add(fragment.tag, fragment.location, fragment.sizeBytes);
     }
-    this.writer.put(to, tag, supersedes, this.bytesAt(to, record.sizeBytes), this.adopted);
+    if (headless.length > 0) this.writer.put(to, tag, supersedes, this.bytesAt(to, record.sizeBytes), this.adopted);
+    this.end();
     this.openCost += INDEX_ENTRY_BYTES;
     if (!isNumbered(record.kind)) this.changedTags = appended(this.changedTags, tag);
   }
 
   move(to: Location, from: Location, tag: number, sizeBytes: number, isRenewed = false): void {
-    this.makeSpace(sizeBytes);
-    this.store.move(to, from, tag, sizeBytes, isRenewed);
+    this.begin(sizeBytes, false);
     this.writer.move(to, from, tag, this.bytesAt(to, sizeBytes), isRenewed && this.store.formats.logsRenewals);
+    this.isTorn = true;
+    this.store.move(to, from, tag, sizeBytes, isRenewed);
     // I150 b: a learner may lack the source's segment, and no entry may end between the two commands.
     const expiresAtMs = this.store.table.overrideAt(to);
     if (expiresAtMs !== undefined) this.logOverride(to, expiresAtMs, undefined);
+    this.end();
   }
 
   plug(plug: Plug): void {
     const { store } = this;
     const target = store.table.get(plug.target);
-    this.makeSpace(plug.words.byteLength + plug.records.length * PLUGGED_RECORD_BYTES);
+    this.begin(plug.words.byteLength + plug.records.length * PLUGGED_RECORD_BYTES);
     const successor = applyPlug(store, plug);
     store.table.computeLineSums(successor);
     store.predecessors.add(new Predecessor(target, successor, plug, store.pool));
@@ -326,20 +361,23 @@ export class EntryRecorder implements LocationCommands {
       const expiresAtMs = successor.overrides?.get(to);
       if (expiresAtMs !== undefined) this.logOverride(locationAt(plug.target, to), expiresAtMs, undefined);
     }
+    this.end();
   }
 
   drop(number: number): void {
-    this.makeSpace(0);
+    this.begin(0);
     this.store.table.beginRelease(number, 'open');
     this.releasedNumbers = appended(this.releasedNumbers, number);
     this.writer.drop(number);
+    this.end();
   }
 
   override(location: Location, expiresAtMs: number, tag: number): void {
-    this.makeSpace(0);
+    this.begin(0);
     this.observer?.onOverride(location, tag);
     this.logOverride(location, expiresAtMs, this.store.table.overrideAt(location));
     this.store.override(location, expiresAtMs);
+    this.end();
     this.changedTags = appended(this.changedTags, tag);
   }
 
@@ -352,50 +390,57 @@ export class EntryRecorder implements LocationCommands {
     const { state, soonestExpiryMs } = this.store.table.get(number);
     // The other members free a segment as soon as they apply its release.
     if (this.store.formats.logsDueTimes && dueMs > soonestExpiryMs && state !== 'releasing') {
-      this.makeSpace(0);
+      this.begin(0);
       this.writer.setDue(number, dueMs);
+      this.end();
     }
     this.store.setDue(number, dueMs);
   }
 
   remove(records: RecordRefs, reason: RemoveReason): void {
     if (records.count === 0) return;
-    this.makeSpace(0);
+    this.begin(0, false);
     this.observer?.onRemove(records);
     const fragmentsOf = this.store.headless.get(records.location(0))?.version ?? 0;
     if (fragmentsOf === 0) this.changedTags = appended(this.changedTags, this.keyTagOf(records));
+    this.isTorn = true;
     this.store.remove(records);
     this.writer.remove(records, reason, fragmentsOf);
+    this.end();
   }
 
   seal(number: number): void {
-    this.makeSpace(0);
+    this.begin(0);
     this.store.seal(number, number);
     this.hasSealed = true;
     const { length, checksum, serial } = this.store.table.get(number);
     this.writer.seal(number, length, checksum, serial);
+    this.end();
   }
 
   release(number: number): void {
     const segment = this.store.table.get(number);
-    this.makeSpace(segment.length);
-    this.store.beginRelease(number);
-    this.releasedNumbers = appended(this.releasedNumbers, number);
+    this.begin(segment.length, false);
     this.writer.release(
       number,
       segment.checksum,
       segment.bytes.subarray(0, segment.length),
       this.store.formats.logsSparseReleases,
     );
+    this.isTorn = true;
+    this.store.beginRelease(number);
+    this.releasedNumbers = appended(this.releasedNumbers, number);
+    this.end();
   }
 
   lose(number: number, records: RecordRefs): void {
     const { checksum } = this.store.table.get(number);
-    this.makeSpace(records.count * LOST_RECORD_BYTES);
+    this.begin(records.count * LOST_RECORD_BYTES);
     this.observer?.onAllChanged('a segment was lost');
     const liveBytes = this.store.beginLoss(number, records);
     this.releasedNumbers = appended(this.releasedNumbers, number);
     this.writer.lose(number, checksum, liveBytes, records);
+    this.end();
     for (let i = 0; i < records.count; i++) this.changedTags = appended(this.changedTags, records.tag(i));
   }
 
@@ -407,11 +452,12 @@ export class EntryRecorder implements LocationCommands {
 
   discard(number: number): void {
     const { checksum, isRaw } = this.store.table.get(number);
-    this.makeSpace(0);
+    this.begin(0);
     if (isRaw) this.store.beginRelease(number);
     else this.store.table.beginLoss(number);
     this.releasedNumbers = appended(this.releasedNumbers, number);
     this.writer.discard(number, checksum);
+    this.end();
   }
 
   /**
@@ -428,6 +474,18 @@ export class EntryRecorder implements LocationCommands {
   private bytesAt(location: Location, sizeBytes: number): Uint8Array {
     const at = offsetOf(location);
     return this.store.table.get(segmentOf(location)).bytes.subarray(at, at + sizeBytes);
+  }
+
+  /** @param changesStore Whether the command changes the store before it has been recorded. */
+  private begin(recordBytes: number, changesStore = true): void {
+    this.makeSpace(recordBytes);
+    this.lengthBefore = this.writer.length;
+    this.isTorn = changesStore;
+  }
+
+  private end(): void {
+    this.lengthBefore = -1;
+    this.isTorn = false;
   }
 
   /** Called before each command, because the header of a cut reflects the commands before it. */

@@ -24,7 +24,11 @@ import type { Primary } from './primary.js';
 import type { TransferPace } from './resync/transfer-pace.js';
 
 /** A partition as seen by its primary. */
-export interface PrimaryPartition extends Pick<Primary, 'recorded' | 'completions' | 'logCompletions' | 'isActing'> {
+export interface PrimaryPartition
+  extends
+    Pick<Primary, 'recorded' | 'completions' | 'logCompletions' | 'isActing'>,
+    Readonly<Pick<Primary, 'changeCount' | 'loggedChangeCount' | 'restarts' | 'isInterrupted' | 'hasTakenOver'>>,
+    Pick<Primary, 'resume' | 'setMaintenancePaused'> {
   /**
    * The newest state, including uncommitted changes. It may be modified only inside `change`, and only while serving.
    */

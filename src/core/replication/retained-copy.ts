@@ -146,6 +146,20 @@ export class RetainedCopy {
     }
   }
 
+  /** Takes over the sealed bytes of a suspect copy, and discards every state of that partition (I165 b). */
+  onSuspectReleased(position: number, state: PartitionState | undefined): void {
+    this.drop(position);
+    if (state === undefined) return;
+    const { store, log } = state;
+    log.backlog.clear();
+    log.dropThrough(log.lastIndex);
+    if (this.deps.parity === undefined)
+      for (const predecessor of store.predecessors.all()) this.candidates.keepPredecessor(predecessor.retain());
+    this.keepBytesOf(store);
+    this.free(store);
+    this.hasShards = true;
+  }
+
   /** Returns the partition's state, unless replaying has been given up. */
   offer(position: number): OfferedState | undefined {
     const retained = this.partitions.get(position);

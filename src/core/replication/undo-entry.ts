@@ -5,7 +5,7 @@ import { decodeHeadValue } from '../store/segments/fragments.js';
 import { type Location, offsetOf, segmentOf } from '../store/segments/layout.js';
 import type { PartitionStore } from '../store/segments/partition-store.js';
 import { RECORD_FRAGMENT, RECORD_HEAD, type RecordRefs, RecordView } from '../store/segments/record.js';
-import { type EntryVisitor, visitEntry } from './codecs/entry-codec.js';
+import { type EntryVisitor, visitCommands, visitEntry } from './codecs/entry-codec.js';
 
 interface Ref {
   readonly tag: number;
@@ -23,8 +23,21 @@ interface Ref {
  * @throws MalformedBytes before anything has changed.
  */
 export function undoEntry(store: PartitionStore, bytes: Uint8Array, undoClear?: () => void): void {
+  undo(store, (inverter) => visitEntry(bytes, inverter), undoClear);
+}
+
+/** Works like `undoEntry`, for the commands of an entry that was never closed. */
+export function undoCommands(store: PartitionStore, commands: Uint8Array): void {
+  undo(store, (inverter) => visitCommands(commands, inverter), undefined);
+}
+
+function undo(
+  store: PartitionStore,
+  visit: (inverter: Inverter) => unknown,
+  undoClear: (() => void) | undefined,
+): void {
   const inverses: (() => void)[] = [];
-  visitEntry(bytes, new Inverter(store, inverses, undoClear));
+  visit(new Inverter(store, inverses, undoClear));
   for (const inverse of inverses.reverse()) inverse();
   store.nothingDueBeforeMs = 0;
 }

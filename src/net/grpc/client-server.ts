@@ -40,6 +40,7 @@ import { readRequest, type WireRequest } from './session/kv-requests.js';
 import { SessionServer } from './session/session-server.js';
 import { toGrpcStatus } from './status.js';
 import { addToolServices } from './tool-services.js';
+import { withEncodableReplies } from './session/session-replies.js';
 
 type Unary<Request, Response> = (call: ServerUnaryCall<Request, Response>, answer: sendUnaryData<Response>) => void;
 
@@ -125,7 +126,10 @@ export class ClientServer {
           return replyMessage(kind, await this.execute(request, await this.authContextOf(call), call));
         });
 
-    this.server.addService(undecodedDefinition(KvDefinition), {
+    const methods = undecodedDefinition(KvDefinition);
+    const session = methods['session']!;
+    session.responseSerialize = withEncodableReplies(session.responseSerialize, this.service.errors);
+    this.server.addService(methods, {
       get: kv('get'),
       set: kv('set'),
       delete: kv('delete'),
@@ -239,11 +243,7 @@ export class ClientServer {
       })
       .then(
         (response) => answer(null, response),
-        (error: unknown) => {
-          const failure = asDcacheError(error);
-          if (failure.code === 'INTERNAL') this.logger.error({ rpc, ...errorFields(error) }, 'a request failed');
-          answer(toGrpcStatus(failure));
-        },
+        (error: unknown) => answer(toGrpcStatus(this.service.errors.failureOf(error, true, { rpc }))),
       )
       .catch((error: unknown) => this.logger.error({ rpc, ...errorFields(error) }, 'a reply could not be sent'));
   }

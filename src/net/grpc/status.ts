@@ -3,7 +3,7 @@
  * `dcache-code`.
  */
 import { Metadata, status, type ServiceError, type StatusObject } from '@grpc/grpc-js';
-import { asDcacheError, DcacheError, ERRORS, isErrorCode, type ErrorCode } from '../../base/errors.js';
+import { asDcacheError, DcacheError, ERRORS, isErrorCode, isInternalError, type ErrorCode } from '../../base/errors.js';
 
 const CODE_KEY = 'dcache-code';
 
@@ -12,7 +12,7 @@ export function toGrpcStatus(error: unknown): Pick<StatusObject, 'code' | 'detai
   const { code, message } = asDcacheError(error);
   const metadata = new Metadata();
   metadata.set(CODE_KEY, code);
-  const details = code === 'INTERNAL' ? 'internal error; the log of the node has the details' : message;
+  const details = isInternalError(error) ? 'internal error; the log of the node has the details' : message;
   return { code: status[ERRORS[code].grpcStatus], details, metadata };
 }
 

@@ -27,6 +27,11 @@ export class FrameCollector {
     return this.writer.length - FRAME_HEADER_BYTES;
   }
 
+  /** Drops what has been added since `bytes` had that value. */
+  truncate(bytes: number): void {
+    this.writer.clear(FRAME_HEADER_BYTES + bytes);
+  }
+
   /** Returns the frame, which the caller owns, and starts the next one. */
   take(): Uint8Array {
     const { writer } = this;

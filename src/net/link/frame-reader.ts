@@ -46,6 +46,11 @@ export class FrameReader {
     this.maxPayloadBytes = maxPayloadBytes;
   }
 
+  /** The payload checksum of the frame that is incomplete, if any. */
+  get pendingChecksum(): number | undefined {
+    return this.header?.payloadCrc;
+  }
+
   /** Returns the buffer for the next read. `onRead` then reports how many bytes were read. */
   freeSpace(): Uint8Array {
     const { payload, used } = this;

@@ -29,7 +29,8 @@ export const MAGIC = 0xdc;
  * The frame types, whose indexes are their numbers on the wire. Those from `forwarding` on belong to forwarding links
  * (links/forwarding/), and are sent only to nodes that have announced support, because older nodes know none of them.
  * `client` opens a client link, `pubsub` a link on which a node relays published messages, `control` a link between
- * control threads, and `near` the link of a near cache. `transfer` carries large values.
+ * control threads, and `near` the link of a near cache. `transfer` carries large values. `unreadable` ends a data
+ * link whose receiver has met an internal error.
  */
 const TYPES = [
   'refusal',
@@ -46,6 +47,7 @@ const TYPES = [
   'control',
   'near',
   'transfer',
+  'unreadable',
 ] as const;
 export type FrameType = (typeof TYPES)[number];
 
@@ -62,7 +64,15 @@ export interface FrameHeader {
 }
 
 /** The reasons for dropping a connection, which are used as metric labels. */
-export type FaultReason = 'garbage' | 'version' | 'checksum' | 'oversize' | 'malformed' | 'silent' | 'backlog';
+export type FaultReason =
+  | 'garbage'
+  | 'version'
+  | 'checksum'
+  | 'oversize'
+  | 'malformed'
+  | 'silent'
+  | 'backlog'
+  | 'internal';
 
 export class LinkFault extends Error {
   override readonly name = 'LinkFault';
@@ -72,6 +82,10 @@ export class LinkFault extends Error {
     super(message);
     this.reason = reason;
   }
+}
+
+export function internalFault(): LinkFault {
+  return new LinkFault('internal', 'an internal error');
 }
 
 export function unexpectedFrame(type: FrameType): LinkFault {
@@ -154,6 +168,11 @@ export function readHeader(header: Uint8Array, maxPayloadBytes: number): FrameHe
 export function checkPayload({ payloadCrc }: FrameHeader, payload: Uint8Array): void {
   if (checksumOf(payload, 0, payload.length) !== payloadCrc)
     throw new LinkFault('checksum', 'the checksum of a frame is wrong');
+}
+
+/** Returns the checksum that the header of a frame has for this payload. */
+export function payloadChecksum(payload: Uint8Array): number {
+  return checksumOf(payload, 0, payload.length);
 }
 
 /** Up to this length, the overhead of calling zlib outweighs its speed. */

@@ -19,7 +19,7 @@ import { flushPolicy } from '../../base/scheduling/flush-policy.js';
 import { type Scheduler, untilNext } from '../../base/scheduling/scheduler.js';
 import type { Dialer } from '../security/dialer.js';
 import { deferredFlush } from './deferred-flush.js';
-import { emptyFrame, type Frame, LinkFault, unexpectedFrame } from './frame.js';
+import { emptyFrame, type Frame, internalFault, LinkFault, unexpectedFrame } from './frame.js';
 import type { FrameCollector } from './frame-collector.js';
 import { FrameReader } from './frame-reader.js';
 import { type DialHandshake, type Refusal, readRefusal, refusalFrame } from './handshake.js';
@@ -71,6 +71,11 @@ export interface LinkProtocol {
   onFrames(frames: readonly Frame[]): boolean;
   /** Sends what has been batched, if anything. It may also be called after the link has closed. */
   flush?(): void;
+  /**
+   * Called before an internal error ends the link.
+   * @param checksum That of the frame that could not be assembled, if this was the cause.
+   */
+  onUnreadable?(checksum: number | undefined): void;
   /** Called once when the link closes for any reason, and never from within one of its methods. */
   onClosed(end: LinkEnd): void;
 }
@@ -96,6 +101,8 @@ interface LinkOptions {
   readonly scheduler: Scheduler;
   /** Called as soon as either end refuses the link. */
   onRefused?(refusal: Refusal): void;
+  /** Receives the errors of reading and flushing, which then end only the link. Without it, they are thrown on. */
+  readonly onInternalError?: ((error: unknown) => void) | undefined;
 }
 
 export interface DialOptions extends LinkOptions {
@@ -228,7 +235,7 @@ export class Link {
    */
   onBatched(bytes = 0): void {
     if (this.phase !== 'established') return;
-    if (bytes >= this.batchBytes) this.protocol?.flush?.();
+    if (bytes >= this.batchBytes) this.flush();
     else this.flushLater();
   }
 
@@ -316,8 +323,25 @@ export class Link {
     this.maxUnsentBytes = maxUnsentBytes;
     this.flushLater = deferredFlush(
       (task) => (awaitsIteration ? this.scheduler.nextIteration(task) : this.scheduler.whenBatched(task)),
-      () => protocol.flush?.(),
+      () => this.flush(),
     );
+  }
+
+  private flush(): void {
+    try {
+      this.protocol?.flush?.();
+    } catch (error) {
+      this.contain(error);
+    }
+  }
+
+  /** Reports an internal error, and ends the link. */
+  contain(error: unknown, checksum?: number): void {
+    const onInternalError = (this.dialed ?? this.accepted)?.onInternalError;
+    if (onInternalError === undefined) throw error;
+    onInternalError(error);
+    this.protocol?.onUnreadable?.(checksum);
+    this.fail(internalFault());
   }
 
   private recordRefusal(refusal: Refusal): void {
@@ -390,13 +414,14 @@ export class Link {
     if (!this.open) return;
     this.activityCount++;
     this.lastReadMs = this.scheduler.nowMs();
+    let all: readonly Frame[] | undefined;
     try {
-      const all = typeof read === 'number' ? this.reader.onRead(read) : this.reader.take(read, count);
+      all = typeof read === 'number' ? this.reader.onRead(read) : this.reader.take(read, count);
       let frames: readonly Frame[] = NO_ITEMS;
       for (const frame of all) if (!this.tryHandle(frame)) frames = appended(frames, frame);
       if (frames.length > 0 && this.open && this.protocol?.onFrames(frames) === true) this.reader.reuse();
     } catch (error) {
-      if (!(error instanceof LinkFault)) throw error;
+      if (!(error instanceof LinkFault)) return this.contain(error, all ? undefined : this.reader.pendingChecksum);
       const refusal = error.reason === 'version' ? this.accepted?.versionRefusal : undefined;
       if (refusal === undefined) this.fail(error);
       else this.closeWith(refusalFrame(refusal), error);

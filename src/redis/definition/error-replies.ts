@@ -39,8 +39,9 @@ export function isClusterFailure(reply: Reply): boolean {
   return reply.type === 'error' && isClusterFailureText(reply.text);
 }
 
+/** An internal error is none, because a client that reconnects would send its trigger again (I163). */
 export function isClusterFailureText(text: string): boolean {
-  return /^(?:TRYAGAIN|CLUSTERDOWN|ERR outcome unknown)/.test(text);
+  return /^(?:TRYAGAIN|CLUSTERDOWN|ERR outcome unknown(?!: internal error))/.test(text);
 }
 
 /**

@@ -2,7 +2,6 @@
 import { assert } from '../../base/assert.js';
 import { DcacheError, asDcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { errorFields } from '../../base/log.js';
 import { isScattered } from '../../core/store/pinned-values.js';
 import { releaseReply } from '../../core/store/replies.js';
 import type { KvRequest } from '../../core/store/requests.js';
@@ -26,10 +25,14 @@ import { firstTier, isFieldCommand } from './plan-route.js';
 const COLLECTION_COPIES = 2;
 
 /** Converts the failure of a command to its reply. */
-export function commandFailure({ logger }: RedisClient, command: Command | undefined, error: unknown): Reply {
-  if (!(error instanceof CommandError || error instanceof DcacheError))
-    logger.error({ command: command?.name, ...errorFields(error) }, 'a request failed');
-  return failureReply(error, command?.flags.includes('write') === true);
+export function commandFailure(
+  { node }: RedisClient,
+  command: Command | undefined,
+  error: unknown,
+  isWrite = command?.flags.includes('write') === true,
+): Reply {
+  if (error instanceof CommandError) return failureReply(error, isWrite);
+  return failureReply(node.service.errors.failureOf(error, isWrite, { command: command?.name }), isWrite);
 }
 
 export abstract class CommandRequest extends OrderedRequest {
@@ -48,6 +51,10 @@ export abstract class CommandRequest extends OrderedRequest {
   }
 
   protected abstract complete(reply: Reply): void;
+
+  protected override onReplyLost(): void {
+    this.client.connection.disconnect();
+  }
 
   /** The commands behind a program wait for its reply, so that they form a batch. */
   override onPlaced(): void {

@@ -2,7 +2,7 @@
  * Runs several direct commands atomically, as one transaction of the store. It needs no overlay, and in raft mode it
  * cannot conflict with other writes, because it is decided when its log entry is applied.
  */
-import { DcacheError } from '../../base/errors.js';
+import { DcacheError, isInternalError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { KeyReply } from '../../core/store/replies.js';
 import { isStorableKey } from '../../core/store/request-checks.js';
@@ -52,6 +52,7 @@ export async function runDirectTransaction(
     try {
       return replyFrom(command, args, own, counter);
     } catch (error) {
+      if (!(error instanceof CommandError) && isInternalError(error)) throw error;
       return failureReply(error, true);
     }
   });

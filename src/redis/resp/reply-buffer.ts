@@ -24,7 +24,8 @@ export class ReplyBuffer implements ReplySink {
   private keptBytes = 0;
   private readonly buffers: BufferPool;
   private parts: Part[] = [];
-  private totalBytes = 0;
+  /** The bytes since the last flush. Callers only read it. */
+  totalBytes = 0;
   /** How much of the last flush `tryWrite` has sent. Callers only read it. */
   directBytes = 0;
 
@@ -62,6 +63,19 @@ export class ReplyBuffer implements ReplySink {
   pinned(value: PinnedValue): void {
     this.totalBytes += value.bytes;
     this.parts.push(this.cut(), value);
+  }
+
+  /** Drops what has been written since `totalBytes` had that value, and releases nothing. */
+  truncate(totalBytes: number): void {
+    const parts = [...this.parts, this.cut()];
+    this.parts = [];
+    this.totalBytes = 0;
+    for (const part of parts) {
+      const leftBytes = totalBytes - this.totalBytes;
+      if (leftBytes === 0) break;
+      this.parts.push(part instanceof Uint8Array ? part.subarray(0, leftBytes) : part);
+      this.totalBytes += part instanceof Uint8Array ? Math.min(part.length, leftBytes) : part.bytes;
+    }
   }
 
   /** Hands over all buffered bytes. Nothing may be written here afterwards. */

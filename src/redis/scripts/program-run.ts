@@ -6,6 +6,7 @@ import { NO_ITEMS } from '../../base/short-lists.js';
 import { MalformedBytes } from '../../base/byte-reader.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import type { Features } from '../../base/features.js';
+import { internalFailure } from '../../base/errors.js';
 import type { Paced } from '../../base/paced.js';
 import { UndecodableValue } from '../../core/compression/undecodable-value.js';
 import { nameOf } from '../../core/store/databases.js';
@@ -27,13 +28,14 @@ import { onlyPushes, withWokenKeys } from '../program/woken-keys.js';
 import { DeliveryQuota } from '../spec/delivery-quota.js';
 import { errorText } from './lua-replies.js';
 import type { ScriptLog } from './redis-library.js';
+import type { InternalErrors } from '../../service/containment/internal-errors.js';
 
 /** What all programs on a node share. */
 export interface EngineDeps {
   /** The commands that programs may call. */
   readonly table: ReadonlyMap<string, Command>;
   readonly log: ScriptLog;
-  readonly onInternalError: (error: unknown) => void;
+  readonly errors: InternalErrors;
   /** The subscribers to key changes on this node. */
   readonly watch: KeyWatch | undefined;
   readonly subscribers: KnownSubscribers | undefined;
@@ -223,14 +225,18 @@ export class ProgramRun {
     if (error instanceof MalformedBytes) return abortedResult(`the script cannot be read: ${error.message}`);
     if (error instanceof CommandError || error instanceof UndecodableValue) return abortedResult(error.message);
     if (error instanceof RangeError) return abortedResult('the script takes too much memory and was stopped');
-    // A defect does not end the process, because the same script would end the next node as well.
-    if (this.overlay.remote?.isGuessing() !== true) this.engine.onInternalError(error);
-    return abortedResult('the script hit an internal error of the server');
+    // I163: a program changes only its overlay. Guessed values may be inconsistent, and the run is then discarded.
+    if (this.overlay.remote?.isGuessing() !== true) this.engine.errors.onRequestError(error);
+    return stoppedResult(`ERR ${internalFailure(false).message}`);
   }
 }
 
 export function abortedResult(reason: string): ScriptReply {
-  return { encodedReply: Buffer.from(errorText(`ERR ${reason}; nothing was changed`), 'latin1'), isStopped: true };
+  return stoppedResult(`ERR ${reason}; nothing was changed`);
+}
+
+function stoppedResult(error: string): ScriptReply {
+  return { encodedReply: Buffer.from(errorText(error), 'latin1'), isStopped: true };
 }
 
 /** Returns the name of a stored key as a script sees it. */

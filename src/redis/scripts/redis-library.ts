@@ -11,8 +11,8 @@ import { isError, type Protocol, type Reply } from '../resp/replies.js';
 import { REDIS_VERSION } from '../spec/command-spec.js';
 import { luaValue, luaValuePaced } from './lua-values.js';
 
-/** The logger for `redis.log` and for internal errors. */
-export type ScriptLog = Pick<Logger, 'debug' | 'info' | 'warn' | 'error'>;
+/** The logger for `redis.log`. */
+export type ScriptLog = Pick<Logger, 'debug' | 'info' | 'warn'>;
 
 /** The services that the host provides to the running script. */
 export interface ScriptHost {

@@ -5,7 +5,6 @@
  */
 import { type Features, featuresOf } from '../../base/features.js';
 import { LIMITS } from '../../base/limits.js';
-import { errorFields } from '../../base/log.js';
 import type { Paced } from '../../base/paced.js';
 import type { Usage } from '../../base/retained-memory.js';
 import type { RemoteKeys } from '../../core/store/overlay/overlay-key.js';
@@ -37,6 +36,7 @@ import type { ScriptLog } from './redis-library.js';
 import { STAGED_LIMITS, type StagedLimits } from './staged-budget.js';
 import { StagedRunner } from './staged-run.js';
 import { UnstagedRun } from './unstaged-run.js';
+import { InternalErrors } from '../../service/containment/internal-errors.js';
 
 /** The branch cache limits only the number of its keys. */
 const MAX_CACHED_KEY_BYTES = 1_024;
@@ -46,12 +46,12 @@ export class ScriptRunner implements ScriptEngine, EngineDeps {
   subscribers: KnownSubscribers | undefined;
   clusterId: () => string = () => '';
   isExpiryPaused: () => boolean = () => false;
-  /** Records a bug that has stopped a program without effect (I163). */
-  onInternalError = (error: unknown): void => this.log.error(errorFields(error), 'a script failed');
   stagedLimits: StagedLimits = STAGED_LIMITS;
   readonly table: ReadonlyMap<string, Command>;
   readonly log: ScriptLog;
   /** Returns the cluster version as this node knows it, which decides the stored forms that are written. */
+  /** The node sets it. */
+  errors = new InternalErrors();
   private readonly clusterVersion: () => number;
   private readonly bounds: ScriptLimits;
   /** One-step runs share these. */

@@ -77,14 +77,20 @@ export class ConnectionInput implements SocketReader {
 
   /** Copies the bytes out of the inbox, because arguments are views of them for as long as their requests run. */
   onInbox(inbox: Buffer, count: number): void {
-    if (count > LIMITS.borrowedValueBytes && !this.readAhead.isPaused && this.parser.expectsValues) {
-      // The parser copies each argument instead.
-      this.onBytes(inbox.subarray(0, count), true);
-      return this.parser.endBorrowing();
+    try {
+      if (count > LIMITS.borrowedValueBytes && !this.readAhead.isPaused && this.parser.expectsValues) {
+        // The parser copies each argument instead.
+        this.onBytes(inbox.subarray(0, count), true);
+        if (!this.connection.isClosing) this.parser.endBorrowing();
+        return;
+      }
+      const bytes = Buffer.allocUnsafe(count);
+      copyInto(bytes, 0, inbox, 0, count);
+      this.onBytes(bytes);
+    } catch (error) {
+      this.connection.onProtocolError(this.asProtocolError(error));
+      this.connection.advance();
     }
-    const bytes = Buffer.allocUnsafe(count);
-    copyInto(bytes, 0, inbox, 0, count);
-    this.onBytes(bytes);
   }
 
   onBytes(bytes: Buffer, isBorrowed = false): void {
@@ -109,7 +115,11 @@ export class ConnectionInput implements SocketReader {
   }
 
   private parse(bytes: Buffer, isBorrowed = false): void {
-    this.parser.push(bytes, isBorrowed);
+    try {
+      this.parser.push(bytes, isBorrowed);
+    } catch (error) {
+      this.connection.onProtocolError(this.asProtocolError(error));
+    }
     if (this.batch.pendingCount > 0) this.batch = { pendingCount: 0 };
   }
 
@@ -138,9 +148,14 @@ export class ConnectionInput implements SocketReader {
     try {
       return this.parser.next();
     } catch (error) {
-      if (error instanceof ProtocolError) return error;
-      throw error;
+      return this.asProtocolError(error);
     }
+  }
+
+  /** After an internal error too, the client gets its earlier replies and then an error, and the connection closes. */
+  private asProtocolError(error: unknown): ProtocolError {
+    if (error instanceof ProtocolError) return error;
+    return new ProtocolError(this.client.node.service.errors.failureOf(error, false).message);
   }
 
   private takePeeked(): RedisRequest | undefined {
@@ -159,8 +174,7 @@ export class ConnectionInput implements SocketReader {
       this.account();
       return undefined;
     } catch (error) {
-      if (!(error instanceof ProtocolError)) throw error;
-      this.connection.onProtocolError(error);
+      this.connection.onProtocolError(this.asProtocolError(error));
       return undefined;
     }
   }

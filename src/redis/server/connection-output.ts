@@ -40,6 +40,7 @@ export interface OutputOwner extends AwaitedClient {
   onReply(slot: ReplySlot, reply: Reply): void;
   flushAndResume(): void;
   disconnect(): void;
+  onInternalError(error: unknown): void;
 }
 
 export class ConnectionOutput {
@@ -105,17 +106,38 @@ export class ConnectionOutput {
     if (socket.writableLength === 0) this.pushes.heldBytes = 0;
     const { output } = this.shared;
     let replies = 0;
-    for (const { reply = null, protocol, isSuppressed, count } of done) {
-      replies += count;
-      if (isSuppressed) releaseRedisReply(reply);
-      else writeReply(output, reply, protocol);
+    let bytes: number;
+    try {
+      for (const slot of done) {
+        replies += slot.count;
+        this.write(slot);
+      }
+      bytes = output.flushTo(socket);
+    } catch (error) {
+      // Other connections share the buffer.
+      output.truncate(0);
+      return this.connection.onInternalError(error);
     }
-    const bytes = output.flushTo(socket);
     this.directBytes += output.directBytes;
     this.account();
     this.client.stats.outputBytes += bytes;
     this.typicalReplyBytes = Math.max(bytes / replies, this.typicalReplyBytes * 0.9);
     for (const { reply = null, onSent } of done) onSent?.(reply);
+  }
+
+  /** Buffers a reply, or an error if it cannot be encoded (I163). */
+  private write({ reply = null, protocol, isSuppressed, count, command }: ReplySlot): void {
+    if (isSuppressed) return releaseRedisReply(reply);
+    const { output } = this.shared;
+    const { totalBytes } = output;
+    try {
+      writeReply(output, reply, protocol);
+    } catch (error) {
+      output.truncate(totalBytes);
+      releaseRedisReply(reply);
+      const failure = commandFailure(this.client, command, error, command?.flags.includes('readonly') !== true);
+      for (let i = 0; i < count; i++) writeReply(output, failure, protocol);
+    }
   }
 
   /** @param batch The batch that has a new reply. */

@@ -157,6 +157,12 @@ export class RedisConnection implements ClientConnection {
     this.isOrphaned = false;
   }
 
+  /** For an error after which the connection's own state is in doubt. */
+  onInternalError(error: unknown): void {
+    this.client.node.service.errors.onRequestError(error);
+    this.disconnect();
+  }
+
   onStalled(): void {
     this.disconnect();
   }
@@ -190,7 +196,12 @@ export class RedisConnection implements ClientConnection {
   /** Starts all requests that may start now. */
   advance(): void {
     this.isDispatching = true;
-    const isThrottled = !this.dispatchAll();
+    let isThrottled = false;
+    try {
+      isThrottled = !this.dispatchAll();
+    } catch (error) {
+      this.onInternalError(error);
+    }
     this.isDispatching = false;
     if (isThrottled) {
       this.client.memory.onInputPaused();
@@ -308,7 +319,13 @@ export class RedisConnection implements ClientConnection {
     this.inFlight++;
     slot.batch.pendingCount++;
     this.shared.inProgress++;
-    const reply = admitCommand(slot, command, request.args);
+    let reply: ReturnType<typeof admitCommand>;
+    try {
+      reply = admitCommand(slot, command, request.args);
+    } catch (error) {
+      if (this.client.transaction !== undefined) this.client.transaction.isBroken = true;
+      reply = commandFailure(this.client, command, error);
+    }
     if (slot.isBarrier && slot.reply === undefined) this.isHeld = true;
     if (slot.input !== undefined && this.output.replyTurns?.hasWaiters === true) this.output.accountInputsBehind();
     if (reply === undefined) return;
@@ -358,10 +375,14 @@ export class RedisConnection implements ClientConnection {
   }
 
   private awaitReply(slot: ReplySlot, reply: Promise<Reply | undefined>): void {
-    reply.then(
-      (answer) => answer !== undefined && this.onReply(slot, answer),
-      (error: unknown) => this.onReply(slot, commandFailure(this.client, slot.command, error)),
-    );
+    const deliver = (answer: Reply | undefined): void => {
+      try {
+        if (answer !== undefined) this.onReply(slot, answer);
+      } catch (error) {
+        this.onInternalError(error);
+      }
+    };
+    reply.then(deliver, (error: unknown) => deliver(commandFailure(this.client, slot.command, error)));
   }
 
   /**

@@ -9,7 +9,13 @@ import { LIMITS } from '../../base/limits.js';
 import type { Logger } from '../../base/log.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import { isQuarantined, Quarantines } from '../../core/cluster/containment/quarantines.js';
-import { type Incident, planStrike, type Trigger, triggersIn } from '../../core/cluster/containment/strikes.js';
+import {
+  type Incident,
+  planStrike,
+  type Trigger,
+  triggerEntry,
+  triggersIn,
+} from '../../core/cluster/containment/strikes.js';
 import {
   type SuspectCopy,
   suspectsEntry,
@@ -135,11 +141,27 @@ export class Containment {
     return new Map(this.view?.registry?.entries);
   }
 
-  /** Returns what `plans` and the list of suspects change, taken together. */
+  /** Lists the suspect copies, and ends the quarantines of first strikes whose groups have healed (I167 b). */
+  private readonly ownEntries: RegistryPlan = (entries) => {
+    const { nodeId, wallMs } = this.deps;
+    const { map, ownSuspects } = this;
+    const isHealed = (trigger: Trigger): boolean =>
+      trigger.nodeId === nodeId &&
+      trigger.group !== undefined &&
+      map.groups.length > 0 &&
+      !isQuarantined(trigger, map, ownSuspects);
+    const healed = triggersIn(entries, wallMs()).filter(isHealed);
+    return [
+      suspectsEntry(nodeId, ownSuspects),
+      ...healed.map((trigger) => triggerEntry({ ...trigger, group: undefined })),
+    ];
+  };
+
+  /** Returns what `plans` and `ownEntries` change, taken together. */
   private changesOf(plans: readonly RegistryPlan[], before: ReadonlyMap<string, string>): readonly RegistryEntry[] {
     const entries = new Map(before);
     const changes = new Map<string, string>();
-    for (const plan of [...plans, () => [suspectsEntry(this.deps.nodeId, this.ownSuspects)]]) {
+    for (const plan of [...plans, this.ownEntries]) {
       for (const [name, value] of plan(entries)) {
         changes.set(name, value);
         if (value === '') entries.delete(name);
@@ -152,7 +174,7 @@ export class Containment {
   private update(): void {
     const { committed, map } = this;
     const changes = this.changesOf(this.uncommitted, committed);
-    if (changes.length === 0) this.uncommitted = [];
+    if (changes.length === 0 && !this.isCommitting) this.uncommitted = [];
     this.entries = new Map([...new Map([...committed, ...changes])].filter(([, value]) => value !== ''));
     this.triggers = triggersIn(this.entries, this.deps.wallMs());
     this.suspects = suspectsInSync(suspectsIn(this.entries), map);

@@ -1,8 +1,17 @@
 /** Records the internal errors of a node, for its log, its status and its metrics (docs/internals/containment.md). */
 import { channel } from 'node:diagnostics_channel';
-import { DcacheError } from '../../base/errors.js';
-import { errorFields, type LogFields, type Logger, NULL_LOGGER } from '../../base/log.js';
+import { asDcacheError, DcacheError, internalFailure, isInternalError } from '../../base/errors.js';
+import {
+  errorFields,
+  LOG_LEVELS,
+  type LogFields,
+  type Logger,
+  type LogLevel,
+  NULL_LOGGER,
+  THROWN,
+} from '../../base/log.js';
 import { type LabelsOf, type Metrics, NULL_METRICS } from '../../base/metrics.js';
+import { MalformedBytes } from '../../base/byte-reader.js';
 
 export type ErrorScope = LabelsOf<'internalErrors'>['scope'];
 
@@ -53,6 +62,30 @@ export class InternalErrors {
     return [...this.places.values()].map(({ report }) => report).reverse();
   }
 
+  /** Returns the error for a request that has failed with `thrown`, and records that if it is an internal one (I163). */
+  failureOf(thrown: unknown, mayHaveApplied: boolean, fields?: LogFields): DcacheError {
+    if (!isInternalError(thrown)) return asDcacheError(thrown);
+    this.record(thrown, 'request', fields);
+    return internalFailure(mayHaveApplied);
+  }
+
+  /** Returns a logger for work that logs its failures and tries again later. It records those that are internal errors. */
+  recording(logger: Logger): Logger {
+    const atLevel = (level: LogLevel) => (fields: LogFields, message: string) => {
+      const thrown: unknown = Reflect.get(fields, THROWN);
+      if (isProgrammingError(thrown)) this.record(thrown, 'request', { ...fields, work: message });
+      else logger[level](fields, message);
+    };
+    return {
+      ...(Object.fromEntries(LOG_LEVELS.map((level) => [level, atLevel(level)])) as Pick<Logger, LogLevel>),
+      isEnabled: (level) => logger.isEnabled(level),
+      child: (component, fields) => this.recording(logger.child(component, fields)),
+    };
+  }
+
+  /** Records an error that has cost at most a connection. */
+  readonly onRequestError = (error: unknown): void => void this.record(error, 'request');
+
   /** Records the error, or the one that it wraps, and returns its summary. */
   record(thrown: unknown, scope: ErrorScope, fields: LogFields = {}): string {
     const { logger, metrics, wallMs } = this.deps;
@@ -77,6 +110,14 @@ export class InternalErrors {
     INTERNAL_ERROR_CHANNEL.publish({ error, scope });
     return summary;
   }
+}
+
+/** Files and threads fail with a plain `Error`, and corrupt input with `MalformedBytes`. */
+function isProgrammingError(thrown: unknown): boolean {
+  if (thrown instanceof DcacheError) return thrown.code === 'INTERNAL' && isProgrammingError(thrown.cause);
+  return (
+    thrown instanceof Error && !(thrown instanceof MalformedBytes) && !['Error', 'AbortError'].includes(thrown.name)
+  );
 }
 
 function summaryOf(error: unknown, stack: string): string {

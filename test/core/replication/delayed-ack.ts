@@ -20,6 +20,7 @@ import { STANDARD_LAYOUT } from '../../../src/core/store/segments/layout.js';
 import { PartitionStore } from '../../../src/core/store/segments/partition-store.js';
 import { unlimitedMemory } from '../../support/unlimited-memory.js';
 import { recordingPort } from './recording-port.js';
+import { rethrow } from '../../support/containment.js';
 
 const REPLICA = { nodeId: 'b' as NodeId, incarnation: 1 as Incarnation };
 const KEY = new TextEncoder().encode('fruit');
@@ -48,6 +49,7 @@ export function runDelayedAck(): void {
       folds: undefined,
       isPrimaryOf: () => false,
       discardOwnShards: () => [],
+      onError: rethrow,
       newStore: () => new RecordedStore(state),
       memory,
       sums: new MemorySumsCache(() => ({ heldBytes: 0, reservedBytes: 0 })),

@@ -19,6 +19,7 @@ import { PartitionStore } from '../../../src/core/store/segments/partition-store
 import { SlabPool } from '../../../src/core/store/segments/slab-pool.js';
 import { runDelayedAck } from './delayed-ack.js';
 import { type Effect, recordingPort } from './recording-port.js';
+import { rethrow } from '../../support/containment.js';
 
 const member = (name: string, generation = 1): GroupMember => ({
   nodeId: name as NodeId,
@@ -49,6 +50,7 @@ beforeEach(() => {
       folds: undefined,
       isPrimaryOf: () => false,
       discardOwnShards: () => [],
+      onError: rethrow,
       newStore: () => new RecordedStore(state),
       memory: unlimitedMemory(),
       sums: new MemorySumsCache(() => ({ heldBytes: 0, reservedBytes: 0 })),

@@ -17,5 +17,8 @@ export function recordingPort(effects: Effect[]): GroupPort {
     onMisdirected: () => effects.push({ type: 'misdirected' }),
     onCommittedMissing: () => effects.push({ type: 'lacks-committed' }),
     onRolesChanged: () => effects.push({ type: 'roles-changed' }),
+    onInternalError: ({ error }) => {
+      throw error;
+    },
   };
 }

@@ -178,7 +178,7 @@ export const REDIS_TARGETS: readonly Target[] = [
       const reported = new EmptyCache(SCRIPT_LIMITS).run(Buffer.from(input).toString('latin1'), { keys: ['a', 'b'] });
       assert.match(reported, /^[-+:$*,_#%~(=][^]*\r\n$/);
       if (reported.startsWith('-')) assert.equal(reported.indexOf('\r\n'), reported.length - 2);
-      assert(!reported.includes('hit an internal error of the server'), reported);
+      assert(!reported.includes('ERR internal error'), reported);
       if (reported.startsWith('-ERR Error compiling')) throw new NoScript(reported);
     },
     isRefusal: (error) => error instanceof NoScript,

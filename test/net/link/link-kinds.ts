@@ -17,6 +17,7 @@ import { newPubSub } from '../../support/fake-pubsub.js';
 import { raftTopology } from '../../support/topology.js';
 import { append, CLUSTER, FAST, LinkPeer, linkSelf, nodeId } from '../protocols/data/link-peer.js';
 import { TargetNode } from '../protocols/forwarding/target-node.js';
+import { rethrow } from '../../support/containment.js';
 
 /** Sends `bytes` in the main direction of a link, and calls `onRefused` if the link declines them. */
 export type Send = (bytes: Uint8Array, onRefused: () => void) => void;
@@ -62,7 +63,7 @@ async function clientPort(dial: Listening['dial']): Promise<Listening> {
   return { address: `127.0.0.1:${await server.listen('127.0.0.1:0')}`, dial };
 }
 
-const RPC_DEPS = { dialer: PLAIN, askBySession: ignore, onOver: ignore };
+const RPC_DEPS = { dialer: PLAIN, onInternalError: rethrow, askBySession: ignore, onOver: ignore };
 const requestsOn =
   (client: RpcClient | undefined): Send =>
   (key, onFailure) =>

@@ -7,9 +7,11 @@ import type { ScriptLimits } from '../../../src/redis/lua/machine.js';
 import { type CommandReplies, decodeReplies, encodeCommands } from '../../../src/redis/program/program.js';
 import { withoutReports } from '../../../src/redis/requests/program-request.js';
 import { ScriptRunner } from '../../../src/redis/scripts/script-runner.js';
-import { recordingLogger } from '../../support/recording-logger.js';
 import { EmptyCache, scripted } from './empty-cache.js';
 import { RECORDED, SOME_SCRIPTS } from './some-scripts.js';
+import { PlantedBug } from '../../support/planted-bug.js';
+import { internalFailure } from '../../../src/base/errors.js';
+import { NULL_LOGGER } from '../../../src/base/log.js';
 
 const ONE = { keys: ['k'] };
 const latin1 = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1');
@@ -217,26 +219,25 @@ test('a script that would take long to compile is refused', () => {
   for (let i = 0; i < 20; i++) expect(cache.run(`return ${i} --${' '.repeat(60_000)}`)).toBe(`:${i}\r\n`);
 });
 
-test('an internal error in a command aborts the script and is logged', () => {
-  const logger = recordingLogger();
+test('an internal error in a command aborts the script and is recorded', () => {
   const get = COMMANDS.get('get');
   if (get === undefined) throw new Error('there is GET');
   const handler = (): never => {
-    throw new TypeError('a defect');
+    throw new PlantedBug();
   };
   const engine = new ScriptRunner(
     new Map([...COMMANDS, ['get', { ...get, handler }]]),
-    logger,
+    NULL_LOGGER,
     () => NEWEST_CLUSTER_VERSION,
   );
   const { script, requests } = scripted("return redis.pcall('GET', KEYS[1])", ONE);
   engine.begin(() => ({ type: 'get', value: null, version: 0 }), 0, undefined, true);
   const { encodedReply, isStopped } = engine.run(script ?? { program: new Uint8Array(), readsOnly: true }, requests);
   expect([Buffer.from(encodedReply).toString(), isStopped]).toEqual([
-    '-ERR the script hit an internal error of the server; nothing was changed\r\n',
+    `-ERR ${internalFailure(false).message}\r\n`,
     true,
   ]);
-  expect(JSON.stringify(logger.records)).toContain('a defect');
+  expect(engine.errors.reports).toMatchObject([{ scope: 'request', count: 1 }]);
 });
 
 test('scripts share no state', () => {

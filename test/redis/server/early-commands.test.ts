@@ -29,7 +29,7 @@ async function startingNode(): Promise<Scenario> {
   const requests: string[] = [];
   const port = await FakeRedisPort.open((request) => {
     requests.push(`${request.type} ${'script' in request}`);
-    return Promise.reject(new DcacheError('INTERNAL', 'the request reached the store'));
+    return Promise.reject(new DcacheError('INVALID_ARGUMENT', 'the request reached the store'));
   }, access);
   ports.push(port);
   port.cache.clusterVersion = FIRST_CLUSTER_VERSION;

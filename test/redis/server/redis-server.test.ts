@@ -176,8 +176,8 @@ describe('the error reply to a failure', () => {
     ['SET a 1', 'SHUTTING_DOWN', '-TRYAGAIN why'],
     ['SET a 1', 'STORE_FULL', "-OOM command not allowed when used memory > 'maxmemory': why"],
     ['SET a 1', 'DATA_LOSS', '-ERR why'],
-    ['SET a 1', 'INTERNAL', '-ERR outcome unknown: why'],
-    ['GET a', 'INTERNAL', '-ERR why'],
+    ['SET a 1', 'QUARANTINED', '-ERR why'],
+    ['SET a 1', 'INTERNAL_NOT_APPLIED', '-ERR why'],
   ] as const)('%s: %s', async (line, code, answer) => {
     send(line, 'PING');
     await arrived(1);

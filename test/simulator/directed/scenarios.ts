@@ -1,6 +1,7 @@
 /** Lists the directed scenarios by name. */
 import { BACKUP_SCENARIOS } from './backup-scenarios.js';
 import { BLIND_SCENARIOS } from './blind-scenarios.js';
+import { BUG_SCENARIOS } from './bug-scenarios.js';
 import { churnScenario } from './churn-scenario.js';
 import { CLIENT_ORDER_SCENARIOS } from './client-order-scenarios.js';
 import { COMMIT_SCENARIOS } from './commit-scenarios.js';
@@ -78,6 +79,7 @@ export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
     ...KEY_USE_SCENARIOS,
     ...SETTING_SCENARIOS,
     ...COMPRESSION_SCENARIOS,
+    ...BUG_SCENARIOS,
     ...DAMAGE_SCENARIOS,
     ...DEAD_BYTE_SCENARIOS,
     ...MAP_SCENARIOS,

@@ -58,6 +58,7 @@ function twoNodes() {
         onConnected: record('connected'),
         onDisconnected: record('disconnected'),
         onIncoming: record('incoming'),
+        onUnsendable: record('unsendable'),
       },
       onDelivery: () => undefined,
     });

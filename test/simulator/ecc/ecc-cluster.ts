@@ -28,9 +28,12 @@ export function processOf({ incarnations }: EccCluster, member: GroupMember): Ec
   return incarnations.find(({ self }) => sameMember(self, member));
 }
 
-/** Returns the in-sync members that run, or have all their data on disk. */
+/** Returns the in-sync members that run without a suspect copy, or have all their data on disk. */
 export function survivorsOf(cluster: EccCluster, group: Group): readonly GroupMember[] {
-  return group.inSync.filter((member) => processOf(cluster, member) !== undefined || cluster.isOnDisk(group, member));
+  return group.inSync.filter((member) => {
+    const proc = processOf(cluster, member);
+    return proc === undefined ? cluster.isOnDisk(group, member) : !proc.hasSuspectCopy(group.id);
+  });
 }
 
 /** Members that have handed over, and that still run or have left everything on their disks (I35). */

@@ -177,7 +177,7 @@ export class EccSimPlane implements SimPlane {
       rebuildDelayMs: 2_000,
       confirmsReads: ecc.clocksPause,
       metrics: NULL_METRICS,
-      logger: world.logger.child(`${host} data`),
+      logger: deps.containment.errors.recording(world.logger.child(`${host} data`)),
       openCoding: (k, m) => ({
         codec: codecOf(k, m),
         pool: new SimRebuildPool(codecOf(k, m), thread, ecc.maxRebuildMs, prng.fork(), onRebuild),

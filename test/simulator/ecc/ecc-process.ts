@@ -96,6 +96,10 @@ export class EccProcess {
     return this.group(id)?.acting.length ?? 0;
   }
 
+  hasSuspectCopy(group: number): boolean {
+    return (this.replicas.get(group)?.suspectPositions.length ?? 0) > 0;
+  }
+
   state(group: number, position: number): PartitionState | undefined {
     return this.replicas.get(group)?.state(position);
   }

@@ -96,7 +96,7 @@ export class LossOracle {
   }
 
   /** Marks one of its shards as corrupt, and returns the function to call when that is repaired or dropped. */
-  markCorrupt({ host }: SimNode): () => void {
+  markCorrupt({ host }: Pick<SimNode, 'host'>): () => void {
     const add = (by: number): void => void this.damaged.set(host, (this.damaged.get(host) ?? 0) + by);
     add(1);
     return () => add(-1);

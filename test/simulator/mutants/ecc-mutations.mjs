@@ -4,6 +4,7 @@
  * (test/core/replication/group-world.ts).
  */
 import { BACKUP_MUTATIONS } from './backup-mutations.mjs';
+import { CONTAINMENT_MUTATIONS } from './containment-mutations.mjs';
 import { DAMAGE_MUTATIONS } from './damage-mutations.mjs';
 import { EXACTLY_ONCE_MUTATIONS } from './exactly-once-mutations.mjs';
 import { JOURNAL_MUTATIONS } from './journal-mutations.mjs';
@@ -147,7 +148,7 @@ export const ECC_MUTATIONS = [
     scenario: 'a miss of an earlier primary is used after a delete',
     breaks: 'I14: a primary takes no miss of an earlier one for its own',
     file: 'src/actors/ecc/service-factory.ts',
-    find: 'new Decisions(primary, group.replica.epoch,',
+    find: 'new Decisions(primary, tenure,',
     put: 'new Decisions(primary, 0,',
   },
   {
@@ -293,8 +294,8 @@ export const ECC_MUTATIONS = [
     breaks: 'a new primary serves when the tail that it inherited is committed and applied',
     world: 'group',
     file: 'src/core/replication/primary.ts',
-    find: 'if (this.newest !== undefined || this.commitIndex < this.inheritedIndex) return;',
-    put: 'if (this.newest !== undefined) return;',
+    find: ' || this.commitIndex < this.inheritedIndex) return;',
+    put: ') return;',
   },
   {
     name: 'replica-applies-all-that-it-has',
@@ -594,6 +595,7 @@ export const ECC_MUTATIONS = [
   ...FOLD_MUTATIONS,
   ...GRANT_MUTATIONS,
   ...NOTICE_MUTATIONS,
+  ...CONTAINMENT_MUTATIONS,
   ...DAMAGE_MUTATIONS,
   ...MAP_MUTATIONS,
   ...VOTER_MUTATIONS,

@@ -4,7 +4,7 @@
  */
 import { assert } from '../../../src/base/assert.js';
 import { fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
-import { DcacheError } from '../../../src/base/errors.js';
+import { DcacheError, isInternalError } from '../../../src/base/errors.js';
 import type { KvReply } from '../../../src/core/store/replies.js';
 import type { KvRequest } from '../../../src/core/store/requests.js';
 import { probeOf } from '../../../src/core/store/watch/reservations.js';
@@ -15,6 +15,7 @@ import { Waits } from '../../../src/service/waiting/waits.js';
 import type { SimProcess } from '../sim-process.js';
 import type { SimThread } from '../thread.js';
 import type { QueueResult } from './queue-model.js';
+import { orInternalFailure } from '../program-failures.js';
 
 export const QUEUE = fromLatin1('queue');
 const TIMEOUT_MS = 2_000;
@@ -35,9 +36,9 @@ export async function askProcess(proc: SimProcess, request: KvRequest): Promise<
   try {
     const reply = await runOn(proc.dataThread, () => proc.execute(request, TIMEOUT_MS, false));
     if (reply?.type === 'rejected') return new DcacheError(reply.code, reply.message);
-    return reply ?? new DcacheError('OUTCOME_UNKNOWN', 'the process has ended');
+    return reply === undefined ? new DcacheError('OUTCOME_UNKNOWN', 'the process has ended') : orInternalFailure(reply);
   } catch (error) {
-    if (error instanceof DcacheError && error.code !== 'INTERNAL') return error;
+    if (error instanceof DcacheError && !isInternalError(error)) return error;
     throw error;
   }
 }

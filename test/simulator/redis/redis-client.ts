@@ -25,6 +25,7 @@ export type Outcome = 'done' | 'not-done' | 'unknown';
 /** An error about the command itself, such as WRONGTYPE, counts as done. */
 export function outcomeOf(reply: string): Outcome {
   if (reply.startsWith('-ERR outcome unknown')) return 'unknown';
+  if (/^-ERR .*internal error, (and )?nothing was changed/.test(reply)) return 'not-done';
   return /^-(TRYAGAIN|CLUSTERDOWN|LOADING|OOM|NOREPLICAS|ERR group \d+ has lost|ERR \S+ cannot write to its disk) /.test(
     reply,
   )
@@ -86,7 +87,6 @@ export class SimRedisClient {
     for (const [i, reply] of all.entries()) {
       const command = pipeline[i]?.map((word) => word.slice(0, 24)).join(' ');
       trace.record(time.nowMs, host, 'redis', command, JSON.stringify(reply.slice(0, 60)));
-      if (/^-ERR internal/i.test(reply)) this.world.onDefect(host, new Error(`${command}: ${reply}`));
     }
     return all;
   }

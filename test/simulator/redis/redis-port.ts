@@ -41,6 +41,7 @@ export class SimRedisPort {
       ownAddress: clientAddress,
       watch: proc.watch,
       logger,
+      onInternalError: service.errors.onRequestError,
       features: () => featuresOf(service.appliedVersion),
       setKeyEvents: (letters) => atLeader(world, (control) => control.setKeyEvents(letters)),
       dialer: {

@@ -2,7 +2,7 @@
  * Takes backups while a client increments counters in several partitions. A backup has whole transactions, and is one
  * moment if it says so (I47). To the history, it is a read of every key.
  */
-import { DcacheError } from '../../../src/base/errors.js';
+import { isInternalError } from '../../../src/base/errors.js';
 import { featuresOf } from '../../../src/base/features.js';
 import { stringsIn } from '../../support/memory-spool.js';
 import { historyKeys } from '../history-operations.js';
@@ -52,7 +52,7 @@ async function backUp(run: WorkloadRun, client: SimRedisClient, prefix: string, 
   });
   const delay = (): Promise<void> => run.pause(prng.between(0, maxStepMs));
   const capture = await takeBackup(world, prng, delay).catch((error: unknown) => {
-    if (!(error instanceof DcacheError) || error.code === 'INTERNAL') throw error;
+    if (isInternalError(error)) throw error;
   });
   state.isTaken = true;
   const values = capture && stringsIn(capture);

@@ -3,6 +3,7 @@ import { assert } from '../../../src/base/assert.js';
 import { APPLY_ERRORS } from './apply-errors.workload.js';
 import { BACKUPS } from './backups.workload.js';
 import { BLOCKING_POPS } from './blocking-pops.workload.js';
+import { BUGS } from './bugs.workload.js';
 import { COMMANDS } from './commands.workload.js';
 import { COMPUTED_VALUES } from './computed-values.workload.js';
 import { CONSUMER_GROUPS } from './consumer-groups.workload.js';
@@ -41,6 +42,7 @@ export const WORKLOADS: readonly Workload[] = [
   APPLY_ERRORS,
   BACKUPS,
   BLOCKING_POPS,
+  BUGS,
   COMMANDS,
   COMPUTED_VALUES,
   CONSUMER_GROUPS,

@@ -21,6 +21,7 @@ export class WorkloadRun {
   private readonly workload: Workload;
   private readonly loops: Promise<void>[] = [];
   private check: Check | undefined;
+  private heal: (() => Promise<void>) | undefined;
 
   constructor(world: World, workload: Workload, prng: Prng) {
     this.world = world;
@@ -38,11 +39,17 @@ export class WorkloadRun {
 
   async finish(): Promise<void> {
     this.isHealed = true;
+    await this.heal?.().catch(this.onDefect);
     this.problem = 'a request waits for its reply';
     await Promise.all(this.loops);
     this.problem = 'its check has not finished';
     await this.check?.().catch(this.onDefect);
     this.problem = undefined;
+  }
+
+  /** Ends the workload's own faults with the others, before its loops have ended. */
+  whenHealed(heal: () => Promise<void>): void {
+    this.heal = heal;
   }
 
   readonly fail = (invariant: string, details: string): void => this.world.invariants.fail(invariant, details);

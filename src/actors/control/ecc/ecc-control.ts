@@ -22,6 +22,7 @@ import type { ControlSender } from '../ports.js';
 import type { DataLosses } from './data-losses.js';
 import { HeartbeatSender } from './heartbeat-sender.js';
 import type { ReshapeRequests } from './reshape-requests.js';
+import { suspectsOfRegistry } from '../../../core/cluster/containment/suspect-copies.js';
 
 export interface EccControlDeps extends Pick<
   ControlDeps,
@@ -209,6 +210,7 @@ export class EccControl {
       dictionaries: () => state.dictionaries.current,
       members: () => state.members.list.map(({ nodeId }) => nodeId),
       workers: this.deps.workers,
+      suspects: () => suspectsOfRegistry(state.members.registry),
       health: this.deps.health,
       clusterVersion: () => state.members.version,
       isCaughtUp: () => {

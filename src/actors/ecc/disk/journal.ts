@@ -276,7 +276,14 @@ export class Journal {
 
   private write(record: JournalRecord): void {
     if (this.state === 'over') return;
-    writeRecord(this.writer, record);
+    const { length } = this.writer;
+    try {
+      writeRecord(this.writer, record);
+    } catch (error) {
+      // All groups share the frame.
+      this.writer.clear(length);
+      throw error;
+    }
     this.recorded++;
   }
 

@@ -23,6 +23,9 @@ import type { TransactionDeps } from '../transactions/transaction-deps.js';
 import type { Decisions } from './decisions.js';
 import type { RequestRecords } from './request-records.js';
 import type { ReclaimWork } from './partition-maintenance.js';
+import type { Quarantines } from '../../../core/cluster/containment/quarantines.js';
+import type { PausableJob } from '../../../core/cluster/containment/strikes.js';
+import type { ErrorBoundary } from './error-boundary.js';
 
 export interface PartitionServiceDeps {
   readonly position: number;
@@ -41,7 +44,12 @@ export interface PartitionServiceDeps {
   readonly lease: { readonly isHeld: boolean };
   /** If undefined, the lease suffices for reads. */
   readonly confirmation?: Pick<ReadConfirmation, 'confirm'> | undefined;
+  /** Its tasks pass `boundary`. */
   readonly scheduler: Scheduler;
+  readonly boundary: ErrorBoundary;
+  quarantines(): Pick<Quarantines, 'ofKey'>;
+  /** Returns whether that job of this partition is quarantined. */
+  isPaused(job: PausableJob): boolean;
   /** Returns whether all members support the log entry that deletes all keys. */
   deletesKeysAtomically(): boolean;
   /** Returns the features that all members support. */

@@ -23,6 +23,9 @@ import type { PartitionClock } from '../../../core/store/log/log-clock.js';
 import { COMPACTED_GAP_SHARE, type ReclaimOptions, type NeededSegment } from '../../../core/store/reclaim/reclaim.js';
 import type { SegmentRebuilder } from '../../recovery/ports.js';
 import { PrimaryRecompression } from './primary-recompression.js';
+import type { ErrorBoundary } from './error-boundary.js';
+import type { PausableJob } from '../../../core/cluster/containment/strikes.js';
+import { isInternalError } from '../../../base/errors.js';
 
 /** How long cleaning waits for a reply from the members that it has asked for memory. */
 const REPLY_TIMEOUT_MS = 50;
@@ -38,6 +41,7 @@ export interface PartitionMaintenanceDeps extends Omit<
 > {
   readonly recompression: Recompression;
   features(): Features;
+  isPaused(job: PausableJob): boolean;
   /** See `PrimaryRecompressionDeps`. */
   isLocked(key: Uint8Array): boolean;
   /** Reports what was done to free memory since the last call. */
@@ -72,7 +76,7 @@ export class PartitionMaintenance {
   constructor(deps: PartitionMaintenanceDeps) {
     this.deps = deps;
     this.primary = deps.primary;
-    const mayChange = (): boolean => this.mayChange;
+    const mayChange = (): boolean => this.mayChange && !deps.isPaused('maintenance');
     const isDeferred = (): boolean => this.group.defersMaintenance;
     // I60: a pass rewrites whole segments, which only a need for memory justifies without redundancy.
     const isPassPaused = (): boolean =>
@@ -91,6 +95,7 @@ export class PartitionMaintenance {
 
   private stepJob(): JobState {
     const { deps, primary } = this;
+    if (deps.isPaused('maintenance')) return 'idle';
     const isDeferred = this.group.defersMaintenance;
     const mayDiscard = primary.discards.isPossible && this.mayChange && deps.features().clearedRecords;
     if (mayDiscard && primary.discards.step(deps.scheduler.nowMs(), isDeferred)) deps.onChanged();
@@ -188,6 +193,11 @@ export class PartitionMaintenance {
 
   /** Performs an action with at most about `unitBytes` of work. Returns false if it can gain nothing here. */
   reclaim(action: ReclaimAction, unitBytes: number): boolean {
+    if (this.deps.isPaused('maintenance') || this.primary.isInterrupted) return false;
+    return this.deps.boundary.run(() => this.performReclaim(action, unitBytes), 'maintenance') === true;
+  }
+
+  private performReclaim(action: ReclaimAction, unitBytes: number): boolean {
     const { memory } = this.primary;
     const budgetBytes = unitBytes / 2;
     switch (action) {
@@ -252,6 +262,7 @@ const SEGMENT_WORK_BYTES = 512 * 1024;
 const RETRY_MS = 1_000;
 
 interface RemoteMaintenanceDeps {
+  readonly boundary: ErrorBoundary;
   readonly position: number;
   readonly primary: PrimaryPartition;
   readonly rebuilder: SegmentRebuilder;
@@ -365,13 +376,15 @@ class RemoteMaintenance {
       () => {
         this.isFetching = false;
         if (!this.deps.mayChange()) return;
-        if (this.deps.change(work).index > 0) this.failedAttempts.clear();
+        if (this.deps.boundary.run(() => this.deps.change(work).index > 0, 'maintenance') === true)
+          this.failedAttempts.clear();
         else this.onAttemptFailed(name);
         resume();
       },
       (error: unknown) => {
         this.isFetching = false;
         this.onAttemptFailed(name);
+        if (isInternalError(error)) return this.deps.boundary.record(error);
         logger.warn(
           { position, number, ...errorFields(error) },
           'skipped maintenance of a segment that is no longer local',

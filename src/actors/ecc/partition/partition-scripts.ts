@@ -30,6 +30,7 @@ import type { Coordinator } from '../transactions/coordinator.js';
 import type { PartitionLocks } from '../transactions/partition-locks.js';
 import type { Decisions, KeyedRequest } from './decisions.js';
 import type { PartitionServiceDeps, Serving } from './partition-deps.js';
+import { internalFailure } from '../../../base/errors.js';
 
 /** The steps that scripts share with other requests (slow-path.ts). */
 interface SharedSteps {
@@ -71,7 +72,14 @@ export class PartitionScripts {
     this.deps = deps;
     this.service = service;
     this.steps = steps;
-    this.long = new LongScripts(deps.scheduler, () => service.onProgress());
+    this.long = new LongScripts(
+      deps.scheduler,
+      () => service.onProgress(),
+      (error) => {
+        deps.boundary.record(error);
+        return internalFailure(false);
+      },
+    );
   }
 
   get hasLongScript(): boolean {

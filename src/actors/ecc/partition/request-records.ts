@@ -2,7 +2,7 @@
  * Holds the records that were decoded for each request of a partition, until the request has been decided. A request
  * may need several rounds, because a head names further records, and all must be readable at the same time.
  */
-import { asDcacheError, DcacheError } from '../../../base/errors.js';
+import { asDcacheError, isInternalError, DcacheError } from '../../../base/errors.js';
 import type { PageNeeds } from '../../../core/store/scan/page-needs.js';
 import type { RecordPart } from '../../../core/store/segments/decoded-record.js';
 import type { Location } from '../../../core/store/segments/layout.js';
@@ -53,7 +53,11 @@ export class RequestRecords {
         (error: unknown) => {
           const cause = asDcacheError(error);
           this.release(pending);
-          pending.failed(pending.mayHaveApplied ? new DcacheError('OUTCOME_UNKNOWN', cause.message, { cause }) : cause);
+          pending.failed(
+            pending.mayHaveApplied && !isInternalError(cause)
+              ? new DcacheError('OUTCOME_UNKNOWN', cause.message, { cause })
+              : cause,
+          );
         },
       );
   }

@@ -7,7 +7,6 @@ import { MalformedBytes } from '../../../base/byte-reader.js';
 import { toLatin1 } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
-import { UndecodableValue } from '../../../core/compression/undecodable-value.js';
 import { EMPTY_ENTRY_BYTES } from '../../../core/replication/recorded-store.js';
 import { FENCED, isApplied, isRecordRequest } from '../../../core/store/completions/completions.js';
 import { costOfPatches, patchRefusal } from '../../../core/store/operations/patch-cost.js';
@@ -78,6 +77,7 @@ export class SlowPath {
       { partition: deps, service, steps: this, locks, resolver, isRunning },
       batchReads,
     );
+    deps.boundary.keysOfMessage = (request) => this.participant.keysWrittenBy(request);
     this.reservations = new ReservationWaits(deps.watch, scheduler, (pending) => this.attempt(pending));
     this.flushes = new PartitionFlush(deps, service, locks);
     this.scripts = new PartitionScripts(deps, service, this, coordinator);
@@ -112,7 +112,7 @@ export class SlowPath {
 
   execute(pending: PendingRequest): void {
     if (pending.request.type === 'flush') this.flushes.flush(pending);
-    else this.attemptNow(pending);
+    else this.dispatch(pending);
   }
 
   /** Works like `RequestTurns.maybeDefer`. Whatever finishes a transaction or a write in doubt goes first, as others wait for it. */
@@ -143,14 +143,8 @@ export class SlowPath {
     if (!this.maybeDefer(pending, this.attemptNow)) this.attemptNow(pending);
   }
 
-  private readonly attemptNow = (pending: PendingRequest): void => {
-    try {
-      this.dispatch(pending);
-    } catch (error) {
-      if (!(error instanceof UndecodableValue)) throw error;
-      pending.failed(error);
-    }
-  };
+  private readonly attemptNow = (pending: PendingRequest): void => this.deps.boundary.serve(pending, this.dispatchNow);
+  private readonly dispatchNow = (pending: PendingRequest): void => this.dispatch(pending);
 
   private dispatch(pending: PendingRequest): void {
     const { primary, decisions, clock } = this.deps;

@@ -55,6 +55,7 @@ export interface MigrationSourceDeps extends ExportOptions {
   rebuildAll(): RebuildProgress;
   /** Called when `state` may have changed. */
   onProgress(): void;
+  onInternalError(error: unknown): void;
 }
 
 /** The batches for one partition of the target. */
@@ -98,7 +99,7 @@ export class MigrationSource {
   }
 
   get state(): MigrationState {
-    if (this.hasFailed) return 'failed';
+    if (this.hasFailed || this.deps.service.hasEnded) return 'failed';
     if (this.stage === 'fenced') return this.deps.service.hasHolds ? 'copying' : 'fenced';
     if (this.lacksMemory) return 'memory';
     if (!this.isReady || this.stage !== 'copying') return 'copying';
@@ -163,7 +164,13 @@ export class MigrationSource {
   private takeStep(): void {
     if (this.sentAtMs !== undefined) return;
     this.cancelTimer?.();
-    this.advance();
+    try {
+      this.advance();
+    } catch (error) {
+      // A source only reads its partition.
+      this.deps.onInternalError(error);
+      this.fail('an internal error');
+    }
     this.deps.onProgress();
   }
 

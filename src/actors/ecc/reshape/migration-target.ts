@@ -33,7 +33,8 @@ export class MigrationTarget {
     const { store } = primary;
     const records = (this.records ??= new RecordImport(store));
     let applied = this.applied.get(source) ?? { serial: 0, index: 0 };
-    if (partition.isImporting !== true || serial > applied.serial + 1) return refuse(pending);
+    // After a restart, nothing tells which batches have been applied.
+    if (partition.isImporting !== true || primary.restarts > 0 || serial > applied.serial + 1) return refuse(pending);
     if (serial > applied.serial) {
       if (!steps.tryAdmit(pending, asWrite(key, NO_EFFECTS), 0, 0, costOfImport(store, batch.length))) return;
       adoptFormats(partition);

@@ -127,6 +127,7 @@ export class Migrations {
       logger: deps.logger,
       metrics: deps.metrics,
       onProgress: this.maybeReport,
+      onInternalError: (error) => deps.containment.errors.record(error, 'request', { group: owned.group }),
     });
   }
 }

@@ -127,8 +127,12 @@ export class BatchWrites {
   private scheduleApply(applying: ApplyState, delayMs = 0): void {
     const { scheduler } = this.deps.partition;
     // A node is the primary of many partitions, whose steps would otherwise add up in one iteration.
-    if (delayMs === 0) scheduler.work.nextIteration(LARGE_COMMAND, () => this.applyNext(applying));
+    if (delayMs === 0) scheduler.work.nextIteration(LARGE_COMMAND, () => this.tryApplyNext(applying));
     else scheduler.after(delayMs, () => this.scheduleApply(applying));
+  }
+
+  private tryApplyNext(applying: ApplyState): void {
+    this.deps.partition.boundary.run(() => this.applyNext(applying), 'batches');
   }
 
   /** Logs the next entry of a batch, or waits for what that needs. */
@@ -137,7 +141,12 @@ export class BatchWrites {
     const { primary, decisions, clock } = partition;
     const { batch, indexes } = applying;
     if (service.hasEnded) return releaseRecords(applying);
-    if (!primary.serving || service.isDraining || partition.diskProblem?.() !== undefined)
+    if (
+      !primary.serving ||
+      service.isDraining ||
+      partition.diskProblem?.() !== undefined ||
+      partition.isPaused('batches')
+    )
       return this.scheduleApply(applying, RETRY_MS);
     if (primary.isFull || (indexes.at(-MAX_UNCOMMITTED_STEPS) ?? 0) > primary.commitIndex)
       return this.scheduleApply(applying, POLL_MS);
@@ -251,7 +260,7 @@ export class BatchWrites {
   private decode(applying: ApplyState, needed: readonly number[]): void {
     const { rebuilder, position, logger, scheduler } = this.deps.partition;
     (applying.hold ??= rebuilder.hold(position)).fetch(needed, 'record').then(
-      () => scheduler.soon(() => this.applyNext(applying)),
+      () => scheduler.soon(() => this.tryApplyNext(applying)),
       (error: unknown) => {
         logger.debug(errorFields(error), 'a staged batch waits for records');
         releaseRecords(applying);

@@ -6,9 +6,14 @@
 import { assert } from '../../../base/assert.js';
 import { backoffDelayMs } from '../../../base/backoff.js';
 import { EMPTY_BYTES, toLatin1 } from '../../../base/bytes.js';
-import { asDcacheError, type DcacheError, type ErrorCode } from '../../../base/errors.js';
+import {
+  asDcacheError,
+  type DcacheError,
+  type ErrorCode,
+  internalFailure,
+  isInternalError,
+} from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
-import { errorFields } from '../../../base/log.js';
 import { SLOT_COUNT } from '../../../base/slots.js';
 import { THRESHOLDS } from '../../../base/thresholds.js';
 import { completionsOf, FENCED } from '../../../core/store/completions/completions.js';
@@ -220,7 +225,7 @@ export class Coordinator {
     horizonMs: number,
     claim: ExecutionClaim | undefined,
   ): Promise<AttemptOutcome> {
-    const { scripts: engine, scheduler, logger, transactions } = this.deps;
+    const { scripts: engine, scheduler, transactions } = this.deps;
     const { partition, epoch, routes, gate, metrics } = transactions;
     const [first] = batch;
     if (this.service.hasEnded) for (const { pending } of batch) this.service.returnToRouter(pending);
@@ -292,8 +297,9 @@ export class Coordinator {
       return 'done';
     } catch (error) {
       if (error instanceof KeyReserved) return batch.length > 1 ? 'separate' : 'reserved';
-      const failure = error instanceof Conflict ? undefined : asDcacheError(error);
-      if (failure?.code === 'INTERNAL') logger.error(errorFields(error), 'a cross-partition transaction failed');
+      let failure = error instanceof Conflict ? undefined : asDcacheError(error);
+      if (failure !== undefined && isInternalError(failure)) this.deps.boundary.record(failure);
+      if (failure?.code === 'INTERNAL') failure = internalFailure(mayBeCommitted);
       if (mayBeCommitted && failure !== undefined && failure.outcome !== 'not-done') return failAll(batch, failure);
       mayBeCommitted = false;
       if (keepsReplies) keepReplies(batch, []);

@@ -126,6 +126,8 @@ export function importTargetOf(request: KvRequest): PartitionName | undefined {
 /** @param reads The inspects and gets of a lock message. The first is for `key`. */
 export function requestWith(message: Message, key: Uint8Array, reads?: readonly KeyRequest[]): ScriptedTransaction {
   const { type, id, token } = message;
+  // An internal error may have interrupted its last use.
+  SCRATCH.clear();
   const writer = SCRATCH.uint8(MESSAGE_TAG).uint8(TYPES.indexOf(type));
   writer.lengthAndBytes(fromLatin1(id)).varint(token.epoch).varint(token.serial);
   if (type === 'lock')

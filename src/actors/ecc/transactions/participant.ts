@@ -13,8 +13,8 @@ import { FENCED } from '../../../core/store/completions/completions.js';
 import { type Effects, NO_EFFECTS } from '../../../core/store/log/effects.js';
 import type { RequestOf } from '../../../core/store/operations/command.js';
 import { costOfRuns } from '../../../core/store/operations/hash-runs.js';
-import { isWrite, type KeyRequest } from '../../../core/store/requests.js';
-import type { ScriptedTransaction } from '../../../core/store/scripts.js';
+import { isWrite, type KeyRequest, type KvRequest } from '../../../core/store/requests.js';
+import { isMessage, isScripted, type ScriptedTransaction } from '../../../core/store/scripts.js';
 import { costOfWrite } from '../../../core/store/write-cost.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import { tooLarge } from '../../locked-keys/fetched-keys.js';
@@ -35,6 +35,7 @@ import {
 } from './participation.js';
 import { effectsOfCommit, encodeRecord, type Intent, planIntent } from './records.js';
 import { onBatchProgress, QUERY_AFTER_MS } from './resolver.js';
+import { quarantineError } from '../../../service/containment/containment.js';
 
 const MAX_LOCK_REPLY_BYTES = LIMITS.maxForwardedBytes - 64 * 1024;
 
@@ -68,6 +69,15 @@ export class Participant {
     if ('keys' in message) return reply(pending, this.deps.partition.transactions.shared.respondToRead(message));
     this.dispatch(pending, request, message, this.deps.partition.clock.timeMs());
     this.deps.locks.table.wake();
+  }
+
+  /** Returns the keys that a message would write, or none for any other request. */
+  keysWrittenBy(request: KvRequest): readonly Uint8Array[] {
+    if (!isScripted(request) || !isMessage(request)) return [];
+    const message = decodeMessage(request.script.program);
+    if ('effects' in message) return message.effects.writes.map(({ key }) => key);
+    const intent = message.type === 'commit' ? this.deps.locks.table.locksets.get(message.id)?.intent : undefined;
+    return intent?.onCommit.writes.map(({ key }) => key) ?? [];
   }
 
   private dispatch(
@@ -303,10 +313,16 @@ export class Participant {
     // Even without an intent, only an entry of its own proves that this node is not a deposed primary.
     if (token.epoch !== transactions.epoch) {
       const planned = (type === 'commit' ? intent?.onCommit : intent?.onAbort) ?? NO_EFFECTS;
+      const quarantines = partition.quarantines();
+      const triggers = planned.writes.flatMap((write) => quarantines.ofKey(write.key) ?? []);
+      if (triggers.some(({ isRemoving }) => isRemoving !== true))
+        return pending.failed(quarantineError('a key of the transaction'));
       // This comes first, because a key whose first record is not local looks missing.
       if (!steps.hasRecords(pending, asWrite(key, planned))) return;
       const isMissing = (patched: Uint8Array): boolean => primary.store.lookUp(patched, nowMs) === 'miss';
-      const effects = intent !== undefined && type === 'commit' ? effectsOfCommit(intent, isMissing) : planned;
+      const all = intent !== undefined && type === 'commit' ? effectsOfCommit(intent, isMissing) : planned;
+      // I167 d: these keys are about to be deleted.
+      const effects = { ...all, writes: all.writes.filter((write) => quarantines.ofKey(write.key) === undefined) };
       index = this.logAnnounced(asWrite(key, effects), nowMs, () => {
         primary.setNote(intent === undefined ? NO_NOTE : id, undefined);
         this.logCompletions(effects);

@@ -31,6 +31,8 @@ const SCRATCH = new ByteWriter();
 const SLAB = new ByteSlab();
 
 export function encodeRecord(record: Intent | CommitRecord): Uint8Array {
+  // An internal error may have interrupted its last use.
+  SCRATCH.clear();
   const writer = SCRATCH.uint8(record.type === 'intent' ? 0 : 1);
   if (record.type === 'commit') writeByteStrings(writer, record.participants);
   else {

@@ -77,7 +77,7 @@ export class CoordinatorState {
 export interface TransactionDeps {
   /**
    * The partition's number, which is the code of its slots (cluster/map/slot-table.ts), and the epoch in which this node
-   * became its primary. No other primary has the same pair.
+   * became its primary, raised by each restart (I164 b). No other primary has the same pair.
    */
   readonly partition: number;
   readonly epoch: number;

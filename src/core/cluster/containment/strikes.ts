@@ -25,7 +25,7 @@ export interface Incident {
   /** The error's summary, which has no user data. */
   readonly error: string;
   /** The group, if a copy has become suspect. */
-  readonly group?: number;
+  readonly group?: number | undefined;
   /** Whether that copy was in sync, so that the group has lost redundancy. */
   readonly wasInSync?: boolean;
   /** Whether it quarantines its trigger at once. */
@@ -33,8 +33,10 @@ export interface Incident {
 }
 
 /** The record of one trigger. Its fields describe the latest incident. */
-export interface Strikes extends Pick<Incident, 'id' | 'partition' | 'nodeId' | 'atMs' | 'error' | 'group'> {
+export interface Strikes extends Pick<Incident, 'partition' | 'nodeId' | 'atMs' | 'error' | 'group'> {
   readonly count: number;
+  /** The IDs of the latest incidents. */
+  readonly ids: readonly string[];
   /** Set while an operator removes the key. */
   readonly isRemoving?: boolean;
 }
@@ -47,6 +49,8 @@ export interface Trigger extends Strikes {
 
 export const STRIKES_TO_QUARANTINE = 2;
 const FIRST_STRIKE_MS = 24 * 3_600_000;
+/** For this long after a quarantine, a replica may still fail at an entry from before it. */
+const IN_FLIGHT_MS = 5_000;
 /** A longer key is listed by this many bytes, its length and a hash. */
 export const LISTED_KEY_BYTES = 200;
 
@@ -87,7 +91,7 @@ export function liftEntry({ kind, subject }: Pick<Trigger, 'kind' | 'subject'>):
 export function planStrike(entries: RegistryEntries, incident: Incident): RegistryEntry[] {
   const { id, culprit, partition, nodeId, atMs, error, group, isFinal } = incident;
   const listed = listedTriggers(entries);
-  if (listed.some((trigger) => trigger.id === id)) return [];
+  if (listed.some((trigger) => trigger.ids.includes(id))) return [];
   const known = listed.filter((trigger) => !isForgotten(trigger, atMs));
   const knownAs = ([kind, subject]: Name): Trigger | undefined =>
     known.find((trigger) => trigger.kind === kind && trigger.subject === subject);
@@ -102,15 +106,30 @@ export function planStrike(entries: RegistryEntries, incident: Incident): Regist
   const isKnownTooWell = names.every((name) => (knownAs(name)?.count ?? 0) >= STRIKES_TO_QUARANTINE);
   const isFull = typeof culprit !== 'string' && quarantined.length + names.length > LIMITS.maxTriggers;
   const isVague = names.length === 0 || names.length > LIMITS.maxKeysPerStrike || (isFull && !isKnownTooWell);
-  const isWrong = !isVague && isKnownTooWell && incident.wasInSync === true;
-  if (isVague && group === undefined && isFinal !== true) return [];
+  const isWrong =
+    !isVague &&
+    isKnownTooWell &&
+    incident.wasInSync === true &&
+    names.every((name) => atMs - knownAs(name)!.atMs > IN_FLIGHT_MS);
+  if (isVague ? group === undefined && isFinal !== true : isKnownTooWell && !isWrong) return [];
   if (isVague || isWrong) names = [writes];
   const struck = names.map((name): Trigger => {
     const before = knownAs(name);
     const count = Math.max((before?.count ?? 0) + 1, isFinal === true || isWrong ? STRIKES_TO_QUARANTINE : 0);
     const lostIn = group ?? before?.group;
     const [kind, subject] = name;
-    return { kind, subject, count, id, partition, nodeId, atMs, error, ...(lostIn !== undefined && { group: lostIn }) };
+    const ids = [...(before?.ids ?? []), id].slice(-STRIKES_TO_QUARANTINE);
+    return {
+      kind,
+      subject,
+      count,
+      ids,
+      partition,
+      nodeId,
+      atMs,
+      error,
+      ...(lostIn !== undefined && { group: lostIn }),
+    };
   });
   const others = listed.filter(({ kind, subject }) => !names.some((name) => name[0] === kind && name[1] === subject));
   const excess = others.length + struck.length - LIMITS.maxTriggers;

@@ -9,7 +9,7 @@ import {
   primaryOf,
   sameMember,
 } from '../map/cluster-map.js';
-import type { RegistryEntry } from '../membership/registry.js';
+import { EMPTY_REGISTRY, type Registry, type RegistryEntry } from '../membership/registry.js';
 import { encodeValue, entriesOfKind, entryName, type RegistryEntries } from './containment-entries.js';
 
 export interface SuspectCopy extends GroupMember {
@@ -20,6 +20,15 @@ export interface SuspectCopy extends GroupMember {
 /** Returns all listings, including those of processes that have ended. */
 export function suspectsIn(entries: RegistryEntries): readonly SuspectCopy[] {
   return entriesOfKind<readonly SuspectCopy[]>(entries, 'suspect').flatMap(([, copies]) => copies);
+}
+
+const parsed = new WeakMap<Registry, readonly SuspectCopy[]>();
+
+/** Works like `suspectsIn`, for the planner, which asks with each heartbeat. */
+export function suspectsOfRegistry(registry: Registry = EMPTY_REGISTRY): readonly SuspectCopy[] {
+  let suspects = parsed.get(registry);
+  if (suspects === undefined) parsed.set(registry, (suspects = suspectsIn(registry.entries)));
+  return suspects;
 }
 
 /** Returns the listings whose nodes are still in sync. */

@@ -197,6 +197,8 @@ function isLate(observed: Observations, [a, b]: Link, timeouts: number): boolean
 }
 
 function waitsFor(observed: Observations, from: NodeId, to: NodeId, timeouts: number): boolean {
+  // A suspect copy acknowledges nothing, however good its link is.
+  if (observed.suspects?.some((copy) => copy.nodeId === to && isMemberAlive(observed, copy)) === true) return false;
   const reported = observed.nodes.get(from)?.heartbeat.unacknowledged ?? [];
   return reported.some(({ nodeId, ageMs }) => nodeId === to && ageMs > timeouts * timeoutOf(observed, [from, to]));
 }

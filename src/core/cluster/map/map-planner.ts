@@ -56,6 +56,7 @@ import {
   requestsLeave,
   hasRelinquished,
   hasOutlived,
+  hasSuspectCopy,
   isAlive,
   isGone,
   isSilent,
@@ -293,7 +294,11 @@ function linkFailureVictim(map: ClusterMap, group: Group, observed: Observations
   if (victim?.type !== 'member') return undefined;
   // A member that is leaving may have a disk that hangs, so the group must not come to depend on it.
   const remain = group.inSync.filter(
-    (other) => !sameMember(other, victim.member) && remains(observed, other) && !requestsLeave(observed, other),
+    (other) =>
+      !sameMember(other, victim.member) &&
+      remains(observed, other) &&
+      !requestsLeave(observed, other) &&
+      !hasSuspectCopy(observed, group, other),
   );
   return remain.filter((other) => isMemberAlive(observed, other)).length >= kOf(group) ? victim.member : undefined;
 }
@@ -378,7 +383,8 @@ function planJoin(map: ClusterMap, group: Group, observed: Observations): MapCom
     const incarnation = observed.nodes.get(nodeId)?.incarnation;
     if (incarnation === undefined || !isAlive(observed, nodeId)) return undefined;
     if (mustStayOut(map, observed, { nodeId, incarnation }) || isRemoved(observed, nodeId)) return undefined;
-    if (inSyncMember(group, nodeId) !== undefined) return undefined;
+    if (inSyncMember(group, nodeId) !== undefined || hasSuspectCopy(observed, group, { nodeId, incarnation }))
+      return undefined;
     if (!hasAppliedMap(observed, nodeId)) return undefined;
     if (formerMember(group, nodeId) !== undefined && !hasEnoughInSync(group, k, observed)) return undefined;
     const earlier = group.joining.find((learner) => learner.nodeId === nodeId);

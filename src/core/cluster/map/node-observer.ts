@@ -89,6 +89,7 @@ export interface NodeObserverDeps {
   readonly workers?: (() => WorkerLocations) | undefined;
   readonly clusterVersion: () => number;
   readonly dictionaries?: () => Observations['dictionaries'];
+  readonly suspects?: (() => Observations['suspects']) | undefined;
 }
 
 export class NodeObserver {
@@ -102,6 +103,7 @@ export class NodeObserver {
   private readonly members: () => readonly NodeId[];
   private readonly clusterVersion: () => number;
   private readonly dictionaries: NodeObserverDeps['dictionaries'];
+  private readonly suspects: NodeObserverDeps['suspects'];
   private readonly moves = new MoveAttempts();
   private readonly weights: LastingWeights;
   private acceptedLosses: readonly AcceptedLoss[] = [];
@@ -140,6 +142,7 @@ export class NodeObserver {
     this.workers = deps.workers;
     this.clusterVersion = deps.clusterVersion;
     this.dictionaries = deps.dictionaries;
+    this.suspects = deps.suspects;
     this.leaderSinceMs = deps.leaderSinceMs;
     this.awakeSinceMs = deps.leaderSinceMs;
     this.lastAwakeMs = deps.leaderSinceMs;
@@ -401,6 +404,7 @@ export class NodeObserver {
       draining: this.draining,
       removing: this.removing,
       excluded: this.excluded,
+      suspects: this.suspects?.(),
       lossPolicy: this.lossPolicy,
       acceptedLosses: this.acceptedLosses,
       acknowledgedLosses: this.acknowledgedLosses,

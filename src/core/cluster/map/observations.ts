@@ -13,6 +13,7 @@ import type { LossPolicy } from '../loss/losses.js';
 import type { WorkerLocations } from '../membership/machines.js';
 import type { UsableBytes } from '../placement/layout.js';
 import { primaryOf, restartGraceMs, sameMember, type ClusterMap, type Group, type GroupMember } from './cluster-map.js';
+import { isSuspect, type SuspectCopy } from '../containment/suspect-copies.js';
 
 export interface NodeObservation {
   /** The newest incarnation that has sent a heartbeat. */
@@ -103,6 +104,8 @@ export interface Observations {
   /** The nodes that are about to be removed from the cluster. They leave their groups first. */
   readonly removing: ReadonlySet<NodeId>;
   readonly excluded: ReadonlyMap<NodeId, Exclusion>;
+  /** The copies that internal errors have made suspect (I165). By default there are none. */
+  readonly suspects?: readonly SuspectCopy[] | undefined;
   /** The policy for lost groups, and the groups and epochs whose loss an operator has accepted. */
   readonly lossPolicy: LossPolicy;
   readonly acceptedLosses: readonly AcceptedLoss[];
@@ -164,6 +167,11 @@ export function isGone(observed: Observations, member: GroupMember): boolean {
 export function requestsLeave({ nodes }: Observations, { nodeId, incarnation }: GroupMember): boolean {
   const node = nodes.get(nodeId);
   return node?.incarnation === incarnation && node.heartbeat.leaving;
+}
+
+/** Returns whether that incarnation has a suspect copy in the group, and must leave it and stay out until it has none. */
+export function hasSuspectCopy({ suspects }: Observations, group: Group, member: GroupMember): boolean {
+  return suspects !== undefined && isSuspect(suspects, group, member);
 }
 
 /**

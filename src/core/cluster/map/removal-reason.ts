@@ -1,5 +1,5 @@
 /** Explains why the planner takes a member or a learner out of a group. The module is pure. */
-import type { ClusterMap, GroupMember } from './cluster-map.js';
+import { type ClusterMap, type GroupMember, sameMember } from './cluster-map.js';
 import { brokenLinksOf } from './link-failures.js';
 import { exclusionOf, isSilent, isSucceededBy, type Observations, requestsLeave, silentMs } from './observations.js';
 
@@ -14,6 +14,8 @@ export function removalReason(map: ClusterMap, observed: Observations, member: G
   if (isSucceededBy(observed, member)) return { text: 'it has restarted' };
   if (requestsLeave(observed, member)) return { text: 'it is stopping, or its disk has failed' };
   if (observed.removing.has(nodeId) || observed.draining.has(nodeId)) return { text: 'it is leaving the cluster' };
+  if (observed.suspects?.some((copy) => sameMember(copy, member)) === true)
+    return { text: 'an internal error has made its copy suspect' };
   if (isSilent(observed, nodeId)) {
     const ms = silentMs(observed, nodeId);
     const wasLeaderStalled = observed.awakeSinceMs > Math.max(observed.leaderSinceMs, observed.nowMs - ms);

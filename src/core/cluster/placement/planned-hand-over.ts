@@ -38,6 +38,7 @@ import {
   primaryRoles,
   remains,
   exclusionOf,
+  hasSuspectCopy,
 } from '../map/observations.js';
 
 /**
@@ -52,14 +53,16 @@ export function isLeaving(observed: Observations, member: GroupMember): boolean 
   );
 }
 
-/** Returns the members that are leaving, provided that k others stay, or k + 1 for an exclusion. */
+/** Returns the members that are leaving or have a suspect copy, provided that k others stay, or k + 1 for an exclusion. */
 export function leavingMembers(map: ClusterMap, group: Group, observed: Observations): readonly GroupMember[] {
-  const leaving = group.inSync.filter((member) => isLeaving(observed, member) && !isGone(observed, member));
+  const leaving = group.inSync.filter((member) => leaves(observed, group, member) && !isGone(observed, member));
   if (leaving.length === 0) return leaving;
   // A member that a new leader has not heard yet may be the dead predecessor.
   const heard = staying(group, observed).filter((member) => isMemberAlive(observed, member));
   const isOptional = (member: GroupMember): boolean =>
-    exclusionOf(observed, member) !== undefined && !requestsLeave(observed, member);
+    exclusionOf(observed, member) !== undefined &&
+    !requestsLeave(observed, member) &&
+    !hasSuspectCopy(observed, group, member);
   return leaving.filter((member) => heard.length >= kOf(group) + Number(isOptional(member)));
 }
 
@@ -177,12 +180,13 @@ export function nextFailbacks(map: ClusterMap, observed: Observations): readonly
 
 function nextToLeave(map: ClusterMap, observed: Observations, member: GroupMember): readonly Group[] {
   // No primary may leave while the leader is new (I4 d), so releasing a partition would only make it unavailable.
-  if (isInGracePeriod(observed) || !isLeaving(observed, member)) return [];
+  const isSuspect = observed.suspects?.some((copy) => sameMember(copy, member)) === true;
+  if (isInGracePeriod(observed) || !(isSuspect || isLeaving(observed, member))) return [];
   const left = map.groups.filter((group) =>
     leavingMembers(map, group, observed).some((other) => sameMember(other, member)),
   );
   // Each handover of a slow node takes long, and clients wait for that node anyway.
-  if (exclusionOf(observed, member) !== undefined)
+  if (isSuspect || exclusionOf(observed, member) !== undefined)
     return left.filter((group) => primaryRoles(group, kOf(group), member) > 0);
   // The node first leaves the groups in which it is a replica, so that clients do not wait for that too.
   const isStillReplica = left.some((group) => primaryRoles(group, kOf(group), member) === 0);
@@ -230,7 +234,11 @@ function isReturning(group: Group, observed: Observations, nodeId: Group['holder
 }
 
 function staying(group: Group, observed: Observations): readonly GroupMember[] {
-  return group.inSync.filter((member) => remains(observed, member) && !isLeaving(observed, member));
+  return group.inSync.filter((member) => remains(observed, member) && !leaves(observed, group, member));
+}
+
+function leaves(observed: Observations, group: Group, member: GroupMember): boolean {
+  return isLeaving(observed, member) || hasSuspectCopy(observed, group, member);
 }
 
 /** Returns whether the learner needs no handover, or its acting primary has completed it. */
@@ -265,6 +273,8 @@ function idleIncarnations(observed: Observations): ReadonlyMap<NodeId, Incarnati
     if (!isBeingRemoved && !isSilent(observed, nodeId) && hasNoRequests(heartbeat)) idle.set(nodeId, incarnation);
   }
   for (const { member } of overdue) idle.delete(member.nodeId);
+  for (const { nodeId, incarnation } of observed.suspects ?? [])
+    if (idle.get(nodeId) === incarnation) idle.delete(nodeId);
   for (const [nodeId, { heartbeat, disconnections = [] }] of nodes) {
     const late = heartbeat.unacknowledged.filter(({ ageMs }) => ageMs > timings.linkTimeoutMs);
     for (const { nodeId: peer } of [...late, ...disconnections]) {

@@ -322,6 +322,16 @@ export class EntryWriter implements EntryVisitor {
     return entry;
   }
 
+  /** Returns the first `keptBytes` of the commands, without a header, and borrowed. Only `reset` may follow. */
+  commands(keptBytes: number): Uint8Array {
+    this.writer.clear(keptBytes);
+    return this.writer.written();
+  }
+
+  reset(): void {
+    this.writer.reset();
+  }
+
   private refs(refs: RecordRefs): void {
     this.writer.varint(refs.count);
     for (let i = 0; i < refs.count; i++) {
@@ -355,6 +365,13 @@ export function visitEntry(
   const header = readHeader(reader);
   while (reader.remaining > 0) visitCommand(reader, bytes, visitor, refs, adopted);
   return header;
+}
+
+/** Works like `visitEntry`, for commands without a header. */
+export function visitCommands(bytes: Uint8Array, visitor: Partial<EntryVisitor>): void {
+  const reader = new ByteReader(bytes);
+  const { refs, adopted } = new VisitLists();
+  while (reader.remaining > 0) visitCommand(reader, bytes, visitor, refs, adopted);
 }
 
 function visitCommand(

@@ -40,6 +40,11 @@ export class ReleaseQueue {
     this.waitingBytes += bytes;
   }
 
+  /** Forgets the releases of the entries after `index`, which have been rolled back. */
+  dropAfter(index: number): void {
+    while ((this.waiting.at(-1)?.index ?? 0) > index) this.waitingBytes -= this.waiting.pop()!.bytes;
+  }
+
   /** Frees what was released or plugged up to `index`, which every member has applied. The numbers may then be used again. */
   free(index: number): void {
     while (this.waiting[0] !== undefined && this.waiting[0].index <= index) {

@@ -212,11 +212,12 @@ export class IncomingStream {
   private onBegin(from: GroupMember, begin: TransferBegin): void {
     if (this.state !== undefined) return this.abort();
     const store = this.deps.newStore();
-    if (!beginTransfer(store, begin)) return this.abort();
     const log = this.deps.newLog(begin.index, begin.indexEpoch);
     const header = decodeHeader(begin.header);
     this.state = { store, log, appliedIndex: begin.index, header, notes: new Notes(header.notes) };
     this.phase = 'undecided';
+    // The store is filled last, so that it is freed with the state if that fails.
+    if (!beginTransfer(store, begin)) return this.abort();
     this.deps.passes.add(this.deps.retained.onList(begin.sealed, (numbers) => this.onDecided(from, begin, numbers)));
   }
 

@@ -48,6 +48,11 @@ export class MemorySumsCache {
     return cached.heldBytes === heldBytes && cached.reservedBytes === reservedBytes;
   }
 
+  /** Between two calls into the group, this means that an exception has interrupted a change. */
+  get isChanging(): boolean {
+    return this.inProgress > 0;
+  }
+
   /** Invalidates the cache at the start of a change. */
   begin(): void {
     this.inProgress++;

@@ -62,6 +62,10 @@ export class PartitionStore extends RecordLookup implements LocationCommands {
   clearing: Clearing | undefined = undefined;
   /** The numbers of the segments that may hold flushed records. */
   readonly flushedIn = new Set<number>();
+  /** While an entry is applied, the tag of its latest put, or what else it does. It tells an error's trigger (I167). */
+  applying: number | 'maintenance' | undefined = undefined;
+  /** The record that has been appended and is not visible yet, or 0. It is undefined while a segment grows. */
+  private unplaced: Location | undefined = 0;
   readonly formats = new Formats();
 
   /**
@@ -80,7 +84,7 @@ export class PartitionStore extends RecordLookup implements LocationCommands {
     isCompressed = false,
   ): Location {
     const segment = this.table.get(segmentNumber);
-    const at = this.table.grow(segment, sizeBytes);
+    const at = this.grow(segment, sizeBytes);
     const written = writeRecord(segment.bytes, at, kind, key, value, version, expiresAtMs, fragment, isCompressed);
     assert(written === sizeBytes, 'a record takes the size that was planned');
     return locationAt(segmentNumber, at);
@@ -89,7 +93,7 @@ export class PartitionStore extends RecordLookup implements LocationCommands {
   /** Appends a copy of an encoded record, as `append` does. */
   appendCopy(segmentNumber: number, record: Uint8Array): Location {
     const segment = this.table.get(segmentNumber);
-    const at = this.table.grow(segment, record.length);
+    const at = this.grow(segment, record.length);
     setBytes(segment.bytes, record, at);
     return locationAt(segmentNumber, at);
   }
@@ -98,9 +102,25 @@ export class PartitionStore extends RecordLookup implements LocationCommands {
   appendMove(segmentNumber: number, from: Location, sizeBytes: number): Location {
     const source = this.table.get(segmentOf(from));
     const segment = this.table.get(segmentNumber);
-    const at = this.table.grow(segment, sizeBytes);
+    const at = this.grow(segment, sizeBytes);
     copyWords(source.words, offsetOf(from) >>> 2, sizeBytes >>> 2, segment.words, at >>> 2);
     return locationAt(segmentNumber, at);
+  }
+
+  private grow(segment: Segment, sizeBytes: number): number {
+    this.unplaced = undefined;
+    const at = this.table.grow(segment, sizeBytes);
+    this.unplaced = locationAt(segment.number, at);
+    return at;
+  }
+
+  /** Rolls back a record that was appended but not made visible. Returns false if the table is inconsistent (I164). */
+  tryDropUnplaced(): boolean {
+    const { unplaced } = this;
+    if (unplaced === undefined) return false;
+    if (unplaced !== 0) this.rewind(segmentOf(unplaced), offsetOf(unplaced));
+    this.unplaced = 0;
+    return true;
   }
 
   /** Rolls back and zeroes the bytes of an open segment from `length` on, which were appended but never put. */
@@ -229,6 +249,7 @@ export class PartitionStore extends RecordLookup implements LocationCommands {
 
   put(to: Location, tag: number, supersedes: RecordRefs): void {
     const record = this.scratch;
+    this.unplaced = 0;
     this.readAt(to, record);
     const { sizeBytes } = record;
     this.trackExpiry(to, record);
@@ -246,6 +267,7 @@ export class PartitionStore extends RecordLookup implements LocationCommands {
   }
 
   move(to: Location, from: Location, tag: number, sizeBytes: number, isRenewed = false): void {
+    this.unplaced = 0;
     this.index.replace(tag, from, to);
     const target = this.table.get(segmentOf(to));
     const usedAt = isRenewed ? this.table.clock.openings : this.table.get(segmentOf(from)).usedAt;
@@ -264,6 +286,7 @@ export class PartitionStore extends RecordLookup implements LocationCommands {
    * learner's store, which receives its primary's segments one by one.
    */
   moveIn(to: Location, from: Location, tag: number, sizeBytes: number): void {
+    this.unplaced = 0;
     this.index.insert(tag, to);
     this.table.setLive(to, sizeBytes);
     this.readAt(to, this.scratch);

@@ -41,6 +41,7 @@ export interface LinkForwarderOptions {
   readonly self: LinkSelf | ClientSelf;
   readonly logger: Logger;
   readonly metrics: Metrics;
+  readonly onInternalError: (error: unknown) => void;
   readonly memory?: WorkingMemory;
   readonly scheduler?: Scheduler;
   readonly timings?: LinkTimings;
@@ -50,6 +51,7 @@ export interface LinkForwarderOptions {
 export class LinkForwarder implements Forwarder {
   private readonly self: LinkSelf | ClientSelf;
   private readonly logger: Logger;
+  private readonly onInternalError: (error: unknown) => void;
   private readonly scheduler: Scheduler;
   private readonly timings: LinkTimings;
   private readonly dialer: Dialer;
@@ -66,6 +68,7 @@ export class LinkForwarder implements Forwarder {
     self,
     logger,
     metrics,
+    onInternalError,
     memory,
     scheduler = eventLoopScheduler,
     timings = DEFAULT_TIMINGS,
@@ -73,6 +76,7 @@ export class LinkForwarder implements Forwarder {
   }: LinkForwarderOptions) {
     this.self = self;
     this.logger = logger;
+    this.onInternalError = onInternalError;
     this.scheduler = scheduler;
     this.timings = timings;
     this.dialer = dialer;
@@ -81,7 +85,7 @@ export class LinkForwarder implements Forwarder {
       () => scheduler.nowMs(),
       (address) => this.dial(address),
     );
-    this.sessions = new SessionForwarder(() => self.clusterId(), dialer, memory);
+    this.sessions = new SessionForwarder(() => self.clusterId(), dialer, memory, onInternalError);
     this.byLink = metrics.counter('forwardedRequests', { way: 'link' });
     this.bySession = metrics.counter('forwardedRequests', { way: 'session' });
   }
@@ -140,6 +144,7 @@ export class LinkForwarder implements Forwarder {
       scheduler: this.scheduler,
       timings: this.timings,
       dialer: this.dialer,
+      onInternalError: this.onInternalError,
       askBySession: (request, timeoutMs, caller) => {
         if (request.type === 'get' && request.ifLarge === 'describe')
           this.forward(clientAddress, { type: 'inspect', key: request.key }, timeoutMs, caller);

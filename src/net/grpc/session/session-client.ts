@@ -17,7 +17,7 @@ import type { Client, ClientDuplexStream, ClientUnaryCall } from '@grpc/grpc-js'
 import type { WorkingMemory } from '../../../actors/data/working-memory.js';
 import type { DataPeer } from '../../../actors/ecc/ports.js';
 import { EMPTY_BYTES } from '../../../base/bytes.js';
-import { asDcacheError, DcacheError, type ErrorCode } from '../../../base/errors.js';
+import { asDcacheError, DcacheError, internalFailure, type ErrorCode } from '../../../base/errors.js';
 import { isNodeId } from '../../../base/ids.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { WriteId } from '../../../core/store/completions/write-ids.js';
@@ -51,6 +51,8 @@ import { BatchPacer } from './batch-pacer.js';
 import { IdleProbe, sendProbe, type Health } from './idle-probe.js';
 import { readReply } from './kv-replies.js';
 import { writeRequest, encodedWriteId } from './kv-requests.js';
+import { warnOfInternalError } from '../../link/client-warning.js';
+import { encodeEach } from '../../link/encode-each.js';
 
 const METHODS = serviceDefinition(KvDefinition);
 /** The time after which the requests that wait for a handshake try another node. */
@@ -139,6 +141,9 @@ export class SessionClient {
   private readonly dialer: Dialer;
   /** The cluster id to send, which only the first message of a stream carries. */
   private clusterIdToSend = '';
+
+  /** A node replaces it. */
+  onInternalError = warnOfInternalError;
 
   /**
    * @param address The host:port of a client port. The constructor does not connect.
@@ -437,9 +442,22 @@ export class SessionClient {
     }
   }
 
+  /** Leaves out a request that cannot be encoded, because grpc-js would end the stream. */
+  private readonly serialize = (batch: SessionRequest): Buffer =>
+    encodeEach(
+      batch.requests,
+      (requests) => METHODS.session.requestSerialize({ ...batch, requests: [...requests] }),
+      ({ id }, error) => {
+        this.onInternalError(error);
+        const open = this.calls.get(id);
+        if (open !== undefined) this.fail(open, internalFailure(false));
+        return [];
+      },
+    );
+
   private openStream(client: Client): void {
-    const { path, requestSerialize, responseDeserialize } = METHODS.session;
-    const stream = client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize);
+    const { path, responseDeserialize } = METHODS.session;
+    const stream = client.makeBidiStreamRequest(path, this.serialize, responseDeserialize);
     this.stream = stream;
     this.clusterIdToSend = this.pin.id;
     this.blocked = false;

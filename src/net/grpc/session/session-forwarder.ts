@@ -9,6 +9,7 @@ import type { KvRequest } from '../../../core/store/requests.js';
 import { PLAIN, type Dialer } from '../../security/dialer.js';
 import { pinTo, type ClusterPin } from '../cluster-pin.js';
 import { SessionClient } from './session-client.js';
+import { warnOfInternalError } from '../../link/client-warning.js';
 
 /**
  * A session that has been idle for this long is closed when another one is opened, since its node is no longer a
@@ -33,9 +34,16 @@ export class SessionForwarder implements Forwarder {
   private readonly memory: WorkingMemory | undefined;
   private readonly pin: ClusterPin;
   private readonly dialer: Dialer;
+  private readonly onInternalError: (error: unknown) => void;
 
   /** @param clusterId Returns this node's cluster id, which is empty until it is known. */
-  constructor(clusterId: () => string, dialer: Dialer = PLAIN, memory?: WorkingMemory) {
+  constructor(
+    clusterId: () => string,
+    dialer: Dialer = PLAIN,
+    memory?: WorkingMemory,
+    onInternalError = warnOfInternalError,
+  ) {
+    this.onInternalError = onInternalError;
     this.memory = memory;
     this.dialer = dialer;
     this.pin = pinTo(clusterId);
@@ -105,6 +113,7 @@ export class SessionForwarder implements Forwarder {
     }
     const session = new SessionClient(clientAddress, () => undefined, this.memory, this.pin, this.dialer);
     session.keepsHandshake = (timeouts, isAccepted) => isAccepted && timeouts < KEPT_TIMEOUTS;
+    session.onInternalError = this.onInternalError;
     const opened = { session, usedAtMs: 0, hasFailed: false };
     this.sessions.set(clientAddress, opened);
     return opened;

@@ -16,6 +16,8 @@ import { StalledValues } from '../../protocols/pieces/stalled-values.js';
 import { DOWNLOAD_GRACE_MS, OutgoingValues, type TakenPiece } from '../../protocols/pieces/value-pieces.js';
 import type { KvReply as WireKvReply, SessionResponse } from '../generated/dcache/v1/kv.js';
 import { writeReply, type WireReply, writeError } from './kv-replies.js';
+import { encodeEach } from '../../link/encode-each.js';
+import type { InternalErrors } from '../../../service/containment/internal-errors.js';
 
 /** The size of a reply's numbers, flags and lengths. */
 const REPLY_OVERHEAD_BYTES = 32;
@@ -36,6 +38,21 @@ export const EMPTY_RESPONSE: SessionResponse = {
 export interface SessionSink {
   write(message: SessionResponse, onHandled?: () => void): boolean;
   once(event: 'drain', listener: () => void): unknown;
+}
+
+/** Returns a serializer that replaces a reply that cannot be encoded by an error, because grpc-js would end the stream. */
+export function withEncodableReplies(
+  serialize: (batch: SessionResponse) => Buffer,
+  errors: InternalErrors,
+): (batch: SessionResponse) => Buffer {
+  return (batch) =>
+    encodeEach(
+      batch.replies,
+      (replies) => serialize({ ...batch, replies: [...replies] }),
+      ({ id, reply }, error) => [
+        { id, reply: writeError(errors.failureOf(error, reply?.$case !== 'get')), valueBytes: 0 },
+      ],
+    );
 }
 
 export class SessionReplies {

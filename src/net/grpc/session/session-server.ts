@@ -10,13 +10,13 @@
 import type { ServerDuplexStream } from '@grpc/grpc-js';
 import type { DataPeer } from '../../../actors/ecc/ports.js';
 import { requestTimeout, type RpcServer } from '../../../actors/rpc-server.js';
-import { asDcacheError, DcacheError } from '../../../base/errors.js';
+import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { errorFields, type Logger } from '../../../base/log.js';
 import { eventLoopScheduler } from '../../../base/scheduling/scheduler.js';
 import { releaseReply } from '../../../core/store/replies.js';
 import { type KvRequest, withPin } from '../../../core/store/requests.js';
-import { isStaged } from '../../../core/store/scripts.js';
+import { isStaged, mayHaveEffect } from '../../../core/store/scripts.js';
 import { type AuthContext, NODE_AUTH_CONTEXT } from '../../../service/access.js';
 import type { KvAnswer } from '../../../service/ask.js';
 import { evenPrimaries } from '../../../service/topology.js';
@@ -189,7 +189,7 @@ export class SessionServer {
 
   private fail(error: unknown): void {
     this.close();
-    this.deps.call.emit('error', toGrpcStatus(error));
+    this.deps.call.emit('error', toGrpcStatus(this.deps.service.errors.failureOf(error, true)));
   }
 
   private onRequest(envelope: WireKvRequest, waitedMs = 0): void {
@@ -218,7 +218,7 @@ export class SessionServer {
         });
       }
     } catch (error) {
-      this.refuseUncounted(id, typeOf(wire), asDcacheError(error), startedAtMs);
+      this.refuseUncounted(id, typeOf(wire), this.deps.service.errors.failureOf(error, false), startedAtMs);
     }
   }
 
@@ -247,12 +247,17 @@ export class SessionServer {
         (reply) => {
           this.open--;
           release?.();
-          this.answer(work, reply);
+          try {
+            this.answer(work, reply);
+          } catch (error) {
+            this.replies.drop(id);
+            this.refuse(id, this.deps.service.errors.failureOf(error, mayHaveEffect(request)));
+          }
         },
         (error: unknown) => {
           this.open--;
           release?.();
-          this.refuse(id, asDcacheError(error));
+          this.refuse(id, this.deps.service.errors.failureOf(error, mayHaveEffect(request)));
         },
       );
   }

@@ -50,6 +50,8 @@ export interface DataLinksOptions {
   readonly onForwarding?: OnForwarding;
   /** The pool that the messages' entries come from. The default is a private pool. */
   readonly buffers?: BufferPool;
+  /** See `LinkOptions`. */
+  readonly onInternalError?: (error: unknown) => void;
   readonly logger: Logger;
   readonly metrics: Metrics;
   readonly scheduler?: Scheduler;
@@ -148,6 +150,7 @@ export class SocketDataLinks implements DataLinks {
       timings,
       scheduler,
       maxHandshakeBytes: MAX_HANDSHAKE_BYTES,
+      onInternalError: this.deps.onInternalError,
       versionRefusal: refuseVersion(self),
       onHandshake: ({ type, payload }) => {
         if (type !== 'greeting' && type !== 'forwarding') throw unexpectedFrame(type);
@@ -206,8 +209,20 @@ export async function openDataLinks(options: DataLinksOptions): Promise<SocketDa
   const server = createServer();
   const { onForwarding, security = UNPROTECTED, clusterVersion = () => NEWEST_CLUSTER_VERSION } = options;
   const { dialer } = security;
-  const { buffers = new BufferPool() } = options;
-  const parts = { self, clusterVersion, handler, scheduler, timings, record, buffers, dialer, onForwarding };
+  const { buffers = new BufferPool(), onInternalError } = options;
+  const parts = {
+    self,
+    clusterVersion,
+    handler,
+    scheduler,
+    timings,
+    record,
+    buffers,
+    dialer,
+    onForwarding,
+    onInternalError,
+    searches: new Map(),
+  };
   const links = new SocketDataLinks(server, parts, security.guardNodes({ protocols: [], refusal: '' }));
   const address = parseAddress(listen);
   if (address === undefined) throw new DcacheError('CONFIG_INVALID', `${listen} is not host:port`);

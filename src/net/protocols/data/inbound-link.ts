@@ -15,13 +15,14 @@ import type { BufferPool } from '../../../base/buffer-pool.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
 import type { GroupMember } from '../../../core/cluster/map/cluster-map.js';
 import { isKept, type DataMessage } from '../../../core/replication/messages.js';
-import { type Frame, unexpectedFrame } from '../../link/frame.js';
+import { type Frame, internalFault, payloadChecksum, unexpectedFrame } from '../../link/frame.js';
 import { readHandshake, type LinkSelf, nodeDialHandshake, type Refusal } from '../../link/handshake.js';
 import { type LinkTimings, Link, type LinkProtocol, type LinkLimits, type LinkEnd } from '../../link/link.js';
 import { Reconnector } from '../../link/reconnector.js';
 import type { Dialer } from '../../security/dialer.js';
 import type { LinkDiagnostics } from './link-diagnostics.js';
-import { MAX_PAYLOAD_BYTES, decodeMessages } from './message-frames.js';
+import { MAX_PAYLOAD_BYTES, decodeMessages, unreadableFrame } from './message-frames.js';
+import type { NodeId } from '../../../base/ids.js';
 
 export type DataLinkTimings = LinkTimings & BackoffRange;
 
@@ -39,6 +40,9 @@ export interface LinkDeps {
   readonly dialer: Dialer;
   /** The handler for forwarding links, or undefined if none are accepted. */
   readonly onForwarding: OnForwarding | undefined;
+  readonly onInternalError: ((error: unknown) => void) | undefined;
+  /** The nodes that have failed to read a frame, and until when they are sent each message alone. */
+  readonly searches: Map<NodeId, number>;
 }
 
 /**
@@ -57,6 +61,8 @@ export class InboundLink implements LinkProtocol {
   private identified: { readonly member: GroupMember; readonly sinceMs: number } | undefined;
   /** The reason for the last refusal. It is reported once, regardless of the number of retries. */
   private refusal = '';
+  /** The payload that is being decoded. */
+  private decoding: Uint8Array | undefined;
   private closed = false;
   private silent = false;
 
@@ -107,15 +113,23 @@ export class InboundLink implements LinkProtocol {
     for (const { type, payload } of frames) {
       if (type !== 'messages') throw unexpectedFrame(type);
       record.received.bytes.add(payload.length);
+      this.decoding = payload;
       messages = messages.length === 0 ? decodeMessages(payload) : messages.concat(decodeMessages(payload));
     }
+    this.decoding = undefined;
     if (this.identified === undefined || messages.length === 0) return true;
     record.received.messages.add(messages.length);
     handler.onMessages(this.identified.member, messages);
     return !messages.some(isKept);
   }
 
+  /** Names the frame to the sender, which would otherwise send its messages for ever. */
+  onUnreadable(checksum = this.decoding && payloadChecksum(this.decoding)): void {
+    if (checksum !== undefined) this.link?.closeWith(unreadableFrame(checksum), internalFault());
+  }
+
   onClosed({ fault, cause }: LinkEnd): void {
+    this.decoding = undefined;
     const { identified, deps, peer } = this;
     const { record, scheduler, timings } = deps;
     this.identified = undefined;

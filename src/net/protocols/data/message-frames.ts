@@ -63,3 +63,15 @@ export function frameOf(
 export function decodeMessages(payload: Uint8Array): readonly DataMessage[] {
   return readPayload(payload, decodeMessageBatch);
 }
+
+/** Returns the frame that says that the one with this payload checksum cannot be read. */
+export function unreadableFrame(checksum: number): Uint8Array {
+  const frame = Buffer.alloc(FRAME_HEADER_BYTES + PAYLOAD_UNIT_BYTES);
+  frame.writeInt32LE(checksum, FRAME_HEADER_BYTES);
+  sealFrame('unreadable', frame);
+  return frame;
+}
+
+export function decodeUnreadable(payload: Uint8Array): number {
+  return readPayload(payload, (reader) => reader.int32());
+}

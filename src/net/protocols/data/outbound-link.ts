@@ -2,6 +2,9 @@
  * This module is the link on which this node sends to one peer, over a connection that the peer has dialed. All messages
  * of one event-loop iteration travel in one frame, or in a few if they are large. Messages whose bytes are
  * borrowed, are written immediately in their own frames.
+ *
+ * It also finds the message that an internal error keeps from being encoded here or read by the peer, and reports that
+ * to the handler (docs/internals/containment.md).
  */
 import { appended, NO_ITEMS } from '../../../base/short-lists.js';
 import { assert } from '../../../base/assert.js';
@@ -10,12 +13,18 @@ import { featuresOf } from '../../../base/features.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { GroupMember } from '../../../core/cluster/map/cluster-map.js';
 import { dataMessageBytes } from '../../../core/replication/codecs/message-codec.js';
-import { type DataMessage, isBorrowed } from '../../../core/replication/messages.js';
-import { LinkFault } from '../../link/frame.js';
+import {
+  asUnsendable,
+  type DataMessage,
+  isBorrowed,
+  isForRecovery,
+  type Unsendable,
+} from '../../../core/replication/messages.js';
+import { type Frame, FRAME_HEADER_BYTES, internalFault, LinkFault, payloadChecksum } from '../../link/frame.js';
 import { MAX_HANDSHAKE_BYTES } from '../../link/handshake.js';
 import type { Link, LinkProtocol, LinkLimits, LinkEnd } from '../../link/link.js';
 import type { LinkDeps } from './inbound-link.js';
-import { frameOf, framesOf, type Framing } from './message-frames.js';
+import { decodeUnreadable, frameOf, framesOf, type Framing } from './message-frames.js';
 
 const OUTBOUND_LIMITS: LinkLimits = {
   maxPayloadBytes: MAX_HANDSHAKE_BYTES,
@@ -23,6 +32,11 @@ const OUTBOUND_LIMITS: LinkLimits = {
   batchBytes: 128 * 1024,
   maxUnsentBytes: LIMITS.maxLinkUnsentBytes,
 };
+
+/** For this long after the peer has failed to read a frame, each message is sent alone. */
+const SEARCH_MS = 10_000;
+/** More frames than are in flight. */
+const MAX_REMEMBERED = 4096;
 
 export class OutboundLink implements LinkProtocol {
   readonly limits = OUTBOUND_LIMITS;
@@ -35,6 +49,8 @@ export class OutboundLink implements LinkProtocol {
   /** The cluster version for which `framing` was looked up. Caching it keeps the lookup off the write path. */
   private framedForVersion = 0;
   private framing: Framing;
+  /** The latest messages of a search, by the checksums of their frames. */
+  private readonly sentAlone = new Map<number, Unsendable>();
 
   constructor(link: Link, to: GroupMember, deps: LinkDeps, onClosed: (end: LinkEnd) => void) {
     this.link = link;
@@ -64,8 +80,13 @@ export class OutboundLink implements LinkProtocol {
     this.link.onBatched(this.outboxBytes);
   }
 
-  onFrames(): boolean {
-    throw new LinkFault('malformed', 'a data link is unidirectional');
+  onFrames([frame]: readonly Frame[]): boolean {
+    if (frame?.type !== 'unreadable') throw new LinkFault('malformed', 'a data link is unidirectional');
+    const { searches, scheduler } = this.deps;
+    searches.set(this.to.nodeId, scheduler.nowMs() + SEARCH_MS);
+    const message = this.sentAlone.get(decodeUnreadable(frame.payload));
+    if (message !== undefined) this.report(message, new UnreadableMessage(this.to.nodeId));
+    throw internalFault();
   }
 
   flush(): void {
@@ -73,8 +94,11 @@ export class OutboundLink implements LinkProtocol {
     if (outbox.length === 0) return;
     this.outbox = NO_ITEMS;
     this.outboxBytes = 0;
-    this.transmit(outbox, outboxBytes);
-    this.deps.buffers.resume();
+    try {
+      this.transmit(outbox, outboxBytes);
+    } finally {
+      this.deps.buffers.resume();
+    }
   }
 
   private transmit(messages: readonly DataMessage[], sizeBytes: number): void {
@@ -85,16 +109,60 @@ export class OutboundLink implements LinkProtocol {
       this.framedForVersion = version;
       this.framing = { buffers, joinsPartitions: featuresOf(version).batchedAppends };
     }
-    const { framing } = this;
     record.sent.messages.add(messages.length);
-    if (sizeBytes < DEFAULT_BUFFER_LIMITS.minBytes) {
-      const frame = frameOf(messages, sizeBytes, framing);
-      record.sent.bytes.add(frame.length);
-      return this.link.send(frame);
+    if (this.deps.searches.size > 0 && this.isSearching) return messages.forEach((message) => this.sendAlone(message));
+    let frames: readonly Uint8Array[];
+    try {
+      const isSmall = sizeBytes < DEFAULT_BUFFER_LIMITS.minBytes;
+      frames = isSmall ? [frameOf(messages, sizeBytes, this.framing)] : [...framesOf(messages, this.framing)];
+    } catch (error) {
+      if (this.deps.onInternalError === undefined) throw error;
+      this.deps.onInternalError(error);
+      return messages.forEach((message) => this.sendAlone(message));
     }
-    for (const frame of framesOf(messages, framing)) {
-      record.sent.bytes.add(frame.length);
-      this.link.sendPooled(frame, buffers);
+    for (const frame of frames) this.sendFrame(frame);
+  }
+
+  private sendFrame(frame: Uint8Array): void {
+    this.deps.record.sent.bytes.add(frame.length);
+    if (frame.length < DEFAULT_BUFFER_LIMITS.minBytes) this.link.send(frame);
+    else this.link.sendPooled(frame, this.deps.buffers);
+  }
+
+  private get isSearching(): boolean {
+    const { searches, scheduler } = this.deps;
+    if ((searches.get(this.to.nodeId) ?? 0) > scheduler.nowMs()) return true;
+    searches.delete(this.to.nodeId);
+    this.sentAlone.clear();
+    return false;
+  }
+
+  private sendAlone(message: DataMessage): void {
+    if (!this.link.isOpen) return;
+    let frame: Uint8Array;
+    try {
+      frame = frameOf([message], dataMessageBytes(message), this.framing);
+    } catch (error) {
+      this.report(asUnsendable(message), error);
+      // The other messages rely on their order, and are sent again on a new link.
+      if (!isForRecovery(message)) this.link.fail(internalFault());
+      return;
     }
+    const { sentAlone } = this;
+    if (sentAlone.size >= MAX_REMEMBERED) sentAlone.delete(sentAlone.keys().next().value!);
+    if (this.isSearching) sentAlone.set(payloadChecksum(frame.subarray(FRAME_HEADER_BYTES)), asUnsendable(message));
+    this.sendFrame(frame);
+  }
+
+  private report(message: Unsendable, error: unknown): void {
+    this.deps.scheduler.soon(() => this.deps.handler.onUnsendable(this.to, message, error));
+  }
+}
+
+class UnreadableMessage extends Error {
+  override readonly name = 'UnreadableMessage';
+
+  constructor(nodeId: string) {
+    super(`${nodeId} cannot read a message, and has logged the cause`);
   }
 }

@@ -5,6 +5,7 @@ import { clientDialHandshake, MAX_CLIENT_HANDSHAKE_BYTES } from '../../link/hand
 import type { LinkTimings } from '../../link/link.js';
 import type { Dialer } from '../../security/dialer.js';
 import { RpcClient, type RpcClientDeps } from './rpc-client.js';
+import { warnOfInternalError } from '../../link/client-warning.js';
 
 const TIMINGS: LinkTimings = { keepaliveMs: 1_000, handshakeMs: 2_000 };
 
@@ -21,5 +22,11 @@ export function dialClientLink(address: string, deps: ClientLinkDeps): RpcClient
   const introduction = clientDialHandshake('client', address, { clusterId, authorization });
   if (parseAddress(address) === undefined || introduction.greeting.length > MAX_CLIENT_HANDSHAKE_BYTES)
     return undefined;
-  return new RpcClient({ ...deps, scheduler: realScheduler, timings: TIMINGS, introduction });
+  return new RpcClient({
+    ...deps,
+    scheduler: realScheduler,
+    timings: TIMINGS,
+    introduction,
+    onInternalError: warnOfInternalError,
+  });
 }

@@ -6,7 +6,7 @@
 import type { Socket } from 'node:net';
 import type { RpcServer } from '../../../actors/rpc-server.js';
 import { unmapped } from '../../../base/address.js';
-import { asDcacheError, DcacheError } from '../../../base/errors.js';
+import { DcacheError } from '../../../base/errors.js';
 import type { Logger } from '../../../base/log.js';
 import { eventLoopScheduler } from '../../../base/scheduling/scheduler.js';
 import type { Identity, AuthContext } from '../../../service/access.js';
@@ -49,6 +49,7 @@ export class ClientLinks {
       timings: TIMINGS,
       scheduler: eventLoopScheduler,
       maxHandshakeBytes: MAX_CLIENT_HANDSHAKE_BYTES,
+      onInternalError: this.service.errors.onRequestError,
       onHandshake: ({ type, payload }) => {
         if (type !== 'client' && type !== 'pubsub' && type !== 'near') throw unexpectedFrame(type);
         void this.admit(link, type, readClientHandshake(payload), { identity, from });
@@ -88,7 +89,7 @@ export class ClientLinks {
       if (protocol === undefined) return link.close();
       link.admit(clientHandshakeFrame(type, { clusterId }), protocol);
     } catch (error) {
-      const { code, message } = asDcacheError(error);
+      const { code, message } = service.errors.failureOf(error, false);
       const reason = code === 'WRONG_CLUSTER' ? 'cluster' : code === 'NO_LEADER' ? 'not-founded' : 'other';
       link.refuse({ reason, message });
     }

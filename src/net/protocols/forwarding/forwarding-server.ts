@@ -10,7 +10,6 @@ import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { errorFields, type Logger } from '../../../base/log.js';
 import { eventLoopScheduler, type Scheduler } from '../../../base/scheduling/scheduler.js';
-import { UndecodableValue } from '../../../core/compression/undecodable-value.js';
 import type { Answer } from '../../../core/store/codecs/answer-codec.js';
 import type { PinnedValue } from '../../../core/store/replies.js';
 import { requestBytes } from '../../../core/store/request-sizes.js';
@@ -22,7 +21,7 @@ import type { Link, LinkProtocol, LinkEnd } from '../../link/link.js';
 import { expiredError, RequestIntake } from '../../link/request-intake.js';
 import { splitReply } from '../pieces/large-replies.js';
 import type { CompleteUpload } from '../pieces/uploads.js';
-import { FrameWriter, isSmall, KV_LINK_LIMITS, LONE_VALUE_BYTES, requestsIn } from './kv-frames.js';
+import { type FramedRequest, FrameWriter, isSmall, KV_LINK_LIMITS, LONE_VALUE_BYTES, requestsIn } from './kv-frames.js';
 import { ResponderTransfers } from './responder-transfers.js';
 
 /** The requester on a link. */
@@ -152,26 +151,36 @@ class ResponderLink implements LinkProtocol {
       if (type !== 'requests') throw unexpectedFrame(type);
       if (this.stopping) continue;
       const requests = requestsIn(payload);
-      for (const framed of requests) {
-        const { id, timeoutMs } = framed;
-        let { request } = framed;
-        let pooled: Uint8Array | undefined;
-        if (request.type === 'set' && request.value.length > LIMITS.borrowedValueBytes && request.as === undefined) {
-          pooled =
-            requests.length === 1 && this.link.tryTakeOver(payload) ? request.value : this.buffers.copy(request.value);
-          // A key may outlive its request, as in the slow log.
-          request = { ...request, key: copyBytes(request.key), value: pooled };
-        } else if (isBulkSet(request) && requests.length === 1 && this.link.tryTakeOver(payload)) {
-          pooled = payload;
-          request = withOwnKeys(request);
-        } else isKept = true;
-        // Another node has many clients, which take their turns at each partition.
-        if (forwards || this.intake.mayStart()) this.serve(id, timeoutMs, request, pooled);
-        else this.serveLater(id, timeoutMs, request, pooled);
-      }
+      const ownPayload = requests.length === 1 ? payload : undefined;
+      for (const framed of requests) if (!this.take(framed, ownPayload)) isKept = true;
     }
     // The other keys and values are views of these buffers.
     return !isKept;
+  }
+
+  /**
+   * Starts a request. Returns whether it no longer refers to its frame.
+   * @param ownPayload The frame's payload, if it holds no other request.
+   */
+  private take({ id, timeoutMs, request }: FramedRequest, ownPayload: Uint8Array | undefined): boolean {
+    let pooled: Uint8Array | undefined;
+    try {
+      if (request.type === 'set' && request.value.length > LIMITS.borrowedValueBytes && request.as === undefined) {
+        pooled = ownPayload && this.link.tryTakeOver(ownPayload) ? request.value : this.buffers.copy(request.value);
+        // A key may outlive its request, as in the slow log.
+        request = { ...request, key: copyBytes(request.key), value: pooled };
+      } else if (isBulkSet(request) && ownPayload && this.link.tryTakeOver(ownPayload)) {
+        pooled = ownPayload;
+        request = withOwnKeys(request);
+      }
+    } catch (error) {
+      this.add(id, { type: 'failed', error: this.service.errors.failureOf(error, false) });
+      return true;
+    }
+    // Another node has many clients, which take their turns at each partition.
+    if (this.requester.forwards || this.intake.mayStart()) this.serve(id, timeoutMs, request, pooled);
+    else this.serveLater(id, timeoutMs, request, pooled);
+    return pooled !== undefined;
   }
 
   flush(): void {
@@ -264,11 +273,11 @@ class ResponderLink implements LinkProtocol {
     // A stopping link would close after the first flush.
     const isLone = value.bytes >= LONE_VALUE_BYTES && !this.stopping;
     if (isLone) this.flush();
+    const { bytes } = this.answers;
     try {
       this.answers.addPinned(id, value, version);
     } catch (error) {
-      if (!(error instanceof UndecodableValue)) throw error;
-      return this.add(id, { type: 'failed', error });
+      this.replace(id, bytes, error, false);
     }
     if (isLone) this.flush();
     else this.link.onBatched(this.answers.bytes);
@@ -276,8 +285,19 @@ class ResponderLink implements LinkProtocol {
 
   private add(id: number, answer: Answer): void {
     if (!this.link.isOpen) return;
-    this.answers.addAnswer(id, answer);
+    const { bytes } = this.answers;
+    try {
+      this.answers.addAnswer(id, answer);
+    } catch (error) {
+      this.replace(id, bytes, error, answer.type !== 'get' && answer.type !== 'scan');
+    }
     this.link.onBatched(this.answers.bytes);
+  }
+
+  /** Replaces a reply that could not be encoded, and began at that offset, by an error. */
+  private replace(id: number, offset: number, thrown: unknown, mayHaveApplied: boolean): void {
+    this.answers.truncate(offset);
+    this.answers.addAnswer(id, { type: 'failed', error: this.service.errors.failureOf(thrown, mayHaveApplied) });
   }
 
   private maybeEnd(): void {

@@ -63,19 +63,11 @@ export class FrameWriter extends FrameCollector {
     writeAnswer(this.writer.varint(id), answer);
   }
 
-  /**
-   * Adds the reply to a get, and releases its value.
-   * @throws UndecodableValue, in which case nothing is added.
-   */
+  /** Adds the reply to a get, and releases its value, even if it throws. */
   addPinned(id: number, value: PinnedValue, version: number): void {
-    const { writer } = this;
-    const { length } = writer;
-    writer.reserve(value.bytes + FIELD_BYTES);
     try {
-      writePinnedAnswer(writer.varint(id), value, version);
-    } catch (error) {
-      writer.clear(length);
-      throw error;
+      this.writer.reserve(value.bytes + FIELD_BYTES);
+      writePinnedAnswer(this.writer.varint(id), value, version);
     } finally {
       value.release();
     }

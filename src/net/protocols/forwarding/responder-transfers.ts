@@ -4,7 +4,7 @@
  */
 import { type RpcServer, requestTimeout } from '../../../actors/rpc-server.js';
 import { copyBytes, EMPTY_BYTES } from '../../../base/bytes.js';
-import { asDcacheError, DcacheError } from '../../../base/errors.js';
+import { DcacheError } from '../../../base/errors.js';
 import { eventLoopScheduler } from '../../../base/scheduling/scheduler.js';
 import type { PinnedValue } from '../../../core/store/replies.js';
 import type { KvRequest } from '../../../core/store/requests.js';
@@ -116,7 +116,7 @@ export class ResponderTransfers {
     try {
       this.uploads.announce(id, owned, valueBytes, requestTimeout(timeoutMs), this.deps.forwards);
     } catch (error) {
-      this.refuse(id, request.type, asDcacheError(error));
+      this.refuse(id, request.type, this.deps.service.errors.failureOf(error, false));
     }
   }
 

@@ -4,7 +4,7 @@
  */
 import type { WorkingMemory } from '../../../actors/data/working-memory.js';
 import type { BufferPool } from '../../../base/buffer-pool.js';
-import { DcacheError } from '../../../base/errors.js';
+import { DcacheError, internalFailure } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { appended, NO_ITEMS } from '../../../base/short-lists.js';
 import { type Answer, hasBytes } from '../../../core/store/codecs/answer-codec.js';
@@ -34,6 +34,7 @@ export interface RpcClientDeps extends DialOptions {
   readonly usesTransfers?: boolean;
   /** Sends a request that the other end has redirected to the session. */
   readonly askBySession: (request: KvRequest, timeoutMs: number, caller: Caller) => void;
+  readonly onInternalError: (error: unknown) => void;
   /** Called once when the link closes. */
   readonly onOver: (end: LinkEnd) => void;
 }
@@ -236,8 +237,23 @@ export class RpcClient implements LinkProtocol {
     if (!this.calls.isPending(call)) return;
     this.written++;
     if (call.upload !== undefined) return this.announce(call, call.upload, leftMs(call, nowMs));
-    call.mayHaveApplied = true;
-    this.frames.addRequest({ id: call.id, timeoutMs: leftMs(call, nowMs), request: call.request });
+    const { bytes } = this.frames;
+    try {
+      this.frames.addRequest({ id: call.id, timeoutMs: leftMs(call, nowMs), request: call.request });
+      call.mayHaveApplied = true;
+    } catch (error) {
+      this.frames.truncate(bytes);
+      this.written--;
+      this.calls.finish(call);
+      // The caller may ask again at once, which must wait for the end of this flush.
+      this.deps.scheduler.soon(() => this.failInternally(call, error));
+    }
+  }
+
+  /** For an error while a request was encoded, or the value of a read was copied. */
+  private failInternally({ caller }: Call, error: unknown): void {
+    this.deps.onInternalError(error);
+    caller.onFailure(internalFailure(false));
   }
 
   private announce(call: Call, value: Uint8Array, timeoutMs: number): void {
@@ -302,7 +318,13 @@ export class RpcClient implements LinkProtocol {
     if (answer.type === 'get' && answer.value !== null && answer.value.length > LIMITS.borrowedValueBytes) {
       const { buffers } = this;
       if (buffers !== undefined && call.request.type === 'get' && borrowsValue(call.request)) {
-        const bytes = ownPayload && this.link.tryTakeOver(ownPayload) ? answer.value : buffers.copy(answer.value);
+        let bytes = answer.value;
+        try {
+          if (ownPayload === undefined || !this.link.tryTakeOver(ownPayload)) bytes = buffers.copy(bytes);
+        } catch (error) {
+          this.failInternally(call, error);
+          return false;
+        }
         call.caller.onReply({ type: 'pinned', value: pooledValue(buffers, bytes), version: answer.version });
         return false;
       }

@@ -13,6 +13,7 @@ import { type LinkTimings, Link, type LinkProtocol, type LinkLimits, type DialOp
 import { RequestIntake } from '../../link/request-intake.js';
 import type { Dialer } from '../../security/dialer.js';
 import { decodeMessages, type NearCodec, TO_HOLDER, TO_NODE } from './near-codec.js';
+import { warnOfInternalError } from '../../link/client-warning.js';
 
 const TIMINGS: LinkTimings = { keepaliveMs: 2_000, handshakeMs: 2_000 };
 const BATCH_BYTES = 64 * 1024;
@@ -129,6 +130,7 @@ export class NearLink extends NearEndpoint<ToNode, ToHolder> {
       dialer: { connect: (target) => dialer.connect(target).unref() },
       timings: TIMINGS,
       scheduler: UNREF_SCHEDULER,
+      onInternalError: warnOfInternalError,
     };
     super((end) => Link.dial(options, end), TO_NODE, TO_HOLDER, listener);
   }

@@ -21,6 +21,7 @@ import {
   type PubSubRequest,
   PUBSUB_LIMITS,
 } from './pubsub-requests.js';
+import { warnOfInternalError } from '../../link/client-warning.js';
 
 const TIMINGS: LinkTimings = { keepaliveMs: 1_000, handshakeMs: 1_000 };
 /** A node that answers pings but leaves a request unanswered for this long is stuck, so its link is dropped. */
@@ -42,6 +43,8 @@ export interface PeerLinkDeps {
   /** The handshake. An empty cluster id accepts any cluster. */
   readonly greeting: ClientIdentity;
   readonly dialer: Dialer;
+  /** A node sets it. */
+  readonly onInternalError?: (error: unknown) => void;
   /** Replaces the handshake timeout that applies between nodes. */
   readonly handshakeMs?: number;
   readonly onEstablished?: () => void;
@@ -84,7 +87,11 @@ export class PeerLink implements LinkProtocol, WaitQueueOwner {
     this.deps = deps;
     const timings = { ...TIMINGS, handshakeMs: deps.handshakeMs ?? TIMINGS.handshakeMs };
     const onRefused = (refusal: Refusal): void => void (this.refusal = refusal);
-    this.link = Link.dial({ introduction, dialer: deps.dialer, timings, onRefused, scheduler: realScheduler }, this);
+    const { dialer, onInternalError = warnOfInternalError } = deps;
+    this.link = Link.dial(
+      { introduction, dialer, timings, onRefused, onInternalError, scheduler: realScheduler },
+      this,
+    );
   }
 
   /** Whether the handshake has completed. */

@@ -46,6 +46,7 @@ const NAME_BYTES = 64;
 export interface PubSubDeps extends KeySignalsDeps {
   readonly dialer: Dialer;
   readonly logger: Logger;
+  readonly onInternalError: (error: unknown) => void;
   readonly features: () => Features;
   /** Proposes the setting if this node is the Raft leader; otherwise calls `forwardToLeader` with the leader's client address, or fails. */
   readonly setKeyEvents: (letters: string, forwardToLeader?: (leader: string) => Promise<void>) => Promise<void>;
@@ -341,6 +342,7 @@ export class PubSub {
     const link = new PeerLink(address, {
       greeting: { clusterId, address: ownAddress },
       dialer,
+      onInternalError: this.deps.onInternalError,
       isExcluded: () => this.excluded.includes(address),
       onOver: () => {
         if (link.hasLeftGap) this.gaps.add(address);

@@ -1,7 +1,7 @@
 /**
  * This module is the responding end of a Pub/Sub link. Requests are processed in the order in which they were written.
  */
-import { asDcacheError } from '../../../base/errors.js';
+import { asDcacheError, isInternalError } from '../../../base/errors.js';
 import { eventLoopScheduler } from '../../../base/scheduling/scheduler.js';
 import { type Frame, type LinkFault, unexpectedFrame } from '../../link/frame.js';
 import type { Link, LinkProtocol, LinkLimits, LinkEnd } from '../../link/link.js';
@@ -68,8 +68,10 @@ export class PubSubResponder implements LinkProtocol {
   }
 
   private take(number: number, request: PubSubRequest): Promise<void> | void {
-    const refuse = (error: unknown): void =>
+    const refuse = (error: unknown): void => {
+      if (isInternalError(error)) return this.deps.link.contain(error);
       this.add(number, { numbers: [], names: [], failure: asDcacheError(error) });
+    };
     try {
       const answer = this.deps.answer(request, number);
       if (answer instanceof Promise) return answer.then((found) => this.add(number, found), refuse);

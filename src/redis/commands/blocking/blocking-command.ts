@@ -27,6 +27,7 @@ import type { Reply } from '../../resp/replies.js';
 import type { Handler } from '../../spec/handler.js';
 import { extractKeys } from '../../spec/key-arguments.js';
 import { readSharing } from './share-read.js';
+import { commandFailure } from '../../exec/command-request.js';
 
 export interface BlockingRow extends CommandRow {
   readonly handler: Handler;
@@ -135,7 +136,7 @@ export async function popOrBlock(client: RedisClient, keys: readonly Buffer[], w
   // Another client's check is not ordered after this connection's earlier writes.
   if (request.sharing !== undefined) await client.requests.runAsBarrier(() => Promise.resolve());
   const resumed = waits.tryResume(request);
-  const first = resumed === undefined ? await attemptOutcome(waiting.attempt(true), waiting) : 'nothing';
+  const first = resumed === undefined ? await attemptOutcome(client, waiting.attempt(true), waiting) : 'nothing';
   const waitMs = resumed === undefined ? waiting.waitMs : alignedTimeoutMs(waiting.waitMs);
   let reply =
     typeof first === 'object'
@@ -181,7 +182,7 @@ async function waitInQueue(
       }
       return isNullReply(reply) ? 'nothing' : { result: reply };
     } catch (error) {
-      const outcome = errorOutcome(error, kind !== undefined);
+      const outcome = errorOutcome(client, error, kind !== undefined);
       return outcome === 'unsure' ? { result: failureReply(error, kind !== undefined) } : outcome;
     }
   };
@@ -207,7 +208,7 @@ async function waitInQueue(
 
 /** Pops from a key that has just been written, possibly with another type. */
 async function popImmediately(client: RedisClient, key: Buffer, waiting: Waiting): Promise<AttemptOutcome<Reply>> {
-  const found = await attemptOutcome(waiting.take(key), waiting);
+  const found = await attemptOutcome(client, waiting.take(key), waiting);
   return typeof found === 'object' && isWrongType(found.result) ? popIfAvailable(client, key, waiting) : found;
 }
 
@@ -222,10 +223,10 @@ async function popIfAvailable(client: RedisClient, key: Buffer, waiting: Waiting
     const exists = await (kind === undefined ? shareTypeCheck(client, [key, Buffer.from(group)], check) : check());
     if (!exists && needsKeys !== true) return 'nothing';
   } catch (error) {
-    return errorOutcome(error, false);
+    return errorOutcome(client, error, false);
   }
   // The check may have lasted through a failover.
-  return client.wait?.isStopping === true ? 'unsure' : attemptOutcome(take(key), waiting);
+  return client.wait?.isStopping === true ? 'unsure' : attemptOutcome(client, take(key), waiting);
 }
 
 async function hasType({ requests, node }: RedisClient, key: Buffer, group: CommandGroup): Promise<boolean> {
@@ -239,10 +240,14 @@ async function hasType({ requests, node }: RedisClient, key: Buffer, group: Comm
   }
 }
 
-function attemptOutcome(attempt: Promise<Reply>, { kind }: Waiting): Promise<AttemptOutcome<Reply>> {
+function attemptOutcome(
+  client: RedisClient,
+  attempt: Promise<Reply>,
+  { kind }: Waiting,
+): Promise<AttemptOutcome<Reply>> {
   return attempt.then(
     (reply) => (reply === YIELDED ? 'unsure' : isNullReply(reply) ? 'nothing' : { result: reply }),
-    (error: unknown) => errorOutcome(error, kind !== undefined),
+    (error: unknown) => errorOutcome(client, error, kind !== undefined),
   );
 }
 
@@ -250,12 +255,12 @@ function attemptOutcome(attempt: Promise<Reply>, { kind }: Waiting): Promise<Att
  * Interprets a failed attempt. A client whose pop may have succeeded without reaching it is disconnected, as if Redis
  * had died at that moment. Workers know how to handle that, whereas some stop for good after an error.
  */
-function errorOutcome(error: unknown, takes: boolean): AttemptOutcome<Reply> {
+function errorOutcome(client: RedisClient, error: unknown, takes: boolean): AttemptOutcome<Reply> {
   if (error instanceof DcacheError && error.code !== 'INTERNAL') {
     if (error.outcome === 'unknown') return takes ? { result: DISCONNECTED } : 'unsure';
     if (error.retryable) return 'unsure';
   }
-  return { result: failureReply(error, takes) };
+  return { result: commandFailure(client, undefined, error, takes) };
 }
 
 export function isNullReply(reply: Reply): boolean {

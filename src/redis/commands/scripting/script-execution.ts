@@ -10,7 +10,7 @@ import { mayUseChannel } from '../../../net/protocols/pubsub/rights.js';
 import type { Ask } from '../../../service/ask.js';
 import type { RedisClient } from '../../client/redis-client.js';
 import { CommandError, crossSlot } from '../../definition/command.js';
-import { failureReply } from '../../definition/error-replies.js';
+import { commandFailure } from '../../exec/command-request.js';
 import { runBatched, type BatchedCall } from '../../exec/command-batch.js';
 import { firstTier, canBeAtomic, type Tier } from '../../exec/plan-route.js';
 import { buildLists, type KeyListRequest, requestedLists } from '../../executor/key-lists.js';
@@ -26,7 +26,7 @@ export function runCall(call: Call, text: Buffer, ask?: Ask): Promise<Reply> {
   // One that computes the command's name is not plain (plain-scripts.ts), and so has that order anyway.
   if (ask === undefined && scriptInfoOf(text).namesPublish)
     return call.client.requests.runAsBarrier((askNow) => runCall(call, text, askNow));
-  const onFailure = (error: unknown): Reply => failureReply(error, !call.readsOnly);
+  const onFailure = (error: unknown): Reply => commandFailure(call.client, undefined, error, !call.readsOnly);
   const onResult = (result: Reply): Reply | Promise<Reply> =>
     isEncoded(result) && hasMessages(result.bytes)
       ? publishAndReply(call.client, result.bytes).catch(onFailure)

@@ -17,6 +17,13 @@ export class FakePartition implements PrimaryPartition {
   readonly delaysLargeWrite = (): boolean => false;
   readonly setFenced = (): void => undefined;
   readonly store: SegmentStore;
+  readonly hasTakenOver = true;
+  readonly resume = (): void => undefined;
+  readonly setMaintenancePaused = (): void => undefined;
+  changeCount = 0;
+  loggedChangeCount = 0;
+  restarts = 0;
+  isInterrupted = false;
   serving = true;
   isSoleMember = false;
   isFull = false;
@@ -72,6 +79,7 @@ export class FakePartition implements PrimaryPartition {
 
   change<Result>(work: () => Result): { readonly result: Result; readonly index: number } {
     if (!this.serving) throw new Error('changed while it does not serve');
+    this.changeCount++;
     const result = work();
     if (this.touched.length === 0) return { result, index: 0 };
     this.lastIndex++;

@@ -33,6 +33,7 @@ import { runs } from '../../../support/effort.js';
 import { unlimitedMemory } from '../../../support/unlimited-memory.js';
 import { VirtualScheduler } from '../../../support/virtual-scheduler.js';
 import { ONLY_PARTITION, bytes, set } from './served-partition.js';
+import { rethrow, uncontained } from '../../../support/containment.js';
 
 const REPLICA = { nodeId: 'b' as NodeId, incarnation: 1 as Incarnation };
 
@@ -65,6 +66,7 @@ class Led {
         folds: undefined,
         isPrimaryOf: () => false,
         discardOwnShards: () => [],
+        onError: rethrow,
         memory: unlimitedMemory(),
         pace: new TransferPace(),
         passes: new SegmentPasses(),
@@ -78,6 +80,7 @@ class Led {
     const scheduler = new VirtualScheduler();
     const ignore = (): undefined => undefined;
     this.service = new PartitionService({
+      ...uncontained(primary),
       position: 0,
       primary,
       decisions: new Decisions(primary, 1),

@@ -21,6 +21,7 @@ import { pendingRequest } from '../../../support/callers.js';
 import { newCompressor, recompressionFor } from '../../../support/compression.js';
 import { VirtualScheduler } from '../../../support/virtual-scheduler.js';
 import { FakePartition } from './fake-partition.js';
+import { uncontained } from '../../../support/containment.js';
 
 export const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 /** The request is for the key `k` unless `changed` overrides it. */
@@ -98,6 +99,7 @@ export class ServedPartition {
     const rebuild = (numbers: readonly number[]): Promise<void> =>
       new Promise((resolve, reject) => this.rebuilds.push({ numbers, resolve, reject }));
     this.service = new PartitionService({
+      ...uncontained(primary),
       position: 0,
       primary,
       decisions: this.decisions,

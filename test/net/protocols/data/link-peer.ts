@@ -14,6 +14,8 @@ import { MetricsRecorder } from '../../../../src/platform/metrics/recorder.js';
 import { withOwnEntries } from '../../../support/own-entries.js';
 import { PoisoningBufferPool } from '../../../support/poisoning-buffer-pool.js';
 import { recordingLogger } from '../../../support/recording-logger.js';
+import type { Unsendable } from '../../../../src/core/replication/messages.js';
+import { InternalErrors } from '../../../../src/service/containment/internal-errors.js';
 
 export const CLUSTER = 'c1'.repeat(16);
 export const FAST: DataLinkTimings = { keepaliveMs: 1_000, handshakeMs: 5_000, initialDelayMs: 5, maxDelayMs: 40 };
@@ -68,6 +70,7 @@ export class LinkPeer implements DataLinkHandler {
   readonly events: string[] = [];
   /** The received messages, grouped by handler call. */
   readonly batches: (readonly DataMessage[])[] = [];
+  readonly unsendable: Unsendable[] = [];
   private opening: SocketDataLinks | undefined;
 
   private constructor(self: LinkSelf) {
@@ -77,10 +80,22 @@ export class LinkPeer implements DataLinkHandler {
   static async open(self: LinkSelf, timings = FAST, listen?: string): Promise<LinkPeer> {
     const peer = new LinkPeer(self);
     const { logger, metrics, buffers } = peer;
-    const options = { self, handler: peer, logger, metrics, timings, buffers };
+    const options = {
+      self,
+      handler: peer,
+      logger,
+      metrics,
+      timings,
+      buffers,
+      onInternalError: new InternalErrors().onRequestError,
+    };
     peer.opening = await openDataLinks(listen === undefined ? options : { ...options, listen });
     opened.push(peer.links);
     return peer;
+  }
+
+  onUnsendable(_to: GroupMember, message: Unsendable): void {
+    this.unsendable.push(message);
   }
 
   get links(): SocketDataLinks {

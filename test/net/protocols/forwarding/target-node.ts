@@ -18,6 +18,7 @@ import { FakeCache, NO_ADMIN } from '../../../support/fake-cache.js';
 import { PoisoningBufferPool } from '../../../support/poisoning-buffer-pool.js';
 import { recordingLogger } from '../../../support/recording-logger.js';
 import { FAST, linkSelf, nodeId } from '../data/link-peer.js';
+import { InternalErrors } from '../../../../src/service/containment/internal-errors.js';
 
 export interface ReceivedRequest {
   readonly request: KvRequest;
@@ -32,6 +33,7 @@ const NO_DATA: DataLinkHandler = {
   onConnected: () => undefined,
   onDisconnected: () => undefined,
   onIncoming: () => undefined,
+  onUnsendable: () => undefined,
 };
 
 /** To be called after each test. */
@@ -122,7 +124,15 @@ export class ForwardingNode {
   constructor(self = linkSelf('n1'), keepaliveMs = FAST.keepaliveMs) {
     const { logger, metrics, memory } = this;
     const scheduler = { ...eventLoopScheduler, nowMs: () => eventLoopScheduler.nowMs() + this.skippedMs };
-    this.forwarder = new LinkForwarder({ self, logger, metrics, memory, scheduler, timings: { ...FAST, keepaliveMs } });
+    this.forwarder = new LinkForwarder({
+      onInternalError: new InternalErrors().onRequestError,
+      self,
+      logger,
+      metrics,
+      memory,
+      scheduler,
+      timings: { ...FAST, keepaliveMs },
+    });
     opened.push(this.forwarder);
   }
 

@@ -10,7 +10,7 @@ import type { SegmentListing } from '../../../../src/core/replication/messages.j
 import { hashBytes } from '../../../../src/core/store/segments/byte-hash.js';
 import type { SegmentLayout } from '../../../../src/core/store/segments/layout.js';
 import { codecOf } from '../codecs.js';
-import { processOf, type EccCluster } from '../ecc-cluster.js';
+import { processOf, survivorsOf, type EccCluster } from '../ecc-cluster.js';
 import type { EccProcess } from '../ecc-process.js';
 import type { Flips } from '../flips.js';
 import type { SegmentFlips } from '../segment-flips.js';
@@ -92,8 +92,8 @@ export class DecodabilityChecker {
     return undefined;
   }
 
-  private liveMembers({ inSync }: Group): readonly EccProcess[] {
-    return inSync.map((member) => processOf(this.cluster, member)).filter((proc) => proc !== undefined);
+  private liveMembers(group: Group): readonly EccProcess[] {
+    return survivorsOf(this.cluster, group).flatMap((member) => processOf(this.cluster, member) ?? []);
   }
 
   private checkSurvivors(group: Group, survivors: readonly EccProcess[]): void {

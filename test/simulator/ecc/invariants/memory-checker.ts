@@ -31,8 +31,9 @@ export class MemoryChecker {
     let blockBytes = 0;
     for (const { targetBytes } of proc.foldQueues) blockBytes += targetBytes;
     for (const { parity } of proc.replicas.values()) blockBytes += parity?.heldBytes ?? 0;
-    for (const { droppedStores } of proc.replicas.values())
-      for (const { table } of droppedStores) for (const segment of table.all()) blockBytes += segment.heldBytes;
+    for (const { droppedStores, suspectStores } of proc.replicas.values())
+      for (const { table } of [...droppedStores, ...suspectStores])
+        for (const segment of table.all()) blockBytes += segment.heldBytes;
     const held = [...proc.replicas].flatMap(([group, replica]) => [
       ...Array.from({ length: proc.kOf(group) }, (_, position) => ({
         name: `${group}.${position}`,
