@@ -248,6 +248,8 @@ export class SegmentTable {
   rewind(number: number, length: number): void {
     const segment = this.get(number);
     assert(segment.state === 'open' && length <= segment.length, 'only the end of an open segment is undone');
+    // A reply may refer to a committed value that an uncommitted entry has moved here.
+    segment.leavePinnedBlock();
     segment.bytes.fill(0, length, segment.length);
     this.writtenTotal -= segment.length - length;
     this.raw.length -= segment.length - length;

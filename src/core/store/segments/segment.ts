@@ -294,6 +294,14 @@ export class Segment {
     return () => this.pool.unpin(block);
   }
 
+  /** Moves an open segment out of a pinned block, so that its written bytes may change. */
+  leavePinnedBlock(): void {
+    if (this.block === undefined || this.block.pins === 0) return;
+    const block = this.pool.allocate(this.bytes.length);
+    this.moveTo(block);
+    this.pool.setFilling(block, this);
+  }
+
   /** The block that `pin` keeps. */
   get currentBlock(): Readonly<Pick<Block, 'bytes' | 'freed'>> | undefined {
     return this.block;
