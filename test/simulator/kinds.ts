@@ -5,7 +5,7 @@
 import { decodeMessage, messageTypeOf } from '../../src/actors/ecc/transactions/messages.js';
 import { type EntryVisitor, visitEntry } from '../../src/core/replication/codecs/entry-codec.js';
 import type { LoggedWrite } from '../../src/core/store/log/logged-writes.js';
-import type { HashChange, KvRequest } from '../../src/core/store/requests.js';
+import type { HashChange, KeyRequest, KvRequest } from '../../src/core/store/requests.js';
 import { isScripted } from '../../src/core/store/scripts.js';
 
 const keysOf = <Name extends string>(all: Record<Name, 0>): readonly Name[] => Object.keys(all) as Name[];
@@ -74,6 +74,8 @@ export type Kind = (typeof KINDS)[number];
 export class SeenKinds {
   /** It also has bulk sets and the types of transaction messages. */
   readonly all = new Set<string>();
+  /** What programs have written. In ecc mode no request or log command shows that within one partition. */
+  readonly effects = new Set<Kind>();
   /** Learns of each occurrence, with the hosts that are involved. The first of them is where it happens. */
   onKind: ((kind: string, hosts: readonly string[]) => void) | undefined;
   private hosts: readonly string[] = [];
@@ -93,9 +95,12 @@ export class SeenKinds {
     if (message !== undefined) this.add(`message ${message}`);
     const decoded =
       (message === 'prepare' || message === 'decide') && isScripted(request) && decodeMessage(request.script.program);
-    // In ecc mode the effects of programs are visible only in these messages.
     if (decoded && 'effects' in decoded) for (const write of decoded.effects.writes) this.onRequest(write, host);
     for (const part of request.requests) this.onRequest(part, host);
+  }
+
+  onEffects(writes: readonly KeyRequest[]): void {
+    for (const write of writes) if (write.type === 'change-hash') this.effects.add(`hash change ${write.change.type}`);
   }
 
   onEccEntry(entry: Uint8Array, hosts: readonly string[]): void {

@@ -159,7 +159,7 @@ function report(seed: number, cluster: SimCluster, clusters: readonly SimCluster
     faults,
     beyondTolerance: clusters.map(({ world: { mode } }) => mode.earlyEndReason).find((reason) => reason !== undefined),
     counts: { ...world.mode.counts(), ...world.reach.counts() },
-    kinds: world.kinds.all,
+    kinds: new Set([...world.kinds.all, ...world.kinds.effects]),
     historyDecided: check.verdict !== 'undecided',
     history: history.events(),
   };

@@ -251,6 +251,12 @@ export class SimProcess implements PeerListener {
       if (dataThread.programMs > 0) dataThread.compute(dataThread.programMs);
       return run(...all);
     };
+    const changes = engine.changes.bind(engine);
+    engine.changes = (...all) => {
+      const writes = changes(...all);
+      this.world.kinds.onEffects(writes);
+      return writes;
+    };
     return engine;
   }
 
