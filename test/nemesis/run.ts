@@ -17,6 +17,7 @@ import { maintenanceCycle, topologyCycle } from './combined/operations.js';
 import { NamespaceNetwork } from './namespaces.js';
 import { Nemesis } from './nemesis.js';
 import { OVERWRITE_FLAGS, OverwriteRun } from './overwrite-run.js';
+import { unplantedErrorsInLogs } from '../support/logged-errors.js';
 import { describeRound, type RunReport } from './report.js';
 import { RetainedValues } from './retained-values.js';
 import { drawRound, runRound, type RoundReport } from './round.js';
@@ -60,6 +61,12 @@ export async function runNemesis(args: RunArguments, folder: string, out: (line:
   );
   if (verdict.type === 'passed' && combined !== undefined && combined.violations.length > 0)
     verdict = { type: 'violation', details: 'clients have noticed failures, or got wrong replies' };
+  const contained = unplantedErrorsInLogs(folder).join('\n');
+  if (contained !== '')
+    verdict =
+      verdict.type === 'passed'
+        ? { type: 'defect', details: contained }
+        : { ...verdict, details: `${verdict.details}\n${contained}` };
   return {
     verdict,
     cluster: describeShape(shape),

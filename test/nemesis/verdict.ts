@@ -6,7 +6,7 @@ export type Verdict =
   | { readonly type: 'violation'; readonly details: string }
   /** A liveness violation: something did not happen within its bound. */
   | { readonly type: 'stuck'; readonly details: string }
-  /** A node has exited by itself, or this program failed. */
+  /** A node has exited by itself or contained an internal error, or this program failed. */
   | { readonly type: 'defect'; readonly details: string };
 
 /** The error that ends a run with a verdict. */

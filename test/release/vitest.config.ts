@@ -10,7 +10,7 @@ export default defineConfig({
     server: { deps: { external: BUILT_FILES } },
     include: ['test/release/**/*.test.ts'],
     pool: 'forks',
-    setupFiles: ['test/support/exit-on-interrupt.ts', 'test/support/slice.ts'],
+    setupFiles: ['test/support/exit-on-interrupt.ts', 'test/support/slice.ts', 'test/support/unplanted-errors.ts'],
     // The tests run compilers and clusters of up to five nodes, so two cores cannot run more at a time.
     maxWorkers: 2,
     isolate: false,

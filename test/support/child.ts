@@ -1,5 +1,7 @@
 /** Wraps one child process of an integration test, with its output so far and its exit status. */
 import { spawn, type ChildProcess } from 'node:child_process';
+import { channel } from 'node:diagnostics_channel';
+import { unplantedErrorsIn } from './logged-errors.js';
 import { MAX_WAIT_MS, until } from './until.js';
 
 export interface ExitStatus {
@@ -19,6 +21,9 @@ export interface ChildOptions {
   /** Written to stdin, which is closed then; without it stdin is empty. */
   readonly input?: string | Uint8Array;
 }
+
+/** unplanted-errors.ts fails the running test for each error on this channel. */
+const INTERNAL_ERRORS = channel('dcache:internal-error');
 
 /** The running children, which an aborted test run must not leave behind. */
 const living = new Set<Child>();
@@ -71,6 +76,7 @@ export class Child {
         living.delete(this);
         if (recentlyExited.push(this) > MAX_EXITED) recentlyExited.shift();
         this.exitStatus = { exitCode, signal };
+        for (const text of unplantedErrorsIn(this.output)) INTERNAL_ERRORS.publish({ error: new Error(text) });
         resolve(this.exitStatus);
       });
     });

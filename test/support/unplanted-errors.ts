@@ -1,4 +1,7 @@
-/** A Vitest setup file that fails a test if a node in its process has contained an error that was not planted. */
+/**
+ * A Vitest setup file that fails a test if a node has contained an error that was not planted. Nodes in this process
+ * report that at once, and child.ts reads the log of a process when it ends.
+ */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { afterAll, afterEach } from 'vitest';
 
