@@ -144,7 +144,7 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
       },
     });
     this.checkpoints = deps.disk && openCheckpoints(deps, this, deps.disk);
-    this.leaving = new Leave(self, scheduler);
+    this.leaving = new Leave(self, scheduler, () => deps.containment.suspects);
     deps.containment.subscribe(() => {
       this.groups?.onQuarantines();
       // This may be called in the middle of a step.

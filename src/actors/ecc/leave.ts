@@ -3,6 +3,7 @@
  * leaving, the Raft leader removes it from one group after another, and its primary roles are handed over gracefully.
  */
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
+import { isResyncBlocked, type SuspectCopy } from '../../core/cluster/containment/suspect-copies.js';
 import { sameMember, type ClusterMap, type GroupMember } from '../../core/cluster/map/cluster-map.js';
 
 /**
@@ -14,17 +15,28 @@ const LEAVE_MS = 10_000;
 export class Leave {
   private readonly self: GroupMember;
   private readonly scheduler: Scheduler;
+  private readonly suspects: () => readonly SuspectCopy[];
   private pending: Promise<void> | undefined;
   private finish: () => void = () => undefined;
-  /**
-   * Whether other nodes are still copying this node's data. It would be lost if this node stopped first, however long
-   * they take.
-   */
-  private othersLearn = false;
+  private groups: ClusterMap['groups'] = [];
 
-  constructor(self: GroupMember, scheduler: Scheduler) {
+  constructor(self: GroupMember, scheduler: Scheduler, suspects: () => readonly SuspectCopy[]) {
     this.self = self;
     this.scheduler = scheduler;
+    this.suspects = suspects;
+  }
+
+  /**
+   * Whether other nodes are still copying this node's data. It would be lost if this node stopped first, however long
+   * they take. A learner that needs a suspect primary would never finish (I165 c).
+   */
+  private get othersLearn(): boolean {
+    const isSelf = (member: GroupMember): boolean => sameMember(member, this.self);
+    return this.groups.some(
+      (group) =>
+        group.inSync.some(isSelf) &&
+        group.joining.some((learner) => !isSelf(learner) && !isResyncBlocked(this.suspects(), group, learner.nodeId)),
+    );
   }
 
   get isLeaving(): boolean {
@@ -54,9 +66,7 @@ export class Leave {
   onMap(map: ClusterMap, isFutile: boolean): void {
     const isSelf = (member: GroupMember): boolean => sameMember(member, this.self);
     const isMember = map.groups.some(({ inSync, joining }) => [...inSync, ...joining].some(isSelf));
-    this.othersLearn = map.groups.some(({ inSync, joining }) => {
-      return inSync.some(isSelf) && joining.some((learner) => !isSelf(learner));
-    });
+    this.groups = map.groups;
     if (isFutile || !isMember) this.finish();
   }
 

@@ -13,7 +13,7 @@ let hasLeft: boolean;
 
 beforeEach(() => {
   scheduler = new VirtualScheduler();
-  leave = new Leave(incarnationOf(1), scheduler);
+  leave = new Leave(incarnationOf(1), scheduler, () => []);
   hasLeft = false;
 });
 
@@ -48,13 +48,25 @@ test.each([
 
 test('continues while another node resyncs from this one', async () => {
   const learning = withFirstNodeRejoining(newMap(2, 1));
-  leave = new Leave(incarnationOf(2), scheduler);
+  leave = new Leave(incarnationOf(2), scheduler, () => []);
   await begin();
   leave.onMap(learning, false);
   await scheduler.advance(60_000);
   expect(hasLeft).toBe(false);
   leave.onMap(newMap(2, 1), false);
   await scheduler.advance(20_000);
+  expect(hasLeft).toBe(true);
+});
+
+test('does not wait for a node that needs a suspect primary in order to resync', async () => {
+  const learning = withFirstNodeRejoining(newMap(2, 1));
+  const suspects = learning.groups.flatMap(({ id, inSync }) =>
+    inSync.flatMap((member) => [0, 1].map((position) => ({ ...member, group: id, position }))),
+  );
+  leave = new Leave(incarnationOf(2), scheduler, () => suspects);
+  await begin();
+  leave.onMap(learning, false);
+  await scheduler.advance(10_000);
   expect(hasLeft).toBe(true);
 });
 

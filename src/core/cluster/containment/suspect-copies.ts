@@ -69,3 +69,13 @@ export function stoppageOf(suspects: readonly SuspectCopy[], group: Group, posit
   const primary = primaryOf(group, position);
   return { servesReads: primary !== undefined && good.includes(primary), hasGoodCopy: good.length > 0 };
 }
+
+/** Returns whether a holder needs a suspect primary in order to resync. A parity holder needs all primaries. */
+export function isResyncBlocked(suspects: readonly SuspectCopy[], group: Group, nodeId: string): boolean {
+  const own = group.holders.findIndex((holder) => holder === nodeId);
+  return suspects.some((copy) => {
+    if (copy.group !== group.id || (own < kOf(group) && copy.position !== own)) return false;
+    const primary = primaryOf(group, copy.position);
+    return primary !== undefined && sameMember(primary, copy);
+  });
+}
