@@ -117,8 +117,8 @@ export const CLUSTER_VERSIONS = [
     version: 16,
     release: '0.11.0',
     enables:
-      'hits and misses for all reads; in ecc mode, failovers that rebuild no segments for renewed TTLs, and writes ' +
-      'that wait for the cleaning of any member',
+      'hits and misses for all reads; quarantines, suspect copies and void writes after internal errors; in ecc ' +
+      'mode, failovers that rebuild no segments for renewed TTLs, and writes that wait for the cleaning of any member',
   },
 ] as const satisfies readonly ClusterVersion[];
 
