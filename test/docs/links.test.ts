@@ -62,8 +62,9 @@ describe.each(PAGES)('%s', (page) => {
   });
 });
 
-test('the index lists every page of the manual', () => {
-  const listed = ['docs/README.md', ...linksOf('docs/README.md').map(({ path }) => path)];
+test('the indexes list every page of the manual', () => {
+  const links = ['docs/README.md', 'docs/internals/README.md'].flatMap((index) => linksOf(index));
+  const listed = ['docs/README.md', ...links.map(({ path }) => path)];
   expect(PAGES.filter((page) => page.startsWith('docs/') && !listed.includes(page))).toEqual([]);
 });
 
