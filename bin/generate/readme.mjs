@@ -55,6 +55,8 @@ function settingsOf(manifest) {
   });
 }
 
+const MAX_NAMED_FLAGS = 20;
+
 /** Describes a command's flags, but only names those for which `sourceOf` returns another place. */
 function flagItems(flags, sourceOf) {
   const items = [];
@@ -64,8 +66,22 @@ function flagItems(flags, sourceOf) {
     if (source === undefined) items.push(describe(flag));
     else namesBySource.set(source, [...(namesBySource.get(source) ?? []), `\`--${flag.name}\``]);
   }
-  return [...items, ...[...namesBySource].map(([source, names]) => `${names.join(', ')}: see ${source}`)];
+  const reference = ([source, names]) =>
+    names.length > MAX_NAMED_FLAGS ? `Most ${source}` : `${names.join(', ')}: see ${source}`;
+  return [...items, ...[...namesBySource].map(reference)];
 }
+
+/** The pages that explain these commands. The list links to them instead of repeating the flags. */
+const OWN_PAGES = {
+  'bench:compare': 'benchmarking.md',
+  'bench:run': 'benchmarking.md',
+  estimate: '../operations/planning.md',
+  migrate: '../guides/migration.md',
+  'cluster:recover': '../operations/disaster-recovery.md',
+  'cluster:reshape': '../operations/scaling.md',
+  'tls:init': '../operations/security.md',
+  'user:set': '../operations/security.md',
+};
 
 const SETTINGS_LINK = '[node settings](configuration.md)';
 /** A description below this length is easier to read again than to look up. */
@@ -91,18 +107,22 @@ export function renderCommands(manifest) {
   const isCommon = (flag) => (common.get(describe(flag)) ?? 0) >= MANY_COMMANDS;
   const lines = ['| Command | Description |', '| --- | --- |'];
   for (const command of commands) {
-    lines.push(`| \`${usage(command)}\` | ${cell(command.summary ?? command.description ?? '')} |`);
+    const [name, page] = [`\`${usage(command)}\``, OWN_PAGES[command.id]];
+    lines.push(
+      `| ${page === undefined ? name : `[${name}](${page})`} | ${cell(command.summary ?? command.description ?? '')} |`,
+    );
   }
   const sources = new Map(settingsOf(manifest).map((flag) => [describe(flag), SETTINGS_LINK]));
   const sourceOf = (flag) => sources.get(describe(flag));
-  for (const command of commands) {
+  for (const command of commands.filter(({ id }) => !(id in OWN_PAGES))) {
     const own = visible(command).filter((flag) => !shared.includes(flag.name) && !isCommon(flag));
     const described = own.filter((flag) => sourceOf(flag) === undefined).map(describe);
     const items = command.id === 'node:start' ? [...described, `All ${SETTINGS_LINK}`] : flagItems(own, sourceOf);
     for (const words of described) {
       if (words.length >= SHORT_DESCRIPTION) sources.set(words, `\`${command.id.replaceAll(':', ' ')}\``);
     }
-    if (items.length > 0) lines.push('', `**\`${usage(command)}\`**`, '', ...items.map((item) => `- ${item}`));
+    if (items.length > 0)
+      lines.push('', `**\`${command.id.replaceAll(':', ' ')}\`**`, '', ...items.map((item) => `- ${item}`));
   }
   const ofMany = [...common].filter(([, count]) => count >= MANY_COMMANDS).map(([words]) => `- ${words}`);
   if (ofMany.length > 0) lines.push('', '**Connection flags**', '', ...ofMany);

@@ -254,6 +254,24 @@ export const METRICS = {
     labels: ['scope'],
     values: ['request', 'change', 'copy', 'node'],
   },
+  quarantines: {
+    type: 'gauge',
+    name: 'dcache_quarantines',
+    help: 'Quarantined keys and jobs in the cluster.',
+    labels: [],
+  },
+  suspectCopies: {
+    type: 'gauge',
+    name: 'dcache_suspect_copies',
+    help: 'Copies in the cluster that await replacement after an internal error.',
+    labels: [],
+  },
+  stoppedPartitions: {
+    type: 'gauge',
+    name: 'dcache_stopped_partitions',
+    help: 'Partitions that an internal error has stopped.',
+    labels: [],
+  },
   lostFiles: {
     type: 'gauge',
     name: 'dcache_lost_files',

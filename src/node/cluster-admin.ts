@@ -4,6 +4,7 @@
  */
 import type { ControlActor } from '../actors/control/control-actor.js';
 import { noLeaderError } from '../actors/data/request-router.js';
+import type { RpcServer } from '../actors/rpc-server.js';
 import type { ActorRef } from '../actors/runtime/actor.js';
 import { DcacheError } from '../base/errors.js';
 import { type Feature } from '../base/features.js';
@@ -29,12 +30,15 @@ import {
 } from '../net/grpc/cluster-client.js';
 import { protectsNodes } from '../net/security/node-security.js';
 import { checkPassword, hashPassword } from '../net/security/passwords.js';
+import type { MetricsRecorder } from '../platform/metrics/recorder.js';
 import type { CaptureReply, CaptureRequest } from '../service/capture-messages.js';
 import { reportUser, type ClusterAdmin, type UserReport, type UserSetting } from '../service/cluster-admin.js';
+import { QuarantineAdmin } from '../service/containment/quarantine-admin.js';
 import type { SettingChanges } from '../service/live-settings.js';
 import { NodeRegistry, CUT_OFF_TIMEOUT_MS } from '../service/node-registry.js';
 import type { NodeActivity } from '../service/reports/activity/node-activity.js';
 import type { ClusterReport, NodeReport } from '../service/reports/cluster-report.js';
+import type { Diagnostics } from '../service/reports/containment-report.js';
 import type { ScrubRun } from '../service/scrub-run.js';
 import { MAX_STOP_WAIT_MS, type SaveCheck, type StopRequest, type StopResult } from '../service/stop-safety.js';
 import { mapOf } from '../service/topology.js';
@@ -42,6 +46,7 @@ import { abandonWhen } from './abandon.js';
 import { ClusterCompression } from './cluster-compression.js';
 import type { SettingsPlan } from './config/node-settings.js';
 import { checkLimitSuffices } from './memory/min-limit.js';
+import { diagnosticsOf } from './monitoring/diagnostics.js';
 import { Reports, type ReportDeps } from './monitoring/reports.js';
 import { PEER_TIMEOUT_MS, PlannedStops } from './planned-stops.js';
 
@@ -53,6 +58,8 @@ const LEADER_PAUSE_MS = 100;
 
 interface NodeAdminDeps extends ReportDeps {
   readonly isDown: (clientAddress: string) => boolean;
+  readonly service: ReportDeps['service'] & Pick<RpcServer, 'executeWithRetry' | 'scanFrom'>;
+  readonly metrics: MetricsRecorder;
 }
 
 export class NodeAdmin implements ClusterAdmin {
@@ -61,6 +68,7 @@ export class NodeAdmin implements ClusterAdmin {
     untilReplicated: (revision, timeoutMs) => this.awaitPeerRevision(revision, timeoutMs),
   });
   readonly compression: ClusterCompression;
+  readonly quarantines: QuarantineAdmin;
   readonly stops: PlannedStops;
   private readonly deps: NodeAdminDeps;
   private readonly reports: Reports;
@@ -69,7 +77,14 @@ export class NodeAdmin implements ClusterAdmin {
     this.deps = deps;
     this.reports = new Reports(deps);
     this.stops = new PlannedStops(deps, () => this.clusterReport());
-    const { plane, dialer, config } = deps;
+    const { plane, dialer, config, containment, service } = deps;
+    this.quarantines = new QuarantineAdmin({
+      containment,
+      registry: this.registry,
+      service,
+      wallMs: Date.now,
+      requireSupport: () => this.requireFeature('containment', 'quarantines'),
+    });
     this.compression = new ClusterCompression({
       plane,
       dialer,
@@ -314,6 +329,11 @@ export class NodeAdmin implements ClusterAdmin {
 
   capture(request: CaptureRequest): Promise<CaptureReply> {
     return this.deps.plane.captures.step(request);
+  }
+
+  diagnostics(): Diagnostics {
+    const { config, containment, metrics } = this.deps;
+    return diagnosticsOf(config, containment.errors, metrics);
   }
 
   private requireMember(nodeId: string): Member {

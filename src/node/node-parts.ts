@@ -235,6 +235,8 @@ export class NodeParts implements ControlEventsDeps {
     this.metrics.gauge('lostFiles', {}, () => this.files.problems.length);
     this.admin = new NodeAdmin({
       files: this.files,
+      containment: this.containment,
+      metrics: this.metrics,
       isDown,
       health: this.health,
       settings,

@@ -22,7 +22,7 @@ import { sharedZstandard } from '../platform/system/zstandard.js';
 import { KeyLookup } from '../service/key-lookup.js';
 import type { NodeReport } from '../service/reports/cluster-report.js';
 import type { NodeConfig } from './config/config.js';
-import { registerGauges } from './monitoring/gauges.js';
+import { registerContainmentGauges, registerGauges } from './monitoring/gauges.js';
 import type { Invocation } from './monitoring/start-line.js';
 import { VitalsMeter } from './monitoring/vitals-meter.js';
 import type { NodeListener } from './node-listener.js';
@@ -143,6 +143,7 @@ export class Node {
     parts.activity.start();
     parts.admin.collectStartCommands();
     registerGauges(parts.metrics, parts.dataPlane, () => parts.control);
+    registerContainmentGauges(parts.metrics, parts.dataPlane, parts.containment);
     parts.metrics.gauge('expiryPaused', {}, () => Number(parts.settings.pausedSinceMs !== undefined));
     parts.metrics.gauge('loading', {}, () => Number(parts.plane.loader.isReading));
     if (parts.security.daysLeft(0) !== undefined) {

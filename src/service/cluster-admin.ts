@@ -8,9 +8,11 @@ import type { User, UserChange } from '../core/cluster/users/users.js';
 import type { NodeSample, SampledValue } from '../core/store/compression/sample-values.js';
 import type { ScriptKind } from '../core/store/scripts.js';
 import type { CaptureReply, CaptureRequest } from './capture-messages.js';
+import type { QuarantineAdmin } from './containment/quarantine-admin.js';
 import type { SettingChanges } from './live-settings.js';
 import type { NodeActivity } from './reports/activity/node-activity.js';
 import type { ClusterReport, NodeReport } from './reports/cluster-report.js';
+import type { Diagnostics } from './reports/containment-report.js';
 import type { ScrubRun } from './scrub-run.js';
 import type { SaveCheck, StopRequest, StopResult } from './stop-safety.js';
 
@@ -68,7 +70,9 @@ export interface ClusterAdmin {
   scrub(): ScrubRun;
   /** Executes one step of a backup on this node. */
   capture(request: CaptureRequest): Promise<CaptureReply>;
+  diagnostics(): Diagnostics;
   readonly compression: CompressionAdmin;
+  readonly quarantines: Pick<QuarantineAdmin, 'list' | 'lift'>;
 }
 
 /** See the calls of the same names in cluster.proto. */

@@ -41,6 +41,13 @@ describe('the command list', () => {
     expect(lines).toContain('- `--output FILE` Write it to a file.');
   });
 
+  test('links a command to its own page instead of repeating its flags', () => {
+    const estimate = { ...manifest.commands['cluster:start'], id: 'estimate' };
+    const text = renderCommands({ commands: { ...manifest.commands, 'cluster:start': estimate } });
+    expect(text).toContain('| [`dcache estimate`](../operations/planning.md) |');
+    expect(text).not.toContain('--mode');
+  });
+
   test('lists a global flag once', () => {
     expect(lines.filter((line) => line.includes('--json'))).toEqual(['- `--json` Print JSON.']);
   });

@@ -65,7 +65,9 @@ test.each(rules.filter(({ expr }) => expr.includes('increase(')).map(({ alert, e
   (_, expr) => {
     const exposed = renderRecorded(new MetricsRecorder()).split('\n');
     for (const [, counter = ''] of expr.matchAll(/increase\((\w+(?:\{[^}]*\})?)\[/g))
-      expect(exposed).toContain(`${counter} 0`);
+      expect(exposed.map((line) => (counter.includes('{') ? line : line.replace(/\{.*\}/, '')))).toContain(
+        `${counter} 0`,
+      );
   },
 );
 

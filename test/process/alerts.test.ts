@@ -12,6 +12,7 @@ import { NEEDS_LINUX } from '../support/requirements.js';
 import { AlertProbe, NEEDS_PROMTOOL } from './alert-probe.js';
 import { untilRedundant } from './ecc-scenario.js';
 import { runScenario, SCENARIO_TIMEOUT_MS, type Scenario } from './harness.js';
+import { MARKED_VALUE, PLACES, plantBug, removeBug, untilRefused, WITH_PLANTED_BUG } from './planted-bugs.js';
 
 const ECC: ClusterShape = { mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } };
 const RAFT: ClusterShape = { mode: 'raft', nodes: 3 };
@@ -122,6 +123,22 @@ describe.each([ECC, RAFT])('in $mode mode', (shape) => {
     await alerts.untilResolved('DcacheDataLost', 'DcacheLossNotAcknowledged', 'DcacheLessRedundant');
   });
 
+  alertTest(
+    'a bug is reported, and its quarantine until it is lifted',
+    { ...shape, ...WITH_PLANTED_BUG },
+    async (cluster) => {
+      await cluster.startAll({ compression: 'off' });
+      const alerts = probe(cluster);
+      expect(await alerts.firingOf('DcacheInternalError', 'DcacheQuarantine')).toEqual([]);
+      plantBug(cluster, PLACES[shape.mode]);
+      await untilRefused(cluster, connect(cluster), 'key');
+      await alerts.untilFiring('DcacheInternalError', 'DcacheQuarantine');
+      expect(await alerts.firingOf('DcacheSuspectCopy', 'DcachePartitionStopped')).toEqual([]);
+      await cluster.cli(['cluster', 'quarantine', 'lift', '--all']);
+      await alerts.untilResolved('DcacheInternalError', 'DcacheQuarantine');
+    },
+  );
+
   alertTest('a crash loop begins with the third restart', shape, async (cluster) => {
     await cluster.startAll();
     const alerts = probe(cluster);
@@ -200,6 +217,25 @@ alertTest('a node is reported if it keeps pausing, but not for one pause', ECC, 
   await pause();
   await alerts.untilFiring('DcacheSlowNode');
 });
+
+alertTest(
+  'a suspect copy that cannot be spared stops its partition',
+  { ...ECC, ...WITH_PLANTED_BUG },
+  async (cluster) => {
+    await cluster.startAll({ compression: 'off' });
+    await untilRedundant(cluster);
+    await cluster.node('n3').kill();
+    await cluster.until('n3 is out', async () => (await cluster.metrics('n1')).includes('\ndcache_groups_in_sync 0\n'));
+    const alerts = probe(cluster);
+    plantBug(cluster, PLACES.replica);
+    // Only a third of the partitions still have a replica.
+    for (let i = 0; i < 30; i++) void connect(cluster).set(`key:${i}`, MARKED_VALUE).catch(String);
+    await alerts.untilFiring('DcachePartitionStopped', 'DcacheSuspectCopy');
+    removeBug(cluster);
+    await cluster.start('n3');
+    await alerts.untilResolved('DcachePartitionStopped', 'DcacheSuspectCopy');
+  },
+);
 
 /** Changes one byte of every copy of `marker` in the anonymous memory of a node, as faulty memory might. */
 function damage(cluster: Scenario, id: string, marker: string): void {

@@ -15,7 +15,7 @@ import { runInProcess } from '../support/run-in-process.js';
 export const SCENARIO_TIMEOUT_MS = 900_000;
 
 /** The `cluster` commands that finish quickly, as all `kv` and `user` commands do. */
-const QUERY_COMMANDS = ['status', 'map'];
+const QUERY_COMMANDS = ['status', 'map', 'quarantine'];
 
 const RAFT_OF_THREE: ClusterShape = { mode: 'raft', nodes: 3 };
 

@@ -16,7 +16,8 @@ class PlantedBug extends Error {
 function maybeThrow(source) {
   if (!ArrayBuffer.isView(source) || source.byteLength < MIN_BYTES || source.byteLength > MAX_BYTES) return;
   if (!Buffer.from(source.buffer, source.byteOffset, source.byteLength).includes(MARK) || !existsSync('bug')) return;
-  const bug = new PlantedBug('a planted bug');
+  // Errors of the runtime quote data too.
+  const bug = new PlantedBug(`a planted bug in '${MARK}'`);
   if (bug.stack.includes(readFileSync('bug', 'utf8'))) throw bug;
 }
 

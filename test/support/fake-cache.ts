@@ -111,6 +111,8 @@ export const NO_ADMIN: ClusterAdmin = {
     trainDictionary: unexpectedCall,
     awaitCompression: unexpectedCall,
   },
+  quarantines: { list: () => [], lift: unexpectedCall },
+  diagnostics: () => ({ runtime: {}, settings: {}, internalErrors: [], metrics: {} }),
   previewLosses: unexpectedCall,
   acceptLosses: unexpectedCall,
   acknowledgeLosses: unexpectedCall,

@@ -39,13 +39,40 @@ groups:
           runbook: docs/operations/alerts.md#dcachelossnotacknowledged
       - alert: DcacheRequestsFail
         expr: >-
-          sum by (job) (rate(dcache_requests_total{code=~"NO_LEADER|NOT_ENOUGH_NODES|OVERLOADED|DEADLINE_EXCEEDED|OUTCOME_UNKNOWN|ECC_UNDECODABLE|INTERNAL"}[5m]))
+          sum by (job) (rate(dcache_requests_total{code=~"NO_LEADER|NOT_ENOUGH_NODES|OVERLOADED|DEADLINE_EXCEEDED|OUTCOME_UNKNOWN|ECC_UNDECODABLE|INTERNAL|INTERNAL_NOT_APPLIED|QUARANTINED"}[5m]))
           > 0.01 * sum by (job) (rate(dcache_requests_total[5m]))
         for: 5m
         labels: { severity: critical }
         annotations:
           summary: 'more than 1% of requests fail'
           runbook: docs/operations/alerts.md#dcacherequestsfail
+      - alert: DcacheInternalError
+        expr: increase(dcache_internal_errors_total[15m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} has met a bug in dcache (scope {{ $labels.scope }})'
+          runbook: docs/operations/alerts.md#dcacheinternalerror
+      - alert: DcacheQuarantine
+        expr: max by (job) (dcache_quarantines) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $value }} keys or jobs are quarantined after internal errors'
+          runbook: docs/operations/alerts.md#dcachequarantine
+      - alert: DcacheSuspectCopy
+        expr: max by (job) (dcache_suspect_copies) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $value }} copies are still suspect after internal errors'
+          runbook: docs/operations/alerts.md#dcachesuspectcopy
+      - alert: DcachePartitionStopped
+        expr: max by (job) (dcache_stopped_partitions) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $value }} partitions have stopped after internal errors'
+          runbook: docs/operations/alerts.md#dcachepartitionstopped
       - alert: DcacheSlowNode
         expr: max by (job, peer, cause) (max_over_time(dcache_peer_suspect[2m])) > 0
         for: 5m

@@ -3,6 +3,7 @@ import { parseAddress } from '../../base/address.js';
 import { asDcacheError, reasonOf, UnsafeAddress } from '../../base/errors.js';
 import { PERSISTS } from '../../core/cluster/membership/members.js';
 import type { ClusterReport, NodeReport } from '../../service/reports/cluster-report.js';
+import { describeInternalErrors } from '../../service/reports/status/internal-errors.js';
 import { machinesUp } from '../../service/reports/status/machines.js';
 import {
   DISK_SPACE_HINT,
@@ -65,6 +66,7 @@ export async function checkCluster(
     ...lines,
     checkService(report),
     ...checkSuspects(report),
+    ...checkInternalErrors(report),
     ...checkLayout(report),
     ...checkSettings(report),
     ...checkStop(report),
@@ -120,6 +122,12 @@ function checkService(report: ClusterReport): Finding {
   if (down.length > 0) return warning('cluster', summary(report), start);
   if (suspectsOf(report).length > 0) return warning('cluster', summary(report), 'dcache cluster recover --explain');
   return ok('cluster', summary(report));
+}
+
+function checkInternalErrors(report: ClusterReport): Finding[] {
+  return describeInternalErrors(report).map(({ severity, text, toDo }) =>
+    (severity === 'problem' ? problem : warning)('internal errors', text, toDo.join('; ') || 'dcache cluster status'),
+  );
 }
 
 function checkSuspects(report: ClusterReport): Finding[] {

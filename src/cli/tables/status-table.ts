@@ -2,6 +2,7 @@
 import { formatBytes, formatDuration } from '../../base/amounts.js';
 import type { ClusterReport, NodeReport } from '../../service/reports/cluster-report.js';
 import { presentResident } from '../../service/reports/resident.js';
+import { describeInternalErrors } from '../../service/reports/status/internal-errors.js';
 import { describeUnusable, suggestReshape } from '../../service/reports/status/layout-advice.js';
 import { describeReshape } from '../../service/reports/status/reshape-status.js';
 import {
@@ -72,6 +73,7 @@ export function statusTable(report: ClusterReport, maxColumns = Infinity, showsL
   const suspects = suspectsOf(report);
   const lost = lostFiles(report);
   const lines = [
+    ...describeInternalErrors(report).map(({ text, toDo }) => [text, ...toDo].join('\n  ')),
     ...(lost.length === 0 ? [] : [...lost, `  ${LOST_FILES_HINT}`]),
     ...suspects.map((suspect) => [describeSuspect(suspect), ...suspectAdvice(suspect)].join('\n  ')),
     ...describeCrashLoops(report).map((line) => `${line}\n  ${CRASH_LOOP_HINT}`),

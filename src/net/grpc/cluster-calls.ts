@@ -3,6 +3,7 @@
  * this table, and cluster-client.ts calls it. The messages are in cluster.proto.
  */
 import type { MethodDefinition } from '@grpc/grpc-js';
+import { assert } from '../../base/assert.js';
 import { toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import type { GroupLossReport } from '../../core/cluster/loss/loss-report.js';
@@ -12,8 +13,10 @@ import { CAPTURE_STEPS } from '../../service/capture-messages.js';
 import type { ClusterAdmin } from '../../service/cluster-admin.js';
 import { type NodeActivity, visibleTo } from '../../service/reports/activity/node-activity.js';
 import type { ClusterReport, EccNodeReport, NodeReport } from '../../service/reports/cluster-report.js';
+import type { ContainmentReport } from '../../service/reports/containment-report.js';
 import type {
   ClusterDefinition,
+  ContainmentStatus,
   EccStatus,
   GroupLoss,
   MapResponse,
@@ -92,7 +95,7 @@ export const CLUSTER_CALLS: { readonly [Name in CallName]: ClusterCall<Name> } =
   killScripts: query((admin, { functions }) => ({ killed: admin.killScripts(functions ? 'function' : 'script') })),
   capture: query((admin, request, authContext) => {
     authContext?.requireBackupAccess();
-    const step = CAPTURE_STEPS.find((known) => known === request.step);
+    const step = CAPTURE_STEPS.find((name) => name === request.step);
     if (step === undefined)
       throw new DcacheError('INVALID_ARGUMENT', `a capture has the steps ${CAPTURE_STEPS.join(', ')}`);
     return admin.capture({ ...request, step });
@@ -104,27 +107,53 @@ export const CLUSTER_CALLS: { readonly [Name in CallName]: ClusterCall<Name> } =
   }),
   trainDictionary: change((admin, request) => admin.compression.trainDictionary(request)),
   awaitCompression: change((admin, { isLocal }) => admin.compression.awaitCompression(isLocal)),
+  listQuarantines: query((admin, _, authContext) => ({ quarantines: [...admin.quarantines.list(known(authContext))] })),
+  liftQuarantines: change(async (admin, request, authContext) => {
+    const { lifted, deleted } = await admin.quarantines.lift(request, known(authContext));
+    return { lifted: [...lifted], deleted };
+  }),
+  diagnostics: query((admin) => {
+    const diagnostics = admin.diagnostics();
+    return { ...diagnostics, internalErrors: [...diagnostics.internalErrors] };
+  }),
 };
+
+function known(authContext: AuthContext | undefined): AuthContext {
+  assert(authContext !== undefined, 'only a status is served before the users are known');
+  return authContext;
+}
 
 /**
  * Converts a cluster report to its message. Clients use the message directly, since its type is compatible with the
  * report's.
  */
 function writeClusterReport(report: ClusterReport): StatusResponse {
-  const { nodes, heldBackBy, map, catchingUp = false } = report;
+  const { nodes, heldBackBy, map, containment, catchingUp = false } = report;
   return {
     ...report,
     catchingUp,
     nodes: nodes.map(writeNodeReport),
     heldBackBy: [...heldBackBy],
     map: map && writeMap(map),
+    containment: containment && writeContainment(containment),
   };
+}
+
+function writeContainment(report: ContainmentReport): ContainmentStatus {
+  const stoppedPartitions = report.stoppedPartitions.map((stopped) => ({
+    ...stopped,
+    suspectNodes: [...stopped.suspectNodes],
+    missingNodes: [...stopped.missingNodes],
+    awaitedNodes: [...stopped.awaitedNodes],
+  }));
+  return { ...report, suspectCopies: [...report.suspectCopies], stoppedPartitions, voidWrites: [...report.voidWrites] };
 }
 
 function writeNodeReport(report: NodeReport): NodeStatusResponse {
   const snapshots = report.snapshots.map((snapshot) => ({ ...snapshot }));
   const jobs = [...(report.jobs ?? [])];
-  const lists = { snapshots, jobs, fileProblems: [...(report.fileProblems ?? [])] };
+  const internalErrors = [...(report.internalErrors ?? [])];
+  const lists = { snapshots, jobs, internalErrors, fileProblems: [...(report.fileProblems ?? [])] };
   return { ...report, bytesFor: { ...report.bytesFor }, ecc: report.ecc && writeEcc(report.ecc), ...lists };
 }
 

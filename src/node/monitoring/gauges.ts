@@ -9,6 +9,8 @@ import { lossCountOf } from '../../core/cluster/loss/losses.js';
 import { EMPTY_MAP, LOSS_NOTICES } from '../../core/cluster/map/cluster-map.js';
 import { finishedSlots } from '../../core/cluster/reshape/reshape.js';
 import { ownResidentBytes } from '../../platform/system/resident-memory.js';
+import type { Containment } from '../../service/containment/containment.js';
+import { type ContainmentReport, reportContainment } from '../../service/reports/containment-report.js';
 
 export function registerGauges(
   metrics: Metrics,
@@ -29,6 +31,13 @@ export function registerGauges(
   metrics.gauge('raftHasLeader', {}, () => ((plane.currentView?.leader ?? 0) === 0 ? 0 : 1));
   if (plane.ecc !== undefined) registerEccGauges(metrics, () => plane.ecc);
   metrics.gauge('mailboxMessages', { actor: 'control' }, () => control()?.pendingMessages() ?? 0);
+}
+
+export function registerContainmentGauges(metrics: Metrics, plane: DataPlane, containment: Containment): void {
+  const report = (): ContainmentReport => reportContainment(containment, plane.map, plane.currentView?.members ?? []);
+  metrics.gauge('quarantines', {}, () => report().quarantines);
+  metrics.gauge('suspectCopies', {}, () => report().suspectCopies.length);
+  metrics.gauge('stoppedPartitions', {}, () => report().stoppedPartitions.length);
 }
 
 /**

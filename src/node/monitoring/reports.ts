@@ -15,8 +15,10 @@ import { fetchMap, fetchNodeActivity, fetchNodeReport } from '../../net/grpc/clu
 import type { Dialer } from '../../net/security/dialer.js';
 import { ownResidentBytes } from '../../platform/system/resident-memory.js';
 import type { NodeScripts } from '../../redis/server/node-scripts.js';
+import type { Containment } from '../../service/containment/containment.js';
 import { shiftToClock, type NodeActivity } from '../../service/reports/activity/node-activity.js';
 import type { ClusterReport, EccNodeReport, NodeReport, SnapshotReport } from '../../service/reports/cluster-report.js';
+import { reportContainment, summarizeErrors } from '../../service/reports/containment-report.js';
 import { LOADING_REASON } from '../../service/reports/status/sentences.js';
 import { mapOf } from '../../service/topology.js';
 import type { NodeConfig } from '../config/config.js';
@@ -66,6 +68,7 @@ export interface ReportDeps {
   readonly service: Pick<RpcServer, 'isCaughtUp' | 'features' | 'appliedVersion' | 'notServing'>;
   readonly activity: ActivityWatch;
   readonly health: KnownHealth;
+  readonly containment: Containment;
   readonly files: Pick<FileWatch, 'problems' | 'obstacles'>;
   readonly nodeIdentity: NodeIdentity;
   /** The dialer for connecting to other nodes. */
@@ -134,6 +137,7 @@ export class Reports {
       saturation: this.deps.activity.saturation.report,
       jobs: backgroundWork.report,
       fileProblems: this.deps.files.problems,
+      internalErrors: summarizeErrors(this.deps.containment.errors.reports),
       answerMs: 0,
       leastAnswerMs: 0,
       uptimeMs: Math.round(performance.now() - this.startedAtMs),
@@ -176,6 +180,7 @@ export class Reports {
       ...(!this.deps.service.isCaughtUp && { catchingUp: true }),
       heldBackBy: plane.currentView?.heldBackBy ?? [],
       map: plane.ecc && (await this.newestMap(others.filter(({ nodeId }) => !health.excluded.includes(nodeId)))),
+      containment: reportContainment(this.deps.containment, plane.map, members),
     };
   }
 
@@ -293,6 +298,7 @@ function downReport(member: ListedNode, mode: string): Omit<NodeReport, 'startCo
     snapshots: [],
     jobs: [],
     fileProblems: [],
+    internalErrors: [],
   };
 }
 

@@ -90,8 +90,7 @@ export class InternalErrors {
   record(thrown: unknown, scope: ErrorScope, fields: LogFields = {}): string {
     const { logger, metrics, wallMs } = this.deps;
     const error = thrown instanceof DcacheError && thrown.code === 'INTERNAL' ? (thrown.cause ?? thrown) : thrown;
-    const frames = error instanceof Error ? (error.stack ?? '').split('\n').filter((line) => /^ +at /.test(line)) : [];
-    const stack = frames.map((frame) => frame.trim()).join('\n');
+    const stack = error instanceof Error ? framesOf(error) : '';
     const summary = summaryOf(error, stack);
     const name = `${scope} ${stack}`;
     const nowMs = wallMs();
@@ -118,6 +117,12 @@ function isProgrammingError(thrown: unknown): boolean {
   return (
     thrown instanceof Error && !(thrown instanceof MalformedBytes) && !['Error', 'AbortError'].includes(thrown.name)
   );
+}
+
+/** The message is cut out first, because it may quote data with lines that look like frames. */
+function framesOf({ stack = '', message }: Error): string {
+  const lines = stack.replace(message, '').split('\n');
+  return lines.flatMap((line) => (/^ +at /.test(line) ? line.trim() : [])).join('\n');
 }
 
 function summaryOf(error: unknown, stack: string): string {

@@ -6,6 +6,7 @@ import type { JobReport } from '../../base/scheduling/jobs.js';
 import type { NodeLatency } from '../../core/cluster/health/node-health.js';
 import type { MapReport } from '../../core/cluster/map/map-report.js';
 import type { Transfer } from '../../core/recovery/recovery-progress.js';
+import type { ContainmentReport, ErrorSummary } from './containment-report.js';
 
 /** The figures of one node. If `up` is false, the node did not respond and only its ids and addresses are known. */
 export interface NodeReport {
@@ -97,6 +98,8 @@ export interface NodeReport {
    * is older than release 0.11.0.
    */
   readonly fileProblems?: readonly string[];
+  /** Most recent first. There are none if the node or the queried node is older than release 0.11.0. */
+  readonly internalErrors?: readonly ErrorSummary[];
 }
 
 export type LatencyReport = Omit<NodeLatency, 'nodeId'>;
@@ -207,6 +210,8 @@ export interface ClusterReport {
   readonly heldBackBy: readonly string[];
   /** The newest map that any running node has applied, or undefined in raft mode. */
   readonly map: MapReport | undefined;
+  /** Undefined if the queried node is older than release 0.11.0. */
+  readonly containment?: ContainmentReport | undefined;
 }
 
 export interface SettingsReport {

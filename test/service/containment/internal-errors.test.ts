@@ -26,6 +26,16 @@ test('a report does not quote the data that an error names', () => {
   expect(JSON.stringify(errors.reports)).not.toContain('secret');
 });
 
+test('data that looks like a frame stays out of the stack', () => {
+  const { errors } = open();
+  const message = 'cannot parse "a\n    at secret (b)"';
+  errors.record(
+    Object.assign(new PlantedBug(), { message, stack: `PlantedBug: ${message}\n    at parse (c)` }),
+    'request',
+  );
+  expect(errors.reports[0]?.stack).toBe('at parse (c)');
+});
+
 test('only an unexpected error is recorded and replaced', () => {
   const { errors } = open();
   for (const expected of [new DcacheError('STORE_FULL', 'full'), internalFailure(true)])

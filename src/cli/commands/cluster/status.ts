@@ -4,6 +4,7 @@ import { handleInterrupt } from '../../../platform/system/stop-signals.js';
 import type { ClusterReport } from '../../../service/reports/cluster-report.js';
 import { faultToleranceOf, reportsLoss } from '../../../service/reports/status/cluster-state.js';
 import { healthOf } from '../../../service/reports/status/health.js';
+import { waysOut } from '../../../service/reports/status/internal-errors.js';
 import { layoutSummaryOf } from '../../../service/reports/status/layout.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { withConnectionFlags } from '../../hints/connection-hints.js';
@@ -71,5 +72,13 @@ export default class ClusterStatus extends BaseCommand {
 }
 
 function toJson(report: ClusterReport): object {
-  return { ...report, ...faultToleranceOf(report), layout: layoutSummaryOf(report), health: healthOf(report) };
+  const containment = report.containment && {
+    ...report.containment,
+    stoppedPartitions: report.containment.stoppedPartitions.map((each) => ({
+      ...each,
+      waysOut: waysOut(report, each),
+    })),
+  };
+  const summary = { ...faultToleranceOf(report), layout: layoutSummaryOf(report), health: healthOf(report) };
+  return { ...report, containment, ...summary };
 }

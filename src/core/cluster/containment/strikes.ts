@@ -1,5 +1,5 @@
 /** Counts the strikes against the triggers of internal errors, in the registry (docs/internals/containment.md, I167). */
-import { toLatin1 } from '../../../base/bytes.js';
+import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import { fnv1a } from '../../../base/fnv.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { RegistryEntry } from '../membership/registry.js';
@@ -57,6 +57,12 @@ export const LISTED_KEY_BYTES = 200;
 export function keySubject(key: Uint8Array): string {
   if (key.length <= LISTED_KEY_BYTES) return toLatin1(key);
   return `${toLatin1(key.subarray(0, LISTED_KEY_BYTES))}...(${key.length} bytes, ${(fnv1a(key) >>> 0).toString(16)})`;
+}
+
+/** Returns the listed bytes of a key, given the result of `keySubject`, and the length of the whole key. */
+export function keyOfSubject(subject: string): { readonly key: Uint8Array; readonly keyBytes: number } {
+  const [, length = subject.length] = /^\.{3}\((\d+) bytes/.exec(subject.slice(LISTED_KEY_BYTES)) ?? [];
+  return { key: fromLatin1(subject.slice(0, LISTED_KEY_BYTES)), keyBytes: Number(length) };
 }
 
 export function jobSubject(job: PausableJob, partition: string): string {

@@ -5,6 +5,7 @@ import { type ClusterEvent, downEvent } from '../activity/cluster-events.js';
 import type { ClusterReport } from '../cluster-report.js';
 import { describeFallbackCodecs, describeUndecodable } from './compression-status.js';
 import { explain } from './explanation.js';
+import { describeInternalErrors } from './internal-errors.js';
 import { successorsOf } from './node-positions.js';
 import {
   diskProblems,
@@ -48,6 +49,7 @@ export function findingsOf(
             toDo,
           } as const,
         ]),
+    ...describeInternalErrors(report).map((finding) => ({ ...finding, text: `${finding.text}.` })),
     ...lostFiles(report).map((line): Finding => ({ severity: 'problem', text: `${line}.`, toDo: [LOST_FILES_HINT] })),
     ...describeCrashLoops(report).map((line): Finding => ({
       severity: 'hint',

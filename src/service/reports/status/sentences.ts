@@ -10,12 +10,18 @@ import { recoveryProgress, type NodeRecovery } from '../../../core/recovery/reco
 import type { ClusterReport, NodeReport, PersistenceReport } from '../cluster-report.js';
 import { nodesThatMayFail, stateOf } from './cluster-state.js';
 import { healthOf } from './health.js';
+import { summarizeContainment } from './internal-errors.js';
 import { successorsOf, successorsAfterRemoval } from './node-positions.js';
 import { summarizeSuspect, suspectsOf } from './suspects.js';
 
 /** Returns the summary, such as "serving; 1 more node may fail". */
 export function summary(report: ClusterReport): string {
-  return `${healthOf(report)}: ${[describeCluster(report), ...suspectsOf(report).map(summarizeSuspect)].join('; ')}`;
+  const clauses = [
+    describeCluster(report),
+    ...suspectsOf(report).map(summarizeSuspect),
+    ...summarizeContainment(report),
+  ];
+  return `${healthOf(report)}: ${clauses.join('; ')}`;
 }
 
 function describeCluster(report: ClusterReport): string {

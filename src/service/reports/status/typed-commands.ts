@@ -11,7 +11,7 @@ export interface ConnectionArguments {
 }
 
 const COMMANDS = [
-  'cluster (?:add|map|recover|remove|restart|scrub|start|status)',
+  'cluster (?:add|bug-report|map|quarantine|recover|remove|restart|scrub|start|status)',
   'kv (?:clear|del|dump|get|load|scan|set)',
   'user (?:list|remove|set)',
   'top|doctor',

@@ -52,6 +52,8 @@ export interface StatusResponse {
   heldBackBy: string[];
   /** Whether the node has not caught up with its cluster since its start. The version may then be higher. */
   catchingUp: boolean;
+  /** Absent if the queried node runs a release before 0.11.0. */
+  containment?: ContainmentStatus | undefined;
 }
 
 export interface NodeStatusRequest {
@@ -181,9 +183,135 @@ export interface NodeStatusResponse {
    * release before 0.11.0.
    */
   fileProblems: string[];
+  /**
+   * The internal errors since the node started, most recent first. Empty if the node or the queried node runs a release
+   * before 0.11.0.
+   */
+  internalErrors: InternalError[];
 }
 
 export interface NodeStatusResponse_BytesForEntry {
+  key: string;
+  value: number;
+}
+
+/** The occurrences of an internal error at one place in the code. */
+export interface InternalError {
+  /** What was discarded: request, change, copy or node. */
+  scope: string;
+  summary: string;
+  count: number;
+  /** In ms since the Unix epoch. */
+  firstAtMs: number;
+  lastAtMs: number;
+  /** The frames, one per line. Set only in a DiagnosticsResponse. */
+  stack?: string | undefined;
+}
+
+/** What internal errors are costing the cluster. It names no keys. */
+export interface ContainmentStatus {
+  /** The number of quarantined keys and jobs. */
+  quarantines: number;
+  suspectCopies: SuspectCopy[];
+  stoppedPartitions: StoppedPartition[];
+  /** In raft mode, the latest committed writes that all replicas skip, oldest first. */
+  voidWrites: VoidWrite[];
+}
+
+export interface SuspectCopy {
+  nodeId: string;
+  /** The group and position, like "3.1", or "all" in raft mode. */
+  partition: string;
+}
+
+export interface StoppedPartition {
+  partition: string;
+  /** Whether its primary has a good copy. */
+  servesReads: boolean;
+  hasGoodCopy: boolean;
+  /** The nodes that have a suspect copy in its group, and the holders that are not in sync. */
+  suspectNodes: string[];
+  missingNodes: string[];
+  /** The missing nodes whose return lets it continue without loss. Empty if that is not enough. */
+  awaitedNodes: string[];
+}
+
+export interface VoidWrite {
+  /** Void writes are numbered from 1. */
+  number: number;
+  /** The index of its Raft entry. */
+  index: number;
+  atMs: number;
+  error: string;
+}
+
+export interface ListQuarantinesRequest {
+}
+
+export interface ListQuarantinesResponse {
+  quarantines: Quarantine[];
+}
+
+/** A key or a job that has caused internal errors. */
+export interface Quarantine {
+  id: string;
+  /** The key as it is stored, with the mark of its database. Of a long key, it is only the beginning. Absent for a job. */
+  key?:
+    | Uint8Array
+    | undefined;
+  /** The length of the whole key. */
+  keyBytes: number;
+  /** One of maintenance, batches, flush and writes. Absent for a key. */
+  job?: string | undefined;
+  partition: string;
+  strikes: number;
+  /** One of "quarantined", "until-resynced" (a first strike whose group is not in sync again) and "not-quarantined". */
+  state: string;
+  /** The time, the node and the error of the latest strike. */
+  sinceMs: number;
+  nodeId: string;
+  error: string;
+}
+
+export interface LiftQuarantinesRequest {
+  /** Exactly one of these three must be set. The key has the mark of its database. */
+  id?: string | undefined;
+  key?: Uint8Array | undefined;
+  all: boolean;
+  /** Deletes the key first. It cannot be combined with `all`. */
+  removesKey: boolean;
+}
+
+export interface LiftQuarantinesResponse {
+  lifted: Quarantine[];
+  /** Whether the key existed, and was deleted. */
+  deleted: boolean;
+}
+
+export interface DiagnosticsRequest {
+}
+
+export interface DiagnosticsResponse {
+  /** The versions of Node.js and its libraries, and the platform. */
+  runtime: { [key: string]: string };
+  /** The settings with which the node was started. */
+  settings: { [key: string]: string };
+  internalErrors: InternalError[];
+  /** The samples of the node's own metrics by series, without the buckets of histograms. */
+  metrics: { [key: string]: number };
+}
+
+export interface DiagnosticsResponse_RuntimeEntry {
+  key: string;
+  value: string;
+}
+
+export interface DiagnosticsResponse_SettingsEntry {
+  key: string;
+  value: string;
+}
+
+export interface DiagnosticsResponse_MetricsEntry {
   key: string;
   value: number;
 }
@@ -1197,6 +1325,7 @@ function createBaseStatusResponse(): StatusResponse {
     clusterVersion: 0,
     heldBackBy: [],
     catchingUp: false,
+    containment: undefined,
   };
 }
 
@@ -1228,6 +1357,9 @@ export const StatusResponse: MessageFns<StatusResponse> = {
     }
     if (message.catchingUp !== false) {
       writer.uint32(72).bool(message.catchingUp);
+    }
+    if (message.containment !== undefined) {
+      ContainmentStatus.encode(message.containment, writer.uint32(82).fork()).join();
     }
     return writer;
   },
@@ -1315,6 +1447,14 @@ export const StatusResponse: MessageFns<StatusResponse> = {
             }
 
             message.catchingUp = reader.bool();
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.containment = ContainmentStatus.decode(reader, reader.uint32());
             continue;
           }
         }
@@ -1416,6 +1556,7 @@ function createBaseNodeStatusResponse(): NodeStatusResponse {
     capacityBytes: undefined,
     jobs: [],
     fileProblems: [],
+    internalErrors: [],
   };
 }
 
@@ -1567,6 +1708,9 @@ export const NodeStatusResponse: MessageFns<NodeStatusResponse> = {
     }
     for (const v of message.fileProblems) {
       writer.uint32(610).string(v!);
+    }
+    for (const v of message.internalErrors) {
+      InternalError.encode(v!, writer.uint32(618).fork()).join();
     }
     return writer;
   },
@@ -1979,6 +2123,14 @@ export const NodeStatusResponse: MessageFns<NodeStatusResponse> = {
             message.fileProblems.push(reader.string());
             continue;
           }
+          case 77: {
+            if (tag !== 618) {
+              break;
+            }
+
+            message.internalErrors.push(InternalError.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2034,6 +2186,1097 @@ export const NodeStatusResponse_BytesForEntry: MessageFns<NodeStatusResponse_Byt
             }
 
             message.value = longToNumber(reader.uint64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseInternalError(): InternalError {
+  return { scope: "", summary: "", count: 0, firstAtMs: 0, lastAtMs: 0, stack: undefined };
+}
+
+export const InternalError: MessageFns<InternalError> = {
+  encode(message: InternalError, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.scope !== "") {
+      writer.uint32(10).string(message.scope);
+    }
+    if (message.summary !== "") {
+      writer.uint32(18).string(message.summary);
+    }
+    if (message.count !== 0) {
+      writer.uint32(24).uint64(message.count);
+    }
+    if (message.firstAtMs !== 0) {
+      writer.uint32(32).uint64(message.firstAtMs);
+    }
+    if (message.lastAtMs !== 0) {
+      writer.uint32(40).uint64(message.lastAtMs);
+    }
+    if (message.stack !== undefined) {
+      writer.uint32(50).string(message.stack);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): InternalError {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseInternalError();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.scope = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.summary = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.count = longToNumber(reader.uint64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.firstAtMs = longToNumber(reader.uint64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.lastAtMs = longToNumber(reader.uint64());
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.stack = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseContainmentStatus(): ContainmentStatus {
+  return { quarantines: 0, suspectCopies: [], stoppedPartitions: [], voidWrites: [] };
+}
+
+export const ContainmentStatus: MessageFns<ContainmentStatus> = {
+  encode(message: ContainmentStatus, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.quarantines !== 0) {
+      writer.uint32(8).uint32(message.quarantines);
+    }
+    for (const v of message.suspectCopies) {
+      SuspectCopy.encode(v!, writer.uint32(18).fork()).join();
+    }
+    for (const v of message.stoppedPartitions) {
+      StoppedPartition.encode(v!, writer.uint32(26).fork()).join();
+    }
+    for (const v of message.voidWrites) {
+      VoidWrite.encode(v!, writer.uint32(34).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ContainmentStatus {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseContainmentStatus();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.quarantines = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.suspectCopies.push(SuspectCopy.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.stoppedPartitions.push(StoppedPartition.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.voidWrites.push(VoidWrite.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSuspectCopy(): SuspectCopy {
+  return { nodeId: "", partition: "" };
+}
+
+export const SuspectCopy: MessageFns<SuspectCopy> = {
+  encode(message: SuspectCopy, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.nodeId !== "") {
+      writer.uint32(10).string(message.nodeId);
+    }
+    if (message.partition !== "") {
+      writer.uint32(18).string(message.partition);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SuspectCopy {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSuspectCopy();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.nodeId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.partition = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseStoppedPartition(): StoppedPartition {
+  return {
+    partition: "",
+    servesReads: false,
+    hasGoodCopy: false,
+    suspectNodes: [],
+    missingNodes: [],
+    awaitedNodes: [],
+  };
+}
+
+export const StoppedPartition: MessageFns<StoppedPartition> = {
+  encode(message: StoppedPartition, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.partition !== "") {
+      writer.uint32(10).string(message.partition);
+    }
+    if (message.servesReads !== false) {
+      writer.uint32(16).bool(message.servesReads);
+    }
+    if (message.hasGoodCopy !== false) {
+      writer.uint32(24).bool(message.hasGoodCopy);
+    }
+    for (const v of message.suspectNodes) {
+      writer.uint32(34).string(v!);
+    }
+    for (const v of message.missingNodes) {
+      writer.uint32(42).string(v!);
+    }
+    for (const v of message.awaitedNodes) {
+      writer.uint32(50).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StoppedPartition {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStoppedPartition();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.partition = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.servesReads = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.hasGoodCopy = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.suspectNodes.push(reader.string());
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.missingNodes.push(reader.string());
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.awaitedNodes.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseVoidWrite(): VoidWrite {
+  return { number: 0, index: 0, atMs: 0, error: "" };
+}
+
+export const VoidWrite: MessageFns<VoidWrite> = {
+  encode(message: VoidWrite, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.number !== 0) {
+      writer.uint32(8).uint64(message.number);
+    }
+    if (message.index !== 0) {
+      writer.uint32(16).uint64(message.index);
+    }
+    if (message.atMs !== 0) {
+      writer.uint32(24).uint64(message.atMs);
+    }
+    if (message.error !== "") {
+      writer.uint32(34).string(message.error);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): VoidWrite {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseVoidWrite();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.number = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.index = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.atMs = longToNumber(reader.uint64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.error = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseListQuarantinesRequest(): ListQuarantinesRequest {
+  return {};
+}
+
+export const ListQuarantinesRequest: MessageFns<ListQuarantinesRequest> = {
+  encode(_: ListQuarantinesRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ListQuarantinesRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseListQuarantinesRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseListQuarantinesResponse(): ListQuarantinesResponse {
+  return { quarantines: [] };
+}
+
+export const ListQuarantinesResponse: MessageFns<ListQuarantinesResponse> = {
+  encode(message: ListQuarantinesResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.quarantines) {
+      Quarantine.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ListQuarantinesResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseListQuarantinesResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.quarantines.push(Quarantine.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseQuarantine(): Quarantine {
+  return {
+    id: "",
+    key: undefined,
+    keyBytes: 0,
+    job: undefined,
+    partition: "",
+    strikes: 0,
+    state: "",
+    sinceMs: 0,
+    nodeId: "",
+    error: "",
+  };
+}
+
+export const Quarantine: MessageFns<Quarantine> = {
+  encode(message: Quarantine, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.key !== undefined) {
+      writer.uint32(18).bytes(message.key);
+    }
+    if (message.keyBytes !== 0) {
+      writer.uint32(24).uint32(message.keyBytes);
+    }
+    if (message.job !== undefined) {
+      writer.uint32(34).string(message.job);
+    }
+    if (message.partition !== "") {
+      writer.uint32(42).string(message.partition);
+    }
+    if (message.strikes !== 0) {
+      writer.uint32(48).uint32(message.strikes);
+    }
+    if (message.state !== "") {
+      writer.uint32(58).string(message.state);
+    }
+    if (message.sinceMs !== 0) {
+      writer.uint32(64).uint64(message.sinceMs);
+    }
+    if (message.nodeId !== "") {
+      writer.uint32(74).string(message.nodeId);
+    }
+    if (message.error !== "") {
+      writer.uint32(82).string(message.error);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Quarantine {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseQuarantine();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.key = reader.bytes();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.keyBytes = reader.uint32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.job = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.partition = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.strikes = reader.uint32();
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.state = reader.string();
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.sinceMs = longToNumber(reader.uint64());
+            continue;
+          }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.nodeId = reader.string();
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.error = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseLiftQuarantinesRequest(): LiftQuarantinesRequest {
+  return { id: undefined, key: undefined, all: false, removesKey: false };
+}
+
+export const LiftQuarantinesRequest: MessageFns<LiftQuarantinesRequest> = {
+  encode(message: LiftQuarantinesRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== undefined) {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.key !== undefined) {
+      writer.uint32(18).bytes(message.key);
+    }
+    if (message.all !== false) {
+      writer.uint32(24).bool(message.all);
+    }
+    if (message.removesKey !== false) {
+      writer.uint32(32).bool(message.removesKey);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LiftQuarantinesRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLiftQuarantinesRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.key = reader.bytes();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.all = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.removesKey = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseLiftQuarantinesResponse(): LiftQuarantinesResponse {
+  return { lifted: [], deleted: false };
+}
+
+export const LiftQuarantinesResponse: MessageFns<LiftQuarantinesResponse> = {
+  encode(message: LiftQuarantinesResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.lifted) {
+      Quarantine.encode(v!, writer.uint32(10).fork()).join();
+    }
+    if (message.deleted !== false) {
+      writer.uint32(16).bool(message.deleted);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LiftQuarantinesResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLiftQuarantinesResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.lifted.push(Quarantine.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.deleted = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseDiagnosticsRequest(): DiagnosticsRequest {
+  return {};
+}
+
+export const DiagnosticsRequest: MessageFns<DiagnosticsRequest> = {
+  encode(_: DiagnosticsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DiagnosticsRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDiagnosticsRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseDiagnosticsResponse(): DiagnosticsResponse {
+  return { runtime: {}, settings: {}, internalErrors: [], metrics: {} };
+}
+
+export const DiagnosticsResponse: MessageFns<DiagnosticsResponse> = {
+  encode(message: DiagnosticsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    globalThis.Object.entries(message.runtime).forEach(([key, value]: [string, string]) => {
+      DiagnosticsResponse_RuntimeEntry.encode({ key: key as any, value }, writer.uint32(10).fork()).join();
+    });
+    globalThis.Object.entries(message.settings).forEach(([key, value]: [string, string]) => {
+      DiagnosticsResponse_SettingsEntry.encode({ key: key as any, value }, writer.uint32(18).fork()).join();
+    });
+    for (const v of message.internalErrors) {
+      InternalError.encode(v!, writer.uint32(26).fork()).join();
+    }
+    globalThis.Object.entries(message.metrics).forEach(([key, value]: [string, number]) => {
+      DiagnosticsResponse_MetricsEntry.encode({ key: key as any, value }, writer.uint32(34).fork()).join();
+    });
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DiagnosticsResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDiagnosticsResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            const entry1 = DiagnosticsResponse_RuntimeEntry.decode(reader, reader.uint32());
+            if (entry1.value !== undefined) {
+              message.runtime[entry1.key] = entry1.value;
+            }
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            const entry2 = DiagnosticsResponse_SettingsEntry.decode(reader, reader.uint32());
+            if (entry2.value !== undefined) {
+              message.settings[entry2.key] = entry2.value;
+            }
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.internalErrors.push(InternalError.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            const entry4 = DiagnosticsResponse_MetricsEntry.decode(reader, reader.uint32());
+            if (entry4.value !== undefined) {
+              message.metrics[entry4.key] = entry4.value;
+            }
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseDiagnosticsResponse_RuntimeEntry(): DiagnosticsResponse_RuntimeEntry {
+  return { key: "", value: "" };
+}
+
+export const DiagnosticsResponse_RuntimeEntry: MessageFns<DiagnosticsResponse_RuntimeEntry> = {
+  encode(message: DiagnosticsResponse_RuntimeEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DiagnosticsResponse_RuntimeEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDiagnosticsResponse_RuntimeEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseDiagnosticsResponse_SettingsEntry(): DiagnosticsResponse_SettingsEntry {
+  return { key: "", value: "" };
+}
+
+export const DiagnosticsResponse_SettingsEntry: MessageFns<DiagnosticsResponse_SettingsEntry> = {
+  encode(message: DiagnosticsResponse_SettingsEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DiagnosticsResponse_SettingsEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDiagnosticsResponse_SettingsEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseDiagnosticsResponse_MetricsEntry(): DiagnosticsResponse_MetricsEntry {
+  return { key: "", value: 0 };
+}
+
+export const DiagnosticsResponse_MetricsEntry: MessageFns<DiagnosticsResponse_MetricsEntry> = {
+  encode(message: DiagnosticsResponse_MetricsEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== 0) {
+      writer.uint32(17).double(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DiagnosticsResponse_MetricsEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDiagnosticsResponse_MetricsEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 17) {
+              break;
+            }
+
+            message.value = reader.double();
             continue;
           }
         }
@@ -8669,6 +9912,33 @@ export const ClusterDefinition = {
       requestType: AwaitCompressionRequest as typeof AwaitCompressionRequest,
       requestStream: false,
       responseType: AwaitCompressionResponse as typeof AwaitCompressionResponse,
+      responseStream: false,
+      options: {},
+    },
+    /** Lists the keys and jobs that have caused internal errors. A user sees only the keys that it may use. */
+    listQuarantines: {
+      name: "ListQuarantines",
+      requestType: ListQuarantinesRequest as typeof ListQuarantinesRequest,
+      requestStream: false,
+      responseType: ListQuarantinesResponse as typeof ListQuarantinesResponse,
+      responseStream: false,
+      options: {},
+    },
+    /** Ends quarantines and forgets their strikes, optionally after deleting the key. */
+    liftQuarantines: {
+      name: "LiftQuarantines",
+      requestType: LiftQuarantinesRequest as typeof LiftQuarantinesRequest,
+      requestStream: false,
+      responseType: LiftQuarantinesResponse as typeof LiftQuarantinesResponse,
+      responseStream: false,
+      options: {},
+    },
+    /** Returns what a bug report needs from the queried node beside its status. It has no keys, values or secrets. */
+    diagnostics: {
+      name: "Diagnostics",
+      requestType: DiagnosticsRequest as typeof DiagnosticsRequest,
+      requestStream: false,
+      responseType: DiagnosticsResponse as typeof DiagnosticsResponse,
       responseStream: false,
       options: {},
     },
