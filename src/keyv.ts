@@ -1,6 +1,6 @@
 /**
  * Defines `dcache/keyv`, a Keyv store. It implements the adapter contract of Keyv 5, which cache-manager uses and Keyv 6
- * accepts. It imports the client from index.ts, so that the bundles of both entry points share its classes.
+ * accepts. It imports the client from its index, so that the bundles of both entry points share its classes.
  */
 import { EventEmitter } from 'node:events';
 import { LIMITS } from './base/limits.js';
@@ -10,7 +10,7 @@ import {
   type DcacheClientOptions,
   type JsonValue,
   type SetOptions,
-} from './index.js';
+} from './client/index.js';
 
 /** The default of Keyv 5. Keyv 6 has none, but `clear` must never remove the keys of other applications. */
 const DEFAULT_NAMESPACE = 'keyv';

@@ -46,19 +46,21 @@ const nodeFromDist = (contents) => ({
 });
 
 /** Imports a module of dist/ from `target` instead of copying it, so that its classes exist only once. */
-const shared = (file, target) => ({
+const shared = (file, target, importer = /./) => ({
   name: 'shared',
   setup(build) {
-    build.onResolve({ filter: /^\./ }, ({ path, resolveDir, kind }) =>
-      kind !== 'entry-point' && join(resolveDir, path) === join(ROOT, 'dist', file)
+    build.onResolve({ filter: /^\./ }, ({ path, resolveDir, kind, importer: from }) =>
+      kind !== 'entry-point' && importer.test(from) && join(resolveDir, path) === join(ROOT, 'dist', file)
         ? { path: target, external: true }
         : undefined,
     );
   },
 });
 
+export const KEYV_SHARES_INDEX = shared('client/index.js', './index.js', /keyv\.js$/);
+
 /** grpc-js is CommonJS, but neither this bundle nor an application's bundle in ESM format has a `require`. */
-const withoutRequire = {
+export const withoutRequire = {
   name: 'without-require',
   setup(build) {
     build.onResolve({ filter: /^[^.]/ }, ({ path, kind }) =>
@@ -96,7 +98,7 @@ export async function bundleLibrary() {
     target: 'node20',
     logLevel: 'warning',
   };
-  const index = shared('index.js', './index.js');
+  const index = KEYV_SHARES_INDEX;
   const errors = shared('base/errors.js', '../../dist/base/errors.js');
   const { outputFiles, metafile } = await esbuild.build({
     ...common,

@@ -73,13 +73,18 @@ export function renderNotices(notices) {
   return [...new Set(sections)].sort().join('');
 }
 
+/** @param {string[]} inputs The bundled files, as paths from the project root. */
+export function noticesOfInputs(inputs) {
+  const folders = new Set(inputs.flatMap((path) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path) ?? []));
+  return [...folders].map((folder) => noticeOfPackage(join(ROOT, folder)));
+}
+
 /**
  * Writes the notices of the bundle.
- * @param {string[]} inputs The bundled files, as paths from the project root.
+ * @param {string[]} inputs See `noticesOfInputs`.
  */
 export function writeBundleNotices(inputs) {
-  const folders = new Set(inputs.flatMap((path) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path) ?? []));
-  const notices = [...folders].map((folder) => noticeOfPackage(join(ROOT, folder)));
+  const notices = noticesOfInputs(inputs);
   // The two packages that contain this library ship without its notice.
   notices.push(noticeOfFile('libzstd', 'BSD-3-Clause', join(ROOT, 'bin/tooling/libzstd-notice.txt')));
   const head = 'dcache includes or is installed with the following software.\n\n';

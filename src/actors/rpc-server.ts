@@ -37,6 +37,7 @@ import { Outcomes } from './data/outcomes.js';
 import { retryWindowOf, SHORTAGE_RETRY_MS, LONGEST_PAUSE_MS } from './data/request-retries.js';
 import { WorkingMemory } from './data/working-memory.js';
 import { InternalErrors } from '../service/containment/internal-errors.js';
+import { Claims } from '../service/claims.js';
 
 /** The executor of requests: the shard store, or its counterpart in raft mode. */
 export interface KvPlane extends Pick<
@@ -90,6 +91,7 @@ export class RpcServer {
   normalizeDocument: NormalizeDocument | undefined;
   /** Delays the replies to writes while their events have a backlog. The node sets it (pubsub/send-window.ts). */
   throttle = (_: KvRequest, caller: Caller): Caller => caller;
+  readonly claims = new Claims(eventLoopScheduler);
   private readonly outcomes = new Outcomes(this);
   private readonly gate: VersionGate = new VersionGate({
     features: () => this.features,
@@ -206,6 +208,8 @@ export class RpcServer {
       return caller.onFailure(new DcacheError('INVALID_ARGUMENT', 'scripts are accepted only on the Redis port'));
     }
     if (this.rejectIfInvalid(authContext, request, caller)) return;
+    if (request.type === 'get' && request.claim !== undefined)
+      caller = this.claims.callerFor(request, requestTimeout(timeoutMs), caller);
     if (forwarded || request.type === 'get' || !isDocumentRequest(request))
       this.dispatch(authContext, request, timeoutMs, forwarded, caller);
     else this.dispatchDocument(authContext, request, timeoutMs, caller);
@@ -419,7 +423,8 @@ export class RpcServer {
       if (request.type === 'flush' && request.partition !== undefined && this.topology.mode === 'raft')
         throw new DcacheError('INVALID_ARGUMENT', 'raft mode has no partitions; omit partition to flush all keys');
       // A fence changes the log, and a record may hold the key's value.
-      if (isRecordRequest(request) && 'key' in request)
+      // A claim delays the clients that would write the key.
+      if ((isRecordRequest(request) && 'key' in request) || (request.type === 'get' && request.claim !== undefined))
         authContext.check({ type: 'delete', key: request.key, condition: ALWAYS });
       if (
         request.type === 'transaction' &&

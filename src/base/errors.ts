@@ -219,6 +219,13 @@ export const ERRORS = {
     false,
     'The key, job or partition has triggered a bug in dcache, and is refused so that it does no further harm.',
   ),
+  REFRESH_FAILED: row(
+    'UNKNOWN',
+    EXIT_UNAVAILABLE,
+    'not-done',
+    false,
+    "The client's background refresh of a stale value has failed. The cause has the application's error.",
+  ),
 } as const satisfies Record<string, ErrorRow>;
 
 export type ErrorCode = keyof typeof ERRORS;

@@ -51,7 +51,7 @@ interface Attempt<Call> {
 export class Attempts<Call extends Attempted> {
   private readonly deps: AttemptsDeps<Call>;
   private readonly open = new IndexedSet<Attempt<Call>>();
-  private readonly abandoned = new AbandonedWrites();
+  private abandoned = new AbandonedWrites();
   /** The highest answered sequence number of each stream, and a key of each log that it has written to. */
   private readonly usedStreams = new Map<number, { sequence: number; readonly keys: Map<number, Uint8Array> }>();
   private isWatching = false;
@@ -99,6 +99,17 @@ export class Attempts<Call extends Attempted> {
     );
   }
 
+  /** Forgets the writes to a cluster that has been replaced. */
+  onReplaced(): void {
+    this.abandoned = new AbandonedWrites();
+    this.usedStreams.clear();
+  }
+
+  /** Another cluster would report that any write was not applied. */
+  private isResolvable({ node }: Attempt<Call>): boolean {
+    return node.pin === this.deps.connections.pin;
+  }
+
   /** Frees the client's records on the nodes. No write may be in flight or follow. Never rejects. */
   async releaseAll(): Promise<void> {
     const releases = [...this.usedStreams].flatMap(([stream, { sequence, keys }]) =>
@@ -138,7 +149,7 @@ export class Attempts<Call extends Attempted> {
     attempt.state = 'ended';
     this.open.delete(attempt);
     write?.finish();
-    if (write !== undefined && node.carries(call.request, write.id)) {
+    if (write !== undefined && node.carries(call.request, write.id) && this.isResolvable(attempt)) {
       if (!(outcome instanceof DcacheError)) {
         this.noteRecord(call, write.id);
         if (needsRelease(outcome)) void this.release(write.id, keyOf(call));
@@ -186,6 +197,7 @@ export class Attempts<Call extends Attempted> {
   private suspect(attempt: Attempt<Call>): void {
     const { call, node, write } = attempt;
     if (attempt.state !== 'sent' || write === undefined || !node.carries(call.request, write.id)) return;
+    if (!this.isResolvable(attempt)) return;
     attempt.state = 'resolving';
     this.deps.connections.failOver(node);
     // The connection may still be failing its other requests.
@@ -200,7 +212,7 @@ export class Attempts<Call extends Attempted> {
       .then(decodeResolution)
       .catch(asDcacheError);
     if (attempt.state === 'ended') return;
-    if (!(answer instanceof DcacheError)) {
+    if (!(answer instanceof DcacheError) && this.isResolvable(attempt)) {
       attempt.isFenced = true;
       if (answer.type === 'applied') return this.end(attempt, answer.reply);
       if (write.isCoveredBy(answer.completeForMs, nowMs(), Date.now()))

@@ -103,6 +103,7 @@ export class ChannelConnector {
       this.dialing.add(this.lastDialed);
       return this.schedule(CONNECT_TIMEOUT_MS, () => this.dialNext());
     }
+    this.deps.connections.watch.suspect();
     this.schedule(this.backoff.next(), () => this.beginRound());
     const { refusal } = this;
     this.refusal = undefined;

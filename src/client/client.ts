@@ -27,6 +27,8 @@ import { NearReads } from './near/near-reads.js';
 import { checkCallOptions } from './option-names.js';
 import {
   type CallOptions,
+  type CheckedClientOptions,
+  checkTimeout,
   checkClientOptions,
   conditionOf,
   type DcacheClientOptions,
@@ -34,12 +36,14 @@ import {
   encodeKey,
   type ExpireOptions,
   expireRequest,
+  type GetOrSetOptions,
   type Key,
   nearCacheBytes,
   type PrefixOptions,
   type SetOptions,
   timeOf,
   toBigInteger,
+  withStaleTime,
 } from './options.js';
 import type { CompoundCall } from './order/call-order.js';
 import { asGrouped } from './order/set-groups.js';
@@ -74,8 +78,6 @@ export interface KeyState {
 /** A client without options stores strings. */
 type NeedsNoCodec<V> = string extends V ? [url?: string] : [V] extends [string] ? [url?: string] : [never];
 
-type ComputedOptions = Pick<SetOptions, 'ttlMs' | 'timeoutMs' | 'signal'>;
-
 /**
  * A client for a dcache cluster.
  *
@@ -93,6 +95,7 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
   private readonly computed: GetOrSet<V>;
   private readonly near: NearReads<V> | undefined;
   private readonly events = new Events();
+  private readonly options: CheckedClientOptions;
 
   /** Creates a client from options or a URL. It connects on its first request. Throws CONFIG_INVALID. */
   constructor(...url: NeedsNoCodec<V>);
@@ -102,6 +105,7 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     const checked = checkClientOptions(options);
     const requester = new Requester(checked, this.events);
     this.requester = requester;
+    this.options = checked;
     this.channels = new ClientChannels(requester.connections, checked.dialer, checked.timeoutMs);
     // Without a codec, V cannot be inferred and defaults to string.
     const codec = options.codec ?? (stringCodec as unknown as Codec<V>);
@@ -111,6 +115,10 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     const fromText = Object.is(codec, stringCodec) ? (text: string) => text as V : undefined;
     const { decode } = this.keyspace;
     if (maxBytes > 0) this.near = new NearReads({ decode, requester, maxBytes, dialer: checked.dialer, fromText });
+    requester.onReplaced = () => {
+      this.computed.onPrefixFlush(EMPTY_BYTES);
+      this.near?.cache.clear();
+    };
     requester.onRequest = (request) => {
       this.computed.onRequest(request);
       return this.near?.cache.onRequest(request);
@@ -364,7 +372,7 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
    */
   async mset<T = V>(
     entries: Iterable<readonly [Key, V | Typed<Json, T>]>,
-    options: Pick<SetOptions, 'ttlMs' | 'keepTtl' | 'timeoutMs' | 'signal'> = {},
+    options: Pick<SetOptions, 'ttlMs' | 'keepTtl' | keyof CallOptions> = {},
   ): Promise<number[]> {
     checkCallOptions('mset', options);
     const time = new CallDeadline(options, this.requester.timeoutMs);
@@ -461,15 +469,17 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
    *
    * If the cache is unavailable or refuses the value, callers still get the result of `produce`. The value is not
    * stored if the key has been written since `produce` began, because it may be based on stale data.
-   * @param options `timeoutMs` applies to each request, and to waiting for another caller's `produce`, which then fails
-   *   with DEADLINE_EXCEEDED. Without it, a caller that has waited for the client's `timeoutMs` also calls its own
-   *   `produce`.
+   * @param options `timeoutMs` applies to each request. Without `computeTimeoutMs`, it also limits the wait for another
+   *   caller's `produce` on this client, which then fails with DEADLINE_EXCEEDED.
    */
-  getOrSet(key: Key, produce: () => V | Promise<V>, options?: ComputedOptions): Promise<V>;
-  getOrSet<T>(key: Key, produce: () => Typed<Json, T> | Promise<Typed<Json, T>>, options?: ComputedOptions): Promise<T>;
-  async getOrSet(key: Key, produce: () => V | Promise<V>, options: ComputedOptions = {}): Promise<V> {
+  getOrSet(key: Key, produce: () => V | Promise<V>, options?: GetOrSetOptions): Promise<V>;
+  getOrSet<T>(key: Key, produce: () => Typed<Json, T> | Promise<Typed<Json, T>>, options?: GetOrSetOptions): Promise<T>;
+  async getOrSet(key: Key, produce: () => V | Promise<V>, options: GetOrSetOptions = {}): Promise<V> {
     checkCallOptions('getOrSet', options);
-    const lifetime = this.keyspace.lifetimeOf(options);
+    const { staleMs = 0, computeOnce = this.options.computeOnce } = options;
+    const lifetime = withStaleTime(this.keyspace.lifetimeOf(options), staleMs);
+    const computeTimeoutMs = checkTimeout(options.computeTimeoutMs ?? this.options.computeTimeoutMs);
+    const isImpatient = options.timeoutMs !== undefined && options.computeTimeoutMs === undefined;
     const bytes = this.keyspace.key(key);
     const request = {
       type: 'set',
@@ -480,9 +490,20 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
       returnOld: false,
     } as const;
     this.requester.check(request, options);
-    const near = this.near && (await this.near.read(this.keyspace.withPrefix(key), options, withVersion, true));
+    // A near copy does not tell whether it is stale.
+    const nearReads = staleMs === 0 && !this.requester.connections.watch.isSilent ? this.near : undefined;
+    const near = nearReads && (await nearReads.read(this.keyspace.withPrefix(key), options, withVersion, true));
     if (near !== undefined) return near.value;
-    return this.computed.run({ key: bytes, produce, lifetime, call: options });
+    return this.computed.run({
+      key: bytes,
+      produce,
+      lifetime,
+      call: options,
+      computeOnce,
+      computeTimeoutMs,
+      staleMs,
+      isImpatient,
+    });
   }
 
   /**
@@ -492,6 +513,7 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
    */
   async publish<T = V>(channel: Key, value: V | Typed<Json, T>, options?: CallOptions): Promise<number> {
     checkCallOptions('publish', options);
+    this.requester.failsFast(options);
     return this.channels.publish(encodeKey(channel), this.keyspace.encode(value as V), options);
   }
 

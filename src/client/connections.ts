@@ -21,7 +21,7 @@ import type { DcacheError } from '../base/errors.js';
 import { partitionNumber, slotOf } from '../base/slots.js';
 import type { KvRequest } from '../core/store/requests.js';
 import { UnresponsiveAddress } from '../net/grpc/channel.js';
-import { FirstClusterPin } from '../net/grpc/cluster-pin.js';
+import { FirstClusterPin, ForeignAddress } from '../net/grpc/cluster-pin.js';
 import { CONNECT_TIMEOUT_MS } from '../net/grpc/session/session-client.js';
 import type { Dialer } from '../net/security/dialer.js';
 import { nowMs, setTimeout } from '../platform/system/real-timers.js';
@@ -29,6 +29,7 @@ import type { Topology } from '../service/topology.js';
 import type { Events } from './events.js';
 import { LossWatch } from './loss-watch.js';
 import { NodeClient } from './node-client.js';
+import { ClusterWatch } from './cluster-watch.js';
 
 const BACKOFF = { initialDelayMs: 1_000, maxDelayMs: 60_000 };
 const RETIRE_POLL_MS = 250;
@@ -52,8 +53,9 @@ export class Connections {
    */
   private readonly slow = new Map<string, NodeClient>();
   private readonly dialer: Dialer;
-  private readonly pin = new FirstClusterPin();
-  private readonly slots = new SlotTable();
+  /** Each cluster has its own. Callers only read it. */
+  pin = new FirstClusterPin();
+  private slots = new SlotTable();
   /** The time of each node's last failure and its number of consecutive failures. */
   private readonly failures = new Map<string, { readonly atMs: number; readonly count: number }>();
   /** The leader according to the node in use. */
@@ -66,13 +68,28 @@ export class Connections {
   replicatesReplies = false;
   /** Whether the sets of an `mset` are sent as bulk sets. Callers only read it. */
   groupsSets = false;
-  private readonly losses = new LossWatch();
+  readonly watch: ClusterWatch;
+  private losses = new LossWatch();
   private readonly events: Events;
 
   /**
    * @param seeds The host:port of at least one client port, tried in this order. The constructor does not connect.
+   * @param listener `onReplaced` is called before the requests in flight to the former cluster fail.
    */
-  constructor(seeds: readonly string[], dialer: Dialer, events: Events) {
+  constructor(
+    seeds: readonly string[],
+    dialer: Dialer,
+    events: Events,
+    listener: { onSilent(): void; onReplaced(): void },
+  ) {
+    this.watch = new ClusterWatch({
+      dialer,
+      seeds,
+      addresses: () => this.addresses,
+      clusterId: () => this.clusterId,
+      onSilent: () => listener.onSilent(),
+      onReplaced: (clusterId) => this.adopt(clusterId, listener),
+    });
     this.dialer = dialer;
     this.events = events;
     this.seeds = seeds;
@@ -100,6 +117,11 @@ export class Connections {
     return this.leader === '' ? this.slots.primaryFor(request) : this.leader;
   }
 
+  /** Returns the address to which a request would be sent if all connections worked. */
+  addressOf(request: KvRequest): string {
+    return this.ownerOf(request) ?? this.contact;
+  }
+
   /** Returns a number that distinguishes the logs to which writes go. */
   logOf(request: KvRequest): number {
     return this.slots.indexFor(request);
@@ -116,6 +138,7 @@ export class Connections {
    */
   checkLiveness(): NodeClient[] {
     const silent = this.all.filter((session) => session.checkSilence());
+    if (silent.length > 0) this.watch.suspect();
     if (silent.length === 0 || this.count === 1) return [];
     for (const session of silent) this.failOver(session);
     const contact = this.sessionTo(this.contact);
@@ -164,12 +187,34 @@ export class Connections {
 
   /** Closes all connections. Requests in flight fail. */
   close(): void {
+    this.watch.close();
     for (const session of this.all) session.close();
+  }
+
+  /** Forgets everything about the former cluster. */
+  private adopt(clusterId: string, listener: { onReplaced(): void }): void {
+    const { all, clusterId: previousClusterId } = this;
+    for (const each of [this.sessions, this.slow, this.retired, this.connecting, this.failures]) each.clear();
+    this.pin = Object.assign(new FirstClusterPin(), { id: clusterId });
+    this.slots = new SlotTable();
+    this.losses = new LossWatch();
+    this.addresses = this.seeds;
+    this.contact = this.seeds[0] ?? '';
+    this.leader = '';
+    this.excluded = [];
+    this.canBatch = this.replicatesReplies = this.groupsSets = false;
+    listener.onReplaced();
+    for (const session of all) {
+      session.withdraw(new ForeignAddress(session.address, previousClusterId));
+      session.close();
+    }
+    this.events.emit('clusterChange', { clusterId, previousClusterId });
   }
 
   /** Learns the addresses of a cluster's nodes. Returns false if the client is pinned to another cluster. */
   tryAdoptNodes({ clusterId, nodes }: Topology): boolean {
     if (!this.pin.accepts(clusterId)) return false;
+    this.watch.onHeard();
     this.addresses = [...new Set([...this.seeds, ...nodes.filter((address) => parseAddress(address) !== undefined)])];
     return true;
   }
@@ -184,6 +229,7 @@ export class Connections {
     this.sessions.delete(address);
     this.slow.set(address, session);
     await session.prepare();
+    if (session.pin !== this.pin) return;
     this.slow.delete(address);
     const newer = this.sessions.get(address);
     const contact = this.sessions.get(this.contact);
@@ -227,6 +273,7 @@ export class Connections {
     session.watch(
       (isConnected) => this.events.emit(isConnected ? 'connect' : 'disconnect', { address }),
       () => this.failOver(session),
+      () => this.watch.onHeard(),
     );
     this.sessions.set(address, session);
     return session;

@@ -9,13 +9,18 @@ export interface ConnectionEvent {
   readonly address: string;
 }
 
+export interface ClusterChangeEvent {
+  readonly clusterId: string;
+  readonly previousClusterId: string;
+}
+
 /** The argument of each event's listeners. */
 export interface ClientEvents {
   /** A node has answered a new connection. */
   readonly connect: ConnectionEvent;
   /** That connection has broken, or the client has closed it. */
   readonly disconnect: ConnectionEvent;
-  /** A node is unreachable, or `getOrSet` has continued without the cache. The event needs no listener. */
+  /** A node is unreachable, `getOrSet` has continued without the cache, or a refresh has failed. The event needs no listener. */
   readonly error: DcacheError;
   /**
    * The cluster has lost data: a loss was declared after more nodes lost their data than the erasure code tolerates, or
@@ -23,6 +28,8 @@ export interface ClientEvents {
    * may be missing or have older values.
    */
   readonly loss: LossEvent;
+  /** The endpoints lead only to a newly founded cluster, which the client now uses. It has none of the earlier data. */
+  readonly clusterChange: ClusterChangeEvent;
 }
 
 export type EventListener<Name extends keyof ClientEvents> = (event: ClientEvents[Name]) => void;
@@ -33,6 +40,7 @@ export class Events {
     disconnect: new Set(),
     error: new Set(),
     loss: new Set(),
+    clusterChange: new Set(),
   };
 
   on<Name extends keyof ClientEvents>(name: Name, listener: EventListener<Name>): void {

@@ -1,73 +1,45 @@
 /**
- * Computes values on a cache miss. Concurrent callers on one client that miss the same key share one computation, and
- * each gets its own object.
+ * Lets the concurrent callers of `getOrSet` on one client share a computation (cache-fill.ts). Each gets its own object.
  *
- * The cache is optional here: if it is unavailable or refuses a value, callers get the computed value. A computation is
- * application code that may be slow or never finish. Its own caller waits for it; other callers wait only until their
- * timeout, after which the key is free for a new computation.
- *
- * An invalidated value is never written back. If the key is written while its value is being computed, the value may be
- * based on stale data, so it is returned to callers from before the write but not stored. The cluster tracks the writes
- * of all clients (store/noted-misses.ts). This client's own writes also separate earlier callers from later ones.
+ * A computation is application code that may be slow or never finish. Its own caller waits for it; other callers wait
+ * only for a limited time, after which the key is free for a new computation. This client's own writes separate earlier
+ * callers from later ones.
  */
 import { toLatin1 } from '../base/bytes.js';
-import { asDcacheError, DcacheError, type ErrorCode } from '../base/errors.js';
+import { DcacheError } from '../base/errors.js';
 import { invalidatesKey } from '../core/store/noted-misses.js';
-import { isWrite, type KvRequest, type Lifetime } from '../core/store/requests.js';
+import { isWrite, type KvRequest } from '../core/store/requests.js';
 import { abortError } from '../net/link/request-outcomes.js';
 import { onAbort } from '../platform/system/abort-listeners.js';
 import { clearTimeout, setTimeout } from '../platform/system/real-timers.js';
+import { CacheFill, type ComputeRequest, type Serializer, type Validity } from './cache-fill.js';
 import { copyOf } from './codec.js';
 import type { Events } from './events.js';
-import { checkTimeout, type CallOptions } from './options.js';
-import type { ReplyTo, Requester } from './requester.js';
+import { checkTimeout } from './options.js';
+import type { Requester } from './requester.js';
 
 /** The maximum number of computations tracked per key, including those that only their own caller still awaits. */
 const MAX_PER_KEY = 8;
 
-/** Errors caused by an application bug or a deliberate cancellation, which computing the value would hide. */
-const CALLER_ERRORS = new Set<ErrorCode>([
-  'INVALID_ARGUMENT',
-  'KEY_TOO_LARGE',
-  'CANCELLED',
-  'VALUE_UNREADABLE',
-  'WRONG_TYPE',
-]);
-
-interface Serializer<V> {
-  readonly encode: (value: V) => Uint8Array;
-  /** Takes ownership of `bytes`. */
-  readonly decode: (bytes: Uint8Array) => V;
-}
-
-export interface ComputeRequest<V> {
-  readonly key: Uint8Array;
-  readonly produce: () => V | Promise<V>;
-  readonly lifetime: Lifetime;
-  readonly call: CallOptions;
-}
-
 /** The outcome of a computation. */
 type Outcome<V> = { readonly value: V } | { readonly error: unknown };
 
-interface Computation<V> {
+interface Computation<V> extends Validity {
   /** The waiters, which are notified on completion before the caller that started the computation. */
   readonly waiting: Set<(outcome: Outcome<V>) => void>;
   /** Set once a caller has timed out waiting for the computation. Later callers do not wait for it. */
   isAbandoned: boolean;
-  /** Whether the key has been written since the computation started. */
-  isStale: boolean;
 }
 
 export class GetOrSet<V> {
   private readonly requester: Requester;
   private readonly serializer: Serializer<V>;
-  private readonly events: Events;
+  private readonly fill: CacheFill<V>;
   /** The computations by key, oldest first, excluding outdated ones. Callers wait for the newest. */
   private readonly computations = new Map<string, Computation<V>[]>();
 
   constructor(requester: Requester, serializer: Serializer<V>, events: Events) {
-    this.events = events;
+    this.fill = new CacheFill(requester, serializer, events);
     this.requester = requester;
     this.serializer = serializer;
   }
@@ -131,7 +103,7 @@ export class GetOrSet<V> {
   private async make(request: ComputeRequest<V>, computation: Computation<V>): Promise<V> {
     const name = toLatin1(request.key);
     try {
-      const { value, bytes } = await this.find(request, computation);
+      const { value, bytes } = await this.fill.find(request, computation);
       this.remove(name, computation);
       this.deliver(computation, () => this.ownCopy(value, bytes));
       return value;
@@ -160,63 +132,15 @@ export class GetOrSet<V> {
     return this.serializer.decode(copyOf(bytes ?? this.serializer.encode(value)));
   }
 
-  /** Returns the value, with its encoded bytes if they are available. */
-  private async find(
-    { key, produce, lifetime, call }: ComputeRequest<V>,
-    computation: Computation<V>,
-  ): Promise<{ readonly value: V; readonly bytes?: Uint8Array }> {
-    const rest = { timeoutMs: call.timeoutMs };
-    const cached = await this.send({ type: 'get', key, notesMiss: true }, rest);
-    if (cached !== undefined && cached.value !== null) return this.found(cached.value);
-    const value = await produce();
-    // A cluster that could not be read is not asked to store the value.
-    if (cached === undefined) return { value };
-    if (computation.isStale) {
-      const newer = await this.send({ type: 'get', key }, rest);
-      return newer === undefined || newer.value === null ? { value } : this.found(newer.value);
-    }
-    const bytes = this.serializer.encode(value);
-    const { miss } = cached;
-    const request = {
-      type: 'set',
-      key,
-      value: bytes,
-      lifetime,
-      condition: { type: 'absent', ...(miss === undefined ? {} : { miss }) },
-      returnOld: true,
-    } as const;
-    const stored = await this.send(request, rest);
-    return stored === undefined || stored.applied || stored.old === null ? { value, bytes } : this.found(stored.old);
-  }
-
-  private found(bytes: Uint8Array): { readonly value: V; readonly bytes: Uint8Array } {
-    return { value: this.serializer.decode(bytes), bytes };
-  }
-
-  /** Returns undefined if the cache cannot answer or rejects the request. */
-  private async send<Request extends KvRequest>(
-    request: Request,
-    call: CallOptions,
-  ): Promise<ReplyTo<Request> | undefined> {
-    try {
-      return await this.requester.execute(request, call);
-    } catch (error) {
-      const failure = asDcacheError(error);
-      if (CALLER_ERRORS.has(failure.code)) throw failure;
-      this.events.emit('error', failure);
-      return undefined;
-    }
-  }
-
   /**
    * Waits for a computation that another caller started. On timeout the key is freed for the next caller, and this
-   * caller gets DEADLINE_EXCEEDED if it specified a timeout. Otherwise it starts its own computation and takes
+   * caller gets DEADLINE_EXCEEDED if it is impatient. Otherwise it starts its own computation and takes
    * whichever result comes first.
    */
   private waitFor(computation: Computation<V>, request: ComputeRequest<V>): Promise<V> {
     const { key, call } = request;
     const { signal } = call;
-    const timeoutMs = call.timeoutMs === undefined ? this.requester.timeoutMs : checkTimeout(call.timeoutMs);
+    const timeoutMs = request.isImpatient ? checkTimeout(call.timeoutMs ?? 0) : request.computeTimeoutMs;
     return new Promise((resolve, reject) => {
       const settle = (outcome: Outcome<V>): void => {
         clearTimeout(timer);
@@ -229,7 +153,7 @@ export class GetOrSet<V> {
       };
       const onTimeout = (): void => {
         const name = toLatin1(key);
-        if (call.timeoutMs === undefined) {
+        if (!request.isImpatient) {
           const newest = this.computations.get(name)?.at(-1);
           const next =
             newest === undefined || newest === computation ? this.begin(request) : this.waitFor(newest, request);

@@ -56,7 +56,7 @@ interface PendingCall {
 export class NodeClient {
   readonly address: string;
   private readonly session: SessionClient;
-  private readonly pin: ClusterPin;
+  readonly pin: ClusterPin;
   private readonly dialer: Dialer;
   private link: RpcClient | undefined;
   /** The time of the link's last use, on a clock that keeps running while the machine sleeps. */
@@ -78,6 +78,7 @@ export class NodeClient {
   health: Health | undefined;
   private quietChecks = 0;
   private isProbing = false;
+  private onProbeAnswered: (() => void) | undefined;
   /** The latest deadline of the requests that have waited for a handshake. */
   private handshakeUntilMs = 0;
 
@@ -100,7 +101,8 @@ export class NodeClient {
   }
 
   /** See `SessionClient.onConnectionChange` and `onSlowHandshake`. */
-  watch(listener: (isConnected: boolean) => void, onSlowHandshake: () => void): void {
+  watch(listener: (isConnected: boolean) => void, onSlowHandshake: () => void, onProbeAnswered: () => void): void {
+    this.onProbeAnswered = onProbeAnswered;
     this.session.onSlowHandshake = onSlowHandshake;
     this.session.onConnectionChange = listener;
   }
@@ -136,6 +138,7 @@ export class NodeClient {
       this.isProbing = false;
       this.health = health;
       if (health === 'serving') this.quietChecks = 0;
+      if (health !== 'unreachable') this.onProbeAnswered?.();
     });
   }
 

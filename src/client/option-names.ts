@@ -11,6 +11,10 @@ const EXPIRY = ['ttlMs', 'endsAt'] as const;
 const OPTIONS = [
   'timeoutMs',
   'signal',
+  'failFast',
+  'computeOnce',
+  'computeTimeoutMs',
+  'staleMs',
   'prefix',
   'pageSize',
   'keyType',
@@ -44,7 +48,7 @@ const METHODS = {
   flush: { refuses: CONDITIONS, checks: ['prefix'], refusesNumber: true },
   set: SET,
   mset: SET,
-  getOrSet: { refuses: ['xx', 'ifVersion', 'onlyIf'], checks: ['keepTtl'], refusesNumber: true },
+  getOrSet: { refuses: ['xx', 'ifVersion', 'onlyIf'], checks: ['keepTtl', 'computeOnce'], refusesNumber: true },
   delete: DELETE,
   mdel: DELETE,
   getAndDelete: DELETE,
@@ -97,6 +101,7 @@ const OPTION_ALIASES: readonly (readonly [names: string, here: string])[] = [
   ['cas version ifversion ifmatch ifeq', 'ifVersion, a version from getWithVersion'],
   ['timeout timeoutms deadline commandtimeout requesttimeout timeoutsec', 'timeoutMs, in ms'],
   ['signal abortsignal abort abortcontroller', 'signal'],
+  ['grace graceperiod stale stalewhilerevalidate swr staleiferror refreshthreshold', 'staleMs, on getOrSet'],
   ['prefix match pattern startswith', 'prefix'],
   ['count limit batchsize pagesize', 'pageSize'],
 ];
@@ -107,6 +112,9 @@ const CLIENT_OPTIONS = [
   'keyPrefix',
   'defaultTtlMs',
   'timeoutMs',
+  'failFast',
+  'computeOnce',
+  'computeTimeoutMs',
   'codec',
   'nearCache',
   'retryUnknownWrites',
@@ -157,7 +165,8 @@ export function checkCallOptions(method: Method, options: unknown): void {
       const instead = method === 'execute' ? '; give it to a step' : name === 'ttlMs' ? '; call expire for it' : '';
       throw new DcacheError('INVALID_ARGUMENT', `${method} does not take ${name}${instead}`);
     }
-    const expected = name === 'signal' || checks?.some((other) => other === name) ? expectedOf(name, value) : undefined;
+    const isChecked = name === 'signal' || name === 'failFast' || checks?.some((other) => other === name) === true;
+    const expected = isChecked ? expectedOf(name, value) : undefined;
     if (expected !== undefined)
       throw new DcacheError('INVALID_ARGUMENT', `${name} is ${kindOf(value)}; it must be ${expected}`);
   }

@@ -31,6 +31,11 @@ export interface DcacheClientOptions<V = string> {
   readonly defaultTtlMs?: number | undefined;
   /** The timeout of one request including retries, in ms: 1 to 600,000. Defaults to 5,000. */
   readonly timeoutMs?: number | undefined;
+  /** The default of the call option. */
+  readonly failFast?: boolean | undefined;
+  /** The defaults of these options of `getOrSet`. */
+  readonly computeOnce?: boolean | undefined;
+  readonly computeTimeoutMs?: number | undefined;
   /** Converts values to and from bytes. Defaults to `stringCodec`. */
   readonly codec?: Codec<V>;
   /**
@@ -61,6 +66,26 @@ export interface CallOptions {
    * is a write that was in flight.
    */
   readonly signal?: AbortSignal | undefined;
+  /**
+   * Fails the request instead of waiting for its timeout, once no node has responded for about two seconds. The client
+   * keeps probing the cluster. `getOrSet` never waits for such a cluster.
+   */
+  readonly failFast?: boolean | undefined;
+}
+
+export interface GetOrSetOptions extends Pick<SetOptions, 'ttlMs' | 'timeoutMs' | 'signal'> {
+  /** Lets one process compute a missing value, while the others that have this option wait for it. */
+  readonly computeOnce?: boolean | undefined;
+  /**
+   * How long callers wait for another's computation before one of them computes too, in ms: 1 to 600,000. Defaults to
+   * 5,000, or the client's `timeoutMs` if that is longer.
+   */
+  readonly computeTimeoutMs?: number | undefined;
+  /**
+   * For this many ms after `ttlMs`, the expired value is returned at once, while one caller in the cluster refreshes it
+   * in the background. The key is stored with the sum as its TTL.
+   */
+  readonly staleMs?: number | undefined;
 }
 
 export interface SetOptions extends CallOptions {
@@ -109,6 +134,9 @@ export interface CheckedClientOptions {
   readonly endpoints: readonly string[];
   readonly timeoutMs: number;
   readonly retryUnknownWrites: boolean;
+  readonly failFast: boolean;
+  readonly computeOnce: boolean;
+  readonly computeTimeoutMs: number;
   readonly dialer: Dialer;
   readonly keyPrefix: string;
   readonly defaultTtlMs: number | undefined;
@@ -137,6 +165,11 @@ export function checkClientOptions<V>(given: DcacheClientOptions<V>): CheckedCli
   // The text 'false', as from an environment variable, would enable it.
   if (typeof retryUnknownWrites === 'string')
     throw invalidOption('retryUnknownWrites', 'true or false, and not a string');
+  const { failFast = false, computeOnce = false } = options;
+  for (const [name, value] of Object.entries({ failFast, computeOnce }))
+    if (typeof value !== 'boolean') throw invalidOption(name, 'true or false');
+  const { computeTimeoutMs = Math.max(timeoutMs, LIMITS.defaultRequestTimeoutMs) } = options;
+  if (!isTimeout(computeTimeoutMs)) throw invalidOption('computeTimeoutMs', `from 1 to ${LIMITS.maxRequestTimeoutMs}`);
   const { keyPrefix = '', defaultTtlMs } = options;
   if (
     typeof keyPrefix !== 'string' ||
@@ -154,6 +187,9 @@ export function checkClientOptions<V>(given: DcacheClientOptions<V>): CheckedCli
     endpoints: [...new Set(endpoints)],
     timeoutMs: Math.ceil(timeoutMs),
     retryUnknownWrites,
+    failFast,
+    computeOnce,
+    computeTimeoutMs: Math.ceil(computeTimeoutMs),
     dialer,
     keyPrefix,
     defaultTtlMs,
@@ -223,6 +259,16 @@ export function lifetimeOf(
   if (endsAt !== undefined) return { type: 'until', atMs: timeOf(endsAt) };
   const chosen = ttlMs === undefined ? defaultTtlMs : ttlMs;
   return chosen === undefined || chosen === Infinity ? NO_EXPIRY : { type: 'ttl', ttlMs: chosen };
+}
+
+/** Adds `staleMs` to a TTL. Throws INVALID_ARGUMENT. */
+export function withStaleTime(lifetime: Lifetime, staleMs: number): Lifetime {
+  if (staleMs === 0) return lifetime;
+  if (!Number.isInteger(staleMs) || staleMs < 0)
+    throw new DcacheError('INVALID_ARGUMENT', `staleMs is ${String(staleMs)}; it must be an integer of at least 0`);
+  if (lifetime.type !== 'ttl' || !(lifetime.ttlMs >= 1))
+    throw new DcacheError('INVALID_ARGUMENT', 'staleMs needs a ttlMs of at least 1, or a defaultTtlMs');
+  return { type: 'ttl', ttlMs: lifetime.ttlMs + staleMs };
 }
 
 /** Returns the request that changes a key's TTL. */

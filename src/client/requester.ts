@@ -6,12 +6,14 @@
  */
 import { Backoff } from '../base/backoff.js';
 import { toLatin1 } from '../base/bytes.js';
-import { asDcacheError, DcacheError, UnsafeAddress } from '../base/errors.js';
+import { asDcacheError, DcacheError, type ErrorCode, UnsafeAddress } from '../base/errors.js';
 import { isBulkPart } from '../core/store/bulk-sets.js';
 import { checkRequest } from '../core/store/check-request.js';
+import { isRecordRequest } from '../core/store/completions/completions.js';
 import type { KvReply } from '../core/store/replies.js';
-import { type KvRequest, mayChange } from '../core/store/requests.js';
+import { type GetRequest, type KvRequest, mayChange } from '../core/store/requests.js';
 import { UnresponsiveAddress } from '../net/grpc/channel.js';
+import { type ClusterPin, ForeignAddress } from '../net/grpc/cluster-pin.js';
 import { abortError } from '../net/link/request-outcomes.js';
 import { pause } from '../platform/system/pause.js';
 import { nowMs, queueMicrotask, realScheduler } from '../platform/system/real-timers.js';
@@ -35,11 +37,15 @@ const SHORTAGE_GRACE_MS = 1_000;
 /** A shortage that no request has met for this long is over. */
 const SHORTAGE_END_MS = 5_000;
 
+const NO_REPLY: readonly ErrorCode[] = ['UNREACHABLE', 'DEADLINE_EXCEEDED', 'OUTCOME_UNKNOWN'];
+
 /** A request in progress. */
 interface Work extends Submission {
   /** The start time according to nowMs(). */
   readonly startedAtMs: number;
   readonly isBatch: boolean;
+  /** The cluster for which it was made. */
+  readonly pin: ClusterPin;
   /** The first attempt nearly always succeeds, so this is created lazily. */
   retries: Retries | undefined;
 }
@@ -56,6 +62,10 @@ export class Requester {
   private readonly options: CheckedClientOptions;
   /** Called before each request is sent. The function that it returns is called when the request completes. */
   onRequest: (request: KvRequest) => (() => void) | undefined = () => undefined;
+  /** Called when the client has adopted another cluster. */
+  onReplaced: () => void = () => undefined;
+  /** Each rejects a call that does not wait for a silent cluster. Its request continues, and so keeps its order. */
+  private readonly impatient = new Set<() => void>();
   private readonly order: CallOrder;
   private readonly attempts: Attempts<Work>;
   private readonly renewals = new Renewals();
@@ -68,7 +78,13 @@ export class Requester {
 
   constructor(options: CheckedClientOptions, events: Events) {
     this.options = options;
-    this.connections = new Connections(options.endpoints, options.dialer, events);
+    this.connections = new Connections(options.endpoints, options.dialer, events, {
+      onSilent: () => this.impatient.forEach((giveUp) => giveUp()),
+      onReplaced: () => {
+        this.attempts.onReplaced();
+        this.onReplaced();
+      },
+    });
     this.order = new CallOrder({
       scheduler: realScheduler,
       canBatch: () => this.connections.canBatch,
@@ -120,7 +136,11 @@ export class Requester {
     compound?: CompoundCall,
   ): Promise<ReplyTo<Request>> {
     return isTracing()
-      ? traced(request, () => this.submit(request, call, compound))
+      ? traced(
+          request,
+          () => this.connections.addressOf(request),
+          () => this.submit(request, call, compound),
+        )
       : this.submit(request, call, compound);
   }
 
@@ -133,8 +153,11 @@ export class Requester {
       const timeoutMs = this.check(request, call, compound);
       const signal = call.signal ?? undefined;
       if (signal?.aborted === true) throw abortError({ request, mayHaveApplied: false });
+      const giveUp = this.failsFast(call) ? () => reject(silenceError(mayChange(request))) : undefined;
+      if (giveUp !== undefined) this.impatient.add(giveUp);
       const onComplete = this.onRequest(request);
       const onSettled = (outcome: CallOutcome): void => {
+        if (giveUp !== undefined) this.impatient.delete(giveUp);
         onComplete?.();
         if (outcome instanceof DcacheError) reject(outcome);
         else if (answers(request, outcome)) resolve(outcome);
@@ -143,6 +166,32 @@ export class Requester {
       };
       this.inProgress++;
       this.order.submit({ request, timeoutMs, signal, onSettled }, compound);
+    });
+  }
+
+  /** Returns whether a call does not wait for a silent cluster, and throws if the cluster is silent now. */
+  failsFast({ failFast = this.options.failFast }: CallOptions = {}): boolean {
+    if (failFast && this.connections.watch.isSilent) throw silenceError(false);
+    return failFast;
+  }
+
+  /**
+   * Executes a read outside the order of calls, because its reply may be held and must not delay a write of its key. It
+   * does not wait for a silent cluster.
+   */
+  executeUnordered(request: GetRequest, timeoutMs: number): Promise<ReplyTo<GetRequest>> {
+    return new Promise((resolve, reject) => {
+      this.checkOpen();
+      this.failsFast({ failFast: true });
+      const giveUp = (): void => reject(silenceError(false));
+      this.impatient.add(giveUp);
+      const onSettled = (outcome: CallOutcome): void => {
+        this.impatient.delete(giveUp);
+        if (outcome instanceof DcacheError) reject(outcome);
+        else if (answers(request, outcome)) resolve(outcome);
+        else reject(mismatchError());
+      };
+      this.start({ request, timeoutMs, signal: undefined, onSettled });
     });
   }
 
@@ -196,7 +245,11 @@ export class Requester {
 
   private start({ request, timeoutMs, signal, onSettled }: Submission, isBatch = false): void {
     this.inProgress++;
-    this.send({ request, timeoutMs, signal, onSettled, isBatch, startedAtMs: nowMs(), retries: undefined }, timeoutMs);
+    const { pin } = this.connections;
+    this.send(
+      { request, timeoutMs, signal, onSettled, isBatch, pin, startedAtMs: nowMs(), retries: undefined },
+      timeoutMs,
+    );
   }
 
   private tryGroup(submission: Submission): boolean {
@@ -227,6 +280,8 @@ export class Requester {
   }
 
   private send(work: Work, timeoutMs = leftMs(work)): void {
+    if (work.pin !== this.connections.pin && (work.retries?.mayHaveApplied === true || isBoundToCluster(work.request)))
+      return this.settle(work, new DcacheError('WRONG_CLUSTER', 'the cluster has been replaced by a new one'));
     const fencing = this.attempts.fenceBefore(work, timeoutMs);
     if (fencing === undefined) return this.attempts.send(work, this.connections.sessionFor(work.request), timeoutMs);
     void fencing.then((error) =>
@@ -248,6 +303,7 @@ export class Requester {
 
   private onReply(work: Work, reply: KvReply): void {
     const { request } = work;
+    if (this.connections.watch.isWatching) this.connections.watch.onHeard();
     this.shortage ??= { firstMs: -Infinity, lastMs: -Infinity };
     if (request.type !== 'flush' || reply.type !== 'flush' || reply.nextTag === undefined)
       return this.settle(work, reply);
@@ -262,6 +318,7 @@ export class Requester {
 
   private onFailure(work: Work, node: NodeClient, error: DcacheError): void {
     const { request, signal } = work;
+    if (NO_REPLY.includes(error.code)) this.connections.watch.suspect();
     if (!this.mayRetry(error, request)) return this.settle(work, error);
     const retries = (work.retries ??= {
       backoff: new Backoff(BACKOFF),
@@ -297,6 +354,18 @@ export class Requester {
     if (error.retryable) return error.outcome === 'not-done';
     return error.code === 'OUTCOME_UNKNOWN' && (!mayChange(request) || this.options.retryUnknownWrites);
   }
+}
+
+function silenceError(mayHaveApplied: boolean): DcacheError {
+  if (!mayHaveApplied) return new DcacheError('UNREACHABLE', 'no node of the cluster responds');
+  return new DcacheError('OUTCOME_UNKNOWN', 'no node of the cluster responds; the write may or may not be applied');
+}
+
+/** Returns whether the request names a write, version or miss, which would mean something else in another cluster. */
+function isBoundToCluster(request: KvRequest): boolean {
+  if (isRecordRequest(request)) return true;
+  if (request.type === 'transaction') return request.unchanged.length > 0 || request.requests.some(isBoundToCluster);
+  return 'condition' in request && (request.condition.type === 'version' || 'miss' in request.condition);
 }
 
 function leftMs({ timeoutMs, startedAtMs }: Pick<Work, 'timeoutMs' | 'startedAtMs'>): number {
@@ -369,6 +438,8 @@ export class Round {
     const [only, ...others] = this.failures;
     if (only !== undefined && others.length === 0) return only.error;
     const addresses = this.failures.map(({ address }) => address).join(', ');
-    return new DcacheError('UNREACHABLE', `none of ${this.failures.length} nodes is reachable: ${addresses}`);
+    const foreign = this.failures.map(({ error }) => error).find((error) => error instanceof ForeignAddress);
+    const reason = foreign === undefined ? '' : `; ${foreign.message}`;
+    return new DcacheError('UNREACHABLE', `none of ${this.failures.length} nodes is reachable: ${addresses}${reason}`);
   }
 }

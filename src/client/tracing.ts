@@ -8,20 +8,31 @@ export interface RequestTrace {
   readonly operation: string;
   /** The first key, including the client's prefix, read as UTF-8. */
   readonly key: string | undefined;
+  /** The number of steps of a transaction. */
+  readonly stepCount: number | undefined;
+  /** The host:port of the node that owns the key, or else of the one in use. It is updated when the request ends. */
+  readonly address: string;
 }
 
 const NAME = 'dcache:request';
-const TRACES = tracingChannel<unknown, RequestTrace>(NAME);
+export const TRACES = tracingChannel<unknown, RequestTrace>(NAME);
 const CHANNELS = ['start', 'end', 'asyncStart', 'asyncEnd', 'error'].map((step) => channel(`tracing:${NAME}:${step}`));
 
 export function isTracing(): boolean {
   return CHANNELS.some(({ hasSubscribers }) => hasSubscribers);
 }
 
-export function traced<Reply>(request: KvRequest, execute: () => Promise<Reply>): Promise<Reply> {
-  const trace = { operation: request.type, key: 'key' in request ? Buffer.from(request.key).toString() : undefined };
+export function traced<Reply>(
+  request: KvRequest,
+  address: () => string,
+  execute: () => Promise<Reply>,
+): Promise<Reply> {
+  const key = 'key' in request ? Buffer.from(request.key).toString() : undefined;
+  const stepCount = request.type === 'transaction' ? request.requests.length : undefined;
+  const trace = { operation: request.type, key, stepCount, address: address() };
+  const executeAndLocate = (): Promise<Reply> => execute().finally(() => (trace.address = address()));
   // The reply bypasses the traced promise, whose result Node would hand to subscribers.
   return new Promise((resolve, reject) => {
-    Promise.resolve(TRACES.tracePromise(() => execute().then(resolve), trace)).catch(reject);
+    Promise.resolve(TRACES.tracePromise(() => executeAndLocate().then(resolve), trace)).catch(reject);
   });
 }

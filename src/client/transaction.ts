@@ -43,6 +43,7 @@ export class Transaction<V, Results extends readonly unknown[] = [], Json = IfAn
   private timeoutMs: number | undefined;
   private readonly stepOptions = new Set<unknown>();
 
+  /** @internal */
   constructor(requester: Requester, keyspace: Keyspace<V>) {
     this.requester = requester;
     this.keyspace = keyspace;
@@ -128,7 +129,7 @@ export class Transaction<V, Results extends readonly unknown[] = [], Json = IfAn
     const signals = [...new Set([options?.signal ?? [], ...this.signals].flat())];
     const { timeoutMs = this.timeoutMs } = options ?? {};
     const signal = signals.length > 1 ? AbortSignal.any(signals) : signals[0];
-    const { replies } = await this.requester.execute(request, { timeoutMs, signal });
+    const { replies } = await this.requester.execute(request, { timeoutMs, signal, failFast: options?.failFast });
     // The replies are in the order of the steps.
     return replies?.map((reply, i) => resultOf(reply, steps[i])) as unknown as Results | undefined;
   }

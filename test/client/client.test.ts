@@ -119,7 +119,7 @@ test('each call is traced with its own error, and without values', async () => {
   onTestFinished(() => void unsubscribe('tracing:dcache:request:asyncEnd', onTrace));
   const results = await Promise.allSettled([client.set('a', 'text'), client.increment('a'), client.get('a')]);
   expect(results).toMatchObject([{}, { status: 'rejected' }, { value: 'text' }]);
-  expect(traces).toEqual([
+  expect(traces.map((trace) => ({ ...(trace as object), address: undefined }))).toEqual([
     { operation: 'set', key: 'traced:a' },
     { operation: 'increment', key: 'traced:a', error: expect.any(DcacheError) as unknown },
     { operation: 'get', key: 'traced:a' },

@@ -120,6 +120,7 @@ const FIELDS: Record<
   listed: 'never forwarded',
   packed: 'never forwarded',
   notesMiss: 'ignored by older nodes',
+  claim: 'ignored by older nodes',
   fromTag: 'ignored by older nodes',
   withFieldExpiry: 'ignored by older nodes',
   withDocuments: 'ignored by older nodes',

@@ -9,11 +9,13 @@ import type { RequestCounts } from '../../service/reports/activity/request-count
 import { type OutcomeObserver, pendingOf, type PendingRequest } from './pending-request.js';
 import type { InternalErrors } from '../../service/containment/internal-errors.js';
 import { mayHaveEffect } from '../../core/store/scripts.js';
+import type { Claims } from '../../service/claims.js';
 
 interface OutcomesDeps {
   readonly counts: RequestCounts;
   readonly activity: Activity;
   readonly errors: InternalErrors;
+  readonly claims: Claims;
   readonly topology: { readonly mode: string };
 }
 
@@ -45,6 +47,7 @@ export class Outcomes implements OutcomeObserver {
   }
 
   onReply({ request, from, askedAtMs }: PendingRequest, answer: KvAnswer): void {
+    if (this.deps.claims.all.size > 0) this.deps.claims.onAnswered(request);
     if (request.type === 'transaction' && request.isBulk === true)
       return this.onBulkSet(request, 'OK', askedAtMs, from);
     const ms = this.deps.counts.onAnswered(request.type, 'OK', askedAtMs);

@@ -66,8 +66,9 @@ export class Leave {
   onMap(map: ClusterMap, isFutile: boolean): void {
     const isSelf = (member: GroupMember): boolean => sameMember(member, this.self);
     const isMember = map.groups.some(({ inSync, joining }) => [...inSync, ...joining].some(isSelf));
+    const isAlone = map.groups.every(({ holders }) => holders.every((nodeId) => nodeId === this.self.nodeId));
     this.groups = map.groups;
-    if (isFutile || !isMember) this.finish();
+    if (isFutile || !isMember || (isAlone && !this.othersLearn)) this.finish();
   }
 
   /** Stops waiting, because the other nodes are leaving too. */

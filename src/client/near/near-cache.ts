@@ -133,6 +133,14 @@ export class NearCache {
     return () => this.countWrites(names, -1);
   }
 
+  /** Drops all copies. */
+  clear(): void {
+    for (const { link, holding } of this.nodes.all) {
+      holding.close();
+      link.close();
+    }
+  }
+
   close(): void {
     clearTimeout(this.timer);
     for (const { link, holding } of this.nodes.stop()) {

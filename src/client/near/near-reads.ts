@@ -99,7 +99,7 @@ export class NearReads<V> {
     const endMs = nowMs() + timeoutMs;
     const signal = options?.signal;
     const send = (): Promise<Found> =>
-      requester.execute(request, { signal, timeoutMs: Math.max(1, Math.min(timeoutMs, endMs - nowMs())) });
+      requester.execute(request, { ...options, timeoutMs: Math.max(1, Math.min(timeoutMs, endMs - nowMs())) });
     return new Promise((resolve) => {
       let isOver = false;
       const onFound = (found?: Found): void => {

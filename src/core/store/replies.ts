@@ -135,6 +135,8 @@ export type ReadReply =
       readonly value: Uint8Array | null;
       readonly version: number;
       readonly miss?: string;
+      /** Whether the request has got its `claim`, if one was due. */
+      readonly isClaimed?: boolean;
     }
   /** The reply to a get with `pin`. Its owner must release the value or pass it on (`releaseReply`). */
   | { readonly type: 'pinned'; readonly value: PinnedValue; readonly version: number }

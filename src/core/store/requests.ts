@@ -267,6 +267,8 @@ export type ReadRequest =
       readonly hash?: FieldQuery;
       /** Requests that the reply for a missing key include a `miss`, on which a set can depend. */
       readonly notesMiss?: true;
+      /** See service/claims.ts. The store ignores it, and only sessions carry it. It needs `notesMiss`. */
+      readonly claim?: { readonly durationMs: number; readonly version: number };
       /** Keeps the read from counting as a use. Only an overlay sets it, on the node that has the key. */
       readonly isNoTouch?: true;
     }

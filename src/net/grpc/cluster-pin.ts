@@ -1,3 +1,5 @@
+import { DcacheError } from '../../base/errors.js';
+
 /**
  * Binds a client or a forwarding node to one cluster: the first that responded to it. An address may later belong to
  * another cluster, and neither end of a session may mistake that one for the original.
@@ -29,4 +31,10 @@ export function pinTo(clusterId: () => string): ClusterPin {
     },
     accepts: (other) => other === '' || clusterId() === '' || other === clusterId(),
   };
+}
+
+export class ForeignAddress extends DcacheError {
+  constructor(address: string, clusterId: string) {
+    super('UNREACHABLE', `${address} does not belong to cluster ${clusterId}, to which this client first connected`);
+  }
 }

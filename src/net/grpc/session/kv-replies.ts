@@ -11,8 +11,8 @@ export type WireReply = NonNullable<WireEnvelope['reply']>;
 export function writeReply(reply: InlineReply): WireReply {
   switch (reply.type) {
     case 'get': {
-      const { value, version, miss } = reply;
-      return { $case: 'get', value: { found: value !== null, value: value ?? EMPTY_BYTES, version, miss } };
+      const { value, version, miss, isClaimed } = reply;
+      return { $case: 'get', value: { found: value !== null, value: value ?? EMPTY_BYTES, version, miss, isClaimed } };
     }
     case 'set': {
       const { applied, version, old } = reply;
@@ -97,8 +97,9 @@ export function readReply(wire: WireReply | undefined): InlineReply {
     case 'error':
       throw readError(wire.value);
     case 'get': {
-      const { found, value: bytes, version, miss } = wire.value;
+      const { found, value: bytes, version, miss, isClaimed } = wire.value;
       const value = found ? bytes : null;
+      if (isClaimed !== undefined) return { type: 'get', value, version, isClaimed, ...(miss && { miss }) };
       return miss === undefined ? { type: 'get', value, version } : { type: 'get', value, version, miss };
     }
     case 'set': {

@@ -44,14 +44,17 @@ export function readRequest(wire: WireRequest | undefined): KvRequest {
     throw new DcacheError('INVALID_ARGUMENT', 'the request is missing or of a kind that this version does not know');
   switch (wire.$case) {
     case 'get': {
-      const { key, range, notesMiss, hash } = wire.value;
-      if ((range ?? hash) === undefined && notesMiss !== true) return { type: 'get', key };
+      const { key, range, notesMiss, hash, claim } = wire.value;
+      if (claim !== undefined && (hash !== undefined || claim.durationMs > LIMITS.maxRequestTimeoutMs))
+        throw invalid(`a claim lasts up to ${LIMITS.maxRequestTimeoutMs} ms, and excludes hash`);
+      if ((range ?? hash ?? claim) === undefined && notesMiss !== true) return { type: 'get', key };
       if (range !== undefined && hash !== undefined) throw invalid('range and hash are mutually exclusive');
       return {
         type: 'get',
         key,
         ...(range === undefined ? {} : { range }),
         ...(notesMiss === true ? { notesMiss } : {}),
+        ...(claim === undefined ? {} : { claim, notesMiss: true }),
         ...(hash === undefined ? {} : { hash: decodeAll(hash, decodeFieldQuery) }),
       };
     }
@@ -258,8 +261,8 @@ export function writeRequest(request: KvRequest): WireRequest {
 function writeFields(request: KvRequest): WireRequest {
   switch (request.type) {
     case 'get': {
-      const { key, range, notesMiss, hash } = request;
-      return { $case: 'get', value: { key, range, notesMiss, hash: hash && encodedFieldQuery(hash) } };
+      const { key, range, notesMiss, hash, claim } = request;
+      return { $case: 'get', value: { key, range, notesMiss, claim, hash: hash && encodedFieldQuery(hash) } };
     }
     case 'set': {
       const { key, value, lifetime, returnOld } = request;

@@ -37,7 +37,7 @@ import { stripValue, streamedValueOf } from '../../protocols/pieces/large-reques
 import { OutgoingValues } from '../../protocols/pieces/value-pieces.js';
 import { type Dialer, PLAIN } from '../../security/dialer.js';
 import { awaitsHandshake, openChannel, UnresponsiveAddress, waitUntilReady } from '../channel.js';
-import { type ClusterPin, FirstClusterPin } from '../cluster-pin.js';
+import { type ClusterPin, FirstClusterPin, ForeignAddress } from '../cluster-pin.js';
 import {
   KvDefinition,
   type KvReply as WireKvReply,
@@ -261,15 +261,15 @@ export class SessionClient {
   /** Fails the requests in flight and closes the connection. */
   close(): void {
     this.closed = true;
-    if (this.hasResponded) this.onConnectionChange?.(false);
-    const { client, stream } = this;
+    const { client, stream, hasResponded } = this;
+    if (hasResponded) this.onConnectionChange?.(false);
     this.client = undefined;
     this.stream = undefined;
     this.queue = [];
     this.largeQueue = [];
     for (const open of this.calls.select()) this.fail(open, brokenError(open, 'the client was closed'));
     // A silent node would never end its calls, which keep the process alive.
-    if (this.probeCall === undefined) stream?.end();
+    if (this.probeCall === undefined && hasResponded) stream?.end();
     else stream?.cancel();
     this.probeCall?.cancel();
     client?.close();
@@ -514,9 +514,9 @@ export class SessionClient {
    */
   private onForeignCluster(stream: Stream): void {
     if (this.stream !== stream) return;
-    const message = `${this.address} does not belong to cluster ${this.pin.id}, to which this client first connected`;
-    this.leave(stream, new DcacheError('UNREACHABLE', message));
-    this.failWaiting(new DcacheError('UNREACHABLE', message));
+    const error = new ForeignAddress(this.address, this.pin.id);
+    this.leave(stream, error);
+    this.failWaiting(error);
   }
 
   /** Abandons the stream and its connection. The next request to this address opens a new one. */

@@ -115,6 +115,8 @@ export function isSmall(request: KvRequest): boolean {
       // A program that runs in time slices may hand out a large backlog.
       return !isLongScript(request) && !isStaged(request) && requestBytes(request) <= LIMITS.maxTransactionBytes;
     case 'get':
+      // Frames have no field for it.
+      return request.claim === undefined && requestBytes(request) <= LIMITS.maxTransactionBytes;
     case 'change-hash':
       return requestBytes(request) <= LIMITS.maxTransactionBytes;
     default:

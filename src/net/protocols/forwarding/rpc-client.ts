@@ -130,7 +130,7 @@ export class RpcClient implements LinkProtocol {
   /** Returns whether the link would now carry the large value of this request or its reply. Later requests overtake it. */
   canTransfer(request: KvRequest): boolean {
     if (this.deps.usesTransfers !== true) return false;
-    if (request.type === 'get') return request.hash === undefined;
+    if (request.type === 'get') return request.hash === undefined && request.claim === undefined;
     const value = largeValueOf(request);
     return (
       value !== undefined && this.uploadBytes + value.length <= LIMITS.maxAnnouncedBytes && isSmall(stripValue(request))

@@ -82,7 +82,22 @@ export interface GetRequest {
    * A query on the hash that the key holds. Mutually exclusive with range. The encodings of the query and the reply are
    * internal and may change.
    */
-  hash?: Uint8Array | undefined;
+  hash?:
+    | Uint8Array
+    | undefined;
+  /** Asks to be the only client that computes the key's next value. It needs permission to write the key. */
+  claim?: Claim | undefined;
+}
+
+/** A claim is advisory. It ends with a set or delete of its key, when its time is up, or with a failover. */
+export interface Claim {
+  /** How long it lasts, up to 600,000. With 0, the key's claim ends. */
+  durationMs: number;
+  /**
+   * It is made only if the key has this version. With 0 the key must be missing, and if another client has the claim,
+   * the reply waits for its end, for up to half of the request's timeout.
+   */
+  version: number;
 }
 
 /** An inclusive byte range. Negative offsets count from the end of the value: -1 is its last byte. */
@@ -97,7 +112,11 @@ export interface GetResponse {
   /** The version increases with every change of the value and is never reused for a key. */
   version: number;
   /** An opaque token, set only if notes_miss was requested and the key is missing. */
-  miss?: string | undefined;
+  miss?:
+    | string
+    | undefined;
+  /** Whether the request has got the claim. It is unset if no claim was due. */
+  isClaimed?: boolean | undefined;
 }
 
 export interface SetRequest {
@@ -514,6 +533,7 @@ export interface DocumentRequest {
  *   NO_REPLICAS        FAILED_PRECONDITION  not done     no
  *   INTERNAL_NOT_APPLIED INTERNAL           not done     no
  *   QUARANTINED        FAILED_PRECONDITION  not done     no
+ *   REFRESH_FAILED     UNKNOWN              not done     no
  */
 export interface ErrorReply {
   /** The error code, from the first column above. */
@@ -747,7 +767,7 @@ export const Condition: MessageFns<Condition> = {
 };
 
 function createBaseGetRequest(): GetRequest {
-  return { key: NO_BYTES, range: undefined, notesMiss: undefined, hash: undefined };
+  return { key: NO_BYTES, range: undefined, notesMiss: undefined, hash: undefined, claim: undefined };
 }
 
 export const GetRequest: MessageFns<GetRequest> = {
@@ -763,6 +783,9 @@ export const GetRequest: MessageFns<GetRequest> = {
     }
     if (message.hash !== undefined) {
       writer.uint32(34).bytes(message.hash);
+    }
+    if (message.claim !== undefined) {
+      Claim.encode(message.claim, writer.uint32(42).fork()).join();
     }
     return writer;
   },
@@ -810,6 +833,71 @@ export const GetRequest: MessageFns<GetRequest> = {
             }
 
             message.hash = reader.bytes();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.claim = Claim.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseClaim(): Claim {
+  return { durationMs: 0, version: 0 };
+}
+
+export const Claim: MessageFns<Claim> = {
+  encode(message: Claim, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.durationMs !== 0) {
+      writer.uint32(8).uint32(message.durationMs);
+    }
+    if (message.version !== 0) {
+      writer.uint32(16).uint64(message.version);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Claim {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseClaim();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.durationMs = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.version = longToNumber(reader.uint64());
             continue;
           }
         }
@@ -883,7 +971,7 @@ export const ByteRange: MessageFns<ByteRange> = {
 };
 
 function createBaseGetResponse(): GetResponse {
-  return { found: false, value: NO_BYTES, version: 0, miss: undefined };
+  return { found: false, value: NO_BYTES, version: 0, miss: undefined, isClaimed: undefined };
 }
 
 export const GetResponse: MessageFns<GetResponse> = {
@@ -899,6 +987,9 @@ export const GetResponse: MessageFns<GetResponse> = {
     }
     if (message.miss !== undefined) {
       writer.uint32(34).string(message.miss);
+    }
+    if (message.isClaimed !== undefined) {
+      writer.uint32(40).bool(message.isClaimed);
     }
     return writer;
   },
@@ -946,6 +1037,14 @@ export const GetResponse: MessageFns<GetResponse> = {
             }
 
             message.miss = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.isClaimed = reader.bool();
             continue;
           }
         }
