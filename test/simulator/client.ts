@@ -145,6 +145,8 @@ export class SimClient extends StoreClient {
     if (written.type === 'set' && written.version === 0) check('a key that expired at once', ABSOLUTE_TTL_MS);
     const reply = await this.send({ type: 'inspect', key: request.key }, maxRetries);
     if (reply instanceof DcacheError || reply.type !== 'inspect' || !reply.found) return; // It may have been evicted.
+    // The earlier write may have timed out, and taken effect since.
+    if (written.type === 'set' && reply.version !== written.version) return;
     check('the TTL', (reply.ttlMs ?? Infinity) - (atMs - trueWallMs(time)));
     check('the expiry time', (reply.expiresAtMs ?? Infinity) - atMs);
     reach.count('absolute times checked');

@@ -206,6 +206,8 @@ export class LogChecker {
       const isMember = inSyncMember(newest, member.nodeId)?.incarnation === member.incarnation;
       if (sameMember(member, proc.self) || !isMember) continue;
       const last = this.lastIndexOf(member, id, position, name);
+      // A member may give up its copy after an internal error, while its acknowledgement is still on its way.
+      if (last === undefined && processOf(this.cluster, member)?.hasSuspectCopy(id) === true) continue;
       if (last !== undefined && last >= state.appliedIndex) continue;
       const what = `${proc.host} has committed ${state.appliedIndex} of partition ${name}, ${member.nodeId} has ${last}`;
       this.cluster.fail('I6: what is committed is in the log of every member', what);
