@@ -2,9 +2,11 @@
  * The direction of imports (docs/internals/architecture.md). A module is a folder of src/ without the modules inside it,
  * and may import only modules that are listed before it, so no cycle between them can be allowed by mistake.
  */
-const core = ['raft', 'erasure', 'compression', 'store', 'types', 'cluster', 'replication', 'recovery'].map(
-  (name) => `core/${name}`,
-);
+const core = [
+  ...['raft', 'erasure', 'compression'].map((name) => `core/${name}`),
+  'protocol',
+  ...['store', 'types', 'cluster', 'replication', 'recovery'].map((name) => `core/${name}`),
+];
 /** These reach the world only through injected interfaces, so that the simulator can run them. */
 const inner = [...core, 'service/reports', 'service', 'service/legacy', 'actors'];
 const platform = ['platform/system', 'platform/metrics', 'platform/threads', 'platform/disk'];
@@ -18,10 +20,11 @@ const mayImport = {
   'core/raft': [],
   'core/erasure': [],
   'core/compression': [],
-  'core/store': ['core/erasure', 'core/compression'],
-  'core/types': ['core/store'],
+  protocol: ['core/compression'],
+  'core/store': ['protocol', 'core/erasure', 'core/compression'],
+  'core/types': ['protocol', 'core/store'],
   'core/cluster': ['core/raft'],
-  'core/replication': ['core/store', 'core/erasure', 'core/cluster', 'core/compression'],
+  'core/replication': ['protocol', 'core/store', 'core/erasure', 'core/cluster', 'core/compression'],
   'core/recovery': ['core/cluster', 'core/store', 'core/erasure'],
   'service/reports': core,
   service: [...core, 'service/reports'],
@@ -36,7 +39,7 @@ const mayImport = {
   'net/http': [...inner, ...links],
   'redis/lua': [],
   redis: [...inner, ...links, 'redis/lua'],
-  client: [...forClients, 'core/store', 'service', 'net/link', 'net/protocols'],
+  client: [...forClients, 'protocol', 'service', 'net/link', 'net/protocols'],
   bench: [...forClients, 'service/reports', 'net/http', 'client'],
   node: [...inner, ...outer],
   web: ['service/reports', 'service', 'bench'],
@@ -153,10 +156,10 @@ module.exports = {
     {
       name: 'client-does-not-load-the-server',
       severity: 'error',
-      comment: 'This follows indirect imports too. It reads the compiled code, which has no imports of types.',
-      from: { path: '^dist/client/client\\.js$' },
+      comment: 'This follows indirect imports too, and those of types.',
+      from: { path: '^src/client/index\\.ts$' },
       to: {
-        path: '^dist/(actors|node|redis|core/(raft|replication|recovery|erasure|types|store/operations))/',
+        path: '^src/(actors|node|redis|core/(replication|recovery|erasure|types|store))/',
         reachable: true,
       },
     },

@@ -80,16 +80,8 @@ const STATIC_STEPS = {
     if (exitCode !== 0) throw new ToolError(output.trim());
     return /^skipped .*/m.exec(output)?.[0];
   },
-  architecture: async () => {
-    await build();
-    await check(
-      'dependency-cruiser/bin/dependency-cruise.mjs',
-      'src',
-      'dist/client/client.js',
-      '--config',
-      '.dependency-cruiser.cjs',
-    );
-  },
+  architecture: () =>
+    check('dependency-cruiser/bin/dependency-cruise.mjs', 'src', '--config', '.dependency-cruiser.cjs'),
   format: (all) =>
     checkFiles(all, {
       tool: ['oxfmt/bin/oxfmt', '--check'],

@@ -117,7 +117,7 @@ export const LIMITS = {
    */
   maxPieceBytesInFlight: 4 * MIB,
   /**
-   * The budget for what large requests hold beside the store (actors/data/working-memory.ts). None of it counts towards
+   * The budget for what large requests hold beside the store (service/working-memory.ts). None of it counts towards
    * the memory limit.
    */
   workingMemoryBytes: 32 * MIB,
@@ -447,3 +447,6 @@ assert(
   LIMITS.maxDataMessageBytes > LIMITS.maxCompletionBytes + LIMITS.maxTransferredPieceBytes + LIMITS.maxNoteBytes,
   'the first message of a transfer has all notes and completion records',
 );
+
+/** The size of the largest block. */
+export const REGION_BYTES = 256 * 1024;

@@ -8,7 +8,7 @@
 import { toLatin1 } from '../base/bytes.js';
 import { asDcacheError, DcacheError, type ErrorCode, reasonOf } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
-import type { Condition, GetRequest, KvRequest, Lifetime } from '../core/store/requests.js';
+import type { Condition, GetRequest, KvRequest, Lifetime } from '../protocol/requests.js';
 import { pause } from '../platform/system/pause.js';
 import { clearTimeout, nowMs, setTimeout } from '../platform/system/real-timers.js';
 import type { Events } from './events.js';

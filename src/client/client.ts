@@ -11,8 +11,7 @@
 import { EMPTY_BYTES } from '../base/bytes.js';
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
-import type { RequestOf } from '../core/store/operations/command.js';
-import { ALWAYS, NO_EXPIRY } from '../core/store/requests.js';
+import { type RequestOf, ALWAYS, NO_EXPIRY } from '../protocol/requests.js';
 import { textGet } from '../service/text-reads.js';
 import { countPrefix, flushPrefix, submitEach } from './compound-calls.js';
 import { ClientChannels, listenerOf } from './channels.js';

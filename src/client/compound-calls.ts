@@ -5,7 +5,7 @@
 import { EMPTY_BYTES, fromLatin1, toLatin1 } from '../base/bytes.js';
 import { asDcacheError, DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
-import { ALWAYS, type ScanEffect } from '../core/store/requests.js';
+import { ALWAYS, type ScanEffect } from '../protocol/requests.js';
 import { CallDeadline, forEachKey, MAX_CONCURRENCY } from './multi-key.js';
 import type { CallOptions, Key } from './options.js';
 import type { CompoundCall } from './order/call-order.js';

@@ -19,7 +19,7 @@ import { parseAddress } from '../base/address.js';
 import { backoffDelayMs } from '../base/backoff.js';
 import type { DcacheError } from '../base/errors.js';
 import { partitionNumber, slotOf } from '../base/slots.js';
-import type { KvRequest } from '../core/store/requests.js';
+import type { KvRequest } from '../protocol/requests.js';
 import { UnresponsiveAddress } from '../net/grpc/channel.js';
 import { FirstClusterPin, ForeignAddress } from '../net/grpc/cluster-pin.js';
 import { CONNECT_TIMEOUT_MS } from '../net/grpc/session/session-client.js';

@@ -1,7 +1,7 @@
 /**
  * Lets the CLI use the keys of all Redis databases (store/databases.ts). The library itself exposes only database 0.
  */
-import { keyIn } from '../core/store/databases.js';
+import { keyIn } from '../protocol/databases.js';
 import { pagesOfKeys } from './compound-calls.js';
 import type { DcacheClient } from './client.js';
 import { type ItemOrHash, scanWithHashes } from './hashes.js';

@@ -7,8 +7,8 @@
  */
 import { toLatin1 } from '../base/bytes.js';
 import { DcacheError } from '../base/errors.js';
-import { invalidatesKey } from '../core/store/noted-misses.js';
-import { isWrite, type KvRequest } from '../core/store/requests.js';
+import { invalidatesKey } from '../protocol/invalidated-keys.js';
+import { isWrite, type KvRequest } from '../protocol/requests.js';
 import { abortError } from '../net/link/request-outcomes.js';
 import { onAbort } from '../platform/system/abort-listeners.js';
 import { clearTimeout, setTimeout } from '../platform/system/real-timers.js';

@@ -1,13 +1,13 @@
 /** Lets the CLI copy hashes. The library has no methods for hashes, which are meant for Redis clients. */
 import { LIMITS } from '../base/limits.js';
-import type { Collection } from '../core/store/collection.js';
-import { fieldsIn, type Field } from '../core/store/collections/fields.js';
+import type { Collection } from '../protocol/collection.js';
+import { fieldsIn, type Field } from '../protocol/fields.js';
 import type { Ask } from '../service/ask.js';
 import { readInPages } from '../service/whole-collections.js';
 import type { DcacheClient } from './client.js';
 import { copyOf } from './codec.js';
 import { scanEntries, type ScanItem, type ScanOptions } from './scan.js';
-import type { DocumentKind } from '../core/store/data-types.js';
+import type { DocumentKind } from '../protocol/data-types.js';
 
 /** A scanned item. A collection has an empty value, and `of` gives its type, which defaults to a hash. */
 export type ItemOrHash = ScanItem<Buffer, Buffer> & {

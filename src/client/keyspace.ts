@@ -1,7 +1,7 @@
 /** Applies a client's key prefix, default TTL and codec to the arguments and results of its calls. */
 import { asDcacheError, DcacheError } from '../base/errors.js';
-import { keyIn } from '../core/store/databases.js';
-import type { Lifetime } from '../core/store/requests.js';
+import { keyIn } from '../protocol/databases.js';
+import type { Lifetime } from '../protocol/requests.js';
 import { type Codec, decodeReply } from './codec.js';
 import { type CheckedClientOptions, encodeKey, type Key, lifetimeOf, type SetOptions } from './options.js';
 

@@ -5,10 +5,10 @@
 import { randomInt } from 'node:crypto';
 import { Backoff } from '../base/backoff.js';
 import type { DcacheError } from '../base/errors.js';
-import { STREAM_NUMBERS, type WriteAttempt, type WriteId, WriteIds } from '../core/store/completions/write-ids.js';
-import type { Caller, KvReply } from '../core/store/replies.js';
-import { largeValueOf, requestBytes } from '../core/store/request-sizes.js';
-import { isBulkSet, type KvRequest } from '../core/store/requests.js';
+import { STREAM_NUMBERS, type WriteAttempt, type WriteId, WriteIds } from '../protocol/write-ids.js';
+import type { Caller, KvReply } from '../protocol/replies.js';
+import { largeValueOf, requestBytes } from '../protocol/request-sizes.js';
+import { isBulkSet, type KvRequest } from '../protocol/requests.js';
 import type { ClusterPin } from '../net/grpc/cluster-pin.js';
 import type { Health } from '../net/grpc/session/idle-probe.js';
 import { SessionClient } from '../net/grpc/session/session-client.js';

@@ -3,7 +3,7 @@
  * which other libraries accept, would create keys that never expire, and `{ nx: 1 }` locks with two holders.
  */
 import { DcacheError, type ErrorCode } from '../base/errors.js';
-import { LIFETIME_CONDITIONS } from '../core/store/requests.js';
+import { LIFETIME_CONDITIONS } from '../protocol/requests.js';
 import { kindOf } from './codec.js';
 
 const CONDITIONS = ['nx', 'xx', 'ifVersion', 'onlyIf'] as const;

@@ -3,8 +3,14 @@ import { parseAddress } from '../base/address.js';
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import { defaultEndpoints } from '../core/cluster/default-layout.js';
-import type { RequestOf } from '../core/store/operations/command.js';
-import { ALWAYS, NO_EXPIRY, type Condition, type Lifetime, type LifetimeCondition } from '../core/store/requests.js';
+import {
+  type RequestOf,
+  ALWAYS,
+  NO_EXPIRY,
+  type Condition,
+  type Lifetime,
+  type LifetimeCondition,
+} from '../protocol/requests.js';
 import { clientDialer, type TlsOptions } from '../net/security/client-dialer.js';
 import type { Dialer } from '../net/security/dialer.js';
 import { encodeText, kindOf, type Codec } from './codec.js';

@@ -7,11 +7,11 @@
 import { Backoff } from '../base/backoff.js';
 import { toLatin1 } from '../base/bytes.js';
 import { asDcacheError, DcacheError, type ErrorCode, UnsafeAddress } from '../base/errors.js';
-import { isBulkPart } from '../core/store/bulk-sets.js';
-import { checkRequest } from '../core/store/check-request.js';
-import { isRecordRequest } from '../core/store/completions/completions.js';
-import type { KvReply } from '../core/store/replies.js';
-import { type GetRequest, type KvRequest, mayChange } from '../core/store/requests.js';
+import { isBulkPart } from '../protocol/bulk-sets.js';
+import { checkRequest } from '../protocol/check-request.js';
+import { isRecordRequest } from '../protocol/completions.js';
+import type { KvReply } from '../protocol/replies.js';
+import { type GetRequest, type KvRequest, mayChange } from '../protocol/requests.js';
 import { UnresponsiveAddress } from '../net/grpc/channel.js';
 import { type ClusterPin, ForeignAddress } from '../net/grpc/cluster-pin.js';
 import { abortError } from '../net/link/request-outcomes.js';

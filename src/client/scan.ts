@@ -2,7 +2,7 @@
 import { EMPTY_BYTES } from '../base/bytes.js';
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
-import type { ScanEntry } from '../core/store/replies.js';
+import type { ScanEntry } from '../protocol/replies.js';
 import { copyOf, decodeText } from './codec.js';
 import { encodeKey, type CallOptions, type Key } from './options.js';
 import type { Requester } from './requester.js';

@@ -1,6 +1,6 @@
 /** Publishes each request of a client on the tracing channel `dcache:request` of node:diagnostics_channel. */
 import { channel, tracingChannel } from 'node:diagnostics_channel';
-import type { KvRequest } from '../core/store/requests.js';
+import type { KvRequest } from '../protocol/requests.js';
 
 /** The context of a trace. Node adds `error` if the request fails. It never contains a value. */
 export interface RequestTrace {

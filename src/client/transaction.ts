@@ -1,8 +1,8 @@
 /** Implements transactions: atomic operations on keys in one hash slot, built step by step and sent by `execute`. */
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
-import type { KeyReply } from '../core/store/replies.js';
-import type { KeyRequest, SeenKey } from '../core/store/requests.js';
+import type { KeyReply } from '../protocol/replies.js';
+import type { KeyRequest, SeenKey } from '../protocol/requests.js';
 import type { IfAnyJson, Typed } from './json-types.js';
 import type { Keyspace } from './keyspace.js';
 import { checkCallOptions, type Method } from './option-names.js';

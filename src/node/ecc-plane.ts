@@ -16,7 +16,7 @@ import type { GroupMember } from '../core/cluster/map/cluster-map.js';
 import type { Persist } from '../core/cluster/membership/members.js';
 import { erasureCode } from '../core/erasure/erasure-code.js';
 import { ErasureCodec } from '../core/erasure/erasure-codec.js';
-import { STREAM_NUMBERS } from '../core/store/completions/write-ids.js';
+import { STREAM_NUMBERS } from '../protocol/write-ids.js';
 import { LinkForwarder } from '../net/grpc/session/link-forwarder.js';
 import type { LinkSelf } from '../net/link/handshake.js';
 import { openDataLinks } from '../net/protocols/data/data-links.js';

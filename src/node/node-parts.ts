@@ -7,7 +7,7 @@ import { newLeaseMemory } from '../actors/control/ecc/lease-memory.js';
 import type { ControlEvent } from '../actors/control/events.js';
 import type { DataPlane } from '../actors/data/data-plane.js';
 import { FieldSweeper } from '../actors/data/field-sweeper.js';
-import { WorkingMemory } from '../actors/data/working-memory.js';
+import { WorkingMemory } from '../service/working-memory.js';
 import { RpcServer } from '../actors/rpc-server.js';
 import type { ThreadActor } from '../actors/runtime/thread-actor.js';
 import { appliedVersion, featuresOf } from '../base/features.js';

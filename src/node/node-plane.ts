@@ -2,7 +2,7 @@
 import type { ControlActor } from '../actors/control/control-actor.js';
 import type { ControlRequests } from '../actors/control/control-options.js';
 import type { DataPlane } from '../actors/data/data-plane.js';
-import type { WorkingMemory } from '../actors/data/working-memory.js';
+import type { WorkingMemory } from '../service/working-memory.js';
 import type { RpcServer } from '../actors/rpc-server.js';
 import type { ActorRef } from '../actors/runtime/actor.js';
 import type { Logger } from '../base/log.js';

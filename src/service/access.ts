@@ -11,8 +11,8 @@ import { formatAddress } from '../base/address.js';
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import { DEFAULT_USER, hasRole, mayUseKey, type Role, type User, type Users } from '../core/cluster/users/users.js';
-import { nameOf } from '../core/store/databases.js';
-import { type KvRequest, mayChange } from '../core/store/requests.js';
+import { nameOf } from '../protocol/databases.js';
+import { type KvRequest, mayChange } from '../protocol/requests.js';
 
 /** What a connection has proven before its first request. */
 export interface Identity {

@@ -1,6 +1,6 @@
 /** This module defines how requests are made and answered inside a node. */
-import type { Caller, KvReply, Rejection } from '../core/store/replies.js';
-import type { KvRequest } from '../core/store/requests.js';
+import type { Caller, KvReply, Rejection } from '../protocol/replies.js';
+import type { KvRequest } from '../protocol/requests.js';
 
 /** A successful reply. A request that was rejected during execution results in an error, like any other refusal. */
 export type KvAnswer = Exclude<KvReply, Rejection>;

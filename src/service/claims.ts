@@ -6,8 +6,8 @@
 import { toLatin1 } from '../base/bytes.js';
 import { LIMITS } from '../base/limits.js';
 import type { Scheduler } from '../base/scheduling/scheduler.js';
-import type { Caller } from '../core/store/replies.js';
-import type { GetRequest, KvRequest } from '../core/store/requests.js';
+import type { Caller } from '../protocol/replies.js';
+import type { GetRequest, KvRequest } from '../protocol/requests.js';
 import type { KvAnswer } from './ask.js';
 
 /** Beyond this memory the oldest claims end early. */

@@ -2,7 +2,7 @@
 import { DcacheError } from '../base/errors.js';
 import type { Paced } from '../base/paced.js';
 import { inSlices } from '../base/scheduling/slices.js';
-import type { KvRequest } from '../core/store/requests.js';
+import type { KvRequest } from '../protocol/requests.js';
 
 /** Returns the stored form of a document, or why it is invalid. */
 export type NormalizeDocument = (text: Uint8Array) => Paced<Uint8Array | string>;

@@ -4,9 +4,9 @@
  */
 import { DcacheError, reasonOf } from '../base/errors.js';
 import { FLUSH_COUNT } from '../core/cluster/dictionaries/dictionaries.js';
-import { ALL_DATABASES } from '../core/store/databases.js';
-import type { Caller } from '../core/store/replies.js';
-import type { KvRequest } from '../core/store/requests.js';
+import { ALL_DATABASES } from '../protocol/databases.js';
+import type { Caller } from '../protocol/replies.js';
+import type { KvRequest } from '../protocol/requests.js';
 import type { NodeRegistry } from './node-registry.js';
 
 /** Database 0 is the only one that the library and `dcache kv clear` have. */

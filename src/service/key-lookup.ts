@@ -1,7 +1,7 @@
 /** Looks up keys for a node's web dashboard: one key with its value, or the keys with a prefix. */
 import { formatLine, parseKeyArgument } from '../base/bytes.js';
 import { decodePage } from '../core/store/collections/hash-answers.js';
-import type { KvRequest } from '../core/store/requests.js';
+import type { KvRequest } from '../protocol/requests.js';
 import type { AuthContext } from './access.js';
 import type { KvAnswer } from './ask.js';
 import type { NumberedPage } from './numbered-scan.js';

@@ -16,7 +16,7 @@ import {
   splitCursor,
 } from '../core/cluster/map/scan-ranges.js';
 import type { SlotTable } from '../core/cluster/map/slot-table.js';
-import type { ScanEntry } from '../core/store/replies.js';
+import type { ScanEntry } from '../protocol/replies.js';
 import { decodePosition, encodePosition } from '../core/store/scan/scan-cursor.js';
 import type { ScanReply, ScanRequest } from '../core/store/scan/scan-page.js';
 

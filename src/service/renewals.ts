@@ -3,7 +3,7 @@
  * (docs/internals/exactly-once.md, I152). As one write, its completion record would carry the value to every replica.
  */
 import { THRESHOLDS } from '../base/thresholds.js';
-import type { KvRequest } from '../core/store/requests.js';
+import type { KvRequest } from '../protocol/requests.js';
 import type { Ask, KvAnswer } from './ask.js';
 
 type Renewal = Extract<KvRequest, { readonly type: 'expire' }>;

@@ -3,9 +3,9 @@
  * must, so it is completed with requests that every node with documents knows.
  */
 import { asDcacheError, type DcacheError } from '../base/errors.js';
-import { decodeAny } from '../core/store/collections/hash-answers.js';
-import { type KeyReply, type KvReply, wrongType } from '../core/store/replies.js';
-import type { GetRequest, KvRequest } from '../core/store/requests.js';
+import { decodeAny } from '../protocol/codecs/any-value.js';
+import { type KeyReply, type KvReply, wrongType } from '../protocol/replies.js';
+import type { GetRequest, KvRequest } from '../protocol/requests.js';
 
 /** A read is repeated only if the key changes its type between two requests. */
 const MAX_READS = 16;

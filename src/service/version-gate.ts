@@ -6,10 +6,10 @@ import { asDcacheError, DcacheError } from '../base/errors.js';
 import { type Feature, type Features, hasAllFeatures } from '../base/features.js';
 import { LIMITS } from '../base/limits.js';
 import { releaseOnAllNodes } from '../core/cluster/cluster-version.js';
-import { ALL_DATABASES } from '../core/store/databases.js';
-import { requiresVersion2 } from '../core/store/legacy/requires-version-2.js';
-import type { Caller } from '../core/store/replies.js';
-import { isOversized, requestBytes } from '../core/store/request-sizes.js';
+import { ALL_DATABASES } from '../protocol/databases.js';
+import { requiresVersion2 } from '../protocol/legacy/requires-version-2.js';
+import type { Caller } from '../protocol/replies.js';
+import { isOversized, requestBytes } from '../protocol/request-sizes.js';
 import {
   isBulkSet,
   isCollectionRequest,
@@ -17,8 +17,8 @@ import {
   type KvRequest,
   setsFieldExpiry,
   isDocumentRequest,
-} from '../core/store/requests.js';
-import { isScripted } from '../core/store/scripts.js';
+} from '../protocol/requests.js';
+import { isScripted } from '../protocol/programs.js';
 import type { AuthContext } from './access.js';
 import type { Ask, KvAnswer } from './ask.js';
 

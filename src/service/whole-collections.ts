@@ -5,12 +5,12 @@
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import { THRESHOLDS } from '../base/thresholds.js';
-import type { Collection } from '../core/store/collection.js';
-import { type Field, fieldBytes } from '../core/store/collections/fields.js';
+import type { Collection } from '../protocol/collection.js';
+import { type Field, fieldBytes } from '../protocol/fields.js';
 import { decodePage } from '../core/store/collections/hash-answers.js';
-import { nameOf } from '../core/store/databases.js';
-import type { KvReply } from '../core/store/replies.js';
-import type { GetRequest } from '../core/store/requests.js';
+import { nameOf } from '../protocol/databases.js';
+import type { KvReply } from '../protocol/replies.js';
+import type { GetRequest } from '../protocol/requests.js';
 
 const CHUNK_BYTES = LIMITS.maxTransactionBytes / 4;
 const MAX_ATTEMPTS = 3;

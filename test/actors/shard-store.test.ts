@@ -3,7 +3,7 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { DcacheError } from '../../src/base/errors.js';
 import { partitionOfSlot, slotOf } from '../../src/base/slots.js';
 import type { ClusterMap } from '../../src/core/cluster/map/cluster-map.js';
-import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../src/protocol/requests.js';
 import { applyAll, declared, groupOf, incarnationOf, newMap } from '../core/cluster/some-maps.js';
 import { execute } from '../support/callers.js';
 import { VirtualNodes } from './ecc/virtual-nodes.js';

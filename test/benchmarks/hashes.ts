@@ -5,7 +5,7 @@
  */
 import { Prng } from '../../src/base/prng.js';
 import { median } from '../../src/bench/measure/statistics.js';
-import { ALWAYS, NO_EXPIRY, type KvRequest, isWrite } from '../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest, isWrite } from '../../src/protocol/requests.js';
 import type { SegmentKvStore } from '../../src/core/store/segment-kv-store.js';
 import { accountOf } from '../../src/core/store/segments/store-account.js';
 import { newestStore } from '../support/newest-formats.js';

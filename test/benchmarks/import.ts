@@ -16,7 +16,7 @@ import { promisify } from 'node:util';
 import { RpcServer } from '../../src/actors/rpc-server.js';
 import { freePorts } from '../../src/bench/cluster/free-ports.js';
 import { median } from '../../src/bench/measure/statistics.js';
-import { isBulkSet } from '../../src/core/store/requests.js';
+import { isBulkSet } from '../../src/protocol/requests.js';
 import { DcacheClient, startNode } from '../../src/index.js';
 import { RdbWriter } from '../../src/redis/rdb/rdb-writer.js';
 import { retryTransient } from '../support/retry-transient.js';

@@ -3,8 +3,8 @@ import { expect, test, vi } from 'vitest';
 import type { DcacheError } from '../../src/base/errors.js';
 import type { DcacheClient } from '../../src/client/client.js';
 import { NotedMisses } from '../../src/core/store/noted-misses.js';
-import type { ReadReply } from '../../src/core/store/replies.js';
-import { isWrite } from '../../src/core/store/requests.js';
+import type { ReadReply } from '../../src/protocol/replies.js';
+import { isWrite } from '../../src/protocol/requests.js';
 import { waitFor } from '../support/wait-for.js';
 import { startStoreNode, type StoreNode } from './store-node.js';
 

@@ -1,6 +1,6 @@
 import { beforeEach, expect, test } from 'vitest';
 import { SlotTable } from '../../src/client/connections.js';
-import type { KvRequest } from '../../src/core/store/requests.js';
+import type { KvRequest } from '../../src/protocol/requests.js';
 import { eccTopology, raftTopology } from '../support/topology.js';
 
 const get = (key: string): KvRequest => ({ type: 'get', key: new TextEncoder().encode(key) });

@@ -3,7 +3,7 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { DcacheError } from '../../src/base/errors.js';
 import { partitionOfSlot, slotOf } from '../../src/base/slots.js';
 import { DcacheClient } from '../../src/client/client.js';
-import { isBulkSet, type KvRequest } from '../../src/core/store/requests.js';
+import { isBulkSet, type KvRequest } from '../../src/protocol/requests.js';
 import { FakeNode, mapAnswers } from '../support/fake-node.js';
 import { eccTopology } from '../support/topology.js';
 import { waitFor } from '../support/wait-for.js';

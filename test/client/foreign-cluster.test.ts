@@ -1,6 +1,6 @@
 /** Tests a client after another cluster has taken over one of its cluster's addresses. */
 import { afterEach, expect, test } from 'vitest';
-import { ALWAYS, NO_EXPIRY } from '../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY } from '../../src/protocol/requests.js';
 import { DcacheClient } from '../../src/index.js';
 import { pinTo } from '../../src/net/grpc/cluster-pin.js';
 import { SessionClient } from '../../src/net/grpc/session/session-client.js';

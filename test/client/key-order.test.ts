@@ -3,7 +3,7 @@ import { afterEach, expect, test } from 'vitest';
 import { DcacheError } from '../../src/base/errors.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { DcacheClient } from '../../src/client/client.js';
-import type { KvRequest } from '../../src/core/store/requests.js';
+import type { KvRequest } from '../../src/protocol/requests.js';
 import { FakeNode, mapAnswers } from '../support/fake-node.js';
 import { raftTopology, withoutWriteIds } from '../support/topology.js';
 

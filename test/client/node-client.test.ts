@@ -2,8 +2,8 @@
 import { afterEach, expect, test, vi } from 'vitest';
 import { NodeClient } from '../../src/client/node-client.js';
 import { CallOrder } from '../../src/client/order/call-order.js';
-import type { KvReply } from '../../src/core/store/replies.js';
-import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../src/core/store/requests.js';
+import type { KvReply } from '../../src/protocol/replies.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../src/protocol/requests.js';
 import { FirstClusterPin } from '../../src/net/grpc/cluster-pin.js';
 import { type Dialer, PLAIN } from '../../src/net/security/dialer.js';
 import { realScheduler } from '../../src/platform/system/real-timers.js';

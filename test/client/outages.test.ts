@@ -2,7 +2,7 @@
 import { connect, createServer, type Socket } from 'node:net';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { ClusterWatch } from '../../src/client/cluster-watch.js';
-import type { KvRequest } from '../../src/core/store/requests.js';
+import type { KvRequest } from '../../src/protocol/requests.js';
 import { DcacheClient, type DcacheClientOptions } from '../../src/index.js';
 import { FakeNode } from '../support/fake-node.js';
 import { raftTopology } from '../support/topology.js';

@@ -10,7 +10,7 @@
 import { ByteReader, MalformedBytes } from '../../src/base/byte-reader.js';
 import { ByteWriter } from '../../src/base/byte-writer.js';
 import { concatBytes, copyBytes, EMPTY_BYTES, fromLatin1, toLatin1 } from '../../src/base/bytes.js';
-import { type Collection, collectionNumber, collectionOf } from '../../src/core/store/collection.js';
+import { type Collection, collectionNumber, collectionOf } from '../../src/protocol/collection.js';
 import type { StoreRestore, StoreSnapshot } from '../../src/core/store/store.js';
 
 const FORMAT = 2;

@@ -10,12 +10,13 @@ import { assertNever } from '../../src/base/assert.js';
 import { concatBytes, copyBytes, EMPTY_BYTES, fromLatin1, toLatin1 } from '../../src/base/bytes.js';
 import { Fnv32 } from '../../src/base/fnv.js';
 import { LIMITS } from '../../src/base/limits.js';
-import { encodeFields, fieldsIn } from '../../src/core/store/collections/fields.js';
-import { encodeAny, encodeValues, pageOf } from '../../src/core/store/collections/hash-answers.js';
+import { encodeFields, fieldsIn } from '../../src/protocol/fields.js';
+import { encodeValues, pageOf } from '../../src/core/store/collections/hash-answers.js';
+import { encodeAny } from '../../src/protocol/codecs/any-value.js';
 import { CompletionTable } from '../../src/core/store/completions/completion-table.js';
-import { ALL_DATABASES, databaseOf, DATABASES } from '../../src/core/store/databases.js';
+import { ALL_DATABASES, databaseOf, DATABASES } from '../../src/protocol/databases.js';
 import { type LoggedWrite, UPLOAD_GONE } from '../../src/core/store/log/logged-writes.js';
-import { encodeInteger } from '../../src/core/store/number-values.js';
+import { encodeInteger } from '../../src/protocol/number-values.js';
 import { lengthRefusal, overwritten } from '../../src/core/store/operations/append.js';
 import { partOf } from '../../src/core/store/operations/get.js';
 import { added, incremented } from '../../src/core/store/operations/increment.js';
@@ -29,8 +30,8 @@ import {
   type ScanEntry,
   type WriteReply,
   wrongType,
-} from '../../src/core/store/replies.js';
-import { isWrite, type KeyRequest, type ReadRequest, type WriteRequest } from '../../src/core/store/requests.js';
+} from '../../src/protocol/replies.js';
+import { isWrite, type KeyRequest, type ReadRequest, type WriteRequest } from '../../src/protocol/requests.js';
 import { LoggedBatches } from '../../src/core/store/staged/logged-batches.js';
 import type { KvStore, StoreRestore, StoreSnapshot, StoreStats } from '../../src/core/store/store.js';
 import { Heap } from './heap.js';

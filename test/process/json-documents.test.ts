@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { EMPTY_BYTES } from '../../src/base/bytes.js';
-import { ALWAYS, type KvRequest, NO_EXPIRY, replacement } from '../../src/core/store/requests.js';
+import { ALWAYS, type KvRequest, NO_EXPIRY, replacement } from '../../src/protocol/requests.js';
 import { encodeDump } from '../../src/redis/rdb/dump-format.js';
 import type { Ask } from '../../src/service/ask.js';
 import { SHAPES } from '../redis-clients/redis-cluster.js';

@@ -4,8 +4,8 @@
  */
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { FEATURE_VERSIONS } from '../../src/base/features.js';
-import { databaseOf, nameOf } from '../../src/core/store/databases.js';
-import { isWrite, type KvRequest } from '../../src/core/store/requests.js';
+import { databaseOf, nameOf } from '../../src/protocol/databases.js';
+import { isWrite, type KvRequest } from '../../src/protocol/requests.js';
 import { Access } from '../../src/service/access.js';
 import { FakeRedisPort } from '../support/fake-redis-port.js';
 import { newestStore } from '../support/newest-formats.js';

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { DcacheError } from '../../src/base/errors.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import type { PasswordHash, Role, User } from '../../src/core/cluster/users/users.js';
-import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../src/protocol/requests.js';
 import { PasswordLogins } from '../../src/net/security/logins.js';
 import { hashPassword } from '../../src/net/security/passwords.js';
 import {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { FLUSH_COUNT } from '../../src/core/cluster/dictionaries/dictionaries.js';
 import { applyRegistryChange, EMPTY_REGISTRY } from '../../src/core/cluster/membership/registry.js';
-import type { KvReply } from '../../src/core/store/replies.js';
+import type { KvReply } from '../../src/protocol/replies.js';
 import { awaitReply } from '../../src/service/ask.js';
 import { afterRetirement, countFlush } from '../../src/service/dictionary-retirement.js';
 import { NodeRegistry } from '../../src/service/node-registry.js';

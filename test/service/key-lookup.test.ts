@@ -1,6 +1,6 @@
 /** Tests how a node's web dashboard shows keys, using a real store. */
 import { beforeEach, expect, test } from 'vitest';
-import { ALWAYS, isWrite, type WriteRequest } from '../../src/core/store/requests.js';
+import { ALWAYS, isWrite, type WriteRequest } from '../../src/protocol/requests.js';
 import { Access, UNAUTHENTICATED_IDENTITY, AuthContext } from '../../src/service/access.js';
 import { KeyLookup } from '../../src/service/key-lookup.js';
 import { newStore } from '../core/store/kv-store-fixture.js';

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { scanAll } from '../../src/actors/ecc/all-partitions.js';
 import { evenSlotTable, type SlotTable } from '../../src/core/cluster/map/slot-table.js';
-import type { KvRequest } from '../../src/core/store/requests.js';
+import type { KvRequest } from '../../src/protocol/requests.js';
 import { decodePosition, encodePosition } from '../../src/core/store/scan/scan-cursor.js';
 import type { ScanReply, ScanRequest } from '../../src/core/store/scan/scan-page.js';
 import { numberedScan, type NumberedPage } from '../../src/service/numbered-scan.js';

@@ -1,6 +1,6 @@
 /** Tests that the client library and gRPC read JSON documents as their text. */
 import { expect, onTestFinished, test } from 'vitest';
-import { isDocumentRequest, NO_EXPIRY, replacement } from '../../src/core/store/requests.js';
+import { isDocumentRequest, NO_EXPIRY, replacement } from '../../src/protocol/requests.js';
 import { openChannel } from '../../src/net/grpc/channel.js';
 import { KvDefinition } from '../../src/net/grpc/generated/dcache/v1/kv.js';
 import { serviceDefinition } from '../../src/net/grpc/service-definition.js';

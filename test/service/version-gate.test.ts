@@ -1,8 +1,8 @@
 /** Tests requests that arrive before all nodes of a cluster support them. */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { type Feature, FEATURE_VERSIONS } from '../../src/base/features.js';
-import { ALL_DATABASES } from '../../src/core/store/databases.js';
-import { ALWAYS, type KvRequest, NO_EXPIRY } from '../../src/core/store/requests.js';
+import { ALL_DATABASES } from '../../src/protocol/databases.js';
+import { ALWAYS, type KvRequest, NO_EXPIRY } from '../../src/protocol/requests.js';
 import { NODE_AUTH_CONTEXT } from '../../src/service/access.js';
 import { FakeCache } from '../support/fake-cache.js';
 

@@ -2,7 +2,7 @@
 import { toLatin1 } from '../../src/base/bytes.js';
 import { suspectStoresIn, voidWritesIn } from '../../src/core/cluster/containment/void-writes.js';
 import type { LoggedWrite } from '../../src/core/store/log/logged-writes.js';
-import type { WriteReply } from '../../src/core/store/replies.js';
+import type { WriteReply } from '../../src/protocol/replies.js';
 import { SegmentKvStore } from '../../src/core/store/segment-kv-store.js';
 import type { SegmentStore } from '../../src/core/store/segments/segment-store.js';
 import { PlantedBug } from '../support/planted-bug.js';

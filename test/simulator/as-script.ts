@@ -4,9 +4,9 @@
  */
 import { assert } from '../../src/base/assert.js';
 import { DcacheError } from '../../src/base/errors.js';
-import type { KvReply } from '../../src/core/store/replies.js';
-import type { KvRequest } from '../../src/core/store/requests.js';
-import { asLongProgram } from '../../src/core/store/scripts.js';
+import type { KvReply } from '../../src/protocol/replies.js';
+import type { KvRequest } from '../../src/protocol/requests.js';
+import { asLongProgram } from '../../src/protocol/programs.js';
 import { encodeProgram } from '../../src/redis/program/program.js';
 import { withoutReports } from '../../src/redis/requests/program-request.js';
 import type { RequestVariant } from './rephrase.js';

@@ -1,9 +1,9 @@
 /** Turns programs into staged batches. The simulator's steps are tiny (piece-sizes.ts), so each takes several entries. */
 import { appliedVersion, featuresOf } from '../../src/base/features.js';
 import { finished } from '../../src/base/paced.js';
-import type { KvRequest } from '../../src/core/store/requests.js';
-import { isLongScript, isScripted, type ScriptedTransaction } from '../../src/core/store/scripts.js';
-import { asStagedProgram } from '../../src/core/store/staged/staged-program.js';
+import type { KvRequest } from '../../src/protocol/requests.js';
+import { isLongScript, isScripted, type ScriptedTransaction } from '../../src/protocol/programs.js';
+import { asStagedProgram } from '../../src/protocol/staged-program.js';
 import type { World } from './world.js';
 
 export function asStaged(request: ScriptedTransaction): ScriptedTransaction {

@@ -2,7 +2,7 @@
 import { assert } from '../../src/base/assert.js';
 import { DcacheError } from '../../src/base/errors.js';
 import { STANDARD_LAYOUT } from '../../src/core/store/segments/layout.js';
-import { isScripted } from '../../src/core/store/scripts.js';
+import { isScripted } from '../../src/protocol/programs.js';
 import type { KvResult } from '../checker/kv-model.js';
 import { asScript } from './as-script.js';
 import { trueWallMs } from './clock.js';

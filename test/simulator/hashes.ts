@@ -10,11 +10,11 @@ import { assert } from '../../src/base/assert.js';
 import { toLatin1 } from '../../src/base/bytes.js';
 import { DcacheError } from '../../src/base/errors.js';
 import type { Prng } from '../../src/base/prng.js';
-import { type Field, fieldsIn } from '../../src/core/store/collections/fields.js';
+import { type Field, fieldsIn } from '../../src/protocol/fields.js';
 import { decodeValues } from '../../src/core/store/collections/hash-answers.js';
-import type { KvReply } from '../../src/core/store/replies.js';
-import { ALWAYS, NO_EXPIRY, type HashChange, type KeyRequest } from '../../src/core/store/requests.js';
-import type { ScriptedTransaction } from '../../src/core/store/scripts.js';
+import type { KvReply } from '../../src/protocol/replies.js';
+import { ALWAYS, NO_EXPIRY, type HashChange, type KeyRequest } from '../../src/protocol/requests.js';
+import type { ScriptedTransaction } from '../../src/protocol/programs.js';
 import type { KvInput, KvResult } from '../checker/kv-model.js';
 import type { Coverage } from './coverage.js';
 

@@ -1,8 +1,8 @@
 /** Chooses a client's operations, and converts them to requests and their replies to history results. */
 import { assert } from '../../src/base/assert.js';
 import type { Prng } from '../../src/base/prng.js';
-import type { KvReply } from '../../src/core/store/replies.js';
-import { ALWAYS, NO_EXPIRY, type KvRequest, type Lifetime } from '../../src/core/store/requests.js';
+import type { KvReply } from '../../src/protocol/replies.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest, type Lifetime } from '../../src/protocol/requests.js';
 import type { KvCondition, KvInput, KvResult } from '../checker/kv-model.js';
 import type { WorkloadParameters, WriteMix } from './scenario/workload-parameters.js';
 

@@ -5,8 +5,8 @@
 import { decodeMessage, messageTypeOf } from '../../src/actors/ecc/transactions/messages.js';
 import { type EntryVisitor, visitEntry } from '../../src/core/replication/codecs/entry-codec.js';
 import type { LoggedWrite } from '../../src/core/store/log/logged-writes.js';
-import type { HashChange, KeyRequest, KvRequest } from '../../src/core/store/requests.js';
-import { isScripted } from '../../src/core/store/scripts.js';
+import type { HashChange, KeyRequest, KvRequest } from '../../src/protocol/requests.js';
+import { isScripted } from '../../src/protocol/programs.js';
 
 const keysOf = <Name extends string>(all: Record<Name, 0>): readonly Name[] => Object.keys(all) as Name[];
 

@@ -5,7 +5,7 @@
  */
 import { DcacheError } from '../../src/base/errors.js';
 import type { Prng } from '../../src/base/prng.js';
-import type { KvReply } from '../../src/core/store/replies.js';
+import type { KvReply } from '../../src/protocol/replies.js';
 import { encodeProgram } from '../../src/redis/program/program.js';
 import { encodedReplyOf } from '../../src/redis/requests/program-request.js';
 import type { Coverage } from './coverage.js';

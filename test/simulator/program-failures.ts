@@ -1,6 +1,6 @@
 /** Lets the clients that send programs treat an internal error in one like that in any other request. */
 import { type DcacheError, internalFailure } from '../../src/base/errors.js';
-import type { KvReply } from '../../src/core/store/replies.js';
+import type { KvReply } from '../../src/protocol/replies.js';
 
 const FAILURE = internalFailure(false);
 

@@ -4,8 +4,8 @@
  */
 import { DcacheError } from '../../src/base/errors.js';
 import type { Prng } from '../../src/base/prng.js';
-import type { KvReply } from '../../src/core/store/replies.js';
-import type { KvRequest } from '../../src/core/store/requests.js';
+import type { KvReply } from '../../src/protocol/replies.js';
+import type { KvRequest } from '../../src/protocol/requests.js';
 
 import { asScript } from './as-script.js';
 

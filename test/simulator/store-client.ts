@@ -5,9 +5,9 @@
 import { assert } from '../../src/base/assert.js';
 import { asDcacheError, type DcacheError, isInternalError } from '../../src/base/errors.js';
 import type { Prng } from '../../src/base/prng.js';
-import type { KvReply } from '../../src/core/store/replies.js';
-import { isWrite, type KvRequest } from '../../src/core/store/requests.js';
-import { isLongScript } from '../../src/core/store/scripts.js';
+import type { KvReply } from '../../src/protocol/replies.js';
+import { isWrite, type KvRequest } from '../../src/protocol/requests.js';
+import { isLongScript } from '../../src/protocol/programs.js';
 import { FirstClusterPin } from '../../src/net/grpc/cluster-pin.js';
 import { maybeStaged } from './as-staged.js';
 import { maybeScripted, pickVariant, type RequestVariant } from './rephrase.js';

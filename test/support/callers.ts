@@ -3,9 +3,9 @@ import { pendingOf, type PendingRequest } from '../../src/actors/data/pending-re
 import type { Forwarder } from '../../src/actors/data/request-router.js';
 import type { KvPlane } from '../../src/actors/rpc-server.js';
 import { asDcacheError, type DcacheError } from '../../src/base/errors.js';
-import type { Caller, KvReply } from '../../src/core/store/replies.js';
-import { requestBytes } from '../../src/core/store/request-sizes.js';
-import type { KvRequest } from '../../src/core/store/requests.js';
+import type { Caller, KvReply } from '../../src/protocol/replies.js';
+import { requestBytes } from '../../src/protocol/request-sizes.js';
+import type { KvRequest } from '../../src/protocol/requests.js';
 import { awaitReply } from '../../src/service/ask.js';
 
 /** Wraps the `ask` of a data plane. Rejects with a DcacheError. */

@@ -1,8 +1,8 @@
 /** A fake node's client port: the real gRPC server in front of a cache whose replies the test supplies. */
 import { DcacheError } from '../../src/base/errors.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
-import type { KvReply } from '../../src/core/store/replies.js';
-import { isBulkSet, type KvRequest, type SetRequest } from '../../src/core/store/requests.js';
+import type { KvReply } from '../../src/protocol/replies.js';
+import { isBulkSet, type KvRequest, type SetRequest } from '../../src/protocol/requests.js';
 import { ClientServer } from '../../src/net/grpc/client-server.js';
 import type { ScrubRun } from '../../src/service/scrub-run.js';
 import type { Topology } from '../../src/service/topology.js';

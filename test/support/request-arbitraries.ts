@@ -1,8 +1,8 @@
 /** Generates requests and replies of every kind, for property tests of the code that transports and executes them. */
 import fc from 'fast-check';
-import { isBulkPart } from '../../src/core/store/bulk-sets.js';
-import { DATABASES } from '../../src/core/store/databases.js';
-import type { KeyReply, KvReply, Rejection, ScanEntry, WriteReply } from '../../src/core/store/replies.js';
+import { isBulkPart } from '../../src/protocol/bulk-sets.js';
+import { DATABASES } from '../../src/protocol/databases.js';
+import type { KeyReply, KvReply, Rejection, ScanEntry, WriteReply } from '../../src/protocol/replies.js';
 import {
   LIFETIME_CONDITIONS,
   type Condition,
@@ -14,7 +14,7 @@ import {
   type ReadRequest,
   type SeenKey,
   type WriteRequest,
-} from '../../src/core/store/requests.js';
+} from '../../src/protocol/requests.js';
 
 /** There are few different keys, so that requests collide. */
 export const someKey: fc.Arbitrary<Uint8Array> = fc.oneof(

@@ -11,8 +11,8 @@ import { NEWEST_CLUSTER_VERSION } from '../../src/core/cluster/cluster-version.j
 import type { BatchWrite, LoggedWrite } from '../../src/core/store/log/logged-writes.js';
 import { decodeWriteBatch, encodeWriteBatch } from '../../src/core/store/log/write-batch.js';
 import { type MemoryRules, NO_LIMIT } from '../../src/core/store/reclaim/memory-limiter.js';
-import type { WriteReply } from '../../src/core/store/replies.js';
-import { isWrite, type Script } from '../../src/core/store/requests.js';
+import type { WriteReply } from '../../src/protocol/replies.js';
+import { isWrite, type Script } from '../../src/protocol/requests.js';
 import type { ScriptEngine, StagedProgram } from '../../src/core/store/scripts.js';
 import { SegmentKvStore } from '../../src/core/store/segment-kv-store.js';
 import type { PlannedPiece } from '../../src/core/store/staged/pieces.js';

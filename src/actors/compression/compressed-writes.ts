@@ -7,8 +7,8 @@ import { isWorthCompressing } from '../../core/compression/compressibility.js';
 import type { ValueCompressor } from '../../core/compression/value-compressor.js';
 import { blockBytesOf, MAX_BLOCK_RATIO, packBlocks } from '../../core/store/compression/blocks.js';
 import type { BlockCompression, StoredForm } from '../../core/store/compression/record-compression.js';
-import { nameOf } from '../../core/store/databases.js';
-import type { KeyWrite } from '../../core/store/requests.js';
+import { nameOf } from '../../protocol/databases.js';
+import type { KeyWrite } from '../../protocol/requests.js';
 import { longestPatchedKey } from '../../core/store/segments/patches.js';
 
 type SetRequest = Extract<KeyWrite, { readonly type: 'set' }>;

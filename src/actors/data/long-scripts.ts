@@ -7,13 +7,8 @@ import { toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
-import {
-  isLongScript,
-  KeyNeeded,
-  type LongScript,
-  type ScriptReply,
-  type ScriptedTransaction,
-} from '../../core/store/scripts.js';
+import { KeyNeeded, type LongScript, type ScriptReply } from '../../core/store/scripts.js';
+import { isLongScript, type ScriptedTransaction } from '../../protocol/programs.js';
 import type { PendingRequest } from './pending-request.js';
 
 interface InProgress {

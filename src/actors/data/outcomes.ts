@@ -1,14 +1,14 @@
 /** Times and counts the requests that the RPC server sends to the data plane. */
 import type { DcacheError, ErrorCode } from '../../base/errors.js';
-import { isRefusal } from '../../core/store/bulk-sets.js';
-import type { Caller } from '../../core/store/replies.js';
-import { type BulkSet, isBulkSet, type KvRequest } from '../../core/store/requests.js';
+import { isRefusal } from '../../protocol/bulk-sets.js';
+import type { Caller } from '../../protocol/replies.js';
+import { type BulkSet, isBulkSet, type KvRequest } from '../../protocol/requests.js';
 import type { KvAnswer } from '../../service/ask.js';
 import type { Activity } from '../../service/reports/activity/activity.js';
 import type { RequestCounts } from '../../service/reports/activity/request-counts.js';
 import { type OutcomeObserver, pendingOf, type PendingRequest } from './pending-request.js';
 import type { InternalErrors } from '../../service/containment/internal-errors.js';
-import { mayHaveEffect } from '../../core/store/scripts.js';
+import { mayHaveEffect } from '../../protocol/programs.js';
 import type { Claims } from '../../service/claims.js';
 
 interface OutcomesDeps {

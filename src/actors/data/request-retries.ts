@@ -9,9 +9,9 @@ import { backoffDelayMs } from '../../base/backoff.js';
 import type { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
-import { requestBytes } from '../../core/store/request-sizes.js';
-import { type KvRequest, mayChange } from '../../core/store/requests.js';
-import { isLongScript, isScripted, isStaged } from '../../core/store/scripts.js';
+import { requestBytes } from '../../protocol/request-sizes.js';
+import { type KvRequest, mayChange } from '../../protocol/requests.js';
+import { isLongScript, isScripted, isStaged } from '../../protocol/programs.js';
 import type { PendingRequest } from './pending-request.js';
 
 /** The initial and maximum backoff between attempts of a request that was not executed. */

@@ -1,7 +1,8 @@
 /** Holds the requests of one partition, or of raft mode, that wait for their turn on the thread (I87). */
 import type { ClientWork } from '../../base/scheduling/work-queue.js';
-import type { KvRequest } from '../../core/store/requests.js';
-import { isMessage, isScripted, type ScriptEngine } from '../../core/store/scripts.js';
+import type { KvRequest } from '../../protocol/requests.js';
+import type { ScriptEngine } from '../../core/store/scripts.js';
+import { isMessage, isScripted } from '../../protocol/programs.js';
 import type { PendingRequest } from './pending-request.js';
 
 /** Returns the name under which the work queue schedules a request. */

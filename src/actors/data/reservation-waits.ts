@@ -1,7 +1,7 @@
 /** Parks the requests that wait for the blocked clients of a key, at its primary or at the leader (I56). */
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
-import type { KvRequest } from '../../core/store/requests.js';
-import { isScripted } from '../../core/store/scripts.js';
+import type { KvRequest } from '../../protocol/requests.js';
+import { isScripted } from '../../protocol/programs.js';
 import type { KeyWatch } from '../../core/store/watch/key-watch.js';
 import { isProbe, mustWait } from '../../core/store/watch/reservations.js';
 import type { PendingRequest } from './pending-request.js';

@@ -14,11 +14,11 @@ import {
   needsRelease,
   recordRequest,
   type Resolution,
-} from '../../core/store/completions/completions.js';
-import { WriteAttempt, WriteIds } from '../../core/store/completions/write-ids.js';
-import type { KvReply } from '../../core/store/replies.js';
-import { type KvRequest, mayChange } from '../../core/store/requests.js';
-import { isMessage } from '../../core/store/scripts.js';
+} from '../../protocol/completions.js';
+import { WriteAttempt, WriteIds } from '../../protocol/write-ids.js';
+import type { KvReply } from '../../protocol/replies.js';
+import { type KvRequest, mayChange } from '../../protocol/requests.js';
+import { isMessage } from '../../protocol/programs.js';
 import type { PendingRequest } from './pending-request.js';
 
 const BACKOFF = { initialDelayMs: 10, maxDelayMs: 500 };

@@ -24,8 +24,8 @@ import { rangeCode, type SlotTable, slotTableOf } from '../../core/cluster/map/s
 import { targetOf } from '../../core/cluster/reshape/reshape.js';
 import type { ClusterView } from '../../core/cluster/view.js';
 import { type KeyHash, seedOfCluster, SipKeyHash } from '../../core/store/index/key-hash.js';
-import type { Caller } from '../../core/store/replies.js';
-import { type KvRequest, mayChange } from '../../core/store/requests.js';
+import type { Caller } from '../../protocol/replies.js';
+import { type KvRequest, mayChange } from '../../protocol/requests.js';
 import {
   isMessage,
   mayHaveEffect,
@@ -33,7 +33,7 @@ import {
   isScripted,
   isStaged,
   type ScriptedTransaction,
-} from '../../core/store/scripts.js';
+} from '../../protocol/programs.js';
 import type { PendingRequest } from '../data/pending-request.js';
 import { lacksNodes, noLeaderError, RequestRouter, type RequestRouterDeps } from '../data/request-router.js';
 import { commandOf } from '../data/request-turns.js';

@@ -2,7 +2,7 @@
 import type { DcacheError } from '../../base/errors.js';
 import type { ReplicaSpec } from '../../core/replication/replica.js';
 import type { Recompression } from '../../core/store/compression/recompression.js';
-import type { KeyWrite } from '../../core/store/requests.js';
+import type { KeyWrite } from '../../protocol/requests.js';
 import type { NearRules } from '../../service/near/near-holds.js';
 import type { PendingRequest } from '../data/pending-request.js';
 import type { RecoveryDeps } from '../recovery.js';

@@ -2,8 +2,8 @@
 import { DcacheError } from '../../base/errors.js';
 import { stoppageOf } from '../../core/cluster/containment/suspect-copies.js';
 import { type ClusterMap, groupOf, type PartitionName } from '../../core/cluster/map/cluster-map.js';
-import { isRecordRequest } from '../../core/store/completions/completions.js';
-import { type KvRequest, mayChange } from '../../core/store/requests.js';
+import { isRecordRequest } from '../../protocol/completions.js';
+import { type KvRequest, mayChange } from '../../protocol/requests.js';
 import { type Containment, quarantineError } from '../../service/containment/containment.js';
 import { messageTypeOf } from './transactions/messages.js';
 

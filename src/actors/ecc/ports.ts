@@ -23,19 +23,14 @@ import type { ControlRequests } from '../control/control-options.js';
 import type { PublishedLease } from '../control/ecc/lease-memory.js';
 import type { PieceSizes } from '../data/piece-sizes.js';
 import type { Forwarder } from '../data/request-router.js';
-import type { WorkingMemory } from '../data/working-memory.js';
+import type { WorkingMemory } from '../../service/working-memory.js';
 import type { IssuerDeps } from '../data/writes-in-doubt.js';
 import type { RebuildPool } from '../recovery/segment-solver.js';
 import type { WrittenSnapshot, SnapshotFiles } from '../snapshots/snapshot-files.js';
 import type { DiskDeps } from './disk/checkpoints.js';
 import type { RestoredImages } from './restored-images.js';
 import type { Containment } from '../../service/containment/containment.js';
-
-export interface DataPeer {
-  readonly nodeId: NodeId;
-  /** The address of the peer's data port, as host:port. */
-  readonly dataAddress: string;
-}
+import type { DataPeer } from '../../core/cluster/view.js';
 
 /**
  * The data links, with one connection per node pair and direction. This node receives on the connections that it opens,

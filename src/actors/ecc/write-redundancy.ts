@@ -1,8 +1,8 @@
 /** Decides whether a group has enough in-sync members to accept writes (docs/internals/recovery.md, I61 b and I64). */
 import { DcacheError } from '../../base/errors.js';
 import type { Group } from '../../core/cluster/map/cluster-map.js';
-import { isWrite, type KeyWrite, type KvRequest } from '../../core/store/requests.js';
-import { isMessage, isScripted } from '../../core/store/scripts.js';
+import { isWrite, type KeyWrite, type KvRequest } from '../../protocol/requests.js';
+import { isMessage, isScripted } from '../../protocol/programs.js';
 import { decodeMessage } from './transactions/messages.js';
 
 /** @param minReplicas The setting `min-replicas-to-write`. */

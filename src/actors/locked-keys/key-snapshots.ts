@@ -9,13 +9,13 @@ import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { THRESHOLDS } from '../../base/thresholds.js';
 import { unlessUndecodable } from '../../core/compression/undecodable-value.js';
-import { type Collection, collectionNumber, collectionOf } from '../../core/store/collection.js';
+import { type Collection, collectionNumber, collectionOf } from '../../protocol/collection.js';
 import { STATE_FIELD } from '../../core/store/collections/bucket-tables.js';
-import { encodeFields, type Field } from '../../core/store/collections/fields.js';
-import { type DocumentKind, documentNumber, documentOf } from '../../core/store/data-types.js';
+import { encodeFields, type Field } from '../../protocol/fields.js';
+import { type DocumentKind, documentNumber, documentOf } from '../../protocol/data-types.js';
 import { wallExpiry } from '../../core/store/operations/write-options.js';
-import { type FieldReader, type ReadReply, throwIfUndecodable } from '../../core/store/replies.js';
-import type { GetRequest, KeyRequest, ReadRequest } from '../../core/store/requests.js';
+import { type FieldReader, type ReadReply, throwIfUndecodable } from '../../protocol/replies.js';
+import type { GetRequest, KeyRequest, ReadRequest } from '../../protocol/requests.js';
 import type { SegmentStore } from '../../core/store/segments/segment-store.js';
 import { CountedBTree } from '../../core/types/counted-btree.js';
 

@@ -4,8 +4,8 @@
  * is therefore repeated after a *barrier*, a request that only advances the log time.
  */
 import { fromLatin1 } from '../../base/bytes.js';
-import type { Caller, ScanEntry } from '../../core/store/replies.js';
-import type { KvRequest } from '../../core/store/requests.js';
+import type { Caller, ScanEntry } from '../../protocol/replies.js';
+import type { KvRequest } from '../../protocol/requests.js';
 import type { KvStore } from '../../core/store/store.js';
 import type { PendingRequest } from '../data/pending-request.js';
 

@@ -2,8 +2,8 @@
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { FIRST_TAG } from '../../core/store/index/hash-index.js';
-import type { KvReply } from '../../core/store/replies.js';
-import type { KvRequest } from '../../core/store/requests.js';
+import type { KvReply } from '../../protocol/replies.js';
+import type { KvRequest } from '../../protocol/requests.js';
 import type { PendingRequest } from '../data/pending-request.js';
 
 export type Flush = Extract<KvRequest, { readonly type: 'flush' }>;

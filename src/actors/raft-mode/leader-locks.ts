@@ -4,8 +4,8 @@
  */
 import { toLatin1 } from '../../base/bytes.js';
 import { LargeMap } from '../../base/large-map.js';
-import type { WriteReply } from '../../core/store/replies.js';
-import type { WriteRequest } from '../../core/store/requests.js';
+import type { WriteReply } from '../../protocol/replies.js';
+import type { WriteRequest } from '../../protocol/requests.js';
 import { type LoggedBatches, usesKey } from '../../core/store/staged/logged-batches.js';
 
 /** The locks of one program. They outlast its attempts, so that the writes in flight can restart it only so often. */

@@ -7,8 +7,8 @@
  * request replaces a lost one, and a reply counts however late it is.
  */
 import { NO_ITEMS } from '../../base/short-lists.js';
-import type { ReadRequest } from '../../core/store/requests.js';
-import type { ScriptedTransaction } from '../../core/store/scripts.js';
+import type { ReadRequest } from '../../protocol/requests.js';
+import type { ScriptedTransaction } from '../../protocol/programs.js';
 import type { PendingRequest } from '../data/pending-request.js';
 
 /** A read, or a script that may need no log entry (unlogged-scripts.ts). */

@@ -6,9 +6,9 @@ import {
   encodeResolution,
   FENCED,
   isApplied,
-} from '../../core/store/completions/completions.js';
+} from '../../protocol/completions.js';
 import type { LoggedWrite } from '../../core/store/log/logged-writes.js';
-import type { WriteReply } from '../../core/store/replies.js';
+import type { WriteReply } from '../../protocol/replies.js';
 import type { KvStore } from '../../core/store/store.js';
 
 /** Returns the reply if the write itself must not be applied. */

@@ -1,10 +1,10 @@
 /** Decides the replies to requests that meet an internal error or a quarantine in raft mode (I163, I167 d). */
 import { asDcacheError, type DcacheError, internalFailure, isInternalError } from '../../base/errors.js';
 import { type PausableJob, WHOLE_STORE } from '../../core/cluster/containment/strikes.js';
-import { isRecordRequest } from '../../core/store/completions/completions.js';
+import { isRecordRequest } from '../../protocol/completions.js';
 import type { LoggedWrite } from '../../core/store/log/logged-writes.js';
-import { type KvRequest, mayChange } from '../../core/store/requests.js';
-import { isStaged } from '../../core/store/scripts.js';
+import { type KvRequest, mayChange } from '../../protocol/requests.js';
+import { isStaged } from '../../protocol/programs.js';
 import { type Containment, quarantineError } from '../../service/containment/containment.js';
 
 export class RequestErrors {

@@ -8,7 +8,7 @@ import type { Compression } from '../compression/compression.js';
 import type { ControlEvent } from '../control/events.js';
 import type { PieceSizes } from '../data/piece-sizes.js';
 import type { RequestRouterDeps } from '../data/request-router.js';
-import type { WorkingMemory } from '../data/working-memory.js';
+import type { WorkingMemory } from '../../service/working-memory.js';
 import type { ControlSubmitterDeps } from './control-submitter.js';
 
 /** The events that the router handles. Snapshots are handled by data-side.ts. */

@@ -26,7 +26,7 @@ import { pauseAt } from '../../core/store/log/expiry-pause.js';
 import { LastDeletes } from '../../core/store/log/last-deletes.js';
 import type { LoggedWrite } from '../../core/store/log/logged-writes.js';
 import { decodeWriteBatch } from '../../core/store/log/write-batch.js';
-import type { WriteReply } from '../../core/store/replies.js';
+import type { WriteReply } from '../../protocol/replies.js';
 import type { KvStore } from '../../core/store/store.js';
 import { interceptWrite, recordWrite } from './recorded-writes.js';
 import {

@@ -5,15 +5,10 @@
  * later state of the local store is then recent enough for it, so it needs one confirmation at most and cannot starve.
  */
 import type { ReadKey } from '../../core/store/overlay/transaction-overlay.js';
-import type { KvReply } from '../../core/store/replies.js';
-import type { KeyRequest, SeenKey } from '../../core/store/requests.js';
-import {
-  isLongScript,
-  isStaged,
-  KeyNeeded,
-  type ScriptedTransaction,
-  type ScriptEngine,
-} from '../../core/store/scripts.js';
+import type { KvReply } from '../../protocol/replies.js';
+import type { KeyRequest, SeenKey } from '../../protocol/requests.js';
+import { KeyNeeded, type ScriptEngine } from '../../core/store/scripts.js';
+import { isLongScript, isStaged, type ScriptedTransaction } from '../../protocol/programs.js';
 import type { KvStore } from '../../core/store/store.js';
 import type { PendingRequest } from '../data/pending-request.js';
 import { unlessLocked } from './locked-reads.js';

@@ -8,11 +8,11 @@ import { assertNever } from '../../base/assert.js';
 import { ByteWriter } from '../../base/byte-writer.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
-import { writesLargeElements } from '../../core/store/atomic-limit.js';
+import { writesLargeElements } from '../../protocol/atomic-limit.js';
 import type { LoggedWrite } from '../../core/store/log/logged-writes.js';
 import { WRITE_OVERHEAD_BYTES } from '../../core/store/log/write-batch.js';
 import { encodeWrite } from '../../core/store/operations/commands.js';
-import type { WriteRequest } from '../../core/store/requests.js';
+import type { WriteRequest } from '../../protocol/requests.js';
 import type { PendingRequest } from '../data/pending-request.js';
 import type { PieceSizes } from '../data/piece-sizes.js';
 

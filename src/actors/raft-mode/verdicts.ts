@@ -9,7 +9,7 @@ import { NO_ITEMS } from '../../base/short-lists.js';
 import { type Culprit, keySubject } from '../../core/cluster/containment/strikes.js';
 import type { EntryPart, Verdict } from '../../core/cluster/containment/void-writes.js';
 import type { LoggedWrite } from '../../core/store/log/logged-writes.js';
-import { rejected, type Rejection, type WriteReply } from '../../core/store/replies.js';
+import { rejected, type Rejection, type WriteReply } from '../../protocol/replies.js';
 import { keysOfRequest } from '../../core/store/request-keys.js';
 import { quarantineError } from '../../service/containment/containment.js';
 

@@ -9,7 +9,7 @@ import { SEGMENTS_PER_STEP } from '../../base/scheduling/jobs.js';
 import type { NodeMemory } from '../../core/replication/memory/node-memory.js';
 import type { Segment } from '../../core/store/segments/segment.js';
 import type { SegmentTable } from '../../core/store/segments/segment-table.js';
-import { REGION_BYTES } from '../../core/store/segments/slab-pool.js';
+import { REGION_BYTES } from '../../base/limits.js';
 
 interface Rebuilt {
   readonly table: SegmentTable;

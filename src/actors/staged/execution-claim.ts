@@ -1,7 +1,7 @@
 /** Accounts for the working memory of one staged batch over all its attempts (I68 c). */
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import type { PendingRequest } from '../data/pending-request.js';
-import type { Claim, WorkingMemory } from '../data/working-memory.js';
+import type { Claim, WorkingMemory } from '../../service/working-memory.js';
 import { Conflict } from './key-source.js';
 
 /** The share of the budget that any attempt claims, which also limits how many run at a time. */

@@ -1,7 +1,7 @@
 /** Defines how a staged program locks and reads keys. Each mode implements it. */
 import type { ReadKey, RemoteKeys } from '../../core/store/overlay/overlay-key.js';
-import type { GetReply, ReadReply } from '../../core/store/replies.js';
-import type { GetRequest } from '../../core/store/requests.js';
+import type { GetReply, ReadReply } from '../../protocol/replies.js';
+import type { GetRequest } from '../../protocol/requests.js';
 import type { KeySnapshot } from '../locked-keys/key-snapshots.js';
 
 /** Signals that an attempt has lost a lock or seen a key change. It has had no effect. */

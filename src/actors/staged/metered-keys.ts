@@ -1,8 +1,8 @@
 /** Estimates the memory of an attempt of a staged program, and claims it as it grows. */
 import { toLatin1 } from '../../base/bytes.js';
 import type { ReadKey } from '../../core/store/overlay/overlay-key.js';
-import type { GetReply } from '../../core/store/replies.js';
-import type { GetRequest } from '../../core/store/requests.js';
+import type { GetReply } from '../../protocol/replies.js';
+import type { GetRequest } from '../../protocol/requests.js';
 import type { KeySnapshot } from '../locked-keys/key-snapshots.js';
 import type { ExecutionClaim } from './execution-claim.js';
 import type { KeySource } from './key-source.js';

@@ -11,9 +11,9 @@ import type { LargeMap } from '../../base/large-map.js';
 import { LIMITS } from '../../base/limits.js';
 import { THRESHOLDS } from '../../base/thresholds.js';
 import { pageTagOf } from '../../core/store/collections/bucket-tables.js';
-import { encodeFields, type Field, fieldsIn } from '../../core/store/collections/fields.js';
-import { encodeAny } from '../../core/store/collections/hash-answers.js';
-import type { GetRequest } from '../../core/store/requests.js';
+import { encodeFields, type Field, fieldsIn } from '../../protocol/fields.js';
+import { encodeAny } from '../../protocol/codecs/any-value.js';
+import type { GetRequest } from '../../protocol/requests.js';
 import { describeRead, FetchedKey, pagesAround } from '../locked-keys/fetched-keys.js';
 import { fullRead } from '../locked-keys/key-snapshots.js';
 

@@ -5,7 +5,7 @@ import { withClient } from '../../admin/with-client.js';
 import { DcacheError } from '../../base/errors.js';
 import type { DcacheClient } from '../../client/client.js';
 import { selectDatabase } from '../../client/databases.js';
-import { DATABASES } from '../../core/store/databases.js';
+import { DATABASES } from '../../protocol/databases.js';
 import { connectionFlags } from '../base-command.js';
 
 export const DB_RANGE = { min: 0, max: DATABASES - 1, helpValue: 'NUMBER' };

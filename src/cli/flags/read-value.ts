@@ -5,7 +5,7 @@ import { readFile, stat } from 'node:fs/promises';
 import { DcacheError, reasonOf } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { quoted } from '../../base/shell-words.js';
-import { checkValueBytes } from '../../core/store/request-checks.js';
+import { checkValueBytes } from '../../protocol/request-checks.js';
 
 /**
  * Reads the value from the argument or the file, or from stdin if both are omitted.

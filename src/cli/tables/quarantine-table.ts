@@ -1,7 +1,7 @@
 /** Formats quarantines for display and for JSON. */
 import { formatKey, formatLine } from '../../base/bytes.js';
 import { WHOLE_STORE } from '../../core/cluster/containment/strikes.js';
-import { databaseOf, nameOf } from '../../core/store/databases.js';
+import { databaseOf, nameOf } from '../../protocol/databases.js';
 import type { QuarantineReport } from '../../service/containment/quarantine-admin.js';
 import { formatTime } from '../../service/reports/status/internal-errors.js';
 import { plainTable } from './tables.js';

@@ -5,7 +5,7 @@
  */
 import { isAscii } from 'node:buffer';
 import { assertNever } from '../../base/assert.js';
-import { ALL_KEYS, type InvalidatedKeys } from '../../core/store/watch/invalidations.js';
+import { ALL_KEYS, type InvalidatedKeys } from '../../protocol/invalidated-keys.js';
 import type {
   Found,
   HeldKey,

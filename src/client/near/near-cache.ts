@@ -3,7 +3,7 @@
  * immediately available here falls back to the normal request path, with its retries and errors, so nothing here fails.
  */
 import { isUtf8 } from 'node:buffer';
-import { isWrite, type KvRequest } from '../../core/store/requests.js';
+import { isWrite, type KvRequest } from '../../protocol/requests.js';
 import { LinkPool } from '../../net/link/link-pool.js';
 import { NearLink } from '../../net/protocols/near/near-link.js';
 import type { Dialer } from '../../net/security/dialer.js';

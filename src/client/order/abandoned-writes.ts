@@ -6,9 +6,9 @@ import { copyBytes } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import { NO_ITEMS } from '../../base/short-lists.js';
 import { slotOf } from '../../base/slots.js';
-import { partsOf } from '../../core/store/bulk-sets.js';
-import type { WriteId } from '../../core/store/completions/write-ids.js';
-import type { KvRequest } from '../../core/store/requests.js';
+import { partsOf } from '../../protocol/bulk-sets.js';
+import type { WriteId } from '../../protocol/write-ids.js';
+import type { KvRequest } from '../../protocol/requests.js';
 
 export interface AbandonedWrite {
   readonly id: WriteId;

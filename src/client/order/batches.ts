@@ -1,9 +1,9 @@
 /** Combines calls that have waited for the same key into one transaction, and divides its reply among them. */
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import type { KvReply } from '../../core/store/replies.js';
-import { requestBytes } from '../../core/store/request-sizes.js';
-import type { KeyRequest, KvRequest } from '../../core/store/requests.js';
+import type { KvReply } from '../../protocol/replies.js';
+import { requestBytes } from '../../protocol/request-sizes.js';
+import type { KeyRequest, KvRequest } from '../../protocol/requests.js';
 
 export type CallOutcome = KvReply | DcacheError;
 

@@ -10,7 +10,7 @@ import { toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import { NO_ITEMS } from '../../base/short-lists.js';
-import { isWrite, type KvRequest, mayChange } from '../../core/store/requests.js';
+import { isWrite, type KvRequest, mayChange } from '../../protocol/requests.js';
 import { abortError, timeoutError } from '../../net/link/request-outcomes.js';
 import { GRACE_MS, type RpcCall, RpcChannel } from '../../net/link/rpc-channel.js';
 import { onAbort } from '../../platform/system/abort-listeners.js';

@@ -3,8 +3,8 @@
  * key, so they need no order among themselves.
  */
 import { DcacheError } from '../../base/errors.js';
-import { BULK_PART_BYTES, bulkSetOf, isRefusal, maxBulkBytes, replyToPart } from '../../core/store/bulk-sets.js';
-import type { SetRequest } from '../../core/store/requests.js';
+import { BULK_PART_BYTES, bulkSetOf, isRefusal, maxBulkBytes, replyToPart } from '../../protocol/bulk-sets.js';
+import type { SetRequest } from '../../protocol/requests.js';
 import { type CallOutcome, mismatchError } from './batches.js';
 import type { Submission } from './call-order.js';
 

@@ -109,3 +109,9 @@ export function majorityOf(count: number): number {
 export function describeShortage(view: ClusterView): string {
   return `${view.up} of ${view.size} nodes up, ${view.needed} needed`;
 }
+
+export interface DataPeer {
+  readonly nodeId: NodeId;
+  /** The address of the peer's data port, as host:port. */
+  readonly dataAddress: string;
+}

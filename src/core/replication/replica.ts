@@ -7,7 +7,7 @@ import type { ClusterId } from '../../base/ids.js';
 import { type Group, type GroupMember, shardPositionOf } from '../cluster/map/cluster-map.js';
 import type { ValueCompressor } from '../compression/value-compressor.js';
 import type { ErasureCodec } from '../erasure/erasure-codec.js';
-import type { WriteId } from '../store/completions/write-ids.js';
+import type { WriteId } from '../../protocol/write-ids.js';
 import { seedOfCluster, SipKeyHash } from '../store/index/key-hash.js';
 import type { RecordObserver } from '../store/segments/location-commands.js';
 import type { SegmentStore } from '../store/segments/segment-store.js';

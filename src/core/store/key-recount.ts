@@ -2,7 +2,7 @@
  * Counts the keys of a store that goes on changing. A loss makes the counters inexact, because nothing says which of the
  * lost records were keys. The recount traverses the index in tag order, and follows the changes behind its position.
  */
-import { adjustCounts, NO_OTHER_DB_KEYS } from './databases.js';
+import { adjustCounts, NO_OTHER_DB_KEYS } from '../../protocol/databases.js';
 import { FIRST_TAG, IndexCursor } from './index/hash-index.js';
 import { isKeyRecord, RecordView } from './segments/record.js';
 import type { SegmentStore } from './segments/segment-store.js';

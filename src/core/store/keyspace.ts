@@ -1,8 +1,8 @@
 /** The keys as a command sees them. Every access is synchronous; one that lacks bytes aborts the command, which reruns. */
 import { EMPTY_BYTES } from '../../base/bytes.js';
-import type { Collection } from './collection.js';
-import type { KeyReply } from './replies.js';
-import type { KeyRequest } from './requests.js';
+import type { Collection } from '../../protocol/collection.js';
+import type { KeyReply } from '../../protocol/replies.js';
+import type { KeyRequest } from '../../protocol/requests.js';
 
 /** The reply to a request that was not rejected. */
 export type KeyAnswer = Exclude<KeyReply, { readonly type: 'rejected' }>;

@@ -10,21 +10,28 @@
 import { assertNever } from '../../base/assert.js';
 import { DcacheError } from '../../base/errors.js';
 import { UndecodableValue, unlessUndecodable } from '../compression/undecodable-value.js';
-import type { Collection } from './collection.js';
+import type { Collection } from '../../protocol/collection.js';
 import { largeBytesFor, stepsFor } from './collections/bucket-sizes.js';
 import type { CollectionDraft } from './collections/collection-draft.js';
 import { bucketsFor, namesIn } from './collections/hash-answers.js';
 import { editHash, renameHash } from './collections/hash-edits.js';
-import type { DocumentKind } from './data-types.js';
+import type { DocumentKind } from '../../protocol/data-types.js';
 import type { ExpiryPause } from './log/expiry-pause.js';
 import type { ValueWrite } from './log/logged-writes.js';
-import type { RequestOf, StoreKeys } from './operations/command.js';
+import type { StoreKeys } from './operations/command.js';
+import type { RequestOf, KeyRequest, KeyWrite, ReadRequest } from '../../protocol/requests.js';
 import { decideWrite } from './operations/commands.js';
 import { get, inspect } from './operations/get.js';
 import { set } from './operations/set.js';
 import { type CurrentValue, storedExpiry } from './operations/write-options.js';
-import { type KeyReply, type ReadReply, rejected, type Rejection, type WriteReply, wrongTypeError } from './replies.js';
-import type { KeyRequest, KeyWrite, ReadRequest } from './requests.js';
+import {
+  type KeyReply,
+  type ReadReply,
+  rejected,
+  type Rejection,
+  type WriteReply,
+  wrongTypeError,
+} from '../../protocol/replies.js';
 import { scanPage } from './scan/scan-page.js';
 import { countExpiring } from './segments/expiring-keys.js';
 import { applyPatch, patchOf } from './segments/patches.js';

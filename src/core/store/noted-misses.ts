@@ -1,9 +1,10 @@
 /** This module keeps a stale result from filling a cache miss. */
 import { toLatin1 } from '../../base/bytes.js';
 import { fnv1a } from '../../base/fnv.js';
-import { ALL_DATABASES, databaseOf, markOf } from './databases.js';
-import type { ReadReply } from './replies.js';
-import { isWrite, type KeyRequest, type ReadRequest, type WriteRequest } from './requests.js';
+import { ALL_DATABASES, databaseOf, markOf } from '../../protocol/databases.js';
+import type { ReadReply } from '../../protocol/replies.js';
+import type { KeyRequest, ReadRequest, WriteRequest } from '../../protocol/requests.js';
+import { invalidatesKey } from '../../protocol/invalidated-keys.js';
 
 /** The maximum number of recorded misses, about 4 MB. The oldest are forgotten first. */
 const MAX_MISSES = 65_536;
@@ -132,14 +133,6 @@ export class NotedMisses {
   private nameOf(number: number): string {
     return `${this.generation}.${number}`;
   }
-}
-
-/**
- * Returns whether a request makes a value that is being computed stale. A delete or a conditional write does so even if
- * it finds no key, because it was meant for that value. A change of the TTL does not, unless it may be a delete.
- */
-export function invalidatesKey(request: KeyRequest): boolean {
-  return request.type === 'expire' ? request.lifetime.type === 'until' : isWrite(request);
 }
 
 function needsMiss(request: KeyRequest): boolean {

@@ -18,7 +18,15 @@ import { namesOf } from './operations/change-hash.js';
 import { partOf } from './operations/get.js';
 import { isSplice } from './operations/patch-cost.js';
 import { expiryOf } from './operations/write-options.js';
-import type { ByteRange, HashChange, FieldQuery, GetRequest, KeyRequest, KvRequest, Lifetime } from './requests.js';
+import type {
+  ByteRange,
+  HashChange,
+  FieldQuery,
+  GetRequest,
+  KeyRequest,
+  KvRequest,
+  Lifetime,
+} from '../../protocol/requests.js';
 import { Extents, pageBytesOf } from './segments/extents.js';
 import { decodeHeadValue, fragmentBytesOf } from './segments/fragments.js';
 import type { Location } from './segments/layout.js';

@@ -4,7 +4,7 @@
  * flush was in progress.
  */
 import { THRESHOLDS } from '../../base/thresholds.js';
-import { ALL_DATABASES, databaseOf } from './databases.js';
+import { ALL_DATABASES, databaseOf } from '../../protocol/databases.js';
 import type { IndexWalk } from './index/database-tags.js';
 import { IndexCursor } from './index/hash-index.js';
 import { neededFor } from './records-needed.js';

@@ -1,6 +1,6 @@
 /** Lists the keys that a request names. A program may use others. */
-import { partsOf } from './bulk-sets.js';
-import type { KvRequest } from './requests.js';
+import { partsOf } from '../../protocol/bulk-sets.js';
+import type { KvRequest } from '../../protocol/requests.js';
 import { renameSourceOf } from './staged/suspended-ttls.js';
 
 export function keysOfRequest(request: KvRequest): readonly Uint8Array[] {

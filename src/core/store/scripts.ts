@@ -1,49 +1,15 @@
 /**
  * This module is the script engine's interface to the executors. The script language is implemented in redis/scripts/.
  */
-import { concatBytes } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import type { Paced } from '../../base/paced.js';
 import type { RequestOfType } from './keyspace.js';
 import type { ReadKey, RemoteKeys } from './overlay/overlay-key.js';
-import { type KeyEvent, type KeyRequest, type KvRequest, mayChange, type Script, type SeenKey } from './requests.js';
-import { STAGED_TAG } from './staged/staged-program.js';
-
-export type ScriptedTransaction = Extract<KvRequest, { readonly type: 'transaction' }> & { readonly script: Script };
+import type { KeyEvent, KeyRequest, KvRequest, Script, SeenKey } from '../../protocol/requests.js';
+import type { ScriptedTransaction } from '../../protocol/programs.js';
 
 /** A request that may be answered on the fast path, if it only reads. */
 export type FastRequest = Extract<KvRequest, { readonly type: 'get' | 'inspect' }> | ScriptedTransaction;
-
-export function isScripted(request: KvRequest): request is ScriptedTransaction {
-  return request.type === 'transaction' && request.script !== undefined;
-}
-
-/** The prefix of the program of a time-sliced script, from cluster version 5 on. */
-const LONG_TAG = 129;
-
-export function asLongProgram(program: Uint8Array): Uint8Array {
-  return concatBytes([Uint8Array.of(LONG_TAG), program]);
-}
-
-export function isLongScript(request: KvRequest): boolean {
-  return isScripted(request) && request.script.bytes === undefined && request.script.program[0] === LONG_TAG;
-}
-
-export function isStaged(request: KvRequest): boolean {
-  return isScripted(request) && request.script.bytes === undefined && request.script.program[0] === STAGED_TAG;
-}
-
-/** The prefix of a message of a cross-partition transaction (actors/ecc/transactions/), from cluster version 9 on. */
-export const MESSAGE_TAG = 131;
-
-export function isMessage(request: KvRequest): boolean {
-  return isScripted(request) && request.script.bytes === undefined && request.script.program[0] === MESSAGE_TAG;
-}
-
-/** Returns whether it matters if a request without a reply was executed. Even a message that only reads takes locks. */
-export function mayHaveEffect(request: KvRequest): boolean {
-  return mayChange(request) || isMessage(request);
-}
 
 /** Returns the error of a node that was assembled without a script engine. */
 export function noScripts(): DcacheError {

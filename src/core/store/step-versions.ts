@@ -5,8 +5,8 @@
  */
 import { toLatin1 } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
-import type { KeyReply } from './replies.js';
-import type { KeyRequest } from './requests.js';
+import type { KeyReply } from '../../protocol/replies.js';
+import type { KeyRequest } from '../../protocol/requests.js';
 
 function mayWriteValue(step: KeyRequest): boolean {
   if (step.type === 'overwrite') return step.value.length > 0;

@@ -9,8 +9,8 @@ import type { CompletionTable } from './completions/completion-table.js';
 import type { ExpiryPause } from './log/expiry-pause.js';
 import type { LoggedWrite } from './log/logged-writes.js';
 import type { MemoryRules } from './reclaim/memory-limiter.js';
-import type { ReadReply, WriteReply } from './replies.js';
-import type { ReadRequest, WriteRequest } from './requests.js';
+import type { ReadReply, WriteReply } from '../../protocol/replies.js';
+import type { ReadRequest, WriteRequest } from '../../protocol/requests.js';
 import type { LoggedBatches } from './staged/logged-batches.js';
 
 /**

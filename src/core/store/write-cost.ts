@@ -12,7 +12,7 @@ import { keyCommandOf } from './operations/key-commands.js';
 import { costOfPatches } from './operations/patch-cost.js';
 import { growthOfReplacements, type MeasureSet } from './operations/replacements.js';
 import { growthOfAll, valueSteps, withoutLastDeletes } from './operations/transaction.js';
-import type { KeyRequest, KeyWrite } from './requests.js';
+import type { KeyRequest, KeyWrite } from '../../protocol/requests.js';
 import { HEAD_VALUE_BYTES } from './segments/fragments.js';
 import { patchOf } from './segments/patches.js';
 import { RECORD_HEAD, RECORD_VALUE, recordBytes } from './segments/record.js';

@@ -2,7 +2,7 @@
 import { MalformedBytes } from '../../base/byte-reader.js';
 import { bytesEqual, EMPTY_BYTES } from '../../base/bytes.js';
 import { forEachPaced, mapPaced, type Paced, sortPaced } from '../../base/paced.js';
-import { eachFieldIn, type Field } from '../store/collections/fields.js';
+import { eachFieldIn, type Field } from '../../protocol/fields.js';
 import { MemoryFields } from './fields.js';
 import { List } from './list.js';
 import { inOrder, membersIn, SortedSet } from './sorted-set.js';

@@ -2,7 +2,7 @@
 import { EMPTY_BYTES, fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { LargeMap } from '../../base/large-map.js';
 import { forEachPaced, type Paced } from '../../base/paced.js';
-import type { Field } from '../store/collections/fields.js';
+import type { Field } from '../../protocol/fields.js';
 import type { CollectionFields, Fields } from '../store/keyspace.js';
 
 /** Returns a view of the fields with this prefix, addressed by the rest of their names. */

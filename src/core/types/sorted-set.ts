@@ -20,7 +20,7 @@ import {
   sortPaced,
 } from '../../base/paced.js';
 import { PackedStrings } from '../../base/packed-strings.js';
-import type { Field } from '../store/collections/fields.js';
+import type { Field } from '../../protocol/fields.js';
 import type { CollectionFields, Keyspace, OpenCollection } from '../store/keyspace.js';
 import { CountedBTree, ONE_PAGE_BYTES } from './counted-btree.js';
 import type { Page } from './page.js';

@@ -10,15 +10,15 @@ import type {
   ServerUnaryCall,
   ServerWritableStream,
 } from '@grpc/grpc-js';
-import type { DataPeer } from '../../actors/ecc/ports.js';
+import type { DataPeer } from '../../core/cluster/view.js';
 import type { RpcServer } from '../../actors/rpc-server.js';
 import { unmapped } from '../../base/address.js';
 import { assert } from '../../base/assert.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { errorFields, type Logger } from '../../base/log.js';
-import type { KvReply } from '../../core/store/replies.js';
-import type { KvRequest } from '../../core/store/requests.js';
+import type { KvReply } from '../../protocol/replies.js';
+import type { KvRequest } from '../../protocol/requests.js';
 import { type Access, type Identity, AuthContext } from '../../service/access.js';
 import type { ClusterAdmin } from '../../service/cluster-admin.js';
 import type { Connected } from '../../service/reports/activity/connected-clients.js';

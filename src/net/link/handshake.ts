@@ -4,7 +4,7 @@
  * receives a refusal with the reason, and the connection is closed. The handshake detects configuration mistakes (wrong
  * cluster or node); it is no defence against forgery.
  */
-import type { DataPeer } from '../../actors/ecc/ports.js';
+import type { DataPeer } from '../../core/cluster/view.js';
 import { MalformedBytes, readText } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
 import { isClusterId, isIncarnation, isNodeId, type NodeId } from '../../base/ids.js';

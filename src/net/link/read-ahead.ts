@@ -7,7 +7,7 @@
  *
  * Input is also buffered while the connection's end must be noticed, since that comes behind all of it.
  */
-import type { AwaitedClient, Claim, WorkingMemory } from '../../actors/data/working-memory.js';
+import type { AwaitedClient, Claim, WorkingMemory } from '../../service/working-memory.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Logger } from '../../base/log.js';
 

@@ -4,8 +4,8 @@
  * outcome of a write is unknown.
  */
 import { DcacheError } from '../../base/errors.js';
-import { type KvRequest, mayChange } from '../../core/store/requests.js';
-import { mayHaveEffect } from '../../core/store/scripts.js';
+import { type KvRequest, mayChange } from '../../protocol/requests.js';
+import { mayHaveEffect } from '../../protocol/programs.js';
 
 export interface InFlightRequest {
   readonly request: KvRequest;

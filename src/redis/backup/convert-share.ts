@@ -1,7 +1,7 @@
 /** Converts a share of a capture to the keys of an RDB file (docs/internals/backup.md). */
 import type { OmissionReport } from '../../base/omission-report.js';
 import type { ValueCompressor } from '../../core/compression/value-compressor.js';
-import { MARK_BYTE } from '../../core/store/databases.js';
+import { MARK_BYTE } from '../../protocol/databases.js';
 import { RECORD_VALUE, type RecordView } from '../../core/store/segments/record.js';
 import { isKeyAt, type LiveRecords, type PartitionCut } from '../../core/store/snapshot/spooled-partition.js';
 import { TYPE } from '../rdb/rdb-types.js';

@@ -1,14 +1,14 @@
 /** Reads the values of a spooled partition, one fragment or bucket at a time. */
 import { assert, InvariantViolation } from '../../base/assert.js';
 import { concatBytes, fromLatin1 } from '../../base/bytes.js';
-import { type Collection, collectionOf } from '../../core/store/collection.js';
+import { type Collection, collectionOf } from '../../protocol/collection.js';
 import { recordsUnder } from '../../core/store/collections/bucket-records.js';
 import { bucketAt, bucketCount } from '../../core/store/collections/bucket-tables.js';
-import { eachFieldIn, type Field, FieldCursor } from '../../core/store/collections/fields.js';
+import { eachFieldIn, type Field, FieldCursor } from '../../protocol/fields.js';
 import { stubAt } from '../../core/store/collections/overflow.js';
 import { StoredCollection } from '../../core/store/collections/stored-collection.js';
 import type { CollectionFields } from '../../core/store/keyspace.js';
-import { bytesOf } from '../../core/store/replies.js';
+import { bytesOf } from '../../protocol/replies.js';
 import { visitRange } from '../../core/store/segments/extents.js';
 import { decodeHeadValue, hasExtents } from '../../core/store/segments/fragments.js';
 import { RECORD_HEAD, type RecordView } from '../../core/store/segments/record.js';

@@ -2,7 +2,7 @@
  * Holds the claims of one Redis connection on the node's working memory (docs/internals/working-memory.md), and its
  * share of the retained memory.
  */
-import type { AwaitedClient, Claim, WorkingMemory } from '../../actors/data/working-memory.js';
+import type { AwaitedClient, Claim, WorkingMemory } from '../../service/working-memory.js';
 import { LIMITS } from '../../base/limits.js';
 import type { ChargedItem } from '../../base/retained-memory.js';
 

@@ -5,9 +5,9 @@
  */
 import { bytesEqual, EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { type SlotRange, slotOf } from '../../base/slots.js';
-import { typeNamed, isCollection } from '../../core/store/data-types.js';
-import { databaseOf } from '../../core/store/databases.js';
-import type { ScanEntry } from '../../core/store/replies.js';
+import { typeNamed, isCollection } from '../../protocol/data-types.js';
+import { databaseOf } from '../../protocol/databases.js';
+import type { ScanEntry } from '../../protocol/replies.js';
 
 const MISSING = 'none';
 

@@ -1,6 +1,6 @@
 /** Holds a node's state for one Redis connection, and everything that commands need. */
 import type { Socket } from 'node:net';
-import type { AwaitedClient } from '../../actors/data/working-memory.js';
+import type { AwaitedClient } from '../../service/working-memory.js';
 import type { Renewals } from '../../service/renewals.js';
 import type { RpcServer } from '../../actors/rpc-server.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
@@ -9,8 +9,8 @@ import type { Logger } from '../../base/log.js';
 import { ITEMS_PER_SLICE } from '../../base/paced.js';
 import { yieldIfDue } from '../../base/scheduling/slices.js';
 import { DEFAULT_USER } from '../../core/cluster/users/users.js';
-import { keyIn, nameOf } from '../../core/store/databases.js';
-import type { ScanEffect } from '../../core/store/requests.js';
+import { keyIn, nameOf } from '../../protocol/databases.js';
+import type { ScanEffect } from '../../protocol/requests.js';
 import type { ScriptEngine, ScriptKind } from '../../core/store/scripts.js';
 import type { Subject } from '../../net/protocols/pubsub/channels.js';
 import type { PubSub } from '../../net/protocols/pubsub/pubsub.js';

@@ -1,6 +1,6 @@
 /** Describes what the commands of a group have in common. Every data type is a group. */
 import type { Feature } from '../../base/features.js';
-import { DATA_TYPES } from '../../core/store/data-types.js';
+import { DATA_TYPES } from '../../protocol/data-types.js';
 import type { CommandGroup } from '../spec/command-spec.js';
 
 /** The Redis ACL categories that have commands here, in Redis's order. */

@@ -2,8 +2,8 @@
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Role } from '../../core/cluster/users/users.js';
-import { NO_EXPIRY, type KeyRequest, type Lifetime, type LifetimeCondition } from '../../core/store/requests.js';
-import { MAX_48_BITS } from '../../core/store/segments/record.js';
+import { NO_EXPIRY, type KeyRequest, type Lifetime, type LifetimeCondition } from '../../protocol/requests.js';
+import { MAX_48_BITS } from '../../protocol/codecs/field-bytes.js';
 import type { Ask, KvAnswer } from '../../service/ask.js';
 import type { RedisClient } from '../client/redis-client.js';
 import type { SlotOwners } from '../client/slot-owners.js';

@@ -1,6 +1,6 @@
 /** Parses the numbers by which clients select databases (store/databases.ts). */
 import { releaseOnAllNodes } from '../../core/cluster/cluster-version.js';
-import { DATABASES } from '../../core/store/databases.js';
+import { DATABASES } from '../../protocol/databases.js';
 import type { RedisNode } from '../client/redis-client.js';
 import { CommandError, integer } from './command.js';
 

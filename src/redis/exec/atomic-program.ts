@@ -4,7 +4,7 @@
  */
 import type { DcacheError } from '../../base/errors.js';
 import { inSlices } from '../../base/scheduling/slices.js';
-import type { Script } from '../../core/store/requests.js';
+import type { Script } from '../../protocol/requests.js';
 import type { Ask } from '../../service/ask.js';
 import type { RedisClient } from '../client/redis-client.js';
 import { sendCommands, type Retries, retryAtFullStore } from '../fallback/index.js';

@@ -2,8 +2,8 @@
 import type { DcacheError } from '../../base/errors.js';
 import { yieldIfDue } from '../../base/scheduling/slices.js';
 import { NO_ITEMS } from '../../base/short-lists.js';
-import { isStorableKey } from '../../core/store/request-checks.js';
-import type { Script } from '../../core/store/requests.js';
+import { isStorableKey } from '../../protocol/request-checks.js';
+import type { Script } from '../../protocol/requests.js';
 import type { Ask } from '../../service/ask.js';
 import type { RedisClient, QueuedCommand } from '../client/redis-client.js';
 import type { Command } from '../definition/command.js';

@@ -2,9 +2,9 @@
 import { assert } from '../../base/assert.js';
 import { DcacheError, asDcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { isScattered } from '../../core/store/pinned-values.js';
-import { releaseReply } from '../../core/store/replies.js';
-import type { KvRequest } from '../../core/store/requests.js';
+import { isScattered } from '../../protocol/pinned-values.js';
+import { releaseReply } from '../../protocol/replies.js';
+import type { KvRequest } from '../../protocol/requests.js';
 import type { KvAnswer } from '../../service/ask.js';
 import { isHit } from '../../service/reports/activity/lookups.js';
 import type { RedisClient } from '../client/redis-client.js';

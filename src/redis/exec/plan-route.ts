@@ -3,7 +3,7 @@ import type { Features } from '../../base/features.js';
 import { LIMITS } from '../../base/limits.js';
 import { ITEMS_PER_SLICE } from '../../base/paced.js';
 import { THRESHOLDS } from '../../base/thresholds.js';
-import { isStorableKey } from '../../core/store/request-checks.js';
+import { isStorableKey } from '../../protocol/request-checks.js';
 import type { Command } from '../definition/command.js';
 import { SMALL_WRITE_BYTES } from '../ordering/ordered-requests.js';
 import { exceeds, argumentBytes, estimateElements } from '../requests/unit-size.js';

@@ -1,6 +1,6 @@
 /** Runs a command on the route that plan-route.ts chooses. */
-import { requestBytes } from '../../core/store/request-sizes.js';
-import { withDescribe, isWrite } from '../../core/store/requests.js';
+import { requestBytes } from '../../protocol/request-sizes.js';
+import { withDescribe, isWrite } from '../../protocol/requests.js';
 import type { RedisClient, QueuedCommand } from '../client/redis-client.js';
 import { type Command, crossSlot } from '../definition/command.js';
 import { SingleCommand } from '../executor/single-command.js';

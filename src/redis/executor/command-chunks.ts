@@ -1,5 +1,5 @@
 /** Divides a command that repeats its last arguments into commands with the same combined effect and reply. */
-import { checkKey } from '../../core/store/request-checks.js';
+import { checkKey } from '../../protocol/request-checks.js';
 import { arg, type Command, type RepeatedElements, tryParseSmallInt, word } from '../definition/command.js';
 import { isList, type Reply } from '../resp/replies.js';
 

@@ -3,7 +3,7 @@ import { bytesEqual } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { decodeValues } from '../../core/store/collections/hash-answers.js';
-import type { Script } from '../../core/store/requests.js';
+import type { Script } from '../../protocol/requests.js';
 import type { ScriptReply } from '../../core/store/scripts.js';
 import type { KeyWatch } from '../../core/store/watch/key-watch.js';
 import { List } from '../../core/types/list.js';

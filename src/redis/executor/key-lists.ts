@@ -10,7 +10,7 @@ import { LargeMap } from '../../base/large-map.js';
 import { LIMITS } from '../../base/limits.js';
 import { forEachPaced, type Paced } from '../../base/paced.js';
 import { mayUseKey } from '../../core/cluster/users/users.js';
-import { databaseOf, nameOf } from '../../core/store/databases.js';
+import { databaseOf, nameOf } from '../../protocol/databases.js';
 import type { TransactionOverlay } from '../../core/store/overlay/transaction-overlay.js';
 import { CommandError } from '../definition/command.js';
 import { type KeyList, type ScriptScope, textOf } from '../program/program.js';

@@ -2,11 +2,11 @@
  * Holds a hash for the field expiry commands that run without an overlay (single-command.ts). Only the overlay handles
  * a field whose expiry time has passed, so nothing here depends on the store's clock or on a pause of expiry.
  */
-import { type Field, fieldBytes } from '../../core/store/collections/fields.js';
+import { type Field, fieldBytes } from '../../protocol/fields.js';
 import { encodeNamedFields } from '../../core/store/collections/hash-answers.js';
 import type { AnswerTo, KeyAnswer, RequestOfType } from '../../core/store/keyspace.js';
 import type { ReadKey } from '../../core/store/overlay/overlay-key.js';
-import type { KeyRequest } from '../../core/store/requests.js';
+import type { KeyRequest } from '../../protocol/requests.js';
 
 export class LiveFields {
   /** The change that a command has requested. Any request after it needs an overlay. */

@@ -8,9 +8,9 @@ import { bytesEqual, fromLatin1, toLatin1 } from '../../base/bytes.js';
 import type { Features } from '../../base/features.js';
 import { LIMITS } from '../../base/limits.js';
 import { THRESHOLDS } from '../../base/thresholds.js';
-import type { Collection } from '../../core/store/collection.js';
+import type { Collection } from '../../protocol/collection.js';
 import { ROOT_FIELD } from '../../core/store/collections/bucket-tables.js';
-import type { Field } from '../../core/store/collections/fields.js';
+import type { Field } from '../../protocol/fields.js';
 import type {
   AnswerTo,
   BranchMemo,
@@ -20,8 +20,8 @@ import type {
   RequestOfType,
 } from '../../core/store/keyspace.js';
 import type { ReadKey } from '../../core/store/overlay/overlay-key.js';
-import type { FieldReader } from '../../core/store/replies.js';
-import type { KeyEvent, KeyRequest, Script } from '../../core/store/requests.js';
+import type { FieldReader } from '../../protocol/replies.js';
+import type { KeyEvent, KeyRequest, Script } from '../../protocol/requests.js';
 import { KeyNeeded, type SingleCommandResult } from '../../core/store/scripts.js';
 import type { KeyWatch } from '../../core/store/watch/key-watch.js';
 import { ROOT_NAME } from '../../core/types/tree-root.js';

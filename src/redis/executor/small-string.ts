@@ -7,9 +7,9 @@ import type { AnswerTo, KeyAnswer, RequestOfType } from '../../core/store/keyspa
 import { overwritten } from '../../core/store/operations/append.js';
 import { partOf } from '../../core/store/operations/get.js';
 import type { ReadKey } from '../../core/store/overlay/overlay-key.js';
-import { type KeyRequest, replacement } from '../../core/store/requests.js';
+import { type KeyRequest, replacement } from '../../protocol/requests.js';
 import { STANDARD_LAYOUT } from '../../core/store/segments/layout.js';
-import type { DocumentKind } from '../../core/store/data-types.js';
+import type { DocumentKind } from '../../protocol/data-types.js';
 
 export class SmallString {
   /** The write that stores the current value, if that has been changed. */

@@ -5,8 +5,8 @@
 import { DcacheError } from '../../base/errors.js';
 import { finished, forEachPaced, ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import { mayUseKey } from '../../core/cluster/users/users.js';
-import { nameOf } from '../../core/store/databases.js';
-import { isStorableKey } from '../../core/store/request-checks.js';
+import { nameOf } from '../../protocol/databases.js';
+import { isStorableKey } from '../../protocol/request-checks.js';
 import { CommandError } from '../definition/command.js';
 import { checkElementSizesPaced } from '../definition/element-size.js';
 import type { Reply } from '../resp/replies.js';

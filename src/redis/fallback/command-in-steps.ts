@@ -5,8 +5,8 @@
 import { fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import type { Script } from '../../core/store/requests.js';
-import { asLongProgram } from '../../core/store/scripts.js';
+import type { Script } from '../../protocol/requests.js';
+import { asLongProgram } from '../../protocol/programs.js';
 import type { Ask } from '../../service/ask.js';
 import type { RedisClient } from '../client/redis-client.js';
 import { type Command, isTimeSliced, type RepeatedElements, usesScatterGather } from '../definition/command.js';

@@ -1,7 +1,7 @@
 /** Retries what a full store has refused, by routes that need no memory for staging, so that consumers can free some. */
 import type { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import type { Script } from '../../core/store/requests.js';
+import type { Script } from '../../protocol/requests.js';
 import type { Ask } from '../../service/ask.js';
 import type { QueuedCommand, RedisClient } from '../client/redis-client.js';
 import { isTooLargeResult } from '../program/program.js';

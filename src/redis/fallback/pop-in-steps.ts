@@ -6,7 +6,7 @@ import { assert } from '../../base/assert.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { yieldIfDue } from '../../base/scheduling/slices.js';
-import { databaseOf, keyIn } from '../../core/store/databases.js';
+import { databaseOf, keyIn } from '../../protocol/databases.js';
 import { arg, type Command, integer, word } from '../definition/command.js';
 import { textOf } from '../program/program.js';
 import type { Reply } from '../resp/replies.js';

@@ -9,10 +9,10 @@ import { assert } from '../../base/assert.js';
 import { bytesEqual, toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { atomicLimit } from '../../core/store/atomic-limit.js';
-import { requestBytes } from '../../core/store/request-sizes.js';
-import type { Script } from '../../core/store/requests.js';
-import { asLongProgram, isLongScript } from '../../core/store/scripts.js';
+import { atomicLimit } from '../../protocol/atomic-limit.js';
+import { requestBytes } from '../../protocol/request-sizes.js';
+import type { Script } from '../../protocol/requests.js';
+import { asLongProgram, isLongScript } from '../../protocol/programs.js';
 import type { Ask } from '../../service/ask.js';
 import {
   type CommandReplies,

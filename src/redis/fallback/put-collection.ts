@@ -5,9 +5,9 @@
  */
 import { DcacheError } from '../../base/errors.js';
 import { releaseOnAllNodes } from '../../core/cluster/cluster-version.js';
-import type { Collection } from '../../core/store/collection.js';
-import { type Field, fieldBytes } from '../../core/store/collections/fields.js';
-import { ALWAYS, type KeyRequest, type Lifetime, type SeenKey } from '../../core/store/requests.js';
+import type { Collection } from '../../protocol/collection.js';
+import { type Field, fieldBytes } from '../../protocol/fields.js';
+import { ALWAYS, type KeyRequest, type Lifetime, type SeenKey } from '../../protocol/requests.js';
 import type { Ask } from '../../service/ask.js';
 import { chunksOf } from '../../service/whole-collections.js';
 import { encodeCommands } from '../program/program.js';

@@ -1,8 +1,8 @@
 /** Records the versions of the keys that a command has read away from their owners, and checks that they are still current. */
 import { toLatin1 } from '../../base/bytes.js';
 import { LargeMap } from '../../base/large-map.js';
-import { isStorableKey } from '../../core/store/request-checks.js';
-import type { SeenKey } from '../../core/store/requests.js';
+import { isStorableKey } from '../../protocol/request-checks.js';
+import type { SeenKey } from '../../protocol/requests.js';
 import type { Ask } from '../../service/ask.js';
 import { forEachKey } from '../requests/multi-key.js';
 

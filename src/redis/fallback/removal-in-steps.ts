@@ -4,7 +4,7 @@
  */
 import { toLatin1 } from '../../base/bytes.js';
 import { yieldIfDue } from '../../base/scheduling/slices.js';
-import { databaseOf } from '../../core/store/databases.js';
+import { databaseOf } from '../../protocol/databases.js';
 import type { Ask } from '../../service/ask.js';
 import type { RedisClient } from '../client/redis-client.js';
 import { arg, type Command, type CommandGroup, type CommandRow, toCommand } from '../definition/command.js';

@@ -16,9 +16,18 @@ import { LargeMap } from '../../base/large-map.js';
 import { LIMITS } from '../../base/limits.js';
 import { mapPaced } from '../../base/paced.js';
 import { inSlices, yieldIfDue } from '../../base/scheduling/slices.js';
-import type { Collection } from '../../core/store/collection.js';
-import { SCAN_END } from '../../core/store/collections/buckets.js';
-import { eachFieldIn, type Field } from '../../core/store/collections/fields.js';
+import type { Collection } from '../../protocol/collection.js';
+import {
+  SCAN_END,
+  ALWAYS,
+  type Condition,
+  type FieldQuery,
+  NO_EXPIRY,
+  type GetRequest,
+  type KeyRequest,
+  type SeenKey,
+} from '../../protocol/requests.js';
+import { eachFieldIn, type Field } from '../../protocol/fields.js';
 import {
   type AnswerTo,
   type CollectionFields,
@@ -28,15 +37,6 @@ import {
   type RequestOfType,
 } from '../../core/store/keyspace.js';
 import { partOf } from '../../core/store/operations/get.js';
-import {
-  ALWAYS,
-  type Condition,
-  type FieldQuery,
-  NO_EXPIRY,
-  type GetRequest,
-  type KeyRequest,
-  type SeenKey,
-} from '../../core/store/requests.js';
 import { MemoryFields } from '../../core/types/fields.js';
 import type { Ask, KvAnswer } from '../../service/ask.js';
 import { countLookup, countLookups, type LookupCounter } from '../../service/reports/activity/lookups.js';

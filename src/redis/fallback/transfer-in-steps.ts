@@ -5,15 +5,15 @@
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { inSlices } from '../../base/scheduling/slices.js';
-import type { Collection } from '../../core/store/collection.js';
-import { eachFieldIn, type Field } from '../../core/store/collections/fields.js';
-import { ALWAYS, type Condition, type SeenKey } from '../../core/store/requests.js';
+import type { Collection } from '../../protocol/collection.js';
+import { eachFieldIn, type Field } from '../../protocol/fields.js';
+import { ALWAYS, type Condition, type SeenKey } from '../../protocol/requests.js';
 import type { Ask, KvAnswer } from '../../service/ask.js';
 import { readInPages, TEMP_KEY_MARKER } from '../../service/whole-collections.js';
 import { CommandError, lifetimeUntil } from '../definition/command.js';
 import { joined } from '../resp/large-replies.js';
 import { putCollection } from './put-collection.js';
-import type { DocumentKind } from '../../core/store/data-types.js';
+import type { DocumentKind } from '../../protocol/data-types.js';
 
 export interface KeyTransfer {
   /** The source and target keys, in the form that the store uses. */

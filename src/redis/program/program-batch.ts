@@ -7,7 +7,7 @@
  */
 import { ByteReader } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
-import type { Script } from '../../core/store/requests.js';
+import type { Script } from '../../protocol/requests.js';
 import { textOf } from './program.js';
 
 export interface BatchedProgram {

@@ -3,8 +3,8 @@ import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { ITEMS_PER_SLICE } from '../../base/paced.js';
 import { LARGE_COMMAND } from '../../base/scheduling/slices.js';
-import type { Script } from '../../core/store/requests.js';
-import { STAGED_TAG } from '../../core/store/staged/staged-program.js';
+import type { Script } from '../../protocol/requests.js';
+import { STAGED_TAG } from '../../protocol/staged-program.js';
 import { isCommandList, LazyProgram, textOf } from './program.js';
 import { type BatchedProgram, decodeBatch, LazyBatch } from './program-batch.js';
 

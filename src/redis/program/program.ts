@@ -7,7 +7,7 @@ import { ByteWriter } from '../../base/byte-writer.js';
 import { bytesEqual, ByteSlab, EMPTY_BYTES, fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { forEachPaced, ITEMS_PER_SLICE, mapPaced, type Paced } from '../../base/paced.js';
 import { type PendingBytes, pendingLists, writeRawPaced } from '../../base/paced-bytes.js';
-import type { Script, SeenKey } from '../../core/store/requests.js';
+import type { Script, SeenKey } from '../../protocol/requests.js';
 import type { Protocol } from '../resp/replies.js';
 
 export interface Program {

@@ -1,6 +1,6 @@
 /** Lists the RDB codec of each data type, for DUMP, RESTORE, backups and imports. Decoders throw DumpError. */
-import { type Field, fieldBytes } from '../../core/store/collections/fields.js';
-import { DATA_TYPE_NAMES, type DataType, type PerType } from '../../core/store/data-types.js';
+import { type Field, fieldBytes } from '../../protocol/fields.js';
+import { DATA_TYPE_NAMES, type DataType, type PerType } from '../../protocol/data-types.js';
 import type { PacedFields } from '../../core/types/fields.js';
 import type { Scratch } from '../scratch/scratch.js';
 import {

@@ -5,8 +5,8 @@
 import { ByteSlab, EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { groupsOf } from '../../base/groups.js';
 import { ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
-import type { Collection } from '../../core/store/collection.js';
-import type { Field } from '../../core/store/collections/fields.js';
+import type { Collection } from '../../protocol/collection.js';
+import type { Field } from '../../protocol/fields.js';
 import { FieldQueue, type PacedFields } from '../../core/types/fields.js';
 import { List } from '../../core/types/list.js';
 import { scoreBytes, SortedSet } from '../../core/types/sorted-set.js';

@@ -9,8 +9,8 @@
  * The release candidates of Redis 7.4 omit the earliest time, and have the time itself in place of the offset.
  */
 import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
-import type { Field } from '../../core/store/collections/fields.js';
-import { MAX_48_BITS } from '../../core/store/segments/record.js';
+import type { Field } from '../../protocol/fields.js';
+import { MAX_48_BITS } from '../../protocol/codecs/field-bytes.js';
 import { badFormat, type DumpReader, decodePackedList } from './dump-strings.js';
 import { itemsOfListpack } from './packed-lists.js';
 

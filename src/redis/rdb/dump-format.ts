@@ -7,18 +7,18 @@
  */
 import { LIMITS } from '../../base/limits.js';
 import { finished, ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
-import type { Collection } from '../../core/store/collection.js';
-import { eachFieldIn, type Field } from '../../core/store/collections/fields.js';
+import type { Collection } from '../../protocol/collection.js';
+import { eachFieldIn, type Field } from '../../protocol/fields.js';
 import { IN_MEMORY } from '../scratch/scratch.js';
 import { dataTypeOf, RDB_CODECS, writeValue } from './codecs.js';
 import { Crc64 } from './crc64.js';
 import { CANDIDATE_HASH_VERSION, typeOfRedis } from './dump-expiring-hashes.js';
-import { type DecodeFormats } from './dump-streams.js';
+import type { DecodeFormats } from './dump-streams.js';
 import { DumpError, DumpReader, lengthBytes } from './dump-strings.js';
 import { TYPE } from './rdb-types.js';
 import { RdbWriter } from './rdb-writer.js';
 import { ENCODINGS, sourceOf } from './write-values.js';
-import { type DocumentKind, isCollection } from '../../core/store/data-types.js';
+import { type DocumentKind, isCollection } from '../../protocol/data-types.js';
 import { ByteWriter } from '../../base/byte-writer.js';
 import { writeRawPaced } from '../../base/paced-bytes.js';
 import { importJson } from './dump-json.js';

@@ -11,7 +11,7 @@
  */
 import { EMPTY_BYTES, fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { forEachPaced, ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
-import type { Field } from '../../core/store/collections/fields.js';
+import type { Field } from '../../protocol/fields.js';
 import { FieldQueue, type PacedFields } from '../../core/types/fields.js';
 import { type Entry, Stream } from '../../core/types/stream.js';
 import { type Consumer, consumerKey, consumerNumberIn } from '../../core/types/stream-consumers.js';

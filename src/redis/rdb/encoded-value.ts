@@ -1,10 +1,10 @@
 /** Represents a value of an RDB file that is decoded only while it is used, so that it may exceed the memory. */
 import { assert } from '../../base/assert.js';
 import { asBuffer, bytesEqual } from '../../base/bytes.js';
-import type { Collection } from '../../core/store/collection.js';
-import type { Field } from '../../core/store/collections/fields.js';
-import { type DataType, isCollection } from '../../core/store/data-types.js';
-import { MAX_48_BITS } from '../../core/store/segments/record.js';
+import type { Collection } from '../../protocol/collection.js';
+import type { Field } from '../../protocol/fields.js';
+import { type DataType, isCollection } from '../../protocol/data-types.js';
+import { MAX_48_BITS } from '../../protocol/codecs/field-bytes.js';
 import type { PacedFields } from '../../core/types/fields.js';
 import type { Scratch } from '../scratch/scratch.js';
 import { type CollectionCodec, dataTypeOf, RDB_CODECS, type StringCodec } from './codecs.js';

@@ -4,8 +4,8 @@
  */
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
-import type { StringRanges } from '../../core/store/codecs/request-codec.js';
-import { DATABASES, markOf } from '../../core/store/databases.js';
+import type { StringRanges } from '../../protocol/codecs/request-codec.js';
+import { DATABASES, markOf } from '../../protocol/databases.js';
 import { decompressInto, INTEGER_BYTES } from './dump-strings.js';
 import { OPCODE, TYPE } from './rdb-types.js';
 

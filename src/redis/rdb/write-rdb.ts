@@ -10,7 +10,7 @@
 import { fromLatin1 } from '../../base/bytes.js';
 import type { OmissionReport } from '../../base/omission-report.js';
 import type { Paced } from '../../base/paced.js';
-import { keyIn, displayName } from '../../core/store/databases.js';
+import { keyIn, displayName } from '../../protocol/databases.js';
 import { writeValue } from './codecs.js';
 import { Crc64 } from './crc64.js';
 import { LIBRARY_OPCODE } from './dump-functions.js';

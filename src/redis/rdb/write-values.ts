@@ -5,9 +5,9 @@
 import { assert } from '../../base/assert.js';
 import { fromLatin1 } from '../../base/bytes.js';
 import type { Paced } from '../../base/paced.js';
-import type { Collection } from '../../core/store/collection.js';
-import type { Field } from '../../core/store/collections/fields.js';
-import type { StringLike } from '../../core/store/data-types.js';
+import type { Collection } from '../../protocol/collection.js';
+import type { Field } from '../../protocol/fields.js';
+import type { StringLike } from '../../protocol/data-types.js';
 import type { CollectionFields } from '../../core/store/keyspace.js';
 import { MemoryFields } from '../../core/types/fields.js';
 import { List } from '../../core/types/list.js';

@@ -9,7 +9,7 @@ import { LIMITS } from '../../base/limits.js';
 import { ITEMS_PER_SLICE } from '../../base/paced.js';
 import { yieldIfDue } from '../../base/scheduling/slices.js';
 import { type AnswerTo, type Keyspace, placeholderFor, type RequestOfType } from '../../core/store/keyspace.js';
-import { isWrite, type KeyRequest } from '../../core/store/requests.js';
+import { isWrite, type KeyRequest } from '../../protocol/requests.js';
 import type { KvAnswer } from '../../service/ask.js';
 import { countLookups, type LookupCounter } from '../../service/reports/activity/lookups.js';
 import type { Command } from '../definition/command.js';

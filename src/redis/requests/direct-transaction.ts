@@ -4,9 +4,9 @@
  */
 import { DcacheError, isInternalError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import type { KeyReply } from '../../core/store/replies.js';
-import { isStorableKey } from '../../core/store/request-checks.js';
-import type { KeyRequest, SeenKey } from '../../core/store/requests.js';
+import type { KeyReply } from '../../protocol/replies.js';
+import { isStorableKey } from '../../protocol/request-checks.js';
+import type { KeyRequest, SeenKey } from '../../protocol/requests.js';
 import type { Ask } from '../../service/ask.js';
 import type { LookupCounter } from '../../service/reports/activity/lookups.js';
 import type { QueuedCommand } from '../client/redis-client.js';

@@ -2,8 +2,8 @@
 import { NO_ITEMS } from '../../base/short-lists.js';
 import { assert } from '../../base/assert.js';
 import { DcacheError } from '../../base/errors.js';
-import type { KeyRequest, Script } from '../../core/store/requests.js';
-import type { ScriptedTransaction } from '../../core/store/scripts.js';
+import type { KeyRequest, Script } from '../../protocol/requests.js';
+import type { ScriptedTransaction } from '../../protocol/programs.js';
 import type { Ask, KvAnswer } from '../../service/ask.js';
 import { splitLookups } from '../program/lookup-report.js';
 import { isTooLargeResult } from '../program/program.js';

@@ -1,5 +1,5 @@
 /** Parses and formats doubles as Redis does. */
-import { hexToDecimal } from '../../core/store/number-values.js';
+import { hexToDecimal } from '../../protocol/number-values.js';
 
 /** Matches most scores. */
 const SHORT_DECIMAL = /^-?\d{1,20}(?:\.\d{1,30})?$/;

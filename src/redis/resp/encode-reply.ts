@@ -2,7 +2,7 @@
 import { assertNever } from '../../base/assert.js';
 import type { Span } from '../../base/packed-strings.js';
 import { UndecodableValue } from '../../core/compression/undecodable-value.js';
-import { bytesOf, type PinnedValue } from '../../core/store/replies.js';
+import { bytesOf, type PinnedValue } from '../../protocol/replies.js';
 import { doubleText } from './doubles.js';
 import { type Protocol, type Reply, errorReply, isLarge, isList } from './replies.js';
 

@@ -3,7 +3,7 @@ import type { BufferPool } from '../../base/buffer-pool.js';
 import { copyText } from '../../base/bytes.js';
 import type { Paced } from '../../base/paced.js';
 import type { StoredStrings } from '../../base/packed-strings.js';
-import type { PinnedValue } from '../../core/store/replies.js';
+import type { PinnedValue } from '../../protocol/replies.js';
 
 export type Protocol = 2 | 3;
 

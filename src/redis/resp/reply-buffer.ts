@@ -3,8 +3,8 @@ import { tryWrite } from '../../net/link/socket-writes.js';
 import type { Socket } from 'node:net';
 import { type BufferPool, withoutRecycling } from '../../base/buffer-pool.js';
 import { LIMITS } from '../../base/limits.js';
-import { copyParts } from '../../core/store/pinned-values.js';
-import { bytesOf, type PinnedValue } from '../../core/store/replies.js';
+import { copyParts } from '../../protocol/pinned-values.js';
+import { bytesOf, type PinnedValue } from '../../protocol/replies.js';
 import { type ReplySink, MAX_FRAMING_BYTES, writeBulkAt, writeLine } from './encode-reply.js';
 import type { Part } from './replies.js';
 

@@ -5,7 +5,7 @@
 import { LIMITS } from '../../base/limits.js';
 import { inSlices } from '../../base/scheduling/slices.js';
 import type { ReadKey, RemoteKeys } from '../../core/store/overlay/overlay-key.js';
-import type { Script } from '../../core/store/requests.js';
+import type { Script } from '../../protocol/requests.js';
 import { type BuiltKeys, KeyNeeded, type ScriptReply, type ScriptEngine } from '../../core/store/scripts.js';
 import { isTooLargeResult } from '../program/program.js';
 

@@ -1,7 +1,7 @@
 /** Converts the replies of commands to Lua values in both protocol versions, by Redis's rules. */
 import { chained, finished, ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import { viewsOf } from '../../base/packed-strings.js';
-import { bytesOf } from '../../core/store/replies.js';
+import { bytesOf } from '../../protocol/replies.js';
 import { LuaTable, type Value } from '../lua/values.js';
 import { textOf } from '../program/program.js';
 import { doubleText } from '../resp/doubles.js';

@@ -7,7 +7,7 @@ import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { ITEMS_PER_SLICE } from '../../base/paced.js';
 import { THRESHOLDS } from '../../base/thresholds.js';
-import type { KeyRequest, Script } from '../../core/store/requests.js';
+import type { KeyRequest, Script } from '../../protocol/requests.js';
 import type { ScriptReply } from '../../core/store/scripts.js';
 import { type ListRun, runCommands } from '../executor/command-list.js';
 import { DeclaredKeys } from '../executor/declared-keys.js';

@@ -9,17 +9,17 @@ import type { Paced } from '../../base/paced.js';
 import type { Usage } from '../../base/retained-memory.js';
 import type { RemoteKeys } from '../../core/store/overlay/overlay-key.js';
 import { type ReadKey, TransactionOverlay } from '../../core/store/overlay/transaction-overlay.js';
-import type { KeyRequest, Script, SeenKey } from '../../core/store/requests.js';
+import type { KeyRequest, Script, SeenKey } from '../../protocol/requests.js';
 import type {
   BuiltKeys,
   SingleCommandResult,
   LongScript,
   ScriptReply,
-  ScriptedTransaction,
   ScriptEngine,
   ScriptKind,
   StagedProgram,
 } from '../../core/store/scripts.js';
+import type { ScriptedTransaction } from '../../protocol/programs.js';
 import type { KeyWatch } from '../../core/store/watch/key-watch.js';
 import type { Command } from '../definition/command.js';
 import { BranchCache } from '../executor/branch-cache.js';

@@ -8,7 +8,7 @@ import { forEachPaced, mapPaced, type Paced } from '../../base/paced.js';
 import { seedOfCluster, SipKeyHash } from '../../core/store/index/key-hash.js';
 import type { RemoteKeys } from '../../core/store/overlay/overlay-key.js';
 import { type ReadKey, TransactionOverlay } from '../../core/store/overlay/transaction-overlay.js';
-import type { Script } from '../../core/store/requests.js';
+import type { Script } from '../../protocol/requests.js';
 import type { BuiltKeys, ScriptReply, ScriptKind, StagedResult } from '../../core/store/scripts.js';
 import { inBucketOrder } from '../../core/store/staged/bucket-order.js';
 import { isReservedForWaiters, isUnchanged } from '../executor/command-list.js';

@@ -4,7 +4,7 @@
  */
 import type { Socket } from 'node:net';
 import { setImmediate as nextIteration } from 'node:timers/promises';
-import type { AwaitedClient } from '../../actors/data/working-memory.js';
+import type { AwaitedClient } from '../../service/working-memory.js';
 import { copyInto } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import { appended, NO_ITEMS } from '../../base/short-lists.js';

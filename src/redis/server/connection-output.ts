@@ -3,7 +3,7 @@
  * what the client has not read.
  */
 import type { Socket } from 'node:net';
-import type { AwaitedClient } from '../../actors/data/working-memory.js';
+import type { AwaitedClient } from '../../service/working-memory.js';
 import { LIMITS } from '../../base/limits.js';
 import { clientWork } from '../../base/scheduling/scheduler.js';
 import { appended, NO_ITEMS } from '../../base/short-lists.js';

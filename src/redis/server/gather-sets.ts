@@ -2,9 +2,9 @@
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { THRESHOLDS } from '../../base/thresholds.js';
-import { BULK_PART_BYTES, isBulkPart, maxBulkBytes } from '../../core/store/bulk-sets.js';
-import { isStorableKey } from '../../core/store/request-checks.js';
-import type { SetRequest } from '../../core/store/requests.js';
+import { BULK_PART_BYTES, isBulkPart, maxBulkBytes } from '../../protocol/bulk-sets.js';
+import { isStorableKey } from '../../protocol/request-checks.js';
+import type { SetRequest } from '../../protocol/requests.js';
 import type { RedisClient } from '../client/redis-client.js';
 import { type Command, CommandError, hasArity } from '../definition/command.js';
 import type { RedisRequest } from '../resp/request-parser.js';

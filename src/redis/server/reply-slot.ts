@@ -1,10 +1,10 @@
 /** Holds a connection's state for a request that it has started. */
-import type { Claim } from '../../actors/data/working-memory.js';
+import type { Claim } from '../../service/working-memory.js';
 import { EMPTY_BYTES, copyText } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import { finished, ITEMS_PER_SLICE } from '../../base/paced.js';
 import { NO_ITEMS } from '../../base/short-lists.js';
-import { keyIn } from '../../core/store/databases.js';
+import { keyIn } from '../../protocol/databases.js';
 import type { RedisClient } from '../client/redis-client.js';
 import type { Command } from '../definition/command.js';
 import { CommandRequest } from '../exec/command-request.js';

@@ -3,7 +3,7 @@
  * node that owns its keys.
  */
 import type { Feature } from '../../base/features.js';
-import type { DataType } from '../../core/store/data-types.js';
+import type { DataType } from '../../protocol/data-types.js';
 import type { Handler } from './handler.js';
 
 /** The Redis version that dcache reports. Clients use it to decide which commands they may send. */

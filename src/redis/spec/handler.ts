@@ -5,7 +5,7 @@
 import { DcacheError } from '../../base/errors.js';
 import { finished, ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import type { Keyspace } from '../../core/store/keyspace.js';
-import { ALWAYS, type EventClass } from '../../core/store/requests.js';
+import { ALWAYS, type EventClass } from '../../protocol/requests.js';
 import type { StreamWriter } from '../../core/types/stream.js';
 import type { Reply } from '../resp/replies.js';
 import type { DeliveryQuota } from './delivery-quota.js';

@@ -3,7 +3,7 @@
  * (store/databases.ts).
  */
 import { filterPaced, mapPaced, type Paced } from '../../base/paced.js';
-import { markOf } from '../../core/store/databases.js';
+import { markOf } from '../../protocol/databases.js';
 import type { CommandSpec } from './command-spec.js';
 
 function keyPredicateOf({ keys, findKeys }: CommandSpec, args: readonly Buffer[]): (index: number) => boolean {

@@ -4,8 +4,8 @@
  */
 import { DcacheError } from '../../base/errors.js';
 import { TransactionOverlay } from '../../core/store/overlay/transaction-overlay.js';
-import { isStorableKey } from '../../core/store/request-checks.js';
-import type { KeyRequest } from '../../core/store/requests.js';
+import { isStorableKey } from '../../protocol/request-checks.js';
+import type { KeyRequest } from '../../protocol/requests.js';
 import type { KvAnswer } from '../../service/ask.js';
 import type { CommandSpec } from './command-spec.js';
 

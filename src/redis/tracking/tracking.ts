@@ -8,7 +8,7 @@
 import { fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import { mayUseKey } from '../../core/cluster/users/users.js';
-import { nameOf, nameTextOf } from '../../core/store/databases.js';
+import { nameOf, nameTextOf } from '../../protocol/databases.js';
 import type { Tracker } from '../../service/tracking/tracked-keys.js';
 import type { RedisClient } from '../client/redis-client.js';
 import type { Command } from '../definition/command.js';

@@ -26,9 +26,9 @@ import { type ClusterMap, EMPTY_MAP } from '../../core/cluster/map/cluster-map.j
 import type { RegistryEntry } from '../../core/cluster/membership/registry.js';
 import type { ClusterView } from '../../core/cluster/view.js';
 import { keysOfRequest } from '../../core/store/request-keys.js';
-import type { KvRequest } from '../../core/store/requests.js';
-import { isRecordRequest } from '../../core/store/completions/completions.js';
-import { isMessage } from '../../core/store/scripts.js';
+import type { KvRequest } from '../../protocol/requests.js';
+import { isRecordRequest } from '../../protocol/completions.js';
+import { isMessage } from '../../protocol/programs.js';
 import type { InternalErrors } from './internal-errors.js';
 
 /** Returns the entries to change. It must return none once the registry has them. */

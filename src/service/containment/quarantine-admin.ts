@@ -11,7 +11,7 @@ import {
   triggerEntry,
   triggersIn,
 } from '../../core/cluster/containment/strikes.js';
-import { ALWAYS, type KvRequest } from '../../core/store/requests.js';
+import { ALWAYS, type KvRequest } from '../../protocol/requests.js';
 import type { AuthContext } from '../access.js';
 import type { KvAnswer } from '../ask.js';
 import type { NodeRegistry } from '../node-registry.js';

@@ -8,12 +8,12 @@ import { EMPTY_BYTES, fromLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { releaseOnAllNodes } from '../../core/cluster/cluster-version.js';
-import { encodeAny } from '../../core/store/collections/hash-answers.js';
+import { encodeAny } from '../../protocol/codecs/any-value.js';
 import { lengthRefusal, overwritten } from '../../core/store/operations/append.js';
 import { partOf } from '../../core/store/operations/get.js';
 import { added } from '../../core/store/operations/increment.js';
 import { conditionHolds, mayExpireAt } from '../../core/store/operations/write-options.js';
-import { ALWAYS, type Condition, type KvRequest, type Lifetime } from '../../core/store/requests.js';
+import { ALWAYS, type Condition, type KvRequest, type Lifetime } from '../../protocol/requests.js';
 import type { Ask, KvAnswer } from '../ask.js';
 
 export const UPGRADE_REQUIRED = `transactions need ${releaseOnAllNodes('transactions')}: dcache cluster status lists the older nodes`;

@@ -8,9 +8,9 @@ import { concatBytes, EMPTY_BYTES, fromLatin1, toLatin1 } from '../../base/bytes
 import { DcacheError } from '../../base/errors.js';
 import { finished } from '../../base/paced.js';
 import { withoutExpiryTimes } from '../../core/store/collections/field-expiry.js';
-import { encodeFields, type Field, FieldCursor, valueIn } from '../../core/store/collections/fields.js';
-import type { ScanEntry } from '../../core/store/replies.js';
-import type { KeyRequest, KvRequest } from '../../core/store/requests.js';
+import { encodeFields, type Field, FieldCursor, valueIn } from '../../protocol/fields.js';
+import type { ScanEntry } from '../../protocol/replies.js';
+import type { KeyRequest, KvRequest } from '../../protocol/requests.js';
 import { compacted, elementsIn, fieldsOfNew } from '../../core/types/elements.js';
 import { List } from '../../core/types/list.js';
 import { ROOT_NAME, TreeRoot } from '../../core/types/tree-root.js';

@@ -3,7 +3,7 @@
  * carries both directions in order, and the protocol relies on that: each `read` and `renew` is answered or deferred
  * before the next, and a holder that receives a renewal has already received all earlier invalidations.
  */
-import type { InvalidatedKeys } from '../../core/store/watch/invalidations.js';
+import type { InvalidatedKeys } from '../../protocol/invalidated-keys.js';
 
 /** The maximum duration of a hold, counted from when it was requested. */
 export const NEAR_LEASE_MS = 300;

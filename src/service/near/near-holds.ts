@@ -9,14 +9,9 @@
 import { LIMITS } from '../../base/limits.js';
 import type { Usage } from '../../base/retained-memory.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
-import type { KvRequest } from '../../core/store/requests.js';
-import {
-  ALL_KEYS,
-  NO_INVALIDATIONS,
-  PendingInvalidations,
-  type Invalidation,
-  type InvalidatedKeys,
-} from '../../core/store/watch/invalidations.js';
+import type { KvRequest } from '../../protocol/requests.js';
+import { NO_INVALIDATIONS, PendingInvalidations, type Invalidation } from '../../core/store/watch/invalidations.js';
+import { ALL_KEYS, type InvalidatedKeys } from '../../protocol/invalidated-keys.js';
 import type { CachedCopies } from '../../core/store/watch/key-event-buffer.js';
 import { NEAR_LEASE_MS } from './messages.js';
 

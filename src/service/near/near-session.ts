@@ -7,7 +7,8 @@ import { assertNever } from '../../base/assert.js';
 import { Backoff } from '../../base/backoff.js';
 import type { Counter, Metrics } from '../../base/metrics.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
-import { ALL_KEYS, Invalidation, type InvalidatedKeys } from '../../core/store/watch/invalidations.js';
+import { Invalidation } from '../../core/store/watch/invalidations.js';
+import { ALL_KEYS, type InvalidatedKeys } from '../../protocol/invalidated-keys.js';
 import {
   type Found,
   type HeldKey,

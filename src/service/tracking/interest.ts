@@ -9,16 +9,11 @@ import { LIMITS } from '../../base/limits.js';
 import { forEachPaced } from '../../base/paced.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import { WorkSequence } from '../../base/scheduling/work-queue.js';
-import { nameOf } from '../../core/store/databases.js';
+import { nameOf } from '../../protocol/databases.js';
 import { Invalidation } from '../../core/store/watch/invalidations.js';
 import type { KeyWatch, KeyWatcher } from '../../core/store/watch/key-watch.js';
 import { afterSilence, type Probe } from '../peer-timeout.js';
-
-export interface InterestChange {
-  /** The kind of change. `prefixes` replaces the earlier prefixes, which apply to names in any database. */
-  readonly type: 'track' | 'untrack' | 'prefixes';
-  readonly names: readonly Uint8Array[];
-}
+import type { InterestChange } from '../../protocol/key-signals.js';
 
 /**
  * Resolves when the clients have been notified, or never will be.

@@ -5,7 +5,7 @@
 import { Fifo } from '../../base/fifo.js';
 import { ITEMS_PER_SLICE } from '../../base/paced.js';
 import type { WorkSequence } from '../../base/scheduling/work-queue.js';
-import { nameTextOf } from '../../core/store/databases.js';
+import { nameTextOf } from '../../protocol/databases.js';
 
 /** A client with a client-side cache. Keys are in their stored form, as Latin-1 strings. */
 export interface Tracker {

@@ -13,7 +13,7 @@ import { ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import { WorkSequence } from '../../base/scheduling/work-queue.js';
 import { primaryOfKey, type Topology, type TopologyUpdates } from '../topology.js';
-import type { InterestChange } from './interest.js';
+import type { InterestChange } from '../../protocol/key-signals.js';
 import { InvalidationQueue, KeyBatch, type Tracker } from './invalidation-queue.js';
 
 export type { Tracker };

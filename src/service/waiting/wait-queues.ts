@@ -14,53 +14,13 @@ import { WorkSequence } from '../../base/scheduling/work-queue.js';
 import type { KeyState, KeyWatch, KeyWatcher } from '../../core/store/watch/key-watch.js';
 import { afterSilence, type Probe } from '../peer-timeout.js';
 import { WAKE_UP } from './shared-reads.js';
-
-/** A position in a wait queue, as the client's node requests it. */
-export interface Ticket {
-  /** An id that is unique among that node's tickets. */
-  readonly id: number;
-  readonly key: Uint8Array;
-  /**
-   * The kind of waiter. If one waiter finds nothing, neither would the others of its kind. It is empty for a waiter
-   * that only reads, which has its own queue.
-   */
-  readonly kind: string;
-  /** When the wait began, in ms since 1970 on that node's clock. */
-  readonly sinceMs: number;
-  /**
-   * Whether the client has already queued at another node or over a link that broke. Others that have waited longer may
-   * then be about to arrive.
-   */
-  readonly isBack: boolean;
-  /**
-   * Set for a client that reserves the elements of a list or sorted set, from cluster version 10 on. A `move` pushes to
-   * another key, and keeps its wake-up until the clients of that key have been served.
-   */
-  readonly reserves?: 'pop' | 'move' | undefined;
-}
-
-export type Position = Pick<Ticket, 'id' | 'sinceMs'>;
-
-/** With `present`, the client is woken for a key that has just been written. With `left`, it is not in the queue. */
-export type WakeReason = 'present' | 'unknown' | 'left';
+import type { Ticket, Position, WakeReason, WaitQueueOwner } from '../../protocol/key-signals.js';
 
 /**
  * The kind of a ticket that joins no queue. It is answered once the clients that pop from its key have been served. From
  * cluster version 10 on.
  */
 export const PUSHER = 'pusher';
-
-/** A node's wait queues as one node reaches them over one link. Calls arrive in order. */
-export interface WaitQueueOwner {
-  /**
-   * Joins the queue, or reports that the last wake-up found nothing. A changed `sinceMs` declines that wake-up instead
-   * (I95). Resolves when the client is woken or has left.
-   */
-  untilWoken(ticket: Ticket): Promise<WakeReason>;
-  /** Gives tickets new start times. They take effect with the wake-up that is declined next. */
-  reposition(positions: readonly Position[]): void;
-  leave(id: number): void;
-}
 
 /**
  * The timeout for a wake-up. A node that is silent for longer may be hung, and its consumers are skipped until it

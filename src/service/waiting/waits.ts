@@ -12,7 +12,8 @@ import { primaryOfKey, type Topology, type TopologyUpdates } from '../topology.j
 import { type AttemptOutcome, type Attempts, BlockedWait, type Wait } from './blocked-wait.js';
 import { untilTurn, WAKE_UP } from './shared-reads.js';
 import { WaitPool } from './wait-pool.js';
-import { PUSHER, type Ticket, type WaitQueueOwner } from './wait-queues.js';
+import { PUSHER } from './wait-queues.js';
+import type { Ticket, WaitQueueOwner } from '../../protocol/key-signals.js';
 
 export interface WaitRequest<Result> extends Attempts<Result>, Pick<Ticket, 'kind' | 'sinceMs' | 'reserves'> {
   readonly keys: readonly Uint8Array[];

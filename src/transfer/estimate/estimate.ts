@@ -3,7 +3,7 @@ import type { CompressionRules } from '../../actors/compression/compressed-write
 import { formatBytes } from '../../base/amounts.js';
 import { assert } from '../../base/assert.js';
 import type { Mode } from '../../base/ids.js';
-import { type DataType, asDocument } from '../../core/store/data-types.js';
+import { type DataType, asDocument } from '../../protocol/data-types.js';
 import { type ClusterMemory, PROCESS_BYTES, type Shape } from './cluster-memory.js';
 import { USUAL_KEY_BYTES } from './described-sample.js';
 import { busiestSlotOf, largestSlotOf } from './hot-slots.js';

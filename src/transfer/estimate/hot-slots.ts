@@ -1,7 +1,7 @@
 /** Finds the hash slots that have far more than their share of a sample, and names what is in them. Pure. */
 import { formatLine } from '../../base/bytes.js';
 import { hashTagOf, slotOf } from '../../base/slots.js';
-import { databaseOf, displayName, FIRST_SINGLE_SLOT } from '../../core/store/databases.js';
+import { databaseOf, displayName, FIRST_SINGLE_SLOT } from '../../protocol/databases.js';
 import type { Weighted } from './priority-sample.js';
 import type { SampledKey } from './sample.js';
 import type { Placed } from './cluster-memory.js';

@@ -1,6 +1,6 @@
 /** Scans one database of a Redis for the types and sizes of its keys, without reading values. */
 import { LIMITS } from '../../base/limits.js';
-import { DATA_TYPES, type DataType, isCollection, typeNamed } from '../../core/store/data-types.js';
+import { DATA_TYPES, type DataType, isCollection, typeNamed } from '../../protocol/data-types.js';
 import type { RedisConnection } from '../redis-source/connection.js';
 import { memoryUsageOf } from '../redis-source/key-sizes.js';
 import { type Keyspace, scanKeys } from '../redis-source/primaries.js';

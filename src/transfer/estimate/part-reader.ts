@@ -4,7 +4,7 @@
  */
 import { concatBytes } from '../../base/bytes.js';
 import { finished } from '../../base/paced.js';
-import { type DataType, isCollection } from '../../core/store/data-types.js';
+import { type DataType, isCollection } from '../../protocol/data-types.js';
 import { DumpError, openDump } from '../../redis/rdb/dump-format.js';
 import { EncodedValue } from '../../redis/rdb/encoded-value.js';
 import { IN_MEMORY } from '../../redis/scratch/scratch.js';

@@ -1,8 +1,8 @@
 /** Defines the sample of a data set, and cuts large values down to the part that it keeps. */
 import type { OmissionReport } from '../../base/omission-report.js';
-import type { Collection } from '../../core/store/collection.js';
-import { encodeFields, type Field, fieldBytes } from '../../core/store/collections/fields.js';
-import type { DataType } from '../../core/store/data-types.js';
+import type { Collection } from '../../protocol/collection.js';
+import { encodeFields, type Field, fieldBytes } from '../../protocol/fields.js';
+import type { DataType } from '../../protocol/data-types.js';
 import type { EncodedValue } from '../../redis/rdb/encoded-value.js';
 import type { LargeString } from '../records/record.js';
 import type { Weighted } from './priority-sample.js';

@@ -2,7 +2,7 @@
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { OmissionReport } from '../../base/omission-report.js';
-import { isCollection, typeNamed } from '../../core/store/data-types.js';
+import { isCollection, typeNamed } from '../../protocol/data-types.js';
 import type { RedisCall, RedisConnection } from '../redis-source/connection.js';
 import { memoryUsageOf } from '../redis-source/key-sizes.js';
 import { replyProblem } from '../redis-source/problems.js';

@@ -3,7 +3,7 @@
  * server's encodings nor on the code that has copied the keys. Large values are read in pages.
  */
 import { createHash } from 'node:crypto';
-import { typeNamed } from '../../core/store/data-types.js';
+import { typeNamed } from '../../protocol/data-types.js';
 import type { ScratchSpace } from '../../redis/scratch/scratch.js';
 import type { RedisCall } from '../redis-source/connection.js';
 import { call, KeyChanged, type Reads } from '../types/paged-reads.js';

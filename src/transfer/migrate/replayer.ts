@@ -8,7 +8,7 @@
 import type { Connection } from '../../admin/connection.js';
 import { DcacheError } from '../../base/errors.js';
 import type { OmissionReport } from '../../base/omission-report.js';
-import { DATABASES, keyIn } from '../../core/store/databases.js';
+import { DATABASES, keyIn } from '../../protocol/databases.js';
 import { COMMANDS } from '../../redis/commands/command-table.js';
 import { hasArity } from '../../redis/definition/command.js';
 import type { ReplayCommand } from '../../redis/rdb/read-commands.js';

@@ -2,7 +2,7 @@
 import { formatLine } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import type { Progress } from '../../base/progress-bar.js';
-import { DATABASES } from '../../core/store/databases.js';
+import { DATABASES } from '../../protocol/databases.js';
 import type { ScratchSpace } from '../../redis/scratch/scratch.js';
 import type { RedisCall } from '../redis-source/connection.js';
 import { type Keyspace, librariesIn, LIST_LIBRARIES, type Primaries, scanKeys } from '../redis-source/primaries.js';

@@ -4,10 +4,10 @@ import { asBuffer } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import { NO_ITEMS } from '../../base/short-lists.js';
 import { slotOf } from '../../base/slots.js';
-import { BULK_PART_BYTES, partsOf } from '../../core/store/bulk-sets.js';
-import { type StringRanges, writePlainSet } from '../../core/store/codecs/request-codec.js';
-import { isStorableKey } from '../../core/store/request-checks.js';
-import type { Lifetime, PackedBulkSet, SetRequest } from '../../core/store/requests.js';
+import { BULK_PART_BYTES, partsOf } from '../../protocol/bulk-sets.js';
+import { type StringRanges, writePlainSet } from '../../protocol/codecs/request-codec.js';
+import { isStorableKey } from '../../protocol/request-checks.js';
+import type { Lifetime, PackedBulkSet, SetRequest } from '../../protocol/requests.js';
 import { type KvRecord, writtenLifetimeOf } from './record.js';
 
 export interface BulkOptions {

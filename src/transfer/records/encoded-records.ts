@@ -5,7 +5,7 @@ import type { OmissionReport } from '../../base/omission-report.js';
 import { ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import { maxFieldBytes } from '../../client/hashes.js';
 import { releaseOnAllNodes } from '../../core/cluster/cluster-version.js';
-import { type Field, fieldBytes, hasExpiry } from '../../core/store/collections/fields.js';
+import { type Field, fieldBytes, hasExpiry } from '../../protocol/fields.js';
 import { STANDARD_LAYOUT } from '../../core/store/segments/layout.js';
 import { longestPatchedKey } from '../../core/store/segments/patches.js';
 import type { PacedFields } from '../../core/types/fields.js';

@@ -3,7 +3,7 @@
  */
 import { DcacheError } from '../../base/errors.js';
 import type { Omission } from '../../base/omission-report.js';
-import type { Field } from '../../core/store/collections/fields.js';
+import type { Field } from '../../protocol/fields.js';
 
 /** The file formats that can be specified. */
 export const FORMATS = ['jsonl', 'csv', 'yaml', 'env', 'properties'] as const;

@@ -1,7 +1,7 @@
 /** Interprets the JSON objects of a file as dcache records, as records of other tools, or as plain key-value maps. */
 import { OmissionReport } from '../../base/omission-report.js';
 import { quoted } from '../../base/shell-words.js';
-import { typeNamed } from '../../core/store/data-types.js';
+import { typeNamed } from '../../protocol/data-types.js';
 import { locate, malformed, NotTextError, type OnNote } from './fields.js';
 import { withDocumentText, withExcerpt } from './json-source.js';
 import { type KvRecord, recordOf, recordOfJson } from './record.js';

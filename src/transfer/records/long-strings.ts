@@ -2,9 +2,9 @@
 import { bytesEqual, concatBytes, EMPTY_BYTES, formatLine } from '../../base/bytes.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { groupsOf } from '../../base/groups.js';
-import { displayName } from '../../core/store/databases.js';
+import { displayName } from '../../protocol/databases.js';
 import type { RequestOfType } from '../../core/store/keyspace.js';
-import { ALWAYS, NO_EXPIRY, type KeyRequest, type Lifetime, type SeenKey } from '../../core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KeyRequest, type Lifetime, type SeenKey } from '../../protocol/requests.js';
 import type { Ask } from '../../service/ask.js';
 import { PartialKeyError } from './partial-keys.js';
 import type { LargeString } from './record.js';

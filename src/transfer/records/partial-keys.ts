@@ -1,7 +1,7 @@
 /** Names the keys that an import leaves half written, after a failure or when a signal ends the process. */
 import { formatLine } from '../../base/bytes.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
-import { displayName } from '../../core/store/databases.js';
+import { displayName } from '../../protocol/databases.js';
 
 const ADVICE = 'delete it, or import it again';
 

@@ -1,6 +1,6 @@
 /** Streams the records of a file or stdin, of any size and in any of the common formats. */
 import { DcacheError } from '../../base/errors.js';
-import { fieldBytes } from '../../core/store/collections/fields.js';
+import { fieldBytes } from '../../protocol/fields.js';
 import { locate, malformed, type RecordFormat, type OnNote } from './fields.js';
 import { refuseForeignText } from './foreign-files.js';
 import { readDocument, readLines } from './read-json.js';

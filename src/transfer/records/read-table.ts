@@ -1,6 +1,6 @@
 /** Reads records from the rows of a table. */
 import type { Omission } from '../../base/omission-report.js';
-import type { Field } from '../../core/store/collections/fields.js';
+import type { Field } from '../../protocol/fields.js';
 import { CsvReader, type Row } from './csv-reader.js';
 import { tableRows } from './drawn-table.js';
 import { locate, RecordError, type OnNote } from './fields.js';

@@ -6,10 +6,10 @@ import { durationMs } from '../../base/amounts.js';
 import { formatKey } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import type { ItemOrHash } from '../../client/hashes.js';
-import type { Collection } from '../../core/store/collection.js';
-import { fieldBytes, type Field } from '../../core/store/collections/fields.js';
-import { databaseOf, DATABASES, keyIn, nameOf } from '../../core/store/databases.js';
-import { type Lifetime, NO_EXPIRY, type PackedBulkSet } from '../../core/store/requests.js';
+import type { Collection } from '../../protocol/collection.js';
+import { fieldBytes, type Field } from '../../protocol/fields.js';
+import { databaseOf, DATABASES, keyIn, nameOf } from '../../protocol/databases.js';
+import { type Lifetime, NO_EXPIRY, type PackedBulkSet } from '../../protocol/requests.js';
 import { clampExpiry } from '../../redis/definition/command.js';
 import { parseValue, TRANSFER_TYPES } from '../types/table.js';
 import {
@@ -22,7 +22,7 @@ import {
   RecordError,
   textBytes,
 } from './fields.js';
-import { type DocumentKind, isCollection } from '../../core/store/data-types.js';
+import { type DocumentKind, isCollection } from '../../protocol/data-types.js';
 
 export interface KvRecord {
   /** The key in the store's form, including its database marker. */

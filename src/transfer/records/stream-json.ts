@@ -6,7 +6,7 @@ import { isUtf8 } from 'node:buffer';
 import { MalformedBytes } from '../../base/byte-reader.js';
 import { finished } from '../../base/paced.js';
 import { STATE_FIELD } from '../../core/store/collections/bucket-tables.js';
-import type { Field } from '../../core/store/collections/fields.js';
+import type { Field } from '../../protocol/fields.js';
 import { MemoryFields } from '../../core/types/fields.js';
 import { stampIn, Stream } from '../../core/types/stream.js';
 import type { Group } from '../../core/types/stream-group.js';

@@ -2,10 +2,10 @@
 import { formatLine } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { yieldIfDue } from '../../base/scheduling/slices.js';
-import type { Collection } from '../../core/store/collection.js';
-import { type Field, hasExpiry } from '../../core/store/collections/fields.js';
-import { displayName } from '../../core/store/databases.js';
-import { ALWAYS, type KeyRequest, type Lifetime } from '../../core/store/requests.js';
+import type { Collection } from '../../protocol/collection.js';
+import { type Field, hasExpiry } from '../../protocol/fields.js';
+import { displayName } from '../../protocol/databases.js';
+import { ALWAYS, type KeyRequest, type Lifetime } from '../../protocol/requests.js';
 import type { Ask } from '../../service/ask.js';
 import { pacedChunksOf } from '../../service/whole-collections.js';
 

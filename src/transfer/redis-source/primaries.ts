@@ -2,7 +2,7 @@
 import { assert } from '../../base/assert.js';
 import { DcacheError } from '../../base/errors.js';
 import { SLOT_COUNT, slotOf } from '../../base/slots.js';
-import { DATABASES } from '../../core/store/databases.js';
+import { DATABASES } from '../../protocol/databases.js';
 import { nameOf } from './address.js';
 import type { RedisCall, RedisConnection } from './connection.js';
 import { fieldIn } from './reply-fields.js';

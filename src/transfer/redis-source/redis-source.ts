@@ -5,7 +5,7 @@
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { OmissionReport } from '../../base/omission-report.js';
-import { DATABASES, keyIn, markOf } from '../../core/store/databases.js';
+import { DATABASES, keyIn, markOf } from '../../protocol/databases.js';
 import type { ScratchSpace } from '../../redis/scratch/scratch.js';
 import type { KvRecord, RecordBatch } from '../records/record.js';
 import type { RedisAddress } from './address.js';

@@ -2,7 +2,7 @@
 import type { Features } from '../../base/features.js';
 import { type Omission, OmissionReport } from '../../base/omission-report.js';
 import { finished } from '../../base/paced.js';
-import { DATABASES } from '../../core/store/databases.js';
+import { DATABASES } from '../../protocol/databases.js';
 import { COMMANDS } from '../../redis/commands/command-table.js';
 import type { ReplayCommand } from '../../redis/rdb/read-commands.js';
 import type { RdbEntry } from '../../redis/rdb/read-rdb.js';

@@ -1,7 +1,7 @@
 /** Packs the short strings of an RDB file into bulk sets while the file is parsed. */
 import type { ClientRequests } from '../../client/hashes.js';
-import { type Lifetime, NO_EXPIRY, type PackedBulkSet } from '../../core/store/requests.js';
-import { MAX_48_BITS } from '../../core/store/segments/record.js';
+import { type Lifetime, NO_EXPIRY, type PackedBulkSet } from '../../protocol/requests.js';
+import { MAX_48_BITS } from '../../protocol/codecs/field-bytes.js';
 import type { ShortString } from '../../redis/rdb/short-strings.js';
 import type { MapExpiry } from '../migrate/legacy/rewrite-expiry.js';
 import { type BulkOptions, BulkPacker } from '../records/bulk-packer.js';

@@ -12,7 +12,7 @@ import { featuresOf } from '../../base/features.js';
 import { LIMITS } from '../../base/limits.js';
 import { OmissionReport, type Omission } from '../../base/omission-report.js';
 import { forEachKey } from '../../client/multi-key.js';
-import { DATABASES, keyIn } from '../../core/store/databases.js';
+import { DATABASES, keyIn } from '../../protocol/databases.js';
 import { type RdbEntry, RdbReader } from '../../redis/rdb/read-rdb.js';
 import type { OnShortString } from '../../redis/rdb/short-strings.js';
 import type { ScratchSpace } from '../../redis/scratch/scratch.js';

@@ -4,7 +4,7 @@
  */
 import { formatValue } from '../../base/bytes.js';
 import { finished } from '../../base/paced.js';
-import { encodeFields, type Field } from '../../core/store/collections/fields.js';
+import { encodeFields, type Field } from '../../protocol/fields.js';
 import { type Element, elementsIn, fieldsOfNew } from '../../core/types/elements.js';
 import { doubleText, parseDouble } from '../../redis/resp/doubles.js';
 import { type Json, type Member, RecordError, takeMember } from '../records/fields.js';

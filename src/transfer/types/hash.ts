@@ -1,7 +1,7 @@
 /** Transfers hashes. A record has `{"hash": {"a": "b"}}`, and `fieldExpiry` if fields have TTLs. */
 import { formatValue } from '../../base/bytes.js';
-import { type Field, hasExpiry } from '../../core/store/collections/fields.js';
-import { MAX_48_BITS } from '../../core/store/segments/record.js';
+import { type Field, hasExpiry } from '../../protocol/fields.js';
+import { MAX_48_BITS } from '../../protocol/codecs/field-bytes.js';
 import { fieldsOfJson, type Json, numberOf, RecordError, takeMember, toBase64Json } from '../records/fields.js';
 import { readUnordered, scanElements } from './paged-reads.js';
 import type { CollectionTransfer } from './transfer-type.js';

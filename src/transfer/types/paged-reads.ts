@@ -3,7 +3,7 @@ import { createHash, type Hash } from 'node:crypto';
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { finished } from '../../base/paced.js';
-import type { Field } from '../../core/store/collections/fields.js';
+import type { Field } from '../../protocol/fields.js';
 import { ExternalSort } from '../../redis/scratch/external-sort.js';
 import type { ScratchSpace } from '../../redis/scratch/scratch.js';
 import type { RedisCall } from '../redis-source/connection.js';

@@ -1,6 +1,6 @@
 /** Lists the dump form, digest and size estimate of each data type. */
-import type { Field } from '../../core/store/collections/fields.js';
-import type { Collection, DataType, PerType } from '../../core/store/data-types.js';
+import type { Field } from '../../protocol/fields.js';
+import type { Collection, DataType, PerType } from '../../protocol/data-types.js';
 import type { Json } from '../records/fields.js';
 import { LIST, SET, SORTED_SET } from './elements.js';
 import { HASH } from './hash.js';

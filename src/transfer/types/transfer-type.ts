@@ -1,6 +1,6 @@
 /** Defines what `kv dump`, `kv load`, `migrate --verify` and `estimate` need to know about a data type. */
 import type { Hash } from 'node:crypto';
-import type { Field } from '../../core/store/collections/fields.js';
+import type { Field } from '../../protocol/fields.js';
 import type { ScratchSpace } from '../../redis/scratch/scratch.js';
 import type { Json } from '../records/fields.js';
 import type { RedisCall } from '../redis-source/connection.js';

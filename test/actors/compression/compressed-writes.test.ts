@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { CompressedWrites } from '../../../src/actors/compression/compressed-writes.js';
 import { NULL_METRICS } from '../../../src/base/metrics.js';
-import { keyIn } from '../../../src/core/store/databases.js';
-import { ALWAYS, NO_EXPIRY, type KeyWrite } from '../../../src/core/store/requests.js';
+import { keyIn } from '../../../src/protocol/databases.js';
+import { ALWAYS, NO_EXPIRY, type KeyWrite } from '../../../src/protocol/requests.js';
 import { newCompressor } from '../../support/compression.js';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);

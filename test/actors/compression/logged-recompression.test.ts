@@ -14,7 +14,7 @@ import {
 } from '../../../src/core/cluster/dictionaries/dictionaries.js';
 import type { ValueCompressor } from '../../../src/core/compression/value-compressor.js';
 import type { LoggedWrite } from '../../../src/core/store/log/logged-writes.js';
-import { ALWAYS, NO_EXPIRY } from '../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY } from '../../../src/protocol/requests.js';
 import type { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
 import { newCompressor, recompressionFor } from '../../support/compression.js';
 import { newestStore } from '../../support/newest-formats.js';

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import type { PendingRequest } from '../../../src/actors/data/pending-request.js';
 import { SHORTAGE_RETRY_MS } from '../../../src/actors/data/request-retries.js';
 import { DcacheError } from '../../../src/base/errors.js';
-import { type KvReply, rejected } from '../../../src/core/store/replies.js';
+import { type KvReply, rejected } from '../../../src/protocol/replies.js';
 import { DirectRouter } from '../../support/direct-router.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 

@@ -4,7 +4,7 @@ import { type PendingRequest, pendingOf } from '../../../src/actors/data/pending
 import { WritesInDoubt } from '../../../src/actors/data/writes-in-doubt.js';
 import { NULL_METRICS } from '../../../src/base/metrics.js';
 import { eventLoopScheduler } from '../../../src/base/scheduling/scheduler.js';
-import { encodeResolution } from '../../../src/core/store/completions/completions.js';
+import { encodeResolution } from '../../../src/protocol/completions.js';
 import { waitFor } from '../../support/wait-for.js';
 
 test('a write does not overtake one of its stream that was returned as not applied', async () => {

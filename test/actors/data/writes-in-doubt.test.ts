@@ -5,8 +5,8 @@ import { WritesInDoubt } from '../../../src/actors/data/writes-in-doubt.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { NULL_METRICS } from '../../../src/base/metrics.js';
 import { eventLoopScheduler, type Scheduler } from '../../../src/base/scheduling/scheduler.js';
-import { encodeReply, encodeResolution } from '../../../src/core/store/completions/completions.js';
-import type { KvReply } from '../../../src/core/store/replies.js';
+import { encodeReply, encodeResolution } from '../../../src/protocol/completions.js';
+import type { KvReply } from '../../../src/protocol/replies.js';
 
 beforeEach(() => void vi.useFakeTimers({ now: 0 }));
 afterEach(() => void vi.useRealTimers());

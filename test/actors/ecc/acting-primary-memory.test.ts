@@ -10,7 +10,7 @@ import type { DataReport } from '../../../src/core/cluster/leases/heartbeat.js';
 import { applyMapCommand } from '../../../src/core/cluster/map/apply-map-command.js';
 import type { GroupMember } from '../../../src/core/cluster/map/cluster-map.js';
 import { NO_LIMIT, type MemoryRules } from '../../../src/core/store/reclaim/memory-limiter.js';
-import { ALWAYS, NO_EXPIRY, type KvRequest, type Lifetime } from '../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest, type Lifetime } from '../../../src/protocol/requests.js';
 import { applyAll, incarnationOf } from '../../core/cluster/some-maps.js';
 import { VirtualNodes, type Outcome } from './virtual-nodes.js';
 import { ACTING, keysOf, keysOfFailedNode, loseN2, MAP, replicaOf, tableOf, WITHOUT_N2 } from './without-n2.js';

@@ -4,7 +4,7 @@
  */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { bytesEqual } from '../../../src/base/bytes.js';
-import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/protocol/requests.js';
 import { VirtualNodes } from './virtual-nodes.js';
 import { ACTING, dropFolded, keysOf, loseN2, MAP, replicaOf, tableOf } from './without-n2.js';
 

@@ -10,7 +10,7 @@ import { Prng } from '../../../src/base/prng.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import { newGroupReplica } from '../../../src/core/replication/replica.js';
 import type { EvictionPolicy } from '../../../src/core/store/reclaim/eviction-policy.js';
-import { ALWAYS, type KvRequest, type Lifetime, NO_EXPIRY } from '../../../src/core/store/requests.js';
+import { ALWAYS, type KvRequest, type Lifetime, NO_EXPIRY } from '../../../src/protocol/requests.js';
 import { SegmentLayout } from '../../../src/core/store/segments/layout.js';
 import { KeyWatch } from '../../../src/core/store/watch/key-watch.js';
 import { NodeScripts } from '../../../src/redis/server/node-scripts.js';

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { countAll, flushAll, type Partitions, scanAll } from '../../../src/actors/ecc/all-partitions.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { slotOf } from '../../../src/base/slots.js';
-import { markOf } from '../../../src/core/store/databases.js';
+import { markOf } from '../../../src/protocol/databases.js';
 import { evenSlotTable, type OwnedRange, slotTableOf } from '../../../src/core/cluster/map/slot-table.js';
 import type { ScanRequest } from '../../../src/core/store/scan/scan-page.js';
 import { begun, migrated } from '../../core/cluster/some-reshapes.js';

@@ -7,7 +7,7 @@ import { DcacheError } from '../../../src/base/errors.js';
 import { FEATURE_VERSIONS } from '../../../src/base/features.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import type { ClusterMap } from '../../../src/core/cluster/map/cluster-map.js';
-import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/protocol/requests.js';
 import { applyAll, incarnationOf } from '../../core/cluster/some-maps.js';
 import { VirtualNodes, type Outcome } from './virtual-nodes.js';
 import { ACTING, dropFolded, keysOf, MAP, replicaOf, tableOf } from './without-n2.js';

@@ -10,8 +10,8 @@ import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-versio
 import type { UnavailableGroup } from '../../../src/core/cluster/leases/heartbeat.js';
 import { EMPTY_MAP, type ClusterMap } from '../../../src/core/cluster/map/cluster-map.js';
 import type { ClusterView } from '../../../src/core/cluster/view.js';
-import type { KvReply } from '../../../src/core/store/replies.js';
-import { type KvRequest, ALWAYS, NO_EXPIRY } from '../../../src/core/store/requests.js';
+import type { KvReply } from '../../../src/protocol/replies.js';
+import { type KvRequest, ALWAYS, NO_EXPIRY } from '../../../src/protocol/requests.js';
 import { applyAll, incarnationOf, newMap } from '../../core/cluster/some-maps.js';
 import { CLUSTER, member } from '../../core/cluster/some-members.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';

@@ -8,7 +8,7 @@ import { DcacheError } from '../../../src/base/errors.js';
 import { Prng } from '../../../src/base/prng.js';
 import { NodeMemory } from '../../../src/core/replication/memory/node-memory.js';
 import { PartitionHistory } from '../../../src/core/replication/memory/reclaim-planner.js';
-import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/protocol/requests.js';
 import { STANDARD_LAYOUT } from '../../../src/core/store/segments/layout.js';
 import { SlabPool } from '../../../src/core/store/segments/slab-pool.js';
 import { newMap } from '../../core/cluster/some-maps.js';

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
 import { Prng } from '../../../src/base/prng.js';
-import { ALWAYS, type Condition, type KvRequest, NO_EXPIRY } from '../../../src/core/store/requests.js';
+import { ALWAYS, type Condition, type KvRequest, NO_EXPIRY } from '../../../src/protocol/requests.js';
 import { newMap } from '../../core/cluster/some-maps.js';
 import { VirtualNodes } from './virtual-nodes.js';
 

@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
 import { Prng } from '../../../src/base/prng.js';
-import { ALWAYS, type KvRequest } from '../../../src/core/store/requests.js';
+import { ALWAYS, type KvRequest } from '../../../src/protocol/requests.js';
 import { newMap } from '../../core/cluster/some-maps.js';
 import { type Outcome, VirtualNodes } from './virtual-nodes.js';
 

@@ -3,7 +3,7 @@
  * in virtual time.
  */
 import { afterEach, expect, test } from 'vitest';
-import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/protocol/requests.js';
 import { newMap } from '../../core/cluster/some-maps.js';
 import { VirtualNodes } from './virtual-nodes.js';
 

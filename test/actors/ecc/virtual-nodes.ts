@@ -1,7 +1,7 @@
 /** Runs the data sides of several nodes on one virtual clock, with fake links and a fake control side. */
 import type { PublishedLease } from '../../../src/actors/control/ecc/lease-memory.js';
 import type { ControlEvent } from '../../../src/actors/control/events.js';
-import { WorkingMemory } from '../../../src/actors/data/working-memory.js';
+import { WorkingMemory } from '../../../src/service/working-memory.js';
 import { DISK_RULES } from '../../../src/actors/ecc/disk/value-disk.js';
 import type { DataLinkHandler, DataLinks, ShardStoreDeps } from '../../../src/actors/ecc/ports.js';
 import { RestoredImages } from '../../../src/actors/ecc/restored-images.js';
@@ -22,8 +22,8 @@ import { dataMessageBytes } from '../../../src/core/replication/codecs/message-c
 import type { DataMessage } from '../../../src/core/replication/messages.js';
 import { newGroupReplica, type Replica } from '../../../src/core/replication/replica.js';
 import { NO_LIMIT, type MemoryRules } from '../../../src/core/store/reclaim/memory-limiter.js';
-import type { Caller, KvReply } from '../../../src/core/store/replies.js';
-import type { KvRequest } from '../../../src/core/store/requests.js';
+import type { Caller, KvReply } from '../../../src/protocol/replies.js';
+import type { KvRequest } from '../../../src/protocol/requests.js';
 import { STANDARD_LAYOUT } from '../../../src/core/store/segments/layout.js';
 import { MetricsRecorder } from '../../../src/platform/metrics/recorder.js';
 import { incarnationOf } from '../../core/cluster/some-maps.js';

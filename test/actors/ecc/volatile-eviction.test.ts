@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
 import { Prng } from '../../../src/base/prng.js';
 import type { EvictionPolicy } from '../../../src/core/store/reclaim/eviction-policy.js';
-import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/protocol/requests.js';
 import { STANDARD_LAYOUT } from '../../../src/core/store/segments/layout.js';
 import { newMap } from '../../core/cluster/some-maps.js';
 import { VirtualNodes } from './virtual-nodes.js';

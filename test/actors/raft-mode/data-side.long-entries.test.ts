@@ -2,7 +2,7 @@
 import { beforeEach, expect, test } from 'vitest';
 import type { ControlRequests } from '../../../src/actors/control/control-options.js';
 import type { ControlEvent } from '../../../src/actors/control/events.js';
-import { WorkingMemory } from '../../../src/actors/data/working-memory.js';
+import { WorkingMemory } from '../../../src/service/working-memory.js';
 import { DataSide } from '../../../src/actors/raft-mode/data-side.js';
 import { Router } from '../../../src/actors/raft-mode/raft-router.js';
 import { StateMachine } from '../../../src/actors/raft-mode/state-machine.js';
@@ -12,9 +12,9 @@ import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-versio
 import type { ClusterView } from '../../../src/core/cluster/view.js';
 import type { Entry } from '../../../src/core/raft/types.js';
 import { NO_LIMIT } from '../../../src/core/store/reclaim/memory-limiter.js';
-import type { KvReply } from '../../../src/core/store/replies.js';
-import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/core/store/requests.js';
-import { asLongProgram } from '../../../src/core/store/scripts.js';
+import type { KvReply } from '../../../src/protocol/replies.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/protocol/requests.js';
+import { asLongProgram } from '../../../src/protocol/programs.js';
 import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
 import { KeyEventBuffer } from '../../../src/core/store/watch/key-event-buffer.js';
 import { KeyWatch } from '../../../src/core/store/watch/key-watch.js';

@@ -1,6 +1,6 @@
 import { beforeEach, expect, test } from 'vitest';
 import type { ControlEvent } from '../../../src/actors/control/events.js';
-import { WorkingMemory } from '../../../src/actors/data/working-memory.js';
+import { WorkingMemory } from '../../../src/service/working-memory.js';
 import { DataSide } from '../../../src/actors/raft-mode/data-side.js';
 import { Router } from '../../../src/actors/raft-mode/raft-router.js';
 import { StateMachine } from '../../../src/actors/raft-mode/state-machine.js';
@@ -11,7 +11,7 @@ import { eventLoopScheduler } from '../../../src/base/scheduling/scheduler.js';
 import type { Entry } from '../../../src/core/raft/types.js';
 import { encodeWriteBatch } from '../../../src/core/store/log/write-batch.js';
 import { NO_LIMIT } from '../../../src/core/store/reclaim/memory-limiter.js';
-import { ALWAYS, NO_EXPIRY } from '../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY } from '../../../src/protocol/requests.js';
 import { MapStore } from '../../oracle/map-store.js';
 import { headerAt } from '../../support/batch-header.js';
 import { MemorySnapshotFiles } from '../../support/memory-snapshot-files.js';

@@ -2,9 +2,9 @@
 import { expect, test } from 'vitest';
 import type { PendingRequest } from '../../../src/actors/data/pending-request.js';
 import { type Flush, flushInSteps } from '../../../src/actors/raft-mode/flush-in-steps.js';
-import { keyIn } from '../../../src/core/store/databases.js';
-import type { KvReply } from '../../../src/core/store/replies.js';
-import { NO_EXPIRY, replacement } from '../../../src/core/store/requests.js';
+import { keyIn } from '../../../src/protocol/databases.js';
+import type { KvReply } from '../../../src/protocol/replies.js';
+import { NO_EXPIRY, replacement } from '../../../src/protocol/requests.js';
 import type { KvStore } from '../../../src/core/store/store.js';
 import { founded, newStore, restoreInto } from '../../core/store/kv-store-fixture.js';
 import { bytes } from '../../core/store/store-fixture.js';

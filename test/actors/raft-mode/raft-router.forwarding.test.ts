@@ -1,6 +1,6 @@
 import { beforeEach, expect, test } from 'vitest';
 import type { ControlRequests } from '../../../src/actors/control/control-options.js';
-import { WorkingMemory } from '../../../src/actors/data/working-memory.js';
+import { WorkingMemory } from '../../../src/service/working-memory.js';
 import { Router } from '../../../src/actors/raft-mode/raft-router.js';
 import { StateMachine } from '../../../src/actors/raft-mode/state-machine.js';
 import { DcacheError } from '../../../src/base/errors.js';
@@ -9,8 +9,8 @@ import { NULL_LOGGER } from '../../../src/base/log.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import type { ClusterView } from '../../../src/core/cluster/view.js';
 import { NO_LIMIT } from '../../../src/core/store/reclaim/memory-limiter.js';
-import type { KvReply } from '../../../src/core/store/replies.js';
-import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/core/store/requests.js';
+import type { KvReply } from '../../../src/protocol/replies.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/protocol/requests.js';
 import { MapStore } from '../../oracle/map-store.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 import { firstEntryOf } from './first-entry.js';

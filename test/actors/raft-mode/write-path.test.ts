@@ -5,8 +5,8 @@ import { type PendingWrite, WritePath } from '../../../src/actors/raft-mode/writ
 import { DcacheError } from '../../../src/base/errors.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { decodeWriteBatch } from '../../../src/core/store/log/write-batch.js';
-import type { KvReply, WriteReply } from '../../../src/core/store/replies.js';
-import type { WriteRequest } from '../../../src/core/store/requests.js';
+import type { KvReply, WriteReply } from '../../../src/protocol/replies.js';
+import type { WriteRequest } from '../../../src/protocol/requests.js';
 import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
 import { headerAt } from '../../support/batch-header.js';
 import { pendingRequest } from '../../support/callers.js';

@@ -3,7 +3,7 @@
  * virtual time.
  */
 import { beforeEach, describe, expect, test } from 'vitest';
-import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/protocol/requests.js';
 import { RecordView } from '../../../src/core/store/segments/record.js';
 import { applyAll, incarnationOf, newMap } from '../../core/cluster/some-maps.js';
 import { VirtualNodes, type Outcome } from '../ecc/virtual-nodes.js';

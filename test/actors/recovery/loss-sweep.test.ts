@@ -5,7 +5,7 @@
 import { expect, test } from 'vitest';
 import { partitionOfSlot, slotOf } from '../../../src/base/slots.js';
 import type { ClusterMap } from '../../../src/core/cluster/map/cluster-map.js';
-import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/protocol/requests.js';
 import { applyAll, incarnationOf, newMap } from '../../core/cluster/some-maps.js';
 import { VirtualNodes } from '../ecc/virtual-nodes.js';
 

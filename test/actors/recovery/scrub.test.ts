@@ -6,7 +6,7 @@ import fc from 'fast-check';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { bytesEqual } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
-import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/protocol/requests.js';
 import type { ScrubProgress } from '../../../src/service/scrub-run.js';
 import { applyAll, incarnationOf, newMap } from '../../core/cluster/some-maps.js';
 import { VirtualNodes } from '../ecc/virtual-nodes.js';

@@ -1,7 +1,7 @@
 /** Counts the runs and round trips of programs whose keys are all remote. */
 import { beforeAll, expect, test } from 'vitest';
 import { PIECE_SIZES } from '../../../src/actors/data/piece-sizes.js';
-import { WorkingMemory } from '../../../src/actors/data/working-memory.js';
+import { WorkingMemory } from '../../../src/service/working-memory.js';
 import { ExecutionClaim, MemoryNeeded } from '../../../src/actors/staged/execution-claim.js';
 import { type StagedCost, StagedStore } from '../../support/staged-store.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';

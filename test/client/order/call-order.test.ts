@@ -6,7 +6,7 @@ import { LIMITS } from '../../../src/base/limits.js';
 import { Prng } from '../../../src/base/prng.js';
 import type { CallOutcome } from '../../../src/client/order/batches.js';
 import { CallOrder, type Submission } from '../../../src/client/order/call-order.js';
-import { ALWAYS, type KeyRequest, type KvRequest, NO_EXPIRY } from '../../../src/core/store/requests.js';
+import { ALWAYS, type KeyRequest, type KvRequest, NO_EXPIRY } from '../../../src/protocol/requests.js';
 import { runs } from '../../support/effort.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 import { storeAnswers } from '../store-node.js';

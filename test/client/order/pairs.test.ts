@@ -3,9 +3,9 @@ import { expect, test } from 'vitest';
 import { asDcacheError, DcacheError, type ErrorCode } from '../../../src/base/errors.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import type { DcacheClient } from '../../../src/client/client.js';
-import { isRecordRequest } from '../../../src/core/store/completions/completions.js';
-import type { KvReply } from '../../../src/core/store/replies.js';
-import { isWrite, type KvRequest } from '../../../src/core/store/requests.js';
+import { isRecordRequest } from '../../../src/protocol/completions.js';
+import type { KvReply } from '../../../src/protocol/replies.js';
+import { isWrite, type KvRequest } from '../../../src/protocol/requests.js';
 import { holdNext, startStoreNode } from '../store-node.js';
 
 const KEY = '{t}key';

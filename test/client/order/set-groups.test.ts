@@ -3,7 +3,7 @@ import { DcacheError } from '../../../src/base/errors.js';
 import type { CallOutcome } from '../../../src/client/order/batches.js';
 import type { Submission } from '../../../src/client/order/call-order.js';
 import { SetGroups } from '../../../src/client/order/set-groups.js';
-import { NO_EXPIRY, replacement } from '../../../src/core/store/requests.js';
+import { NO_EXPIRY, replacement } from '../../../src/protocol/requests.js';
 
 const APPLIED = { type: 'set', applied: true, version: 7, old: null } as const;
 

@@ -6,7 +6,7 @@ import { bytesEqual, EMPTY_BYTES, toLatin1 } from '../../../src/base/bytes.js';
 import { KvDecisions } from '../../../src/core/store/kv-decisions.js';
 import type { SharedMemory } from '../../../src/core/store/reclaim/memory-limiter.js';
 import { recordsNeeded } from '../../../src/core/store/records-needed.js';
-import type { KvRequest } from '../../../src/core/store/requests.js';
+import type { KvRequest } from '../../../src/protocol/requests.js';
 import { pageNeeds } from '../../../src/core/store/scan/page-needs.js';
 import { segmentOf } from '../../../src/core/store/segments/layout.js';
 import type { PartitionStore } from '../../../src/core/store/segments/partition-store.js';

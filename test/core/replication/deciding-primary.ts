@@ -2,8 +2,8 @@
 import fc from 'fast-check';
 import { decodeHeader, EMPTY_HEADER, type EntryHeader } from '../../../src/core/replication/codecs/entry-codec.js';
 import { KvDecisions } from '../../../src/core/store/kv-decisions.js';
-import type { WriteReply } from '../../../src/core/store/replies.js';
-import { ALWAYS, NO_EXPIRY, type Condition, type KeyWrite, type Lifetime } from '../../../src/core/store/requests.js';
+import type { WriteReply } from '../../../src/protocol/replies.js';
+import { ALWAYS, NO_EXPIRY, type Condition, type KeyWrite, type Lifetime } from '../../../src/protocol/requests.js';
 import type { SegmentStore } from '../../../src/core/store/segments/segment-store.js';
 import { bytes, patterned } from '../store/store-fixture.js';
 import type { RecordedStore } from './entry-fixture.js';

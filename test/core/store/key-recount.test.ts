@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { keyIn } from '../../../src/core/store/databases.js';
+import { keyIn } from '../../../src/protocol/databases.js';
 import { KeyRecount } from '../../../src/core/store/key-recount.js';
-import { ALWAYS, NO_EXPIRY } from '../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY } from '../../../src/protocol/requests.js';
 import type { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
 import { newestStore } from '../../support/newest-formats.js';
 

@@ -1,9 +1,9 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { toLatin1 } from '../../../src/base/bytes.js';
-import { ALL_DATABASES, databaseOf, keyIn } from '../../../src/core/store/databases.js';
+import { ALL_DATABASES, databaseOf, keyIn } from '../../../src/protocol/databases.js';
 import { NotedMisses } from '../../../src/core/store/noted-misses.js';
-import { ALWAYS, NO_EXPIRY, type KeyRequest, type WriteRequest } from '../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KeyRequest, type WriteRequest } from '../../../src/protocol/requests.js';
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
 const key = bytes('key');

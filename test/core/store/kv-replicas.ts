@@ -5,8 +5,8 @@
 import { isDeepStrictEqual } from 'node:util';
 import { expect } from 'vitest';
 import { EMPTY_BYTES, toHex } from '../../../src/base/bytes.js';
-import { fieldsIn } from '../../../src/core/store/collections/fields.js';
-import { keyIn } from '../../../src/core/store/databases.js';
+import { fieldsIn } from '../../../src/protocol/fields.js';
+import { keyIn } from '../../../src/protocol/databases.js';
 import type { KvStore, StoreSnapshot } from '../../../src/core/store/store.js';
 import type { MapStore } from '../../oracle/map-store.js';
 import { KEYS, type Step } from './kv-steps.js';

@@ -3,7 +3,7 @@
  * keys, so that requests collide.
  */
 import fc from 'fast-check';
-import { ALL_DATABASES, keyIn } from '../../../src/core/store/databases.js';
+import { ALL_DATABASES, keyIn } from '../../../src/protocol/databases.js';
 import { POLICIES } from '../../../src/core/store/reclaim/eviction-policy.js';
 import type { MemoryRules } from '../../../src/core/store/reclaim/memory-limiter.js';
 import {
@@ -14,7 +14,7 @@ import {
   type HashChange,
   type Lifetime,
   type WriteRequest,
-} from '../../../src/core/store/requests.js';
+} from '../../../src/protocol/requests.js';
 import { bytes, patterned, SMALL_MAX_KEY_BYTES } from './store-fixture.js';
 
 export type Step =

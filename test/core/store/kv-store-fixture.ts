@@ -1,7 +1,7 @@
 /** Provides Raft mode stores with small segments, and test helpers for them. */
 import { expect } from 'vitest';
 import { concatBytes } from '../../../src/base/bytes.js';
-import { ALWAYS, NO_EXPIRY, type Lifetime } from '../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type Lifetime } from '../../../src/protocol/requests.js';
 import type { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
 import type { KvStore, StoreSnapshot } from '../../../src/core/store/store.js';
 import { newestStore } from '../../support/newest-formats.js';

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { MalformedBytes } from '../../../src/base/byte-reader.js';
 import { concatBytes } from '../../../src/base/bytes.js';
-import { ALWAYS, NO_EXPIRY } from '../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY } from '../../../src/protocol/requests.js';
 import { MapStore } from '../../oracle/map-store.js';
 import { someWrite } from '../../support/request-arbitraries.js';
 

@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.js';
-import type { ReadReply, WriteReply } from '../../../src/core/store/replies.js';
-import { ALWAYS, NO_EXPIRY } from '../../../src/core/store/requests.js';
+import type { ReadReply, WriteReply } from '../../../src/protocol/replies.js';
+import { ALWAYS, NO_EXPIRY } from '../../../src/protocol/requests.js';
 import { MapStore } from '../../oracle/map-store.js';
 import { someWrite } from '../../support/request-arbitraries.js';
 

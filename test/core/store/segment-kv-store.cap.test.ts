@@ -4,7 +4,7 @@
  */
 import { describe, expect, test } from 'vitest';
 import type { EvictionPolicy } from '../../../src/core/store/reclaim/eviction-policy.js';
-import { ALWAYS } from '../../../src/core/store/requests.js';
+import { ALWAYS } from '../../../src/protocol/requests.js';
 import type { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
 import type { KvStore } from '../../../src/core/store/store.js';
 import { founded, restoreInto } from './kv-store-fixture.js';

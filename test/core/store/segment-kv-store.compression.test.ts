@@ -4,7 +4,7 @@
  */
 import { beforeEach, expect, test } from 'vitest';
 import { dictionaryOf } from '../../../src/core/compression/value-compressor.js';
-import type { KeyWrite } from '../../../src/core/store/requests.js';
+import type { KeyWrite } from '../../../src/protocol/requests.js';
 import { newestStore } from '../../support/newest-formats.js';
 import { bytes } from './store-fixture.js';
 import { newCompressor } from '../../support/compression.js';

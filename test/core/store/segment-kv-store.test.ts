@@ -6,7 +6,7 @@ import { type MemoryRules, NO_LIMIT } from '../../../src/core/store/reclaim/memo
 import { describe, expect, test } from 'vitest';
 import { bytesEqual, concatBytes, EMPTY_BYTES } from '../../../src/base/bytes.js';
 import { LIMITS } from '../../../src/base/limits.js';
-import { ALWAYS } from '../../../src/core/store/requests.js';
+import { ALWAYS } from '../../../src/protocol/requests.js';
 import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
 import { MapStore } from '../../oracle/map-store.js';
 import { CLUSTER, founded, newStore, restoreInto, set } from './kv-store-fixture.js';

@@ -6,8 +6,8 @@ import fc from 'fast-check';
 import { MalformedBytes } from '../../../src/base/byte-reader.js';
 import { concatBytes } from '../../../src/base/bytes.js';
 import { literalPrefix, matchesGlob } from '../../../src/base/glob.js';
-import { encodeFields, fieldsIn } from '../../../src/core/store/collections/fields.js';
-import { formatDecimal, parseDecimal } from '../../../src/core/store/number-values.js';
+import { encodeFields, fieldsIn } from '../../../src/protocol/fields.js';
+import { formatDecimal, parseDecimal } from '../../../src/protocol/number-values.js';
 import { HyperLogLog, isHyperLogLog } from '../../../src/core/types/hyperloglog.js';
 import {
   type CommandList,

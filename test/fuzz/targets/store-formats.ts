@@ -16,11 +16,11 @@ import {
   framesIn as journalFramesIn,
   recordsIn,
 } from '../../../src/core/replication/codecs/journal-codec.js';
-import { NO_OTHER_DB_KEYS } from '../../../src/core/store/databases.js';
+import { NO_OTHER_DB_KEYS } from '../../../src/protocol/databases.js';
 import { SipKeyHash } from '../../../src/core/store/index/key-hash.js';
 import type { LoggedWrite } from '../../../src/core/store/log/logged-writes.js';
 import { decodeWriteBatch, encodeWriteBatch } from '../../../src/core/store/log/write-batch.js';
-import { decodeInteger, encodeInteger } from '../../../src/core/store/number-values.js';
+import { decodeInteger, encodeInteger } from '../../../src/protocol/number-values.js';
 import { decodePosition, encodePosition } from '../../../src/core/store/scan/scan-cursor.js';
 import { hashBytes } from '../../../src/core/store/segments/byte-hash.js';
 import { locationAt, SPAN_BYTES } from '../../../src/core/store/segments/layout.js';

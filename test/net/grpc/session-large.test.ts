@@ -3,15 +3,15 @@
  * directions, interleaved with small requests.
  */
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { WorkingMemory } from '../../../src/actors/data/working-memory.js';
+import { WorkingMemory } from '../../../src/service/working-memory.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { eventLoopScheduler } from '../../../src/base/scheduling/scheduler.js';
-import { bytesOf, type KvReply } from '../../../src/core/store/replies.js';
-import { requestBytes } from '../../../src/core/store/request-sizes.js';
-import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/core/store/requests.js';
-import { isScripted, type ScriptedTransaction } from '../../../src/core/store/scripts.js';
-import { STAGED_TAG } from '../../../src/core/store/staged/staged-program.js';
+import { bytesOf, type KvReply } from '../../../src/protocol/replies.js';
+import { requestBytes } from '../../../src/protocol/request-sizes.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/protocol/requests.js';
+import { isScripted, type ScriptedTransaction } from '../../../src/protocol/programs.js';
+import { STAGED_TAG } from '../../../src/protocol/staged-program.js';
 import { SessionClient } from '../../../src/net/grpc/session/session-client.js';
 import { Uploads, type CompleteUpload } from '../../../src/net/protocols/pieces/uploads.js';
 import { OutgoingValues } from '../../../src/net/protocols/pieces/value-pieces.js';

@@ -1,6 +1,6 @@
 import { PassThrough } from 'node:stream';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { WorkingMemory } from '../../../src/actors/data/working-memory.js';
+import { WorkingMemory } from '../../../src/service/working-memory.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import { ReadAhead } from '../../../src/net/link/read-ahead.js';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import type { KvRequest } from '../../../src/core/store/requests.js';
-import { MESSAGE_TAG } from '../../../src/core/store/scripts.js';
+import type { KvRequest } from '../../../src/protocol/requests.js';
+import { MESSAGE_TAG } from '../../../src/protocol/programs.js';
 import { abortError, brokenError, timeoutError } from '../../../src/net/link/request-outcomes.js';
 
 const key = Buffer.from('k');

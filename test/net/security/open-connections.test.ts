@@ -5,8 +5,8 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import type { User } from '../../../src/core/cluster/users/users.js';
-import type { KvReply } from '../../../src/core/store/replies.js';
-import type { KvRequest } from '../../../src/core/store/requests.js';
+import type { KvReply } from '../../../src/protocol/replies.js';
+import type { KvRequest } from '../../../src/protocol/requests.js';
 import { DcacheClient } from '../../../src/index.js';
 import { ClientServer } from '../../../src/net/grpc/client-server.js';
 import { PasswordLogins } from '../../../src/net/security/logins.js';

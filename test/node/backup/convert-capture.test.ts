@@ -4,7 +4,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
 import { OmissionReport } from '../../../src/base/omission-report.js';
 import { recordsUnder } from '../../../src/core/store/collections/bucket-records.js';
-import { keyIn } from '../../../src/core/store/databases.js';
+import { keyIn } from '../../../src/protocol/databases.js';
 import { type ConversionOptions, convertCapture } from '../../../src/node/backup/convert-capture.js';
 import { SpoolFile } from '../../../src/platform/disk/spool-file.js';
 import type { SpooledCapture } from '../../../src/redis/backup/spooled-capture.js';

@@ -1,6 +1,6 @@
 /** Tests when a node returns memory to the operating system, using a fake clock. */
 import { beforeEach, expect, test } from 'vitest';
-import { REGION_BYTES } from '../../../src/core/store/segments/slab-pool.js';
+import { REGION_BYTES } from '../../../src/base/limits.js';
 import { ProcessMemory } from '../../../src/node/memory/process-memory.js';
 
 const MIB = 1024 ** 2;

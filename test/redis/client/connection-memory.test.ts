@@ -1,9 +1,9 @@
 /** Tests how Redis connections queue for working memory, in front of a fake cache that replies when the test tells it to. */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import type { Stage, WorkingMemory } from '../../../src/actors/data/working-memory.js';
+import type { Stage, WorkingMemory } from '../../../src/service/working-memory.js';
 import { LIMITS } from '../../../src/base/limits.js';
-import type { KvReply } from '../../../src/core/store/replies.js';
-import type { KvRequest } from '../../../src/core/store/requests.js';
+import type { KvReply } from '../../../src/protocol/replies.js';
+import type { KvRequest } from '../../../src/protocol/requests.js';
 import { FakeRedisPort } from '../../support/fake-redis-port.js';
 import { type RedisSocket, request } from '../../support/redis-socket.js';
 import { waitFor } from '../../support/wait-for.js';

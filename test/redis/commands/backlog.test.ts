@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
-import type { KvRequest } from '../../../src/core/store/requests.js';
+import type { KvRequest } from '../../../src/protocol/requests.js';
 import { UNSTAGED_VERSION } from '../../support/fake-cache.js';
 import { FakeRedisPort } from '../../support/fake-redis-port.js';
 import { type Decoded, lastReply, pipeline, scalarsOf } from '../../support/redis-replies.js';

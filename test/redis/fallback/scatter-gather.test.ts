@@ -1,7 +1,7 @@
 /** Tests commands that run away from their keys, mostly against their execution at the keys. */
 import { beforeEach, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
-import { isWrite, type KvRequest } from '../../../src/core/store/requests.js';
+import { isWrite, type KvRequest } from '../../../src/protocol/requests.js';
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
 import { failureReply } from '../../../src/redis/definition/error-replies.js';
 import { scatterGather } from '../../../src/redis/fallback/scatter-gather.js';

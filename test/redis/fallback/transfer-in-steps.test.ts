@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
-import type { KvRequest } from '../../../src/core/store/requests.js';
+import type { KvRequest } from '../../../src/protocol/requests.js';
 import { swapInSteps, transferInSteps } from '../../../src/redis/fallback/transfer-in-steps.js';
 import type { Ask, KvAnswer } from '../../../src/service/ask.js';
 import { TEMP_KEY_MARKER } from '../../../src/service/whole-collections.js';

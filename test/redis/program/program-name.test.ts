@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { fromLatin1 } from '../../../src/base/bytes.js';
 import { finished } from '../../../src/base/paced.js';
-import { asStagedProgram } from '../../../src/core/store/staged/staged-program.js';
+import { asStagedProgram } from '../../../src/protocol/staged-program.js';
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
 import { encodeCommands, encodeProgram } from '../../../src/redis/program/program.js';
 import { encodeBatch } from '../../../src/redis/program/program-batch.js';

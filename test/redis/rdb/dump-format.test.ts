@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { finished } from '../../../src/base/paced.js';
-import { encodeFields } from '../../../src/core/store/collections/fields.js';
+import { encodeFields } from '../../../src/protocol/fields.js';
 import { elementsIn } from '../../../src/core/types/elements.js';
 import { crc64 } from '../../../src/redis/rdb/crc64.js';
 import { decodeDump, DumpError, encodeDump, encodeCollectionDump } from '../../../src/redis/rdb/dump-format.js';

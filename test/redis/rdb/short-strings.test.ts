@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { toLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
-import { DATABASES, keyIn } from '../../../src/core/store/databases.js';
+import { DATABASES, keyIn } from '../../../src/protocol/databases.js';
 import { lengthBytes } from '../../../src/redis/rdb/dump-strings.js';
 import { RdbReader } from '../../../src/redis/rdb/read-rdb.js';
 import type { OnShortString } from '../../../src/redis/rdb/short-strings.js';

@@ -4,8 +4,8 @@
  */
 import { expect, test } from 'vitest';
 import { finished } from '../../../src/base/paced.js';
-import { encodeFields } from '../../../src/core/store/collections/fields.js';
-import { encodeAny } from '../../../src/core/store/collections/hash-answers.js';
+import { encodeFields } from '../../../src/protocol/fields.js';
+import { encodeAny } from '../../../src/protocol/codecs/any-value.js';
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
 import { replyFrom } from '../../../src/redis/requests/direct-command.js';
 import { toEncodedReply } from '../../../src/redis/resp/encode-reply.js';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { bytesOf, type PinnedValue } from '../../../src/core/store/replies.js';
+import { bytesOf, type PinnedValue } from '../../../src/protocol/replies.js';
 import { writeReply, type ReplySink } from '../../../src/redis/resp/encode-reply.js';
 import { errorReply, OK, releaseRedisReply, type Protocol, type Reply } from '../../../src/redis/resp/replies.js';
 

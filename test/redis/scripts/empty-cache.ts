@@ -5,19 +5,18 @@ import { finished } from '../../../src/base/paced.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import type { RemoteKeys } from '../../../src/core/store/overlay/overlay-key.js';
 import type { ReadKey } from '../../../src/core/store/overlay/transaction-overlay.js';
-import type { KvReply } from '../../../src/core/store/replies.js';
-import { isWrite, type KeyRequest, type KvRequest, type Script } from '../../../src/core/store/requests.js';
+import type { KvReply } from '../../../src/protocol/replies.js';
+import { isWrite, type KeyRequest, type KvRequest, type Script } from '../../../src/protocol/requests.js';
+import type { LongScript, ScriptReply } from '../../../src/core/store/scripts.js';
 import {
   asLongProgram,
   isLongScript,
   isScripted,
   isStaged,
-  type LongScript,
-  type ScriptReply,
   type ScriptedTransaction,
-} from '../../../src/core/store/scripts.js';
+} from '../../../src/protocol/programs.js';
 import type { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
-import { splitStagedProgram } from '../../../src/core/store/staged/staged-program.js';
+import { splitStagedProgram } from '../../../src/protocol/staged-program.js';
 import { KeyEventBuffer } from '../../../src/core/store/watch/key-event-buffer.js';
 import { KeyWatch } from '../../../src/core/store/watch/key-watch.js';
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';

@@ -1,7 +1,7 @@
 /** Tests scripts from the client's side: their replies and their lasting effects. */
 import { describe, expect, test } from 'vitest';
 import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
-import { ALWAYS, NO_EXPIRY, type SeenKey } from '../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type SeenKey } from '../../../src/protocol/requests.js';
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
 import type { ScriptLimits } from '../../../src/redis/lua/machine.js';
 import { type CommandReplies, decodeReplies, encodeCommands } from '../../../src/redis/program/program.js';

@@ -2,7 +2,7 @@
 import { toLatin1 } from '../../../src/base/bytes.js';
 import type { Paced } from '../../../src/base/paced.js';
 import type { ReadKey, RemoteKeys } from '../../../src/core/store/overlay/overlay-key.js';
-import { isWrite, type KeyRequest } from '../../../src/core/store/requests.js';
+import { isWrite, type KeyRequest } from '../../../src/protocol/requests.js';
 import type { StagedProgram, StagedResult } from '../../../src/core/store/scripts.js';
 import { decodeReplies, encodeCommands } from '../../../src/redis/program/program.js';
 import { withoutReports } from '../../../src/redis/requests/program-request.js';

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { toLatin1 } from '../../../src/base/bytes.js';
 import { finished } from '../../../src/base/paced.js';
-import { rejected } from '../../../src/core/store/replies.js';
+import { rejected } from '../../../src/protocol/replies.js';
 import { KeyWatch } from '../../../src/core/store/watch/key-watch.js';
 import { isTooLargeResult, listedScript } from '../../../src/redis/program/program.js';
 import { scripted } from './empty-cache.js';

@@ -1,6 +1,6 @@
 /** Tests what runs for a client whose connection has ended while one of its writes is in flight. */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import type { KvReply } from '../../../src/core/store/replies.js';
+import type { KvReply } from '../../../src/protocol/replies.js';
 import { FakeRedisPort } from '../../support/fake-redis-port.js';
 import { type RedisSocket, request } from '../../support/redis-socket.js';
 

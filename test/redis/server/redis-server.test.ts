@@ -2,8 +2,8 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
 import { eventLoopScheduler } from '../../../src/base/scheduling/scheduler.js';
-import type { KeyReply, KvReply } from '../../../src/core/store/replies.js';
-import type { KvRequest } from '../../../src/core/store/requests.js';
+import type { KeyReply, KvReply } from '../../../src/protocol/replies.js';
+import type { KvRequest } from '../../../src/protocol/requests.js';
 import type { SlotOwners } from '../../../src/redis/client/slot-owners.js';
 import { encodeDump } from '../../../src/redis/rdb/dump-format.js';
 import { SLOW_MS } from '../../../src/service/reports/activity/slow-requests.js';

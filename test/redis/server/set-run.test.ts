@@ -2,9 +2,9 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
 import { FEATURE_VERSIONS } from '../../../src/base/features.js';
-import { keyIn } from '../../../src/core/store/databases.js';
-import type { KvReply } from '../../../src/core/store/replies.js';
-import { type BulkSet, isBulkSet, type KvRequest } from '../../../src/core/store/requests.js';
+import { keyIn } from '../../../src/protocol/databases.js';
+import type { KvReply } from '../../../src/protocol/replies.js';
+import { type BulkSet, isBulkSet, type KvRequest } from '../../../src/protocol/requests.js';
 import { FakeRedisPort } from '../../support/fake-redis-port.js';
 import { type RedisSocket, request } from '../../support/redis-socket.js';
 import { waitFor } from '../../support/wait-for.js';

@@ -1,7 +1,7 @@
 /** Tests client-side caching on one node. */
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { WorkSequence } from '../../../src/base/scheduling/work-queue.js';
-import type { KvReply } from '../../../src/core/store/replies.js';
+import type { KvReply } from '../../../src/protocol/replies.js';
 import { Access } from '../../../src/service/access.js';
 import { FakeRedisPort } from '../../support/fake-redis-port.js';
 import type { RedisSocket } from '../../support/redis-socket.js';

@@ -4,8 +4,8 @@
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { requiresVersion2 } from '../../../src/core/store/legacy/requires-version-2.js';
-import type { KvReply } from '../../../src/core/store/replies.js';
+import { requiresVersion2 } from '../../../src/protocol/legacy/requires-version-2.js';
+import type { KvReply } from '../../../src/protocol/replies.js';
 import {
   ALWAYS,
   NO_EXPIRY,
@@ -13,7 +13,7 @@ import {
   isWrite,
   type KvRequest,
   type WriteRequest,
-} from '../../../src/core/store/requests.js';
+} from '../../../src/protocol/requests.js';
 import type { KvAnswer, Ask } from '../../../src/service/ask.js';
 import { emulateWithOldRequests } from '../../../src/service/legacy/old-request-emulation.js';
 import { MapStore } from '../../oracle/map-store.js';

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import { EMPTY_BYTES, fromLatin1 } from '../../../src/base/bytes.js';
 import { finished } from '../../../src/base/paced.js';
-import { type Field, fieldsIn, valueIn } from '../../../src/core/store/collections/fields.js';
-import type { ScanEntry } from '../../../src/core/store/replies.js';
-import { ALWAYS, type KvRequest } from '../../../src/core/store/requests.js';
+import { type Field, fieldsIn, valueIn } from '../../../src/protocol/fields.js';
+import type { ScanEntry } from '../../../src/protocol/replies.js';
+import { ALWAYS, type KvRequest } from '../../../src/protocol/requests.js';
 import { elementsIn } from '../../../src/core/types/elements.js';
 import { ROOT_NAME, TreeRoot } from '../../../src/core/types/tree-root.js';
 import { fromPortable, toPortable } from '../../../src/service/legacy/portable-collections.js';

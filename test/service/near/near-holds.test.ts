@@ -1,6 +1,7 @@
 /** Tests the number of invalidations that a burst of changes causes. */
 import { expect, test } from 'vitest';
-import { ALL_KEYS, areComplete, Invalidation } from '../../../src/core/store/watch/invalidations.js';
+import { areComplete, Invalidation } from '../../../src/core/store/watch/invalidations.js';
+import { ALL_KEYS } from '../../../src/protocol/invalidated-keys.js';
 import { type Holder, MAX_BURST_RECALLS, NearHolds } from '../../../src/service/near/near-holds.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 

@@ -1,10 +1,10 @@
 /** Forces the interleavings that blind attempts (I158) and bulk sets (I157) must survive. */
 import { fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
-import { bulkSetOf } from '../../../src/core/store/bulk-sets.js';
-import { decodeResolution, recordRequest } from '../../../src/core/store/completions/completions.js';
-import type { WriteId } from '../../../src/core/store/completions/write-ids.js';
-import type { KvReply } from '../../../src/core/store/replies.js';
+import { bulkSetOf } from '../../../src/protocol/bulk-sets.js';
+import { decodeResolution, recordRequest } from '../../../src/protocol/completions.js';
+import type { WriteId } from '../../../src/protocol/write-ids.js';
+import type { KvReply } from '../../../src/protocol/replies.js';
 import { Invalidation } from '../../../src/core/store/watch/invalidations.js';
 import type { SimNode } from '../node.js';
 import { repliesIn } from '../transaction-clients.js';

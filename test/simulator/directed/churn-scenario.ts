@@ -6,7 +6,7 @@
 import { fromLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import type { Prng } from '../../../src/base/prng.js';
-import { ALWAYS, type KvRequest } from '../../../src/core/store/requests.js';
+import { ALWAYS, type KvRequest } from '../../../src/protocol/requests.js';
 import type { SimNode } from '../node.js';
 import { Draw } from '../scenario/draw.js';
 import { backUp } from './backup-scenarios.js';

@@ -3,7 +3,7 @@ import { fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import type { CallOutcome } from '../../../src/client/order/batches.js';
 import { CallOrder } from '../../../src/client/order/call-order.js';
-import { ALWAYS, type KvRequest } from '../../../src/core/store/requests.js';
+import { ALWAYS, type KvRequest } from '../../../src/protocol/requests.js';
 import { SimThread } from '../thread.js';
 import { A, B, type Director, inBothModes, type Scenario, setOf } from './director.js';
 import { evictingInBothModes, fillCache } from './eviction-scenarios.js';

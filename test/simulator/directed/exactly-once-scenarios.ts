@@ -8,11 +8,11 @@ import {
   isRecordRequest,
   recordRequest,
   type Resolution,
-} from '../../../src/core/store/completions/completions.js';
-import type { WriteId } from '../../../src/core/store/completions/write-ids.js';
-import { keyIn } from '../../../src/core/store/databases.js';
-import type { KvReply } from '../../../src/core/store/replies.js';
-import type { KeyWrite, KvRequest } from '../../../src/core/store/requests.js';
+} from '../../../src/protocol/completions.js';
+import type { WriteId } from '../../../src/protocol/write-ids.js';
+import { keyIn } from '../../../src/protocol/databases.js';
+import type { KvReply } from '../../../src/protocol/replies.js';
+import type { KeyWrite, KvRequest } from '../../../src/protocol/requests.js';
 import { asStaged } from '../as-staged.js';
 import type { SimNode } from '../node.js';
 import { RaftSimPlane } from '../raft-mode.js';

@@ -7,7 +7,7 @@ import { DcacheError } from '../../../src/base/errors.js';
 import type { Code } from '../../../src/core/cluster/code-layout.js';
 import { minMemoryLimitBytes } from '../../../src/core/replication/memory/memory-reserve.js';
 import type { EvictionPolicy } from '../../../src/core/store/reclaim/eviction-policy.js';
-import { ALWAYS } from '../../../src/core/store/requests.js';
+import { ALWAYS } from '../../../src/protocol/requests.js';
 import { atLeader } from '../administrator.js';
 import type { SimNode } from '../node.js';
 import { Draw } from '../scenario/draw.js';

@@ -1,6 +1,6 @@
 /** Forces the interleavings that locks, tokens and marks guard against (docs/internals/transactions.md). */
 import { fromLatin1 } from '../../../src/base/bytes.js';
-import type { WaitQueueOwner } from '../../../src/service/waiting/wait-queues.js';
+import type { WaitQueueOwner } from '../../../src/protocol/key-signals.js';
 import { QueueNode } from '../queues/queue-node.js';
 import { commandsRequest } from '../transaction-clients.js';
 import { A, B, C, type Director, type Hold, processOf, type Scenario } from './director.js';

@@ -1,8 +1,8 @@
 /** Changes TTLs in place while records move, holders fail and slots migrate (docs/internals/storage.md, I150). */
 import { fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
-import type { KvReply } from '../../../src/core/store/replies.js';
-import { ALWAYS, type KvRequest, NO_EXPIRY } from '../../../src/core/store/requests.js';
+import type { KvReply } from '../../../src/protocol/replies.js';
+import { ALWAYS, type KvRequest, NO_EXPIRY } from '../../../src/protocol/requests.js';
 import { MIN_OVERRIDDEN_BYTES } from '../../../src/core/store/segments/expiry-overrides.js';
 import type { Segment } from '../../../src/core/store/segments/segment.js';
 import { hashOfPartition } from '../../../src/core/store/snapshot/state-hash.js';

@@ -2,7 +2,7 @@
 import { assert } from '../../../src/base/assert.js';
 import { fromLatin1 } from '../../../src/base/bytes.js';
 import { asDcacheError, DcacheError } from '../../../src/base/errors.js';
-import { asLongProgram } from '../../../src/core/store/scripts.js';
+import { asLongProgram } from '../../../src/protocol/programs.js';
 import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
 import { pinTo } from '../../../src/net/grpc/cluster-pin.js';
 import type { SimNode } from '../node.js';

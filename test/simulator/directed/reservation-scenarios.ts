@@ -1,9 +1,9 @@
 /** Sends requests between a push and the pop of the client that it wakes (docs/internals/blocking.md, I56). */
 import { fromLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
-import { ALWAYS, type KvRequest } from '../../../src/core/store/requests.js';
+import { ALWAYS, type KvRequest } from '../../../src/protocol/requests.js';
 import type { Wait } from '../../../src/service/waiting/blocked-wait.js';
-import type { WaitQueueOwner } from '../../../src/service/waiting/wait-queues.js';
+import type { WaitQueueOwner } from '../../../src/protocol/key-signals.js';
 import { asStaged } from '../as-staged.js';
 import type { SimNode } from '../node.js';
 import { QueueNode } from '../queues/queue-node.js';

@@ -1,6 +1,6 @@
 /** Forces requests of all kinds between the steps of a reshape (docs/internals/reshaping.md). */
 import { fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
-import { ALWAYS } from '../../../src/core/store/requests.js';
+import { ALWAYS } from '../../../src/protocol/requests.js';
 import { countByDictionary } from '../compressed-records.js';
 import type { Parameters } from '../scenario/parameters.js';
 import type { WorkloadParameters } from '../scenario/workload-parameters.js';

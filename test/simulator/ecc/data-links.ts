@@ -7,7 +7,8 @@
  * Messages are encoded by batch-codec.ts when they are sent. Some are re-encoded on arrival, and must give the same
  * bytes. As on a real link, the bytes of a frame are overwritten once its messages have been handled.
  */
-import type { DataLinkHandler, DataLinks, DataPeer } from '../../../src/actors/ecc/ports.js';
+import type { DataLinkHandler, DataLinks } from '../../../src/actors/ecc/ports.js';
+import type { DataPeer } from '../../../src/core/cluster/view.js';
 import type { BufferPool } from '../../../src/base/buffer-pool.js';
 import { ByteReader } from '../../../src/base/byte-reader.js';
 import { ByteWriter } from '../../../src/base/byte-writer.js';

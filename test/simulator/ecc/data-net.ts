@@ -2,7 +2,7 @@
  * Simulates the network between data ports. It shares the partitions, cuts and stalls of the control network, and adds
  * faults that affect only data links.
  */
-import type { DataPeer } from '../../../src/actors/ecc/ports.js';
+import type { DataPeer } from '../../../src/core/cluster/view.js';
 import type { Prng } from '../../../src/base/prng.js';
 import type { GroupMember } from '../../../src/core/cluster/map/cluster-map.js';
 import { CLUSTER_ISOLATION } from '../invariants.js';

@@ -5,7 +5,7 @@
 import type { DictionaryTrainer } from '../../../src/actors/compression/dictionary-trainer.js';
 import { leasePublisher, leaseReader, newLeaseMemory } from '../../../src/actors/control/ecc/lease-memory.js';
 import type { ControlEvent } from '../../../src/actors/control/events.js';
-import { WorkingMemory } from '../../../src/actors/data/working-memory.js';
+import { WorkingMemory } from '../../../src/service/working-memory.js';
 import type { Checkpoints } from '../../../src/actors/ecc/disk/checkpoints.js';
 import type { MigrationSource } from '../../../src/actors/ecc/reshape/migration-source.js';
 import type { RebuildPool } from '../../../src/actors/recovery/segment-solver.js';
@@ -24,9 +24,10 @@ import { runRebuild, type RebuildJob } from '../../../src/core/recovery/rebuild-
 import { GroupReplica } from '../../../src/core/replication/group-replica.js';
 import { usableBytesWith } from '../../../src/core/replication/memory/memory-reserve.js';
 import { seedOfCluster, SipKeyHash } from '../../../src/core/store/index/key-hash.js';
-import type { Caller, KvReply } from '../../../src/core/store/replies.js';
-import type { KvRequest } from '../../../src/core/store/requests.js';
-import { isScripted, type FastRequest } from '../../../src/core/store/scripts.js';
+import type { Caller, KvReply } from '../../../src/protocol/replies.js';
+import type { KvRequest } from '../../../src/protocol/requests.js';
+import type { FastRequest } from '../../../src/core/store/scripts.js';
+import { isScripted } from '../../../src/protocol/programs.js';
 import { pinTo } from '../../../src/net/grpc/cluster-pin.js';
 import type { Holdable } from '../../../src/service/near/near-holds.js';
 import type { MemoryDisk } from '../../support/memory-disk.js';

@@ -8,7 +8,7 @@ import { NULL_METRICS } from '../../../src/base/metrics.js';
 import type { Prng } from '../../../src/base/prng.js';
 import { Copies, type Copy, type Lease } from '../../../src/client/near/copies.js';
 import { Holding } from '../../../src/client/near/holding.js';
-import type { GetReply } from '../../../src/core/store/replies.js';
+import type { GetReply } from '../../../src/protocol/replies.js';
 import { NEAR_LEASE_MS } from '../../../src/service/near/messages.js';
 import { NearSession } from '../../../src/service/near/near-session.js';
 import { primaryOfKey } from '../../../src/service/topology.js';

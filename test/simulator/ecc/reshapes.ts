@@ -6,7 +6,7 @@ import type { Code } from '../../../src/core/cluster/code-layout.js';
 import { defaultGroups } from '../../../src/core/cluster/default-layout.js';
 import { encodeMapCommand } from '../../../src/core/cluster/map/map-codec.js';
 import type { MapCommand } from '../../../src/core/cluster/map/map-commands.js';
-import { isMessage, isScripted } from '../../../src/core/store/scripts.js';
+import { isMessage, isScripted } from '../../../src/protocol/programs.js';
 import { pause } from '../administrator.js';
 import type { World } from '../world.js';
 import type { EccCluster } from './ecc-cluster.js';

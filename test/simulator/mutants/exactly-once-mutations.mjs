@@ -38,7 +38,7 @@ export const EXACTLY_ONCE_MUTATIONS = [
     name: 'record-is-acknowledged-early',
     breaks: 'I83: an applied write has a record',
     scenario: 'a primary dies under the clients of another node in ecc mode',
-    file: 'src/core/store/completions/write-ids.ts',
+    file: 'src/protocol/write-ids.ts',
     find: 'acknowledged: this.lowest',
     put: 'acknowledged: this.next - 1',
   },

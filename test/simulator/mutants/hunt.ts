@@ -7,7 +7,7 @@
  * last line of the output is the outcome as JSON.
  */
 import { isMode } from '../../../src/base/ids.js';
-import { WorkingMemorySimulation } from '../../actors/data/working-memory-simulation.js';
+import { WorkingMemorySimulation } from '../../service/working-memory-simulation.js';
 import { runDelayedAck } from '../../core/replication/delayed-ack.js';
 import { simulateGroup } from '../../core/replication/group-play.js';
 import { runScenario } from '../directed/director.js';

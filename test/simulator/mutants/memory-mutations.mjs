@@ -1,7 +1,7 @@
 /** Lists the planted bugs in the budget for working memory (docs/internals/working-memory.md, I68). */
 
 /** @type {{file: string, world: 'memory'}} */
-const IN_BUDGET = { file: 'src/actors/data/working-memory.ts', world: 'memory' };
+const IN_BUDGET = { file: 'src/service/working-memory.ts', world: 'memory' };
 
 /** @type {readonly import('./mutations.mjs').Mutation[]} */
 export const MEMORY_MUTATIONS = [

@@ -46,7 +46,7 @@ export const OVERRIDE_MUTATIONS = [
     name: 'kept-reply-forgotten',
     breaks: 'I152: the issuer has the reply that its record lacks',
     scenario: 'a primary is deposed before its renewal is acknowledged',
-    file: 'src/core/store/completions/completions.ts',
+    file: 'src/protocol/completions.ts',
     find: 'attempt.keptReply = copyBytes(encoded);',
     put: '',
   },

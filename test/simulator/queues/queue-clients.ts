@@ -10,7 +10,7 @@
 import { fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import type { Prng } from '../../../src/base/prng.js';
-import { ALWAYS } from '../../../src/core/store/requests.js';
+import { ALWAYS } from '../../../src/protocol/requests.js';
 import { primaryOfKey } from '../../../src/service/topology.js';
 import type { AttemptOutcome } from '../../../src/service/waiting/blocked-wait.js';
 import { checkLinearizability } from '../../checker/check.js';

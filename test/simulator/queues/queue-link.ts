@@ -3,13 +3,8 @@
  * or a message is sent across a network partition.
  */
 import type { Prng } from '../../../src/base/prng.js';
-import type {
-  Position,
-  Ticket,
-  WakeReason,
-  WaitQueueOwner,
-  WaitQueues,
-} from '../../../src/service/waiting/wait-queues.js';
+import type { WaitQueues } from '../../../src/service/waiting/wait-queues.js';
+import type { Position, Ticket, WakeReason, WaitQueueOwner } from '../../../src/protocol/key-signals.js';
 import type { CallEndpoint } from '../call.js';
 import { Hop } from '../hop.js';
 import type { Network } from '../network.js';

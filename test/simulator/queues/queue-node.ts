@@ -5,12 +5,13 @@
 import { assert } from '../../../src/base/assert.js';
 import { fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError, isInternalError } from '../../../src/base/errors.js';
-import type { KvReply } from '../../../src/core/store/replies.js';
-import type { KvRequest } from '../../../src/core/store/requests.js';
+import type { KvReply } from '../../../src/protocol/replies.js';
+import type { KvRequest } from '../../../src/protocol/requests.js';
 import { probeOf } from '../../../src/core/store/watch/reservations.js';
 import { decodeReplies, encodeCommands } from '../../../src/redis/program/program.js';
 import { encodedReplyOf } from '../../../src/redis/requests/program-request.js';
-import { type WaitQueueOwner, WaitQueues } from '../../../src/service/waiting/wait-queues.js';
+import { WaitQueues } from '../../../src/service/waiting/wait-queues.js';
+import type { WaitQueueOwner } from '../../../src/protocol/key-signals.js';
 import { Waits } from '../../../src/service/waiting/waits.js';
 import type { SimProcess } from '../sim-process.js';
 import type { SimThread } from '../thread.js';

@@ -5,7 +5,7 @@
 import { fromLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { appliedVersion, featuresOf } from '../../../src/base/features.js';
-import { ALWAYS, NO_EXPIRY } from '../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY } from '../../../src/protocol/requests.js';
 import { ApplyBugs } from '../apply-bugs.js';
 import { SIM_PIECES } from '../piece-sizes.js';
 import type { StoreClient } from '../store-client.js';

@@ -8,8 +8,8 @@
 import { assert } from '../../../src/base/assert.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import type { Prng } from '../../../src/base/prng.js';
-import type { KvReply } from '../../../src/core/store/replies.js';
-import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/core/store/requests.js';
+import type { KvReply } from '../../../src/protocol/replies.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/protocol/requests.js';
 import type { Coverage } from '../coverage.js';
 import type { Workload } from './workload.js';
 

@@ -7,8 +7,8 @@
  */
 import { DcacheError } from '../../../src/base/errors.js';
 import type { Prng } from '../../../src/base/prng.js';
-import { keyIn } from '../../../src/core/store/databases.js';
-import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/core/store/requests.js';
+import { keyIn } from '../../../src/protocol/databases.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/protocol/requests.js';
 import { transferInSteps } from '../../../src/redis/fallback/index.js';
 import type { Ask, KvAnswer } from '../../../src/service/ask.js';
 import type { WasDisturbed } from '../disturbances.js';

@@ -5,7 +5,7 @@
 import { fromLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import type { Prng } from '../../../src/base/prng.js';
-import { ALWAYS, type KvRequest } from '../../../src/core/store/requests.js';
+import { ALWAYS, type KvRequest } from '../../../src/protocol/requests.js';
 import type { StoreClient } from '../store-client.js';
 import type { WorkloadRun } from './workload-run.js';
 import type { Workload } from './workload.js';

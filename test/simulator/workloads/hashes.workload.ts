@@ -1,7 +1,7 @@
 /** Lets several clients change the same hashes (hashes.ts) and large collections (large-collections.ts). */
 import { DcacheError } from '../../../src/base/errors.js';
-import type { KvReply } from '../../../src/core/store/replies.js';
-import { isScripted } from '../../../src/core/store/scripts.js';
+import type { KvReply } from '../../../src/protocol/replies.js';
+import { isScripted } from '../../../src/protocol/programs.js';
 import { isTooLargeResult } from '../../../src/redis/program/program.js';
 import { encodedReplyOf } from '../../../src/redis/requests/program-request.js';
 import { asStaged } from '../as-staged.js';

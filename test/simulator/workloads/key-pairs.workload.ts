@@ -5,7 +5,7 @@
 import { EMPTY_BYTES, fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import type { Prng } from '../../../src/base/prng.js';
-import { ALWAYS, NO_EXPIRY, type KeyRequest, type KvRequest } from '../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KeyRequest, type KvRequest } from '../../../src/protocol/requests.js';
 import type { Workload } from './workload.js';
 
 const PAIRS = 2;

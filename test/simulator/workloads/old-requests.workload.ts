@@ -8,7 +8,7 @@ import { asDcacheError, DcacheError } from '../../../src/base/errors.js';
 import { featuresOf } from '../../../src/base/features.js';
 import type { Prng } from '../../../src/base/prng.js';
 import { FIRST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
-import { ALWAYS, type KvRequest, type Lifetime, LIFETIME_CONDITIONS } from '../../../src/core/store/requests.js';
+import { ALWAYS, type KvRequest, type Lifetime, LIFETIME_CONDITIONS } from '../../../src/protocol/requests.js';
 import { NODE_AUTH_CONTEXT } from '../../../src/service/access.js';
 import { type Ask, awaitReply, type KvAnswer } from '../../../src/service/ask.js';
 import { emulateWithOldRequests } from '../../../src/service/legacy/old-request-emulation.js';

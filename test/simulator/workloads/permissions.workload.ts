@@ -7,7 +7,7 @@ import { fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
 import { asDcacheError } from '../../../src/base/errors.js';
 import type { Prng } from '../../../src/base/prng.js';
 import { DEFAULT_USER, ROLES, type User, type UserChange } from '../../../src/core/cluster/users/users.js';
-import { ALWAYS, type KvRequest, NO_EXPIRY } from '../../../src/core/store/requests.js';
+import { ALWAYS, type KvRequest, NO_EXPIRY } from '../../../src/protocol/requests.js';
 import { AuthContext, UNAUTHENTICATED_IDENTITY } from '../../../src/service/access.js';
 import type { Words } from '../../redis-clients/differential/workload.js';
 import { decodeReply, scalarsOf } from '../../support/redis-replies.js';

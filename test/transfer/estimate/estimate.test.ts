@@ -10,7 +10,7 @@ import type { Input } from '../../../src/transfer/restore/redis-files.js';
 import { sampleFiles } from '../../../src/transfer/estimate/file-sample.js';
 import { measure } from '../../../src/transfer/estimate/measure.js';
 import { type DataSample, PART_BYTES, partOfFields } from '../../../src/transfer/estimate/sample.js';
-import { encodeFields } from '../../../src/core/store/collections/fields.js';
+import { encodeFields } from '../../../src/protocol/fields.js';
 import { lengthBytes } from '../../../src/redis/rdb/dump-strings.js';
 import { TYPE } from '../../../src/redis/rdb/rdb-types.js';
 import { RdbReader } from '../../../src/redis/rdb/read-rdb.js';

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
 import { writeLongString } from '../../../src/transfer/records/long-strings.js';
-import { NO_EXPIRY } from '../../../src/core/store/requests.js';
+import { NO_EXPIRY } from '../../../src/protocol/requests.js';
 import type { Ask } from '../../../src/service/ask.js';
 import { StagedCache } from '../../redis/scripts/staged-cache.js';
 

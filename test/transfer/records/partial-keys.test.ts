@@ -5,8 +5,8 @@ import { DcacheError } from '../../../src/base/errors.js';
 import type { KvRecord } from '../../../src/transfer/records/record.js';
 import { setRecords } from '../../../src/transfer/records/set-records.js';
 import type { DcacheClient } from '../../../src/client/client.js';
-import type { KvReply } from '../../../src/core/store/replies.js';
-import type { KvRequest } from '../../../src/core/store/requests.js';
+import type { KvReply } from '../../../src/protocol/replies.js';
+import type { KvRequest } from '../../../src/protocol/requests.js';
 import { EmptyCache } from '../../redis/scripts/empty-cache.js';
 import { terminalHost } from '../../../src/cli/output/terminal-host.js';
 

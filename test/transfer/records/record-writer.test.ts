@@ -3,9 +3,9 @@ import { expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
 import { slotOf } from '../../../src/base/slots.js';
 import type { DcacheClient } from '../../../src/client/client.js';
-import { partsOf } from '../../../src/core/store/bulk-sets.js';
-import type { KvReply } from '../../../src/core/store/replies.js';
-import type { KeyWrite, KvRequest } from '../../../src/core/store/requests.js';
+import { partsOf } from '../../../src/protocol/bulk-sets.js';
+import type { KvReply } from '../../../src/protocol/replies.js';
+import type { KeyWrite, KvRequest } from '../../../src/protocol/requests.js';
 import type { KvRecord } from '../../../src/transfer/records/record.js';
 import { RecordWriter } from '../../../src/transfer/records/record-writer.js';
 

@@ -4,7 +4,7 @@ import type { KvRecord } from '../../../src/transfer/records/record.js';
 import { parseRedisAddress } from '../../../src/transfer/redis-source/address.js';
 import { RedisSource } from '../../../src/transfer/redis-source/redis-source.js';
 import { formatCollection } from '../../../src/transfer/types/table.js';
-import { databaseOf, nameOf } from '../../../src/core/store/databases.js';
+import { databaseOf, nameOf } from '../../../src/protocol/databases.js';
 import { IN_MEMORY } from '../../../src/redis/scratch/scratch.js';
 import { bulk, FakeRedis, type FakeKey } from '../../support/fake-redis.js';
 import { until } from '../../support/until.js';

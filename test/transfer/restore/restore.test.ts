@@ -15,7 +15,7 @@ import { toLatin1 } from '../../../src/base/bytes.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { startRedisServers } from '../../../src/bench/rivals/redis.js';
 import { requestsOf } from '../../../src/client/hashes.js';
-import { type KeyRequest, NO_EXPIRY, replacement } from '../../../src/core/store/requests.js';
+import { type KeyRequest, NO_EXPIRY, replacement } from '../../../src/protocol/requests.js';
 import { RecordWriter } from '../../../src/transfer/records/record-writer.js';
 import { encodeLibraries } from '../../../src/redis/rdb/dump-functions.js';
 import { TYPE } from '../../../src/redis/rdb/rdb-types.js';

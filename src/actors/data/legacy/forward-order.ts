@@ -9,9 +9,9 @@ import type { NodeId } from '../../../base/ids.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
 import { slotOf } from '../../../base/slots.js';
-import { isRecordRequest } from '../../../core/store/completions/completions.js';
-import { type KvRequest, mayChange } from '../../../core/store/requests.js';
-import { isMessage } from '../../../core/store/scripts.js';
+import { isRecordRequest } from '../../../protocol/completions.js';
+import { type KvRequest, mayChange } from '../../../protocol/requests.js';
+import { isMessage } from '../../../protocol/programs.js';
 import type { PendingRequest } from '../pending-request.js';
 
 export interface ForwardOrderDeps {

@@ -16,7 +16,7 @@ import type { PrimaryPartition } from '../../../core/replication/replica.js';
 import { blockBytesOf } from '../../../core/store/compression/blocks.js';
 import { carriedBytesOf, type MeasureSet } from '../../../core/store/operations/replacements.js';
 import { OVERWRITE_RESERVE_SHARE } from '../../../core/store/reclaim/memory-limiter.js';
-import { isBulkSet, type KeyWrite } from '../../../core/store/requests.js';
+import { isBulkSet, type KeyWrite } from '../../../protocol/requests.js';
 import { costOfWrite, type WriteCost } from '../../../core/store/write-cost.js';
 
 /** How long a member's memory report counts as fresh. */

@@ -3,8 +3,8 @@
  * and then writes them in one pass. Any other bulk set takes the slow path, as a transaction.
  */
 import { expiryOf, storedExpiry } from '../../../core/store/operations/write-options.js';
-import type { KeyReply, WriteReply } from '../../../core/store/replies.js';
-import type { BulkSet, SetRequest } from '../../../core/store/requests.js';
+import type { KeyReply, WriteReply } from '../../../protocol/replies.js';
+import type { BulkSet, SetRequest } from '../../../protocol/requests.js';
 import { RECORD_VALUE, recordBytes } from '../../../core/store/segments/record.js';
 import { NO_INVALIDATIONS } from '../../../core/store/watch/invalidations.js';
 import { costOfRecords } from '../../../core/store/write-cost.js';

@@ -8,7 +8,7 @@ import { NotedMisses } from '../../../core/store/noted-misses.js';
 import type { PreparedChange } from '../../../core/store/operations/change-hash.js';
 import { isUnchanged } from '../../../core/store/operations/transaction.js';
 import { recordsNeeded } from '../../../core/store/records-needed.js';
-import type { ReadReply, WriteReply } from '../../../core/store/replies.js';
+import type { ReadReply, WriteReply } from '../../../protocol/replies.js';
 import type {
   KeyRequest,
   KeyWrite,
@@ -16,7 +16,7 @@ import type {
   ReadRequest,
   SeenKey,
   WriteRequest,
-} from '../../../core/store/requests.js';
+} from '../../../protocol/requests.js';
 import type { FragmentRun } from '../../../core/store/segments/values.js';
 
 /** Requests that name a key. */

@@ -9,8 +9,8 @@ import type { Culprit, PausableJob } from '../../../core/cluster/containment/str
 import { UndecodableValue } from '../../../core/compression/undecodable-value.js';
 import type { PrimaryPartition } from '../../../core/replication/replica.js';
 import { keysOfRequest } from '../../../core/store/request-keys.js';
-import type { KvRequest } from '../../../core/store/requests.js';
-import { mayHaveEffect } from '../../../core/store/scripts.js';
+import type { KvRequest } from '../../../protocol/requests.js';
+import { mayHaveEffect } from '../../../protocol/programs.js';
 import type { SegmentStore } from '../../../core/store/segments/segment-store.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 

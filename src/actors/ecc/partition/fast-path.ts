@@ -14,15 +14,10 @@ import { StoredCollection } from '../../../core/store/collections/stored-collect
 import { prepareChange } from '../../../core/store/operations/change-hash.js';
 import { storedExpiry } from '../../../core/store/operations/write-options.js';
 import type { ReadKey } from '../../../core/store/overlay/overlay-key.js';
-import type { KvReply, WriteReply, KeyReply, ReadReply } from '../../../core/store/replies.js';
-import { borrowsValue, type GetRequest, isBulkSet, type KeyWrite } from '../../../core/store/requests.js';
-import {
-  type FastRequest,
-  isScripted,
-  type ScriptedTransaction,
-  KeyNeeded,
-  type SingleCommandResult,
-} from '../../../core/store/scripts.js';
+import type { KvReply, WriteReply, KeyReply, ReadReply } from '../../../protocol/replies.js';
+import { borrowsValue, type GetRequest, isBulkSet, type KeyWrite } from '../../../protocol/requests.js';
+import { type FastRequest, KeyNeeded, type SingleCommandResult } from '../../../core/store/scripts.js';
+import { isScripted, type ScriptedTransaction } from '../../../protocol/programs.js';
 import { NO_INVALIDATIONS } from '../../../core/store/watch/invalidations.js';
 import { costOfBuckets, SMALL_SET_BYTES } from '../../../core/store/write-cost.js';
 import type { PendingRequest } from '../../data/pending-request.js';

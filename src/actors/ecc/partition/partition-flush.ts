@@ -5,8 +5,8 @@
 import { DcacheError } from '../../../base/errors.js';
 import type { JobHandle } from '../../../base/scheduling/jobs.js';
 import type { PrimaryPartition } from '../../../core/replication/replica.js';
-import { FENCED } from '../../../core/store/completions/completions.js';
-import { ALL_DATABASES } from '../../../core/store/databases.js';
+import { FENCED } from '../../../protocol/completions.js';
+import { ALL_DATABASES } from '../../../protocol/databases.js';
 import { FIRST_TAG, progressAt } from '../../../core/store/index/hash-index.js';
 import { removeKeys } from '../../../core/store/remove-keys.js';
 import type { PendingRequest } from '../../data/pending-request.js';

@@ -5,23 +5,20 @@
 import { bytesEqual } from '../../../base/bytes.js';
 import { NO_ITEMS } from '../../../base/short-lists.js';
 import { slotOf } from '../../../base/slots.js';
-import { isApplied } from '../../../core/store/completions/completions.js';
-import { ALL_DATABASES } from '../../../core/store/databases.js';
+import { isApplied } from '../../../protocol/completions.js';
+import { ALL_DATABASES } from '../../../protocol/databases.js';
 import type { ReadKey } from '../../../core/store/overlay/transaction-overlay.js';
-import type { KvReply } from '../../../core/store/replies.js';
-import { requestBytes } from '../../../core/store/request-sizes.js';
-import { type KeyRequest, type KeyWrite, type KvRequest, mayChange } from '../../../core/store/requests.js';
+import type { KvReply } from '../../../protocol/replies.js';
+import { requestBytes } from '../../../protocol/request-sizes.js';
+import { type KeyRequest, type KeyWrite, type KvRequest, mayChange } from '../../../protocol/requests.js';
 import {
   type BuiltKeys,
-  isLongScript,
-  isScripted,
-  isStaged,
   KeyNeeded,
   type LongScript,
   noScripts,
   type ScriptReply,
-  type ScriptedTransaction,
 } from '../../../core/store/scripts.js';
+import { isLongScript, isScripted, isStaged, type ScriptedTransaction } from '../../../protocol/programs.js';
 import { KeyReserved } from '../../../core/store/watch/reservations.js';
 import { LongScripts, tooManyChanges } from '../../data/long-scripts.js';
 import type { PendingRequest } from '../../data/pending-request.js';

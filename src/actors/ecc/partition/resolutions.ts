@@ -2,8 +2,8 @@
 import { ByteWriter } from '../../../base/byte-writer.js';
 import { EMPTY_BYTES } from '../../../base/bytes.js';
 import { writeChange } from '../../../core/store/completions/completion-table.js';
-import { decodeReply, encodeResolution } from '../../../core/store/completions/completions.js';
-import type { WriteId } from '../../../core/store/completions/write-ids.js';
+import { decodeReply, encodeResolution } from '../../../protocol/completions.js';
+import type { WriteId } from '../../../protocol/write-ids.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import type { ParticipantDeps } from '../transactions/participation.js';
 

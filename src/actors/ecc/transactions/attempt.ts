@@ -9,18 +9,14 @@ import { LIMITS } from '../../../base/limits.js';
 import type { Metrics } from '../../../base/metrics.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
 import { THRESHOLDS } from '../../../base/thresholds.js';
-import { type Completion, completionBytes } from '../../../core/store/completions/completions.js';
+import { type Completion, completionBytes } from '../../../protocol/completions.js';
 import { NO_EFFECTS } from '../../../core/store/log/effects.js';
 import { CLOCK_TOLERANCE_MS } from '../../../core/store/log/log-clock.js';
 import type { RemoteKeys } from '../../../core/store/overlay/overlay-key.js';
-import { requestBytes } from '../../../core/store/request-sizes.js';
-import type { KeyEvent, KeyRequest } from '../../../core/store/requests.js';
-import {
-  isLongScript,
-  type ScriptReply,
-  type ScriptedTransaction,
-  type ScriptEngine,
-} from '../../../core/store/scripts.js';
+import { requestBytes } from '../../../protocol/request-sizes.js';
+import type { KeyEvent, KeyRequest } from '../../../protocol/requests.js';
+import type { ScriptReply, ScriptEngine } from '../../../core/store/scripts.js';
+import { isLongScript, type ScriptedTransaction } from '../../../protocol/programs.js';
 import { FetchedKeys, tooLarge } from '../../locked-keys/fetched-keys.js';
 import { readSnapshot } from '../../locked-keys/key-snapshots.js';
 import { Conflict } from '../../staged/key-source.js';

@@ -10,7 +10,7 @@ import { toLatin1 } from '../../../base/bytes.js';
 import { LargeMap } from '../../../base/large-map.js';
 import { ITEMS_PER_SLICE, type Paced } from '../../../base/paced.js';
 import { BATCH_NOTE_TAG, type Note, type Notes } from '../../../core/replication/notes.js';
-import { ALL_DATABASES, databaseOf } from '../../../core/store/databases.js';
+import { ALL_DATABASES, databaseOf } from '../../../protocol/databases.js';
 import { NO_EFFECTS } from '../../../core/store/log/effects.js';
 import { decodePiece } from '../../../core/store/staged/pieces.js';
 import { StagedBatch } from '../../../core/store/staged/staged-batch.js';

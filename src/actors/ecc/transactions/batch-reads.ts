@@ -8,9 +8,9 @@ import { assert } from '../../../base/assert.js';
 import { toLatin1 } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
 import { THRESHOLDS } from '../../../base/thresholds.js';
-import type { ReadReply } from '../../../core/store/replies.js';
-import type { GetRequest, KeyRequest } from '../../../core/store/requests.js';
-import type { ScriptedTransaction } from '../../../core/store/scripts.js';
+import type { ReadReply } from '../../../protocol/replies.js';
+import type { GetRequest, KeyRequest } from '../../../protocol/requests.js';
+import type { ScriptedTransaction } from '../../../protocol/programs.js';
 import { areComplete, NO_INVALIDATIONS } from '../../../core/store/watch/invalidations.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import {

@@ -4,7 +4,8 @@
  */
 import { EMPTY_BYTES } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
-import type { ScriptReply, ScriptedTransaction } from '../../../core/store/scripts.js';
+import type { ScriptReply } from '../../../core/store/scripts.js';
+import type { ScriptedTransaction } from '../../../protocol/programs.js';
 import type { KeySnapshot } from '../../locked-keys/key-snapshots.js';
 import { Conflict } from '../../staged/key-source.js';
 import { Attempt, type AttemptDeps, needsIntent, type Part, settleAll } from './attempt.js';

@@ -2,14 +2,14 @@
  * Converts the expiry times of keys and hash fields, so that a TTL keeps its length between nodes whose clocks differ
  * (I43 e). `skewMs` is how far the owner's clock is ahead of the coordinator's.
  */
-import { encodeFields, type Field, fieldsIn } from '../../../core/store/collections/fields.js';
+import { encodeFields, type Field, fieldsIn } from '../../../protocol/fields.js';
 import {
   encodeNamedFields,
   decodeNamedFields,
   decodePage,
   pageOf,
 } from '../../../core/store/collections/hash-answers.js';
-import type { GetRequest, KeyRequest } from '../../../core/store/requests.js';
+import type { GetRequest, KeyRequest } from '../../../protocol/requests.js';
 import type { StoredKey } from '../../../core/store/staged/plan-batch.js';
 import type { KeySnapshot } from '../../locked-keys/key-snapshots.js';
 

@@ -16,14 +16,9 @@ import {
 import { LIMITS } from '../../../base/limits.js';
 import { SLOT_COUNT } from '../../../base/slots.js';
 import { THRESHOLDS } from '../../../base/thresholds.js';
-import { completionsOf, FENCED } from '../../../core/store/completions/completions.js';
-import {
-  isLongScript,
-  isStaged,
-  noScripts,
-  type ScriptReply,
-  type ScriptedTransaction,
-} from '../../../core/store/scripts.js';
+import { completionsOf, FENCED } from '../../../protocol/completions.js';
+import { noScripts, type ScriptReply } from '../../../core/store/scripts.js';
+import { isLongScript, isStaged, type ScriptedTransaction } from '../../../protocol/programs.js';
 import { KeyReserved } from '../../../core/store/watch/reservations.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import { PIECE_SIZES } from '../../data/piece-sizes.js';

@@ -3,8 +3,8 @@
  * are locked with the declared keys, which saves a round trip and a run. A wrong prediction only locks a key needlessly.
  */
 import { concatBytes, fromLatin1, toLatin1 } from '../../../base/bytes.js';
-import { isStorableKey } from '../../../core/store/request-checks.js';
-import type { ScriptedTransaction } from '../../../core/store/scripts.js';
+import { isStorableKey } from '../../../protocol/request-checks.js';
+import type { ScriptedTransaction } from '../../../protocol/programs.js';
 
 type Request = Pick<ScriptedTransaction, 'key' | 'requests'>;
 

@@ -3,7 +3,7 @@
  * lets the node's transactions share attempts. The choice affects only speed.
  */
 import { fromLatin1 } from '../../../base/bytes.js';
-import type { ScriptedTransaction } from '../../../core/store/scripts.js';
+import type { ScriptedTransaction } from '../../../protocol/programs.js';
 
 /** These commands do not read the values that they replace. */
 export const BLIND_WRITES: ReadonlySet<string> = new Set(['mset', 'msetnx', 'del', 'unlink']);

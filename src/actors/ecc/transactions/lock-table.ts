@@ -4,7 +4,7 @@
  * that is not prepared, and otherwise waits.
  */
 import { toLatin1 } from '../../../base/bytes.js';
-import type { SeenKey } from '../../../core/store/requests.js';
+import type { SeenKey } from '../../../protocol/requests.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import type { BatchLockset } from './batch-lockset.js';
 import type { LockMode } from './messages.js';

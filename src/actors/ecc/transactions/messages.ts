@@ -7,8 +7,8 @@ import { writeByteStrings, ByteWriter } from '../../../base/byte-writer.js';
 import { ByteSlab, fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import type { PartitionName } from '../../../core/cluster/map/cluster-map.js';
 import { type Effects, readEffects, readOneOf, writeEffects } from '../../../core/store/log/effects.js';
-import type { KeyRequest, KvRequest } from '../../../core/store/requests.js';
-import { isMessage, isScripted, MESSAGE_TAG, type ScriptedTransaction } from '../../../core/store/scripts.js';
+import type { KeyRequest, KvRequest } from '../../../protocol/requests.js';
+import { isMessage, isScripted, MESSAGE_TAG, type ScriptedTransaction } from '../../../protocol/programs.js';
 import { type PlannedPiece, readPlannedPiece, writePlannedPiece } from '../../../core/store/staged/pieces.js';
 
 /** `mark` only notes the state of keys. `read` also excludes writers, and `write` excludes every other request. */

@@ -1,7 +1,7 @@
 /** Defines what the modules that answer the messages of transactions have in common. */
 import type { ByteWriter } from '../../../base/byte-writer.js';
 import type { Effects } from '../../../core/store/log/effects.js';
-import type { RequestOf } from '../../../core/store/operations/command.js';
+import type { RequestOf } from '../../../protocol/requests.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import type { PartitionServiceDeps, Serving } from '../partition/partition-deps.js';
 import { beginResponse } from './messages.js';

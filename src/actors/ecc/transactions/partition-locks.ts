@@ -2,9 +2,9 @@
 import { LIMITS } from '../../../base/limits.js';
 import type { Paced } from '../../../base/paced.js';
 import { isTransactionNote } from '../../../core/replication/notes.js';
-import { ALL_DATABASES, databaseOf } from '../../../core/store/databases.js';
-import { isWrite, type KeyRequest, type KvRequest } from '../../../core/store/requests.js';
-import { isScripted } from '../../../core/store/scripts.js';
+import { ALL_DATABASES, databaseOf } from '../../../protocol/databases.js';
+import { isWrite, type KeyRequest, type KvRequest } from '../../../protocol/requests.js';
+import { isScripted } from '../../../protocol/programs.js';
 import { keyLocked, type PendingRequest } from '../../data/pending-request.js';
 import type { PartitionServiceDeps } from '../partition/partition-deps.js';
 import { inheritedBatches } from './batch-lockset.js';

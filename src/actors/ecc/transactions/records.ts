@@ -8,7 +8,7 @@ import { readByteStrings, ByteReader } from '../../../base/byte-reader.js';
 import { writeByteStrings, ByteWriter } from '../../../base/byte-writer.js';
 import { ByteSlab, toLatin1 } from '../../../base/bytes.js';
 import { type Effects, NO_EFFECTS, readEffects, writeEffects } from '../../../core/store/log/effects.js';
-import type { KeyRequest, SeenKey } from '../../../core/store/requests.js';
+import type { KeyRequest, SeenKey } from '../../../protocol/requests.js';
 import { restoreTtl, SuspendedTtls, suspendTtl } from '../../../core/store/staged/suspended-ttls.js';
 
 export interface Intent {

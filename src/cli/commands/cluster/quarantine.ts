@@ -3,7 +3,7 @@ import { callCluster } from '../../../admin/call-cluster.js';
 import type { Connection } from '../../../admin/connection.js';
 import { parseKeyArgument } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
-import { keyIn } from '../../../core/store/databases.js';
+import { keyIn } from '../../../protocol/databases.js';
 import type { RequestOf, ResponseOf } from '../../../net/grpc/cluster-calls.js';
 import { callNode } from '../../../net/grpc/cluster-client.js';
 import { isUnknownRequest } from '../../../net/grpc/status.js';

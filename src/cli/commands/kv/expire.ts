@@ -1,7 +1,7 @@
 import { Args, Flags } from '@oclif/core';
 import { parseTime } from '../../../admin/connection.js';
 import { parseKeyArgument } from '../../../base/bytes.js';
-import { LIFETIME_CONDITIONS } from '../../../core/store/requests.js';
+import { LIFETIME_CONDITIONS } from '../../../protocol/requests.js';
 import { BaseCommand } from '../../base-command.js';
 import { NegativeAnswer } from '../../failure.js';
 import { databaseFlags, keyArg, withDatabase } from '../../flags/kv-flags.js';

@@ -5,7 +5,7 @@ import { DcacheError } from '../../../base/errors.js';
 import { type Features, featuresOf } from '../../../base/features.js';
 import { counted, OmissionReport } from '../../../base/omission-report.js';
 import { releaseOnAllNodes } from '../../../core/cluster/cluster-version.js';
-import { databaseOf, keyIn, nameOf } from '../../../core/store/databases.js';
+import { databaseOf, keyIn, nameOf } from '../../../protocol/databases.js';
 import { encodingNamed } from '../../../node/config/text-encoding.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { allowFlag } from '../../flags/allow-flag.js';

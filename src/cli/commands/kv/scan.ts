@@ -1,7 +1,7 @@
 import { Flags } from '@oclif/core';
 import { formatKey, formatLine, parseKeyArgument } from '../../../base/bytes.js';
 import { scanWithHashes, type ItemOrHash } from '../../../client/hashes.js';
-import { keyIn, markOf } from '../../../core/store/databases.js';
+import { keyIn, markOf } from '../../../protocol/databases.js';
 import { BaseCommand } from '../../base-command.js';
 import { databaseFlags, patternHint, prefixArg, withDatabase } from '../../flags/kv-flags.js';
 import { isStdoutClosed } from '../../output/output.js';

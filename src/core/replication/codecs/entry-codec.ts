@@ -29,7 +29,7 @@ import { ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
 import { toLatin1 } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
-import { DATABASES, type OtherDbCounts, NO_OTHER_DB_KEYS } from '../../store/databases.js';
+import { DATABASES, type OtherDbCounts, NO_OTHER_DB_KEYS } from '../../../protocol/databases.js';
 import { MAX_OVERRIDE_GROWTH_BYTES, OVERRIDE_BYTES } from '../../store/segments/expiry-overrides.js';
 import { type Location, type SegmentLayout, segmentOf, UNIT_BYTES } from '../../store/segments/layout.js';
 import type { RemoveReason } from '../../store/segments/location-commands.js';

@@ -16,7 +16,7 @@ import type { UsableBytes } from '../../cluster/placement/layout.js';
 import type { ShardCounts } from '../../cluster/placement/shard-counts.js';
 import { type SegmentLayout, STANDARD_LAYOUT } from '../../store/segments/layout.js';
 import { segmentCharge } from '../../store/segments/segment.js';
-import { REGION_BYTES } from '../../store/segments/slab-pool.js';
+import { REGION_BYTES } from '../../../base/limits.js';
 
 const UNITS_PER_PARTITION = 2.5;
 const UNITS_PER_PARITY = 2;

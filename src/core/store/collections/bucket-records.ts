@@ -12,13 +12,13 @@
 import { assert } from '../../../base/assert.js';
 import { concatBytes, EMPTY_BYTES } from '../../../base/bytes.js';
 import { unlessUndecodable } from '../../compression/undecodable-value.js';
-import type { ValuePart } from '../replies.js';
+import type { ValuePart } from '../../../protocol/replies.js';
 import { decodeHeadValue } from '../segments/fragments.js';
 import type { Location } from '../segments/layout.js';
 import type { PartitionStore, RecordSource } from '../segments/partition-store.js';
 import { isHead, RECORD_BUCKET, RECORD_HEAD, type RecordView } from '../segments/record.js';
 import { bucketAt, bucketCount, type BucketTables, hasBucket, ROOT_BUCKET } from './bucket-tables.js';
-import { FieldCursor } from './fields.js';
+import { FieldCursor } from '../../../protocol/fields.js';
 import { decodeHashHead, type HashHead } from './hash-head.js';
 import { numbersOf, OVERFLOW_NUMBERS, type Stub, stubAt, stubsIn } from './overflow.js';
 

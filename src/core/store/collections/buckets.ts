@@ -1,15 +1,4 @@
-/**
- * This module maps fields to buckets by linear hashing (Litwin, "Linear hashing: a new tool for file and table
- * addressing", VLDB 1980). The mapping depends only on the number of buckets, and buckets are split or merged one at a
- * time, so no change is large.
- *
- * A scan visits the fields in bit-reversed order of their tags. In that order each bucket is a contiguous range,
- * whatever the number of buckets, so a field that exists throughout is returned exactly once even if buckets are split
- * meanwhile.
- */
-
-/** The scan position after the last field. */
-export const SCAN_END = 2 ** 32;
+import { SCAN_END } from '../../../protocol/requests.js';
 
 /**
  * @param tag The tag of the field name, from KeyHash.

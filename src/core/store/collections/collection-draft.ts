@@ -29,9 +29,19 @@ import {
   pageTagOf,
   ROOT_BUCKET,
 } from './bucket-tables.js';
-import { bucketOf, bucketsToResize, parentOf, SCAN_END, scanRangeAt } from './buckets.js';
+import { bucketOf, bucketsToResize, parentOf, scanRangeAt } from './buckets.js';
+import { SCAN_END } from '../../../protocol/requests.js';
 import { expiryIn, scheduleWith, soonestExpiryIn, type SweepSchedule, unexpired } from './field-expiry.js';
-import { encodeExpiry, extended, type Field, fieldBytes, FieldCursor, fieldsIn, replaced, valueIn } from './fields.js';
+import {
+  encodeExpiry,
+  extended,
+  type Field,
+  fieldBytes,
+  FieldCursor,
+  fieldsIn,
+  replaced,
+  valueIn,
+} from '../../../protocol/fields.js';
 import {
   splitField,
   encodeStub,

@@ -9,7 +9,7 @@ import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { THRESHOLDS } from '../../../base/thresholds.js';
 import { looksCompressible } from '../../compression/compressibility.js';
-import { type Collection, collectionNumber, EXPIRING_HASH } from '../collection.js';
+import { type Collection, collectionNumber, EXPIRING_HASH } from '../../../protocol/collection.js';
 import { mayBeCompressed, minCompressedBucketBytes, type StoredForm } from '../compression/record-compression.js';
 import type { MemoryLimiter } from '../reclaim/memory-limiter.js';
 import type { SpaceAllocator } from '../reclaim/space-allocator.js';

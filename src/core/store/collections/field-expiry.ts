@@ -7,8 +7,8 @@
  * raft mode decide by these rules, so they are part of the format.
  */
 import { concatBytes } from '../../../base/bytes.js';
-import { MAX_48_BITS } from '../segments/record.js';
-import { FieldCursor } from './fields.js';
+import { MAX_48_BITS } from '../../../protocol/codecs/field-bytes.js';
+import { FieldCursor } from '../../../protocol/fields.js';
 import { findOverflow, type OverflowSource } from './overflow.js';
 
 /** Times are in ms since 1970. */

@@ -13,9 +13,8 @@ import { ByteWriter } from '../../../base/byte-writer.js';
 import { ByteSlab, concatBytes, EMPTY_BYTES } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
 import { varintBytes, writeVarint } from '../../../base/varint.js';
-import { type Collection, collectionNumber, collectionOf } from '../collection.js';
-import type { FieldQuery } from '../requests.js';
-import { copyBytes } from '../segments/record.js';
+import { type FieldQuery, SCAN_END } from '../../../protocol/requests.js';
+import { copyBytes } from '../../../protocol/codecs/field-bytes.js';
 import {
   bucketAt,
   bucketCount,
@@ -25,12 +24,11 @@ import {
   ROOT_BUCKET,
   ROOT_FIELD,
 } from './bucket-tables.js';
-import { scanPositionOf, SCAN_END, type ScanRange, scanRangeAt } from './buckets.js';
+import { scanPositionOf, type ScanRange, scanRangeAt } from './buckets.js';
 import { unexpired } from './field-expiry.js';
-import { type Field, FieldCursor, fieldsIn } from './fields.js';
+import { type Field, FieldCursor, fieldsIn } from '../../../protocol/fields.js';
 import { type BucketSource, BucketMissing } from './collection-draft.js';
 import { stubAt, stubsIn, tagAt } from './overflow.js';
-import { type DocumentKind, documentNumber, documentOf, isCollection } from '../data-types.js';
 
 export interface HashPage {
   readonly next: number;
@@ -125,31 +123,6 @@ export function bucketsFor(hash: BucketSource, query: FieldQuery): Iterable<numb
     case 'page':
       return query.from < SCAN_END ? scanRangesAt(hash, query.from).map(({ bucket }) => bucket) : [];
   }
-}
-
-const ANY_DOCUMENT = 128;
-
-/** The value of a key of any type. A string has neither `of` nor `as`. */
-export interface AnyValue {
-  readonly of: Collection | undefined;
-  readonly as?: DocumentKind | undefined;
-  readonly value: Uint8Array;
-}
-
-/** @param type Undefined for a string. */
-export function encodeAny(type: Collection | DocumentKind | undefined, value: Uint8Array): Uint8Array {
-  const answer = new Uint8Array(1 + value.length);
-  if (type !== undefined)
-    answer[0] = isCollection(type) ? 1 + collectionNumber(type) : ANY_DOCUMENT + documentNumber(type);
-  answer.set(value, 1);
-  return answer;
-}
-
-/** Decodes an `any` reply. The value is a view of the input. */
-export function decodeAny(answer: Uint8Array): AnyValue {
-  const [kind = 0] = answer;
-  if (kind > ANY_DOCUMENT) return { of: undefined, as: documentOf(kind - ANY_DOCUMENT), value: answer.subarray(1) };
-  return { of: kind === 0 ? undefined : collectionOf(kind - 1), value: answer.subarray(1) };
 }
 
 /**

@@ -1,6 +1,6 @@
 /** This module changes collections in a segment store, each change in one step of its log. */
-import type { Collection } from '../collection.js';
-import { wrongTypeError } from '../replies.js';
+import type { Collection } from '../../../protocol/collection.js';
+import { wrongTypeError } from '../../../protocol/replies.js';
 import type { SegmentStore } from '../segments/segment-store.js';
 import { BucketMissing, type CollectionDraft } from './collection-draft.js';
 import type { HashPlan } from './collection-store.js';

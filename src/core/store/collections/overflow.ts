@@ -14,7 +14,7 @@ import { ByteWriter } from '../../../base/byte-writer.js';
 import { bytesEqual } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { NameHash } from './bucket-tables.js';
-import { encodeExpiry, encodeFields, type Field, fieldBytes, FieldCursor } from './fields.js';
+import { encodeExpiry, encodeFields, type Field, fieldBytes, FieldCursor } from '../../../protocol/fields.js';
 
 /** The name of a page fits, so the page table places a stub by its prefix. */
 const PREFIX_BYTES = 64;

@@ -3,7 +3,7 @@ import { concatBytes, EMPTY_BYTES } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
 import { THRESHOLDS } from '../../../base/thresholds.js';
 import type { KeyHash } from '../index/key-hash.js';
-import type { FieldReader } from '../replies.js';
+import type { FieldReader } from '../../../protocol/replies.js';
 import type { Location } from '../segments/layout.js';
 import type { RecordSource } from '../segments/partition-store.js';
 import { RECORD_COLLECTION_HEAD, type RecordView } from '../segments/record.js';
@@ -13,7 +13,7 @@ import { bucketAt, bucketCount, bucketsWith, hashedBucketOf, pagedBucketOf, ROOT
 import { bucketOf, scanPositionOf } from './buckets.js';
 import type { BucketSource } from './collection-draft.js';
 import { expiryIn, scheduleWith, soonestExpiryIn, type SweepSchedule } from './field-expiry.js';
-import { type Field, FieldCursor, valueIn } from './fields.js';
+import { type Field, FieldCursor, valueIn } from '../../../protocol/fields.js';
 import type { StoredValue } from './hash-answers.js';
 import { decodeHashHead, type HashHead } from './hash-head.js';
 import { findOverflow, mayMatchName, numbersOf, type Stub, stubsIn } from './overflow.js';

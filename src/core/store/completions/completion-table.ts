@@ -15,7 +15,7 @@ import { EMPTY_BYTES } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { RetainedMemory } from '../../../base/retained-memory.js';
 import { StreamRecords } from './stream-records.js';
-import { decodeWriteId, encodeWriteId, type WriteId } from './write-ids.js';
+import { decodeWriteId, encodeWriteId, type WriteId } from '../../../protocol/write-ids.js';
 
 const KIND = { id: 0, horizon: 1 } as const;
 

@@ -2,7 +2,7 @@
 import { ByteReader } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
 import { THRESHOLDS } from '../../../base/thresholds.js';
-import type { WriteId } from './write-ids.js';
+import type { WriteId } from '../../../protocol/write-ids.js';
 
 const OBJECT_BYTES = 512;
 /** The memory of a large reply's own buffer and map entry. */

@@ -2,7 +2,7 @@
  * This module defines how a store has its records compressed (docs/internals/storage.md). Only the primary or leader
  * compresses, and the other nodes receive the result through the log (I69).
  */
-import { EXPIRING_HASH } from '../collection.js';
+import { EXPIRING_HASH } from '../../../protocol/collection.js';
 import type { SegmentLayout } from '../segments/layout.js';
 import { RECORD_COLLECTION, RECORD_VALUE, type RecordKind } from '../segments/record.js';
 

@@ -1,7 +1,7 @@
 /** This module returns the uncompressed values of records, whichever form they are stored in. */
 import { ByteSlab, EMPTY_BYTES, copyInto } from '../../../base/bytes.js';
 import type { ValueCompressor } from '../../compression/value-compressor.js';
-import type { ValuePart } from '../replies.js';
+import type { ValuePart } from '../../../protocol/replies.js';
 import type { RecordView } from '../segments/record.js';
 
 /** A command reads its records several times: to find them, to compute its cost, and to change them. */

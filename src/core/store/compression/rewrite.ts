@@ -30,7 +30,7 @@ import { MIN_FRAGMENT_BYTES, Values } from '../segments/values.js';
 import { contentBytesOf } from './blocks.js';
 import { mayBeCompressed, type Rewrite, type RewrittenRecord, type StoredForm } from './record-compression.js';
 import type { RecordContents } from './record-contents.js';
-import { documentOf } from '../data-types.js';
+import { documentOf } from '../../../protocol/data-types.js';
 
 export interface RewriteCost {
   /** The most that is written, and the largest record of it. */

@@ -5,7 +5,7 @@
  * count includes. It is therefore complete once it is as long as that count. A list gains the keys that are created, and
  * after a failover or restore those that a scan passes. Two keys with one tag leave it incomplete, which costs only time.
  */
-import { DATABASES, databaseOf, type OtherDbCounts } from '../databases.js';
+import { DATABASES, databaseOf, type OtherDbCounts } from '../../../protocol/databases.js';
 import type { HashIndex, IndexCursor } from './hash-index.js';
 
 /** A database is small if it has at most this share of a store's keys, within the following bounds. */

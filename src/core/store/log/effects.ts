@@ -2,10 +2,10 @@
 import { readList, type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import type { ByteWriter } from '../../../base/byte-writer.js';
 import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
-import { type Completion, readCompletions, writeCompletions } from '../completions/completions.js';
+import { type Completion, readCompletions, writeCompletions } from '../../../protocol/completions.js';
 import { keyCommandOf } from '../operations/key-commands.js';
 import { decodePart } from '../operations/transaction.js';
-import type { EventClass, KeyEvent, KeyRequest } from '../requests.js';
+import type { EventClass, KeyEvent, KeyRequest } from '../../../protocol/requests.js';
 
 /** What a transaction changes in one store. */
 export interface Effects {

@@ -8,7 +8,7 @@
 import { ByteReader } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
 import { fnv1a } from '../../../base/fnv.js';
-import { ALWAYS, type KeyRequest } from '../requests.js';
+import { ALWAYS, type KeyRequest } from '../../../protocol/requests.js';
 import type { KvStore } from '../store.js';
 
 /** Splits the trailing plain deletes off the requests into `lastDeletes`, copying their keys. */

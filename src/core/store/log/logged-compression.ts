@@ -7,8 +7,8 @@ import { dictionaryOf, type ValueCompressor } from '../../compression/value-comp
 import { originalValue } from '../compression/blocks.js';
 import { usesOnly } from '../compression/recompression.js';
 import type { Rewrite } from '../compression/record-compression.js';
-import type { Rejection } from '../replies.js';
-import type { KeyWrite } from '../requests.js';
+import type { Rejection } from '../../../protocol/replies.js';
+import type { KeyWrite } from '../../../protocol/requests.js';
 import type { LoggedWrite } from './logged-writes.js';
 
 type SetRequest = Extract<KeyWrite, { readonly type: 'set' }>;

@@ -14,8 +14,8 @@
  * abandons an upload logs a `drop`.
  */
 import type { Rewrite } from '../compression/record-compression.js';
-import type { Rejection } from '../replies.js';
-import type { WriteRequest } from '../requests.js';
+import type { Rejection } from '../../../protocol/replies.js';
+import type { WriteRequest } from '../../../protocol/requests.js';
 import type { PlannedPiece } from '../staged/pieces.js';
 
 /** The requests that carry a value. */

@@ -17,14 +17,14 @@ import { readByteStrings, ByteReader, MalformedBytes } from '../../../base/byte-
 import { writeByteStrings, ByteWriter } from '../../../base/byte-writer.js';
 import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import { ENTRY_KIND } from '../../../base/entry-kind.js';
-import { type Completion, completionBytes, readCompletions, writeCompletions } from '../completions/completions.js';
+import { type Completion, completionBytes, readCompletions, writeCompletions } from '../../../protocol/completions.js';
 import { decodeRewrite, encodeRewrite } from '../compression/rewrite-codec.js';
-import { requiresVersion2 } from '../legacy/requires-version-2.js';
+import { requiresVersion2 } from '../../../protocol/legacy/requires-version-2.js';
 import { decodeWrite, encodeWrite } from '../operations/commands.js';
 import type { EvictionPolicy } from '../reclaim/eviction-policy.js';
 import { formatLevelOf, formatRulesOf } from '../formats.js';
 import type { MemoryRules } from '../reclaim/memory-limiter.js';
-import { requestBytes } from '../request-sizes.js';
+import { requestBytes } from '../../../protocol/request-sizes.js';
 import { readPlannedPiece, writePlannedPiece } from '../staged/pieces.js';
 import { loggedKeyAndValueBytes, type LoggedWrite } from './logged-writes.js';
 

@@ -1,7 +1,7 @@
 /** The counters of a store for the keys of some slots, which move from a source to its target (I75). */
 import type { ByteReader } from '../../../base/byte-reader.js';
 import type { ByteWriter } from '../../../base/byte-writer.js';
-import { type OtherDbCounts, NO_OTHER_DB_KEYS, sumOfCounts } from '../databases.js';
+import { type OtherDbCounts, NO_OTHER_DB_KEYS, sumOfCounts } from '../../../protocol/databases.js';
 import type { Values } from '../segments/values.js';
 
 export interface KeyTotals {

@@ -14,7 +14,8 @@
 import { ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
 import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
-import { isHead, isNumbered, type RecordView, write48 } from '../segments/record.js';
+import { isHead, isNumbered, type RecordView } from '../segments/record.js';
+import { write48 } from '../../../protocol/codecs/field-bytes.js';
 
 const KIND = { put: 1, delete: 2, drop: 3, expiring: 4, note: 5, clock: 6, use: 7, override: 8 } as const;
 /** The sizes of the fields that end a record's header (segments/record.ts). */

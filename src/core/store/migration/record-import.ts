@@ -2,7 +2,7 @@
  * This module applies the batches of a migration to a store that nothing else changes (I72). Between two batches a head
  * may lack its parts, or describe older ones, so no record is ever followed to another.
  */
-import { adjustCounts, MARK_BYTE } from '../databases.js';
+import { adjustCounts, MARK_BYTE } from '../../../protocol/databases.js';
 import { decodeHeadValue } from '../segments/fragments.js';
 import { isHead, isKeyRecord, isNumbered, RecordRefs, RecordView } from '../segments/record.js';
 import { HEADS } from '../segments/segment.js';

@@ -1,9 +1,10 @@
 /** This module implements partial updates of a value: `append` writes after its end, and `overwrite` from an offset. */
 import { concatBytes, EMPTY_BYTES } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
-import { rejected, type Rejection, type WriteReply } from '../replies.js';
+import { rejected, type Rejection, type WriteReply } from '../../../protocol/replies.js';
 import { insertedBy, insertedBytesOf } from '../segments/splice-content.js';
-import type { RequestOf, ValueKeys, ValueWriteCommand } from './command.js';
+import type { ValueKeys, ValueWriteCommand } from './command.js';
+import type { RequestOf } from '../../../protocol/requests.js';
 
 const KIND = { append: 5, overwrite: 13, splice: 41, filter: 42 } as const;
 

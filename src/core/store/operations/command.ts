@@ -6,12 +6,12 @@
 import { assert } from '../../../base/assert.js';
 import type { ByteReader } from '../../../base/byte-reader.js';
 import type { ByteWriter } from '../../../base/byte-writer.js';
-import type { Collection } from '../collection.js';
+import type { Collection } from '../../../protocol/collection.js';
 import type { CollectionDraft } from '../collections/collection-draft.js';
-import type { DocumentKind } from '../data-types.js';
+import type { DocumentKind } from '../../../protocol/data-types.js';
 import type { ExpiryPause } from '../log/expiry-pause.js';
-import type { KeyReply, ReadReply, Rejection, WriteReply } from '../replies.js';
-import type { KeyRequest, KeyWrite, KvRequest, ReadRequest } from '../requests.js';
+import type { KeyReply, ReadReply, Rejection, WriteReply } from '../../../protocol/replies.js';
+import type { KeyRequest, KeyWrite, KvRequest, ReadRequest, RequestOf } from '../../../protocol/requests.js';
 import type { SegmentStore } from '../segments/segment-store.js';
 import type { StoredEntry } from '../segments/stored-entry.js';
 import type { FragmentRun } from '../segments/values.js';
@@ -19,7 +19,6 @@ import type { CurrentValue } from './write-options.js';
 
 /** The writes that may be part of a transaction. */
 export type SingleWrite = Exclude<KeyWrite['type'], 'transaction'>;
-export type RequestOf<Type extends KvRequest['type']> = Extract<KvRequest, { readonly type: Type }>;
 
 export interface HexRule {
   /** Is called when an addition finds a hexadecimal value, and returns whether that counts as a number. */

@@ -4,9 +4,9 @@
  */
 import { type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import type { ByteWriter } from '../../../base/byte-writer.js';
-import type { WriteReply } from '../replies.js';
-import type { KeyWrite, WriteRequest } from '../requests.js';
-import { byKind, type StoreKeys, type LoggedCommand, type RequestOf, type WriteCommand } from './command.js';
+import type { WriteReply } from '../../../protocol/replies.js';
+import type { KeyWrite, WriteRequest, RequestOf } from '../../../protocol/requests.js';
+import { byKind, type StoreKeys, type LoggedCommand, type WriteCommand } from './command.js';
 import { KEY_WRITES } from './key-commands.js';
 import { flush } from './flush.js';
 import { set } from './set.js';

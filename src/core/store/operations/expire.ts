@@ -1,6 +1,6 @@
 import { MalformedBytes } from '../../../base/byte-reader.js';
-import { requiresVersion2 } from '../legacy/requires-version-2.js';
-import { LIFETIME_CONDITIONS } from '../requests.js';
+import { requiresVersion2 } from '../../../protocol/legacy/requires-version-2.js';
+import { LIFETIME_CONDITIONS } from '../../../protocol/requests.js';
 import type { ValueWriteCommand } from './command.js';
 import { decodeLifetime, encodeLifetime, expiryOf, mayExpireAt, storedExpiry } from './write-options.js';
 

@@ -2,7 +2,8 @@
 import { readList } from '../../../base/byte-reader.js';
 import { LIMITS } from '../../../base/limits.js';
 import { FIRST_TAG } from '../index/hash-index.js';
-import type { LoggedCommand, RequestOf } from './command.js';
+import type { LoggedCommand } from './command.js';
+import type { RequestOf } from '../../../protocol/requests.js';
 
 const KIND = { flush: 6, 'flush-database': 30, 'flush-listed': 43 } as const;
 

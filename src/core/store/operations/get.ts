@@ -5,13 +5,14 @@
 import { LIMITS } from '../../../base/limits.js';
 import { BucketMissing } from '../collections/collection-draft.js';
 import { unexpired } from '../collections/field-expiry.js';
-import { encodeAny, encodePage, encodeSample, encodeValues, lengthOf } from '../collections/hash-answers.js';
-import { decodeFieldQuery, encodeFieldQuery } from '../collections/hash-codec.js';
+import { encodePage, encodeSample, encodeValues, lengthOf } from '../collections/hash-answers.js';
+import { encodeAny } from '../../../protocol/codecs/any-value.js';
+import { decodeFieldQuery, encodeFieldQuery } from '../../../protocol/codecs/hash-codec.js';
 import type { StoredCollection } from '../collections/stored-collection.js';
-import { documentNumber, documentOf } from '../data-types.js';
-import { type ReadReply, rejected, wrongType } from '../replies.js';
-import { tooLongToRead } from '../request-checks.js';
-import { borrowsValue, type ByteRange, type FieldQuery } from '../requests.js';
+import { documentNumber, documentOf } from '../../../protocol/data-types.js';
+import { type ReadReply, rejected, wrongType } from '../../../protocol/replies.js';
+import { tooLongToRead } from '../../../protocol/request-checks.js';
+import { borrowsValue, type ByteRange, type FieldQuery } from '../../../protocol/requests.js';
 import type { KeyReadCommand } from './command.js';
 import { timeLeftMs, wallExpiry } from './write-options.js';
 

@@ -5,13 +5,13 @@
  */
 import { bytesEqual, toLatin1 } from '../../../base/bytes.js';
 import { appended, NO_ITEMS } from '../../../base/short-lists.js';
-import type { Collection } from '../collection.js';
+import type { Collection } from '../../../protocol/collection.js';
 import { largeBytesFor, stepsFor } from '../collections/bucket-sizes.js';
 import { BucketMissing, type CollectionDraft } from '../collections/collection-draft.js';
 import { type HashCost, inlineBytesFor, NO_COST } from '../collections/collection-store.js';
 import { decodeHashHead } from '../collections/hash-head.js';
-import type { KeyReply } from '../replies.js';
-import type { HashChange, KeyRequest } from '../requests.js';
+import type { KeyReply } from '../../../protocol/replies.js';
+import type { HashChange, KeyRequest } from '../../../protocol/requests.js';
 import { RECORD_BUCKET, RECORD_COLLECTION_HEAD, recordBytes } from '../segments/record.js';
 import type { SegmentStore } from '../segments/segment-store.js';
 import { applyChange, changedBytes } from './change-hash.js';

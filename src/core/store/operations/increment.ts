@@ -8,8 +8,8 @@ import {
   isInt64,
   MAX_LENGTH,
   parseDecimal,
-} from '../number-values.js';
-import { rejected, type Rejection } from '../replies.js';
+} from '../../../protocol/number-values.js';
+import { rejected, type Rejection } from '../../../protocol/replies.js';
 import type { StoredEntry } from '../segments/stored-entry.js';
 import type { HexRule, ValueWriteCommand } from './command.js';
 

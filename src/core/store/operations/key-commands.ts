@@ -1,14 +1,7 @@
 /** This module lists the single-key commands, which run on their own or as parts of a transaction. */
-import type { KeyRequest } from '../requests.js';
+import type { KeyRequest, RequestOf } from '../../../protocol/requests.js';
 import { append, overwrite } from './append.js';
-import {
-  byKind,
-  type KeyCommand,
-  type KeyWriteCommand,
-  type RequestOf,
-  type SingleWrite,
-  type ValueWriteCommand,
-} from './command.js';
+import { byKind, type KeyCommand, type KeyWriteCommand, type SingleWrite, type ValueWriteCommand } from './command.js';
 import { changeHash } from './change-hash.js';
 import { deletion } from './delete.js';
 import { expire } from './expire.js';

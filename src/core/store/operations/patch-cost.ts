@@ -10,8 +10,8 @@ import { assert } from '../../../base/assert.js';
 import { toLatin1 } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
 import { isPacked, originalLength } from '../compression/blocks.js';
-import { rejected, type Rejection } from '../replies.js';
-import type { KeyRequest } from '../requests.js';
+import { rejected, type Rejection } from '../../../protocol/replies.js';
+import type { KeyRequest } from '../../../protocol/requests.js';
 import {
   Extents,
   HEAD_BYTES_PER_FRAGMENT,

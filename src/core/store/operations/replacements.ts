@@ -5,10 +5,9 @@
  */
 import { toLatin1 } from '../../../base/bytes.js';
 import { isPacked, originalLength, storedBytesOf, unpackBlocks } from '../compression/blocks.js';
-import type { KeyRequest } from '../requests.js';
+import type { KeyRequest, RequestOf } from '../../../protocol/requests.js';
 import { RECORD_VALUE, recordBytes } from '../segments/record.js';
 import type { SegmentStore } from '../segments/segment-store.js';
-import type { RequestOf } from './command.js';
 import { keyCommandOf } from './key-commands.js';
 
 /** Returns the bytes that the value of a set will take in the store. */

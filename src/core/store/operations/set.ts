@@ -9,8 +9,8 @@ import {
   encodeLifetime,
   expiryOf,
 } from './write-options.js';
-import { documentNumber, documentOf } from '../data-types.js';
-import { documentSet } from '../requests.js';
+import { documentNumber, documentOf } from '../../../protocol/data-types.js';
+import { documentSet } from '../../../protocol/requests.js';
 
 const KIND = { set: 1, packed: 17 } as const;
 /** The options share a byte with the number of a document's kind. */

@@ -4,8 +4,14 @@ import { type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import type { ByteWriter } from '../../../base/byte-writer.js';
 import { earliestExpiry, type ExpiryPause } from '../log/expiry-pause.js';
 import type { LogTime } from '../log/log-clock.js';
-import { ALWAYS, type Condition, NO_EXPIRY, type Lifetime, type LifetimeCondition } from '../requests.js';
-import { MAX_48_BITS } from '../segments/record.js';
+import {
+  ALWAYS,
+  type Condition,
+  NO_EXPIRY,
+  type Lifetime,
+  type LifetimeCondition,
+} from '../../../protocol/requests.js';
+import { MAX_48_BITS } from '../../../protocol/codecs/field-bytes.js';
 
 /** The state that a write is decided on: the newest unexpired value of its key. */
 export interface CurrentValue {

@@ -7,7 +7,7 @@
 import { asBuffer } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { Paced } from '../../../base/paced.js';
-import type { RequestOf } from '../operations/command.js';
+import type { RequestOf } from '../../../protocol/requests.js';
 import { STANDARD_LAYOUT } from '../segments/layout.js';
 import { longestPatchedKey } from '../segments/patches.js';
 import { removalsBetween } from './document-removals.js';

@@ -8,13 +8,14 @@ import { LargeMap } from '../../../base/large-map.js';
 import { LIMITS } from '../../../base/limits.js';
 import { finished, forEachPaced, ITEMS_PER_SLICE, type Paced } from '../../../base/paced.js';
 import { THRESHOLDS } from '../../../base/thresholds.js';
-import type { Collection } from '../collection.js';
-import { eachFieldIn, encodeFields, type Field, fieldBytes, fieldsIn, writeField } from '../collections/fields.js';
-import { encodeAny, encodeNamedFields, decodeNamedFields, decodePage, pageOf } from '../collections/hash-answers.js';
+import type { Collection } from '../../../protocol/collection.js';
+import { eachFieldIn, encodeFields, type Field, fieldBytes, fieldsIn, writeField } from '../../../protocol/fields.js';
+import { encodeNamedFields, decodeNamedFields, decodePage, pageOf } from '../collections/hash-answers.js';
+import { encodeAny } from '../../../protocol/codecs/any-value.js';
 import type { OpenCollection } from '../keyspace.js';
 import type { ChangedFields } from '../operations/change-hash.js';
-import type { FieldReader } from '../replies.js';
-import type { FieldQuery, HashChange } from '../requests.js';
+import type { FieldReader } from '../../../protocol/replies.js';
+import type { FieldQuery, HashChange } from '../../../protocol/requests.js';
 
 /** A collection as it is stored. */
 export interface StoredFields {

@@ -8,16 +8,13 @@ import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { Paced } from '../../../base/paced.js';
 import { THRESHOLDS } from '../../../base/thresholds.js';
-import type { Collection } from '../collection.js';
-import type { DocumentKind } from '../data-types.js';
-import { nameOf } from '../databases.js';
+import type { Collection } from '../../../protocol/collection.js';
+import type { DocumentKind } from '../../../protocol/data-types.js';
+import { nameOf } from '../../../protocol/databases.js';
 import type { ExpiryPause } from '../log/expiry-pause.js';
-import type { RequestOf, ValueKeys } from '../operations/command.js';
-import { partOf } from '../operations/get.js';
-import type { CurrentValue } from '../operations/write-options.js';
-import { type ReadReply, type Rejection, type WriteReply, wrongTypeError, throwIfUndecodable } from '../replies.js';
-import { checkKey, tooLongToRead } from '../request-checks.js';
+import type { ValueKeys } from '../operations/command.js';
 import {
+  type RequestOf,
   ALWAYS,
   NO_EXPIRY,
   type GetRequest,
@@ -26,7 +23,17 @@ import {
   type Lifetime,
   type SeenKey,
   replacement,
-} from '../requests.js';
+} from '../../../protocol/requests.js';
+import { partOf } from '../operations/get.js';
+import type { CurrentValue } from '../operations/write-options.js';
+import {
+  type ReadReply,
+  type Rejection,
+  type WriteReply,
+  wrongTypeError,
+  throwIfUndecodable,
+} from '../../../protocol/replies.js';
+import { checkKey, tooLongToRead } from '../../../protocol/request-checks.js';
 import { STANDARD_LAYOUT } from '../segments/layout.js';
 import { longestPatchedKey } from '../segments/patches.js';
 import { splicesBetween } from './document-diff.js';

@@ -1,6 +1,6 @@
 /** This module holds the overwritten parts of a string in an overlay, so that the rest is neither read nor written. */
 import { THRESHOLDS } from '../../../base/thresholds.js';
-import type { KeyRequest } from '../requests.js';
+import type { KeyRequest } from '../../../protocol/requests.js';
 import { pageBytesAt, pagesBetween } from '../segments/extents.js';
 import { STANDARD_LAYOUT } from '../segments/layout.js';
 

@@ -1,6 +1,6 @@
 /** Names the keys that a request must not evict, because its result depends on their values (I80 a). */
 import { toLatin1 } from '../../../base/bytes.js';
-import type { KvRequest } from '../requests.js';
+import type { KvRequest } from '../../../protocol/requests.js';
 import { renameSourceOf } from '../staged/suspended-ttls.js';
 
 /** Returns the distinct keys, by their names in Latin-1. */

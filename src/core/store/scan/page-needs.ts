@@ -3,7 +3,7 @@
  * segments, so it lists single records: first the headers of the index entries, and then the values of the wanted keys.
  */
 import { LIMITS } from '../../../base/limits.js';
-import { databaseOf } from '../databases.js';
+import { databaseOf } from '../../../protocol/databases.js';
 import { IndexCursor } from '../index/hash-index.js';
 import type { RecordPart } from '../segments/decoded-record.js';
 import type { Location } from '../segments/layout.js';

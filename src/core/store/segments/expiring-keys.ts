@@ -1,6 +1,6 @@
 /** Counts a partition's keys with a TTL from the tallies of its segments. */
 import type { Paced } from '../../../base/paced.js';
-import { DATABASES } from '../databases.js';
+import { DATABASES } from '../../../protocol/databases.js';
 import { ExpiryTally } from './expiry-tally.js';
 import type { Segment } from './segment.js';
 import type { SegmentStore } from './segment-store.js';

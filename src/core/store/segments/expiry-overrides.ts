@@ -8,7 +8,7 @@
  * The override of a dead record stays until the segment is released or plugged, so that a rollback can revive the record.
  */
 import { UNIT_BYTES } from './layout.js';
-import { read48, write48 } from './record.js';
+import { read48, write48 } from '../../../protocol/codecs/field-bytes.js';
 
 export const OVERRIDE_BYTES = 8;
 /** A smaller record is rewritten instead, because an override on every member would add more than 5% to its memory. */

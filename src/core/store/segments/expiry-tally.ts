@@ -2,7 +2,7 @@
  * Counts the keys with a TTL in one segment, by database. A tally is derived from the records and is local to a node.
  * It is created when it is first needed, and then reads each record once, and once more when the record dies.
  */
-import { databaseOf, MARK_BYTE } from '../databases.js';
+import { databaseOf, MARK_BYTE } from '../../../protocol/databases.js';
 import { type DeadKeys, isDeadKey, isKeyRecord, RecordView } from './record.js';
 
 interface Records {

@@ -15,7 +15,8 @@
 import { assert } from '../../../base/assert.js';
 import type { ByteWriter } from '../../../base/byte-writer.js';
 import { segmentOf } from './layout.js';
-import { read48, RECORD_HEAD, type RecordView, write48 } from './record.js';
+import { RECORD_HEAD, type RecordView } from './record.js';
+import { read48, write48 } from '../../../protocol/codecs/field-bytes.js';
 
 export const HEAD_VALUE_BYTES = 16;
 export const SUMMARY_BYTES = 5;

@@ -7,7 +7,7 @@
 import { assert } from '../../../base/assert.js';
 import { EMPTY_BYTES } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
-import type { KvRequest } from '../requests.js';
+import type { KvRequest } from '../../../protocol/requests.js';
 import { Extents, mayListExtents, pageBytesAt, pageBytesOf } from './extents.js';
 import { decodeHeadValue, hasExtents } from './fragments.js';
 import type { SegmentLayout } from './layout.js';

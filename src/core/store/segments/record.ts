@@ -14,8 +14,9 @@ import { EMPTY_BYTES, setBytes } from '../../../base/bytes.js';
 import { slotOf } from '../../../base/slots.js';
 import { writeVarint } from '../../../base/varint.js';
 import { uncompressedLength } from '../../compression/value-compressor.js';
-import { EXPIRING_HASH } from '../collection.js';
+import { EXPIRING_HASH } from '../../../protocol/collection.js';
 import { SPAN_BYTES, UNIT_BYTES } from './layout.js';
+import { varintBytes, copyBytes, write48, read48 } from '../../../protocol/codecs/field-bytes.js';
 
 /**
  * The record kinds for strings. `value` holds a key and its value, `head` a key and the description of its fragments,
@@ -50,10 +51,6 @@ const COLLECTION_SHIFT = 5;
  */
 const KEY_COMPRESSED = 8;
 const NUMBERED_COMPRESSED = 32;
-const TWO_16 = 2 ** 16;
-const TWO_32 = 2 ** 32;
-/** The maximum version or time. Both have 48 bits, which is 89 centuries of milliseconds. */
-export const MAX_48_BITS = 2 ** 48 - 1;
 
 /** Returns whether this kind is the first record of a key, rather than one found through a head. */
 export function isKeyRecord(kind: RecordKind): kind is KeyRecordKind {
@@ -68,10 +65,6 @@ export function isNumbered(kind: RecordKind): kind is typeof RECORD_FRAGMENT | t
 /** Returns whether this kind describes records that are found by their numbers (fragments.ts). */
 export function isHead(kind: RecordKind): boolean {
   return kind === RECORD_HEAD || kind === RECORD_COLLECTION_HEAD || kind === RECORD_LAZY_FREE;
-}
-
-export function varintBytes(value: number): number {
-  return value < 0x80 ? 1 : value < 0x4000 ? 2 : value < 0x200000 ? 3 : 4;
 }
 
 function headerBytes(kind: RecordKind, keyBytes: number, valueBytes: number, expires: boolean): number {
@@ -268,24 +261,11 @@ export function isDeadKey({ liveFrom, movedBelow }: DeadKeys, record: RecordView
   if (record.version < liveFrom) return isKeyRecord(record.kind);
   return movedBelow > 0 && isKeyRecord(record.kind) && slotOf(record.key()) < movedBelow;
 }
-
-/** Below this length, a loop copies faster than a call into the engine. */
-const COPY_BY_LOOP_BYTES = 48;
 /**
  * The corresponding threshold for words. It is higher because a word loop is faster, and the engine call needs a view,
  * which becomes garbage.
  */
 const COPY_BY_LOOP_WORDS = 320;
-
-/** Copies all of `source` to `target` at `at`. */
-export function copyBytes(source: Uint8Array, target: Uint8Array, at: number): void {
-  const length = source.length;
-  if (length > COPY_BY_LOOP_BYTES) {
-    setBytes(target, source, at);
-    return;
-  }
-  for (let i = 0; i < length; i++) target[at + i] = source[i] ?? 0;
-}
 
 /** Copies `count` words of `source` from `start` on to `target` at `at`. */
 export function copyWords(source: Int32Array, start: number, count: number, target: Int32Array, at: number): void {
@@ -295,25 +275,6 @@ export function copyWords(source: Int32Array, start: number, count: number, targ
     return;
   }
   for (let i = 0; i < count; i++) target[at + i] = source[start + i] ?? 0;
-}
-
-export function write48(target: Uint8Array, at: number, value: number): number {
-  const high = Math.floor(value / TWO_32);
-  const low = value - high * TWO_32;
-  target[at] = low;
-  target[at + 1] = low >>> 8;
-  target[at + 2] = low >>> 16;
-  target[at + 3] = low >>> 24;
-  target[at + 4] = high;
-  target[at + 5] = high >>> 8;
-  return at + 6;
-}
-
-export function read48(bytes: Uint8Array, at: number): number {
-  const low = (bytes[at] ?? 0) | ((bytes[at + 1] ?? 0) << 8);
-  const high =
-    (bytes[at + 2] ?? 0) | ((bytes[at + 3] ?? 0) << 8) | ((bytes[at + 4] ?? 0) << 16) | ((bytes[at + 5] ?? 0) << 24);
-  return (high >>> 0) * TWO_16 + low;
 }
 
 /**

@@ -14,7 +14,7 @@ import { ValueCompressor } from '../../compression/value-compressor.js';
 import { CollectionStore } from '../collections/collection-store.js';
 import { isPacked, originalLength, storedBytesOf, unpackBlocks } from '../compression/blocks.js';
 import { RecordContents } from '../compression/record-contents.js';
-import { NO_OTHER_DB_KEYS } from '../databases.js';
+import { NO_OTHER_DB_KEYS } from '../../../protocol/databases.js';
 import { Plugger } from '../holes/plugger.js';
 import { earliestExpiry, type ExpiryPause } from '../log/expiry-pause.js';
 import { Cleaner } from '../reclaim/cleaner.js';
@@ -32,18 +32,18 @@ import { Placement } from './placement.js';
 import {
   isKeyRecord,
   type KeyRecordKind,
-  MAX_48_BITS,
   RECORD_HEAD,
   RECORD_VALUE,
   recordBytes,
   RecordRefs,
   RecordView,
 } from './record.js';
+import { MAX_48_BITS } from '../../../protocol/codecs/field-bytes.js';
 import { SlabPool } from './slab-pool.js';
 import type { Condition, LookUp, SegmentStoreOptions, StoreCounters } from './store-options.js';
 import { StoredEntry } from './stored-entry.js';
 import { type FragmentRun, Values } from './values.js';
-import { type DocumentKind, documentNumber } from '../data-types.js';
+import { type DocumentKind, documentNumber } from '../../../protocol/data-types.js';
 
 /** The maximum bytes that cleaning moves per byte written, which is enough for victims that are 7/8 live. */
 const CLEANING_PER_BYTE = 8;

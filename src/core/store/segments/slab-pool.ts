@@ -15,9 +15,7 @@
  */
 import { assert } from '../../../base/assert.js';
 import { PAGE_BYTES } from './layout.js';
-
-/** The size of the largest block. */
-export const REGION_BYTES = 256 * 1024;
+import { REGION_BYTES } from '../../../base/limits.js';
 /**
  * The full slab size. glibc always maps an allocation this large separately, however its threshold has moved; smaller
  * ones may end up in its heap.

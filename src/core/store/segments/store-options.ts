@@ -1,6 +1,6 @@
 /** This module defines the argument and result types of SegmentStore. */
 import type { ValueCompressor } from '../../compression/value-compressor.js';
-import type { OtherDbCounts } from '../databases.js';
+import type { OtherDbCounts } from '../../../protocol/databases.js';
 import type { KeyHash } from '../index/key-hash.js';
 import type { EvictionPolicy } from '../reclaim/eviction-policy.js';
 import type { SegmentLayout } from './layout.js';

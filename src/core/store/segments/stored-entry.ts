@@ -4,11 +4,11 @@
  */
 import { type ByteSlab, setBytes } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
-import { type Collection, collectionOf } from '../collection.js';
+import { type Collection, collectionOf } from '../../../protocol/collection.js';
 import { decodeHashHead } from '../collections/hash-head.js';
-import { type DocumentKind, documentOf } from '../data-types.js';
-import { bytesOf, type PinnedValue, type ValuePart } from '../replies.js';
-import { tooLongToRead } from '../request-checks.js';
+import { type DocumentKind, documentOf } from '../../../protocol/data-types.js';
+import { bytesOf, type PinnedValue, type ValuePart } from '../../../protocol/replies.js';
+import { tooLongToRead } from '../../../protocol/request-checks.js';
 import { visitRange } from './extents.js';
 import { decodeHeadValue, hasExtents, isReshaped } from './fragments.js';
 import { segmentOf } from './layout.js';

@@ -10,7 +10,7 @@ import { decodeHashHead } from '../collections/hash-head.js';
 import { LazyFree } from '../collections/lazy-free.js';
 import { contentBytesOf, storedBytesOf } from '../compression/blocks.js';
 import type { RecordCompression, StoredForm } from '../compression/record-compression.js';
-import { adjustCounts, MARK_BYTE, type OtherDbCounts, NO_OTHER_DB_KEYS } from '../databases.js';
+import { adjustCounts, MARK_BYTE, type OtherDbCounts, NO_OTHER_DB_KEYS } from '../../../protocol/databases.js';
 import { DatabaseTags } from '../index/database-tags.js';
 import { KeyUse } from '../reclaim/key-use.js';
 import type { MemoryLimiter } from '../reclaim/memory-limiter.js';
@@ -23,7 +23,6 @@ import type { LocationCommands, RemoveReason } from './location-commands.js';
 import type { PartitionStore } from './partition-store.js';
 import type { Placement } from './placement.js';
 import {
-  copyBytes,
   isKeyRecord,
   isHead,
   largestValueBytes,
@@ -34,6 +33,7 @@ import {
   RecordRefs,
   RecordView,
 } from './record.js';
+import { copyBytes } from '../../../protocol/codecs/field-bytes.js';
 
 /**
  * Every fragment but the last is at least this long, and at least as long as its key. A shorter remainder of a segment

@@ -16,7 +16,7 @@ import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import { CompletionTable } from '../completions/completion-table.js';
 import { type HashSeed, SipKeyHash } from '../index/key-hash.js';
 import { bufferForWrite, type UploadState } from '../log/uploads.js';
-import type { Rejection } from '../replies.js';
+import type { Rejection } from '../../../protocol/replies.js';
 import type { SegmentStore } from '../segments/segment-store.js';
 import { LoggedBatch } from '../staged/logged-batches.js';
 import type { StoreRestore, StoreSnapshot } from '../store.js';

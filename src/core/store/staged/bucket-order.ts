@@ -7,7 +7,7 @@
 import { chained, forEachPaced, ITEMS_PER_SLICE, mapPaced, type Paced } from '../../../base/paced.js';
 import { pageTagOf } from '../collections/bucket-tables.js';
 import type { KeyHash } from '../index/key-hash.js';
-import type { KeyRequest } from '../requests.js';
+import type { KeyRequest } from '../../../protocol/requests.js';
 
 /** A collection with this many fields has several buckets, and so no order of insertion to keep. */
 const MIN_FIELDS = 2_048;

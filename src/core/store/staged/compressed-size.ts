@@ -1,10 +1,10 @@
 /** Measures how much smaller the data of a write will be once its records are compressed (I80 c). */
 import { forEachPaced, type Paced } from '../../../base/paced.js';
-import { encodeFields } from '../collections/fields.js';
+import { encodeFields } from '../../../protocol/fields.js';
 import { blockBytesOf, MAX_BLOCK_RATIO } from '../compression/blocks.js';
 import { minCompressedBucketBytes, type RecordCompression } from '../compression/record-compression.js';
-import { requestBytes } from '../request-sizes.js';
-import type { KeyRequest } from '../requests.js';
+import { requestBytes } from '../../../protocol/request-sizes.js';
+import type { KeyRequest } from '../../../protocol/requests.js';
 import { pageBytesOf } from '../segments/extents.js';
 import type { SegmentLayout } from '../segments/layout.js';
 import { longestPatchedKey } from '../segments/patches.js';

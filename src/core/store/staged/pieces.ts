@@ -9,7 +9,7 @@
 import { readByteStrings, readList, ByteReader } from '../../../base/byte-reader.js';
 import { writeByteStrings, ByteWriter } from '../../../base/byte-writer.js';
 import { readOneOf } from '../log/effects.js';
-import type { SeenKey } from '../requests.js';
+import type { SeenKey } from '../../../protocol/requests.js';
 
 /**
  * A `step` ends a step, and has its encoded effects. The pieces before it have either the first `part`s of that

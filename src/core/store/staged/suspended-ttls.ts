@@ -5,7 +5,7 @@
  */
 import { toLatin1 } from '../../../base/bytes.js';
 import { LargeMap } from '../../../base/large-map.js';
-import { NO_EXPIRY, type KeyRequest, type SeenKey } from '../requests.js';
+import { NO_EXPIRY, type KeyRequest, type SeenKey } from '../../../protocol/requests.js';
 import type { SegmentStore } from '../segments/segment-store.js';
 import type { ExpiringKey } from './pieces.js';
 

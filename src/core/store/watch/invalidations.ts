@@ -3,6 +3,7 @@
  * (docs/internals/near-caches.md, I30). Until each such holder has dropped its copy or its promise has expired, the
  * primary sends nothing that could reveal the change, so to all observers it has not happened yet.
  */
+import { ALL_KEYS, type InvalidatedKeys } from '../../../protocol/invalidated-keys.js';
 
 /** A request to one holder to drop its cached copies. */
 export class Invalidation {
@@ -33,10 +34,6 @@ export const NO_INVALIDATIONS: readonly Invalidation[] = [];
 export function areComplete(invalidations: readonly Invalidation[]): boolean {
   return invalidations.length === 0 || invalidations.every(({ isOver }) => isOver);
 }
-
-/** A value that stands for all keys in place of a tag. */
-export const ALL_KEYS = 'all';
-export type InvalidatedKeys = number | typeof ALL_KEYS;
 
 /** The pending invalidations of one partition. */
 export class PendingInvalidations {

@@ -5,8 +5,8 @@
  * at most once, and never for a change that a later primary lacks (docs/internals/blocking.md, I25).
  */
 import { copyBytes, toLatin1 } from '../../../base/bytes.js';
-import type { KvReply } from '../replies.js';
-import type { KeyEvent, KvRequest } from '../requests.js';
+import type { KvReply } from '../../../protocol/replies.js';
+import type { KeyEvent, KvRequest } from '../../../protocol/requests.js';
 import type { RemoveReason } from '../segments/location-commands.js';
 import { areComplete, NO_INVALIDATIONS, type Invalidation } from './invalidations.js';
 import { eventsOf } from './key-events.js';

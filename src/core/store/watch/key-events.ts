@@ -1,9 +1,9 @@
 /** This module derives Redis keyspace notification events from a request and its reply, as far as those reveal them. */
 import { assertNever } from '../../../base/assert.js';
 import { bytesEqual } from '../../../base/bytes.js';
-import type { StringLike } from '../data-types.js';
-import type { KeyReply, KvReply } from '../replies.js';
-import type { EventClass, HashChange, KeyEvent, KeyRequest, KvRequest, Lifetime } from '../requests.js';
+import type { StringLike } from '../../../protocol/data-types.js';
+import type { KeyReply, KvReply } from '../../../protocol/replies.js';
+import type { EventClass, HashChange, KeyEvent, KeyRequest, KvRequest, Lifetime } from '../../../protocol/requests.js';
 
 type EventKind = readonly [of: EventClass, name: string];
 

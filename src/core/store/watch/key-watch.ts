@@ -7,7 +7,7 @@
  */
 import { toLatin1 } from '../../../base/bytes.js';
 import { fnv1a } from '../../../base/fnv.js';
-import type { EventClass, KeyEvent } from '../requests.js';
+import type { EventClass, KeyEvent } from '../../../protocol/requests.js';
 import { NO_INVALIDATIONS, type Invalidation } from './invalidations.js';
 
 /** What a change has left of a key. */

@@ -3,7 +3,7 @@
  * *reserved* while it may hold elements that such a client has yet to pop. The age of the reservation is how long the
  * oldest of these clients has been in the wait queue.
  */
-import type { GetRequest, KvRequest } from '../requests.js';
+import type { GetRequest, KvRequest } from '../../../protocol/requests.js';
 import { KeyNeeded } from '../scripts.js';
 
 /** It lets the wake-up of one hung node time out, and is well below the timeout of a request. */

@@ -2,9 +2,9 @@
 import { assert } from '../../../base/assert.js';
 import { EMPTY_BYTES } from '../../../base/bytes.js';
 import { DcacheError, isErrorCode } from '../../../base/errors.js';
-import { type Collection, collectionNumber, tryCollectionOf } from '../../../core/store/collection.js';
-import { type DocumentKind, documentNumber, tryDocumentOf } from '../../../core/store/data-types.js';
-import { asRejection, type KeyReply, type InlineReply } from '../../../core/store/replies.js';
+import { type Collection, collectionNumber, tryCollectionOf } from '../../../protocol/collection.js';
+import { type DocumentKind, documentNumber, tryDocumentOf } from '../../../protocol/data-types.js';
+import { asRejection, type KeyReply, type InlineReply } from '../../../protocol/replies.js';
 import type { ErrorReply as WireError, KvReply as WireEnvelope } from '../generated/dcache/v1/kv.js';
 
 export type WireReply = NonNullable<WireEnvelope['reply']>;

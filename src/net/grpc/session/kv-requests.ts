@@ -4,16 +4,11 @@ import { ByteWriter } from '../../../base/byte-writer.js';
 import { EMPTY_BYTES } from '../../../base/bytes.js';
 import { DcacheError, invalid } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
-import { partsOf } from '../../../core/store/bulk-sets.js';
-import {
-  decodeChange,
-  decodeFieldQuery,
-  encodeChange,
-  encodeFieldQuery,
-} from '../../../core/store/collections/hash-codec.js';
-import { withWriteId } from '../../../core/store/completions/completions.js';
-import { decodeWriteId, encodeWriteId } from '../../../core/store/completions/write-ids.js';
-import { requiresVersion2 } from '../../../core/store/legacy/requires-version-2.js';
+import { partsOf } from '../../../protocol/bulk-sets.js';
+import { decodeChange, decodeFieldQuery, encodeChange, encodeFieldQuery } from '../../../protocol/codecs/hash-codec.js';
+import { withWriteId } from '../../../protocol/completions.js';
+import { decodeWriteId, encodeWriteId } from '../../../protocol/write-ids.js';
+import { requiresVersion2 } from '../../../protocol/legacy/requires-version-2.js';
 import {
   ALWAYS,
   NO_EXPIRY,
@@ -24,7 +19,7 @@ import {
   type Lifetime,
   type LifetimeCondition,
   documentSet,
-} from '../../../core/store/requests.js';
+} from '../../../protocol/requests.js';
 import {
   LifetimeCondition as WireLifetimeCondition,
   type Condition as WireCondition,
@@ -34,7 +29,7 @@ import {
   type TransactionRequest,
   type DocumentRequest,
 } from '../generated/dcache/v1/kv.js';
-import { documentNumber, tryDocumentOf } from '../../../core/store/data-types.js';
+import { documentNumber, tryDocumentOf } from '../../../protocol/data-types.js';
 
 export type WireRequest = NonNullable<WireEnvelope['request']>;
 

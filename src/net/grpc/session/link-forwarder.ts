@@ -8,13 +8,13 @@
  * order; those on the other path may overtake them.
  */
 import type { Forwarder } from '../../../actors/data/request-router.js';
-import type { WorkingMemory } from '../../../actors/data/working-memory.js';
+import type { WorkingMemory } from '../../../service/working-memory.js';
 import { parseAddress } from '../../../base/address.js';
 import type { Logger } from '../../../base/log.js';
 import type { Counter, Metrics } from '../../../base/metrics.js';
 import { eventLoopScheduler, type Scheduler } from '../../../base/scheduling/scheduler.js';
-import type { Caller } from '../../../core/store/replies.js';
-import type { KvRequest } from '../../../core/store/requests.js';
+import type { Caller } from '../../../protocol/replies.js';
+import type { KvRequest } from '../../../protocol/requests.js';
 import { type LinkSelf, nodeDialHandshake, clientDialHandshake, type DialHandshake } from '../../link/handshake.js';
 import { LinkPool } from '../../link/link-pool.js';
 import type { LinkTimings, LinkEnd } from '../../link/link.js';

@@ -14,17 +14,17 @@
  * requests wait here in order until they time out.
  */
 import type { Client, ClientDuplexStream, ClientUnaryCall } from '@grpc/grpc-js';
-import type { WorkingMemory } from '../../../actors/data/working-memory.js';
-import type { DataPeer } from '../../../actors/ecc/ports.js';
+import type { WorkingMemory } from '../../../service/working-memory.js';
+import type { DataPeer } from '../../../core/cluster/view.js';
 import { EMPTY_BYTES } from '../../../base/bytes.js';
 import { asDcacheError, DcacheError, internalFailure, type ErrorCode } from '../../../base/errors.js';
 import { isNodeId } from '../../../base/ids.js';
 import { LIMITS } from '../../../base/limits.js';
-import type { WriteId } from '../../../core/store/completions/write-ids.js';
-import type { KvReply } from '../../../core/store/replies.js';
-import { requestBytes } from '../../../core/store/request-sizes.js';
-import type { KvRequest } from '../../../core/store/requests.js';
-import { isStaged } from '../../../core/store/scripts.js';
+import type { WriteId } from '../../../protocol/write-ids.js';
+import type { KvReply } from '../../../protocol/replies.js';
+import { requestBytes } from '../../../protocol/request-sizes.js';
+import type { KvRequest } from '../../../protocol/requests.js';
+import { isStaged } from '../../../protocol/programs.js';
 import { onAbort } from '../../../platform/system/abort-listeners.js';
 import { nowMs, realScheduler, setImmediate } from '../../../platform/system/real-timers.js';
 import type { Topology } from '../../../service/topology.js';

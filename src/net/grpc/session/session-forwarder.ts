@@ -1,11 +1,11 @@
 /** Forwards requests to the primary or leader over one Session per node, which is kept while it is in use. */
 import type { Forwarder } from '../../../actors/data/request-router.js';
-import type { WorkingMemory } from '../../../actors/data/working-memory.js';
-import type { DataPeer } from '../../../actors/ecc/ports.js';
+import type { WorkingMemory } from '../../../service/working-memory.js';
+import type { DataPeer } from '../../../core/cluster/view.js';
 import { asDcacheError, DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
-import type { Caller } from '../../../core/store/replies.js';
-import type { KvRequest } from '../../../core/store/requests.js';
+import type { Caller } from '../../../protocol/replies.js';
+import type { KvRequest } from '../../../protocol/requests.js';
 import { PLAIN, type Dialer } from '../../security/dialer.js';
 import { pinTo, type ClusterPin } from '../cluster-pin.js';
 import { SessionClient } from './session-client.js';

@@ -5,10 +5,10 @@
  * A client that does not read applies backpressure: nothing more is written, and this object's owner stops reading
  * requests.
  */
-import type { WorkingMemory } from '../../../actors/data/working-memory.js';
+import type { WorkingMemory } from '../../../service/working-memory.js';
 import { LIMITS } from '../../../base/limits.js';
 import { eventLoopScheduler } from '../../../base/scheduling/scheduler.js';
-import type { KvReply } from '../../../core/store/replies.js';
+import type { KvReply } from '../../../protocol/replies.js';
 import { deferredFlush } from '../../link/deferred-flush.js';
 import { CLIENT_LINK_VERSION } from '../../protocols/forwarding/kv-frames.js';
 import { splitReply } from '../../protocols/pieces/large-replies.js';

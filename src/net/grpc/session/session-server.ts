@@ -8,15 +8,15 @@
  * therefore knows the outcome of every request, including those still in transit, which are never processed.
  */
 import type { ServerDuplexStream } from '@grpc/grpc-js';
-import type { DataPeer } from '../../../actors/ecc/ports.js';
+import type { DataPeer } from '../../../core/cluster/view.js';
 import { requestTimeout, type RpcServer } from '../../../actors/rpc-server.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { errorFields, type Logger } from '../../../base/log.js';
 import { eventLoopScheduler } from '../../../base/scheduling/scheduler.js';
-import { releaseReply } from '../../../core/store/replies.js';
-import { type KvRequest, withPin } from '../../../core/store/requests.js';
-import { isStaged, mayHaveEffect } from '../../../core/store/scripts.js';
+import { releaseReply } from '../../../protocol/replies.js';
+import { type KvRequest, withPin } from '../../../protocol/requests.js';
+import { isStaged, mayHaveEffect } from '../../../protocol/programs.js';
 import { type AuthContext, NODE_AUTH_CONTEXT } from '../../../service/access.js';
 import type { KvAnswer } from '../../../service/ask.js';
 import { evenPrimaries } from '../../../service/topology.js';

@@ -4,7 +4,8 @@
  * times as long for the same bytes. It listens on loopback by default.
  */
 import { createServer, type Server, type Socket } from 'node:net';
-import type { DataLinkHandler, DataLinks, DataPeer } from '../../../actors/ecc/ports.js';
+import type { DataLinkHandler, DataLinks } from '../../../actors/ecc/ports.js';
+import type { DataPeer } from '../../../core/cluster/view.js';
 import { parseAddress, unmapped } from '../../../base/address.js';
 import { assert } from '../../../base/assert.js';
 import { BufferPool } from '../../../base/buffer-pool.js';

@@ -8,7 +8,8 @@
  * handshake therefore cuts the backoff short (`resetBackoff`).
  */
 import { NO_ITEMS } from '../../../base/short-lists.js';
-import type { DataLinkHandler, DataPeer } from '../../../actors/ecc/ports.js';
+import type { DataLinkHandler } from '../../../actors/ecc/ports.js';
+import type { DataPeer } from '../../../core/cluster/view.js';
 import { parseAddress } from '../../../base/address.js';
 import type { BackoffRange } from '../../../base/backoff.js';
 import type { BufferPool } from '../../../base/buffer-pool.js';

@@ -4,12 +4,12 @@
  */
 import type { ByteReader } from '../../../base/byte-reader.js';
 import { LIMITS } from '../../../base/limits.js';
-import { type Answer, readAnswer, writeAnswer, writePinnedAnswer } from '../../../core/store/codecs/answer-codec.js';
-import { readRequest, writeRequest } from '../../../core/store/codecs/request-codec.js';
-import type { PinnedValue } from '../../../core/store/replies.js';
-import { requestBytes } from '../../../core/store/request-sizes.js';
-import type { KvRequest } from '../../../core/store/requests.js';
-import { isLongScript, isStaged } from '../../../core/store/scripts.js';
+import { type Answer, readAnswer, writeAnswer, writePinnedAnswer } from '../../../protocol/codecs/answer-codec.js';
+import { readRequest, writeRequest } from '../../../protocol/codecs/request-codec.js';
+import type { PinnedValue } from '../../../protocol/replies.js';
+import { requestBytes } from '../../../protocol/request-sizes.js';
+import type { KvRequest } from '../../../protocol/requests.js';
+import { isLongScript, isStaged } from '../../../protocol/programs.js';
 import { decodeItems } from '../../link/frame.js';
 import { FrameCollector } from '../../link/frame-collector.js';
 import type { LinkLimits } from '../../link/link.js';

@@ -3,12 +3,12 @@
  * its value, claim that memory and ask again, so that the primary verifies the value twice. If the claim is granted
  * soon, it is taken here instead, while the primary keeps the value pinned.
  */
-import type { WorkingMemory } from '../../../actors/data/working-memory.js';
+import type { WorkingMemory } from '../../../service/working-memory.js';
 import { EMPTY_BYTES } from '../../../base/bytes.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
-import type { KvReply } from '../../../core/store/replies.js';
-import { checkValueBytes } from '../../../core/store/request-checks.js';
-import type { GetRequest } from '../../../core/store/requests.js';
+import type { KvReply } from '../../../protocol/replies.js';
+import { checkValueBytes } from '../../../protocol/request-checks.js';
+import type { GetRequest } from '../../../protocol/requests.js';
 import { Downloads } from '../pieces/downloads.js';
 
 /** The wait is bounded because the request occupies the window of its peer, which other holders may need (I68 b). */

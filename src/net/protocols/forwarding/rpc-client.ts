@@ -2,16 +2,16 @@
  * This module is the requesting end of a forwarding or client link. The handshake determines who opened the link and whom
  * the requests are for.
  */
-import type { WorkingMemory } from '../../../actors/data/working-memory.js';
+import type { WorkingMemory } from '../../../service/working-memory.js';
 import type { BufferPool } from '../../../base/buffer-pool.js';
 import { DcacheError, internalFailure } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { appended, NO_ITEMS } from '../../../base/short-lists.js';
-import { type Answer, hasBytes } from '../../../core/store/codecs/answer-codec.js';
-import { pooledValue } from '../../../core/store/pinned-values.js';
-import type { Caller } from '../../../core/store/replies.js';
-import { largeValueOf, requestBytes } from '../../../core/store/request-sizes.js';
-import { borrowsValue, type KvRequest } from '../../../core/store/requests.js';
+import { type Answer, hasBytes } from '../../../protocol/codecs/answer-codec.js';
+import { pooledValue } from '../../../protocol/pinned-values.js';
+import type { Caller } from '../../../protocol/replies.js';
+import { largeValueOf, requestBytes } from '../../../protocol/request-sizes.js';
+import { borrowsValue, type KvRequest } from '../../../protocol/requests.js';
 import { type Frame, LinkFault, unexpectedFrame } from '../../link/frame.js';
 import { Link, type LinkProtocol, type LinkEnd, type DialOptions, SOCKET_SHARE_BYTES } from '../../link/link.js';
 import { brokenError, timeoutError } from '../../link/request-outcomes.js';

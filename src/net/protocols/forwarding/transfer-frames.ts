@@ -6,8 +6,8 @@
  */
 import { MalformedBytes } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
-import { readRequest, writeRequest } from '../../../core/store/codecs/request-codec.js';
-import type { KvRequest } from '../../../core/store/requests.js';
+import { readRequest, writeRequest } from '../../../protocol/codecs/request-codec.js';
+import type { KvRequest } from '../../../protocol/requests.js';
 import { FRAME_HEADER_BYTES, PAYLOAD_UNIT_BYTES, readPayload, sealFrame } from '../../link/frame.js';
 import type { OutgoingPiece } from '../pieces/value-pieces.js';
 

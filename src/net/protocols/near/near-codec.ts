@@ -4,7 +4,7 @@
  */
 import { readList, type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import type { ByteWriter } from '../../../base/byte-writer.js';
-import { ALL_KEYS } from '../../../core/store/watch/invalidations.js';
+import { ALL_KEYS } from '../../../protocol/invalidated-keys.js';
 import type { LeasedKey, ReadResult, ToHolder, ToNode } from '../../../service/near/messages.js';
 import { decodeItems } from '../../link/frame.js';
 

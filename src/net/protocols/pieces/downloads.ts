@@ -3,14 +3,14 @@
  * memory budget allows, and reassembled from pieces. The client library has no budget, since its caller requested the values
  * and gets all of them. A forwarding node has one, and charges each value to it until the value has been passed on.
  */
-import type { WorkingMemory } from '../../../actors/data/working-memory.js';
+import type { WorkingMemory } from '../../../service/working-memory.js';
 import type { BufferPool } from '../../../base/buffer-pool.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
-import { pooledValue } from '../../../core/store/pinned-values.js';
-import type { InlineReply, KvReply } from '../../../core/store/replies.js';
-import { borrowsValue, type KvRequest } from '../../../core/store/requests.js';
-import { isStaged } from '../../../core/store/scripts.js';
+import { pooledValue } from '../../../protocol/pinned-values.js';
+import type { InlineReply, KvReply } from '../../../protocol/replies.js';
+import { borrowsValue, type KvRequest } from '../../../protocol/requests.js';
+import { isStaged } from '../../../protocol/programs.js';
 import { joinReply } from './large-replies.js';
 import { IncomingValues } from './value-pieces.js';
 

@@ -1,7 +1,7 @@
 /** Extracts the one potentially large value from a reply so that it can be sent in pieces, and puts it back. */
 import { EMPTY_BYTES } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
-import type { InlineReply, KvReply, PinnedValue } from '../../../core/store/replies.js';
+import type { InlineReply, KvReply, PinnedValue } from '../../../protocol/replies.js';
 
 /** A reply and the `value` extracted from it, which is undefined if the reply is complete. */
 export interface SplitReply {

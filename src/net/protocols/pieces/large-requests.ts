@@ -4,10 +4,10 @@
  */
 import { EMPTY_BYTES } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
-import { largeValueOf } from '../../../core/store/request-sizes.js';
-import type { KvRequest } from '../../../core/store/requests.js';
-import { isScripted, isStaged, type ScriptedTransaction } from '../../../core/store/scripts.js';
-import { STAGED_TAG } from '../../../core/store/staged/staged-program.js';
+import { largeValueOf } from '../../../protocol/request-sizes.js';
+import type { KvRequest } from '../../../protocol/requests.js';
+import { isScripted, isStaged, type ScriptedTransaction } from '../../../protocol/programs.js';
+import { STAGED_TAG } from '../../../protocol/staged-program.js';
 
 export type ValueRequest = Extract<KvRequest, { type: 'set' | 'append' | 'overwrite' }>;
 export type StreamedRequest = ValueRequest | ScriptedTransaction;

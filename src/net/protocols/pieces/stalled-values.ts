@@ -1,9 +1,9 @@
 /** Charges the receiver of large values for the deleted data that they keep while it is stalled (I120 e). */
-import type { Claim, WorkingMemory } from '../../../actors/data/working-memory.js';
+import type { Claim, WorkingMemory } from '../../../service/working-memory.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
-import { isExcessive } from '../../../core/store/pinned-values.js';
+import { isExcessive } from '../../../protocol/pinned-values.js';
 import type { OutgoingValues } from './value-pieces.js';
 
 const CHECK_MS = 1_000;

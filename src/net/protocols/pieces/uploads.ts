@@ -5,11 +5,11 @@
  * cancels, dies or is too slow, the partial value is dropped.
  */
 import { keyLocked } from '../../../actors/data/pending-request.js';
-import type { Claim, Stage, WorkingMemory } from '../../../actors/data/working-memory.js';
+import type { Claim, Stage, WorkingMemory } from '../../../service/working-memory.js';
 import type { BufferPool } from '../../../base/buffer-pool.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
-import type { KvRequest } from '../../../core/store/requests.js';
+import type { KvRequest } from '../../../protocol/requests.js';
 import { isStripped, isStreamable, joinRequest, type StreamedRequest, type ValueRequest } from './large-requests.js';
 import { IncomingValues } from './value-pieces.js';
 

@@ -11,8 +11,8 @@ import { concatBytes } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { UndecodableValue } from '../../../core/compression/undecodable-value.js';
-import { copyParts, isScattered } from '../../../core/store/pinned-values.js';
-import { bytesOf, type PinnedValue } from '../../../core/store/replies.js';
+import { copyParts, isScattered } from '../../../protocol/pinned-values.js';
+import { bytesOf, type PinnedValue } from '../../../protocol/replies.js';
 
 /** A value is released if its client has not received it this long after the request's deadline. */
 export const DOWNLOAD_GRACE_MS = 1_000;

@@ -4,8 +4,8 @@
  * member list, so it outlives any node.
  */
 import { concatBytes, fromLatin1, toLatin1 } from '../../../base/bytes.js';
-import { databaseOf, nameOf } from '../../../core/store/databases.js';
-import type { KeyEvent } from '../../../core/store/requests.js';
+import { databaseOf, nameOf } from '../../../protocol/databases.js';
+import type { KeyEvent } from '../../../protocol/requests.js';
 import type { KeyWatch } from '../../../core/store/watch/key-watch.js';
 
 /** The flags that `A` stands for, in the order in which Redis lists them. `d`, for modules, covers JSON. */

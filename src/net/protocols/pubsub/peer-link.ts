@@ -5,7 +5,7 @@
  * unknown who received the messages in flight.
  */
 import { realScheduler } from '../../../platform/system/real-timers.js';
-import type { Position, Ticket, WakeReason, WaitQueueOwner } from '../../../service/waiting/wait-queues.js';
+import type { Position, Ticket, WakeReason, WaitQueueOwner } from '../../../protocol/key-signals.js';
 import { type Frame, LinkFault, unexpectedFrame } from '../../link/frame.js';
 import { clientDialHandshake, type ClientIdentity, type Refusal } from '../../link/handshake.js';
 import { type LinkTimings, Link, type LinkProtocol } from '../../link/link.js';

@@ -5,8 +5,8 @@
  */
 import { Fifo } from '../../../base/fifo.js';
 import { type ClientWork, WorkSequence } from '../../../base/scheduling/work-queue.js';
-import type { Caller } from '../../../core/store/replies.js';
-import { type KvRequest, mayChange } from '../../../core/store/requests.js';
+import type { Caller } from '../../../protocol/replies.js';
+import { type KvRequest, mayChange } from '../../../protocol/requests.js';
 import { REQUEST_BYTES } from '../../link/request-intake.js';
 
 export const WINDOW_BYTES = 8 * 1024 * 1024;

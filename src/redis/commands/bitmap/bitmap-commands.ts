@@ -5,7 +5,7 @@
 import { bytesEqual, copyBytes, EMPTY_BYTES } from '../../../base/bytes.js';
 import { KERNELS } from '../../../base/kernels.js';
 import { yieldUpFront, ITEMS_PER_SLICE, type Paced } from '../../../base/paced.js';
-import { NO_EXPIRY } from '../../../core/store/requests.js';
+import { NO_EXPIRY } from '../../../protocol/requests.js';
 import {
   arg,
   type Command,

@@ -3,11 +3,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { toLatin1 } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { clientWork } from '../../../base/scheduling/scheduler.js';
-import { isStorableKey } from '../../../core/store/request-checks.js';
+import { isStorableKey } from '../../../protocol/request-checks.js';
 import { probeOf } from '../../../core/store/watch/reservations.js';
 import type { AttemptOutcome, Wait } from '../../../service/waiting/blocked-wait.js';
 import { WAKE_UP } from '../../../service/waiting/shared-reads.js';
-import type { Ticket } from '../../../service/waiting/wait-queues.js';
+import type { Ticket } from '../../../protocol/key-signals.js';
 import type { Check, Sharing, WaitRequest } from '../../../service/waiting/waits.js';
 import { DISCONNECTED, type RedisClient } from '../../client/redis-client.js';
 import {

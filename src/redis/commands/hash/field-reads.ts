@@ -1,9 +1,9 @@
 /** Implements the reads that hashes, sets and the other collections share. */
 import { EMPTY_BYTES } from '../../../base/bytes.js';
-import type { Collection } from '../../../core/store/collection.js';
+import type { Collection } from '../../../protocol/collection.js';
 import { decodeValues } from '../../../core/store/collections/hash-answers.js';
 import type { Keyspace } from '../../../core/store/keyspace.js';
-import type { FieldQuery } from '../../../core/store/requests.js';
+import type { FieldQuery } from '../../../protocol/requests.js';
 import { ROOT_NAME, TreeRoot } from '../../../core/types/tree-root.js';
 import { arg, wrongType } from '../../definition/command.js';
 import { type FieldPart, fieldsReply } from '../../resp/large-replies.js';

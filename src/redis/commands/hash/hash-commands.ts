@@ -1,10 +1,10 @@
 /** Implements the hash commands. Each has a single key, so all of them can be part of a transaction. */
 import { EMPTY_BYTES, toLatin1 } from '../../../base/bytes.js';
 import { finished, type Paced } from '../../../base/paced.js';
-import { type Field, fieldsIn as decodeFields } from '../../../core/store/collections/fields.js';
+import { type Field, fieldsIn as decodeFields } from '../../../protocol/fields.js';
 import type { AnswerTo, Keyspace } from '../../../core/store/keyspace.js';
-import { hexToDecimal, parseDecimal } from '../../../core/store/number-values.js';
-import type { HashChange } from '../../../core/store/requests.js';
+import { hexToDecimal, parseDecimal } from '../../../protocol/number-values.js';
+import type { HashChange } from '../../../protocol/requests.js';
 import {
   arg,
   type Command,

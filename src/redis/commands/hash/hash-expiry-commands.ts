@@ -1,6 +1,6 @@
 /** Implements the commands for the TTLs of hash fields, and HGETDEL, which has their syntax. */
 import { toLatin1 } from '../../../base/bytes.js';
-import type { Field } from '../../../core/store/collections/fields.js';
+import type { Field } from '../../../protocol/fields.js';
 import { decodeNamedFields } from '../../../core/store/collections/hash-answers.js';
 import type { Keyspace } from '../../../core/store/keyspace.js';
 import {

@@ -1,8 +1,8 @@
 /** Implements HSCAN, SSCAN and ZSCAN, which iterate over a collection's fields a page at a time. */
 import { matchesGlob } from '../../../base/glob.js';
 import { LIMITS } from '../../../base/limits.js';
-import type { Collection } from '../../../core/store/collection.js';
-import type { Field } from '../../../core/store/collections/fields.js';
+import type { Collection } from '../../../protocol/collection.js';
+import type { Field } from '../../../protocol/fields.js';
 import { decodePage } from '../../../core/store/collections/hash-answers.js';
 import type { Keyspace } from '../../../core/store/keyspace.js';
 import { arg, CommandError, integer, syntaxError, word } from '../../definition/command.js';

@@ -1,7 +1,7 @@
 /** Holds what the JSON commands share: access to documents, and the reply forms of the two kinds of path. */
 import { filterPaced, mapPaced, type Paced } from '../../../base/paced.js';
 import type { RequestOfType } from '../../../core/store/keyspace.js';
-import { ALWAYS, type Condition } from '../../../core/store/requests.js';
+import { ALWAYS, type Condition } from '../../../protocol/requests.js';
 import { arg, CommandError } from '../../definition/command.js';
 import { rewrite } from '../../json/edit.js';
 import { normalizeJson, type NormalJson } from '../../json/normalize.js';

@@ -2,7 +2,7 @@
 import { toLatin1 } from '../../../base/bytes.js';
 import { LargeMap } from '../../../base/large-map.js';
 import { filterPaced, type Paced } from '../../../base/paced.js';
-import { ALWAYS, type Condition } from '../../../core/store/requests.js';
+import { ALWAYS, type Condition } from '../../../protocol/requests.js';
 import { arg, CommandError, syntaxError, word, wrongType } from '../../definition/command.js';
 import { checkDepth, merge as mergePatch, outermost, rewrite, without } from '../../json/edit.js';
 import type { NormalJson } from '../../json/normalize.js';

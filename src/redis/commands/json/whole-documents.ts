@@ -1,7 +1,7 @@
 /** Lets JSON.GET and JSON.SET of a whole document be one request, like GET and SET. */
 import { finished, type Paced } from '../../../base/paced.js';
-import type { PinnedValue } from '../../../core/store/replies.js';
-import type { KeyRequest } from '../../../core/store/requests.js';
+import type { PinnedValue } from '../../../protocol/replies.js';
+import type { KeyRequest } from '../../../protocol/requests.js';
 import type { KvAnswer } from '../../../service/ask.js';
 import { arg, type Command } from '../../definition/command.js';
 import { normalizeJson } from '../../json/normalize.js';

@@ -1,8 +1,8 @@
 /** Implements OBJECT, which reports the encoding that Redis would use for a value, for tools that inspect it. */
 import { assertNever } from '../../../base/assert.js';
 import type { Paced } from '../../../base/paced.js';
-import type { Collection } from '../../../core/store/collection.js';
-import { FieldCursor } from '../../../core/store/collections/fields.js';
+import type { Collection } from '../../../protocol/collection.js';
+import { FieldCursor } from '../../../protocol/fields.js';
 import { SortedSet } from '../../../core/types/sorted-set.js';
 import type { RedisClient } from '../../client/redis-client.js';
 import { arg, type Command, CommandError, MAX_INT64, toCommand, word } from '../../definition/command.js';

@@ -1,9 +1,9 @@
 /** Implements RENAME, RENAMENX, COPY and MOVE. */
 import { mapPaced, type Paced } from '../../../base/paced.js';
-import { eachFieldIn } from '../../../core/store/collections/fields.js';
-import { decodeAny, type AnyValue } from '../../../core/store/collections/hash-answers.js';
-import { databaseOf, keyIn, nameOf } from '../../../core/store/databases.js';
-import { ALWAYS, type KeyRequest, type Lifetime, replacement } from '../../../core/store/requests.js';
+import { eachFieldIn } from '../../../protocol/fields.js';
+import { decodeAny, type AnyValue } from '../../../protocol/codecs/any-value.js';
+import { databaseOf, keyIn, nameOf } from '../../../protocol/databases.js';
+import { ALWAYS, type KeyRequest, type Lifetime, replacement } from '../../../protocol/requests.js';
 import { UPGRADE_REQUIRED } from '../../../service/legacy/old-request-emulation.js';
 import { countLookup } from '../../../service/reports/activity/lookups.js';
 import type { RedisClient } from '../../client/redis-client.js';

@@ -5,9 +5,9 @@
  */
 import { compareBytes, EMPTY_BYTES, toLatin1 } from '../../../base/bytes.js';
 import { ITEMS_PER_SLICE, mapPaced, type Paced, sortPaced } from '../../../base/paced.js';
-import { databaseOf, keyIn } from '../../../core/store/databases.js';
+import { databaseOf, keyIn } from '../../../protocol/databases.js';
 import type { Keyspace } from '../../../core/store/keyspace.js';
-import { hexToDecimal } from '../../../core/store/number-values.js';
+import { hexToDecimal } from '../../../protocol/number-values.js';
 import { List } from '../../../core/types/list.js';
 import { SortedSet } from '../../../core/types/sorted-set.js';
 import type { RedisClient } from '../../client/redis-client.js';

@@ -6,7 +6,7 @@ import { EMPTY_BYTES, fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LargeMap } from '../../../base/large-map.js';
 import { THRESHOLDS } from '../../../base/thresholds.js';
-import { keyIn } from '../../../core/store/databases.js';
+import { keyIn } from '../../../protocol/databases.js';
 import type { Ask } from '../../../service/ask.js';
 import { SWAP_LABEL } from '../../../service/whole-collections.js';
 import type { RedisClient } from '../../client/redis-client.js';

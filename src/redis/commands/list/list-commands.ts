@@ -1,8 +1,8 @@
 /** Implements the list commands (types/list.ts). */
 import { EMPTY_BYTES } from '../../../base/bytes.js';
 import { yieldUpFront, ITEMS_PER_SLICE, type Paced } from '../../../base/paced.js';
-import { nameOf } from '../../../core/store/databases.js';
-import { ALWAYS } from '../../../core/store/requests.js';
+import { nameOf } from '../../../protocol/databases.js';
+import { ALWAYS } from '../../../protocol/requests.js';
 import { type End, List } from '../../../core/types/list.js';
 import {
   arg,

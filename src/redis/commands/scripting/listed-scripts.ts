@@ -1,7 +1,7 @@
 /** Converts the scripts of a transaction into entries of its command list. */
 import { DcacheError } from '../../../base/errors.js';
-import { isStorableKey } from '../../../core/store/request-checks.js';
-import type { Script } from '../../../core/store/requests.js';
+import { isStorableKey } from '../../../protocol/request-checks.js';
+import type { Script } from '../../../protocol/requests.js';
 import type { QueuedCommand, RedisClient } from '../../client/redis-client.js';
 import { arg, CommandError } from '../../definition/command.js';
 import { requestedLists } from '../../executor/key-lists.js';

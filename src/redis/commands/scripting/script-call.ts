@@ -2,8 +2,8 @@
 import { NO_ITEMS } from '../../../base/short-lists.js';
 import { createHash } from 'node:crypto';
 import { DcacheError } from '../../../base/errors.js';
-import { nameOf } from '../../../core/store/databases.js';
-import { isStorableKey } from '../../../core/store/request-checks.js';
+import { nameOf } from '../../../protocol/databases.js';
+import { isStorableKey } from '../../../protocol/request-checks.js';
 import type { RedisClient } from '../../client/redis-client.js';
 import { arg, CommandError, int64, integerAtLeast, word, tryParseSmallInt } from '../../definition/command.js';
 import type { KeyList, ScriptScope } from '../../program/program.js';

@@ -1,7 +1,7 @@
 /** Implements the commands that Redis tools use to find slow requests and large values. */
 import { isIP } from 'node:net';
 import { formatAddress } from '../../../base/address.js';
-import { displayName } from '../../../core/store/databases.js';
+import { displayName } from '../../../protocol/databases.js';
 import { recordBytes, RECORD_VALUE } from '../../../core/store/segments/record.js';
 import { mayMonitor, MAX_MONITORS } from '../../client/monitors.js';
 import type { RedisClient, RedisNode } from '../../client/redis-client.js';

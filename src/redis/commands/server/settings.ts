@@ -1,6 +1,6 @@
 /** Exposes a node's settings under their Redis names, and changes them. */
 import { LIMITS } from '../../../base/limits.js';
-import { DATABASES } from '../../../core/store/databases.js';
+import { DATABASES } from '../../../protocol/databases.js';
 import { EVENT_LETTERS, settingOf } from '../../../net/protocols/pubsub/notifications.js';
 import { isLiveSetting } from '../../../service/live-settings.js';
 import { MAX_SLOW_REQUESTS } from '../../../service/reports/activity/slow-requests.js';

@@ -3,10 +3,10 @@ import { ByteSlab, EMPTY_BYTES, toLatin1 } from '../../../base/bytes.js';
 import { LargeMap } from '../../../base/large-map.js';
 import { LIMITS } from '../../../base/limits.js';
 import { chained, filterPaced, forEachPaced, ITEMS_PER_SLICE, mapPaced, type Paced } from '../../../base/paced.js';
-import { fieldBytes, FieldCursor } from '../../../core/store/collections/fields.js';
+import { fieldBytes, FieldCursor } from '../../../protocol/fields.js';
 import { decodePage } from '../../../core/store/collections/hash-answers.js';
 import type { AnswerTo, Keyspace } from '../../../core/store/keyspace.js';
-import type { HashChange } from '../../../core/store/requests.js';
+import type { HashChange } from '../../../protocol/requests.js';
 import {
   ALL_KEYS,
   arg,

@@ -1,7 +1,7 @@
 /** Implements the consumer-group commands, except for reading (stream-read.ts). */
 import { LIMITS } from '../../../base/limits.js';
 import { ITEMS_PER_SLICE, mapPaced, type Paced } from '../../../base/paced.js';
-import { nameOf } from '../../../core/store/databases.js';
+import { nameOf } from '../../../protocol/databases.js';
 import { entryBytes, type StoredEntry, Stream } from '../../../core/types/stream.js';
 import type { Group } from '../../../core/types/stream-group.js';
 import { idText, MAX_ID } from '../../../core/types/stream-id.js';

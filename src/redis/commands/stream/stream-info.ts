@@ -1,6 +1,6 @@
 /** Implements XINFO, which describes a stream. */
 import type { Paced } from '../../../base/paced.js';
-import { nameOf } from '../../../core/store/databases.js';
+import { nameOf } from '../../../protocol/databases.js';
 import { Stream } from '../../../core/types/stream.js';
 import type { Consumer } from '../../../core/types/stream-consumers.js';
 import type { Group } from '../../../core/types/stream-group.js';

@@ -2,8 +2,8 @@
 import { LIMITS } from '../../../base/limits.js';
 import { forEachPaced, ITEMS_PER_SLICE, mapPaced, type Paced } from '../../../base/paced.js';
 import { decodeValues } from '../../../core/store/collections/hash-answers.js';
-import { nameOf } from '../../../core/store/databases.js';
-import { isStorableKey } from '../../../core/store/request-checks.js';
+import { nameOf } from '../../../protocol/databases.js';
+import { isStorableKey } from '../../../protocol/request-checks.js';
 import { entryBytes, lastIdIn, STATE_NAME, Stream } from '../../../core/types/stream.js';
 import type { Consumer } from '../../../core/types/stream-consumers.js';
 import type { Group } from '../../../core/types/stream-group.js';

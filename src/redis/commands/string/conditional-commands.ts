@@ -2,8 +2,8 @@
 import { bytesEqual } from '../../../base/bytes.js';
 import type { Paced } from '../../../base/paced.js';
 import type { RequestOfType } from '../../../core/store/keyspace.js';
-import { checkKey } from '../../../core/store/request-checks.js';
-import { ALWAYS } from '../../../core/store/requests.js';
+import { checkKey } from '../../../protocol/request-checks.js';
+import { ALWAYS } from '../../../protocol/requests.js';
 import { eventsOf } from '../../../core/store/watch/key-events.js';
 import {
   arg,

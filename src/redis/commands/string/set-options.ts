@@ -1,5 +1,5 @@
 /** Parses the options of SET, which some other commands share. */
-import { ALWAYS, type Condition, NO_EXPIRY, type Lifetime } from '../../../core/store/requests.js';
+import { ALWAYS, type Condition, NO_EXPIRY, type Lifetime } from '../../../protocol/requests.js';
 import {
   arg,
   CommandError,

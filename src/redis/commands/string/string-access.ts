@@ -2,7 +2,7 @@
 import { EMPTY_BYTES } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { Keyspace } from '../../../core/store/keyspace.js';
-import { ALWAYS, type Lifetime } from '../../../core/store/requests.js';
+import { ALWAYS, type Lifetime } from '../../../protocol/requests.js';
 import { wrongType } from '../../definition/command.js';
 import type { CommandContext } from '../../spec/handler.js';
 

@@ -6,7 +6,7 @@ import { LargeMap } from '../../../base/large-map.js';
 import { LIMITS } from '../../../base/limits.js';
 import { filterPaced, forEachPaced } from '../../../base/paced.js';
 import { inSlices } from '../../../base/scheduling/slices.js';
-import { isStorableKey } from '../../../core/store/request-checks.js';
+import { isStorableKey } from '../../../protocol/request-checks.js';
 import { missingCommandError, isUnknownCommand } from '../../../service/version-gate.js';
 import { retainedLimitError, UNCLAIMED_BYTES } from '../../client/connection-memory.js';
 import type { QueuedCommand, RedisClient, Transaction } from '../../client/redis-client.js';

@@ -1,7 +1,7 @@
 /** Decides for each command of a transaction whether it runs in the atomic unit or after it, and merges the replies. */
 import { forEachPaced, ITEMS_PER_SLICE, type Paced } from '../../../base/paced.js';
 import { inSlices, yieldIfDue } from '../../../base/scheduling/slices.js';
-import { isStorableKey } from '../../../core/store/request-checks.js';
+import { isStorableKey } from '../../../protocol/request-checks.js';
 import { EarlierKeyspace } from '../../client/earlier-keyspace.js';
 import type { QueuedCommand, RedisClient } from '../../client/redis-client.js';
 import { type Command, CommandError } from '../../definition/command.js';

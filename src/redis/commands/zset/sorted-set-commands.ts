@@ -2,7 +2,7 @@
 import { groupsOf } from '../../../base/groups.js';
 import { LargeMap } from '../../../base/large-map.js';
 import { ITEMS_PER_SLICE, mapPaced, type Paced } from '../../../base/paced.js';
-import { nameOf } from '../../../core/store/databases.js';
+import { nameOf } from '../../../protocol/databases.js';
 import type { Keyspace } from '../../../core/store/keyspace.js';
 import {
   MEMBERS_PER_SLICE,

@@ -2,7 +2,7 @@
 import { DcacheError } from '../../../base/errors.js';
 import { yieldUpFront, type Paced } from '../../../base/paced.js';
 import { THRESHOLDS } from '../../../base/thresholds.js';
-import { ALWAYS } from '../../../core/store/requests.js';
+import { ALWAYS } from '../../../protocol/requests.js';
 import type { RankRange } from '../../../core/types/read-ahead.js';
 import { SortedSet } from '../../../core/types/sorted-set.js';
 import { arg, type Command, type CommandRow, integer } from '../../definition/command.js';

@@ -2,8 +2,8 @@
 import { bytesEqual, EMPTY_BYTES, fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import { type DcacheError, type ErrorCode, ERRORS, type GrpcStatusName } from '../../../base/errors.js';
 import type { Metrics } from '../../../base/metrics.js';
-import type { KvReply } from '../../../core/store/replies.js';
-import { isWrite, type KvRequest } from '../../../core/store/requests.js';
+import type { KvReply } from '../../../protocol/replies.js';
+import { isWrite, type KvRequest } from '../../../protocol/requests.js';
 import { countLookups, type LookupCounter } from './lookups.js';
 import { SlowRequests } from './slow-requests.js';
 

@@ -1,8 +1,8 @@
 /** Decides which requests count as a hit or a miss. As in Valkey, a key of another type is a hit. */
 import { bytesEqual } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
-import type { KvReply } from '../../../core/store/replies.js';
-import type { KvRequest } from '../../../core/store/requests.js';
+import type { KvReply } from '../../../protocol/replies.js';
+import type { KvRequest } from '../../../protocol/requests.js';
 
 export type LookupOutcome = KvReply | DcacheError;
 

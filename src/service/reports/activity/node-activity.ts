@@ -1,7 +1,7 @@
 /** Defines a node's activity report for the last day, and aggregates the reports of several nodes. Pure. */
 import { assert } from '../../../base/assert.js';
 import { EMPTY_BYTES, toLatin1 } from '../../../base/bytes.js';
-import { displayName } from '../../../core/store/databases.js';
+import { displayName } from '../../../protocol/databases.js';
 import type { LargeValue } from '../../../core/store/segments/largest-values.js';
 import { totalResidentBytes } from '../resident.js';
 import { addCounts, type HotKey, percentile, type RequestTotals } from './activity.js';

@@ -5,7 +5,7 @@
  */
 import { DcacheError } from '../../../base/errors.js';
 import type { OmissionReport } from '../../../base/omission-report.js';
-import { DATABASES } from '../../../core/store/databases.js';
+import { DATABASES } from '../../../protocol/databases.js';
 import type { RedisCall } from '../../redis-source/connection.js';
 import type { Target } from '../target.js';
 import type { MapExpiry } from './rewrite-expiry.js';

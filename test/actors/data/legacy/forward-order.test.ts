@@ -4,7 +4,7 @@ import { ForwardOrder } from '../../../../src/actors/data/legacy/forward-order.j
 import type { PendingRequest } from '../../../../src/actors/data/pending-request.js';
 import { fromLatin1 } from '../../../../src/base/bytes.js';
 import type { NodeId } from '../../../../src/base/ids.js';
-import type { KvRequest } from '../../../../src/core/store/requests.js';
+import type { KvRequest } from '../../../../src/protocol/requests.js';
 import { pendingRequest } from '../../../support/callers.js';
 import { VirtualScheduler } from '../../../support/virtual-scheduler.js';
 

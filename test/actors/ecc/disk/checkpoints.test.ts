@@ -6,7 +6,7 @@ import { DcacheError } from '../../../../src/base/errors.js';
 import { partitionOfSlot, slotOf } from '../../../../src/base/slots.js';
 import type { ClusterMap } from '../../../../src/core/cluster/map/cluster-map.js';
 import type { Persist } from '../../../../src/core/cluster/membership/members.js';
-import type { KvRequest } from '../../../../src/core/store/requests.js';
+import type { KvRequest } from '../../../../src/protocol/requests.js';
 import { applyAll, groupOf, newMap } from '../../../core/cluster/some-maps.js';
 import { fileOf } from '../../../support/images.js';
 import { ValueFiles } from '../../../support/memory-disk.js';

@@ -2,7 +2,7 @@
 import { beforeEach, describe, expect, test, vi } from 'vitest';
 import { Admission } from '../../../../src/actors/ecc/partition/admission.js';
 import { DcacheError } from '../../../../src/base/errors.js';
-import { ALWAYS, NO_EXPIRY, type KeyWrite } from '../../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KeyWrite } from '../../../../src/protocol/requests.js';
 import { CompressedStore, textOf } from '../../../core/store/compression/compressed-store.js';
 import { noise } from '../../../support/noise.js';
 import { FakePartition } from './fake-partition.js';

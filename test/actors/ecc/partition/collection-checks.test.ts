@@ -2,8 +2,8 @@
  * Tests reads of a whole large collection, which are verified over several event-loop iterations and executed in one.
  */
 import { beforeEach, expect, test } from 'vitest';
-import { fieldsIn } from '../../../../src/core/store/collections/fields.js';
-import { ALWAYS, type KvRequest } from '../../../../src/core/store/requests.js';
+import { fieldsIn } from '../../../../src/protocol/fields.js';
+import { ALWAYS, type KvRequest } from '../../../../src/protocol/requests.js';
 import { bytes, ServedPartition, type Tracked } from './served-partition.js';
 import { liveRecords } from '../../../../src/core/store/segments/restore-segments.js';
 

@@ -2,7 +2,7 @@
 import { beforeEach, expect, test } from 'vitest';
 import { FEATURE_VERSIONS } from '../../../../src/base/features.js';
 import { LIMITS } from '../../../../src/base/limits.js';
-import type { KeyRequest, KvRequest } from '../../../../src/core/store/requests.js';
+import type { KeyRequest, KvRequest } from '../../../../src/protocol/requests.js';
 import { bytes, GET, ServedPartition, set, type Tracked } from './served-partition.js';
 
 const LARGE = 'v'.repeat(3 * LIMITS.valuePieceBytes);

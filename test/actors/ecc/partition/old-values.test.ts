@@ -1,6 +1,6 @@
 /** Tests replies that contain a large value, such as the old value of a write, or a part of one. */
 import { beforeEach, expect, test } from 'vitest';
-import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../../src/protocol/requests.js';
 import { bytes, ServedPartition, set, type Tracked } from './served-partition.js';
 
 const KEY = bytes('k');

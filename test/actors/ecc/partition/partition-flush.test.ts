@@ -1,7 +1,7 @@
 /** Tests the flush of a partition: one entry deletes all keys, and their records are reclaimed later. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { decodeHeader, encodeHeader, headerOf } from '../../../../src/core/replication/codecs/entry-codec.js';
-import { ALL_DATABASES, keyIn } from '../../../../src/core/store/databases.js';
+import { ALL_DATABASES, keyIn } from '../../../../src/protocol/databases.js';
 import { bytes, SCAN, ServedPartition, set } from './served-partition.js';
 
 let served: ServedPartition;

@@ -1,6 +1,6 @@
 /** Tests the background maintenance of a partition service. */
 import { beforeEach, expect, test } from 'vitest';
-import { ALWAYS, NO_EXPIRY } from '../../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY } from '../../../../src/protocol/requests.js';
 import { locationAt } from '../../../../src/core/store/segments/layout.js';
 import { RecordRefs, RecordView } from '../../../../src/core/store/segments/record.js';
 import { ServedPartition, set } from './served-partition.js';

@@ -20,9 +20,9 @@ import { RecordedStore } from '../../../../src/core/replication/recorded-store.j
 import { MemorySumsCache } from '../../../../src/core/replication/resync/memory-sums-cache.js';
 import { SegmentPasses } from '../../../../src/core/replication/resync/segment-passes.js';
 import { TransferPace } from '../../../../src/core/replication/resync/transfer-pace.js';
-import { bulkSetOf } from '../../../../src/core/store/bulk-sets.js';
+import { bulkSetOf } from '../../../../src/protocol/bulk-sets.js';
 import { SipKeyHash } from '../../../../src/core/store/index/key-hash.js';
-import { ALWAYS, NO_EXPIRY, type KvRequest, type SetRequest } from '../../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest, type SetRequest } from '../../../../src/protocol/requests.js';
 import { STANDARD_LAYOUT } from '../../../../src/core/store/segments/layout.js';
 import { PartitionStore } from '../../../../src/core/store/segments/partition-store.js';
 import { SlabPool } from '../../../../src/core/store/segments/slab-pool.js';

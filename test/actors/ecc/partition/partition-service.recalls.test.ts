@@ -4,7 +4,7 @@
  */
 import { beforeEach, expect, test } from 'vitest';
 import { ByteSlab } from '../../../../src/base/bytes.js';
-import type { KvRequest } from '../../../../src/core/store/requests.js';
+import type { KvRequest } from '../../../../src/protocol/requests.js';
 import { Invalidation } from '../../../../src/core/store/watch/invalidations.js';
 import { scripted } from '../../../redis/scripts/empty-cache.js';
 import { bytes, GET, SCAN, ServedPartition, set } from './served-partition.js';

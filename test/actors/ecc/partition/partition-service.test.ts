@@ -2,7 +2,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { ByteSlab } from '../../../../src/base/bytes.js';
 import { DcacheError } from '../../../../src/base/errors.js';
-import { ALWAYS } from '../../../../src/core/store/requests.js';
+import { ALWAYS } from '../../../../src/protocol/requests.js';
 import { bytes, GET, SCAN, ServedPartition, set, type Tracked } from './served-partition.js';
 
 let served: ServedPartition;

@@ -1,8 +1,8 @@
 /** Tests scripts on the primary of their keys. */
 import { beforeEach, expect, test } from 'vitest';
 import { LIMITS } from '../../../../src/base/limits.js';
-import type { KvRequest } from '../../../../src/core/store/requests.js';
-import { asLongProgram } from '../../../../src/core/store/scripts.js';
+import type { KvRequest } from '../../../../src/protocol/requests.js';
+import { asLongProgram } from '../../../../src/protocol/programs.js';
 import { scripted, replyOf } from '../../../redis/scripts/empty-cache.js';
 import { bytes, GET, ServedPartition, set, type Tracked } from './served-partition.js';
 

@@ -1,6 +1,6 @@
 /** A fixture with the service of one partition. The test controls the primary's commits and all other dependencies. */
 import type { PendingRequest } from '../../../../src/actors/data/pending-request.js';
-import { WorkingMemory } from '../../../../src/actors/data/working-memory.js';
+import { WorkingMemory } from '../../../../src/service/working-memory.js';
 import { Decisions } from '../../../../src/actors/ecc/partition/decisions.js';
 import { PartitionService } from '../../../../src/actors/ecc/partition/partition-service.js';
 import { CoordinatorState, type TransactionDeps } from '../../../../src/actors/ecc/transactions/transaction-deps.js';
@@ -10,8 +10,8 @@ import { featuresOf } from '../../../../src/base/features.js';
 import { NULL_LOGGER } from '../../../../src/base/log.js';
 import { NULL_METRICS } from '../../../../src/base/metrics.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../../src/core/cluster/cluster-version.js';
-import type { KvReply } from '../../../../src/core/store/replies.js';
-import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../../src/core/store/requests.js';
+import type { KvReply } from '../../../../src/protocol/replies.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../../src/protocol/requests.js';
 import { locationAt, segmentOf } from '../../../../src/core/store/segments/layout.js';
 import { NO_STRIPE } from '../../../../src/core/store/segments/segment.js';
 import { KeyWatch } from '../../../../src/core/store/watch/key-watch.js';

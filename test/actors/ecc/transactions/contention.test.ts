@@ -5,7 +5,7 @@ import { DcacheError } from '../../../../src/base/errors.js';
 import { NULL_LOGGER } from '../../../../src/base/log.js';
 import { Prng } from '../../../../src/base/prng.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../../src/core/cluster/cluster-version.js';
-import type { KvRequest } from '../../../../src/core/store/requests.js';
+import type { KvRequest } from '../../../../src/protocol/requests.js';
 import { KeyWatch } from '../../../../src/core/store/watch/key-watch.js';
 import { encodeProgram } from '../../../../src/redis/program/program.js';
 import { requestFor } from '../../../../src/redis/requests/program-request.js';

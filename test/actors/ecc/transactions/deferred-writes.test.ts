@@ -4,7 +4,7 @@ import { effectsOfCommit, type Intent, planIntent } from '../../../../src/actors
 import { fromLatin1 } from '../../../../src/base/bytes.js';
 import { encodeNamedFields, decodeNamedFields } from '../../../../src/core/store/collections/hash-answers.js';
 import { NO_EFFECTS } from '../../../../src/core/store/log/effects.js';
-import { ALWAYS, type KeyRequest } from '../../../../src/core/store/requests.js';
+import { ALWAYS, type KeyRequest } from '../../../../src/protocol/requests.js';
 
 const key = fromLatin1('key');
 const patch: KeyRequest = { type: 'overwrite', key, offset: 2_000_000, value: key };

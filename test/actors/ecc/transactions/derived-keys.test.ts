@@ -2,7 +2,7 @@ import { beforeEach, expect, test } from 'vitest';
 import { DerivedKeys } from '../../../../src/actors/ecc/transactions/derived-keys.js';
 import { EMPTY_BYTES, fromLatin1, toLatin1 } from '../../../../src/base/bytes.js';
 import { LIMITS } from '../../../../src/base/limits.js';
-import type { ScriptedTransaction } from '../../../../src/core/store/scripts.js';
+import type { ScriptedTransaction } from '../../../../src/protocol/programs.js';
 import { requestFor } from '../../../../src/redis/requests/program-request.js';
 
 let derived: DerivedKeys;

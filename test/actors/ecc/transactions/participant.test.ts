@@ -9,7 +9,7 @@ import {
 } from '../../../../src/actors/ecc/transactions/messages.js';
 import { fromLatin1 } from '../../../../src/base/bytes.js';
 import { NO_EFFECTS } from '../../../../src/core/store/log/effects.js';
-import { ALWAYS, NO_EXPIRY, type KeyRequest } from '../../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KeyRequest } from '../../../../src/protocol/requests.js';
 import { GET, ServedPartition, set, type Tracked } from '../partition/served-partition.js';
 
 const key = fromLatin1('k');

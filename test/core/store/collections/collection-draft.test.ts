@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { fromLatin1, toLatin1 } from '../../../../src/base/bytes.js';
 import { Prng } from '../../../../src/base/prng.js';
-import type { Field } from '../../../../src/core/store/collections/fields.js';
+import type { Field } from '../../../../src/protocol/fields.js';
 import { NO_LIMIT } from '../../../../src/core/store/reclaim/memory-limiter.js';
 import { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
 

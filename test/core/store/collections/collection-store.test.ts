@@ -6,7 +6,7 @@ import fc from 'fast-check';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { decodePage, decodeValues } from '../../../../src/core/store/collections/hash-answers.js';
 import { NO_LIMIT } from '../../../../src/core/store/reclaim/memory-limiter.js';
-import { ALWAYS, type HashChange, type FieldQuery, type KeyRequest } from '../../../../src/core/store/requests.js';
+import { ALWAYS, type HashChange, type FieldQuery, type KeyRequest } from '../../../../src/protocol/requests.js';
 import { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
 import { newestStore } from '../../../support/newest-formats.js';
 import { bytes } from '../store-fixture.js';

@@ -3,10 +3,10 @@
  * converted in place.
  */
 import { beforeEach, describe, expect, test } from 'vitest';
-import { fieldsIn } from '../../../../src/core/store/collections/fields.js';
+import { fieldsIn } from '../../../../src/protocol/fields.js';
 import { decodeValues } from '../../../../src/core/store/collections/hash-answers.js';
 import { type MemoryRules, NO_LIMIT } from '../../../../src/core/store/reclaim/memory-limiter.js';
-import { ALWAYS, NO_EXPIRY, type HashChange, type WriteRequest } from '../../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type HashChange, type WriteRequest } from '../../../../src/protocol/requests.js';
 import { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
 import { SegmentLayout } from '../../../../src/core/store/segments/layout.js';
 import { findLeaks } from '../../../support/leftovers.js';

@@ -6,8 +6,8 @@ import { editHash } from '../../../../src/core/store/collections/hash-edits.js';
 import { OVERFLOW_NUMBERS } from '../../../../src/core/store/collections/overflow.js';
 import { StoredCollection } from '../../../../src/core/store/collections/stored-collection.js';
 import { NO_LIMIT } from '../../../../src/core/store/reclaim/memory-limiter.js';
-import type { WriteReply } from '../../../../src/core/store/replies.js';
-import { ALWAYS, type FieldQuery } from '../../../../src/core/store/requests.js';
+import type { WriteReply } from '../../../../src/protocol/replies.js';
+import { ALWAYS, type FieldQuery } from '../../../../src/protocol/requests.js';
 import { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
 import { findLeaks } from '../../../support/leftovers.js';
 

@@ -3,8 +3,8 @@ import { fromLatin1 } from '../../../../src/base/bytes.js';
 import { LIMITS } from '../../../../src/base/limits.js';
 import { Prng } from '../../../../src/base/prng.js';
 import { CompletionTable, sweepCompletions } from '../../../../src/core/store/completions/completion-table.js';
-import { decodeResolution, encodeReply, encodeResolution } from '../../../../src/core/store/completions/completions.js';
-import { WriteAttempt, type WriteId, WriteIds } from '../../../../src/core/store/completions/write-ids.js';
+import { decodeResolution, encodeReply, encodeResolution } from '../../../../src/protocol/completions.js';
+import { WriteAttempt, type WriteId, WriteIds } from '../../../../src/protocol/write-ids.js';
 
 const MIB = 1024 * 1024;
 const DAY_MS = 24 * 3_600_000;

@@ -1,7 +1,7 @@
 import { describe, expect, test, vi } from 'vitest';
 import { concatBytes, EMPTY_BYTES } from '../../../../src/base/bytes.js';
 import type { LoggedWrite } from '../../../../src/core/store/log/logged-writes.js';
-import { ALWAYS, NO_EXPIRY } from '../../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY } from '../../../../src/protocol/requests.js';
 import { costOfWrite } from '../../../../src/core/store/write-cost.js';
 import { ZSTANDARD } from '../../../support/compression.js';
 import { noise } from '../../../support/noise.js';

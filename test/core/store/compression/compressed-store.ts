@@ -4,14 +4,14 @@ import { CompressedWrites } from '../../../../src/actors/compression/compressed-
 import { NULL_METRICS } from '../../../../src/base/metrics.js';
 import { dictionaryOf } from '../../../../src/core/compression/value-compressor.js';
 import type { Recompression, RecompressionDeps } from '../../../../src/core/store/compression/recompression.js';
-import type { DocumentKind } from '../../../../src/core/store/data-types.js';
+import type { DocumentKind } from '../../../../src/protocol/data-types.js';
 import { FIRST_TAG, IndexCursor } from '../../../../src/core/store/index/hash-index.js';
 import type { LoggedWrite } from '../../../../src/core/store/log/logged-writes.js';
 import { decodeWriteBatch, encodeWriteBatch } from '../../../../src/core/store/log/write-batch.js';
 import { FORMAT_RULES, formatRulesOf } from '../../../../src/core/store/formats.js';
 import type { MemoryRules } from '../../../../src/core/store/reclaim/memory-limiter.js';
-import type { WriteReply } from '../../../../src/core/store/replies.js';
-import { ALWAYS, type GetRequest, type Lifetime, NO_EXPIRY } from '../../../../src/core/store/requests.js';
+import type { WriteReply } from '../../../../src/protocol/replies.js';
+import { ALWAYS, type GetRequest, type Lifetime, NO_EXPIRY } from '../../../../src/protocol/requests.js';
 import { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
 import { type SegmentLayout, STANDARD_LAYOUT } from '../../../../src/core/store/segments/layout.js';
 import { RecordView } from '../../../../src/core/store/segments/record.js';

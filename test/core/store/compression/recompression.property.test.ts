@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { concatBytes } from '../../../../src/base/bytes.js';
 import type { LoggedWrite } from '../../../../src/core/store/log/logged-writes.js';
-import { ALWAYS } from '../../../../src/core/store/requests.js';
+import { ALWAYS } from '../../../../src/protocol/requests.js';
 import { runs } from '../../../support/effort.js';
 import { noise } from '../../../support/noise.js';
 import { bytes, SMALL_LAYOUT } from '../store-fixture.js';

@@ -2,11 +2,11 @@
 import { describe, expect, test, vi } from 'vitest';
 import { concatBytes } from '../../../../src/base/bytes.js';
 import { LIMITS } from '../../../../src/base/limits.js';
-import { fieldsIn } from '../../../../src/core/store/collections/fields.js';
+import { fieldsIn } from '../../../../src/protocol/fields.js';
 import { sampleValues } from '../../../../src/core/store/compression/sample-values.js';
 import { recordsNeeded } from '../../../../src/core/store/records-needed.js';
-import { bytesOf } from '../../../../src/core/store/replies.js';
-import { ALWAYS, NO_EXPIRY } from '../../../../src/core/store/requests.js';
+import { bytesOf } from '../../../../src/protocol/replies.js';
+import { ALWAYS, NO_EXPIRY } from '../../../../src/protocol/requests.js';
 import { offsetOf, segmentOf } from '../../../../src/core/store/segments/layout.js';
 import { KeyEventBuffer } from '../../../../src/core/store/watch/key-event-buffer.js';
 import { KeyWatch } from '../../../../src/core/store/watch/key-watch.js';

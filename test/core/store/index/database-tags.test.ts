@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { EMPTY_BYTES, toLatin1 } from '../../../../src/base/bytes.js';
 import { Prng } from '../../../../src/base/prng.js';
-import { keyIn, markOf, nameOf } from '../../../../src/core/store/databases.js';
+import { keyIn, markOf, nameOf } from '../../../../src/protocol/databases.js';
 import { FIRST_TAG } from '../../../../src/core/store/index/hash-index.js';
 import { removeKeys } from '../../../../src/core/store/remove-keys.js';
 import { scanPage } from '../../../../src/core/store/scan/scan-page.js';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { LastDeletes, withLastDeletes } from '../../../../src/core/store/log/last-deletes.js';
-import { ALWAYS, type KeyRequest } from '../../../../src/core/store/requests.js';
+import { ALWAYS, type KeyRequest } from '../../../../src/protocol/requests.js';
 import { MapStore } from '../../../oracle/map-store.js';
 
 const deletion = (key: string) => ({ type: 'delete', key: Buffer.from(key), condition: ALWAYS }) as const;

@@ -2,7 +2,7 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { decodeHeader, EMPTY_HEADER, encodeHeader } from '../../../../src/core/replication/codecs/entry-codec.js';
 import { LogClock, type LogTime } from '../../../../src/core/store/log/log-clock.js';
 import { decodeWriteBatch, encodeWriteBatch } from '../../../../src/core/store/log/write-batch.js';
-import { ALWAYS, type KeyWrite, type Lifetime } from '../../../../src/core/store/requests.js';
+import { ALWAYS, type KeyWrite, type Lifetime } from '../../../../src/protocol/requests.js';
 import type { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
 import { newestStore } from '../../../support/newest-formats.js';
 

@@ -8,7 +8,7 @@ import {
   WRITE_OVERHEAD_BYTES,
 } from '../../../../src/core/store/log/write-batch.js';
 import { POLICIES } from '../../../../src/core/store/reclaim/eviction-policy.js';
-import { requestBytes } from '../../../../src/core/store/request-sizes.js';
+import { requestBytes } from '../../../../src/protocol/request-sizes.js';
 import { headerAt } from '../../../support/batch-header.js';
 import { someWrite } from '../../../support/request-arbitraries.js';
 

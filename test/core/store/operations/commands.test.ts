@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { LIMITS } from '../../../../src/base/limits.js';
-import { checkRequest } from '../../../../src/core/store/check-request.js';
-import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../../src/core/store/requests.js';
+import { checkRequest } from '../../../../src/protocol/check-request.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../../src/protocol/requests.js';
 import { someRequest } from '../../../support/request-arbitraries.js';
 
 const key = Uint8Array.of(1);

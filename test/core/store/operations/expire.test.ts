@@ -3,7 +3,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { KvDecisions } from '../../../../src/core/store/kv-decisions.js';
 import { TransactionOverlay } from '../../../../src/core/store/overlay/transaction-overlay.js';
 import { recordsNeeded } from '../../../../src/core/store/records-needed.js';
-import { type KeyRequest, type KeyWrite, type Lifetime, NO_EXPIRY } from '../../../../src/core/store/requests.js';
+import { type KeyRequest, type KeyWrite, type Lifetime, NO_EXPIRY } from '../../../../src/protocol/requests.js';
 import { STANDARD_LAYOUT } from '../../../../src/core/store/segments/layout.js';
 import type { SegmentStore } from '../../../../src/core/store/segments/segment-store.js';
 import { costOfWrite } from '../../../../src/core/store/write-cost.js';

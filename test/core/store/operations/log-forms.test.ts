@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import { ByteReader } from '../../../../src/base/byte-reader.js';
 import { ByteWriter } from '../../../../src/base/byte-writer.js';
 import { decodeWrite, encodeWrite } from '../../../../src/core/store/operations/commands.js';
-import { ALWAYS, NO_EXPIRY, type KeyRequest, type WriteRequest } from '../../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KeyRequest, type WriteRequest } from '../../../../src/protocol/requests.js';
 
 const key = Uint8Array.of(0x61);
 const value = Uint8Array.of(0x62, 0x63);

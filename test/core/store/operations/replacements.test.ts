@@ -1,7 +1,7 @@
 /** Tests that the growth of an overwrite follows from the stored sizes of both values. */
 import { describe, expect, test } from 'vitest';
 import { FORMAT_RULES, formatRulesOf } from '../../../../src/core/store/formats.js';
-import { ALWAYS, type KeyRequest, type KeyWrite, NO_EXPIRY } from '../../../../src/core/store/requests.js';
+import { ALWAYS, type KeyRequest, type KeyWrite, NO_EXPIRY } from '../../../../src/protocol/requests.js';
 import { costOfWrite } from '../../../../src/core/store/write-cost.js';
 import { noise } from '../../../support/noise.js';
 import { CompressedStore, textOf } from '../compression/compressed-store.js';

@@ -4,12 +4,12 @@
  */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import type { Collection } from '../../../../src/core/store/collection.js';
-import { fieldsIn } from '../../../../src/core/store/collections/fields.js';
+import type { Collection } from '../../../../src/protocol/collection.js';
+import { fieldsIn } from '../../../../src/protocol/fields.js';
 import { decodeValues } from '../../../../src/core/store/collections/hash-answers.js';
 import { TransactionOverlay } from '../../../../src/core/store/overlay/transaction-overlay.js';
-import type { KeyReply } from '../../../../src/core/store/replies.js';
-import { ALWAYS, isWrite, type KeyRequest, NO_EXPIRY, replacement } from '../../../../src/core/store/requests.js';
+import type { KeyReply } from '../../../../src/protocol/replies.js';
+import { ALWAYS, isWrite, type KeyRequest, NO_EXPIRY, replacement } from '../../../../src/protocol/requests.js';
 import type { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
 import { runs } from '../../../support/effort.js';
 import { newestStore } from '../../../support/newest-formats.js';

@@ -1,7 +1,7 @@
 /** Tests that a full cache keeps the keys that are in use (I100), on the store of each mode. */
 import { describe, expect, test } from 'vitest';
 import type { EvictionPolicy } from '../../../../src/core/store/reclaim/eviction-policy.js';
-import { ALWAYS, type KeyWrite, type Lifetime, NO_EXPIRY } from '../../../../src/core/store/requests.js';
+import { ALWAYS, type KeyWrite, type Lifetime, NO_EXPIRY } from '../../../../src/protocol/requests.js';
 import { NEWEST_FORMATS } from '../../../support/newest-formats.js';
 import { bytes, SMALL_LAYOUT } from '../store-fixture.js';
 import { newReplica } from './mixed-history.js';

@@ -1,6 +1,6 @@
 /** Applies a reproducible history of strings, hashes, TTLs and reads to a full store of raft mode. */
 import { Prng } from '../../../../src/base/prng.js';
-import { ALWAYS, NO_EXPIRY } from '../../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY } from '../../../../src/protocol/requests.js';
 import { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
 import { bytes, SMALL_LAYOUT, SMALL_MAX_KEY_BYTES } from '../store-fixture.js';
 

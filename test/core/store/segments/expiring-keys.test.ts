@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { Prng } from '../../../../src/base/prng.js';
-import { DATABASES, keyIn } from '../../../../src/core/store/databases.js';
+import { DATABASES, keyIn } from '../../../../src/protocol/databases.js';
 import { countExpiring, STEP_SEGMENTS, tallyExpiring } from '../../../../src/core/store/segments/expiring-keys.js';
 import { bytes, patterned, smallStore } from '../store-fixture.js';
 

@@ -7,7 +7,7 @@ import { overwritten } from '../../../../src/core/store/operations/append.js';
 import { costOfPatches } from '../../../../src/core/store/operations/patch-cost.js';
 import { FORMAT_RULES } from '../../../../src/core/store/formats.js';
 import { recordsNeeded } from '../../../../src/core/store/records-needed.js';
-import type { GetRequest } from '../../../../src/core/store/requests.js';
+import type { GetRequest } from '../../../../src/protocol/requests.js';
 import { offsetOf, segmentOf, STANDARD_LAYOUT } from '../../../../src/core/store/segments/layout.js';
 import type { SegmentStore } from '../../../../src/core/store/segments/segment-store.js';
 import type { SegmentStoreOptions } from '../../../../src/core/store/segments/store-options.js';

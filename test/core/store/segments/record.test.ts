@@ -1,7 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
-  MAX_48_BITS,
   RECORD_FRAGMENT,
   RECORD_HEAD,
   RECORD_VALUE,
@@ -10,6 +9,7 @@ import {
   recordBytes,
   writeRecord,
 } from '../../../../src/core/store/segments/record.js';
+import { MAX_48_BITS } from '../../../../src/protocol/codecs/field-bytes.js';
 import { patterned } from '../store-fixture.js';
 
 const kind = fc.constantFrom(RECORD_VALUE, RECORD_HEAD, RECORD_FRAGMENT);

@@ -4,7 +4,7 @@ import { LIMITS } from '../../../../src/base/limits.js';
 import { Prng } from '../../../../src/base/prng.js';
 import { editHash } from '../../../../src/core/store/collections/hash-edits.js';
 import { SipKeyHash } from '../../../../src/core/store/index/key-hash.js';
-import { bytesOf } from '../../../../src/core/store/replies.js';
+import { bytesOf } from '../../../../src/protocol/replies.js';
 import { accountOf } from '../../../../src/core/store/segments/store-account.js';
 import { offsetOf, segmentOf } from '../../../../src/core/store/segments/layout.js';
 import { SegmentStore } from '../../../../src/core/store/segments/segment-store.js';

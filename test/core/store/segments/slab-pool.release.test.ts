@@ -2,7 +2,8 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Prng } from '../../../../src/base/prng.js';
-import { type Block, REGION_BYTES, SlabPool } from '../../../../src/core/store/segments/slab-pool.js';
+import { type Block, SlabPool } from '../../../../src/core/store/segments/slab-pool.js';
+import { REGION_BYTES } from '../../../../src/base/limits.js';
 import { bytes, patterned, smallStore } from '../store-fixture.js';
 
 let releasedBytes = 0;

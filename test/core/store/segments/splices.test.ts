@@ -4,11 +4,10 @@ import { bytesEqual, concatBytes, EMPTY_BYTES } from '../../../../src/base/bytes
 import { finished } from '../../../../src/base/paced.js';
 import { Prng } from '../../../../src/base/prng.js';
 import { KvDecisions } from '../../../../src/core/store/kv-decisions.js';
-import type { RequestOf } from '../../../../src/core/store/operations/command.js';
+import { type RequestOf, NO_EXPIRY } from '../../../../src/protocol/requests.js';
 import { costOfPatches } from '../../../../src/core/store/operations/patch-cost.js';
 import { splicesBetween } from '../../../../src/core/store/overlay/document-diff.js';
 import { recordsNeeded } from '../../../../src/core/store/records-needed.js';
-import { NO_EXPIRY } from '../../../../src/core/store/requests.js';
 import { Extents } from '../../../../src/core/store/segments/extents.js';
 import { decodeHeadValue } from '../../../../src/core/store/segments/fragments.js';
 import { STANDARD_LAYOUT, segmentOf } from '../../../../src/core/store/segments/layout.js';

@@ -8,7 +8,7 @@ import { overwritten } from '../../../../src/core/store/operations/append.js';
 import { costOfPatches } from '../../../../src/core/store/operations/patch-cost.js';
 import { TransactionOverlay } from '../../../../src/core/store/overlay/transaction-overlay.js';
 import { recordsNeeded } from '../../../../src/core/store/records-needed.js';
-import { ALWAYS, type KeyRequest, NO_EXPIRY } from '../../../../src/core/store/requests.js';
+import { ALWAYS, type KeyRequest, NO_EXPIRY } from '../../../../src/protocol/requests.js';
 import { segmentOf, STANDARD_LAYOUT } from '../../../../src/core/store/segments/layout.js';
 import { PartitionStore } from '../../../../src/core/store/segments/partition-store.js';
 import type { SegmentStore } from '../../../../src/core/store/segments/segment-store.js';

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { PIECE_SIZES } from '../../../../src/actors/data/piece-sizes.js';
 import { fromLatin1 } from '../../../../src/base/bytes.js';
 import { Prng } from '../../../../src/base/prng.js';
-import { ALWAYS, NO_EXPIRY, type WriteRequest } from '../../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type WriteRequest } from '../../../../src/protocol/requests.js';
 import type { PlannedPiece } from '../../../../src/core/store/staged/pieces.js';
 import type { StepSizes } from '../../../../src/core/store/staged/plan-batch.js';
 import { seedsOf } from '../../../support/seeds.js';

@@ -1,6 +1,6 @@
 import { beforeEach, expect, test, vi } from 'vitest';
 import { toLatin1 } from '../../../../src/base/bytes.js';
-import { ALWAYS, NO_EXPIRY, type Lifetime } from '../../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type Lifetime } from '../../../../src/protocol/requests.js';
 import type { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
 import { KeyEventBuffer } from '../../../../src/core/store/watch/key-event-buffer.js';
 import { KeyWatch } from '../../../../src/core/store/watch/key-watch.js';

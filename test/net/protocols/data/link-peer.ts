@@ -1,9 +1,10 @@
 /** Provides a node that has only data links, and a fake node that a test drives frame by frame. */
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
-import type { DataLinkHandler, DataPeer } from '../../../../src/actors/ecc/ports.js';
+import type { DataLinkHandler } from '../../../../src/actors/ecc/ports.js';
+import type { DataPeer } from '../../../../src/core/cluster/view.js';
 import { isIncarnation, isNodeId, type Incarnation, type NodeId } from '../../../../src/base/ids.js';
 import type { GroupMember } from '../../../../src/core/cluster/map/cluster-map.js';
-import type { Append, DataMessage } from '../../../../src/core/replication/messages.js';
+import type { Append, DataMessage, Unsendable } from '../../../../src/core/replication/messages.js';
 import type { Frame } from '../../../../src/net/link/frame.js';
 import { FrameReader } from '../../../../src/net/link/frame-reader.js';
 import type { LinkSelf } from '../../../../src/net/link/handshake.js';
@@ -14,7 +15,6 @@ import { MetricsRecorder } from '../../../../src/platform/metrics/recorder.js';
 import { withOwnEntries } from '../../../support/own-entries.js';
 import { PoisoningBufferPool } from '../../../support/poisoning-buffer-pool.js';
 import { recordingLogger } from '../../../support/recording-logger.js';
-import type { Unsendable } from '../../../../src/core/replication/messages.js';
 import { InternalErrors } from '../../../../src/service/containment/internal-errors.js';
 
 export const CLUSTER = 'c1'.repeat(16);

@@ -1,12 +1,12 @@
 /** Tests both ends of a forwarding link on a real connection, in front of a fake cache. */
 import { randomBytes } from 'node:crypto';
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import type { Stage, WorkingMemory } from '../../../../src/actors/data/working-memory.js';
+import type { Stage, WorkingMemory } from '../../../../src/service/working-memory.js';
 import { DcacheError } from '../../../../src/base/errors.js';
 import { LIMITS } from '../../../../src/base/limits.js';
 import { UndecodableValue } from '../../../../src/core/compression/undecodable-value.js';
-import type { KvReply, ValuePart } from '../../../../src/core/store/replies.js';
-import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../../src/core/store/requests.js';
+import type { KvReply, ValuePart } from '../../../../src/protocol/replies.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../../src/protocol/requests.js';
 import { SessionForwarder } from '../../../../src/net/grpc/session/session-forwarder.js';
 import { handshakeFrame } from '../../../../src/net/link/handshake.js';
 import { forward } from '../../../support/callers.js';

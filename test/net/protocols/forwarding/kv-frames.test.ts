@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { DcacheError } from '../../../../src/base/errors.js';
 import { LIMITS } from '../../../../src/base/limits.js';
-import { type Answer, hasBytes } from '../../../../src/core/store/codecs/answer-codec.js';
+import { type Answer, hasBytes } from '../../../../src/protocol/codecs/answer-codec.js';
 import { FRAME_HEADER_BYTES, LinkFault } from '../../../../src/net/link/frame.js';
 import {
   decodeAnswers,

@@ -1,8 +1,8 @@
 /** Generates the requests and replies of a forwarding link for property tests. */
 import fc from 'fast-check';
 import { DcacheError, ERROR_CODES } from '../../../../src/base/errors.js';
-import type { Answer } from '../../../../src/core/store/codecs/answer-codec.js';
-import type { KvRequest } from '../../../../src/core/store/requests.js';
+import type { Answer } from '../../../../src/protocol/codecs/answer-codec.js';
+import type { KvRequest } from '../../../../src/protocol/requests.js';
 import type { FramedRequest } from '../../../../src/net/protocols/forwarding/kv-frames.js';
 import { someReply, someRequest } from '../../../support/request-arbitraries.js';
 

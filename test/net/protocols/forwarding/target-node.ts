@@ -2,12 +2,12 @@
  * A forwarding target for tests: a node's client port and data port, in front of a fake cache that holds requests until
  * the test replies.
  */
-import { WorkingMemory } from '../../../../src/actors/data/working-memory.js';
+import { WorkingMemory } from '../../../../src/service/working-memory.js';
 import type { DataLinkHandler } from '../../../../src/actors/ecc/ports.js';
 import { NULL_LOGGER } from '../../../../src/base/log.js';
 import { eventLoopScheduler } from '../../../../src/base/scheduling/scheduler.js';
-import type { KvReply } from '../../../../src/core/store/replies.js';
-import type { KvRequest } from '../../../../src/core/store/requests.js';
+import type { KvReply } from '../../../../src/protocol/replies.js';
+import type { KvRequest } from '../../../../src/protocol/requests.js';
 import { ClientServer } from '../../../../src/net/grpc/client-server.js';
 import { LinkForwarder } from '../../../../src/net/grpc/session/link-forwarder.js';
 import { openDataLinks, type SocketDataLinks } from '../../../../src/net/protocols/data/data-links.js';

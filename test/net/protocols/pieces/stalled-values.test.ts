@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { WorkingMemory } from '../../../../src/actors/data/working-memory.js';
+import { WorkingMemory } from '../../../../src/service/working-memory.js';
 import { StalledValues } from '../../../../src/net/protocols/pieces/stalled-values.js';
 import { OutgoingValues } from '../../../../src/net/protocols/pieces/value-pieces.js';
 

@@ -1,6 +1,6 @@
 /** Tests the backpressure on publishers and writers. */
 import { expect, test, vi } from 'vitest';
-import { ALWAYS } from '../../../../src/core/store/requests.js';
+import { ALWAYS } from '../../../../src/protocol/requests.js';
 import { SendWindow, WINDOW_BYTES } from '../../../../src/net/protocols/pubsub/send-window.js';
 import { VirtualScheduler } from '../../../support/virtual-scheduler.js';
 

@@ -2,9 +2,9 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { DcacheError } from '../../../../src/base/errors.js';
 import { eventLoopScheduler } from '../../../../src/base/scheduling/scheduler.js';
-import type { KvReply } from '../../../../src/core/store/replies.js';
-import type { KvRequest } from '../../../../src/core/store/requests.js';
-import { isScripted } from '../../../../src/core/store/scripts.js';
+import type { KvReply } from '../../../../src/protocol/replies.js';
+import type { KvRequest } from '../../../../src/protocol/requests.js';
+import { isScripted } from '../../../../src/protocol/programs.js';
 import { decodeProgram } from '../../../../src/redis/program/program.js';
 import { Access } from '../../../../src/service/access.js';
 import { DirectRouter } from '../../../support/direct-router.js';

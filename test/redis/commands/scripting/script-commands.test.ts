@@ -4,9 +4,9 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { DcacheError } from '../../../../src/base/errors.js';
 import type { Role, User } from '../../../../src/core/cluster/users/users.js';
-import type { KvReply } from '../../../../src/core/store/replies.js';
-import type { KvRequest } from '../../../../src/core/store/requests.js';
-import { isScripted } from '../../../../src/core/store/scripts.js';
+import type { KvReply } from '../../../../src/protocol/replies.js';
+import type { KvRequest } from '../../../../src/protocol/requests.js';
+import { isScripted } from '../../../../src/protocol/programs.js';
 import { digestOf } from '../../../../src/redis/scripts/compiled-scripts.js';
 import { Access } from '../../../../src/service/access.js';
 import { FakeRedisPort } from '../../../support/fake-redis-port.js';

@@ -2,7 +2,7 @@
 import { afterEach, expect, test } from 'vitest';
 import { decodeUsers, encodeUsers } from '../../../../src/core/cluster/users/user-codec.js';
 import type { User } from '../../../../src/core/cluster/users/users.js';
-import type { KvReply } from '../../../../src/core/store/replies.js';
+import type { KvReply } from '../../../../src/protocol/replies.js';
 import { Access } from '../../../../src/service/access.js';
 import { FakeRedisPort } from '../../../support/fake-redis-port.js';
 import type { RedisSocket } from '../../../support/redis-socket.js';

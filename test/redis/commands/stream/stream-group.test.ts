@@ -5,8 +5,8 @@
 import fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
 import { FEATURE_VERSIONS } from '../../../../src/base/features.js';
-import { fieldsIn } from '../../../../src/core/store/collections/fields.js';
-import { requestBytes } from '../../../../src/core/store/request-sizes.js';
+import { fieldsIn } from '../../../../src/protocol/fields.js';
+import { requestBytes } from '../../../../src/protocol/request-sizes.js';
 import { runs } from '../../../support/effort.js';
 import { CommandFixture } from '../commands-on-a-store.js';
 

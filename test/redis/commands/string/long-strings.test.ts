@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { EMPTY_BYTES, toLatin1 } from '../../../../src/base/bytes.js';
 import { LIMITS } from '../../../../src/base/limits.js';
 import { writeLongString } from '../../../../src/transfer/records/long-strings.js';
-import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../../src/core/store/requests.js';
+import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../../src/protocol/requests.js';
 import { isTooLargeResult } from '../../../../src/redis/program/program.js';
 import type { Ask } from '../../../../src/service/ask.js';
 import { StagedCache } from '../../scripts/staged-cache.js';

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { FEATURE_VERSIONS } from '../../../../src/base/features.js';
 import { LargeMap } from '../../../../src/base/large-map.js';
-import type { KvRequest } from '../../../../src/core/store/requests.js';
+import type { KvRequest } from '../../../../src/protocol/requests.js';
 import { FakeRedisPort } from '../../../support/fake-redis-port.js';
 import type { RedisSocket } from '../../../support/redis-socket.js';
 import { EmptyCache } from '../../scripts/empty-cache.js';

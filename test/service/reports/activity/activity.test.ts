@@ -3,7 +3,7 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { DcacheError } from '../../../../src/base/errors.js';
 import { NULL_METRICS } from '../../../../src/base/metrics.js';
 import { Prng } from '../../../../src/base/prng.js';
-import type { KvRequest } from '../../../../src/core/store/requests.js';
+import type { KvRequest } from '../../../../src/protocol/requests.js';
 import {
   Activity,
   addCounts,

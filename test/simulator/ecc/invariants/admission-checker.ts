@@ -1,7 +1,7 @@
 /** Checks that the fast path of a partition admits nothing that its slow path would delay or refuse. */
 import type { PartitionService } from '../../../../src/actors/ecc/partition/partition-service.js';
-import { ALWAYS, type GetRequest, type KeyWrite, NO_EXPIRY } from '../../../../src/core/store/requests.js';
-import { isScripted } from '../../../../src/core/store/scripts.js';
+import { ALWAYS, type GetRequest, type KeyWrite, NO_EXPIRY } from '../../../../src/protocol/requests.js';
+import { isScripted } from '../../../../src/protocol/programs.js';
 import { areComplete } from '../../../../src/core/store/watch/invalidations.js';
 
 /** Describes a disagreement on a read or a set of the key, or on `actual`. It executes none of them. */
