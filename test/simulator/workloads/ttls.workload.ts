@@ -74,10 +74,10 @@ class TtlClient {
 
   async step(): Promise<void> {
     const { prng } = this.run;
-    const due = this.keys.filter(({ held }) => held !== undefined && this.mayHaveExpired(held.expiry));
-    if (due.length > 0 && prng.chance(1, 2)) return this.perform(due.map((state) => [state, this.drawRead(state.key)]));
+    if (this.dueKeys.length > 0 && prng.chance(1, 2)) return this.pollDueKeys(prng.pick([1, 10]));
+    if (prng.chance(1, 10)) return this.createMissing();
     const state = prng.pick(this.keys);
-    if (state.held === undefined) return this.create(state);
+    if (state.held === undefined) return this.create(state, prng.pick([0, 0, prng.between(200, 3_000), DAY_MS]));
     if (prng.chance(1, 3)) return this.perform([[state, this.drawRead(state.key)]]);
     // Keys that get their TTL together expire together, as sessions do.
     const ttlMs = prng.pick([prng.between(1, 1_500), prng.between(1, 1_500), prng.between(1, 300) * DAY_MS]);
@@ -96,6 +96,24 @@ class TtlClient {
     );
   }
 
+  private get dueKeys(): readonly KeyState[] {
+    return this.keys.filter(({ held }) => held !== undefined && this.mayHaveExpired(held.expiry));
+  }
+
+  /** Active expiry removes a key within milliseconds, so only frequent reads meet its remains. */
+  private async pollDueKeys(polls: number): Promise<void> {
+    for (let left = polls; left > 0 && this.dueKeys.length > 0; left--) {
+      await this.perform(this.dueKeys.map((state) => [state, this.drawRead(state.key)]));
+      await this.run.pause(2);
+    }
+  }
+
+  /** Writes all missing keys with TTLs that outlast the sealing of their segments, and often the next fault. */
+  private async createMissing(): Promise<void> {
+    const missing = this.keys.filter(({ held }) => held === undefined);
+    await Promise.all(missing.map((state) => this.create(state, this.run.prng.between(500, 2_500))));
+  }
+
   private get nowMs(): number {
     return trueWallMs(this.run.world.time);
   }
@@ -111,10 +129,9 @@ class TtlClient {
     this.keys[this.keys.indexOf(state)] = this.newKey();
   }
 
-  private async create(state: KeyState): Promise<void> {
+  private async create(state: KeyState, ttlMs: number): Promise<void> {
     const { prng, world } = this.run;
     const value = textOf(state.key, drawLength(world, prng));
-    const ttlMs = prng.pick([0, 0, prng.between(200, 3_000), DAY_MS]);
     const sentMs = this.nowMs;
     const outcome = outcomeOf(
       await this.client.ask('SET', state.key, value, ...(ttlMs > 0 ? ['PX', String(ttlMs)] : [])),
