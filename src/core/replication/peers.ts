@@ -286,7 +286,11 @@ export class PeerProgress {
     this.state = 'following';
     if (index > this.matched) this.matched = index;
     if (index > this.held) this.held = index;
-    if (this.next <= index) this.next = index + 1;
+    if (this.next <= index) {
+      this.next = index + 1;
+      // I155 c: the reply precedes a rewind. The peer's last Append has matched less, and limits what a notice commits.
+      this.needsAppend = true;
+    }
     this.unacknowledgedSinceMs = this.matched >= this.next - 1 ? undefined : nowMs;
   }
 

@@ -7,7 +7,8 @@ import type { DataMessage } from '../../../src/core/replication/messages.js';
 import type { PrimaryPartition } from '../../../src/core/replication/replica.js';
 import { withJournals } from './calm-parameters.js';
 import { A, type Director, FILLER, fillerKeys, type Scenario } from './director.js';
-import { intercept, P, replicaAt, set } from './retained-steps.js';
+import { delay } from './plug-steps.js';
+import { holder, intercept, P, replicaAt, set } from './retained-steps.js';
 
 /** Enough for an awaited commit at the slowest tick under traffic, and less than a notice is held. */
 const PROMPT_MS = 100;
@@ -61,6 +62,19 @@ export const NOTICE_SCENARIOS: Record<string, Scenario> = {
     await sim.pass(3 * OVERDUE_MS);
     sim.expect('I155 b: it is sent once', atReplica, ['append', 'commit-notice']);
     sim.expect('I155 b: it gets no reply', atPrimary, ['append-reply', 'append-reply']);
+  },
+
+  'an acknowledgement arrives after its connection was replaced': async (sim) => {
+    const resume = delay(sim, 0, ({ type }) => type === 'append-reply');
+    const written = set(sim, A, 'last');
+    await sim.pass();
+    replicaAt(sim, 0).onConnected(sim.plane(holder(sim, P)).proc.self);
+    replicaAt(sim, 0).flush(sim.world.time.nowMs);
+    await sim.pass();
+    resume();
+    await written;
+    await sim.pass(OVERDUE_MS);
+    sim.expect('I155 c: the replica learns of the commit', lag(sim), 0);
   },
 
   'a seal and a release are the last entries': async (sim) => {

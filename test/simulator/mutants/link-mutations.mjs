@@ -52,4 +52,12 @@ export const LINK_MUTATIONS = [
     find: 'unreachable: unreachable.get(nodeId) ?? [],',
     put: 'unreachable: unreachable.get(nodeId)?.slice(0, 0) ?? [],',
   },
+  {
+    name: 'late-reply-without-append',
+    breaks: 'I155 c: an Append follows a reply that acknowledges more than the last one has matched',
+    scenario: 'an acknowledgement arrives after its connection was replaced',
+    file: 'src/core/replication/peers.ts',
+    find: 'what a notice commits.\n      this.needsAppend = true;',
+    put: '',
+  },
 ];
