@@ -208,7 +208,8 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
   }
 
   onEvents(events: readonly ControlEvent[]): void {
-    this.ticks.wake();
+    // The leader's evaluation arrives every second, and leaves no work for the ticks.
+    if (events.some(({ type }) => type !== 'health')) this.ticks.wake();
     this.guarded(() => {
       for (const event of events) onControlEvent(this, event);
       this.groups?.applyMemoryRules();
