@@ -202,6 +202,8 @@ export const FEATURE_VERSIONS = {
   lookupReports: 16,
   /** The registry lists quarantines, suspect copies and void writes, and all nodes act on them (I165 to I167). */
   containment: 16,
+  /** A node tolerates control links that rest (I168). Like `controlLinks`, this depends on the node's newest version. */
+  restingLinks: 16,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

@@ -15,6 +15,7 @@ import type { OnReadOpts, Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { parseAddress } from '../../base/address.js';
 import { type BufferPool, DEFAULT_BUFFER_LIMITS } from '../../base/buffer-pool.js';
+import { concatBytes } from '../../base/bytes.js';
 import { flushPolicy } from '../../base/scheduling/flush-policy.js';
 import { type Scheduler, untilNext } from '../../base/scheduling/scheduler.js';
 import type { Dialer } from '../security/dialer.js';
@@ -42,6 +43,8 @@ const CLOSE_TIMEOUT_MS = 1_000;
 const MAX_MISSED_KEEPALIVES = 3;
 /** The keepalive intervals without input after which a ping or its reply is overdue. */
 const OVERDUE_KEEPALIVES = 1.25;
+/** A frame up to this size is copied behind a ping, so that both are one write. */
+const MAX_JOINED_BYTES = 4096;
 
 const PING = emptyFrame('ping');
 const PONG = emptyFrame('pong');
@@ -94,6 +97,15 @@ export interface LinkTimings {
   readonly keepaliveMs: number;
   /** The timeout from the start of a connection to its handshake. Long stalls of this thread extend it. */
   readonly handshakeMs: number;
+  /** Lets the dialing end skip pings while it sends nothing. The accepting end must tolerate that silence. */
+  readonly rest?: LinkRest | undefined;
+}
+
+export interface LinkRest {
+  /** The keepalive intervals from the last sign of life to the next ping. */
+  readonly intervals: number;
+  /** The intervals for which the peer may leave that ping unanswered. */
+  readonly replyIntervals: number;
 }
 
 interface LinkOptions {
@@ -152,6 +164,10 @@ export class Link {
   /** The signs of life since the last keepalive. */
   private activityCount = 0;
   private missedKeepalives = 0;
+  /** Whether the next frame takes a ping along. Only a link that may rest sets it, once per keepalive interval. */
+  private isPingDue = false;
+  /** The keepalives that may still pass without a sign of life. It is Infinity while no ping is unanswered. */
+  private keepalivesLeft = Infinity;
   private lastReadMs = -Infinity;
   private cancelTimer: () => void;
 
@@ -267,6 +283,7 @@ export class Link {
    */
   send(bytes: Uint8Array, onSent?: () => void): void {
     if (!this.open) return;
+    if (this.isPingDue) return this.sendWithPing(bytes, onSent);
     if (this.waiting.length === 0 && this.socket.writableLength < SOCKET_SHARE_BYTES) {
       const sent = tryWrite(this.socket, bytes, 0, bytes.length);
       if (sent < bytes.length) return void this.socket.write(sent === 0 ? bytes : bytes.subarray(sent), onSent);
@@ -280,6 +297,15 @@ export class Link {
     const { unsentBytes } = this;
     if (unsentBytes > this.maxUnsentBytes)
       this.fail(new LinkFault('backlog', `the backlog reached ${unsentBytes} bytes`));
+  }
+
+  /** A ping of its own would cost a packet, and wake the peer once more. */
+  private sendWithPing(bytes: Uint8Array, onSent: (() => void) | undefined): void {
+    this.isPingDue = false;
+    this.keepalivesLeft = Math.min(this.keepalivesLeft, MAX_MISSED_KEEPALIVES + 1);
+    if (bytes.length <= MAX_JOINED_BYTES) return this.send(concatBytes([PING, bytes]), onSent);
+    this.send(PING);
+    this.send(bytes, onSent);
   }
 
   /** Stops or resumes reading at the accepting end, for backpressure. */
@@ -413,6 +439,7 @@ export class Link {
   private readonly onRead = (read: Uint8Array | number, count?: number): void => {
     if (!this.open) return;
     this.activityCount++;
+    this.keepalivesLeft = Infinity;
     this.lastReadMs = this.scheduler.nowMs();
     let all: readonly Frame[] | undefined;
     try {
@@ -473,16 +500,27 @@ export class Link {
   private onKeepalive(): void {
     this.missedKeepalives = this.activityCount > 0 || this.isPaused ? 0 : this.missedKeepalives + 1;
     this.activityCount = 0;
-    if (this.missedKeepalives > MAX_MISSED_KEEPALIVES) {
+    const { rest } = this.timings;
+    const isGivenUp = rest === undefined || --this.keepalivesLeft < 0;
+    if (isGivenUp && this.missedKeepalives > MAX_MISSED_KEEPALIVES) {
       this.fail(
         new LinkFault('silent', `nothing was received for ${this.missedKeepalives * this.timings.keepaliveMs} ms`),
       );
       return;
     }
-    if (this.dialed !== undefined) this.socket.write(PING);
+    if (rest !== undefined) this.maybePing(rest);
+    else if (this.dialed !== undefined) this.socket.write(PING);
     // The peer's pings are behind its unread frames.
     else if (this.isPaused) this.socket.write(PONG);
     this.scheduleKeepalive();
+  }
+
+  /** I168: a link with work pings in every interval, and one without only when its rest is over. */
+  private maybePing({ intervals, replyIntervals }: LinkRest): void {
+    this.isPingDue = true;
+    if (this.missedKeepalives + 1 !== intervals) return;
+    this.keepalivesLeft = Math.min(this.keepalivesLeft, replyIntervals - 1);
+    this.socket.write(PING);
   }
 
   private onSocketClosed(): void {

@@ -58,7 +58,7 @@ function oversizedHeader(): Buffer {
   return header;
 }
 
-describe.each(Object.entries(LINK_KINDS))('a %s link', (_, listen) => {
+describe.each(Object.entries(LINK_KINDS))('a %s link', (kind, listen) => {
   let dial: () => Send;
 
   beforeEach(async () => {
@@ -93,7 +93,7 @@ describe.each(Object.entries(LINK_KINDS))('a %s link', (_, listen) => {
     stall();
     await time.advance(2_000);
     expect(openLinks()).toHaveLength(2);
-    await time.advance(30_000);
+    await time.advance(kind === 'control' ? 90_000 : 30_000);
     expect(openLinks()).toHaveLength(0);
   });
 

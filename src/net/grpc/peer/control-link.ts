@@ -19,7 +19,7 @@ import type { PeerMessage } from '../../../core/raft/messages.js';
 import { emptyFrame, type Frame, LinkFault, PAYLOAD_UNIT_BYTES } from '../../link/frame.js';
 import { FrameCollector } from '../../link/frame-collector.js';
 import { type DialHandshake, MAX_HANDSHAKE_BYTES } from '../../link/handshake.js';
-import { type LinkTimings, Link, type LinkProtocol, type LinkLimits, type LinkEnd } from '../../link/link.js';
+import { type LinkTimings, Link, type LinkProtocol, type LinkLimits, type LinkEnd, type LinkRest } from '../../link/link.js';
 import type { Dialer } from '../../security/dialer.js';
 import * as wire from '../generated/dcache/v1/raft.js';
 import { readControlMessage, writeControlMessage } from './control-messages.js';
@@ -27,6 +27,13 @@ import { readNodeIdentity, senderOf } from './peer-messages.js';
 
 /** A peer that disappears silently is dropped after four keepalive intervals. */
 const TIMINGS: LinkTimings = { keepaliveMs: 1_000, handshakeMs: 2_000 };
+/** I168: how a node's two links to a peer rest. The urgent one finds a silent peer as soon as if it did not rest. */
+export const RESTS = {
+  urgent: { intervals: 3, replyIntervals: 2 },
+  ordinary: { intervals: 30, replyIntervals: 4 },
+} as const satisfies Record<string, LinkRest>;
+/** The receiver only frees the socket of a vanished sender. Four of its intervals outlast the longest rest. */
+const RECEIVER_TIMINGS: LinkTimings = { ...TIMINGS, keepaliveMs: 15_000 };
 const END = 0;
 const RAFT = 1;
 const CONTROL = 2;
@@ -59,12 +66,12 @@ export class ControlSendQueue implements PeerQueue, LinkProtocol {
   private readonly frames = new ControlFrames('messages');
   private onConnected: () => void = () => undefined;
 
-  constructor(address: string, nodeIdentity: NodeIdentity, dialer: Dialer) {
+  constructor(address: string, nodeIdentity: NodeIdentity, dialer: Dialer, rest?: LinkRest) {
     this.made = new Promise((resolve) => (this.onConnected = resolve));
     const greeting = new FrameCollector('control');
     greeting.writer.lengthAndBytes(wire.Speaker.encode(nodeIdentity).finish());
     const introduction: DialHandshake = { name: address, address, type: 'control', greeting: greeting.take() };
-    this.link = Link.dial({ introduction, dialer, timings: TIMINGS, scheduler: eventLoopScheduler }, this);
+    this.link = Link.dial({ introduction, dialer, timings: { ...TIMINGS, rest }, scheduler: eventLoopScheduler }, this);
   }
 
   get isOpen(): boolean {
@@ -150,7 +157,7 @@ export function acceptControlLink(socket: Socket, deps: ControlReceiverDeps): Li
       refuse(error);
     }
   };
-  const options = { timings: TIMINGS, scheduler: eventLoopScheduler, maxHandshakeBytes: MAX_IDENTITY_BYTES };
+  const options = { timings: RECEIVER_TIMINGS, scheduler: eventLoopScheduler, maxHandshakeBytes: MAX_IDENTITY_BYTES };
   const link = Link.accept({ ...options, socket, onHandshake, onClosed });
   return link;
 }

@@ -23,7 +23,7 @@ import type { Dialer } from '../../security/dialer.js';
 import { openChannel, unsafeErrorOf } from '../channel.js';
 import type { RaftMessages } from '../generated/dcache/v1/raft.js';
 import { fromGrpcError } from '../status.js';
-import { type PeerQueue, ControlSendQueue } from './control-link.js';
+import { type PeerQueue, ControlSendQueue, RESTS } from './control-link.js';
 import { writeControlMessage } from './control-messages.js';
 import { sendHello, openMessageStream } from './peer-calls.js';
 
@@ -119,7 +119,7 @@ export class PeerLink {
       const other = await sendHello(client, this.peer.controlAddress, this.listener.nodeIdentity(), HELLO_TIMEOUT_MS);
       this.checkIdentity(other);
       const supportsLinks = featuresOf(other.newestVersion).controlLinks;
-      const links = supportsLinks && this.client === client ? await this.openLinks(client) : undefined;
+      const links = supportsLinks && this.client === client ? await this.openLinks(client, other) : undefined;
       if (this.closed || this.client !== client) return;
       this.queues = links ?? this.openStreams(client);
       this.reconnector.reset();
@@ -143,12 +143,14 @@ export class PeerLink {
   }
 
   /** Returns undefined if the links could not be established although the peer responds over gRPC. */
-  private async openLinks(client: Client): Promise<PeerQueues | undefined> {
+  private async openLinks(client: Client, other: NodeIdentity): Promise<PeerQueues | undefined> {
     const { controlAddress } = this.peer;
     if (parseAddress(controlAddress) === undefined) return undefined;
-    const open = (): ControlSendQueue =>
-      new ControlSendQueue(controlAddress, this.listener.nodeIdentity(), this.dialer);
-    const queues = { urgent: open(), ordinary: open() };
+    // In raft mode a control thread blocks on its disk, so it needs the whole time to answer.
+    const mayRest = other.mode === 'ecc' && featuresOf(other.newestVersion).restingLinks;
+    const open = (name: keyof PeerQueues): ControlSendQueue =>
+      new ControlSendQueue(controlAddress, this.listener.nodeIdentity(), this.dialer, mayRest ? RESTS[name] : undefined);
+    const queues = { urgent: open('urgent'), ordinary: open('ordinary') };
     const links = Object.values(queues);
     this.opened = links;
     await Promise.all(links.map(({ made }) => made));
