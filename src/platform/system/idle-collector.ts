@@ -13,6 +13,8 @@ const IDLE_READS_PER_SECOND = 200;
 const IDLE_MS = 3_000;
 /** A trickle of requests counts as idle and grows the heap. This interval limits collections to about 1% of a CPU then. */
 const COLLECTION_INTERVAL_MS = 10_000;
+/** Heartbeats grow the heap too, so the interval doubles up to this limit while the thread stays idle. */
+const MAX_COLLECTION_INTERVAL_MS = 160_000;
 /** A collection is worth its CPU time once the heap has grown by this share since it was smallest. */
 const MIN_GROWTH_RATIO = 1 / 8;
 
@@ -47,7 +49,9 @@ export class IdleCollector {
   private readonly meters: ProcessMeters;
   private readonly collect: () => void;
   private last: { readonly atMs: number; readonly cpuMs: number; readonly reads: number };
+  private collectedAtMs = -Infinity;
   private nextCollectionMs: number;
+  private intervalMs = COLLECTION_INTERVAL_MS;
   /** The smallest heap size since the last collection. */
   private minHeapBytes = 0;
 
@@ -67,11 +71,16 @@ export class IdleCollector {
     const isIdle =
       this.last.cpuMs - last.cpuMs < elapsedMs * IDLE_CPU_RATIO &&
       this.last.reads - last.reads < (elapsedMs / 1000) * IDLE_READS_PER_SECOND;
-    if (!isIdle) this.nextCollectionMs = Math.max(this.nextCollectionMs, atMs + IDLE_MS);
+    if (!isIdle) {
+      this.nextCollectionMs = Math.max(this.collectedAtMs + COLLECTION_INTERVAL_MS, atMs + IDLE_MS);
+      this.intervalMs = COLLECTION_INTERVAL_MS;
+    }
     const heapBytes = meters.heapBytes();
     this.minHeapBytes = Math.min(this.minHeapBytes, heapBytes);
     if (atMs < this.nextCollectionMs || heapBytes <= this.minHeapBytes * (1 + MIN_GROWTH_RATIO)) return;
-    this.nextCollectionMs = atMs + COLLECTION_INTERVAL_MS;
+    this.collectedAtMs = atMs;
+    this.nextCollectionMs = atMs + this.intervalMs;
+    this.intervalMs = Math.min(2 * this.intervalMs, MAX_COLLECTION_INTERVAL_MS);
     this.minHeapBytes = Infinity;
     this.collect();
   }

@@ -54,6 +54,17 @@ test('an idle node collects garbage once, and again only after its heap has grow
   expect(run(7, IDLE)).toEqual(['collect at 80']);
 });
 
+test('a node that stays idle collects less and less often, until it has been busy', () => {
+  const collections = (seconds: number): string[] =>
+    Array.from({ length: seconds }, () => {
+      state.heapBytes += MIB;
+      return run(1, IDLE).filter((call) => call.startsWith('collect'));
+    }).flat();
+  expect(collections(500)).toEqual([3, 13, 33, 73, 153, 313, 473].map((second) => `collect at ${second}`));
+  run(1, BUSY);
+  expect(collections(20)).toEqual(['collect at 504', 'collect at 514']);
+});
+
 test('a busy node collects garbage when large requests have freed enough memory that others wait for', () => {
   memory.onGarbage(10 * MIB);
   expect(state.calls).toEqual([]);
