@@ -19,7 +19,14 @@ import type { PeerMessage } from '../../../core/raft/messages.js';
 import { emptyFrame, type Frame, LinkFault, PAYLOAD_UNIT_BYTES } from '../../link/frame.js';
 import { FrameCollector } from '../../link/frame-collector.js';
 import { type DialHandshake, MAX_HANDSHAKE_BYTES } from '../../link/handshake.js';
-import { type LinkTimings, Link, type LinkProtocol, type LinkLimits, type LinkEnd, type LinkRest } from '../../link/link.js';
+import {
+  type LinkTimings,
+  Link,
+  type LinkProtocol,
+  type LinkLimits,
+  type LinkEnd,
+  type LinkRest,
+} from '../../link/link.js';
 import type { Dialer } from '../../security/dialer.js';
 import * as wire from '../generated/dcache/v1/raft.js';
 import { readControlMessage, writeControlMessage } from './control-messages.js';

@@ -149,7 +149,12 @@ export class PeerLink {
     // In raft mode a control thread blocks on its disk, so it needs the whole time to answer.
     const mayRest = other.mode === 'ecc' && featuresOf(other.newestVersion).restingLinks;
     const open = (name: keyof PeerQueues): ControlSendQueue =>
-      new ControlSendQueue(controlAddress, this.listener.nodeIdentity(), this.dialer, mayRest ? RESTS[name] : undefined);
+      new ControlSendQueue(
+        controlAddress,
+        this.listener.nodeIdentity(),
+        this.dialer,
+        mayRest ? RESTS[name] : undefined,
+      );
     const queues = { urgent: open('urgent'), ordinary: open('ordinary') };
     const links = Object.values(queues);
     this.opened = links;

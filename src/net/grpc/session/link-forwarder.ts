@@ -22,15 +22,11 @@ import { DEFAULT_TIMINGS } from '../../protocols/data/data-links.js';
 import { isSmall } from '../../protocols/forwarding/kv-frames.js';
 import { RpcClient } from '../../protocols/forwarding/rpc-client.js';
 import { type Dialer, PLAIN } from '../../security/dialer.js';
+import { IDLE_TIMEOUT_MS, idleConnections, KEPT_IDLE } from './idle-connections.js';
 import { SessionForwarder } from './session-forwarder.js';
 
 /** The backoff after a link closes or fails to open. */
 const PAUSE_MS = 1_000;
-/**
- * A link that has been idle for this long is closed when another one is opened, since its node is no longer a primary
- * or leader.
- */
-const IDLE_TIMEOUT_MS = 30_000;
 
 /** Identifies a node that has no data port. */
 interface ClientSelf extends Pick<LinkSelf, 'clusterId'> {
@@ -63,6 +59,7 @@ export class LinkForwarder implements Forwarder {
   private readonly refusals = new Map<string, string>();
   private readonly byLink: Counter;
   private readonly bySession: Counter;
+  private readonly idleTimer = setInterval(() => this.closeIdle(), IDLE_TIMEOUT_MS / 3).unref();
 
   constructor({
     self,
@@ -124,8 +121,19 @@ export class LinkForwarder implements Forwarder {
   }
 
   close(): void {
+    clearInterval(this.idleTimer);
     for (const link of this.links.stop()) link.close();
     this.sessions.close();
+  }
+
+  private closeIdle(): void {
+    this.closeIdleLinks(KEPT_IDLE);
+    this.sessions.closeIdle(KEPT_IDLE);
+  }
+
+  private closeIdleLinks(kept: number): void {
+    const nowMs = this.scheduler.nowMs();
+    for (const link of idleConnections(this.links.all, ({ lastUsedMs }) => nowMs - lastUsedMs, kept)) link.close();
   }
 
   private forwardBySession(clientAddress: string, request: KvRequest, timeoutMs: number, caller: Caller): void {
@@ -136,7 +144,8 @@ export class LinkForwarder implements Forwarder {
   private dial(clientAddress: string): RpcClient | undefined {
     const introduction = this.introductionTo(clientAddress);
     if (introduction === undefined || parseAddress(introduction.address) === undefined) return undefined;
-    for (const link of this.links.all) if (link.lastUsedMs < this.scheduler.nowMs() - IDLE_TIMEOUT_MS) link.close();
+    // The nodes of the idle links are probably no longer primaries or the leader.
+    this.closeIdleLinks(0);
     return new RpcClient({
       introduction,
       usesTransfers: this.sessions.acceptsTransfers(clientAddress),

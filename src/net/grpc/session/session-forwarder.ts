@@ -8,14 +8,10 @@ import type { Caller } from '../../../protocol/replies.js';
 import type { KvRequest } from '../../../protocol/requests.js';
 import { PLAIN, type Dialer } from '../../security/dialer.js';
 import { pinTo, type ClusterPin } from '../cluster-pin.js';
+import { idleConnections } from './idle-connections.js';
 import { SessionClient } from './session-client.js';
 import { warnOfInternalError } from '../../link/client-warning.js';
 
-/**
- * A session that has been idle for this long is closed when another one is opened, since its node is no longer a
- * primary or leader.
- */
-const IDLE_TIMEOUT_MS = 30_000;
 /** The least interval between attempts to connect to a node without a request for it. */
 const RETRY_MS = 250;
 /** A busy node may need more than the connect timeout for every handshake, so starting over would never reach it. */
@@ -104,13 +100,19 @@ export class SessionForwarder implements Forwarder {
     for (const { session } of this.sessions.values()) session.close();
   }
 
-  private open(clientAddress: string): UsedSession {
-    const idleSinceMs = performance.now() - IDLE_TIMEOUT_MS;
-    for (const [address, { session, usedAtMs }] of [...this.sessions]) {
-      if (usedAtMs > idleSinceMs || session.pending > 0) continue;
+  /** Closes the idle sessions, except for the `kept` most recently used. */
+  closeIdle(kept: number): void {
+    const nowMs = performance.now();
+    const unused = [...this.sessions].filter(([, { session }]) => session.pending === 0);
+    for (const [address, { session }] of idleConnections(unused, ([, { usedAtMs }]) => nowMs - usedAtMs, kept)) {
       this.sessions.delete(address);
       session.close();
     }
+  }
+
+  private open(clientAddress: string): UsedSession {
+    // The nodes of the idle sessions are probably no longer primaries or the leader.
+    this.closeIdle(0);
     const session = new SessionClient(clientAddress, () => undefined, this.memory, this.pin, this.dialer);
     session.keepsHandshake = (timeouts, isAccepted) => isAccepted && timeouts < KEPT_TIMEOUTS;
     session.onInternalError = this.onInternalError;

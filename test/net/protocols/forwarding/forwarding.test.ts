@@ -9,6 +9,7 @@ import type { KvReply, ValuePart } from '../../../../src/protocol/replies.js';
 import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../../src/protocol/requests.js';
 import { SessionForwarder } from '../../../../src/net/grpc/session/session-forwarder.js';
 import { handshakeFrame } from '../../../../src/net/link/handshake.js';
+import { RpcClient } from '../../../../src/net/protocols/forwarding/rpc-client.js';
 import { forward } from '../../../support/callers.js';
 import { beforeTimeout, LONG_TIMEOUT_MS, waitFor } from '../../../support/wait-for.js';
 import { closeAll, RawServer, linkSelf, nodeId } from '../data/link-peer.js';
@@ -60,6 +61,34 @@ async function linked(): Promise<{
     ask: (request, timeoutMs = 30_000) => forward(sender.forwarder, node.address, request, timeoutMs),
   };
 }
+
+test('idle links are closed, except for the four that were used last', async () => {
+  const nodes: TargetNode[] = [];
+  for (let i = 0; i < 6; i++) nodes.push(await TargetNode.open());
+  const intervals = vi.spyOn(globalThis, 'setInterval');
+  const sender = new ForwardingNode();
+  const [sweep] = intervals.mock.calls.at(-1)!;
+  intervals.mockRestore();
+  for (const node of nodes) await link(sender, node);
+  const [busy] = nodes as [TargetNode];
+  const received = busy.received.length;
+  const reply = forward(sender.forwarder, busy.address, GET, 170_000);
+  await arrive(busy, received + 1);
+  sender.skippedMs += 31_000;
+  const close = vi.spyOn(RpcClient.prototype, 'close');
+  sweep();
+  expect(close).toHaveBeenCalledTimes(1);
+  close.mockRestore();
+  const before = sender.by('link');
+  for (const node of nodes.slice(2)) {
+    node.answer = () => MISS;
+    await forward(sender.forwarder, node.address, GET, 30_000);
+  }
+  expect(sender.by('link')).toBe(before + 4);
+  await link(sender, nodes[1]!);
+  busy.received.at(-1)?.resolve(MISS);
+  expect(await reply).toEqual(MISS);
+});
 
 describe('a forwarding link', () => {
   test('carries requests in order, and replies in any completion order', async () => {
