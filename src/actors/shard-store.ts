@@ -434,7 +434,8 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
       this.checkpoints?.step();
       this.peers.connect(this.map, this.currentView);
       this.router.onMap(map);
-      this.router.prepareFor(new Set(map.groups.flatMap(({ joining }) => joining.map(({ nodeId }) => nodeId))));
+      const held = map.groups.filter((group) => shardPositionOf(group, this.deps.self.nodeId) >= 0);
+      this.router.prepareFor(new Set(held.flatMap(({ joining }) => joining.map(({ nodeId }) => nodeId))));
     }
     this.deps.submit({ proposals: [], reads: [], applied: index }, () => undefined);
     this.report();
@@ -482,7 +483,7 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
   /** Whether no work may need to continue within a few milliseconds. */
   private get isIdle(): boolean {
     const isBusy = this.groups?.isWaiting === true || this.leaving.isLeaving || this.memory?.isShort === true;
-    return !isBusy && !this.hasLearner && this.map.reshape?.migration === undefined;
+    return !isBusy && this.map.reshape?.migration === undefined;
   }
 
   /** Whether any of this node's groups has a learner. */
@@ -493,7 +494,8 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
 
   private tick(): void {
     this.lease.check();
-    if (this.router.requestsInFlight > 0) this.ticks.onTraffic();
+    // The messages of a stream restore the full rate. A learner may wait for its promotion much longer than they flow.
+    if (this.router.requestsInFlight > 0 || this.hasLearner) this.ticks.onTraffic();
     this.groups?.tick();
   }
 

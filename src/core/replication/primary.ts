@@ -609,7 +609,9 @@ export class Primary {
     const { memory, state } = this.deps;
     if (newest !== undefined && this.phase === 'running') {
       const header = (): EntryHeader => withAllNotes(lastHeader(state), newest.notes, this.uncommittedCompletions());
-      learners.cut(this.delaysResync ? undefined : header, memory.hasCacheSpace('ahead'), nowMs);
+      // The check adds up the memory of all groups.
+      const rebuildsAhead = learners.hasUnsentSegments && memory.hasCacheSpace('ahead');
+      learners.cut(this.delaysResync ? undefined : header, rebuildsAhead, nowMs);
     }
     for (const peer of learners.open()) sender.sendTo(peer, this.epoch, nowMs);
     this.maybeCommit();

@@ -13,6 +13,8 @@ import type { NodeReport } from '../../service/reports/cluster-report.js';
 
 const FILE = 'start-commands.json';
 const CHECK_INTERVAL_MS = 2_000;
+/** Each query opens a gRPC channel, and all nodes ask at once when a cluster starts or a zone returns. */
+const QUERIES_PER_CHECK = 4;
 
 export class StartCommands {
   /** Resolves when all commands received so far have been written. Never rejects. */
@@ -22,6 +24,7 @@ export class StartCommands {
   private readonly commands: Map<string, string>;
   /** The nodes that have been queried since they were last seen down. */
   private readonly queried = new Set<string>();
+  private lastAsked: string | undefined;
   private view: ClusterView | undefined;
   private timer: NodeJS.Timeout | undefined;
 
@@ -71,7 +74,14 @@ export class StartCommands {
       const { view, queried } = this;
       const isDue = ({ nodeId }: Member): boolean =>
         nodeId !== view?.nodeId && view?.missing.includes(nodeId) === false && !queried.has(nodeId);
-      for (const member of view?.members.filter(isDue) ?? []) void ask(member);
+      const members = view?.members ?? [];
+      // The nodes take turns, from this node's successor on, so that they are not all asked by everyone at once.
+      const start = members.findIndex(({ nodeId }) => nodeId === (this.lastAsked ?? view?.nodeId)) + 1;
+      const due = [...members.slice(start), ...members.slice(0, start)].filter(isDue);
+      for (const member of due.slice(0, QUERIES_PER_CHECK)) {
+        this.lastAsked = member.nodeId;
+        void ask(member);
+      }
     }, CHECK_INTERVAL_MS).unref();
   }
 

@@ -56,3 +56,14 @@ test('each peer is queried until it responds, and again after it has been down',
   vi.advanceTimersByTime(2_000);
   expect(queried.slice(3)).toEqual(['n2']);
 });
+
+test('a wide cluster is queried four nodes at a time, and those that do not respond delay no other', () => {
+  const queried: string[] = [];
+  const members = Array.from({ length: 7 }, (_, index) => ({ nodeId: `n${index + 1}` }));
+  starts.onView({ nodeId: 'n5', members, missing: [] } as unknown as ClusterView);
+  starts.start(({ nodeId }) => Promise.resolve(void queried.push(nodeId)));
+  vi.advanceTimersByTime(2_000);
+  expect(queried.splice(0)).toEqual(['n6', 'n7', 'n1', 'n2']);
+  vi.advanceTimersByTime(2_000);
+  expect(queried).toEqual(['n3', 'n4', 'n6', 'n7']);
+});

@@ -123,6 +123,11 @@ export class Learners {
     );
   }
 
+  get hasUnsentSegments(): boolean {
+    for (const { stream } of this.learners.values()) if (stream.hasUnsentSegments) return true;
+    return false;
+  }
+
   /** Whether a learner may be promoted without a further verification. */
   get isAnyFinishing(): boolean {
     return [...this.learners.values()].some(({ stream, counted }) => counted || stream.isFinishing);

@@ -148,6 +148,10 @@ export class TransferStream {
     return this.state === 'verifying' || this.state === 'complete';
   }
 
+  get hasUnsentSegments(): boolean {
+    return this.remaining.count > 0;
+  }
+
   /** The time until which Appends may be waiting behind segments, including those of other streams. */
   get linkDueAtMs(): number {
     return this.flow.link.dueAtMs;
