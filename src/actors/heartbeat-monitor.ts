@@ -142,6 +142,8 @@ export class HeartbeatMonitor {
   }
 
   private check(): void {
+    const nowMs = this.deps.scheduler.nowMs();
+    this.deps.scheduler.nextIteration(() => this.observer.onInputRead(nowMs));
     this.checkQuorum();
     this.maybeCheckQuorumSooner();
     this.drains.check();
@@ -188,6 +190,7 @@ export class HeartbeatMonitor {
     const { quorumContactMs, groupsInProgress: inProgress } = this;
     const context = { nowMs, quorumContactMs, lastLogIndex: lastIndex, inProgress };
     const reply = this.observer.onHeartbeat(heartbeat, context);
+    this.observer.onStepEnded(this.deps.scheduler.nowMs());
     if (heartbeat.offeredDictionary !== undefined) this.maybeRestoreDictionary();
     if (isSignificant) this.proposeSoon();
     return reply;
@@ -262,7 +265,9 @@ export class HeartbeatMonitor {
     this.observer.setExcluded(health.exclusions(), scheduler.nowMs());
     if (!isCaughtUp() || this.proposed.some(({ group }) => group === undefined)) return;
     const requested = this.proposed.length === 0 ? this.reshapes.due : undefined;
-    for (const command of requested ? [requested] : this.observer.plan(scheduler.nowMs(), this.groupsInProgress)) {
+    const commands = requested ? [requested] : this.observer.plan(scheduler.nowMs(), this.groupsInProgress);
+    this.observer.onStepEnded(scheduler.nowMs());
+    for (const command of commands) {
       const result = raft.propose(encodeMapCommand(command));
       if (result.type !== 'appended') return; // Leadership is being transferred. The next tick plans again.
       const group = 'group' in command ? command.group : undefined;

@@ -62,6 +62,12 @@ const PLAN_CACHE_SHARE = 0.2;
 /** The planning budget in groups per millisecond, assuming that many of them need attention. */
 const GROUPS_PER_MS = 50;
 
+/** A scan that was slower than that is followed by a pause of this multiple of its duration, up to a heartbeat interval. */
+const SLOW_SCAN_FACTOR = 3;
+
+/** The leader reads its input once per heartbeat interval. It is late if it has not done so for this many. */
+const LATE_INTERVALS = 1.5;
+
 /** How long the leader remembers that a node was late. */
 const LATENESS_WINDOW_MS = 60_000;
 
@@ -124,9 +130,17 @@ export class NodeObserver {
   private epochsSinceMs: readonly number[] = [];
   private reshapeStepSinceMs: number | undefined;
   private handOverRequest: HandOverRequest | undefined;
-  /** The cached outlook; undefined after a change. */
+  /** The cached outlook; undefined after a change of the map. */
   private cachedPlan: CachedPlan | undefined;
+  /** Whether a heartbeat has brought something new since. */
+  private isOutlookStale = false;
   private plannedAtMs = -Infinity;
+  /** The scans of all groups that have begun since the last `onStepEnded`, and the ends of the pauses after the last. */
+  private readonly scans: Record<'outlook' | 'plan', { startMs?: number | undefined; pauseEndMs: number }> = {
+    outlook: { pauseEndMs: -Infinity },
+    plan: { pauseEndMs: -Infinity },
+  };
+  private inputReadMs = Infinity;
   private awakeSinceMs: number;
   private lastAwakeMs: number;
 
@@ -171,6 +185,20 @@ export class NodeObserver {
     this.cachedPlan = undefined;
   }
 
+  /** Records that every heartbeat that had arrived by that time has been handled. */
+  onInputRead(untilMs: number): void {
+    this.inputReadMs = untilMs;
+  }
+
+  /** Call it after `onHeartbeat` and `plan`. A leader that is short of CPU time must not spend all of it on scans. */
+  onStepEnded(nowMs: number): void {
+    for (const scan of [this.scans.outlook, this.scans.plan]) {
+      if (scan.startMs === undefined) continue;
+      scan.pauseEndMs = nowMs + Math.min(this.timings.heartbeatMs, SLOW_SCAN_FACTOR * (nowMs - scan.startMs));
+      scan.startMs = undefined;
+    }
+  }
+
   /** Returns whether the heartbeat contains something new that a map change or a reply may be waiting for. */
   isSignificant(heartbeat: Heartbeat, nowMs: number): boolean {
     const known = this.nodes.get(heartbeat.nodeId);
@@ -213,7 +241,7 @@ export class NodeObserver {
     if (isNewIncarnation)
       this.earlierIncarnations.set(nodeId, [known.incarnation, ...earlier].slice(0, MAX_EARLIER_INCARNATIONS));
     const isFresh = this.cachedPlan !== undefined && context.nowMs - this.cachedPlan.atMs < this.groupsPause;
-    if (!isFresh && this.isSignificant(heartbeat, context.nowMs)) this.cachedPlan = undefined;
+    if (!isFresh && this.isSignificant(heartbeat, context.nowMs)) this.isOutlookStale = true;
     const isOutOfOrder = known?.incarnation === incarnation && known.heartbeat.sequence > heartbeat.sequence;
     if (!isOutOfOrder) {
       const silenceLimitMs = this.silenceLimitOf(heartbeat, context.nowMs);
@@ -247,8 +275,13 @@ export class NodeObserver {
 
   private check(observed: Observations): CachedPlan {
     const { cachedPlan, timings } = this;
-    if (cachedPlan !== undefined && observed.nowMs - cachedPlan.atMs < timings.heartbeatMs * PLAN_CACHE_SHARE)
-      return cachedPlan;
+    if (cachedPlan !== undefined) {
+      const isCurrent =
+        !this.isOutlookStale && observed.nowMs - cachedPlan.atMs < timings.heartbeatMs * PLAN_CACHE_SHARE;
+      if (isCurrent || observed.nowMs < this.scans.outlook.pauseEndMs) return cachedPlan;
+    }
+    this.isOutlookStale = false;
+    this.scans.outlook.startMs = observed.nowMs;
     const next = computePlan(this.map, observed);
     this.ledger.ask(next.letGo, this.map, observed.nowMs);
     this.cachedPlan = next;
@@ -356,7 +389,7 @@ export class NodeObserver {
    * are few groups.
    */
   planPauseMs(nowMs: number): number {
-    return Math.max(0, Math.floor(this.groupsPause - (nowMs - this.plannedAtMs)));
+    return Math.max(0, Math.floor(Math.max(this.plannedAtMs + this.groupsPause, this.scans.plan.pauseEndMs) - nowMs));
   }
 
   /**
@@ -365,7 +398,7 @@ export class NodeObserver {
    */
   plan(nowMs: number, inProgress?: ReadonlySet<number>): readonly MapCommand[] {
     this.onAwake(nowMs);
-    this.plannedAtMs = nowMs;
+    this.plannedAtMs = this.scans.plan.startMs = nowMs;
     this.weights.observe(this.map, { nodes: this.nodes, nowMs });
     return planMapChanges(this.map, this.observations(nowMs), inProgress);
   }
@@ -380,6 +413,7 @@ export class NodeObserver {
       nowMs,
       leaderSinceMs: this.leaderSinceMs,
       awakeSinceMs: this.awakeSinceMs,
+      heardUntilMs: this.inputReadMs + LATE_INTERVALS * this.timings.heartbeatMs,
       firstSilenceLimitMs: this.firstSilenceLimitMs,
       nodes: this.nodes,
       epochsSinceMs: this.epochsSinceMs,

@@ -64,6 +64,8 @@ export interface Observations {
    * it.
    */
   readonly awakeSinceMs: number;
+  /** If the leader is late, later heartbeats may be waiting in its sockets, so silence counts only up to here (I169). */
+  readonly heardUntilMs?: number;
   /** The timeout for nodes that this leader has not heard from yet. */
   readonly firstSilenceLimitMs: number;
   /** The nodes that have sent a heartbeat to this leader. */
@@ -120,7 +122,8 @@ export function isAlive(observed: Observations, nodeId: NodeId): boolean {
 /** Returns whether the node has been silent for so long that it counts as dead. */
 export function isSilent(observed: Observations, nodeId: NodeId): boolean {
   const { silenceLimitMs } = observed.nodes.get(nodeId) ?? { silenceLimitMs: observed.firstSilenceLimitMs };
-  return silentMs(observed, nodeId) >= silenceLimitMs;
+  const unreadMs = Math.max(0, observed.nowMs - (observed.heardUntilMs ?? Infinity));
+  return silentMs(observed, nodeId) - unreadMs >= silenceLimitMs;
 }
 
 /**

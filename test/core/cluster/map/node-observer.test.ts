@@ -270,3 +270,44 @@ test('a primary that never releases its group does not keep the learners of othe
   expect(promotedAfterMs).not.toEqual([]);
   expect(promotedAfterMs[0]).toBeLessThan((askedAtMs[0] ?? 0) + 3 * STABLE_MS);
 });
+
+test('a leader that is late takes no node for silent before it has read its input (I169)', () => {
+  const observer = monitor();
+  receiveAll(observer, NOW);
+  observer.onInputRead(NOW);
+  const lateMs = NOW + 2 * TIMINGS.heartbeatTimeoutMs;
+  for (const member of incarnations(4)) receive(observer, member, lateMs, lateMs);
+  expect(observer.plan(lateMs)).toEqual([]);
+  observer.onInputRead(lateMs);
+  expect(observer.plan(lateMs)[0]).toMatchObject({ type: 'remove', member: incarnationOf(5) });
+});
+
+test('a leader that is on time finds a silent node at the heartbeat timeout', () => {
+  const observer = monitor();
+  receiveAll(observer, NOW);
+  const dueMs = NOW + TIMINGS.heartbeatTimeoutMs;
+  observer.onInputRead(dueMs - TIMINGS.heartbeatMs);
+  expect([dueMs - 1, dueMs].map((nowMs) => observer.mayBeUp(incarnationOf(5).nodeId, nowMs))).toEqual([true, false]);
+});
+
+test.each([
+  [0, 0],
+  [10, 30],
+  [500, TIMINGS.heartbeatMs],
+])('a plan that took %i ms is followed by a pause of %i ms', (tookMs, pauseMs) => {
+  const observer = monitor();
+  observer.plan(NOW);
+  observer.onStepEnded(NOW + tookMs);
+  expect(observer.planPauseMs(NOW + tookMs)).toBe(pauseMs);
+});
+
+test('replies reuse the outlook during the pause after a slow scan', () => {
+  const observer = monitor();
+  receiveAll(observer, NOW);
+  const startMs = NOW + 10 * TIMINGS.heartbeatTimeoutMs;
+  const troublesAt = (nowMs: number): number | undefined => receiveAll(observer, nowMs).at(-1)?.troubles.length;
+  expect(receive(observer, incarnationOf(1), startMs, startMs)?.troubles).not.toEqual([]);
+  observer.onStepEnded(startMs + 30);
+  expect(troublesAt(startMs + 119)).toBeGreaterThan(0);
+  expect(troublesAt(startMs + 120)).toBe(0);
+});
