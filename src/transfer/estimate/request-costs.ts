@@ -119,14 +119,16 @@ export function forecastLoad(
   const requestBytes = writtenKeys(rates) * (valueBytes + HOP.bytes) + readBytes(workload);
   const hopBytes = clients === 'plain' ? requestBytes : 0;
   const copyBytes = replicatedBytes('dcache', workload, m);
-  const idleBytes = machines * workers * IDLE_NODE.bytesPerSecond;
+  const nodes = machines * workers;
+  const furtherNodes = Math.max(0, nodes - IDLE_NODE.nodes);
+  const idleBytes = nodes * (IDLE_NODE.bytesPerSecond + furtherNodes * IDLE_NODE.bytesPerFurtherNode);
   const bytesBetween = (domains: number, copyShare: number): number =>
     Math.round(
       hopBytes * crossingShare(machines, domains) + copyBytes * copyShare + idleBytes * peerShare(k + m, domains),
     );
   const valkey = forecastValkey(workload, m, zones);
   return {
-    busyCores: busyCores(workload, code, machines * workers),
+    busyCores: busyCores(workload, code, nodes),
     valkeyBusyCores: valkey.busyCores,
     networkBytes: bytesBetween(machines, 1),
     zoneBytes: bytesBetween(zones, placedCrossingShare(code, machines, zones)),

@@ -59,7 +59,8 @@ export const HOP = { us: 40, usPerKib: 0.65, bytes: 24 } as const;
 /** The factors by which compression raises the CPU time. */
 export const COMPRESSION_COST = { get: 1.1, largeGet: 1.9, largeBytes: 100 * KIB, set: 1.4 } as const;
 
-export const IDLE_NODE = { cores: 0.04, bytesPerSecond: 5_800 } as const;
+/** An idle node among five. Among 24 it takes no more CPU time, but the leader's broadcasts list every further node. */
+export const IDLE_NODE = { cores: 0.04, bytesPerSecond: 5_800, nodes: 5, bytesPerFurtherNode: 240 } as const;
 
 /** The memory of a string in one Valkey, as a line through the three sizes of `npm run bench -- bill`. */
 export const VALKEY_MEMORY = { perKey: 40, perByte: 1.17 } as const;

@@ -92,6 +92,12 @@ test.each([
   expect(Number(load?.networkBytes) / MIB / mib).toBeCloseTo(1, 1);
 });
 
+test('a nearly idle node sends more among 24 nodes than among five', () => {
+  const bytesOf = (nodes: number): number =>
+    Number(plan({ ...FIVE, nodes, workers: 1 }, 1, { reads: 1 }).load?.networkBytes) / nodes;
+  expect(bytesOf(24) / bytesOf(5)).toBeCloseTo(1.8, 1);
+});
+
 test('a read of 1 KiB at a plain port costs what was measured on five nodes', () => {
   const { load } = plan({ ...FIVE, workers: 1 }, 1, { reads: 1e6 }, {}, PLAIN);
   expect(Number(load?.busyCores) / 72).toBeCloseTo(1, 1);
