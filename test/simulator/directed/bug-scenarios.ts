@@ -1,6 +1,7 @@
 /** Checks what an internal error costs in ecc mode (docs/internals/containment.md, I164, I165 and I167). */
 import { fromLatin1 } from '../../../src/base/bytes.js';
 import { liftEntry } from '../../../src/core/cluster/containment/strikes.js';
+import { PlantedBug } from '../../support/planted-bug.js';
 import { type Bug, PlantedBugs } from '../ecc/planted-bugs.js';
 import { A, B, C, type Director, processOf, type Scenario } from './director.js';
 import {
@@ -64,6 +65,18 @@ export const BUG_SCENARIOS: Record<string, Scenario> = {
     await expectValues(sim, 'I164 a: the change is rolled back', ['old', 'old', 'old']);
     await set(sim, A, 'new');
     sim.expect('I164 b: the primary serves again', [await get(sim, A), inSync(sim)], ['new', 3]);
+  },
+
+  'a request fails before it gets its turn': async (sim) => {
+    await fillAll(sim);
+    // `PlantedBugs` throws only within a boundary, and so would not show that one is missing.
+    const slowPath = sim.plane(sim.primary(A))['side']['groups']!.groups.get(0)!.services[0]!['slowPath'];
+    slowPath.maybeDefer = () => {
+      Reflect.deleteProperty(slowPath, 'maybeDefer');
+      throw new PlantedBug();
+    };
+    sim.expect('I163: the request fails', await set(sim, A, 'lost'), 'INTERNAL_NOT_APPLIED');
+    await expectValues(sim, 'I163: the node continues', ['old', 'old', 'old']);
   },
 
   'writes share an entry with an interrupted change': async (sim) => {

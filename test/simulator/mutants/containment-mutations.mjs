@@ -34,4 +34,12 @@ export const CONTAINMENT_MUTATIONS = [
     find: 'replica.suspectPositions.length > 0 && isJournaled(id)',
     put: 'replica.suspectPositions.length < 0 && isJournaled(id)',
   },
+  {
+    name: 'turn-outside-the-boundary',
+    breaks: 'I163: an error before any change fails only its request',
+    scenario: 'a request fails before it gets its turn',
+    file: 'src/actors/ecc/partition/partition-service.ts',
+    find: 'this.deps.boundary.serve(pending, this.executeOrDefer);',
+    put: 'if (!this.slowPath.maybeDefer(pending, this.executeNow)) this.executeNow(pending);',
+  },
 ];
