@@ -155,7 +155,7 @@ function flippedBits(mode: EccMode): readonly Fault[] {
       const flip = segmentFlips.flipSome(proc, prng);
       return flip && (() => segmentFlips.isUnrepaired(flip));
     }),
-    { fault: 'bit flipped in a delta', counted: 'when it happens', inject: (...args) => flipDeltas(mode, ...args) },
+    { fault: 'bit flipped in a delta', counted: 'when it happens', inject: (context) => flipDeltas(mode, context) },
   ];
 }
 
