@@ -24,6 +24,8 @@ export function depose(mode: EccMode, { world, prng }: FaultContext, victim: Sim
   const victims = nodes.filter(({ host }) => hosts.includes(host));
   if (!oracle.mayStall(victims)) return false;
   const clearStall = oracle.markStalled(victims);
+  for (const { proc } of victims.flatMap(({ host }) => mode.plane(host) ?? []))
+    mode.states.watchRollbacks(proc, MAX_WAIT_MS);
   const restorers: (() => void)[] = [];
   // The replicas get none of the last entries, some of them, or all without being able to acknowledge them.
   const sendingPercent = prng.pick([0, 0, 50, 100]);

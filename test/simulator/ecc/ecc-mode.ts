@@ -46,6 +46,7 @@ import { EntryCounts } from './entry-counts.js';
 import { Evictions } from './evictions.js';
 import { Flips } from './flips.js';
 import { AbsenceChecker } from './invariants/absence-checker.js';
+import { CompletionChecker } from './invariants/completion-checker.js';
 import { DecodabilityChecker } from './invariants/decodability-checker.js';
 import { DictionaryChecker } from './invariants/dictionary-checker.js';
 import { LeaseChecker } from './invariants/lease-checker.js';
@@ -133,7 +134,8 @@ export class EccMode implements SimMode, EccCluster {
   private readonly limits: LimitChecker;
   private readonly releases = new ReleaseChecker(this);
   private readonly memory = new MemoryChecker(this);
-  private readonly states = new StateChecker(this);
+  readonly states = new StateChecker(this);
+  private readonly completions = new CompletionChecker(this);
   readonly shards: ShardChecker;
   private readonly sealed = new SealedSegments();
   private readonly segments = new SegmentChecker(this, this.sealed, this.segmentFlips);
@@ -432,6 +434,9 @@ export class EccMode implements SimMode, EccCluster {
       this.releases.check(proc, partitions);
       this.plugs.check(proc, partitions);
       this.states.check(proc, partitions);
+      // Directed scenarios, which have no schedule, put the writes that concern them in doubt.
+      if (this.world.parameters.schedule.length > 0)
+        for (const service of this.planes.get(proc.host)?.services ?? []) this.completions.watch(proc.host, service);
       this.parity.check(proc);
       this.segmentFlips.check(proc);
       if (this.map.history !== undefined) this.flips.pruneDropped(proc);
@@ -528,6 +533,7 @@ export class EccMode implements SimMode, EccCluster {
       ...this.dictionaryCounts.counts(),
       'entries of partitions committed': this.logs.entries,
       'states compared at equal index': this.states.comparisons,
+      'replies compared with their records': this.completions.comparisons,
       'segments sealed': this.sealed.count,
       'parity shards computed anew': this.parity.checked,
       'stripes checked while their parity shards disagreed': this.stripes.disagreements,

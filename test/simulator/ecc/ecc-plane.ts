@@ -9,6 +9,7 @@ import { WorkingMemory } from '../../../src/service/working-memory.js';
 import type { Checkpoints } from '../../../src/actors/ecc/disk/checkpoints.js';
 import type { MigrationSource } from '../../../src/actors/ecc/reshape/migration-source.js';
 import type { RebuildPool } from '../../../src/actors/recovery/segment-solver.js';
+import type { PartitionService } from '../../../src/actors/ecc/partition/partition-service.js';
 import { ShardStore } from '../../../src/actors/shard-store.js';
 import { assert } from '../../../src/base/assert.js';
 import { bytesEqual } from '../../../src/base/bytes.js';
@@ -259,6 +260,12 @@ export class EccSimPlane implements SimPlane {
       },
       controlDeps: { publishLease: leasePublisher(memory) },
     };
+  }
+
+  /** The services of the partitions whose primary it is. */
+  get services(): readonly PartitionService[] {
+    const groups = [...(this.side['groups']?.groups.values() ?? [])];
+    return groups.flatMap(({ services }) => services.filter((service) => service !== undefined));
   }
 
   ask(request: KvRequest, timeoutMs: number, forwarded: boolean, caller: Caller): void {

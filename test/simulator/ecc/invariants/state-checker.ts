@@ -51,6 +51,31 @@ export class StateChecker {
     for (const partition of proc.states()) if (isComparable(partition)) this.compare(proc, partition);
   }
 
+  /**
+   * Checks the rollbacks of a node that is about to be deposed: each must restore the state that the members have had at
+   * its commit index. The node is out of sync by then, so `check` would see a mistake only if it outlasted the resync.
+   */
+  watchRollbacks(proc: EccProcess, forMs: number): void {
+    for (const partition of proc.served()) {
+      const { name, group, position, replica, state } = partition;
+      const primary = replica.primary(position);
+      if (primary === undefined) continue;
+      this.fullCheckUntilMs.set(group, this.cluster.nowMs + forMs);
+      if (isComparable(partition)) this.compare(proc, partition);
+      const { lossGeneration } = replica['group'];
+      const resign = primary.resign.bind(primary);
+      primary.resign = () => {
+        resign();
+        // After a loss, the same index may name another state.
+        if (groupOf(this.cluster.map, group)?.lossGeneration !== lossGeneration) return;
+        const key = `${name}@${state.appliedIndex}`;
+        const [known, hash] = [this.known.get(key), hashOf(state)];
+        if (known !== undefined && known.hash !== hash)
+          this.cluster.fail('a rollback restores the committed state', `${proc.host} has ${hash} at ${key}`);
+      };
+    }
+  }
+
   /** Forgets the states of undone entries, whose indexes will be reused. */
   undoAfter(name: string, index: number): void {
     for (const key of this.known.keys()) {
@@ -60,7 +85,7 @@ export class StateChecker {
 
   private compare({ host }: EccProcess, { name, position, state, replica }: PartitionView): void {
     const key = `${name}@${state.appliedIndex}`;
-    const hash = [hashOfPartition(state.store), ...[...state.notes.all.keys()].sort()].join(' ');
+    const hash = hashOf(state);
     const known = this.known.get(key);
     if (known === undefined) this.known.set(key, { host, hash });
     else {
@@ -93,6 +118,10 @@ export class StateChecker {
     if ((groupOf(map, id)?.joining.length ?? 0) > 0) this.fullCheckUntilMs.set(id, nowMs + FULL_CHECK_MS);
     return nowMs <= (this.fullCheckUntilMs.get(id) ?? 0);
   }
+}
+
+function hashOf({ store, notes }: PartitionState): string {
+  return [hashOfPartition(store), ...[...notes.all.keys()].sort()].join(' ');
 }
 
 /**
