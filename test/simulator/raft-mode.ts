@@ -272,6 +272,8 @@ export class RaftMode implements SimMode {
       if (problem !== undefined) return `${node.host} ${problem}`;
     }
     for (const [host, { stateMachine }] of this.planes) {
+      // Between two time slices of an entry, the store is ahead of the applied index.
+      if (stateMachine['pending'] !== undefined) return `${host} is applying an entry`;
       world.invariants.compareState(host, stateMachine.appliedIndex, stateMachine.store.stateHash());
       const { store } = stateMachine;
       if (!store.batches.isEmpty) return `I52: ${host} keeps a staged batch`;
