@@ -131,6 +131,7 @@ export const DATA_MESSAGES: {
     firstStripe: number,
     segments: fc.array(fc.record({ number: segmentNumber, checksum })),
   }),
+  'eviction-notice': fc.record({ type: type('eviction-notice'), ...partition, stripe: number }),
   'use-report': fc.record({
     type: type('use-report'),
     ...partition,

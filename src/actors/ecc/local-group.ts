@@ -147,7 +147,8 @@ export class LocalGroup implements GroupPort {
       if (message.type === 'range-request' || message.type === 'range-reply') return;
     } else this.replica.onMessage(from, message, nowMs);
     if (message.type === 'transfer-taken') this.recovery.onTransferred(message.position, message.number);
-    if (message.type === 'discard-reply') this.services[message.position]?.maintenance.wake(this);
+    if (message.type === 'discard-reply' || message.type === 'eviction-notice')
+      this.services[message.position]?.maintenance.wake(this);
     // A replica has replied synchronously, if at all.
     const isFinished = message.type === 'append' || message.type === 'commit-notice';
     if (!isFinished || steps.deps.reclaim.isInProgress) steps.later(this);

@@ -109,6 +109,11 @@ export class ServiceFactory {
         metrics.counter('pluggedBytes', {}).add(pluggedBytes);
         metrics.counter('evictions', {}).add(evicted);
       },
+      sendEvictionNotices: (stripe) => {
+        for (const [other, nodeId] of group.group.holders.slice(0, spec.k).entries())
+          if (other !== position)
+            this.deps.links.send(nodeId, { type: 'eviction-notice', group: id, position: other, stripe });
+      },
       onRefused: () => metrics.counter('refusedWrites', {}).add(),
       isImpaired: () => this.deps.isImpaired() || group.lacksReplicas,
       replicaRefusal: () =>

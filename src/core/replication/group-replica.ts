@@ -259,6 +259,9 @@ export class GroupReplica {
       case 'discard-reply':
         if (holding.role === 'primary') holding.primary.discards.onReply(from, message);
         return;
+      case 'eviction-notice':
+        if (holding.role === 'primary') holding.primary.discards.onEvictionNotice(message.stripe);
+        return;
       case 'use-report': {
         // The map that makes this node the primary may have overtaken the report.
         const table = this.roles.state(message.position)?.store.table;

@@ -22,7 +22,7 @@ import {
 import { movedBelowIn } from '../cluster/map/slot-table.js';
 import { STANDARD_LAYOUT } from '../store/segments/layout.js';
 import { cleanableParityBytes } from './cleanable-parity.js';
-import { discardShards } from './discard/flushed-shards.js';
+import { discardShards } from './discard/dead-stripes.js';
 import { type GroupHoldings, heldPositions, type LiveHoldings, type PartitionImage } from './group-image.js';
 import type { GroupRolesDeps } from './group-roles-deps.js';
 import { countMemory, type Holding, liveImages, resyncNeedOf, stateOf } from './holdings.js';
@@ -167,16 +167,24 @@ export class GroupRoles {
     }
   }
 
-  /** Answers a primary's request to drop the flushed shards of a range (I147). */
+  /** Answers a primary's request to drop the shards of the dead stripes in a range (I147). */
   discardShards(position: number, firstStripe: number): readonly SegmentListing[] {
-    const { parity } = this;
-    if (parity === undefined || !this.isInSync) return [];
+    const { parity, holdings, hasUnsyncedNodes } = this;
+    const states = holdings.flatMap((holding) => stateOf(holding) ?? []);
+    if (parity === undefined || !this.isInSync || states.length < this.deps.k) return [];
+    const indexes = holdings.map((holding, at) =>
+      holding?.role === 'primary' ? holding.primary.lastIndex : states[at]!.appliedIndex,
+    );
     this.sums.invalidate();
     return discardShards(
-      { parity, states: this.holdings.map(stateOf), journal: this.deps.journal },
+      { parity, states, indexes, hasUnsyncedNodes, journal: this.deps.journal },
       position,
       firstStripe,
     );
+  }
+
+  private get hasUnsyncedNodes(): boolean {
+    return this.absences.isAny || this.group.joining.length > 0;
   }
 
   /** Assumes and relinquishes roles according to the group's current map. */
@@ -190,6 +198,7 @@ export class GroupRoles {
       'a replica has one position in its group, and another position needs a new replica',
     );
     this.retainReleased(group);
+    this.parity?.deadSince.clear();
     this.hasDeparted = isFormer(group, self) && !hasLost && (this.hasDeparted || this.isInSync);
     this.group = group;
     const { joinIndex = 0, orphans = [] } = group.joining.find((member) => sameMember(member, self)) ?? {};
@@ -240,6 +249,7 @@ export class GroupRoles {
     const report = { position, error, ...(blame ?? blameOf(state)) };
     this.sums.invalidate();
     this.parity?.resetInterrupted();
+    this.parity?.deadSince.clear();
     if (mayRestart && primary?.tryRestart() === true)
       return this.deps.port.onInternalError({ ...report, scope: 'change' });
     primary?.freeze();
@@ -464,7 +474,7 @@ export class GroupRoles {
       versionFloor: group.versionFloor,
       undone: group.undone,
       hasFormerMembers: group.former !== undefined,
-      hasUnsyncedNodes: this.absences.isAny || group.joining.length > 0,
+      hasUnsyncedNodes: this.hasUnsyncedNodes,
       movedBelow: movedBelowIn(group, position),
     };
   }

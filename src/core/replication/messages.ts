@@ -312,7 +312,7 @@ export interface UseReport extends PartitionName {
   readonly segments: readonly SegmentUse[];
 }
 
-/** Asks a parity holder to drop the flushed shards of a range of stripes (I147). It needs cluster version 14. */
+/** Asks a parity holder to drop the shards of the dead stripes in a range (I147). It needs cluster version 14. */
 export interface DiscardRequest extends PartitionName {
   readonly type: 'discard-request';
   readonly epoch: number;
@@ -323,6 +323,15 @@ export interface DiscardReply extends Omit<DiscardRequest, 'type'> {
   readonly type: 'discard-reply';
   /** The partition's segments in that range that the holder will never need for unfolding. */
   readonly segments: readonly SegmentListing[];
+}
+
+/**
+ * Tells a primary that another one has evicted its segment of a stripe (I147 h). `position` is the recipient's. It has
+ * no reply, and needs cluster version 16.
+ */
+export interface EvictionNotice extends PartitionName {
+  readonly type: 'eviction-notice';
+  readonly stripe: number;
 }
 
 /**
@@ -347,6 +356,7 @@ export type DataMessage =
   | UseReport
   | DiscardRequest
   | DiscardReply
+  | EvictionNotice
   | RecoveryMessage;
 
 export function isForRecovery(message: DataMessage): message is RecoveryMessage {
@@ -378,6 +388,7 @@ export function isKept(message: DataMessage): boolean {
     case 'use-report':
     case 'discard-request':
     case 'discard-reply':
+    case 'eviction-notice':
     case 'shard-request':
     case 'shard-reply':
     case 'shard-suspect':

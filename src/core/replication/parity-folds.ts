@@ -145,7 +145,7 @@ export class ParityFolds {
     return this.shards.listings(this.position);
   }
 
-  /** The running digest of those segments. */
+  /** The running digest of those segments and the discarded ones. */
   get digest(): number {
     return this.shards.digestOf(this.position);
   }

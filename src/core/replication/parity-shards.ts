@@ -67,6 +67,11 @@ export class ParityShards {
   onShard: (number: number, change: 1 | -1) => void = () => undefined;
   /** Read-only for other classes. */
   readonly discarded: DiscardedSegments;
+  /**
+   * The stripes that were found to hold only empty segments, with the index of each partition at that time (I147 a).
+   * A stripe leaves it when it gains a segment, and its user clears it when entries may have been rolled back.
+   */
+  readonly deadSince = new Map<number, readonly number[]>();
   private readonly codec: ErasureCodec;
   /** The parity index, 0..m-1. */
   readonly parityIndex: number;
@@ -222,6 +227,7 @@ export class ParityShards {
   /** Marks as owed a segment that belongs in its stripe's shard but whose bytes are not local. */
   markMissing(position: number, number: number, checksum: number): void {
     assert(this.isEmptyAt(position, number), 'a segment is owed at an empty position');
+    this.deadSince.delete(number);
     this.missing.add(position, number, checksum);
   }
 
@@ -335,15 +341,15 @@ export class ParityShards {
     return { words: block.words, sizeBytes: block.bytes.length, positions, checksums, checksum };
   }
 
-  /** Returns the running digest of `listings`, which is comparable with `SegmentTable.sealedDigest`. */
+  /** Returns the running digest of the folded and the discarded segments, which is comparable with `SegmentTable.sealedDigest`. */
   digestOf(position: number): number {
-    return this.digests[position] ?? 0;
+    return (this.digests[position] ?? 0) ^ this.discarded.digestOf(position);
   }
 
-  /** Returns whether any segment is owed or discarded, once all deferred changes are applied. */
+  /** Returns whether any segment is owed, once all deferred changes are applied. */
   owesAny(): boolean {
     this.deferred.catchUpAll();
-    return !this.missing.isEmpty || !this.discarded.isEmpty;
+    return !this.missing.isEmpty;
   }
 
   /** The segments of a data position that are folded in, in order of number. */
@@ -461,8 +467,9 @@ export class ParityShards {
   private record(number: number, { checksums }: ParityStripe, position: number, checksum: number | undefined): void {
     const changed = checksum ?? checksums.get(position);
     if (changed !== undefined) this.digests[position]! ^= digestTerm(number, changed);
-    if (checksum === undefined) checksums.delete(position);
-    else checksums.set(position, checksum);
+    if (checksum === undefined) return void checksums.delete(position);
+    checksums.set(position, checksum);
+    this.deadSince.delete(number);
   }
 
   /** Folds the segment in or out, which is the same operation. */
@@ -515,6 +522,7 @@ export class ParityShards {
     this.shardBytes -= block.bytes.length;
     this.pool.free(block);
     this.stripes.delete(number);
+    this.deadSince.delete(number);
     for (const [position, checksum] of checksums) this.digests[position]! ^= digestTerm(number, checksum);
     this.onShard(number, -1);
     while (this.highest > 0 && !this.stripes.has(this.highest)) this.highest--;

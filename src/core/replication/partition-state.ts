@@ -280,8 +280,8 @@ export class EntryApplier implements EntryVisitor {
     this.hooks.onLost(number, checksum);
   }
 
-  clear(index: number): void {
-    clearRecords(this.store, index);
+  clear(): void {
+    clearRecords(this.store);
   }
 
   discard(number: number, checksum: number): void {

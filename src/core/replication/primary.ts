@@ -99,19 +99,21 @@ export class Primary {
     this.learners = new Learners(deps);
     this.sender = new AppendSender(name, state, this.learners, port);
     this.releases = new ReleaseQueue(state.store);
+    const hasUnsyncedNodes = (): boolean => this.configuration.hasUnsyncedNodes === true;
     this.discards = new Discards({
       ...deps,
       store: state.store,
       holders: () =>
         this.configuration.hasFormerMembers === true || this.learners.isAnyFinishing ? undefined : this.configuration,
-      release: (numbers) => {
-        deps.journal?.abandonImage();
-        this.change(() => numbers.forEach((number) => this.newest?.recorder.discard(number)));
+      hasUnsyncedNodes,
+      release: (segments) => {
+        if (segments.some(({ isCleared }) => isCleared)) deps.journal?.abandonImage();
+        this.change(() => segments.forEach(({ number }) => this.newest?.recorder.discard(number)));
       },
     });
     this.memory = new PrimaryMemory({
       awaitsDiscards: () => this.discards.isPending,
-      hasUnsyncedNodes: () => this.configuration.hasUnsyncedNodes === true,
+      hasUnsyncedNodes,
       memory: deps.memory,
       state,
       releases: this.releases,
@@ -708,7 +710,7 @@ export class Primary {
         const { bytes } = state.log.get(state.appliedIndex + 1);
         folds?.onCommitted(state.store, bytes);
         advance(state, decodeHeader(bytes));
-        if (state.store.clearing !== undefined) this.newest.clears.delete(state.appliedIndex);
+        if (state.store.table.clears.count > 0) this.newest.clears.delete(state.appliedIndex);
       }
     }
     this.isTorn = false;

@@ -447,7 +447,7 @@ export class EntryRecorder implements LocationCommands {
   /** Returns the function that rolls the command back, which its entry does not allow. */
   clear(index: number): () => void {
     this.writer.clear(index);
-    return clearRecords(this.store, index);
+    return clearRecords(this.store);
   }
 
   discard(number: number): void {

@@ -78,7 +78,7 @@ export interface PrimaryPartition
   delaysLargeWrite(key: Uint8Array): boolean;
   setFenced(isFenced: boolean): void;
   readonly memory: PartitionMemory;
-  readonly discards: Pick<Primary['discards'], 'isPending' | 'isPossible' | 'step'>;
+  readonly discards: Pick<Primary['discards'], 'isPending' | 'awaited' | 'step'>;
 }
 
 /** The memory available to a partition's writes across all of its members (memory/primary-memory.ts). */
@@ -100,6 +100,10 @@ export interface PartitionMemory {
   readonly releasingBytes: number;
   /** The memory that cleaning was denied for a segment larger than the reserve, or 0. */
   readonly deniedBytes: number;
+  /** Whether cleaning and eviction may continue now. */
+  readonly mayClean: boolean;
+  /** See `PrimaryMemory`. */
+  readonly mayEvictEarly: boolean;
   /** Whether another member is short of memory. */
   readonly isMemberShort: boolean;
   /** Whether background work may take memory on all members. */

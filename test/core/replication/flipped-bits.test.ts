@@ -26,7 +26,8 @@ it('a replica folds none of it: its shard misses the segment until it has the by
   for (let round = 0; round < ROUNDS; round++) {
     const flipped = [0, 1, 2].flatMap((position) => world.faults.flipBits(REPLICA, position, 'open'));
     expect(flipped.length).toBeGreaterThan(0);
-    for (let rounds = 0; flipped.some(({ state }) => state === 'open'); rounds++) {
+    // A merge drops an open segment without sealing it.
+    for (let rounds = 0; flipped.some(({ state, isRaw }) => state === 'open' && isRaw); rounds++) {
       if (rounds > 20) throw new Error('a segment stays open');
       write();
     }

@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest';
 import { IS_EXHAUSTIVE } from '../../support/effort.js';
 import { GroupSimulation } from './group-world.js';
 
-const SEED = 5;
+const SEED = 6;
 const INITIAL_WRITES = 120;
 const MISSED_WRITES = 12;
 /** The step between the messages at which a crash is injected. */

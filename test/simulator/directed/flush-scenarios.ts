@@ -1,32 +1,15 @@
 /** Forces the cases in which segments are released with few or none of their bytes (docs/internals/replication.md, I146 and I147). */
-import { assert } from '../../../src/base/assert.js';
 import { fromLatin1 } from '../../../src/base/bytes.js';
-import { visitEntry } from '../../../src/core/replication/codecs/entry-codec.js';
-import type { DataMessage } from '../../../src/core/replication/messages.js';
-import type { ParityShards } from '../../../src/core/replication/parity-shards.js';
-import type { Primary } from '../../../src/core/replication/primary.js';
 import { atLeader } from '../administrator.js';
 import { backUp } from './backup-scenarios.js';
 import { withJournals } from './calm-parameters.js';
 import { A, B, C, type Director, FILLER, fillerKeys, type Scenario, type Steps } from './director.js';
+import { countReceived, drop, expectSurvival, isOfType, KEYS, parityAt, primaryAt } from './discard-steps.js';
 import { setReuse } from './plug-steps.js';
 import { fillAll, get, groupOf, holder, intercept, P, pauseUntilRemoved, Q, replicaAt, set } from './retained-steps.js';
 
-const KEYS = [A, B, C];
 /** Longer than a primary waits for discards. */
 const PATIENCE_MS = 6_000;
-
-function primaryAt(sim: Director, position: number): Primary {
-  const primary = sim.plane(sim.primary(KEYS[position]!)).proc.replicas.get(0)?.primary(position);
-  assert(primary !== undefined, 'the partition has a primary');
-  return primary;
-}
-
-function parityAt(sim: Director, position: number): ParityShards {
-  const { parity } = replicaAt(sim, position);
-  assert(parity !== undefined, 'the holder has parity');
-  return parity;
-}
 
 /** Flushes single partitions, which no client can. */
 async function clear(sim: Director, ...positions: readonly number[]): Promise<void> {
@@ -42,34 +25,6 @@ async function clear(sim: Director, ...positions: readonly number[]): Promise<vo
 async function fillUnevenly(sim: Director): Promise<void> {
   await fillAll(sim);
   for (let i = 0; i < 40; i++) await set(sim, `${A}more${i}`, FILLER);
-}
-
-/** Drops the matching messages to a holder, until the returned function is called. */
-function drop(sim: Director, position: number, matches: (message: DataMessage) => boolean): () => void {
-  let isDropping = true;
-  intercept(sim, position, (message) => !isDropping || !matches(message));
-  return () => (isDropping = false);
-}
-
-function isOfType(type: DataMessage['type']): (message: DataMessage) => boolean {
-  return (message) => message.type === type;
-}
-
-/** Counts what reaches a parity holder from now on. */
-function countReceived(sim: Director, position: number): Record<'bytes' | 'moved' | 'released' | 'discards', number> {
-  const counts = { bytes: 0, moved: 0, released: 0, discards: 0 };
-  intercept(sim, position, (message) => {
-    for (const { bytes } of message.type === 'append' ? message.entries : []) {
-      counts.bytes += bytes.length;
-      visitEntry(bytes, {
-        move: (_to, _from, _tag, record) => (counts.moved += record.length),
-        release: (_number, _checksum, content) => (counts.released += content.length),
-        discard: () => counts.discards++,
-      });
-    }
-    return true;
-  });
-  return counts;
 }
 
 function untilReleased(sim: Director, ...positions: readonly number[]): Promise<void> {
@@ -92,15 +47,6 @@ async function withFullParity(sim: Director, steps: () => Promise<void>): Promis
   });
   await steps();
   isDone = true;
-}
-
-async function expectSurvival(sim: Director, key: string): Promise<void> {
-  await sim.pass();
-  for (const position of [KEYS.indexOf(key), (KEYS.indexOf(key) + 1) % KEYS.length]) holder(sim, position).crash();
-  await sim.until('the group fails over', () => groupOf(sim).inSync.length === KEYS.length);
-  await sim.pass(500);
-  for (const each of fillerKeys(key))
-    sim.expect(`I147: ${each} survives two failures`, (await get(sim, each)) === FILLER);
 }
 
 /** Releases the segments of A only after C has reused their stripes. */

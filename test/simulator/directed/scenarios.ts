@@ -11,6 +11,7 @@ import { DEAD_BYTE_SCENARIOS } from './dead-byte-scenarios.js';
 import type { Scenario } from './director.js';
 import { EVICTION_SCENARIOS } from './eviction-scenarios.js';
 import { EXACTLY_ONCE_SCENARIOS } from './exactly-once-scenarios.js';
+import { DEAD_STRIPE_SCENARIOS } from './dead-stripe-scenarios.js';
 import { FLUSH_SCENARIOS } from './flush-scenarios.js';
 import { FOLD_SCENARIOS } from './fold-scenarios.js';
 import { GRANT_SCENARIOS } from './grant-scenarios.js';
@@ -73,6 +74,7 @@ export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
     ...BACKUP_SCENARIOS,
     ...EVICTION_SCENARIOS,
     ...FLUSH_SCENARIOS,
+    ...DEAD_STRIPE_SCENARIOS,
     ...FOLD_SCENARIOS,
     ...GRANT_SCENARIOS,
     ...NOTICE_SCENARIOS,

@@ -190,7 +190,7 @@ export const PLUG_MUTATIONS = [
     breaks: 'I156 c: a newcomer that lacks segments gets no plug',
     scenario: 'a primary overwrites while a position moves to a newcomer',
     file: 'src/core/replication/group-roles.ts',
-    find: 'this.absences.isAny || group.joining.length > 0',
+    find: 'this.absences.isAny || this.group.joining.length > 0',
     put: 'this.absences.isAny',
   },
   {
@@ -198,8 +198,8 @@ export const PLUG_MUTATIONS = [
     breaks: 'I156 c: no plug outdates the stripes that a removed member has retained',
     scenario: 'a parity holder replays a plug',
     file: 'src/core/replication/primary.ts',
-    find: 'hasUnsyncedNodes: () => this.configuration.hasUnsyncedNodes === true,',
-    put: 'hasUnsyncedNodes: () => this.configuration.learners.length > 0,',
+    find: 'this.configuration.hasUnsyncedNodes === true;',
+    put: 'this.configuration.learners.length > 0;',
   },
   {
     name: 'plug-into-a-backup',

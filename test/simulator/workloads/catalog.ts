@@ -8,6 +8,7 @@ import { COMMANDS } from './commands.workload.js';
 import { COMPUTED_VALUES } from './computed-values.workload.js';
 import { CONSUMER_GROUPS } from './consumer-groups.workload.js';
 import { DATABASE_MOVES } from './databases.workload.js';
+import { DYING_SEGMENTS } from './dying-segments.workload.js';
 import { EVENTS } from './events.workload.js';
 import { EXPIRING_KEYS } from './expiring-keys.workload.js';
 import { FLUSHES } from './flushes.workload.js';
@@ -47,6 +48,7 @@ export const WORKLOADS: readonly Workload[] = [
   COMPUTED_VALUES,
   CONSUMER_GROUPS,
   DATABASE_MOVES,
+  DYING_SEGMENTS,
   EVENTS,
   EXPIRING_KEYS,
   FLUSHES,

@@ -75,6 +75,8 @@ export interface PartitionServiceDeps {
   replicaRefusal?(): DcacheError | undefined;
   /** Returns whether a write could not be committed here and should wait for the next primary. */
   isDiskStuck?(): boolean;
+  /** See `PartitionMaintenanceDeps`. */
+  sendEvictionNotices(stripe: number): void;
   /** Called when the log has new entries to send. */
   onChanged(): void;
   /** Returns a request that was not executed here to the router. */

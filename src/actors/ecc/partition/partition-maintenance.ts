@@ -46,6 +46,8 @@ export interface PartitionMaintenanceDeps extends Omit<
   isLocked(key: Uint8Array): boolean;
   /** Reports what was done to free memory since the last call. */
   onMemoryFreed(work: ReclaimWork): void;
+  /** Tells the group's other primaries that the segment of this stripe has been evicted (I147 h). */
+  sendEvictionNotices(stripe: number): void;
   /** Returns whether this node has ceased to be the primary. */
   hasEnded(): boolean;
   /** Returns whether the partition is being handed over, fenced or imported, and must not be changed. */
@@ -97,7 +99,7 @@ export class PartitionMaintenance {
     const { deps, primary } = this;
     if (deps.isPaused('maintenance')) return 'idle';
     const isDeferred = this.group.defersMaintenance;
-    const mayDiscard = primary.discards.isPossible && this.mayChange && deps.features().clearedRecords;
+    const mayDiscard = this.mayChange && deps.features().clearedRecords;
     if (mayDiscard && primary.discards.step(deps.scheduler.nowMs(), isDeferred)) deps.onChanged();
     return !isDeferred && this.step() ? 'busy' : 'idle';
   }
@@ -127,7 +129,23 @@ export class PartitionMaintenance {
     this.stepUpkeep();
     const { store } = this.primary;
     if (store.hasCleaningDebt) this.deps.change(() => store.catchUp(THRESHOLDS.maintenanceStepBytes));
-    return this.stepExpiry() || isRecompressing || store.hasCleaningDebt;
+    const isEvicting = this.stepEarlyEviction();
+    return this.stepExpiry() || isRecompressing || isEvicting || store.hasCleaningDebt;
+  }
+
+  /** Evicts a segment for which the rest of its stripe waits, if it may (I147 h). Returns whether others remain. */
+  private stepEarlyEviction(): boolean {
+    const { discards, memory, store } = this.primary;
+    if (discards.awaited.length > 0 && !memory.mayEvictEarly) discards.awaited.length = 0;
+    const segment = discards.awaited.length > 0 && memory.mayClean ? discards.awaited.shift() : undefined;
+    if (segment !== undefined) this.deps.change(() => store.evictor.evictEarly(segment));
+    this.sendEvictionNotices();
+    return segment !== undefined && discards.awaited.length > 0;
+  }
+
+  private sendEvictionNotices(): void {
+    const { waitingNumbers } = this.primary.store.evictor;
+    if (waitingNumbers.length > 0) for (const stripe of waitingNumbers.splice(0)) this.deps.sendEvictionNotices(stripe);
   }
 
   /**
@@ -148,7 +166,10 @@ export class PartitionMaintenance {
 
   private stepUpkeep(): void {
     const nowMs = this.deps.scheduler.nowMs();
-    this.primary.store.recentBytes /= 1 + Math.max(0, nowMs - this.steppedAtMs) / RECENT_MS;
+    const { store } = this.primary;
+    const decay = 1 + Math.max(0, nowMs - this.steppedAtMs) / RECENT_MS;
+    store.recentBytes /= decay;
+    store.expirer.recentBytes /= decay;
     this.steppedAtMs = nowMs;
     if (!this.primary.discards.isPending)
       runPlan(planUpkeep(this, nowMs, this.group), (action) => this.performUpkeep(action, nowMs));
@@ -194,7 +215,9 @@ export class PartitionMaintenance {
   /** Performs an action with at most about `unitBytes` of work. Returns false if it can gain nothing here. */
   reclaim(action: ReclaimAction, unitBytes: number): boolean {
     if (this.deps.isPaused('maintenance') || this.primary.isInterrupted) return false;
-    return this.deps.boundary.run(() => this.performReclaim(action, unitBytes), 'maintenance') === true;
+    const hasGained = this.deps.boundary.run(() => this.performReclaim(action, unitBytes), 'maintenance') === true;
+    if (hasGained && this.primary.serving) this.sendEvictionNotices();
+    return hasGained;
   }
 
   private performReclaim(action: ReclaimAction, unitBytes: number): boolean {

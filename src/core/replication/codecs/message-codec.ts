@@ -65,6 +65,7 @@ const KINDS = {
   'discard-request': 49,
   'discard-reply': 50,
   'commit-notice': 55,
+  'eviction-notice': 56,
 } as const satisfies Readonly<Record<DataMessage['type'], number>>;
 /** A prefix that adds the durable or flushed index to the following message. */
 const WITH_DISK = 26;
@@ -111,6 +112,7 @@ export function dataMessageBytes(message: DataMessage): number {
     case 'append-reply':
     case 'commit-notice':
     case 'discard-request':
+    case 'eviction-notice':
     case 'transfer-offer':
     case 'transfer-resume':
     case 'transfer-taken':
@@ -155,6 +157,9 @@ export function writeDataMessage(writer: ByteWriter, message: DataMessage): void
       return writeBlock(writer, message.bytes);
     case 'use-report':
       return writeUse(writePartition(writer, message), message.segments);
+    case 'eviction-notice':
+      writePartition(writer, message).varint(message.stripe);
+      return;
     case 'discard-request':
       writePartition(writer, message).varint(message.epoch).varint(message.firstStripe);
       return;
@@ -243,6 +248,8 @@ export function readDataMessage(reader: ByteReader): DataMessage {
       };
     case 'use-report':
       return { type, ...readPartition(reader), segments: readUse(reader) };
+    case 'eviction-notice':
+      return { type, ...readPartition(reader), stripe: reader.varint() };
     case 'discard-request':
       return { type, ...readPartition(reader), epoch: reader.varint(), firstStripe: reader.varint() };
     case 'discard-reply': {

@@ -1,17 +1,16 @@
 /**
- * A primary's side of releases without bytes (docs/internals/replication.md, I147). After a clear it asks its replicas
- * about one range of stripes at a time, and releases the empty segments that none of them has in a shard any more.
- * Ordinary cleaning skips those segments for a while, and then releases the rest.
+ * A primary's side of releases without bytes (docs/internals/replication.md, I147). While it has empty segments, it asks
+ * its replicas about one range of stripes at a time, and releases those that none of them has in a shard any more.
+ * Cleaning releases the others with their bytes, once it needs their memory.
  */
 import { type GroupMember, type PartitionName, sameMember } from '../../cluster/map/cluster-map.js';
-import type { Clearing } from '../../store/segments/clearing.js';
 import type { PartitionStore } from '../../store/segments/partition-store.js';
 import type { Segment } from '../../store/segments/segment.js';
 import type { DiscardReply, GroupPort, SegmentListing } from '../messages.js';
 import type { ParityFolds } from '../parity-folds.js';
-import { DISCARD_STRIPES } from './flushed-shards.js';
+import { DISCARD_STRIPES, isDiscardable } from './dead-stripes.js';
 
-/** How long after a clear or a discard the other partitions may take to be cleared, which covers a failover. */
+/** How long after a change or a discard the other partitions may take to empty their segments, which covers a failover. */
 const PATIENCE_MS = 5_000;
 /** The pause between passes doubles from the first value to the second while they release nothing. */
 const MIN_PAUSE_MS = 20;
@@ -36,7 +35,8 @@ export interface DiscardsDeps {
   readonly discardOwnShards: (firstStripe: number) => readonly SegmentListing[];
   /** Returns the other members, or undefined while a node may become one without having been asked. */
   readonly holders: () => Holders | undefined;
-  readonly release: (numbers: readonly number[]) => void;
+  readonly hasUnsyncedNodes: () => boolean;
+  readonly release: (segments: readonly Segment[]) => void;
 }
 
 interface Round {
@@ -52,8 +52,11 @@ interface Round {
 export class Discards {
   /** Whether flushed segments may still be discarded, so that cleaning should not send them. Read-only for other classes. */
   isPending = false;
+  /** The segments for which others wait, oldest notice first. Maintenance takes them, and may evict them early. */
+  readonly awaited: Segment[] = [];
   private readonly deps: DiscardsDeps;
-  private clearing: Clearing | undefined;
+  /** What the table showed at the last step. */
+  private readonly seen = { clears: 0, opened: 0, liveBytes: 0 };
   private round: Round | undefined;
   private nextStripe = 0;
   private askAtMs = -Infinity;
@@ -65,9 +68,10 @@ export class Discards {
     this.deps = deps;
   }
 
-  /** Whether there may be work, which takes a clear or an acting primary. */
-  get isPossible(): boolean {
-    return this.deps.store.clearing !== undefined || this.deps.folds !== undefined;
+  /** Notes that another partition has evicted its segment of a stripe, which now waits for this one's (I147 h). */
+  onEvictionNotice(stripe: number): void {
+    const segment = this.deps.store.table.maybe(stripe);
+    if (segment !== undefined && this.awaited.length < DISCARD_STRIPES) this.awaited.push(segment);
   }
 
   /** Keeps cleaning from the flushed segments until the next step has decided on them. */
@@ -90,8 +94,7 @@ export class Discards {
    *   shards this node has dropped are then released, because no learner could be sent those.
    */
   step(nowMs: number, isDeferred = false): boolean {
-    const { clearing } = this.deps.store;
-    if (clearing !== this.clearing) this.onNewClearing(clearing, nowMs);
+    this.observe(nowMs);
     const holders = this.deps.holders();
     const { round } = this;
     if (round !== undefined && (round.epoch !== holders?.epoch || nowMs - round.sentAtMs >= REPLY_TIMEOUT_MS))
@@ -103,8 +106,20 @@ export class Discards {
     return this.round !== round;
   }
 
-  private onNewClearing(clearing: Clearing | undefined, nowMs: number): void {
-    this.clearing = clearing;
+  private observe(nowMs: number): void {
+    const { seen } = this;
+    const { clears, opened, liveBytes } = this.deps.store.table;
+    if (clears.count !== seen.clears) this.onNewClear(nowMs);
+    if (liveBytes !== seen.liveBytes) this.asksUntilMs = nowMs + PATIENCE_MS;
+    // Segments die about as often as they are opened, in this partition and in the others.
+    if (opened !== seen.opened) {
+      this.restart(nowMs);
+      this.askAtMs = Math.min(this.askAtMs, nowMs + MIN_PAUSE_MS);
+    }
+    Object.assign(seen, { clears: clears.count, opened, liveBytes });
+  }
+
+  private onNewClear(nowMs: number): void {
     this.restart(nowMs);
     this.nextStripe = 0;
     this.askAtMs = nowMs;
@@ -122,9 +137,9 @@ export class Discards {
     this.round = undefined;
     const unreleased = segments.filter((each) => store.table.maybe(each.number) === each && each.state === 'sealed');
     if (unreleased.length === 0) return;
-    release(unreleased.map(({ number }) => number));
+    release(unreleased);
     this.restart(nowMs);
-    this.pendingUntilMs = this.asksUntilMs;
+    if (unreleased.some(({ isCleared }) => isCleared)) this.pendingUntilMs = this.asksUntilMs;
   }
 
   private askNext({ epoch, replicas }: Holders, isPatient: boolean, nowMs: number): void {
@@ -132,10 +147,11 @@ export class Discards {
     const { table } = store;
     // An acting primary may be unable to rebuild a discarded segment, so it never stops asking about those.
     if (!isPatient && folds === undefined) return;
-    const isWanted = ({ number, state, liveBytes }: Segment): boolean =>
-      state === 'sealed' &&
-      liveBytes === 0 &&
-      ((isPatient && this.clearing?.isUsed(number) === false) || folds?.isDiscarded(number) === true);
+    const hasUnsyncedNodes = this.deps.hasUnsyncedNodes();
+    const isWanted = (segment: Segment): boolean =>
+      segment.state === 'sealed' &&
+      ((isPatient && isDiscardable(segment, hasUnsyncedNodes)) ||
+        (segment.liveBytes === 0 && folds?.isDiscarded(segment.number) === true));
     const first = table.sparsest.best(ALMOST_EMPTY, (each) => each.number >= this.nextStripe && isWanted(each));
     if (first === undefined) return this.endPass(nowMs);
     const firstStripe = first.number;
@@ -145,7 +161,8 @@ export class Discards {
       .filter(isWanted);
     // A backup would have to copy the segments that it has yet to send, and fails if they are many (I47 d).
     const free = empty.filter(({ beforeDrop }) => beforeDrop === undefined);
-    if (free.length < empty.length) this.pendingUntilMs = this.asksUntilMs = nowMs + PATIENCE_MS;
+    if (empty.some(({ isCleared, beforeDrop }) => isCleared && beforeDrop !== undefined))
+      this.pendingUntilMs = this.asksUntilMs = nowMs + PATIENCE_MS;
     const segments = folds === undefined ? free : listedIn(discardOwnShards(firstStripe), free);
     this.round = { epoch, firstStripe, sentAtMs: nowMs, awaited: replicas, segments };
     for (const { nodeId } of replicas) port.send(nodeId, { type: 'discard-request', ...name, epoch, firstStripe });

@@ -66,6 +66,10 @@ const LEARNER_SLACK_SHARE = 5 / 8;
 const KEPT_SLACK_SHARE = 1 / 8;
 /** The share of the slack that fragmentation may borrow under an eviction policy. */
 const FRAGMENTATION_SLACK_SHARE = 3 / 4;
+/** Under `lru`, empty segments may displace this share of the keys where the slack is too small for them. */
+const MIN_WAITING_SHARE = 1 / 40;
+/** A node that evicts early leaves at most this share of its limit unused for that reason. */
+const NEARLY_FULL_SHARE = 1 / 16;
 /** The memory that a descending node frees at a time, in units. */
 const DESCENT_UNITS = 4;
 /**
@@ -132,6 +136,7 @@ export class NodeMemory {
   private defersCleaning = false;
   /** Whether they also understand `AppendReply.hasDeferredBytes`. */
   private reportsDeferral = false;
+  private evictsStripes = false;
   private grantsAmply = false;
   /** The usual grant at the last `adjustGrants`. */
   private adjustedGrantBytes = 0;
@@ -378,9 +383,10 @@ export class NodeMemory {
   }
 
   /** Call it at each tick, with the features of the cluster version. */
-  adjustDeferral({ deferredCleaning, deferralReports }: Features): void {
+  adjustDeferral({ deferredCleaning, deferralReports, evictionNotices }: Features): void {
     this.defersCleaning = deferredCleaning;
     this.reportsDeferral = deferralReports;
+    this.evictsStripes = evictionNotices;
     // Small segments will be cleaned away, and the pages between the others must not count as used then.
     if (!this.hasSpareMemory(0) && this.deferredBytes > 0) this.pool.releaseHoles();
   }
@@ -548,6 +554,17 @@ export class NodeMemory {
     if (this.rules.policy === 'lru' && this.sumOf('deadBytes') < this.unitBytes) return deficitBytes;
     const unborrowedBytes = deficitBytes - FRAGMENTATION_SLACK_SHARE * this.slackBytes;
     return Math.min(deficitBytes, Math.max(this.sumOf('liveBytes') - this.fittedBytes, unborrowedBytes));
+  }
+
+  /** See `SharedMemory.waitingShare`. Such segments are fragmentation, and borrow the slack as far as they can. */
+  get waitingShare(): number {
+    if (this.rules.policy !== 'lru' || !this.isLimited || this.isDescending || !this.evictsStripes) return 0;
+    return Math.max(MIN_WAITING_SHARE, (FRAGMENTATION_SLACK_SHARE * this.slackBytes) / this.limitBytes);
+  }
+
+  /** Whether the node is so close to evicting that it may do so for the sake of a stripe (I147 h). */
+  get isNearlyFull(): boolean {
+    return this.isLimited && !this.hasSpareMemory(NEARLY_FULL_SHARE * this.limitBytes);
   }
 
   /** The part of the slack that fragmentation takes now. */

@@ -287,6 +287,16 @@ export class PrimaryMemory implements SharedMemory {
     return this.deps.awaitsDiscards() && !this.isTight && !this.deps.memory.isShort && !this.isReclaimRequested;
   }
 
+  get waitingShare(): number {
+    const { memory, hasUnsyncedNodes } = this.deps;
+    return memory.waitingShare === 0 || hasUnsyncedNodes() || this.addressSpace.isShort ? 0 : memory.waitingShare;
+  }
+
+  /** Whether this partition may evict a segment early, because the rest of its stripe is empty (I147 h). */
+  get mayEvictEarly(): boolean {
+    return this.waitingShare > 0 && this.deps.memory.isNearlyFull;
+  }
+
   /** I156 c and f: the group must have no learner and no retained copy. */
   get mayPlug(): boolean {
     const { folds, memory, hasUnsyncedNodes } = this.deps;

@@ -29,6 +29,8 @@ const MAX_TARGETS = 16;
 const CHECKS_PER_SEGMENT = 16;
 /** Moving this share of the open segment is cheaper than sending its dead bytes later. */
 const MAX_MOVED_SHARE = 1 / 4;
+/** A segment that expires within this share of the source's remaining lifetime is left to die with its stripe (I147). */
+const DYING_LIFETIME_SHARE = 1 / 4;
 
 export interface PluggerDeps {
   readonly store: PartitionStore;
@@ -37,6 +39,10 @@ export interface PluggerDeps {
   readonly placement: Placement;
   readonly use: KeyUse;
   readonly partialDeletes: Pick<PartialDeletes, 'isInProgress'>;
+  /** Returns the store's time. */
+  nowMs(): number;
+  /** Returns whether expiry, rather than overwrites and deletes, has recently removed most of what was written. */
+  mostlyExpires(): boolean;
   /** Moves a record to an open segment, or returns false if there is no space. */
   move(from: Segment, offset: number, view: RecordView): boolean;
 }
@@ -82,7 +88,7 @@ export class Plugger {
     const checkBytes = (head?.sizeBytes ?? store.table.nextSegmentBytes) / CHECKS_PER_SEGMENT;
     if (head === undefined || head.length < THRESHOLDS.ripeShare * head.sizeBytes || this.planned.has(head))
       return checkBytes;
-    if (this.mayPlug && !tracksReads(limiter.policy) && limiter.mayClean) this.merge(head);
+    if (this.mayPlug && !tracksReads(limiter.policy) && limiter.mayClean && !this.diesWhole(head)) this.merge(head);
     return checkBytes;
   }
 
@@ -165,9 +171,13 @@ export class Plugger {
     const { store, limiter } = this.deps;
     const needsProtected = tracksReads(limiter.policy) && source.isProtected;
     if (store.predecessors.size >= THRESHOLDS.maxPredecessors) return undefined;
+    const nowMs = this.deps.nowMs();
+    const soonMs = this.soonMsBeside(source);
     return store.table.sparsest.best(minShare, (segment) => {
       const { number, length, liveBytes } = segment;
       if (segment === source || visited?.has(segment) === true) return false;
+      // The estimate is long past if a large value's TTL has been renewed.
+      if (Math.abs(segment.latestExpiryMs - nowMs) < soonMs) return false;
       if (!segment.isCleanable || (needsProtected && !segment.isProtected)) return false;
       // I156 a to c.
       if (store.predecessors.get(number) !== undefined) return false;
@@ -175,6 +185,18 @@ export class Plugger {
       if (segment.isBorrowed) return false;
       return length - liveBytes - this.unusableBytesOf(segment) > minShare * length;
     });
+  }
+
+  /** Returns the time that is short beside the remaining lifetime of a segment, or 0 if that has no end. */
+  private soonMsBeside({ latestExpiryMs }: Segment): number {
+    return latestExpiryMs === Infinity ? 0 : DYING_LIFETIME_SHARE * (latestExpiryMs - this.deps.nowMs());
+  }
+
+  /** Returns whether the records of a segment will probably expire together, so that it never has holes for long. */
+  private diesWhole(segment: Segment): boolean {
+    const { latestExpiryMs, soonestExpiryMs } = segment;
+    if (latestExpiryMs === Infinity || !this.deps.mostlyExpires()) return false;
+    return latestExpiryMs - soonestExpiryMs < this.soonMsBeside(segment);
   }
 
   private unusableBytesOf(segment: Segment): number {

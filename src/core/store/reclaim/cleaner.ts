@@ -55,6 +55,8 @@ const MIN_DEAD_SEGMENTS = 3 / 16;
 const RAFT_DEAD_SEGMENTS = 64;
 /** Free numbers below the highest segment leave stripes partly empty. Compaction begins when they exceed this share of the segments. */
 const GAP_SHARE = 1 / 64;
+/** Discards free several numbers at once. Those have no parity, and compaction would put survivors into their stripes. */
+const DISCARDED_GAP_SHARE = 1 / 8;
 /**
  * A segment with a smaller share of dead bytes is not worth the moves. The gap at its end does not count as dead,
  * because it would recur.
@@ -80,6 +82,8 @@ export interface CleanerDeps {
   readonly plugger: Plugger;
   /** See `Reclaim.minDeadShare`. */
   readonly minDeadShare: () => number;
+  /** See `Reclaim.keepsEmptySegments`. */
+  readonly keepsEmptySegments: () => boolean;
   /** Whether to tolerate more dead bytes while there are writes, leaving the rest to `stepInOne`. */
   readonly finishesWhenIdle?: boolean | undefined;
 }
@@ -94,6 +98,7 @@ export class Cleaner {
   private readonly use: KeyUse;
   private readonly plugger: Plugger;
   private readonly minDeadShare: () => number;
+  private readonly keepsEmptySegments: () => boolean;
   private readonly finishesWhenIdle: boolean;
   private readonly view = new RecordView();
   /** The segment being cleaned, by number and serial; 0 for none. */
@@ -115,6 +120,7 @@ export class Cleaner {
     use,
     plugger,
     minDeadShare,
+    keepsEmptySegments,
     finishesWhenIdle = false,
   }: CleanerDeps) {
     this.store = store;
@@ -125,6 +131,7 @@ export class Cleaner {
     this.placement = placement;
     this.plugger = plugger;
     this.minDeadShare = minDeadShare;
+    this.keepsEmptySegments = keepsEmptySegments;
   }
 
   /** The bytes of records moved since the store was created, which is the cost of cleaning. */
@@ -210,6 +217,7 @@ export class Cleaner {
     const current = this.currentVictim(Infinity);
     if (current !== undefined) return this.clean(current, budgetBytes) >= 0;
     const { table } = this.store;
+    if (this.limiter.waitingShare > 0 && !this.hasGaps(table.count * DISCARDED_GAP_SHARE)) return false;
     for (let number = table.highest; number > 0; number--) {
       const segment = table.maybe(number);
       if (segment?.isCleanable !== true) continue;
@@ -298,7 +306,10 @@ export class Cleaner {
     // The limit is checked last, because that queries all groups of the node.
     if (deadBytes > maxBytes) return true;
     // Holes must accumulate, or there would be too few for the records of a victim.
-    if (this.limiter.isTight) return !this.limiter.mayPlug || deadBytes > (writtenBytes * this.minDeadShare()) / 2;
+    if (this.limiter.isTight) {
+      const hasHoles = !this.limiter.mayPlug || deadBytes > (writtenBytes * this.minDeadShare()) / 2;
+      return hasHoles && !this.keepsEmptySegments();
+    }
     if (liveBytes >= writtenBytes * TARGET_LIVE_SHARE) return false;
     const exceedsAllowance = !isSmall && deadBytes > Math.max(minBytes, this.toleratedDeadBytes);
     return (exceedsAllowance || !this.limiter.isAmple) && !this.limiter.hasRoomForDead;
@@ -417,19 +428,28 @@ export class Cleaner {
    */
   private get leftToEviction(): Segment | undefined {
     const { sealed, liveBytes } = this.store.table;
-    const oldest = this.use.isTracked ? sealed.oldestWritten(this.limiter.policy !== 'lru') : undefined;
+    if (!this.use.isTracked) return undefined;
+    const { policy, waitingShare } = this.limiter;
+    const oldest = sealed.oldestWritten(policy !== 'lru', (each) => each.liveBytes > 0 || waitingShare === 0);
     if (oldest === undefined || oldest.liveBytes === 0) return undefined;
     return oldest.length - oldest.liveBytes <= liveBytes * MIN_DEAD_SHARE ? oldest : undefined;
   }
 
   private worst(isCandidate: (segment: Segment) => boolean, minDeadShare: number): Segment | undefined {
     const { leftToEviction } = this;
-    const clearing = this.limiter.awaitsDiscards ? this.store.clearing : undefined;
+    const { awaitsDiscards, usesNodeLimit } = this.limiter;
+    const keepsEmptySegments = this.keepsEmptySegments();
+    const { sparsest, sealed } = this.store.table;
+    const accepts = (segment: Segment): boolean =>
+      segment !== leftToEviction &&
+      !(awaitsDiscards && segment.isCleared) &&
+      !(keepsEmptySegments && segment.liveBytes === 0) &&
+      isCandidate(segment);
     // Flushed segments make the whole store look sparse, which is no reason to clean the dense ones among the others.
-    return this.store.table.sparsest.best(
-      clearing === undefined ? minDeadShare : Math.max(minDeadShare, 1 - MIN_LIVE_SHARE),
-      (segment) => segment !== leftToEviction && clearing?.isUsed(segment.number) !== false && isCandidate(segment),
-    );
+    const worst = sparsest.best(awaitsDiscards ? Math.max(minDeadShare, 1 - MIN_LIVE_SHARE) : minDeadShare, accepts);
+    if (worst?.liveBytes !== 0 || !usesNodeLimit) return worst;
+    // The stripe of the oldest empty segment is the least likely to die soon.
+    return sealed.coldest((segment) => segment.liveBytes === 0 && accepts(segment));
   }
 
   /**

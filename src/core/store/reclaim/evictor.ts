@@ -54,6 +54,10 @@ const SCANNED_SHARE = 1 / 16;
 const NO_NUMBERS: ReadonlySet<number> = new Set();
 /** A segment from which `ttl` has evicted values is emptied if they made up at least this share of it. */
 const WORTH_EMPTYING_SHARE = 1 / 8;
+/** A segment with more survivors does not wait for its stripe, because only an immediate release omits them (I146). */
+const MAX_WAITING_MOVED_SHARE = 1 / 8;
+/** A segment that is evicted for the sake of its stripe is younger than the next victim by at most this share. */
+const MAX_EARLY_SHARE = 1 / 6;
 
 export interface EvictorDeps {
   readonly partition: PartitionStore;
@@ -89,6 +93,8 @@ export class Evictor {
   readonly s3Fifo: S3FifoOrder;
   /** The bytes of all records that were moved instead of evicted. Read-only for other classes. */
   sparedBytes = 0;
+  /** The segments that were emptied and wait for their stripes. Maintenance takes them, and tells the other primaries. */
+  readonly waitingNumbers: number[] = [];
   /** Returns whether a request in progress needs the key. In raft mode it must follow from the log. */
   isKeyProtected: ((key: Uint8Array) => boolean) | undefined;
   private readonly store: PartitionStore;
@@ -106,6 +112,7 @@ export class Evictor {
   private segmentNumber = 0;
   private segmentSerial = 0;
   private offset = 0;
+  private movedAtStart = 0;
   private evictedTotal = 0;
 
   constructor({ partition, commands, limiter, placement, cleaner, values, partialDeletes }: EvictorDeps) {
@@ -280,6 +287,17 @@ export class Evictor {
     return freed;
   }
 
+  /** Empties a segment like `evictFrom`, provided that its turn is near and few of its records are in use (I147 h). */
+  evictEarly(segment: Segment): void {
+    const { table } = this.store;
+    if (table.maybe(segment.number) !== segment || segment.liveBytes === 0 || this.victimKind() !== 'segments') return;
+    if (segment.touchedShare >= MAX_WAITING_MOVED_SHARE || this.exempt.has(segment) || !this.hasRoomToWait(segment)) return;
+    const next = this.victims.next(this.order, false, NO_NUMBERS);
+    if (next?.head !== segment.head || this.exempt.has(next)) return;
+    if (segment.rank - next.rank <= MAX_EARLY_SHARE * (table.clock.openings - next.rank))
+      this.evictFrom(segment.number);
+  }
+
   /** Returns the number of the next segment to evict from if it is not local, or 0 if it is local or there is none. */
   segmentToFetch(isLastResort: boolean): number {
     if (this.store.table.droppedCount === 0) return 0;
@@ -386,12 +404,22 @@ export class Evictor {
     this.segmentNumber = segment.number;
     this.segmentSerial = segment.serial;
     this.exempt.openedAtStart = this.store.table.opened;
+    this.movedAtStart = this.cleaner.movedBytes;
     this.offset = 0;
   }
 
   private finish(segment: Segment): void {
     this.segmentSerial = 0;
-    if (this.store.isIntact(segment)) this.commands.release(segment.number);
+    const hasFewMoves = this.cleaner.movedBytes - this.movedAtStart < MAX_WAITING_MOVED_SHARE * segment.length;
+    if (hasFewMoves && this.hasRoomToWait(segment)) this.waitingNumbers.push(segment.number);
+    else if (this.store.isIntact(segment)) this.commands.release(segment.number);
+  }
+
+  /** Returns whether a segment may wait for its stripe once it is empty, if necessary in place of an older one (I151 d). */
+  private hasRoomToWait({ length, liveBytes }: Segment): boolean {
+    const { table } = this.store;
+    const otherDeadBytes = table.writtenBytes - table.liveBytes - (length - liveBytes);
+    return Math.max(length, otherDeadBytes) < table.writtenBytes * this.limiter.waitingShare;
   }
 
   /** Evicts the values with a TTL in a segment, and empties the segment if they made up much of it. */

@@ -31,6 +31,8 @@ const MAX_POSTPONEMENT_MS = 60_000;
 const MAX_POSTPONED = 64;
 
 export class Expirer {
+  /** The bytes that it has removed. They decay like `SegmentStore.recentBytes`. */
+  recentBytes = 0;
   private readonly store: PartitionStore;
   private readonly commands: LocationCommands;
   private readonly partialDeletes: PartialDeletes;
@@ -164,7 +166,9 @@ export class Expirer {
           }
           const location = locationAt(segment.number, offset);
           const reason = isFlushed ? 'delete' : 'expire';
-          freed += this.partialDeletes.remove(this.store.tagOf(view), location, view, reason);
+          const bytes = this.partialDeletes.remove(this.store.tagOf(view), location, view, reason);
+          freed += bytes;
+          this.recentBytes += bytes;
           // Only this node knows of a delete in progress, so the next primary must find its head again.
           if (segment.isLive(offset)) this.soonestMs = Math.min(this.soonestMs, nowMs + MAX_POSTPONEMENT_MS);
           budget -= REMOVE_COST_BYTES;

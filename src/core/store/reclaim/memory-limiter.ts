@@ -95,6 +95,8 @@ export interface SharedMemory {
   readonly mayClean: boolean;
   /** Whether the segments of a flush are about to be released without their bytes, and memory can wait for that (I147). */
   readonly awaitsDiscards?: boolean;
+  /** The share of a store that may be dead before eviction stops leaving empty segments to wait for their stripes (I147). */
+  readonly waitingShare?: number;
   /** Whether memory is about to be freed, so that there will be space for moves even if there is none now. */
   readonly isReleasing: boolean;
   /** Whether records may be put into the holes of sealed segments now (I156). */
@@ -231,6 +233,11 @@ export class MemoryLimiter {
   /** See `SharedMemory.awaitsDiscards`. */
   get awaitsDiscards(): boolean {
     return this.shared?.awaitsDiscards === true;
+  }
+
+  /** See `SharedMemory.waitingShare`. */
+  get waitingShare(): number {
+    return this.shared?.waitingShare ?? 0;
   }
 
   /** Whether memory is about to be freed, so that there will be space for moves even if there is none now. */

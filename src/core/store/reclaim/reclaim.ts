@@ -67,7 +67,7 @@ export interface ReclaimOptions {
 }
 
 export interface ReclaimDeps {
-  readonly table: Pick<SegmentTable, 'liveBytes'>;
+  readonly table: Pick<SegmentTable, 'liveBytes' | 'writtenBytes' | 'sealed'>;
   readonly limiter: MemoryLimiter;
   readonly cleaner: Cleaner;
   readonly expirer: Expirer;
@@ -88,7 +88,7 @@ export class Reclaim {
     budgetBytes: number,
     { isLastResort = false, isForMembers = false, onlyCleans = false, isForNumbers = false }: ReclaimOptions,
   ): boolean {
-    const { limiter, cleaner, expirer, allocator } = this.deps;
+    const { table, limiter, cleaner, expirer, allocator } = this.deps;
     if (expirer.step(nowMs, budgetBytes) > 0) return true;
     if (cleaner.reclaim(budgetBytes, this.minDeadShare, isForMembers)) return true;
     // I151 a: the caller fetches those segments instead.
@@ -97,6 +97,9 @@ export class Reclaim {
     // Few evictable values are spread over many segments, and a whole budget of them would be most of them.
     const evictedBytes = budgetBytes * Math.max(this.evictableShare, MIN_RECLAIM_SHARE);
     if (allocator.evictBytes(evictedBytes, isLastResort) > 0 || limiter.isReleasing) return true;
+    // I151 d: nothing is refused while a segment waits.
+    const waiting = this.keepsEmptySegments ? table.sealed.coldest(({ liveBytes }) => liveBytes === 0) : undefined;
+    if (waiting !== undefined && cleaner.empty(waiting.number)) return true;
     return !isForNumbers && (cleaner.compact(budgetBytes) || cleaner.vacateOpen(budgetBytes));
   }
 
@@ -133,6 +136,15 @@ export class Reclaim {
       default:
         assertNever(wanted.for, 'wanted segment');
     }
+  }
+
+  /** Whether eviction comes before the release of empty segments, which can then wait for their stripes (I151 d). */
+  get keepsEmptySegments(): boolean {
+    const { table, limiter, evictor } = this.deps;
+    if (table.writtenBytes - table.liveBytes >= table.writtenBytes * limiter.waitingShare) return false;
+    // Where most keys are exempt, the waiting segments would displace all others.
+    const coldest = table.sealed.coldest(({ liveBytes }) => liveBytes > 0);
+    return coldest !== undefined && !evictor.exempt.has(coldest);
   }
 
   /** See `toleratedDeadShare`. */

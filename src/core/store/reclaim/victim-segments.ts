@@ -29,6 +29,7 @@ export class VictimSegments {
   /** Returns the accepted segment with the lowest rank, among those that the policy may evict from. */
   readonly coldest = (accepts: SegmentFilter): Segment | undefined => {
     const { sealed } = this.store.table;
+    if (this.limiter.waitingShare > 0) return sealed.coldest((segment) => segment.liveBytes > 0 && accepts(segment));
     if (this.limiter.policy !== 'volatile-lru') return sealed.coldest(accepts);
     return sealed.coldestExpiring((segment) => this.isEligible(segment) && accepts(segment));
   };

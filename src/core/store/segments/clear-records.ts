@@ -5,7 +5,6 @@
  */
 import { assert } from '../../../base/assert.js';
 import { HashIndex } from '../index/hash-index.js';
-import { Clearing } from './clearing.js';
 import { segmentOf } from './layout.js';
 import type { PartitionStore } from './partition-store.js';
 
@@ -13,27 +12,23 @@ import type { PartitionStore } from './partition-store.js';
  * Clears a store whose open segments are empty.
  * @returns A function that rolls this back, once all later commands have been rolled back.
  */
-export function clearRecords(store: PartitionStore, entryIndex: number): () => void {
+export function clearRecords(store: PartitionStore): () => void {
   const { table, index } = store;
   assert(
     table.inState('open').every(({ length }) => length === 0),
     'the open segments are sealed before a clear',
   );
-  const clearing = new Clearing(entryIndex);
   const fragments = store.headless.list();
-  for (const { location } of fragments) clearing.markUsed(segmentOf(location));
   // A learner gets the other fragments with their segments.
   const present = fragments.filter(({ location }) => table.maybe(segmentOf(location)) !== undefined);
   const rollBack = table.setAllDead(new Set(present.map(({ location }) => table.get(segmentOf(location)))));
   store.index = new HashIndex();
-  store.clearing = clearing;
   for (const { tag, location, sizeBytes } of present) {
     store.index.insert(tag, location);
     table.setLive(location, sizeBytes);
   }
   return () => {
     store.index = index;
-    store.clearing = undefined;
     rollBack();
   };
 }

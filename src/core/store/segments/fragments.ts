@@ -118,9 +118,11 @@ export class HeadlessFragments {
   }
 
   /** Records that the fragments of the value written at `version`, or those with `tags`, now have their head. */
-  adopt(version: number, tags?: ReadonlySet<number>): void {
+  adopt(version: number, tags?: ReadonlySet<number>, onAdopted?: (location: number) => void): void {
     for (const fragment of this.byLocation.values()) {
-      if (fragment.version === version && tags?.has(fragment.tag) !== false) this.remove(fragment.location);
+      if (fragment.version !== version || tags?.has(fragment.tag) === false) continue;
+      this.remove(fragment.location);
+      onAdopted?.(fragment.location);
     }
   }
 

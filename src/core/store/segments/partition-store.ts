@@ -17,7 +17,6 @@ import { Formats } from '../formats.js';
 import { applyPlug, type Plug } from '../holes/plug.js';
 import { Predecessors } from '../holes/predecessors.js';
 import { FIRST_TAG, HashIndex, IndexCursor } from '../index/hash-index.js';
-import type { Clearing } from './clearing.js';
 import { decodeHeadValue, hasExtents, HeadlessFragments } from './fragments.js';
 import { type Location, locationAt, offsetOf, segmentOf } from './layout.js';
 import type { LocationCommands } from './location-commands.js';
@@ -58,8 +57,6 @@ export class PartitionStore extends RecordLookup implements LocationCommands {
   contents = new RecordContents(new ValueCompressor());
   /** Keys in lower slots have moved to another partition, and are treated as flushed (I75). A primary sets it. */
   movedBelow = 0;
-  /** Set from the first clear that is applied here (clear-records.ts). */
-  clearing: Clearing | undefined = undefined;
   /** The numbers of the segments that may hold flushed records. */
   readonly flushedIn = new Set<number>();
   /** While an entry is applied, the tag of its latest put, or what else it does. It tells an error's trigger (I167). */
@@ -139,7 +136,6 @@ export class PartitionStore extends RecordLookup implements LocationCommands {
   /** @param checksum The primary's checksum, if the caller verifies the bytes and computes the line sums later (I111). */
   seal(number: number, stripe: number, checksum?: number): void {
     this.table.seal(number, stripe, checksum);
-    this.clearing?.markUsed(number);
     if (this.verifiesBytes && checksum === undefined) this.table.computeLineSums(this.table.get(number));
   }
 
@@ -241,7 +237,6 @@ export class PartitionStore extends RecordLookup implements LocationCommands {
     this.table.clear();
     this.headless.clear();
     this.index = new HashIndex();
-    this.clearing = undefined;
     this.nothingDueBeforeMs = 0;
     this.flush(0);
     this.unsettled = 0;
@@ -278,6 +273,7 @@ export class PartitionStore extends RecordLookup implements LocationCommands {
     if (override !== undefined) this.table.setOverride(to, override);
     this.readAt(to, this.scratch);
     this.trackExpiry(to, this.scratch);
+    if (this.scratch.kind === RECORD_FRAGMENT) target.outlive(this.table.get(segmentOf(from)).latestExpiryMs);
     if (this.headless.count > 0) this.headless.moved(from, to);
   }
 
@@ -300,7 +296,9 @@ export class PartitionStore extends RecordLookup implements LocationCommands {
 
   override(location: Location, expiresAtMs: number): void {
     this.table.setOverride(location, expiresAtMs);
-    if (expiresAtMs > 0) this.noteDue(this.table.get(segmentOf(location)), expiresAtMs);
+    const segment = this.table.get(segmentOf(location));
+    segment.outlive(expiresAtMs);
+    if (expiresAtMs > 0) this.noteDue(segment, expiresAtMs);
   }
 
   setDue(number: number, dueMs: number): void {
@@ -349,8 +347,9 @@ export class PartitionStore extends RecordLookup implements LocationCommands {
 
   private trackExpiry(location: Location, record: RecordView): void {
     if (this.isFlushed(record)) this.noteFlushed(segmentOf(location));
-    if (record.expiresAtMs === 0 && !record.hasExpiringFields) return;
-    this.noteDue(this.table.get(segmentOf(location)), dueMsOf(record));
+    const segment = this.table.get(segmentOf(location));
+    if (record.kind !== RECORD_FRAGMENT) segment.outlive(record.expiresAtMs);
+    if (record.expiresAtMs !== 0 || record.hasExpiringFields) this.noteDue(segment, dueMsOf(record));
   }
 
   /** Makes the expirer search a segment for flushed records. */
@@ -368,11 +367,12 @@ export class PartitionStore extends RecordLookup implements LocationCommands {
   private adoptFragments(head: RecordView, keyTag: number): void {
     if (this.headless.count === 0) return;
     const { version, count } = decodeHeadValue(head);
+    const onAdopted = (location: Location): void => this.table.maybe(segmentOf(location))?.outlive(head.expiresAtMs);
     // A patch writes a few of thousands of pages.
-    if (hasExtents(head)) return this.headless.adopt(version);
+    if (hasExtents(head)) return this.headless.adopt(version, undefined, onAdopted);
     const tags = new Set<number>();
     for (let number = 0; number < count; number++) tags.add(this.hash.fragmentTag(keyTag, version, number));
-    this.headless.adopt(version, tags);
+    this.headless.adopt(version, tags, onAdopted);
   }
 }
 

@@ -33,9 +33,9 @@ export class SealedQueues {
   }
 
   /** Returns the oldest segment of the write head. */
-  oldestWritten(onlyExpiring: boolean): Segment | undefined {
-    if (onlyExpiring) return this.expiring.write.find(({ soonestExpiryMs }) => soonestExpiryMs < Infinity);
-    return colderOf(this.expiring.write[0], this.lasting.write[0]);
+  oldestWritten(onlyExpiring: boolean, accepts = ANY): Segment | undefined {
+    if (onlyExpiring) return this.expiring.write.find((each) => each.soonestExpiryMs < Infinity && accepts(each));
+    return colderOf(this.expiring.write.find(accepts), this.lasting.write.find(accepts));
   }
 
   /** Returns the number of segments of the same head that are not older than this one. */

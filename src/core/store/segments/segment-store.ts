@@ -50,6 +50,9 @@ const CLEANING_PER_BYTE = 8;
 const EXPIRY_PER_WRITE_BYTES = 128;
 /** The bytes counted for each change in addition to its record, so that deletes also drive cleaning. */
 const CHANGE_BYTES = 32;
+/** Expiry is uneven, so less than all of the recent writes must do. */
+const MOSTLY_EXPIRED_SHARE = 3 / 4;
+
 export class SegmentStore {
   readonly partition: PartitionStore;
   readonly commands: LocationCommands;
@@ -122,11 +125,18 @@ export class SegmentStore {
       placement: this.placement,
       use: this.values.use,
     };
-    this.plugger = new Plugger({ ...parts, partialDeletes, move: (...record) => this.cleaner.moveRecord(...record) });
+    this.plugger = new Plugger({
+      ...parts,
+      partialDeletes,
+      nowMs: () => this.clock,
+      mostlyExpires: () => this.expirer.recentBytes > MOSTLY_EXPIRED_SHARE * this.recentBytes,
+      move: (...record) => this.cleaner.moveRecord(...record),
+    });
     this.cleaner = new Cleaner({
       ...parts,
       plugger: this.plugger,
       minDeadShare: () => this.reclaim.minDeadShare,
+      keepsEmptySegments: () => this.reclaim.keepsEmptySegments,
       finishesWhenIdle: options.cleansWhenIdle,
     });
     this.expirer = new Expirer(this.partition, commands, partialDeletes, this.values);

@@ -224,6 +224,7 @@ export class SegmentTable {
     this.clock.openings++;
     const segment = new Segment(this.pool, number, ++this.openCount, sizeBytes, firstBytes, this.clock, this.clears);
     segment.head = head;
+    segment.latestExpiryMs = 0;
     this.put(segment);
     this.chargedTotal += segment.chargedBytes;
   }

@@ -83,6 +83,8 @@ export class Segment {
    * A lower bound on the expiry time of the live records. It is not raised when one is removed, so it may be too early.
    */
   soonestExpiryMs = Infinity;
+  /** An estimate of the latest such time. It is not part of the state, and is Infinity in a restored or plugged segment. */
+  latestExpiryMs = Infinity;
   /**
    * The average time at which the records were last written or found to be in use, on the table's clock.
    * Records that cleaning moves keep their age.
@@ -142,6 +144,11 @@ export class Segment {
   set liveBytes(bytes: number) {
     if (this.seenClears === this.clears.count) this.liveSize = bytes;
     else assert(bytes === 0, 'a cleared segment stays empty');
+  }
+
+  /** Whether a flush has emptied the segment. An image or a stream does not record that. */
+  get isCleared(): boolean {
+    return this.seenClears !== this.clears.count;
   }
 
   get liveRecordCount(): number {
@@ -350,6 +357,11 @@ export class Segment {
     this.expiryTally?.onLiveChanged(this, offset, -1);
     (this.overrides ??= new ExpiryOverrides()).set(offset, expiresAtMs);
     this.expiryTally?.onLiveChanged(this, offset, 1);
+  }
+
+  /** Notes that a record in the segment expires at that time, where 0 means never. */
+  outlive(expiresAtMs: number): void {
+    this.latestExpiryMs = Math.max(this.latestExpiryMs, expiresAtMs || Infinity);
   }
 
   isLive(offset: number): boolean {

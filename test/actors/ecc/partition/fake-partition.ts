@@ -29,6 +29,8 @@ export class FakePartition implements PrimaryPartition {
   isFull = false;
   /** The store has no memory limit unless a test sets one. */
   readonly memory = {
+    mayClean: true,
+    mayEvictEarly: false,
     allowanceBytes: Infinity,
     pressure: 'none' as Pressure,
     hasSpaceFor: (bytes: number): boolean => bytes <= this.memory.allowanceBytes && this.memory.pressure === 'none',
@@ -88,7 +90,7 @@ export class FakePartition implements PrimaryPartition {
     return { result, index: this.lastIndex };
   }
 
-  readonly discards = { isPending: false, isPossible: false, step: (): boolean => false };
+  readonly discards = { isPending: false, awaited: [], step: (): boolean => false };
 
   removeAllKeys(): { readonly removed: number; readonly index: number } {
     this.flushedAt = ++this.lastIndex;

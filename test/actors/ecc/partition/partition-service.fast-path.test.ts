@@ -91,6 +91,7 @@ class Led {
       lease: { isHeld: true },
       onMemoryFreed: ignore,
       onRefused: ignore,
+      sendEvictionNotices: ignore,
       onChanged: ignore,
       release: ignore,
       features: () => featuresOf(NEWEST_CLUSTER_VERSION),

@@ -134,6 +134,7 @@ export class ServedPartition {
       largestWriteBytes: () => 10_000_000,
       onMemoryFreed: () => undefined,
       onRefused: () => undefined,
+      sendEvictionNotices: () => undefined,
       isImpaired: () => this.takesSlowPath || this.shortage !== undefined || this.needed.length > 0,
       shortage: () => this.shortage,
       onChanged: () => this.changes++,

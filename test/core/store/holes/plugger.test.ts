@@ -98,6 +98,20 @@ function steadyCostOf(workload: Workload): number {
   return cost;
 }
 
+it('new keys are not plugged into segments that are about to expire', () => {
+  const { recorded, member } = new Overwrites({ ttlMs: 1 });
+  const { store, recorder } = recorded;
+  const random = seededRandom();
+  for (let nowMs = 2; nowMs < 4 * KEYS; nowMs++) {
+    const expiresAtMs = nowMs + Math.round(KEYS * (1 + random() / 10));
+    store.set(keyOf(KEYS + nowMs), patterned(VALUE_BYTES, nowMs), KEYS + nowMs, nowMs, expiresAtMs);
+    for (const entry of recorder.takeEntry()) apply(member, entry.slice());
+    for (const number of store.partition.releasingNumbers()) store.partition.finishRelease(number);
+    store.partition.predecessors.clear();
+  }
+  expect(store.plugger.pluggedBytes).toBeLessThan((KEYS * VALUE_BYTES) / 10);
+});
+
 describe('overwrites in a store that is short of memory', () => {
   it.each([
     ['of one size', {}, 2.7],

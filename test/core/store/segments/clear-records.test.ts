@@ -39,7 +39,7 @@ const liveCounts = ({ table }: PartitionStore): number[] => [...table.all()].map
 test('a clear empties every segment, but keeps the fragments without a head', () => {
   const store = filledStore();
   const { table } = store;
-  clearRecords(store, 1);
+  clearRecords(store);
   const [{ sizeBytes } = { sizeBytes: NaN }] = store.headless.list();
   expect(liveCounts(store)).toEqual([0, 1]);
   expect([table.liveBytes, table.raw.liveBytes, table.get(2).liveBytes]).toEqual([sizeBytes, sizeBytes, sizeBytes]);
@@ -48,10 +48,10 @@ test('a clear empties every segment, but keeps the fragments without a head', ()
 
 test('a segment that is opened after a clear is emptied only by the next one', () => {
   const store = filledStore();
-  clearRecords(store, 1);
+  clearRecords(store);
   fill(store, 3, [RECORD_VALUE]);
   expect(liveCounts(store)).toEqual([0, 1, 1]);
-  const rollBack = clearRecords(store, 2);
+  const rollBack = clearRecords(store);
   expect(liveCounts(store)).toEqual([0, 1, 0]);
   rollBack();
   expect(liveCounts(store)).toEqual([0, 1, 1]);
@@ -64,7 +64,7 @@ test('a rollback restores the records, also of a segment that was lost meanwhile
   const state = (): unknown[] => [hashOfPartition(store), table.liveBytes, table.raw.liveBytes];
   const before = state();
   store.dropBytes(1);
-  const rollBack = clearRecords(store, 1);
+  const rollBack = clearRecords(store);
   table.undoLoss(1, table.beginLoss(1));
   store.restoreBytes(1, content);
   rollBack();
@@ -74,7 +74,7 @@ test('a rollback restores the records, also of a segment that was lost meanwhile
 test('a tally of expiring keys ends with a clear, and with its rollback', () => {
   const store = filledStore();
   const earlier = new ExpiryTally(store);
-  const rollBack = clearRecords(store, 1);
+  const rollBack = clearRecords(store);
   const later = new ExpiryTally(store);
   expect([earlier.holdsFor(store), later.holdsFor(store)]).toEqual([false, true]);
   store.table.get(1).expiryTally = later;

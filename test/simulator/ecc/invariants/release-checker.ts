@@ -38,9 +38,7 @@ export class ReleaseChecker {
       const { replica, position, state } = partition;
       if (replica.primary(position) === undefined) this.releasing.delete(state);
       else this.checkPrimary(proc, partition);
-      // A store forgets its clear in an image, but the shards remember what they have discarded.
-      const mayDiscard = state.store.clearing !== undefined || replica.parity?.discarded.isEmpty === false;
-      if (replica.isInSync && mayDiscard) this.checkDiscards(proc, partition);
+      if (replica.isInSync) this.checkDiscards(proc, partition);
     }
   }
 

@@ -1,0 +1,61 @@
+/** Tests how a store under `lru` lets empty segments wait for their stripes (I147 h and I151 d). */
+import { expect, it } from 'vitest';
+import type { SegmentStore } from '../../../../src/core/store/segments/segment-store.js';
+import type { Segment } from '../../../../src/core/store/segments/segment.js';
+import { bytes, patterned, smallStore } from '../store-fixture.js';
+
+const KEYS = 4_000;
+const WAITING_SHARE = 1 / 16;
+
+function fullStore(): SegmentStore {
+  const store = smallStore({ cleansWhenIdle: true });
+  store.limiter.share({
+    policy: 'lru',
+    waitingShare: WAITING_SHARE,
+    isTight: true,
+    isAmple: false,
+    mayClean: true,
+    isReleasing: false,
+    mayOpenForMoves: () => true,
+    frees: () => true,
+    isShared: () => false,
+  });
+  for (let i = 0; i < KEYS; i++) store.set(bytes(`key-${i}`), patterned(300, i), i, 0);
+  return store;
+}
+
+function sealedOf({ partition }: SegmentStore): Segment[] {
+  return [...partition.table.all()].filter(({ state }) => state === 'sealed');
+}
+
+it('evicted segments wait up to their share, and then the oldest are released', () => {
+  const store = fullStore();
+  const { table } = store.partition;
+  const { writtenBytes } = table;
+  while (table.writtenBytes > 0.8 * writtenBytes) {
+    expect(store.reclaimStep(0, 2_048)).toBe(true);
+    const maxDeadBytes = WAITING_SHARE * table.writtenBytes + table.layout.largestBytes;
+    expect(table.writtenBytes - table.liveBytes).toBeLessThanOrEqual(maxDeadBytes);
+  }
+  const waiting = sealedOf(store).filter(({ liveBytes }) => liveBytes === 0);
+  expect(waiting.length).toBeGreaterThan(0);
+  expect(waiting.map(({ number }) => number)).toEqual(store.evictor.waitingNumbers.slice(-waiting.length));
+  expect(store.cleaner.movedBytes).toBe(0);
+});
+
+it('no segment waits once nothing else can be evicted', () => {
+  const store = fullStore();
+  while (store.evictor.waitingNumbers.length === 0) store.reclaimStep(0, 2_048);
+  store.evictor.isKeyProtected = () => true;
+  for (let step = 0; step < 20; step++) store.reclaimStep(0, 2_048, { isLastResort: true });
+  expect(sealedOf(store).filter(({ liveBytes }) => liveBytes === 0)).toEqual([]);
+});
+
+it('a segment is evicted early only if its turn is near and it is not in use', () => {
+  const store = fullStore();
+  const sealed = sealedOf(store);
+  const [used, old, young] = [sealed[0]!, sealed[2]!, sealed[sealed.length >> 1]!];
+  for (let i = 0; i < 5; i++) store.touch(bytes(`key-${i}`));
+  for (const segment of [used, old, young]) store.evictor.evictEarly(segment);
+  expect([used, old, young].map(({ liveBytes }) => liveBytes === 0)).toEqual([false, true, false]);
+});

@@ -1,0 +1,109 @@
+/** Forces the cases in which expiry, deletes or eviction empty whole stripes (docs/internals/replication.md, I147). */
+import { fromLatin1 } from '../../../src/base/bytes.js';
+import { minLimitOf } from '../scenario/node-parameters.js';
+import { faultFreeEcc, withJournals } from './calm-parameters.js';
+import { A, B, C, type Director, FILLER, type Scenario, setOf } from './director.js';
+import { countReceived, drop, expectSurvival, isOfType, KEYS, parityAt, primaryAt } from './discard-steps.js';
+import { expectRejoin } from './replay-scenarios.js';
+import { fillAll, holder, P, pauseUntilRemoved, Q, set } from './retained-steps.js';
+
+/** About this many fill a segment. */
+const KEYS_PER_SEGMENT = 5;
+
+/** Writes a new key to each partition in turn. */
+async function writeRounds(sim: Director, first: number, count: number, ttlMs?: number): Promise<void> {
+  for (let i = first; i < first + count; i++) {
+    const lifetime = ttlMs === undefined ? {} : { lifetime: { type: 'ttl', ttlMs } as const };
+    for (const key of KEYS) await sim.ask(sim.primary(key), { ...setOf(`${key}new${i}`, FILLER), ...lifetime });
+    await sim.pass(10);
+  }
+}
+
+/** Gives each partition so many live segments that one empty segment is no reason to clean. */
+const fillEvenly = (sim: Director): Promise<void> => writeRounds(sim, 0, 30 * KEYS_PER_SEGMENT);
+
+/** Empties the first segment of these partitions. */
+async function emptyFirstSegments(sim: Director, ...keys: readonly string[]): Promise<void> {
+  for (const key of keys) {
+    const { table } = primaryAt(sim, KEYS.indexOf(key)).store.partition;
+    const segment = table.get(1);
+    for (let i = 0; segment.liveBytes > 0; i++)
+      await sim.ask(sim.primary(key), {
+        type: 'delete',
+        key: fromLatin1(`${key}new${i}`),
+        condition: { type: 'always' },
+      });
+  }
+}
+
+const FULL_LRU = { ...faultFreeEcc(), memoryRules: [{ maxBytes: minLimitOf(faultFreeEcc()), policy: 'lru' } as const] };
+
+export const DEAD_STRIPE_SCENARIOS: Record<string, Scenario> = {
+  'new keys expire in the order of their writes': async (sim) => {
+    await writeRounds(sim, 0, 200, 2_000);
+    const received = countReceived(sim, P);
+    await writeRounds(sim, 200, 200, 2_000);
+    const writtenBytes = 200 * KEYS.length * FILLER.length;
+    sim.expect('I147: expired records are not sent again', received.bytes < 1.3 * writtenBytes);
+    await sim.fill(A);
+    await expectSurvival(sim, A);
+  },
+
+  'an empty segment waits for the rest of its stripe': async (sim) => {
+    await fillEvenly(sim);
+    const received = countReceived(sim, P);
+    await emptyFirstSegments(sim, A, B);
+    await sim.pass(2_000);
+    sim.expect('I147 a: a stripe with a live segment keeps its shard', parityAt(sim, P).contributions(1).length, 3);
+    await emptyFirstSegments(sim, C);
+    await sim.until('the stripe is discarded', () => received.discards === KEYS.length);
+    sim.expect('I147: no bytes are released', received.released, 0);
+  },
+
+  'a stripe dies while a parity holder is out': async (sim) => {
+    await fillEvenly(sim);
+    const resume = await pauseUntilRemoved(sim, P);
+    const received = countReceived(sim, Q);
+    await emptyFirstSegments(sim, A, B, C);
+    await sim.pass(500);
+    sim.expect('I147 g: nothing is discarded', received.discards, 0);
+    await expectRejoin(sim, 'replays', resume);
+  },
+
+  'a parity holder leaves after it has dropped a shard': async (sim) => {
+    await fillEvenly(sim);
+    const resumes = [0, 1, 2].map((position) => drop(sim, position, isOfType('discard-reply')));
+    await emptyFirstSegments(sim, A, B, C);
+    await sim.until('the shard is dropped', () => !parityAt(sim, P).hasShard(1));
+    const resume = await pauseUntilRemoved(sim, P);
+    await set(sim, A, 'new');
+    for (const each of resumes) each();
+    await expectRejoin(sim, 'replays', resume);
+  },
+
+  'a stripe dies, but its deletes are not durable': [
+    withJournals('everysec', { fileBytes: 4e6 }),
+    async (sim) => {
+      await fillEvenly(sim);
+      await fillAll(sim);
+      await sim.pass(300);
+      sim.plane(holder(sim, 2)).disk.isHung = true;
+      await emptyFirstSegments(sim, A, B, C);
+      await sim.pass(500);
+      sim.expect('I147 c: no shard is dropped for deletes that power loss can undo', parityAt(sim, P).hasShard(1));
+      sim.ecc.powerCuts.cutPowerOf(sim.world.nodes);
+    },
+  ],
+
+  'a full cache evicts whole stripes': [
+    FULL_LRU,
+    async (sim) => {
+      let rounds = 0;
+      while (primaryAt(sim, 0).store.evictor.evicted < 200) await writeRounds(sim, 100 * rounds++, 100);
+      const received = countReceived(sim, P);
+      await writeRounds(sim, 100 * rounds, 200);
+      const writtenBytes = 200 * KEYS.length * FILLER.length;
+      sim.expect('I147 h: most evicted records are not sent again', received.released < writtenBytes / 2);
+    },
+  ],
+};
