@@ -23,7 +23,7 @@ import {
   shardPositionOf,
 } from '../core/cluster/map/cluster-map.js';
 import { shardCountsOf } from '../core/cluster/placement/shard-counts.js';
-import { widestCodeOf } from '../core/cluster/reshape/reshape.js';
+import { narrowestNodesOf, widestCodeOf } from '../core/cluster/reshape/reshape.js';
 import type { ClusterView } from '../core/cluster/view.js';
 import { type GroupImage, heldBytesOf } from '../core/replication/group-image.js';
 import type { ImageHistory } from '../core/replication/image-history.js';
@@ -420,7 +420,7 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
       this.deps.containment.onMap(map);
       this.router.onSlots(map);
       this.checkpoints?.onFence(map.reshape?.migration?.phase === 'fenced');
-      this.memory?.onPositions(shardCountsOf(map, this.deps.self.nodeId), widestCodeOf(map));
+      this.memory?.onPositions(shardCountsOf(map, this.deps.self.nodeId), widestCodeOf(map), narrowestNodesOf(map));
       this.maybeOpenGroups();
     }
     if (hasChanged || !this.restoredImages.isSettled) this.groups?.onMap(map, index);

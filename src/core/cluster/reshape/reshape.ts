@@ -63,6 +63,11 @@ export function widestCodeOf({ k, m, groups, reshape }: ClusterMap): Code {
   return codes.reduce((widest, code) => (code.k + code.m > widest.k + widest.m ? code : widest), { k, m });
 }
 
+/** Returns the number of nodes in the narrowest group during a reshape, and otherwise undefined. */
+export function narrowestNodesOf({ groups, reshape }: ClusterMap): number | undefined {
+  return reshape && Math.min(...groups.map(({ holders }) => holders.length));
+}
+
 export function missingHolders({ holders, inSync }: Group): readonly NodeId[] {
   return holders.filter((holder) => !inSync.some(({ nodeId }) => nodeId === holder));
 }

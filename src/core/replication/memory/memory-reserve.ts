@@ -55,6 +55,8 @@ export interface NodeShape {
   readonly k: number;
   readonly m: number;
   readonly layout: SegmentLayout;
+  /** During a reshape, k and m are those of the wider code, and this is the sum of those of the narrower one. */
+  readonly narrowestNodes?: number | undefined;
   /** The node's shard positions. Defaults to those of a node in a new cluster, which holds every position once. */
   readonly shardCounts?: ShardCounts;
 }
@@ -79,8 +81,11 @@ export function partitionsHeld(shape: HeldShape): number {
  * parities. It does not depend on this node's number of shard positions, because a partition is only as large as the
  * other nodes of its group can hold.
  */
-export function unitBytes(limitBytes: number, { k, m, layout }: Omit<NodeShape, 'shardCounts'>): number {
-  return layout.sizeAtBytes(limitBytes / (k + m));
+export function unitBytes(
+  limitBytes: number,
+  { k, m, layout, narrowestNodes }: Omit<NodeShape, 'shardCounts'>,
+): number {
+  return layout.sizeAtBytes(limitBytes / (narrowestNodes ?? k + m));
 }
 
 export function reserveBytes(limitBytes: number, shape: NodeShape): number {

@@ -153,12 +153,15 @@ export class NodeMemory {
     this.share = budgetOf(rules.maxBytes, shape);
   }
 
-  /** Sets the shard positions that the node holds, and the widest code of any group. */
-  onPositions(shardCounts: ShardCounts, { k, m }: Code = this.shape): void {
+  /**
+   * Sets the shard positions that the node holds, and the widest code of any group.
+   * @param narrowestNodes See `NodeShape`. Data would otherwise take the reserve that a cancelled reshape needs again.
+   */
+  onPositions(shardCounts: ShardCounts, { k, m }: Code = this.shape, narrowestNodes?: number): void {
     const { shape } = this;
     const { data, parity, partitions } = shape.shardCounts ?? {};
     const isSame = shardCounts.data === data && shardCounts.parity === parity && shardCounts.partitions === partitions;
-    if (isSame && k === shape.k && m === shape.m) return;
+    if (isSame && k === shape.k && m === shape.m && narrowestNodes === shape.narrowestNodes) return;
     // The room for a further position includes the pages between small segments, which no eviction would free (I130).
     if (
       this.isLimited &&
@@ -166,7 +169,7 @@ export class NodeMemory {
       this.pool.blockBytes > 0
     )
       this.pool.releaseHoles();
-    this.shape = { ...shape, k, m, shardCounts };
+    this.shape = { ...shape, k, m, narrowestNodes, shardCounts };
     this.setLimit(this.limitBytes);
   }
 

@@ -90,7 +90,7 @@ function forecast(map: ClusterMap, to: Shape, observed: Observations, layout: Se
     const slots = evenRange(index, count);
     const target = { holders, partitions, slots, movedBelow: 0 };
     hold(target, 1, true);
-    for (const node of nodes.values()) node.check(widest);
+    for (const node of nodes.values()) node.check(widest, Math.min(present.k + present.m, to.k + to.m));
     peakBytes = Math.max(peakBytes, totalBytes());
     movedBytes += sizes.dataIn(slots);
     largestPartitionBytes = Math.max(largestPartitionBytes, ...partitions.map((range) => sizes.dataIn(range)));
@@ -218,11 +218,11 @@ class NodeReplay {
     this.otherBytes = this.limitBytes - freeBytes - this.demandBytes(shape);
   }
 
-  check(code: Code): void {
+  check(code: Code, narrowestNodes?: number): void {
     const { limitBytes, duplicates } = this;
     this.peakBytes = Math.max(this.peakBytes, this.bytes);
     if (limitBytes === 0) return;
-    const shape = this.shapeFor(code);
+    const shape = { ...this.shapeFor(code), narrowestNodes };
     const slack = slackBytes(limitBytes, shape, this.policy);
     const unit = unitBytes(limitBytes, shape);
     const marginBytes = duplicates.units < 1 ? 0 : MARGIN_SHARE * duplicates.bytes + MARGIN_UNITS * unit;

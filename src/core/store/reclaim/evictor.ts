@@ -291,7 +291,8 @@ export class Evictor {
   evictEarly(segment: Segment): void {
     const { table } = this.store;
     if (table.maybe(segment.number) !== segment || segment.liveBytes === 0 || this.victimKind() !== 'segments') return;
-    if (segment.touchedShare >= MAX_WAITING_MOVED_SHARE || this.exempt.has(segment) || !this.hasRoomToWait(segment)) return;
+    if (segment.touchedShare >= MAX_WAITING_MOVED_SHARE || this.exempt.has(segment) || !this.hasRoomToWait(segment))
+      return;
     const next = this.victims.next(this.order, false, NO_NUMBERS);
     if (next?.head !== segment.head || this.exempt.has(next)) return;
     if (segment.rank - next.rank <= MAX_EARLY_SHARE * (table.clock.openings - next.rank))

@@ -168,3 +168,11 @@ test('a node has no room for dead records while a primary could not read that', 
   memory.adjustDeferral(featuresOf(FEATURE_VERSIONS.deferredCleaning - 1));
   expect(memory.hasRoomForDead).toBe(false);
 });
+
+test('a reshape to a wider code frees none of the reserve that its cancellation needs again', () => {
+  const shape = { k: 1, m: 0, layout: STANDARD_LAYOUT };
+  const memory = new NodeMemory(new SlabPool(), { maxBytes: 4 * MIB, policy: 'noeviction' }, shape);
+  const { reserveBytes } = memory;
+  memory.onPositions({ data: 1, parity: 0 }, { k: 2, m: 0 }, 1);
+  expect(memory.reserveBytes).toBeGreaterThanOrEqual(reserveBytes);
+});
