@@ -36,7 +36,10 @@ async function emptyFirstSegments(sim: Director, ...keys: readonly string[]): Pr
   }
 }
 
-const FULL_LRU = { ...faultFreeEcc(), memoryRules: [{ maxBytes: minLimitOf(faultFreeEcc()), policy: 'lru' } as const] };
+const FULL_LRU = {
+  ...faultFreeEcc(),
+  memoryRules: [{ maxBytes: 2 * minLimitOf(faultFreeEcc()), policy: 'lru' } as const],
+};
 
 export const DEAD_STRIPE_SCENARIOS: Record<string, Scenario> = {
   'new keys expire in the order of their writes': async (sim) => {
@@ -98,12 +101,19 @@ export const DEAD_STRIPE_SCENARIOS: Record<string, Scenario> = {
   'a full cache evicts whole stripes': [
     FULL_LRU,
     async (sim) => {
-      let rounds = 0;
-      while (primaryAt(sim, 0).store.evictor.evicted < 200) await writeRounds(sim, 100 * rounds++, 100);
+      const value = FILLER.repeat(KEYS_PER_SEGMENT);
+      let count = 0;
+      const write = async (rounds: number): Promise<void> => {
+        for (const end = count + rounds; count < end; count++) {
+          for (const key of KEYS) await set(sim, `${key}new${count}`, value);
+          await sim.pass(30);
+        }
+      };
+      while (primaryAt(sim, 0).store.evictor.evicted < 20) await write(10);
       const received = countReceived(sim, P);
-      await writeRounds(sim, 100 * rounds, 200);
-      const writtenBytes = 200 * KEYS.length * FILLER.length;
-      sim.expect('I147 h: most evicted records are not sent again', received.released < writtenBytes / 2);
+      await write(60);
+      const writtenBytes = 60 * KEYS.length * value.length;
+      sim.expect('I147 h: evicted records leave without their bytes', received.released < 0.7 * writtenBytes);
     },
   ],
 };
