@@ -198,8 +198,8 @@ export const FEATURE_VERSIONS = {
   dueTimes: 16,
   /** A member that is short of memory reports whether cleaning can still free some (I151 a). */
   deferralReports: 16,
-  /** Under `lru`, the primaries of a group evict the segments of a stripe together (I147 h). */
-  evictionNotices: 16,
+  /** Dead stripes are discarded without a flush, and under `lru` their segments are evicted together (I147). */
+  deadStripes: 16,
   /** The result of a program reports its hits and misses (redis/program/lookup-report.ts). */
   lookupReports: 16,
   /** The registry lists quarantines, suspect copies and void writes, and all nodes act on them (I165 to I167). */

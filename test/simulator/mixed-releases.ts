@@ -47,7 +47,7 @@ function featuresIn(message: DataMessage): readonly Feature[] {
   if (message.type === 'transfer-offer' || message.type === 'transfer-resume') return ['backlogReplay'];
   if (message.type === 'transfer-verify') return message.digest === undefined ? [] : ['backlogReplay'];
   if (message.type === 'discard-request' || message.type === 'discard-reply') return ['clearedRecords'];
-  if (message.type === 'eviction-notice') return ['evictionNotices'];
+  if (message.type === 'eviction-notice') return ['deadStripes'];
   if (message.type === 'commit-notice') return ['commitNotices'];
   const features: Feature[] = [];
   for (const { bytes: entry } of message.type === 'append' ? message.entries : [])

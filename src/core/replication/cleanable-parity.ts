@@ -2,7 +2,7 @@
  * Estimates how much of a group's parity its primaries can free by cleaning and compaction (docs/internals/storage.md).
  * A parity holder has every partition's segment table, so the estimate needs no messages. The module is pure.
  */
-import { COMPACTED_GAP_SHARE, toleratedDeadShare } from '../store/reclaim/reclaim.js';
+import { COMPACTED_GAP_SHARE, DISCARDED_GAP_SHARE, toleratedDeadShare } from '../store/reclaim/reclaim.js';
 import type { EvictionPolicy } from '../store/reclaim/eviction-policy.js';
 import type { SegmentTable } from '../store/segments/segment-table.js';
 
@@ -19,6 +19,7 @@ export function cleanableParityBytes(
 ): number {
   // Only primaries know how much is evictable.
   const liveShare = 1 - toleratedDeadShare(policy, 1);
+  const gapShare = COMPACTED_GAP_SHARE + (policy === 'lru' ? DISCARDED_GAP_SHARE : COMPACTED_GAP_SHARE);
   let longestBytes = 0;
   for (const table of tables) {
     let [sealedBytes, liveBytes, largestBytes] = [0, 0, 0];
@@ -43,10 +44,7 @@ export function cleanableParityBytes(
       liveBytes += (rest.count * largestBytes * rest.liveBytes) / rest.writtenBytes;
     }
     const cleanedBytes = Math.min(sealedBytes, liveBytes / liveShare);
-    longestBytes = Math.max(
-      longestBytes,
-      cleanedBytes * (1 + 2 * COMPACTED_GAP_SHARE) + UNCERTAIN_STRIPES * largestBytes,
-    );
+    longestBytes = Math.max(longestBytes, cleanedBytes * (1 + gapShare) + UNCERTAIN_STRIPES * largestBytes);
   }
   return Math.max(0, parityBytes - longestBytes);
 }

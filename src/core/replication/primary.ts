@@ -25,6 +25,7 @@ import type { KvReply } from '../../protocol/replies.js';
 import type { RecordObserver } from '../store/segments/location-commands.js';
 import type { SegmentStore } from '../store/segments/segment-store.js';
 import { decodeHeader, encodeHeader, type EntryHeader } from './codecs/entry-codec.js';
+import { outrunsImage } from './discard/dead-stripes.js';
 import { Discards } from './discard/discards.js';
 import { PrimaryMemory } from './memory/primary-memory.js';
 import { ReleaseQueue } from './memory/release-queue.js';
@@ -107,7 +108,7 @@ export class Primary {
         this.configuration.hasFormerMembers === true || this.learners.isAnyFinishing ? undefined : this.configuration,
       hasUnsyncedNodes,
       release: (segments) => {
-        if (segments.some(({ isCleared }) => isCleared)) deps.journal?.abandonImage();
+        if (outrunsImage(segments)) deps.journal?.abandonImage();
         this.change(() => segments.forEach(({ number }) => this.newest?.recorder.discard(number)));
       },
     });

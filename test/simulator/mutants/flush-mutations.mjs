@@ -47,7 +47,7 @@ export const FLUSH_MUTATIONS = [
     breaks: 'I147 g: only a flush is discarded while a holder is out',
     scenario: 'a stripe dies while a parity holder is out',
     file: 'src/core/replication/discard/dead-stripes.ts',
-    find: ' && (isCleared || !hasUnsyncedNodes)',
+    find: ' && (isCleared || !onlyFlushed)',
     put: '',
   },
   {

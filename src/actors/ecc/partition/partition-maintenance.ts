@@ -20,7 +20,12 @@ import {
 } from '../../../core/replication/memory/reclaim-planner.js';
 import type { Recompression } from '../../../core/store/compression/recompression.js';
 import type { PartitionClock } from '../../../core/store/log/log-clock.js';
-import { COMPACTED_GAP_SHARE, type ReclaimOptions, type NeededSegment } from '../../../core/store/reclaim/reclaim.js';
+import {
+  COMPACTED_GAP_SHARE,
+  DISCARDED_GAP_SHARE,
+  type ReclaimOptions,
+  type NeededSegment,
+} from '../../../core/store/reclaim/reclaim.js';
 import type { SegmentRebuilder } from '../../recovery/ports.js';
 import { PrimaryRecompression } from './primary-recompression.js';
 import type { ErrorBoundary } from './error-boundary.js';
@@ -100,7 +105,8 @@ export class PartitionMaintenance {
     if (deps.isPaused('maintenance')) return 'idle';
     const isDeferred = this.group.defersMaintenance;
     const mayDiscard = this.mayChange && deps.features().clearedRecords;
-    if (mayDiscard && primary.discards.step(deps.scheduler.nowMs(), isDeferred)) deps.onChanged();
+    if (mayDiscard && primary.discards.step(deps.scheduler.nowMs(), isDeferred, deps.features().deadStripes))
+      deps.onChanged();
     return !isDeferred && this.step() ? 'busy' : 'idle';
   }
 
@@ -236,8 +242,9 @@ export class PartitionMaintenance {
         return hasFreed;
       }
       case 'clean-for-members': {
-        const { cleaner, reclaim } = this.primary.store;
-        return this.deps.change(() => cleaner.shrink(budgetBytes, reclaim.minDeadShare, COMPACTED_GAP_SHARE)).result;
+        const { cleaner, reclaim, limiter } = this.primary.store;
+        const gapShare = limiter.waitingShare > 0 ? DISCARDED_GAP_SHARE : COMPACTED_GAP_SHARE;
+        return this.deps.change(() => cleaner.shrink(budgetBytes, reclaim.minDeadShare, gapShare)).result;
       }
       case 'evict-for-members':
         return this.evictForMembers(budgetBytes);

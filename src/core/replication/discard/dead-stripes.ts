@@ -22,8 +22,13 @@ export interface DeadStripesDeps {
 }
 
 /** I147 g: a discard ends the replay of an absent parity holder, which only a flush is worth. */
-export function isDiscardable({ liveBytes, isCleared }: Segment, hasUnsyncedNodes: boolean): boolean {
-  return liveBytes === 0 && (isCleared || !hasUnsyncedNodes);
+export function isDiscardable({ liveBytes, isCleared }: Segment, onlyFlushed: boolean): boolean {
+  return liveBytes === 0 && (isCleared || !onlyFlushed);
+}
+
+/** Returns whether to give up an image, which would have to copy these segments and many more before they are freed. */
+export function outrunsImage(segments: readonly (Segment | undefined)[], stripes = segments.length): boolean {
+  return stripes >= DISCARD_STRIPES / 2 || segments.some((segment) => segment?.isCleared === true);
 }
 
 export function discardShards(deps: DeadStripesDeps, position: number, firstStripe: number): SegmentListing[] {
@@ -38,8 +43,8 @@ export function discardShards(deps: DeadStripesDeps, position: number, firstStri
   const earlier = wereFlushed ? list() : [];
   const dead = stripes.filter((stripe) => isDeadForGood(deps, stripe));
   if (dead.length === 0) return earlier;
-  // An image copies the blocks that are freed before it has written them, which after a flush are all.
-  if (dead.some((stripe) => states.some(({ store }) => store.table.maybe(stripe)?.isCleared))) journal?.abandonImage();
+  const segments = dead.flatMap((stripe) => states.map(({ store }) => store.table.maybe(stripe)));
+  if (outrunsImage(segments, dead.length)) journal?.abandonImage();
   for (const stripe of dead) parity.discard(stripe);
   journal?.onDiscarded(dead);
   return journal?.areDiscardsFlushed === false ? earlier : list();

@@ -92,8 +92,9 @@ export class Discards {
    * Returns whether there is something to send.
    * @param isDeferred Whether releases would outdate the copy of a node that has left (I64 c). Only the segments whose
    *   shards this node has dropped are then released, because no learner could be sent those.
+   * @param isSupported Whether all holders drop dead stripes without a flush.
    */
-  step(nowMs: number, isDeferred = false): boolean {
+  step(nowMs: number, isDeferred = false, isSupported = true): boolean {
     this.observe(nowMs);
     const holders = this.deps.holders();
     const { round } = this;
@@ -101,7 +102,12 @@ export class Discards {
       this.round = undefined;
     if (this.round?.awaited.length === 0) this.finishRound(this.round, nowMs);
     if (holders !== undefined && this.round === undefined && nowMs >= this.askAtMs)
-      this.askNext(holders, !isDeferred && nowMs < this.asksUntilMs, nowMs);
+      this.askNext(
+        holders,
+        !isDeferred && nowMs < this.asksUntilMs,
+        !isSupported || this.deps.hasUnsyncedNodes(),
+        nowMs,
+      );
     this.isPending = nowMs < this.pendingUntilMs;
     return this.round !== round;
   }
@@ -142,15 +148,14 @@ export class Discards {
     if (unreleased.some(({ isCleared }) => isCleared)) this.pendingUntilMs = this.asksUntilMs;
   }
 
-  private askNext({ epoch, replicas }: Holders, isPatient: boolean, nowMs: number): void {
+  private askNext({ epoch, replicas }: Holders, isPatient: boolean, onlyFlushed: boolean, nowMs: number): void {
     const { name, store, folds, port, discardOwnShards } = this.deps;
     const { table } = store;
     // An acting primary may be unable to rebuild a discarded segment, so it never stops asking about those.
     if (!isPatient && folds === undefined) return;
-    const hasUnsyncedNodes = this.deps.hasUnsyncedNodes();
     const isWanted = (segment: Segment): boolean =>
       segment.state === 'sealed' &&
-      ((isPatient && isDiscardable(segment, hasUnsyncedNodes)) ||
+      ((isPatient && isDiscardable(segment, onlyFlushed)) ||
         (segment.liveBytes === 0 && folds?.isDiscarded(segment.number) === true));
     const first = table.sparsest.best(ALMOST_EMPTY, (each) => each.number >= this.nextStripe && isWanted(each));
     if (first === undefined) return this.endPass(nowMs);

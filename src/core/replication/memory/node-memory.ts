@@ -29,7 +29,7 @@ import type { Code } from '../../cluster/code-layout.js';
 import type { ShardCounts } from '../../cluster/placement/shard-counts.js';
 import { TARGET_LIVE_SHARE } from '../../store/reclaim/cleaner.js';
 import { HEADROOM_SHARE, type MemoryRules } from '../../store/reclaim/memory-limiter.js';
-import { toleratedDeadShare } from '../../store/reclaim/reclaim.js';
+import { PLUGGED_DEAD_SHARE, toleratedDeadShare } from '../../store/reclaim/reclaim.js';
 import type { SlabPool } from '../../store/segments/slab-pool.js';
 import { BacklogBudget, type BacklogOwner } from '../resync/backlog-budget.js';
 import type { MemorySumsCache } from '../resync/memory-sums-cache.js';
@@ -66,8 +66,6 @@ const LEARNER_SLACK_SHARE = 5 / 8;
 const KEPT_SLACK_SHARE = 1 / 8;
 /** The share of the slack that fragmentation may borrow under an eviction policy. */
 const FRAGMENTATION_SLACK_SHARE = 3 / 4;
-/** Under `lru`, empty segments may displace this share of the keys where the slack is too small for them. */
-const MIN_WAITING_SHARE = 1 / 40;
 /** A node that evicts early leaves at most this share of its limit unused for that reason. */
 const NEARLY_FULL_SHARE = 1 / 16;
 /** The memory that a descending node frees at a time, in units. */
@@ -386,10 +384,10 @@ export class NodeMemory {
   }
 
   /** Call it at each tick, with the features of the cluster version. */
-  adjustDeferral({ deferredCleaning, deferralReports, evictionNotices }: Features): void {
+  adjustDeferral({ deferredCleaning, deferralReports, deadStripes }: Features): void {
     this.defersCleaning = deferredCleaning;
     this.reportsDeferral = deferralReports;
-    this.evictsStripes = evictionNotices;
+    this.evictsStripes = deadStripes;
     // Small segments will be cleaned away, and the pages between the others must not count as used then.
     if (!this.hasSpareMemory(0) && this.deferredBytes > 0) this.pool.releaseHoles();
   }
@@ -559,10 +557,11 @@ export class NodeMemory {
     return Math.min(deficitBytes, Math.max(this.sumOf('liveBytes') - this.fittedBytes, unborrowedBytes));
   }
 
-  /** See `SharedMemory.waitingShare`. Such segments are fragmentation, and borrow the slack as far as they can. */
+  /** See `SharedMemory.waitingShare`. Such segments are fragmentation, and take no more than that may borrow. */
   get waitingShare(): number {
     if (this.rules.policy !== 'lru' || !this.isLimited || this.isDescending || !this.evictsStripes) return 0;
-    return Math.max(MIN_WAITING_SHARE, (FRAGMENTATION_SLACK_SHARE * this.slackBytes) / this.limitBytes);
+    // The planner would count more as cleanable, and wait for that in vain.
+    return Math.min(PLUGGED_DEAD_SHARE, (FRAGMENTATION_SLACK_SHARE * this.slackBytes) / this.limitBytes);
   }
 
   /** Whether the node is so close to evicting that it may do so for the sake of a stripe (I147 h). */

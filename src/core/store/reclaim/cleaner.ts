@@ -55,8 +55,6 @@ const MIN_DEAD_SEGMENTS = 3 / 16;
 const RAFT_DEAD_SEGMENTS = 64;
 /** Free numbers below the highest segment leave stripes partly empty. Compaction begins when they exceed this share of the segments. */
 const GAP_SHARE = 1 / 64;
-/** Discards free several numbers at once. Those have no parity, and compaction would put survivors into their stripes. */
-const DISCARDED_GAP_SHARE = 1 / 8;
 /**
  * A segment with a smaller share of dead bytes is not worth the moves. The gap at its end does not count as dead,
  * because it would recur.
@@ -217,7 +215,6 @@ export class Cleaner {
     const current = this.currentVictim(Infinity);
     if (current !== undefined) return this.clean(current, budgetBytes) >= 0;
     const { table } = this.store;
-    if (this.limiter.waitingShare > 0 && !this.hasGaps(table.count * DISCARDED_GAP_SHARE)) return false;
     for (let number = table.highest; number > 0; number--) {
       const segment = table.maybe(number);
       if (segment?.isCleanable !== true) continue;

@@ -32,9 +32,14 @@ const DEAD_PER_EVICTABLE: Readonly<Record<Exclude<EvictionPolicy, 'noeviction'>,
   ttl: 1 / 16,
 };
 /** The most that a store tolerates while it reuses holes, which makes cleaning cheap. About half as much stays dead. */
-const PLUGGED_DEAD_SHARE = 1 / 16;
+export const PLUGGED_DEAD_SHARE = 1 / 16;
 /** The share of free segment numbers above which a store compacts its stripes for members that are short of memory. */
 export const COMPACTED_GAP_SHARE = 1 / 32;
+/**
+ * That share while stripes are evicted together. Their numbers have no parity once they are free, and compaction would
+ * put survivors into the stripes of new writes.
+ */
+export const DISCARDED_GAP_SHARE = 1 / 8;
 /** The expiry budget in a segment that was fetched for expiry, which amounts to a pause of a few milliseconds. */
 const SEGMENT_BUDGET_BYTES = 512 * 1024;
 
@@ -67,7 +72,7 @@ export interface ReclaimOptions {
 }
 
 export interface ReclaimDeps {
-  readonly table: Pick<SegmentTable, 'liveBytes' | 'writtenBytes' | 'sealed'>;
+  readonly table: Pick<SegmentTable, 'liveBytes' | 'writtenBytes' | 'sealed' | 'count'>;
   readonly limiter: MemoryLimiter;
   readonly cleaner: Cleaner;
   readonly expirer: Expirer;
@@ -93,7 +98,8 @@ export class Reclaim {
     if (cleaner.reclaim(budgetBytes, this.minDeadShare, isForMembers)) return true;
     // I151 a: the caller fetches those segments instead.
     if (onlyCleans || cleaner.hasDeferredRemote(this.minDeadShare)) return false;
-    if (isForMembers && cleaner.compact(budgetBytes)) return true;
+    const mayCompact = limiter.waitingShare === 0 || cleaner.needsCompaction(DISCARDED_GAP_SHARE * table.count);
+    if (isForMembers && mayCompact && cleaner.compact(budgetBytes)) return true;
     // Few evictable values are spread over many segments, and a whole budget of them would be most of them.
     const evictedBytes = budgetBytes * Math.max(this.evictableShare, MIN_RECLAIM_SHARE);
     if (allocator.evictBytes(evictedBytes, isLastResort) > 0 || limiter.isReleasing) return true;
