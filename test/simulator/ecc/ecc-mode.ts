@@ -380,7 +380,8 @@ export class EccMode implements SimMode, EccCluster {
     if (plane === undefined) return;
     this.logs.onEnded(plane.proc);
     // Checkers identify a flipped bit by its memory address.
-    if (!this.oracle.isDamaged(host)) plane.save(this.oracle.needs(host));
+    if (this.oracle.isDamaged(host)) this.powerCuts.onDamagedEnded(plane.proc);
+    else plane.save(this.oracle.needs(host));
     this.powerCuts.onEnded(plane);
     this.flips.onEnded(host);
     this.segmentFlips.onEnded(host);

@@ -72,7 +72,7 @@ export interface PowerCutsDeps {
   onUndone(name: string, index: number): void;
 }
 
-const keyOf = ({ id }: Group, { incarnation }: GroupMember): string => `${id} ${incarnation}`;
+const keyOf = ({ id }: Pick<Group, 'id'>, { incarnation }: GroupMember): string => `${id} ${incarnation}`;
 
 export class PowerCuts {
   private readonly deps: PowerCutsDeps;
@@ -82,7 +82,8 @@ export class PowerCuts {
    * For each partition, the largest version that a primary could have assigned, and the number of rollbacks by then.
    */
   private readonly versions = new Map<string, { readonly version: number; readonly undone: number }>();
-  private readonly destroyed = new Map<string, ReturnType<ValueDirs['imageOf']>>();
+  /** The journals that no longer count towards the fault tolerance, but to which a group may still go back. */
+  private readonly uncounted = new Map<string, ReturnType<ValueDirs['imageOf']>>();
   private readonly undone: (SlotRange & { readonly fromMs: number; readonly untilMs: number })[] = [];
   /** The time from which nodes start with journals, in runs that enable them after a stop. */
   private switchedOnAtMs = Infinity;
@@ -148,9 +149,15 @@ export class PowerCuts {
     for (const group of cluster.map.groups) {
       const member = group.inSync.find(({ nodeId }) => nodeId === host);
       const image = member && folders.imageOf(group, member);
-      if (member !== undefined && image !== undefined) this.destroyed.set(keyOf(group, member), image);
+      if (member !== undefined && image !== undefined) this.uncounted.set(keyOf(group, member), image);
     }
     folders.wipe(disk);
+  }
+
+  /** The successor of a process with a damaged copy still reads its journal, and an `undo` may use that. */
+  onDamagedEnded({ host, self }: EccProcess): void {
+    for (const image of this.deps.folders.imagesAt(host))
+      if (image.incarnations.includes(self.incarnation)) this.uncounted.set(keyOf({ id: image.group }, self), image);
   }
 
   /** Whether the group can go back to the member's journal. */
@@ -261,7 +268,7 @@ export class PowerCuts {
       const name = `${after.id}.${position}`;
       const kept = membersOf(after, k, position).map(({ nodeId }) => {
         const member = before.inSync.find((other) => other.nodeId === nodeId);
-        const saved = member && (folders.imageOf(before, member) ?? this.destroyed.get(keyOf(before, member)));
+        const saved = member && (folders.imageOf(before, member) ?? this.uncounted.get(keyOf(before, member)));
         const image = saved?.partitions.find((each) => each.position === position);
         return image === undefined ? 0 : logs.lastCommittedIn(name, image);
       });

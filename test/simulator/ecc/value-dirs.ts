@@ -60,6 +60,12 @@ export class ValueDirs {
     return image?.incarnations.some((proc) => names.includes(proc)) === true ? image : undefined;
   }
 
+  /** Reads the files of a process that has ended with a damaged copy. They do not count as a complete copy. */
+  imagesAt(host: string): readonly ReadImage[] {
+    const disk = this.world.nodes.find((node) => node.host === host)?.disk;
+    return disk === undefined ? [] : this.of(disk).files.read(this.replayDeps(new SlabPool())).images;
+  }
+
   /** Returns whether they contain everything that it acknowledged. */
   has(group: Group, member: GroupMember): boolean {
     const image = this.imageOf(group, member);
