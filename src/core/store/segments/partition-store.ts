@@ -247,8 +247,7 @@ export class PartitionStore extends RecordLookup implements LocationCommands {
     this.unplaced = 0;
     this.readAt(to, record);
     const { sizeBytes } = record;
-    this.trackExpiry(to, record);
-    this.table.setLive(to, sizeBytes);
+    this.trackExpiry(this.table.setLive(to, sizeBytes), record);
     if (record.kind === RECORD_FRAGMENT) this.headless.add({ tag, location: to, sizeBytes, version: record.version });
     if (record.kind === RECORD_HEAD) this.adoptFragments(record, tag);
     if (supersedes.count > 0 && supersedes.tag(0) === tag) {
@@ -272,7 +271,7 @@ export class PartitionStore extends RecordLookup implements LocationCommands {
     const override = this.table.overrideAt(from);
     if (override !== undefined) this.table.setOverride(to, override);
     this.readAt(to, this.scratch);
-    this.trackExpiry(to, this.scratch);
+    this.trackExpiry(target, this.scratch);
     if (this.scratch.kind === RECORD_FRAGMENT) target.outlive(this.table.get(segmentOf(from)).latestExpiryMs);
     if (this.headless.count > 0) this.headless.moved(from, to);
   }
@@ -284,9 +283,9 @@ export class PartitionStore extends RecordLookup implements LocationCommands {
   moveIn(to: Location, from: Location, tag: number, sizeBytes: number): void {
     this.unplaced = 0;
     this.index.insert(tag, to);
-    this.table.setLive(to, sizeBytes);
+    const target = this.table.setLive(to, sizeBytes);
     this.readAt(to, this.scratch);
-    this.trackExpiry(to, this.scratch);
+    this.trackExpiry(target, this.scratch);
     if (this.headless.count > 0) this.headless.moved(from, to);
   }
 
@@ -345,10 +344,10 @@ export class PartitionStore extends RecordLookup implements LocationCommands {
     this.nothingDueBeforeMs = 0;
   }
 
-  private trackExpiry(location: Location, record: RecordView): void {
-    if (this.isFlushed(record)) this.noteFlushed(segmentOf(location));
-    const segment = this.table.get(segmentOf(location));
-    if (record.kind !== RECORD_FRAGMENT) segment.outlive(record.expiresAtMs);
+  private trackExpiry(segment: Segment, record: RecordView): void {
+    if (this.isFlushed(record)) this.noteFlushed(segment.number);
+    // Most segments have a record without a TTL, and save the call.
+    if (segment.latestExpiryMs < Infinity && record.kind !== RECORD_FRAGMENT) segment.outlive(record.expiresAtMs);
     if (record.expiresAtMs !== 0 || record.hasExpiringFields) this.noteDue(segment, dueMsOf(record));
   }
 

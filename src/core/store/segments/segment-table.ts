@@ -258,12 +258,13 @@ export class SegmentTable {
     segment.expiryTally = undefined;
   }
 
-  /** Marks the record of `sizeBytes` at `location` as live. */
-  setLive(location: Location, sizeBytes: number): void {
+  /** Marks the record of `sizeBytes` at `location` as live, and returns its segment. */
+  setLive(location: Location, sizeBytes: number): Segment {
     const segment = this.get(segmentOf(location));
     segment.setLive(offsetOf(location), sizeBytes);
     this.liveTotal += sizeBytes;
     if (segment.isRaw) this.raw.liveBytes += sizeBytes;
+    return segment;
   }
 
   /** Marks the live record of `sizeBytes` at `location` as dead. */
