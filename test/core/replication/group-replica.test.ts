@@ -19,7 +19,7 @@ const CODES: readonly (readonly [number, number])[] = [
   [3, 2],
   [4, 2],
 ];
-const SEEDS = runs(16);
+const SEEDS = runs(28);
 
 describe('a group under random interleavings', () => {
   for (const [k, m] of CODES) {

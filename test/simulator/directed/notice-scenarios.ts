@@ -7,6 +7,7 @@ import type { DataMessage } from '../../../src/core/replication/messages.js';
 import type { PrimaryPartition } from '../../../src/core/replication/replica.js';
 import { withJournals } from './calm-parameters.js';
 import { A, type Director, FILLER, fillerKeys, type Scenario } from './director.js';
+import { drop, isOfType } from './discard-steps.js';
 import { delay } from './plug-steps.js';
 import { holder, intercept, P, replicaAt, set } from './retained-steps.js';
 
@@ -86,12 +87,12 @@ export const NOTICE_SCENARIOS: Record<string, Scenario> = {
       sim.expect('I155 a: a seal is applied promptly', folded, table.sealedDigest);
     }
     // The discards after a flush are releases whose entries seal nothing.
-    for (const position of [0, 1, 2]) {
-      // The Append that announces the flush of A must not announce the discards too.
-      await sim.pass(2 * PROMPT_MS);
-      replicaAt(sim, position).primary(position)?.removeAllKeys(true);
-      replicaAt(sim, position).flush(sim.world.time.nowMs);
-    }
+    const resume = drop(sim, 0, isOfType('discard-reply'));
+    replicaAt(sim, 0).primary(0)?.removeAllKeys(true);
+    replicaAt(sim, 0).flush(sim.world.time.nowMs);
+    // The Append that announces the flush must not announce the discards too.
+    await sim.pass(2 * PROMPT_MS);
+    resume();
     await sim.when('a segment is released', () => primaryOfA(sim).memory.releasingBytes > 0);
     await sim.pass(PROMPT_MS);
     sim.expect('I155 a: a release frees its segment promptly', primaryOfA(sim).memory.releasingBytes, 0);
