@@ -63,12 +63,12 @@ describe('a node', () => {
     expect(await checksIn(100)).toBe(2);
   });
 
-  test('with a learner in its groups wakes up every 10 ms', async () => {
+  test('with a learner that sends nothing wakes up as often as under traffic', async () => {
     await cluster.updateMap(6, WITHOUT_N2);
     const joined = { type: 'join', group: 0, epoch: 2, member: incarnationOf(2, 2), replaces: 0 } as const;
     await cluster.updateMap(7, applyAll(WITHOUT_N2, [joined]));
     await cluster.scheduler.advance(1_000);
-    expect(await checksIn(100)).toBe(10);
+    expect(await checksIn(100)).toBe(2);
   });
 });
 
