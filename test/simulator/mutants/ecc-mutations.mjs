@@ -102,7 +102,7 @@ export const ECC_MUTATIONS = [
     world: 'group',
     breaks: 'I23: what a flush has ended is cleared away wherever it is moved to',
     file: 'src/core/store/segments/partition-store.ts',
-    find: 'if (this.isFlushed(record)) this.noteFlushed(segmentOf(location));',
+    find: 'if (this.isFlushed(record)) this.noteFlushed(segment.number);',
     put: '',
   },
   {

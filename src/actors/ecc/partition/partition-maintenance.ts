@@ -242,8 +242,8 @@ export class PartitionMaintenance {
         return hasFreed;
       }
       case 'clean-for-members': {
-        const { cleaner, reclaim, limiter } = this.primary.store;
-        const gapShare = limiter.waitingShare > 0 ? DISCARDED_GAP_SHARE : COMPACTED_GAP_SHARE;
+        const { cleaner, reclaim, evictor } = this.primary.store;
+        const gapShare = evictor.evictsStripes ? DISCARDED_GAP_SHARE : COMPACTED_GAP_SHARE;
         return this.deps.change(() => cleaner.shrink(budgetBytes, reclaim.minDeadShare, gapShare)).result;
       }
       case 'evict-for-members':

@@ -54,7 +54,7 @@ const SCANNED_SHARE = 1 / 16;
 const NO_NUMBERS: ReadonlySet<number> = new Set();
 /** A segment from which `ttl` has evicted values is emptied if they made up at least this share of it. */
 const WORTH_EMPTYING_SHARE = 1 / 8;
-/** A segment with more survivors does not wait for its stripe, because only an immediate release omits them (I146). */
+/** A segment with more survivors is released at once, which omits them (I146). So are the next ones, for one lifetime. */
 const MAX_WAITING_MOVED_SHARE = 1 / 8;
 /** A segment that is evicted for the sake of its stripe is younger than the next victim by at most this share. */
 const MAX_EARLY_SHARE = 1 / 6;
@@ -113,6 +113,8 @@ export class Evictor {
   private segmentSerial = 0;
   private offset = 0;
   private movedAtStart = 0;
+  /** The table's count of opened segments when an emptied segment last had many survivors. */
+  private openedAtSurvivors = -Infinity;
   private evictedTotal = 0;
 
   constructor({ partition, commands, limiter, placement, cleaner, values, partialDeletes }: EvictorDeps) {
@@ -291,8 +293,7 @@ export class Evictor {
   evictEarly(segment: Segment): void {
     const { table } = this.store;
     if (table.maybe(segment.number) !== segment || segment.liveBytes === 0 || this.victimKind() !== 'segments') return;
-    if (segment.touchedShare >= MAX_WAITING_MOVED_SHARE || this.exempt.has(segment) || !this.hasRoomToWait(segment))
-      return;
+    if (segment.touchedShare >= MAX_WAITING_MOVED_SHARE || this.exempt.has(segment) || !this.mayWait(segment)) return;
     const next = this.victims.next(this.order, false, NO_NUMBERS);
     if (next?.head !== segment.head || this.exempt.has(next)) return;
     if (segment.rank - next.rank <= MAX_EARLY_SHARE * (table.clock.openings - next.rank))
@@ -412,13 +413,21 @@ export class Evictor {
   private finish(segment: Segment): void {
     this.segmentSerial = 0;
     const hasFewMoves = this.cleaner.movedBytes - this.movedAtStart < MAX_WAITING_MOVED_SHARE * segment.length;
-    if (hasFewMoves && this.hasRoomToWait(segment)) this.waitingNumbers.push(segment.number);
+    if (!hasFewMoves) this.openedAtSurvivors = this.store.table.opened;
+    if (this.mayWait(segment)) this.waitingNumbers.push(segment.number);
     else if (this.store.isIntact(segment)) this.commands.release(segment.number);
   }
 
+  /** Whether stripes can die. Survivors keep most of them alive, so that waiting would only cost keys. */
+  get evictsStripes(): boolean {
+    const { opened, count } = this.store.table;
+    return this.limiter.waitingShare > 0 && opened - this.openedAtSurvivors > count;
+  }
+
   /** Returns whether a segment may wait for its stripe once it is empty, if necessary in place of an older one (I151 d). */
-  private hasRoomToWait({ length, liveBytes }: Segment): boolean {
+  private mayWait({ length, liveBytes }: Segment): boolean {
     const { table } = this.store;
+    if (!this.evictsStripes) return false;
     const otherDeadBytes = table.writtenBytes - table.liveBytes - (length - liveBytes);
     return Math.max(length, otherDeadBytes) < table.writtenBytes * this.limiter.waitingShare;
   }

@@ -93,12 +93,12 @@ export class Reclaim {
     budgetBytes: number,
     { isLastResort = false, isForMembers = false, onlyCleans = false, isForNumbers = false }: ReclaimOptions,
   ): boolean {
-    const { table, limiter, cleaner, expirer, allocator } = this.deps;
+    const { table, limiter, cleaner, expirer, evictor, allocator } = this.deps;
     if (expirer.step(nowMs, budgetBytes) > 0) return true;
     if (cleaner.reclaim(budgetBytes, this.minDeadShare, isForMembers)) return true;
     // I151 a: the caller fetches those segments instead.
     if (onlyCleans || cleaner.hasDeferredRemote(this.minDeadShare)) return false;
-    const mayCompact = limiter.waitingShare === 0 || cleaner.needsCompaction(DISCARDED_GAP_SHARE * table.count);
+    const mayCompact = !evictor.evictsStripes || cleaner.needsCompaction(DISCARDED_GAP_SHARE * table.count);
     if (isForMembers && mayCompact && cleaner.compact(budgetBytes)) return true;
     // Few evictable values are spread over many segments, and a whole budget of them would be most of them.
     const evictedBytes = budgetBytes * Math.max(this.evictableShare, MIN_RECLAIM_SHARE);
@@ -147,6 +147,7 @@ export class Reclaim {
   /** Whether eviction comes before the release of empty segments, which can then wait for their stripes (I151 d). */
   get keepsEmptySegments(): boolean {
     const { table, limiter, evictor } = this.deps;
+    if (!evictor.evictsStripes) return false;
     if (table.writtenBytes - table.liveBytes >= table.writtenBytes * limiter.waitingShare) return false;
     // Where most keys are exempt, the waiting segments would displace all others.
     const coldest = table.sealed.coldest(({ liveBytes }) => liveBytes > 0);
