@@ -560,6 +560,8 @@ export class NodeMemory {
   /** See `SharedMemory.waitingShare`. Such segments are fragmentation, and take no more than that may borrow. */
   get waitingShare(): number {
     if (this.rules.policy !== 'lru' || !this.isLimited || this.isDescending || !this.evictsStripes) return 0;
+    // I59: a reshape borrows the same slack.
+    if (this.duplicateBytes !== undefined) return 0;
     // The planner would count more as cleanable, and wait for that in vain.
     return Math.min(PLUGGED_DEAD_SHARE, (FRAGMENTATION_SLACK_SHARE * this.slackBytes) / this.limitBytes);
   }
