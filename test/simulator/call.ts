@@ -21,7 +21,9 @@ export interface CallOptions<Listener extends CallEndpoint, Answer> {
   readonly serve: (listener: Listener) => Answer | Promise<Answer>;
   readonly timeoutMs: number;
   readonly onTimeout: () => DcacheError;
-  /** Called when the peer's process is not running. */
+  /** If set, the connection breaks this long after the request or its reply was lost. Otherwise the call times out. */
+  readonly breaksAfterMs?: number | undefined;
+  /** Called when the peer's process is not running, or the connection has broken. */
   readonly onBroken: () => DcacheError;
   /** Called when `serve` throws anything but a DcacheError. */
   readonly onDefect: (error: unknown) => void;
@@ -38,16 +40,19 @@ export function call<Listener extends CallEndpoint, Answer>(options: CallOptions
       outcome();
     };
     const stopTimer = from.thread.after(options.timeoutMs, () => settle(() => reject(options.onTimeout())));
-    const sendBack = (departMs: number, outcome: () => void): void => {
-      network.send(toHost, from.host, 'call', departMs, () => from.thread.post(() => settle(outcome)));
+    const send = (source: string, target: string, departMs: number, deliver: () => void): void => {
+      if (network.send(source, target, 'call', departMs, deliver) || options.breaksAfterMs === undefined) return;
+      from.thread.after(options.breaksAfterMs, () => settle(() => reject(options.onBroken())));
     };
+    const sendBack = (departMs: number, outcome: () => void): void =>
+      send(toHost, from.host, departMs, () => from.thread.post(() => settle(outcome)));
     const abort = (): void => sendBack(0, () => reject(options.onBroken()));
     const fail = (error: unknown): void => {
       if (!(error instanceof DcacheError)) options.onDefect(error);
       else reject(error);
     };
     const first = listener();
-    network.send(from.host, toHost, 'call', from.thread.effectMs, () => {
+    send(from.host, toHost, from.thread.effectMs, () => {
       const remote = listener();
       // A process that has exited does not reconnect.
       if (remote === undefined || (!from.thread.alive && remote.thread !== first?.thread)) {

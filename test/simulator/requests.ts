@@ -10,6 +10,7 @@ import { assert } from '../../src/base/assert.js';
 import { ByteReader } from '../../src/base/byte-reader.js';
 import { ByteWriter } from '../../src/base/byte-writer.js';
 import { DcacheError } from '../../src/base/errors.js';
+import { LIMITS } from '../../src/base/limits.js';
 import type { Prng } from '../../src/base/prng.js';
 import { readAnswer, writeAnswer } from '../../src/protocol/codecs/answer-codec.js';
 import { readRequest, writeRequest } from '../../src/protocol/codecs/request-codec.js';
@@ -22,6 +23,11 @@ import type { Network } from './network.js';
 
 /** A node replies within the request's timeout. This allows for the round trip. */
 const GRACE_MS = 100;
+/**
+ * A request without a deadline waits as long as its link answers keepalives (I89 c). TCP cannot lose its reply and
+ * deliver those, so a loss has to end the link.
+ */
+const LINK_BREAK_MS = 5_000;
 
 export interface RequestListener extends CallEndpoint {
   readonly cluster: string;
@@ -106,6 +112,7 @@ export class RequestSender implements Forwarder {
         maxWaitMs > timeoutMs
           ? new DcacheError('DEADLINE_EXCEEDED', `${clientAddress} gave no answer within ${timeoutMs} ms`)
           : brokenError(clientAddress, request),
+      breaksAfterMs: timeoutMs >= LIMITS.noDeadlineMs ? LINK_BREAK_MS : undefined,
       onBroken: () => brokenError(clientAddress, request),
       onDefect: (error) => this.world.onDefect(port.host, error),
     });
