@@ -198,17 +198,17 @@ export class CacheFill<V> {
   }
 
   /** Returns undefined if the cache cannot answer or rejects the request. */
-  private async send<Request extends KvRequest>(
+  private send<Request extends KvRequest>(
     request: Request,
     { call }: ComputeRequest<V>,
   ): Promise<ReplyTo<Request> | undefined> {
-    try {
-      return await this.requester.execute(request, { timeoutMs: call.timeoutMs, failFast: true });
-    } catch (error) {
-      const failure = asDcacheError(error);
-      if (CALLER_ERRORS.has(failure.code)) throw failure;
-      this.events.emit('error', failure);
-      return undefined;
-    }
+    return this.requester.execute(request, { timeoutMs: call.timeoutMs, failFast: true }).catch(this.onSendFailed);
   }
+
+  private readonly onSendFailed = (error: unknown): undefined => {
+    const failure = asDcacheError(error);
+    if (CALLER_ERRORS.has(failure.code)) throw failure;
+    this.events.emit('error', failure);
+    return undefined;
+  };
 }

@@ -493,7 +493,8 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     const nearReads = staleMs === 0 && !this.requester.connections.watch.isSilent ? this.near : undefined;
     const near = nearReads && (await nearReads.read(this.keyspace.withPrefix(key), options, withVersion, true));
     if (near !== undefined) return near.value;
-    return this.computed.run({
+    // Awaiting the promise takes fewer microtasks than returning it.
+    return await this.computed.run({
       key: bytes,
       produce,
       lifetime,

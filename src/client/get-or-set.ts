@@ -50,9 +50,10 @@ export class GetOrSet<V> {
       return Promise.reject(abortError({ request: { type: 'get', key }, mayHaveApplied: false }));
     }
     this.requester.expedite(key);
-    const inProgress = this.computations.get(toLatin1(key))?.at(-1);
+    const name = toLatin1(key);
+    const inProgress = this.computations.get(name)?.at(-1);
     const mayWait = inProgress !== undefined && !inProgress.isAbandoned;
-    return mayWait ? this.waitFor(inProgress, request) : this.begin(request);
+    return mayWait ? this.waitFor(inProgress, request) : this.begin(name, request);
   }
 
   /**
@@ -78,15 +79,14 @@ export class GetOrSet<V> {
     this.computations.delete(name);
   }
 
-  private begin(request: ComputeRequest<V>): Promise<V> {
-    const name = toLatin1(request.key);
+  private begin(name: string, request: ComputeRequest<V>): Promise<V> {
     const computation: Computation<V> = { waiting: new Set(), isAbandoned: false, isStale: false };
     const others = this.computations.get(name) ?? [];
     others.push(computation);
     this.computations.set(name, others);
     // The oldest computation is assumed to be lost.
     if (others.length > MAX_PER_KEY) this.remove(name, others[0]);
-    const outcome = this.make(request, computation);
+    const outcome = this.make(name, request, computation);
     const { signal } = request.call;
     return signal ? unlessAborted(outcome, signal) : outcome;
   }
@@ -100,8 +100,7 @@ export class GetOrSet<V> {
     if (computations.length === 0) this.computations.delete(name);
   }
 
-  private async make(request: ComputeRequest<V>, computation: Computation<V>): Promise<V> {
-    const name = toLatin1(request.key);
+  private async make(name: string, request: ComputeRequest<V>, computation: Computation<V>): Promise<V> {
     try {
       const { value, bytes } = await this.fill.find(request, computation);
       this.remove(name, computation);
@@ -156,7 +155,7 @@ export class GetOrSet<V> {
         if (!request.isImpatient) {
           const newest = this.computations.get(name)?.at(-1);
           const next =
-            newest === undefined || newest === computation ? this.begin(request) : this.waitFor(newest, request);
+            newest === undefined || newest === computation ? this.begin(name, request) : this.waitFor(newest, request);
           next.then(
             (value) => settle({ value }),
             (error: unknown) => settle({ error }),

@@ -7,6 +7,7 @@
 import { Backoff } from '../base/backoff.js';
 import { toLatin1 } from '../base/bytes.js';
 import { asDcacheError, DcacheError, type ErrorCode, UnsafeAddress } from '../base/errors.js';
+import { IndexedSet, type IndexedSetItem } from '../base/indexed-set.js';
 import { isBulkPart } from '../protocol/bulk-sets.js';
 import { checkRequest } from '../protocol/check-request.js';
 import { isRecordRequest } from '../protocol/completions.js';
@@ -50,6 +51,12 @@ interface Work extends Submission {
   retries: Retries | undefined;
 }
 
+/** A call that does not wait for a silent cluster. Its request continues, and so keeps its order. */
+interface ImpatientCall extends IndexedSetItem {
+  readonly request: KvRequest;
+  readonly reject: (error: DcacheError) => void;
+}
+
 interface Retries {
   readonly backoff: Backoff;
   round: Round;
@@ -64,8 +71,7 @@ export class Requester {
   onRequest: (request: KvRequest) => (() => void) | undefined = () => undefined;
   /** Called when the client has adopted another cluster. */
   onReplaced: () => void = () => undefined;
-  /** Each rejects a call that does not wait for a silent cluster. Its request continues, and so keeps its order. */
-  private readonly impatient = new Set<() => void>();
+  private readonly impatient = new IndexedSet<ImpatientCall>();
   private readonly order: CallOrder;
   private readonly attempts: Attempts<Work>;
   private readonly renewals = new Renewals();
@@ -79,7 +85,7 @@ export class Requester {
   constructor(options: CheckedClientOptions, events: Events) {
     this.options = options;
     this.connections = new Connections(options.endpoints, options.dialer, events, {
-      onSilent: () => this.impatient.forEach((giveUp) => giveUp()),
+      onSilent: () => this.impatient.all.forEach(({ request, reject }) => reject(silenceError(mayChange(request)))),
       onReplaced: () => {
         this.attempts.onReplaced();
         this.onReplaced();
@@ -153,11 +159,11 @@ export class Requester {
       const timeoutMs = this.check(request, call, compound);
       const signal = call.signal ?? undefined;
       if (signal?.aborted === true) throw abortError({ request, mayHaveApplied: false });
-      const giveUp = this.failsFast(call) ? () => reject(silenceError(mayChange(request))) : undefined;
-      if (giveUp !== undefined) this.impatient.add(giveUp);
+      const impatient = this.failsFast(call) ? { index: -1, request, reject } : undefined;
+      if (impatient !== undefined) this.impatient.add(impatient);
       const onComplete = this.onRequest(request);
       const onSettled = (outcome: CallOutcome): void => {
-        if (giveUp !== undefined) this.impatient.delete(giveUp);
+        if (impatient !== undefined) this.impatient.delete(impatient);
         onComplete?.();
         if (outcome instanceof DcacheError) reject(outcome);
         else if (answers(request, outcome)) resolve(outcome);
@@ -183,10 +189,10 @@ export class Requester {
     return new Promise((resolve, reject) => {
       this.checkOpen();
       this.failsFast({ failFast: true });
-      const giveUp = (): void => reject(silenceError(false));
-      this.impatient.add(giveUp);
+      const impatient = { index: -1, request, reject };
+      this.impatient.add(impatient);
       const onSettled = (outcome: CallOutcome): void => {
-        this.impatient.delete(giveUp);
+        this.impatient.delete(impatient);
         if (outcome instanceof DcacheError) reject(outcome);
         else if (answers(request, outcome)) resolve(outcome);
         else reject(mismatchError());
