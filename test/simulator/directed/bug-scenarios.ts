@@ -156,21 +156,27 @@ export const BUG_SCENARIOS: Record<string, Scenario> = {
     },
   ],
 
-  'the only copy of a partition becomes suspect': [
+  'the only copy of a partition becomes suspect': [journaled('always'), (sim) => loseOnlyCopy(sim, [P, Q], 0)],
+
+  // Its node also holds good copies of the group's other partitions.
+  'the only copy of a partition becomes suspect at an acting primary': [
     journaled('always'),
-    async (sim) => {
-      const bugs = await prepare(sim);
-      await crash(sim, P, Q);
-      bugs.plantOnce(at(IN_A_COMMAND));
-      await set(sim, `${A}bad`, 'lost');
-      await sim.pass(2_000);
-      await set(sim, B, 'new');
-      await expectValues(sim, 'I165 c: only that partition stops', ['QUARANTINED', 'new', 'old'], [B, C]);
-      const node = holder(sim, 0);
-      await new Promise<void>((resolve) => node.stop(resolve));
-      for (const each of sim.world.nodes) if (each.proc === undefined) each.start();
-      await sim.untilHealthy();
-      await expectValues(sim, 'I165: the journal restores it', ['old', 'new', 'old']);
-    },
+    (sim) => loseOnlyCopy(sim, [0, Q], P),
   ],
 };
+
+async function loseOnlyCopy(sim: Director, down: readonly number[], position: number): Promise<void> {
+  const bugs = await prepare(sim);
+  await crash(sim, ...down);
+  await set(sim, A, 'acknowledged');
+  bugs.plantOnce(at(IN_A_COMMAND));
+  await set(sim, `${A}bad`, 'lost');
+  await sim.pass(2_000);
+  await set(sim, B, 'new');
+  await expectValues(sim, 'I165 c: only that partition stops', ['QUARANTINED', 'new', 'old'], [B, C]);
+  const node = holder(sim, position);
+  await new Promise<void>((resolve) => node.stop(resolve));
+  for (const each of sim.world.nodes) if (each.proc === undefined) each.start();
+  await sim.untilHealthy();
+  await expectValues(sim, 'I165: the journal restores it', ['acknowledged', 'new', 'old']);
+}

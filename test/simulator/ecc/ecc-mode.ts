@@ -379,9 +379,11 @@ export class EccMode implements SimMode, EccCluster {
     const plane = this.planes.get(host);
     if (plane === undefined) return;
     this.logs.onEnded(plane.proc);
-    // Checkers identify a flipped bit by its memory address.
-    if (this.oracle.isDamaged(host)) this.powerCuts.onDamagedEnded(plane.proc);
-    else plane.save(this.oracle.needs(host));
+    if (this.oracle.isDamaged(host)) {
+      // Checkers identify a flipped bit by its memory address, so such a node saves nothing.
+      if (plane.isStopped && !this.oracle.hasFlippedBits(host)) plane.save(true);
+      this.powerCuts.onDamagedEnded(plane.proc);
+    } else plane.save(this.oracle.needs(host));
     this.powerCuts.onEnded(plane);
     this.flips.onEnded(host);
     this.segmentFlips.onEnded(host);

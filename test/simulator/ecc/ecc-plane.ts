@@ -126,7 +126,8 @@ export class EccSimPlane implements SimPlane {
   private readonly persistNow: () => Persist;
   private readonly side: ShardStore;
   private readonly world: World;
-  private isStopped = false;
+  /** Read-only for other classes. */
+  isStopped = false;
 
   constructor(shared: EccPlaneDeps, deps: PlaneDeps) {
     const { world, ecc, net, logs, shards, folders, newestMap, onRebuild } = shared;

@@ -22,6 +22,8 @@ export class LossOracle {
   private readonly crashing = new Set<string>();
   /** The number of corrupt shards on each host. Its part of a stripe may be useless. */
   private readonly damaged = new Map<string, number>();
+  /** The part of `damaged` that flipped bits have caused. */
+  private readonly flipped = new Map<string, number>();
   private exceededReason: string | undefined;
   /** Whether this run deliberately exceeds the fault tolerance (declared-losses.ts). */
   private readonly isPlanned: boolean;
@@ -73,6 +75,10 @@ export class LossOracle {
     return (this.damaged.get(host) ?? 0) > 0;
   }
 
+  hasFlippedBits(host: string): boolean {
+    return (this.flipped.get(host) ?? 0) > 0;
+  }
+
   /** Returns whether all these hosts may be stalled now, and so be considered dead. */
   mayStall(victims: readonly SimNode[]): boolean {
     return this.cluster.map.groups.every((group) => {
@@ -95,9 +101,12 @@ export class LossOracle {
     this.crashing.add(host);
   }
 
-  /** Marks one of its shards as corrupt, and returns the function to call when that is repaired or dropped. */
-  markCorrupt({ host }: Pick<SimNode, 'host'>): () => void {
-    const add = (by: number): void => void this.damaged.set(host, (this.damaged.get(host) ?? 0) + by);
+  /** Marks one of its shards as corrupt or suspect, and returns the function to call when that is repaired or dropped. */
+  markCorrupt({ host }: Pick<SimNode, 'host'>, isSuspect = false): () => void {
+    const add = (by: number): void => {
+      for (const counts of isSuspect ? [this.damaged] : [this.damaged, this.flipped])
+        counts.set(host, (counts.get(host) ?? 0) + by);
+    };
     add(1);
     return () => add(-1);
   }

@@ -138,7 +138,7 @@ export class PlantedBugs {
   /** The other faults must allow for a copy that is about to leave its group. */
   private markWhileSuspect(proc: EccProcess): void {
     const ecc = eccOf(this.world);
-    const unmark = ecc.oracle.markCorrupt(proc);
+    const unmark = ecc.oracle.markCorrupt(proc, true);
     const check = (isFirst: boolean): void => {
       const replicas = ecc.incarnations.includes(proc) ? [...proc.replicas.values()] : [];
       const isSuspect = replicas.some(({ suspectPositions }) => suspectPositions.length > 0);

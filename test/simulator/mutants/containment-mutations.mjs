@@ -29,7 +29,7 @@ export const CONTAINMENT_MUTATIONS = [
   {
     name: 'suspect-journal-revoked-at-stop',
     breaks: 'I165: the journal of a suspect copy remains valid',
-    scenario: 'the only copy of a partition becomes suspect',
+    scenario: 'the only copy of a partition becomes suspect at an acting primary',
     file: 'src/actors/ecc/local-groups.ts',
     find: 'replica.suspectPositions.length > 0 && isJournaled(id)',
     put: 'replica.suspectPositions.length < 0 && isJournaled(id)',
