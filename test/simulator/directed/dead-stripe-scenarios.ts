@@ -1,5 +1,6 @@
 /** Forces the cases in which expiry, deletes or eviction empty whole stripes (docs/internals/replication.md, I147). */
 import { fromLatin1 } from '../../../src/base/bytes.js';
+import { MAX_SEGMENTS, SegmentLayout } from '../../../src/core/store/segments/layout.js';
 import { minLimitOf } from '../scenario/node-parameters.js';
 import { faultFreeEcc, withJournals } from './calm-parameters.js';
 import { A, B, C, type Director, FILLER, type Scenario, setOf } from './director.js';
@@ -36,6 +37,10 @@ async function emptyFirstSegments(sim: Director, ...keys: readonly string[]): Pr
   }
 }
 
+const ONE_SIZE = {
+  ...faultFreeEcc({ layout: new SegmentLayout([{ count: MAX_SEGMENTS, bytes: 4_096 }]) }),
+  safetyMs: 120_000,
+};
 const FULL_LRU = {
   ...faultFreeEcc(),
   memoryRules: [{ maxBytes: 2 * minLimitOf(faultFreeEcc()), policy: 'lru' } as const],
@@ -51,6 +56,30 @@ export const DEAD_STRIPE_SCENARIOS: Record<string, Scenario> = {
     await sim.fill(A);
     await expectSurvival(sim, A);
   },
+
+  'a few keys outlive the others': [
+    ONE_SIZE,
+    async (sim) => {
+      const write = async (first: number, count: number): Promise<void> => {
+        for (let i = first; i < first + count; i++) {
+          const setAt = (key: string, position: number): Promise<unknown> => {
+            const lifetime = { type: 'ttl', ttlMs: i % (41 + 2 * position) === 0 ? 1_000_000 : 15_000 } as const;
+            return sim.ask(sim.primary(key), { ...setOf(`${key}${i}`, 'x'.repeat(140)), lifetime });
+          };
+          await Promise.all(KEYS.map(setAt));
+          await sim.pass(20);
+        }
+      };
+      await write(0, 1_800);
+      const received = countReceived(sim, P);
+      await write(1_800, 1_200);
+      const tables = KEYS.map((_, position) => primaryAt(sim, position).store.partition.table);
+      const survivors = tables.flatMap((table) => [...table.all()].filter(({ isProtected }) => isProtected));
+      const stripeCount = new Set(survivors.map(({ number }) => number)).size;
+      sim.expect('I147: segments wait without their survivors', received.released < 0.1 * received.bytes);
+      sim.expect('I147: survivors share their stripes', stripeCount < 0.6 * survivors.length);
+    },
+  ],
 
   'an empty segment waits for the rest of its stripe': async (sim) => {
     await fillEvenly(sim);
@@ -113,7 +142,7 @@ export const DEAD_STRIPE_SCENARIOS: Record<string, Scenario> = {
       const received = countReceived(sim, P);
       await write(60);
       const writtenBytes = 60 * KEYS.length * value.length;
-      sim.expect('I147 h: evicted records leave without their bytes', received.released < 0.7 * writtenBytes);
+      sim.expect('I147 h: evicted records leave without their bytes', received.released < 0.6 * writtenBytes);
     },
   ],
 };

@@ -215,7 +215,11 @@ export const FLUSH_SCENARIOS: Record<string, Scenario> = {
       const held = [...table.all()].filter(({ beforeDrop }) => beforeDrop !== undefined);
       const flushedBytes = table.writtenBytes;
       await clear(sim, 0, 1, 2);
-      for (let round = 0; round < 30; round++) await sim.fill(B);
+      // Each segment keeps a live record, or its stripe would be discarded.
+      for (let i = 0; i < 300; i++) {
+        await set(sim, B, FILLER);
+        await set(sim, `${B}kept${i}`, '');
+      }
       const allowedBytes = flushedBytes + 10 * table.liveBytes;
       sim.expect('I147: cleaning goes on beside a backup', table.writtenBytes <= allowedBytes);
       sim.expect(

@@ -147,6 +147,22 @@ export const FLUSH_MUTATIONS = [
     put: 'true',
   },
   {
+    name: 'survivors-stay',
+    breaks: 'I147: a segment waits without its survivors',
+    scenario: 'a few keys outlive the others',
+    file: 'src/core/store/reclaim/survivors.ts',
+    find: '!limiter.mayDiscard',
+    put: 'true',
+  },
+  {
+    name: 'survivors-scatter',
+    breaks: 'I147: survivors share their stripes',
+    scenario: 'a few keys outlive the others',
+    file: 'src/core/store/segments/placement.ts',
+    find: 'this.firstUnreserved(lowest)',
+    put: 'lowest',
+  },
+  {
     name: 'learner-ignores-reset',
     breaks: 'I147 e: a learner that had the segment folded starts again',
     scenario: 'a parity holder misses a flush and the writes behind it',

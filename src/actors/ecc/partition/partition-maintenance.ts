@@ -196,11 +196,14 @@ export class PartitionMaintenance {
             () => cleaner.stepInOne(THRESHOLDS.upkeepStepBytes) || cleaner.vacateOpen(THRESHOLDS.upkeepStepBytes),
           ).index > 0
         );
-      case 'compact':
+      case 'compact': {
+        // An idle partition tolerates no gaps, and needs none for survivors.
+        const reservedCount = action.toleratedGaps > 0 ? store.placement.reservedCount : 0;
         return (
-          cleaner.needsCompaction(action.toleratedGaps) &&
+          cleaner.needsCompaction(action.toleratedGaps + reservedCount) &&
           this.deps.change(() => cleaner.compact(THRESHOLDS.upkeepStepBytes)).index > 0
         );
+      }
       default:
         return assertNever(action, 'upkeep action');
     }

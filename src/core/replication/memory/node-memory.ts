@@ -134,7 +134,8 @@ export class NodeMemory {
   private defersCleaning = false;
   /** Whether they also understand `AppendReply.hasDeferredBytes`. */
   private reportsDeferral = false;
-  private evictsStripes = false;
+  /** Whether all holders drop dead stripes without a flush. Read-only for other classes. */
+  discardsStripes = false;
   private grantsAmply = false;
   /** The usual grant at the last `adjustGrants`. */
   private adjustedGrantBytes = 0;
@@ -387,7 +388,7 @@ export class NodeMemory {
   adjustDeferral({ deferredCleaning, deferralReports, deadStripes }: Features): void {
     this.defersCleaning = deferredCleaning;
     this.reportsDeferral = deferralReports;
-    this.evictsStripes = deadStripes;
+    this.discardsStripes = deadStripes;
     // Small segments will be cleaned away, and the pages between the others must not count as used then.
     if (!this.hasSpareMemory(0) && this.deferredBytes > 0) this.pool.releaseHoles();
   }
@@ -559,7 +560,7 @@ export class NodeMemory {
 
   /** See `SharedMemory.waitingShare`. Such segments are fragmentation, and take no more than that may borrow. */
   get waitingShare(): number {
-    if (this.rules.policy !== 'lru' || !this.isLimited || this.isDescending || !this.evictsStripes) return 0;
+    if (this.rules.policy !== 'lru' || !this.isLimited || this.isDescending || !this.discardsStripes) return 0;
     // I59: a reshape borrows the same slack.
     if (this.duplicateBytes !== undefined) return 0;
     // The planner would count more as cleanable, and wait for that in vain.

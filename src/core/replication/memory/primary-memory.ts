@@ -287,9 +287,13 @@ export class PrimaryMemory implements SharedMemory {
     return this.deps.awaitsDiscards() && !this.isTight && !this.deps.memory.isShort && !this.isReclaimRequested;
   }
 
+  get mayDiscard(): boolean {
+    return this.deps.memory.discardsStripes && !this.deps.hasUnsyncedNodes() && !this.addressSpace.isShort;
+  }
+
   get waitingShare(): number {
-    const { memory, hasUnsyncedNodes } = this.deps;
-    return memory.waitingShare === 0 || hasUnsyncedNodes() || this.addressSpace.isShort ? 0 : memory.waitingShare;
+    const { waitingShare } = this.deps.memory;
+    return waitingShare > 0 && this.mayDiscard ? waitingShare : 0;
   }
 
   /** Whether this partition may evict a segment early, because the rest of its stripe is empty (I147 h). */

@@ -6,11 +6,10 @@ import { THRESHOLDS } from '../../../base/thresholds.js';
 import { tracksReads } from '../reclaim/eviction-policy.js';
 import type { PartialDeletes } from '../reclaim/expirer.js';
 import type { KeyUse } from '../reclaim/key-use.js';
-import type { MemoryLimiter } from '../reclaim/memory-limiter.js';
+import { MAX_SURVIVOR_SHARE, SHORT_LIFETIME_SHARE, type SurvivorsDeps } from '../reclaim/survivors.js';
 import { locationAt } from '../segments/layout.js';
 import type { LocationCommands } from '../segments/location-commands.js';
-import { dueMsOf, type PartitionStore } from '../segments/partition-store.js';
-import type { Placement } from '../segments/placement.js';
+import { dueMsOf } from '../segments/partition-store.js';
 import { RecordView } from '../segments/record.js';
 import type { Segment } from '../segments/segment.js';
 import { computeDelta } from './delta.js';
@@ -29,22 +28,11 @@ const MAX_TARGETS = 16;
 const CHECKS_PER_SEGMENT = 16;
 /** Moving this share of the open segment is cheaper than sending its dead bytes later. */
 const MAX_MOVED_SHARE = 1 / 4;
-/** A segment that expires within this share of the source's remaining lifetime is left to die with its stripe (I147). */
-const DYING_LIFETIME_SHARE = 1 / 4;
 
-export interface PluggerDeps {
-  readonly store: PartitionStore;
+export interface PluggerDeps extends SurvivorsDeps {
   readonly commands: LocationCommands;
-  readonly limiter: MemoryLimiter;
-  readonly placement: Placement;
   readonly use: KeyUse;
   readonly partialDeletes: Pick<PartialDeletes, 'isInProgress'>;
-  /** Returns the store's time. */
-  nowMs(): number;
-  /** Returns whether expiry, rather than overwrites and deletes, has recently removed most of what was written. */
-  mostlyExpires(): boolean;
-  /** Moves a record to an open segment, or returns false if there is no space. */
-  move(from: Segment, offset: number, view: RecordView): boolean;
 }
 
 interface SourceRecord extends Extent {
@@ -64,8 +52,10 @@ export class Plugger {
   private readonly view = new RecordView();
   /** An estimate of the dead bytes in holes that are too small, by segment. */
   private readonly unusableBytes = new WeakMap<Segment, number>();
-  /** The sources that have had their plan. */
+  /** The sources that have had their plan, or need none. */
   private readonly planned = new WeakSet<Segment>();
+  /** The open segments whose records have turned out to expire at different times. */
+  private readonly sampled = new WeakSet<Segment>();
 
   constructor(deps: PluggerDeps) {
     this.deps = deps;
@@ -168,15 +158,20 @@ export class Plugger {
 
   /** Returns the segment with the most dead bytes that may be a target, if more than `minShare` of it is usable. */
   private bestTarget(source: Segment, minShare: number, visited?: ReadonlySet<Segment>): Segment | undefined {
-    const { store, limiter } = this.deps;
-    const needsProtected = tracksReads(limiter.policy) && source.isProtected;
+    const { store, limiter, placement } = this.deps;
+    // Survivors would keep the stripes of new writes alive.
+    const hasSurvivors =
+      placement.reservedCount > 0 &&
+      source.state === 'sealed' &&
+      (source.isProtected || source.deadShare > 1 - MAX_SURVIVOR_SHARE);
+    const needsProtected = hasSurvivors || (tracksReads(limiter.policy) && source.isProtected);
     if (store.predecessors.size >= THRESHOLDS.maxPredecessors) return undefined;
     const nowMs = this.deps.nowMs();
-    const soonMs = this.soonMsBeside(source);
+    const soonMs = this.soonMsBeside(source.latestExpiryMs);
     return store.table.sparsest.best(minShare, (segment) => {
       const { number, length, liveBytes } = segment;
       if (segment === source || visited?.has(segment) === true) return false;
-      // The estimate is long past if a large value's TTL has been renewed.
+      // It dies with its stripe (I147). The estimate is long past if a large value's TTL has been renewed.
       if (Math.abs(segment.latestExpiryMs - nowMs) < soonMs) return false;
       if (!segment.isCleanable || (needsProtected && !segment.isProtected)) return false;
       // I156 a to c.
@@ -187,16 +182,22 @@ export class Plugger {
     });
   }
 
-  /** Returns the time that is short beside the remaining lifetime of a segment, or 0 if that has no end. */
-  private soonMsBeside({ latestExpiryMs }: Segment): number {
-    return latestExpiryMs === Infinity ? 0 : DYING_LIFETIME_SHARE * (latestExpiryMs - this.deps.nowMs());
+  /** Returns the time that is short beside the lifetime that ends then, or 0 if that has no end. */
+  private soonMsBeside(expiresAtMs: number): number {
+    return expiresAtMs === Infinity ? 0 : SHORT_LIFETIME_SHARE * (expiresAtMs - this.deps.nowMs());
   }
 
-  /** Returns whether the records of a segment will probably expire together, so that it never has holes for long. */
+  /** Returns whether nearly all records of a segment will probably expire together, so that it never has holes for long. */
   private diesWhole(segment: Segment): boolean {
-    const { latestExpiryMs, soonestExpiryMs } = segment;
-    if (latestExpiryMs === Infinity || !this.deps.mostlyExpires()) return false;
-    return latestExpiryMs - soonestExpiryMs < this.soonMsBeside(segment);
+    if (!this.deps.mostlyExpires()) return false;
+    const areClose = (firstMs: number, lastMs: number): boolean => lastMs - firstMs < this.soonMsBeside(lastMs);
+    if (areClose(segment.soonestExpiryMs, segment.latestExpiryMs)) return true;
+    if (!this.deps.limiter.mayDiscard || this.sampled.has(segment)) return false;
+    const times = Float64Array.from(this.liveRecordsOf(segment) ?? [], ({ dueMs }) => dueMs).sort();
+    const outliers = Math.floor(MAX_SURVIVOR_SHARE * times.length);
+    const isDying = times.length > 0 && areClose(times[outliers]!, times.at(-1 - outliers)!);
+    (isDying ? this.planned : this.sampled).add(segment);
+    return isDying;
   }
 
   private unusableBytesOf(segment: Segment): number {

@@ -38,6 +38,7 @@ import { S3FifoOrder } from './orders/s3-fifo.js';
 import type { SegmentOrder } from './orders/segment-order.js';
 import { SoonestExpiryOrder } from './orders/soonest-expiry.js';
 import { type Exemption, ExemptSegments } from './exempt-segments.js';
+import { MAX_SURVIVOR_SHARE } from './survivors.js';
 import { VictimSegments } from './victim-segments.js';
 
 /** The most bytes of records that cannot be evicted yet which one call moves. */
@@ -54,8 +55,6 @@ const SCANNED_SHARE = 1 / 16;
 const NO_NUMBERS: ReadonlySet<number> = new Set();
 /** A segment from which `ttl` has evicted values is emptied if they made up at least this share of it. */
 const WORTH_EMPTYING_SHARE = 1 / 8;
-/** A segment with more survivors is released at once, which omits them (I146). So are the next ones, for one lifetime. */
-const MAX_WAITING_MOVED_SHARE = 1 / 8;
 /** A segment that is evicted for the sake of its stripe is younger than the next victim by at most this share. */
 const MAX_EARLY_SHARE = 1 / 6;
 
@@ -293,7 +292,7 @@ export class Evictor {
   evictEarly(segment: Segment): void {
     const { table } = this.store;
     if (table.maybe(segment.number) !== segment || segment.liveBytes === 0 || this.victimKind() !== 'segments') return;
-    if (segment.touchedShare >= MAX_WAITING_MOVED_SHARE || this.exempt.has(segment) || !this.mayWait(segment)) return;
+    if (segment.touchedShare >= MAX_SURVIVOR_SHARE || this.exempt.has(segment) || !this.mayWait(segment)) return;
     const next = this.victims.next(this.order, false, NO_NUMBERS);
     if (next?.head !== segment.head || this.exempt.has(next)) return;
     if (segment.rank - next.rank <= MAX_EARLY_SHARE * (table.clock.openings - next.rank))
@@ -412,10 +411,12 @@ export class Evictor {
 
   private finish(segment: Segment): void {
     this.segmentSerial = 0;
-    const hasFewMoves = this.cleaner.movedBytes - this.movedAtStart < MAX_WAITING_MOVED_SHARE * segment.length;
-    if (!hasFewMoves) this.openedAtSurvivors = this.store.table.opened;
-    if (this.mayWait(segment)) this.waitingNumbers.push(segment.number);
-    else if (this.store.isIntact(segment)) this.commands.release(segment.number);
+    const movedBytes = this.cleaner.movedBytes - this.movedAtStart;
+    if (movedBytes >= MAX_SURVIVOR_SHARE * segment.length) this.openedAtSurvivors = this.store.table.opened;
+    if (this.mayWait(segment)) {
+      this.waitingNumbers.push(segment.number);
+      if (movedBytes > 0) this.placement.onSurvivorsMoved();
+    } else if (this.store.isIntact(segment)) this.commands.release(segment.number);
   }
 
   /** Whether stripes can die. Survivors keep most of them alive, so that waiting would only cost keys. */

@@ -95,6 +95,8 @@ export interface SharedMemory {
   readonly mayClean: boolean;
   /** Whether the segments of a flush are about to be released without their bytes, and memory can wait for that (I147). */
   readonly awaitsDiscards?: boolean;
+  /** Whether a stripe that dies now is discarded without its bytes (I147). */
+  readonly mayDiscard?: boolean;
   /** The share of a store that may be dead before eviction stops leaving empty segments to wait for their stripes (I147). */
   readonly waitingShare?: number;
   /** Whether memory is about to be freed, so that there will be space for moves even if there is none now. */
@@ -233,6 +235,11 @@ export class MemoryLimiter {
   /** See `SharedMemory.awaitsDiscards`. */
   get awaitsDiscards(): boolean {
     return this.shared?.awaitsDiscards === true;
+  }
+
+  /** See `SharedMemory.mayDiscard`. */
+  get mayDiscard(): boolean {
+    return this.shared?.mayDiscard === true;
   }
 
   /** See `SharedMemory.waitingShare`. */

@@ -36,10 +36,10 @@ export const PLUGGED_DEAD_SHARE = 1 / 16;
 /** The share of free segment numbers above which a store compacts its stripes for members that are short of memory. */
 export const COMPACTED_GAP_SHARE = 1 / 32;
 /**
- * That share while stripes are evicted together. Their numbers have no parity once they are free, and compaction would
- * put survivors into the stripes of new writes.
+ * That share while stripes are evicted together. Their numbers have no parity once they are free, eviction empties the
+ * highest ones anyway, and compaction would put long-lived segments into the stripes of new writes.
  */
-export const DISCARDED_GAP_SHARE = 1 / 8;
+export const DISCARDED_GAP_SHARE = 1 / 2;
 /** The expiry budget in a segment that was fetched for expiry, which amounts to a pause of a few milliseconds. */
 const SEGMENT_BUDGET_BYTES = 512 * 1024;
 

@@ -2,6 +2,9 @@
  * This module decides where records go: to the end of one of two open segments, one for writes and one for the records
  * that cleaning and eviction move. Keeping them apart collects long-lived records in segments that then hardly need
  * cleaning. Placement is a function of the request sequence, so replicas in raft mode place alike without coordination.
+ *
+ * In ecc mode, a segment belongs to the stripe with its number, which one long-lived segment keeps from dying (I147).
+ * Writes therefore leave the lowest free numbers to moves, and the survivors of all partitions meet in the same stripes.
  */
 import { assert } from '../../../base/assert.js';
 import type { MemoryLimiter } from '../reclaim/memory-limiter.js';
@@ -9,12 +12,20 @@ import type { LocationCommands } from './location-commands.js';
 import type { PartitionStore } from './partition-store.js';
 import { type Head, NO_STRIPE } from './segment.js';
 
+/**
+ * Writes leave this share of the numbers to future moves. A number comes free once per lifetime of a record, so this is
+ * the share of survivors that is provided for.
+ */
+const RESERVED_SHARE = 1 / 16;
+
 export class Placement {
   private readonly store: PartitionStore;
   private readonly commands: LocationCommands;
   private readonly limiter: MemoryLimiter;
   /** The numbers of the open segments; 0 for none. */
   private readonly heads: Record<Head, number> = { write: 0, move: 0 };
+  /** The table's count of opened segments at the last call of `onSurvivorsMoved`. */
+  private openedAtSurvivors = -Infinity;
 
   constructor(store: PartitionStore, commands: LocationCommands, limiter: MemoryLimiter) {
     this.store = store;
@@ -62,11 +73,33 @@ export class Placement {
   place(head: Head, sizeBytes: number): number {
     if (this.availableBytes(head) >= sizeBytes) return this.heads[head];
     if (this.sharesHead(head, sizeBytes)) return this.heads.write;
-    const number = this.store.table.lowestFree(sizeBytes);
-    assert(number !== 0, 'the caller has checked that the record can be placed');
+    const lowest = this.store.table.lowestFree(sizeBytes);
+    assert(lowest !== 0, 'the caller has checked that the record can be placed');
+    const number = head === 'write' ? this.firstUnreserved(lowest) : lowest;
     this.seal(head);
     this.commands.open(number, head);
     this.heads[head] = number;
+    return number;
+  }
+
+  /** Notes that a segment waits for its stripe without its survivors. Raft mode never calls it. */
+  onSurvivorsMoved(): void {
+    this.openedAtSurvivors = this.store.table.opened;
+  }
+
+  /** The most free numbers that writes leave to moves. They do so for about one lifetime after the last survivors. */
+  get reservedCount(): number {
+    const { opened, count } = this.store.table;
+    return opened - this.openedAtSurvivors <= count && this.limiter.mayDiscard ? Math.ceil(RESERVED_SHARE * count) : 0;
+  }
+
+  /** Returns a free number for a segment of the same size as the lowest free one. */
+  private firstUnreserved(lowest: number): number {
+    const { reservedCount, store } = this;
+    const { layout, sealed } = store.table;
+    const end = layout.firstOfSize(layout.largestBytes) + sealed.countOf('move') + reservedCount;
+    let number = lowest;
+    for (let left = reservedCount; left > 0 && number < end; left--) number = store.table.nextFree(number);
     return number;
   }
 

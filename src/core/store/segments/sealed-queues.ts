@@ -38,6 +38,10 @@ export class SealedQueues {
     return colderOf(this.expiring.write.find(accepts), this.lasting.write.find(accepts));
   }
 
+  countOf(head: Head): number {
+    return this.expiring[head].length + this.lasting[head].length;
+  }
+
   /** Returns the number of segments of the same head that are not older than this one. */
   countFrom(segment: Segment): number {
     const [expiring, lasting] = [this.expiring[segment.head], this.lasting[segment.head]];

@@ -24,6 +24,7 @@ import { Expirer, PartialDeletes } from '../reclaim/expirer.js';
 import { MemoryLimiter } from '../reclaim/memory-limiter.js';
 import { Reclaim, type ReclaimOptions, type NeededSegment } from '../reclaim/reclaim.js';
 import { SpaceAllocator } from '../reclaim/space-allocator.js';
+import { maybeMoveSurvivors, type SurvivorsDeps } from '../reclaim/survivors.js';
 import { MIN_OVERRIDDEN_BYTES } from './expiry-overrides.js';
 import { type Location, segmentOf, STANDARD_LAYOUT } from './layout.js';
 import type { LocationCommands } from './location-commands.js';
@@ -70,6 +71,7 @@ export class SegmentStore {
   readonly entry: StoredEntry;
   readonly pool: SlabPool;
   readonly plugger: Plugger;
+  private readonly survivors: SurvivorsDeps;
   private readonly maxKeyBytes: number;
   private readonly maxValueBytes: number;
   private readonly refs = new RecordRefs();
@@ -125,13 +127,13 @@ export class SegmentStore {
       placement: this.placement,
       use: this.values.use,
     };
-    this.plugger = new Plugger({
+    this.survivors = {
       ...parts,
-      partialDeletes,
       nowMs: () => this.clock,
       mostlyExpires: () => this.expirer.recentBytes > MOSTLY_EXPIRED_SHARE * this.recentBytes,
       move: (...record) => this.cleaner.moveRecord(...record),
-    });
+    };
+    this.plugger = new Plugger({ ...parts, ...this.survivors, partialDeletes });
     this.cleaner = new Cleaner({
       ...parts,
       plugger: this.plugger,
@@ -650,7 +652,7 @@ export class SegmentStore {
   /** Does some of the deferred cleaning, about `budgetBytes` of moves. */
   catchUp(budgetBytes: number): void {
     if (!this.tryBeginMaintenance()) return void (this.cleaningDebtBytes = 0);
-    if (this.untilMergeBytes < 0) this.untilMergeBytes = this.plugger.maybeMerge();
+    if (this.untilMergeBytes < 0) this.avoidCleaning();
     const bytes = Math.min(this.cleaningDebtBytes, budgetBytes / CLEANING_PER_BYTE);
     this.cleaningDebtBytes = this.cleaner.step(bytes * CLEANING_PER_BYTE) ? this.cleaningDebtBytes - bytes : 0;
     this.endMaintenance();
@@ -668,10 +670,15 @@ export class SegmentStore {
     this.untilMergeBytes -= writtenBytes;
     if (this.defersCleaning) return void (this.cleaningDebtBytes += writtenBytes + CHANGE_BYTES);
     if (!this.tryBeginMaintenance()) return;
-    if (this.untilMergeBytes < 0) this.untilMergeBytes = this.plugger.maybeMerge();
+    if (this.untilMergeBytes < 0) this.avoidCleaning();
     this.cleaner.step((writtenBytes + CHANGE_BYTES) * CLEANING_PER_BYTE);
     this.expirer.step(this.clock, EXPIRY_PER_WRITE_BYTES);
     this.endMaintenance();
+  }
+
+  private avoidCleaning(): void {
+    maybeMoveSurvivors(this.survivors);
+    this.untilMergeBytes = this.plugger.maybeMerge();
   }
 
   private tryBeginMaintenance(): boolean {

@@ -207,6 +207,15 @@ export class SegmentTable {
     return number <= layout.maxSegments ? number : 0;
   }
 
+  /** Returns the next free number after a free one, or that one itself if no other has the largest size. */
+  nextFree(number: number): number {
+    const { layout, segments } = this;
+    if (layout.sizeBytes(number) < layout.largestBytes) return number;
+    const gap = segments.indexOf(undefined, number + 1);
+    const next = gap < 0 ? Math.max(number + 1, segments.length) : gap;
+    return next <= layout.maxSegments ? next : number;
+  }
+
   /** Returns how many numbers of the segment's size are free below its own, which should be one of the highest. */
   gapsBelow({ number, sizeBytes }: Segment): number {
     const first = this.layout.firstOfSize(sizeBytes);
