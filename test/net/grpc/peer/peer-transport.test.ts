@@ -1,7 +1,7 @@
 /** Tests connections between nodes on real ports: handshakes, streams, refusals and broken connections. */
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
-import { afterEach, beforeEach, describe, onTestFinished, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, onTestFinished, expect, test, vi } from 'vitest';
 import type { ControlMessage } from '../../../../src/actors/control/control-message.js';
 import type { ControlSender, JoinAnswer, PeerAddress, PeerHandler } from '../../../../src/actors/control/ports.js';
 import type { BackoffRange } from '../../../../src/base/backoff.js';
@@ -15,6 +15,7 @@ import type { PeerMessage } from '../../../../src/core/raft/messages.js';
 import { PeerServer } from '../../../../src/net/grpc/peer/peer-server.js';
 import { GrpcPeerTransport } from '../../../../src/net/grpc/peer/peer-transport.js';
 import { MAGIC } from '../../../../src/net/link/frame.js';
+import { Link } from '../../../../src/net/link/link.js';
 import { incarnationOf } from '../../../core/cluster/some-maps.js';
 import { nodeIdentity } from '../../../core/cluster/some-members.js';
 import { directoryOf, reportOf } from '../../../support/directories.js';
@@ -131,6 +132,22 @@ async function connectedPair(): Promise<{ one: Peer; two: Peer; address: PeerAdd
   await connected(one);
   return { one, two, address };
 }
+
+test.each([
+  ['ecc', NEWEST_CLUSTER_VERSION, true],
+  ['ecc', 15, false],
+  ['raft', NEWEST_CLUSTER_VERSION, false],
+] as const)('in %s mode, whether links to a peer of version %i rest is %s (I168 e)', async (mode, version, rests) => {
+  newestVersion = version;
+  const identify = Peer.prototype.nodeIdentity;
+  vi.spyOn(Peer.prototype, 'nodeIdentity').mockImplementation(function (this: Peer) {
+    return { ...identify.call(this), mode };
+  });
+  const dial = vi.spyOn(Link, 'dial');
+  onTestFinished(() => void vi.restoreAllMocks());
+  await connectedPair();
+  expect(dial.mock.calls.map(([{ timings }]) => timings.rest !== undefined)).toEqual([rests, rests]);
+});
 
 describe.each([
   ['links', NEWEST_CLUSTER_VERSION],
