@@ -45,7 +45,8 @@ for (const nodes of flags.nodes.split(',').map(Number)) {
   cluster.start();
   const recovered = cluster.runUntil(() => cluster.unfinished === 0, TIMEOUT_MS);
   print(`it is back, and in sync after ${seconds(recovered.tookMs)}: ${reported(recovered.work)}`);
-  cluster.add(Math.ceil(nodes / 10));
+  // Zones of unequal size could not share the positions evenly.
+  cluster.add(3 * Math.ceil(nodes / 30));
   const isBalanced = (): boolean =>
     cluster.unfinished === 0 && cluster.positionRange[0] - cluster.positionRange[1] <= 2;
   const grown = cluster.runUntil(isBalanced, TIMEOUT_MS);

@@ -9,7 +9,7 @@ import { textOf } from './values.js';
 import type { Workload } from './workload.js';
 
 const DEPTH = 8;
-const MAX_SURVIVORS = 12;
+const MAX_SURVIVORS = 40;
 
 interface Survivor {
   readonly key: string;
@@ -23,7 +23,9 @@ export const DYING_SEGMENTS: Workload = {
   start(run) {
     const { world, prng, fail } = run;
     const client = run.redisClient();
-    const [ttlMs, jitter, length] = [prng.between(100, 2_000), prng.pick([0, 0, 0.1]), prng.between(800, 2_000)];
+    const [ttlMs, jitter] = [prng.between(100, 2_000), prng.pick([0, 0, 0.1])];
+    // A long value makes up too much of its segment to be moved out as a survivor.
+    const length = prng.pick([prng.between(100, 250), prng.between(800, 2_000)]);
     const survivors: Survivor[] = [];
     const lasting: string[] = [];
     let count = 0;
