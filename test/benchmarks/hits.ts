@@ -4,14 +4,14 @@
  * process is counted three times, for a primary and two replicas. That favours Valkey, because a real primary also has a replication backlog.
  *
  * Every cache is first filled with what an exact LRU cache of its size would hold. Then all get the same Zipf reads, and a miss writes the key.
- * The last quarter of the reads is measured. Linux only. Options:
+ * The last quarter of the reads is measured. Sizes vary (shared/value-sizes.ts), and Valkey has `activedefrag`. Linux only. Options:
  *
- *   --shapes=20+273,44+1030,67+2439   bytes of key and value; the defaults are from Twitter's published cache cluster statistics
+ *   --shapes=20+273,44+1030,67+2439   bytes of a key and of the mean value; the defaults are from Twitter's published cache cluster statistics
  *   --max-memory=192mb                of each dcache node
  *   --reads=3000000                   for each shape and cache, warm-up included
  *   --key-space=8                     the number of keys, as a multiple of what would fit dcache's limits without overhead
  *   --exponent=0.99                   of the Zipf distribution, above 0 and below 1
- *   --valkey=PROGRAM                  by default valkey-server from PATH; "none" measures dcache alone
+ *   --valkey=PROGRAM                  by default $VALKEY_9_SERVER, or valkey-server; "none" measures dcache alone
  *   --program=FILE                    the bin/dcache of another build
  *   --trace=FILE                      replays a file with one key per line, which may be compressed with gzip, instead of Zipf reads
  *
@@ -28,6 +28,7 @@ import { parseBytes } from '../../src/node/config/option-checks.js';
 import { KEY_DIGITS } from './hits/filling-client.js';
 import { measureShape, type Plan } from './hits/measure.js';
 import { readTraceFile, type TraceFile } from './hits/trace-file.js';
+import { checkCanDefragment } from './redis/active-defrag.js';
 import { runBenchmark } from './redis/generator.js';
 import { parseFlags, print, refuse } from './shared/command-line.js';
 
@@ -51,7 +52,7 @@ function readOptions(): Options {
     reads: undefined,
     'key-space': undefined,
     exponent: undefined,
-    valkey: 'valkey-server',
+    valkey: process.env.VALKEY_9_SERVER ?? 'valkey-server',
     program: undefined,
     trace: undefined,
   });
@@ -84,8 +85,7 @@ function readOptions(): Options {
     program: flags.program === undefined ? undefined : resolve(flags.program),
   };
   const plans = flags.shapes.split(',').map((shape) => ({ ...common, size: parseShape(shape) }));
-  if (valkey !== undefined && versionOf(valkey) === undefined)
-    throw new RangeError(`${valkey} cannot be run; name the server with --valkey=PROGRAM, or pass --valkey=none`);
+  if (valkey !== undefined) checkCanDefragment(valkey);
   // npm runs scripts in the package's root, and names the caller's directory in INIT_CWD.
   const tracePath = flags.trace === undefined ? undefined : resolve(process.env['INIT_CWD'] ?? '', flags.trace);
   return { plans, tracePath };

@@ -1,7 +1,8 @@
 /**
  * `npm run bench -- resident`: the resident memory of a cluster as the operating system counts it, beside Valkey. Each workload runs on a
  * new cluster whose nodes are started by plain `dcache node start`. One Valkey process receives the same commands and is counted two and
- * three times. That favours Valkey, because a real primary also has a replication backlog. Linux only. Options:
+ * three times. That favours Valkey, because a real primary also has a replication backlog. Sizes vary (shared/value-sizes.ts), and
+ * Valkey has `activedefrag`. Linux only. Options:
  *
  *   --only=kib,small,hashes    the workloads; sessions, rest and html have generated, compressible values
  *   --phases=N                 runs only the first N phases of each workload
@@ -16,7 +17,7 @@
  *   --rest=20                  seconds between the last write and the measurement
  *   --pipeline=128             commands that each connection sends at a time
  *   --spread                   one connection to each node, instead of four connections to the first node
- *   --valkey=PROGRAM           by default valkey-server from PATH; "none" measures dcache alone
+ *   --valkey=PROGRAM           by default $VALKEY_9_SERVER, or valkey-server; "none" measures dcache alone
  *   --program=FILE             the bin/dcache of another build
  *   --json                     prints the measurements as JSON instead of tables
  *
@@ -30,6 +31,7 @@ import { untilStopped } from '../../src/bench/run/stop-signals.js';
 import { checkCode } from '../../src/core/cluster/code-layout.js';
 import { valueSources } from './compression/value-sources.js';
 import { eccShape, nameOf, type Code } from './ecc/shapes.js';
+import { checkCanDefragment, DEFRAG_FLAGS } from './redis/active-defrag.js';
 import { runBenchmark } from './redis/generator.js';
 import { MeasuredCluster, type ClusterPlan } from './resident/measured-cluster.js';
 import { measureFailures, measurePhases, measureSoak, type Measurement, type Run } from './resident/scenarios.js';
@@ -122,9 +124,9 @@ function choose(names: string, all: readonly Workload[]): Workload[] {
 
 function findValkey(given: string | undefined): string | undefined {
   if (given === 'none') return undefined;
-  const program = given ?? 'valkey-server';
-  if (versionOf(program) !== undefined) return program;
-  throw new RangeError(`${program} cannot be run; name the server with --valkey=PROGRAM, or pass --valkey=none`);
+  const program = given ?? process.env.VALKEY_9_SERVER ?? 'valkey-server';
+  checkCanDefragment(program);
+  return program;
 }
 
 function measurementsOf(
@@ -152,7 +154,7 @@ async function runWorkload(plan: Plan, workload: Workload, signal: AbortSignal):
     await cluster.start(signal);
     if (scenario.type === 'phases' && scenario.valkey !== undefined) {
       while (valkeys.length < (scenario.clientGzip ? 2 : 1))
-        valkeys.push(await startRedisServers(0, signal, undefined, [], scenario.valkey));
+        valkeys.push(await startRedisServers(0, signal, undefined, DEFRAG_FLAGS, scenario.valkey));
     }
     for await (const row of measurementsOf(plan, { cluster, restMs, pipeline, signal }, workload, valkeys)) {
       for (const line of [progressLine(row), ...errorLines(row)]) print(line);
@@ -173,7 +175,7 @@ function describeRun({ cluster, scenario, restMs }: Plan): string {
   return [
     `${nameOf(eccShape(cluster.code))}, compression ${cluster.flags['compression'] ?? 'by default'}, ${restMs / 1000} s of rest.`,
     `${cpus} cores (${cpuModel}), load ${loadAverage.toFixed(1)}, Node ${node}.`,
-    ...(valkey === undefined ? [] : [`${valkey.replace(/ sha=\S+| bits=.*/g, '')}.`]),
+    ...(valkey === undefined ? [] : [`${valkey.replace(/ sha=\S+| bits=.*/g, '')}, with activedefrag.`]),
   ].join(' ');
 }
 

@@ -4,12 +4,12 @@
  * one node, and cluster clients the primary of each key. Linux only. Options:
  *
  *   --keys=300000
- *   --values=rest       `random` for 830 incompressible bytes; `sessions`, `rest` or `html`; or a file with a JSON array of strings
+ *   --values=rest       `random` for 415 to 1,245 incompressible bytes; `sessions`, `rest` or `html`; or a file with a JSON array of strings
  *   --writes=0.1        the share of SETs
  *   --rate=2000         requests per second in the laps that measure latency
  *   --rounds=9          laps of a second for each system and load, of which the median counts
  *   --warm-up=40        seconds in which the nodes compile their code
- *   --valkey=PROGRAM    by default valkey-server from PATH
+ *   --valkey=PROGRAM    by default $VALKEY_9_SERVER, or valkey-server
  *   --json=MODULE       stores JSON documents instead of strings; the other server loads this module
  *   --program=FILE      the bin/dcache of another build
  *
@@ -66,7 +66,7 @@ function readPlan(): Plan {
     rate: '2000',
     rounds: '9',
     'warm-up': '40',
-    valkey: 'valkey-server',
+    valkey: process.env.VALKEY_9_SERVER ?? 'valkey-server',
     json: undefined,
     program: undefined,
   });

@@ -5,6 +5,7 @@ import { residentBytesOf } from '../../../src/bench/measure/proc.js';
 import { startRedisServers } from '../../../src/bench/rivals/redis.js';
 import type { EntrySize } from '../../../src/bench/workload/entries.js';
 import { eccShape, RS_3_2 } from '../ecc/shapes.js';
+import { DEFRAG_FLAGS } from '../redis/active-defrag.js';
 import { slotOwners } from '../redis/systems.js';
 import { BenchCluster } from '../shared/bench-cluster.js';
 import { FillingClient } from './filling-client.js';
@@ -25,7 +26,7 @@ export interface Cache {
 export async function startDcache(size: EntrySize, maxMemoryBytes: number, program?: string): Promise<Cache> {
   const cluster = new BenchCluster({ ...eccShape(RS_3_2), program });
   try {
-    // All keys get the same value.
+    // All values begin with the same bytes.
     await cluster.startAll({ 'max-memory': String(maxMemoryBytes), eviction: 'lru', compression: 'off' });
     // The plain Redis port forwards a key whose primary has changed, so this routing only saves time.
     const ports = cluster.redisPorts;
@@ -50,7 +51,7 @@ export async function startValkey(
   flags: readonly string[],
   signal: AbortSignal,
 ): Promise<Cache> {
-  const { ports, pids, stop } = await startRedisServers(0, signal, undefined, flags, program);
+  const { ports, pids, stop } = await startRedisServers(0, signal, undefined, [...DEFRAG_FLAGS, ...flags], program);
   const client = new FillingClient({ ports, indexOf: () => 0 }, size);
   return cacheOf(client, ports[0] ?? 0, () => VALKEY_COPIES * residentBytesOf(pids), stop);
 }

@@ -4,6 +4,7 @@ import { type EntrySize, plainKeyOf, Values } from '../../../src/bench/workload/
 import { request } from '../../support/redis-socket.js';
 import { BULK, ERROR, NIL, ReplyScanner, SIMPLE } from '../redis/reply-scanner.js';
 import { type Operation } from '../redis/request-batch.js';
+import { largestSizeAround, sizeAround } from '../shared/value-sizes.js';
 
 /** Keys in one round, over all connections. */
 export const ROUND_KEYS = 2_000;
@@ -66,10 +67,11 @@ interface Batch {
 /** One connection with at most one batch in flight. Any unexpected reply fails the batch, because it would distort the miss ratio. */
 class Pipeline {
   private readonly socket: Socket;
-  private readonly valueBytes: number;
+  private readonly meanBytes: number;
   private readonly scanner = new ReplyScanner((type, value) => this.onReply(type, value));
-  /** ROUND_KEYS requests of each kind, in which only the digits of the keys change. */
-  private readonly requests: Record<Operation, Buffer>;
+  private readonly get: Buffer;
+  /** Returns a SET of the key's size, which still lacks the digits of the key. */
+  private readonly setFor: (key: number) => Buffer;
   /** Where the key ends in a request; GET and SET have names of the same length. */
   private readonly keyEnd: number;
   private batch: Batch | undefined;
@@ -77,11 +79,11 @@ class Pipeline {
 
   constructor(port: number, size: EntrySize) {
     const key = plainKeyOf(size, 0);
-    const repeated = (bytes: Buffer): Buffer => Buffer.alloc(bytes.length * ROUND_KEYS, bytes);
-    const get = request('GET', key);
-    this.requests = { get: repeated(get), set: repeated(request('SET', key, new Values(size.valueBytes).of(0))) };
-    this.keyEnd = get.length - '\r\n'.length;
-    this.valueBytes = size.valueBytes;
+    const noise = new Values(largestSizeAround(size.valueBytes)).of(0);
+    this.get = request('GET', key);
+    this.setFor = (n) => request('SET', key, noise.subarray(0, sizeAround(size.valueBytes, n)));
+    this.keyEnd = this.get.length - '\r\n'.length;
+    this.meanBytes = size.valueBytes;
     this.socket = connect({ host: '127.0.0.1', port, noDelay: true });
     this.socket.on('data', (bytes: Buffer) => {
       try {
@@ -101,10 +103,12 @@ class Pipeline {
   send(operation: Operation, keys: readonly number[]): Promise<number[]> {
     if (this.failure !== undefined) return Promise.reject(this.failure);
     if (keys.length === 0) return Promise.resolve([]);
-    const bytes = this.requests[operation];
-    const requestBytes = bytes.length / ROUND_KEYS;
-    keys.forEach((key, i) => writeDigits(bytes, i * requestBytes + this.keyEnd, key));
-    this.socket.write(bytes.subarray(0, keys.length * requestBytes));
+    const requests = keys.map((key) => {
+      const bytes = operation === 'get' ? Buffer.from(this.get) : this.setFor(key);
+      writeDigits(bytes, this.keyEnd, key);
+      return bytes;
+    });
+    this.socket.write(Buffer.concat(requests));
     return new Promise((resolve, reject) => {
       this.batch = { operation, keys, missed: [], answered: 0, resolve, reject };
     });
@@ -118,11 +122,14 @@ class Pipeline {
     const { batch } = this;
     if (batch === undefined) throw new Error('a reply arrived without a request');
     if (type === ERROR) throw new Error(`a ${batch.operation} failed: ${this.scanner.errorText}`);
+    const key = batch.keys[batch.answered] ?? 0;
     const isMiss = type === BULK && value === NIL;
     const isExpected =
-      batch.operation === 'set' ? type === SIMPLE : isMiss || (type === BULK && value === this.valueBytes);
+      batch.operation === 'set'
+        ? type === SIMPLE
+        : isMiss || (type === BULK && value === sizeAround(this.meanBytes, key));
     if (!isExpected) throw new Error(`a ${batch.operation} got an unexpected reply`);
-    if (isMiss) batch.missed.push(batch.keys[batch.answered] ?? 0);
+    if (isMiss) batch.missed.push(key);
     if (++batch.answered < batch.keys.length) return;
     this.batch = undefined;
     batch.resolve(batch.missed);

@@ -4,6 +4,7 @@ import { Prng } from '../../../src/base/prng.js';
 import { KEY_PREFIX, keyOf } from '../../../src/bench/workload/entries.js';
 import { request } from '../../support/redis-socket.js';
 import { valueSources } from '../compression/value-sources.js';
+import { sizeAround } from '../shared/value-sizes.js';
 import { BULK, NIL, SIMPLE } from './reply-scanner.js';
 import { type Requests, writeKeyDigits } from './request-batch.js';
 
@@ -12,7 +13,7 @@ export interface Mix {
   readonly writes: number;
   /** `random`, a family of generated values, or a file with a JSON array of strings. */
   readonly values: string;
-  /** The size of `random` values. */
+  /** The mean size of `random` values. */
   readonly randomBytes?: number;
   /** Whether the commands are JSON.GET and JSON.SET. */
   readonly isJson?: boolean;
@@ -65,7 +66,7 @@ export class MixedRequests implements Requests {
 
 function sampleValues(name: string, size: number): readonly (string | Buffer)[] {
   const length = Math.min(SAMPLES, Math.ceil(MAX_RANDOM_SAMPLE_BYTES / size));
-  if (name === 'random') return Array.from({ length }, () => randomBytes(size));
+  if (name === 'random') return Array.from({ length }, (_, n) => randomBytes(sizeAround(size, n)));
   const source = valueSources(undefined).find((family) => family.name === name);
   return Array.from({ length: SAMPLES }, (source ?? valueSources(name)[0]!).begin(1));
 }

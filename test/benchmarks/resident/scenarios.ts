@@ -2,6 +2,7 @@
 import { cpuSecondsOf, residentBytesOf } from '../../../src/bench/measure/proc.js';
 import type { RedisServers } from '../../../src/bench/rivals/redis.js';
 import { pause } from '../../../src/bench/run/stop-signals.js';
+import { untilDefragmented } from '../redis/active-defrag.js';
 import { withPeak, type MeasuredCluster, type NodeMemory } from './measured-cluster.js';
 import { send, type Sent } from './send.js';
 import { type Commands, type Phase, withGzip, type Workload } from './workloads.js';
@@ -56,6 +57,8 @@ export async function* measurePhases(
       () => valkey.pids,
       () => sendTo(valkey, phase.begin()),
     );
+    for (const each of [valkey, gzipValkey])
+      if (each !== undefined) await untilDefragmented(each.ports[0] ?? 0, run.signal);
     const measurement = await measurePhase(run, phase);
     const residentBytes = residentBytesOf(valkey.pids);
     if (residentBytes === 0) throw new Error('Valkey has exited');

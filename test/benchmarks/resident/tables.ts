@@ -9,7 +9,8 @@ const COPIES = [2, 3] as const;
 /** One line, printed as soon as a measurement is complete. */
 export function progressLine(row: Measurement): string {
   const parts = partsOf([row]).map((part) => `${part} ${mib(partOf(row, part))}`);
-  const memory = `resident ${mib(residentOf(row))} MiB, peak ${mib(row.peakBytes)}`;
+  const valkey = row.valkey === undefined ? '' : ` (one Valkey: ${mib(row.valkey.residentBytes)})`;
+  const memory = `resident ${mib(residentOf(row))} MiB${valkey}, peak ${mib(row.peakBytes)}`;
   return `${row.name}: ${memory}; ${parts.join(', ')}; outside at most ${mib(maxOutside(row))} per node; ${rateOf(row)} ops/s`;
 }
 
@@ -19,6 +20,7 @@ export function residentTable(rows: readonly Measurement[]): string {
     'dcache',
     'peak',
     ...COPIES.flatMap((copies) => [`Valkey x ${copies}`, 'ratio']),
+    'Valkey peak x 3',
     'peak ratio x 3',
     'with gzip x 3',
   ];
@@ -30,8 +32,9 @@ export function residentTable(rows: readonly Measurement[]): string {
         : [mib(copies * valkey.residentBytes), (residentOf(row) / (copies * valkey.residentBytes)).toFixed(2)],
     );
     const gzip = row.gzipValkeyBytes === undefined ? '-' : mib(3 * row.gzipValkeyBytes);
-    const peakRatio = valkey === undefined ? '-' : (peakBytes / (3 * valkey.peakBytes)).toFixed(2);
-    return [row.name, mib(residentOf(row)), mib(peakBytes), ...valkeyColumns, peakRatio, gzip];
+    const peakColumns =
+      valkey === undefined ? ['-', '-'] : [mib(3 * valkey.peakBytes), (peakBytes / (3 * valkey.peakBytes)).toFixed(2)];
+    return [row.name, mib(residentOf(row)), mib(peakBytes), ...valkeyColumns, ...peakColumns, gzip];
   });
   return plainTable(head, cells);
 }

@@ -22,6 +22,11 @@ test.each(workloads)('$name loads each key once, and then changes only those key
   expect(changes.flatMap((phase) => [...keysOf(phase)]).filter((key) => !loaded.has(key))).toEqual([]);
 });
 
+test.each(standardWorkloads(SCALE))('$name writes values of many sizes', ({ load }) => {
+  const firstValueOf = (command: string[]): string | undefined => command[command[0] === 'HSET' ? 3 : 2];
+  expect(new Set(commandsOf(load).map((command) => firstValueOf(command)?.length)).size).toBeGreaterThan(20);
+});
+
 test('the deletions leave every tenth key', () => {
   const [{ load, changes } = expect.unreachable()] = workloads;
   const deleted = keysOf(changes.at(-1) ?? load);

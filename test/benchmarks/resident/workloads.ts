@@ -1,8 +1,9 @@
 /** The workloads of the resident memory benchmark. They are deterministic, so that dcache and Valkey receive the same commands. */
 import { gzipSync } from 'node:zlib';
 import { Prng } from '../../../src/base/prng.js';
-import { keyOf, Values } from '../../../src/bench/workload/entries.js';
+import { keyOf } from '../../../src/bench/workload/entries.js';
 import type { ValueSource } from '../compression/value-sources.js';
+import { valuesAround } from '../shared/value-sizes.js';
 
 export type Command = readonly (string | Uint8Array)[];
 
@@ -33,7 +34,7 @@ const OVERWRITE_SEED = 2;
 const DAY_SECONDS = '86400';
 const HASH_FIELDS = Array.from({ length: 8 }, (_, i) => `field${i}`);
 
-/** Workloads with incompressible values. @param scale multiplies the number of keys */
+/** Workloads with incompressible values, whose titles give the mean size. @param scale multiplies the number of keys */
 export function standardWorkloads(scale: number): readonly Workload[] {
   const millions = (count: number): number => keyCount(count, scale);
   const kib = loadOnly(
@@ -137,11 +138,11 @@ function nineInTenDeleted(keys: number): Phase {
   return { name: 'nine in ten deleted', count: keys - Math.ceil(keys / 10), begin };
 }
 
-function noiseWriter(valueBytes: number, command: (key: Buffer, value: () => Buffer) => Command): Writer {
-  const values = new Values(valueBytes);
+function noiseWriter(meanBytes: number, command: (key: Buffer, value: () => Buffer) => Command): Writer {
+  const valueOf = valuesAround(meanBytes);
   return (seed) => {
     const prng = new Prng(seed);
-    const value = (): Buffer => values.of(prng.uint32());
+    const value = (): Buffer => valueOf(prng.uint32());
     return (key) => command(keyOf(key), value);
   };
 }
