@@ -62,5 +62,5 @@ export const COMPRESSION_COST = { get: 1.1, largeGet: 1.9, largeBytes: 100 * KIB
 /** An idle node among five. Among 24 it takes no more CPU time, but the leader's broadcasts list every further node. */
 export const IDLE_NODE = { cores: 0.04, bytesPerSecond: 5_800, nodes: 5, bytesPerFurtherNode: 240 } as const;
 
-/** The memory of a string in one Valkey, as a line through the three sizes of `npm run bench -- bill`. */
-export const VALKEY_MEMORY = { perKey: 40, perByte: 1.17 } as const;
+/** The memory of a string with a TTL in one Valkey, if sizes vary around their mean (`npm run bench -- valkey-memory`). */
+export const VALKEY_MEMORY = { perKey: 61, perByte: 1.11 } as const;
