@@ -1,21 +1,32 @@
 /**
  * `npm run bench -- near` reads 100,000 keys of 100 bytes from this process, with a Zipf (0.99) distribution and 50
  * reads in flight. For every 99 reads, another process writes a key from the same distribution. It alternates between
- * near caches on three nodes in ecc mode and ioredis on Redis, and then measures what near caches cost writers.
- * Options: --rounds=5 --seconds=5; shorter runs measure the nodes' JIT compiler instead.
+ * near caches on three nodes in ecc mode and node-redis with `clientSideCache` on one Valkey, and then measures what
+ * near caches cost writers. Only dcache's reads are linearizable: Valkey answers a write without waiting for its
+ * invalidations. Options:
+ *
+ *   --rounds=5 --seconds=5   shorter runs measure the nodes' JIT compiler instead
+ *   --valkey=PROGRAM         by default $VALKEY_9_SERVER, or valkey-server
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import Table from 'cli-table3';
 import { Redis } from 'ioredis';
+import { BasicClientSideCache, createClient } from 'redis6';
 import { median } from '../../src/bench/measure/statistics.js';
+import { versionOf } from '../../src/bench/rivals/rival.js';
+import { plainTable } from '../../src/cli/tables/tables.js';
 import { DcacheClient } from '../../src/client/client.js';
-import { isInstalled, startSystem, startDcache } from './redis/systems.js';
-import { parseFlags } from './shared/command-line.js';
+import { startDcache, startRedis } from './redis/systems.js';
+import { MACHINE_LINE, parseFlags, refuse } from './shared/command-line.js';
 
-const flags = parseFlags({ rounds: '5', seconds: '5', serve: undefined });
+const flags = parseFlags({
+  rounds: '5',
+  seconds: '5',
+  valkey: process.env.VALKEY_9_SERVER ?? 'valkey-server',
+  serve: undefined,
+});
 const KEYS = Array.from({ length: 100_000 }, (_, i) => `key:${String(i).padStart(6, '0')}`);
 const VALUE = 'x'.repeat(100);
 const LANES = 50;
@@ -61,7 +72,7 @@ function serve(target: string): void {
 }
 
 /** Measures gets per second, until the last write has finished too. */
-async function lap(cache: Cache, writer: ChildProcess | undefined): Promise<number> {
+async function lap(cache: Pick<Cache, 'get'>, writer: ChildProcess | undefined): Promise<number> {
   const startMs = performance.now();
   let [gets, batches, isOver] = [0, 0, false];
   const onDone = (): number => batches--;
@@ -82,46 +93,93 @@ async function lap(cache: Cache, writer: ChildProcess | undefined): Promise<numb
   return (1000 * gets) / (performance.now() - startMs);
 }
 
-async function compare(
-  endpoints: readonly string[],
-  writer: ChildProcess,
-  redis: (() => Promise<number>) | undefined,
-): Promise<void> {
+/** A client for one lap. */
+interface Reader {
+  readonly cache: Pick<Cache, 'get'>;
+  statistics(): { readonly hits: number; readonly misses: number };
+  close(): unknown;
+}
+
+interface Contender {
+  /** @param share The share of the keys that its cache can hold. */
+  open(share: number): Promise<Reader>;
+  readonly writer: ChildProcess;
+}
+
+const CASES = [
+  { name: 'all keys near, nobody writes', share: 1, writes: false },
+  { name: 'all keys near', share: 1, writes: true },
+  { name: 'a tenth near', share: 0.1, writes: true },
+  { name: 'no near cache', share: 0, writes: true },
+] as const;
+const NO_HITS = { hits: 0, misses: 0 };
+
+async function prepareDcache(endpoints: readonly string[], writer: ChildProcess): Promise<Contender> {
   const fullyCached = new DcacheClient({ endpoints, nearCache: '64mb' });
   await forAll(KEYS, (key) => fullyCached.set(key, VALUE));
   await forAll(KEYS, (key) => fullyCached.get(key));
   const { bytes = 0, keys = 1 } = fullyCached.nearStatistics() ?? {};
   await fullyCached.close();
-  const cases = [
-    { name: 'all keys near, nobody writes', nearCache: '64mb', writer: undefined },
-    { name: 'all keys near', nearCache: '64mb', writer },
-    { name: 'a tenth near', nearCache: Math.round(((bytes / keys) * KEYS.length) / 10), writer },
-    { name: 'no near cache', nearCache: 0, writer },
-  ].map((one) => ({ ...one, rates: new Array<number>(), shares: new Array<number>() }));
-  const ofRedis: number[] = [];
+  const open = (share: number): Promise<Reader> => {
+    const nearCache = share === 1 ? '64mb' : Math.round((bytes / keys) * KEYS.length * share);
+    const cache = new DcacheClient({ endpoints, nearCache });
+    return Promise.resolve({ cache, statistics: () => cache.nearStatistics() ?? NO_HITS, close: () => cache.close() });
+  };
+  return { open, writer };
+}
+
+async function prepareValkey(url: string, writer: ChildProcess): Promise<Contender> {
+  const loader = new Redis(url);
+  await forAll(KEYS, (key) => loader.set(key, VALUE)).finally(() => loader.disconnect());
+  const open = async (share: number): Promise<Reader> => {
+    const near = new BasicClientSideCache({ maxEntries: share === 1 ? 0 : KEYS.length * share, evictPolicy: 'LRU' });
+    const cache = await createClient({ url, RESP: 3, ...(share > 0 && { clientSideCache: near }) }).connect();
+    const statistics = (): ReturnType<Reader['statistics']> => {
+      const { hitCount, missCount } = near.stats();
+      return { hits: hitCount, misses: missCount };
+    };
+    return { cache, statistics, close: () => cache.close() };
+  };
+  return { open, writer };
+}
+
+interface Sample {
+  readonly rate: number;
+  readonly hitRatio: number;
+}
+
+async function sample(contender: Contender, { share, writes }: (typeof CASES)[number]): Promise<Sample> {
+  const reader = await contender.open(share);
+  try {
+    await forAll(share === 1 ? KEYS : KEYS.map(draw), (key) => reader.cache.get(key));
+    const before = reader.statistics();
+    const rate = await lap(reader.cache, writes ? contender.writer : undefined);
+    const after = reader.statistics();
+    const [hits, misses] = [after.hits - before.hits, after.misses - before.misses];
+    return { rate, hitRatio: hits / Math.max(1, hits + misses) };
+  } finally {
+    await reader.close();
+  }
+}
+
+async function compare(dcache: Contender, valkey: Contender): Promise<void> {
+  const cases = CASES.map((each) => ({ ...each, ours: new Array<Sample>(), theirs: new Array<Sample>() }));
   for (let round = 0; round < Number(flags.rounds); round++) {
-    if (redis !== undefined) ofRedis.push(await redis());
-    for (const one of cases) {
-      const client = new DcacheClient({ endpoints, nearCache: one.nearCache });
-      await forAll(one.nearCache === '64mb' ? KEYS : KEYS.map(draw), (key) => client.get(key));
-      const before = client.nearStatistics() ?? { hits: 0, misses: 0 };
-      one.rates.push(await lap(client, one.writer));
-      const { hits, misses } = client.nearStatistics() ?? { hits: 0, misses: 1 };
-      one.shares.push((hits - before.hits) / (hits - before.hits + misses - before.misses));
-      await client.close();
+    for (const each of cases) {
+      each.ours.push(await sample(dcache, each));
+      each.theirs.push(await sample(valkey, each));
     }
   }
-  const table = new Table({
-    head: ['', 'gets a second', 'near', 'times ioredis, round by round'],
-    style: { head: [], border: [] },
+  const cellsOf = (samples: readonly Sample[]): string[] => [
+    Math.round(median(samples.map(({ rate }) => rate))).toLocaleString('en'),
+    `${(100 * median(samples.map(({ hitRatio }) => hitRatio))).toFixed(1)}%`,
+  ];
+  const rows = cases.map(({ name, ours, theirs }) => {
+    const ratios = ours.map(({ rate }, i) => rate / (theirs[i]?.rate ?? NaN));
+    const byRound = ratios.map((ratio) => ratio.toFixed(2)).join(' ');
+    return [name, ...cellsOf(ours), ...cellsOf(theirs), median(ratios).toFixed(2), byRound];
   });
-  const formatRate = (rates: number[]): string => Math.round(median(rates)).toLocaleString('en');
-  for (const { name, rates, shares } of cases) {
-    const ratios = ofRedis.map((rate, i) => ((rates[i] ?? NaN) / rate).toFixed(1));
-    table.push([name, formatRate(rates), `${(100 * median(shares)).toFixed(1)} %`, ratios.join(' ')]);
-  }
-  if (redis !== undefined) table.push(['ioredis on Redis', formatRate(ofRedis), '', '']);
-  console.log(table.toString());
+  console.log(plainTable(['Gets a second', 'dcache', 'hits', 'node-redis', 'hits', 'median ratio', 'by round'], rows));
 }
 
 async function costToWriters(endpoints: readonly string[], holder: ChildProcess): Promise<void> {
@@ -161,23 +219,16 @@ async function main(): Promise<void> {
     cleanups.push(() => child.kill('SIGKILL'));
     return child;
   };
-  const prepareRedis = async (): Promise<() => Promise<number>> => {
-    const system = await startSystem('redis', 'ecc', new AbortController().signal);
-    const address = `redis://127.0.0.1:${system.endpoints[0]?.port}`;
-    const client = new Redis(address);
-    cleanups.push(
-      () => system.stop(),
-      () => client.disconnect(),
-    );
-    const writer = another(address);
-    await forAll(KEYS, (key) => client.set(key, VALUE));
-    return () => lap(client, writer);
-  };
+  if (versionOf(flags.valkey) === undefined) refuse(`${flags.valkey} cannot be run; name Valkey 9 with --valkey`);
   try {
     const { cluster } = await startDcache('ecc');
     cleanups.push(() => cluster.stop());
+    const valkey = await startRedis(flags.valkey, 0, new AbortController().signal);
+    cleanups.push(() => valkey.stop());
+    const url = `redis://127.0.0.1:${valkey.endpoints[0]?.port}`;
     const other = another(cluster.endpoints[0] ?? '');
-    await compare(cluster.endpoints, other, isInstalled('redis') ? await prepareRedis() : undefined);
+    await compare(await prepareDcache(cluster.endpoints, other), await prepareValkey(url, another(url)));
+    console.log(`${valkey.name}, ${MACHINE_LINE}`);
     await costToWriters(cluster.endpoints, other);
   } finally {
     for (const cleanup of cleanups.reverse()) await cleanup();
