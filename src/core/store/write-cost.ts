@@ -14,7 +14,7 @@ import { growthOfReplacements, type MeasureSet } from './operations/replacements
 import { growthOfAll, valueSteps, withoutLastDeletes } from './operations/transaction.js';
 import type { KeyRequest, KeyWrite } from '../../protocol/requests.js';
 import { HEAD_VALUE_BYTES } from './segments/fragments.js';
-import { patchOf } from './segments/patches.js';
+import { type Patch, patchOf, priceOfPatch } from './segments/patches.js';
 import { RECORD_HEAD, RECORD_VALUE, recordBytes } from './segments/record.js';
 import { segmentCharge } from './segments/segment.js';
 import type { SegmentStore } from './segments/segment-store.js';
@@ -42,7 +42,7 @@ export interface WriteCost {
   readonly bytes: number;
   /** Whether the write increases the live data. */
   readonly grows: boolean;
-  /** For a set or a transaction, the most by which the live data grows. */
+  /** For a set, a patch or a transaction, the most by which the live data grows. */
   readonly growthBytes?: number;
   /** False if all growth is due to the stored form of values that become no longer. */
   readonly lengthens?: boolean;
@@ -62,7 +62,8 @@ export function costOfWrite(store: SegmentStore, request: KeyWrite, nowMs: numbe
   const command = keyCommandOf(request);
   if (command.writes === 'nothing') return FREE;
   if (request.type === 'change-hash') return costOfChange(store, request);
-  if (patchOf(store, request) !== undefined) return costOfTransaction(store, [request], nowMs);
+  const patch = patchOf(store, request);
+  if (patch !== undefined) return costOfPatch(store, patch);
   const exists = store.lookUp(request.key, nowMs) === 'hit';
   const oldBytes = exists ? store.entry.valueBytes : 0;
   if (command.writes === 'lifetime') return exists ? costOfLifetime(store, request.key, oldBytes) : FREE;
@@ -82,6 +83,15 @@ function costOfLifetime(store: SegmentStore, key: Uint8Array, valueBytes: number
     bytes: placed(store, key.length, store.rewrittenBytes(isLarge ? store.entry.storedBytes : valueBytes)),
     grows: false,
   };
+}
+
+/** A lone patch executes as soon as it is admitted, so it costs what its plan writes, as it does in raft mode. */
+function costOfPatch(store: SegmentStore, patch: Patch): WriteCost {
+  const price = priceOfPatch(store, patch);
+  if (price === undefined) return FREE;
+  const { bytes, records, growthBytes } = price;
+  const cost = costOfBuckets(store, patch.key.length, { ...NO_COST, bytes, records, grows: growthBytes > 0 });
+  return { ...cost, growthBytes: Math.max(0, growthBytes) };
 }
 
 function costOfChange(store: SegmentStore, request: ChangeHash): WriteCost {

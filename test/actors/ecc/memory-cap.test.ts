@@ -97,6 +97,20 @@ test('a full cluster refuses writes, serves reads and deletes, and accepts write
   ).toHaveLength(keys.length - halved.length + again.length);
 });
 
+test('a full cluster accepts patches within the pages of a large string, and refuses those that lengthen it', async () => {
+  const key = bytes('bitmap');
+  const patch = (offset: number): KvRequest => ({ type: 'overwrite', key, offset, value: Uint8Array.of(1) });
+  const offsets = Array.from({ length: 600 }, (_, i) => 97 * i);
+  await start('noeviction', 16, 16, 16);
+  await all([set('bitmap', 60_000)]);
+  // The first patch of a fragment divides it into pages, whose headers are growth.
+  await all(offsets.map(patch));
+  await fill(4_000);
+  await cluster.scheduler.advance(1_000);
+  expect(await all(offsets.map(patch))).toMatchObject(offsets.map(() => ({ type: 'overwrite', valueBytes: 60_000 })));
+  expect(await all([patch(200_000)])).toMatchObject([{ code: 'STORE_FULL' }]);
+});
+
 test.each(['noeviction', 'ttl'] as const)(
   'a full cluster with %s and nothing to evict refuses a write immediately, for any partition',
   async (policy) => {

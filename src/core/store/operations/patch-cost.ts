@@ -2,9 +2,9 @@
  * This module bounds what the patches of a transaction write (segments/patches.ts). They count with the pages that they
  * touch, whereas any other write of a string counts with the whole value.
  *
- * The bound cannot be replaced by the size of a patch's plan. Raft replicas refuse transactions and evict by it, so it is
- * part of the log format. It is also needed before memory is freed, which may evict the string, and for the later patches
- * of a transaction, whose plans depend on the earlier ones.
+ * A lone patch is priced from its plan (`priceOfPatch`), but a transaction cannot be. Raft replicas refuse transactions and
+ * evict by this bound, so it is part of the log format. It is also needed before memory is freed, which may evict the
+ * string, for a prepared transaction, which executes later, and for patches whose plans depend on earlier ones.
  */
 import { assert } from '../../../base/assert.js';
 import { toLatin1 } from '../../../base/bytes.js';

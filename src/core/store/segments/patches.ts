@@ -8,6 +8,7 @@ import { assert } from '../../../base/assert.js';
 import { EMPTY_BYTES } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { KvRequest } from '../../../protocol/requests.js';
+import type { RecordCompression } from '../compression/record-compression.js';
 import { Extents, mayListExtents, pageBytesAt, pageBytesOf } from './extents.js';
 import { decodeHeadValue, hasExtents } from './fragments.js';
 import type { SegmentLayout } from './layout.js';
@@ -98,7 +99,16 @@ export function patchOf(store: SegmentStore, request: KvRequest): Patch | undefi
   return isPatch(store, patch) ? patch : undefined;
 }
 
-interface PatchPlan extends FragmentChanges {
+export interface PatchPrice {
+  /** The number of new records, which include the head, their size, and that of the largest. */
+  readonly records: number;
+  readonly bytes: number;
+  readonly largestBytes: number;
+  /** The change of the live data, which may be negative. */
+  readonly growthBytes: number;
+}
+
+interface PatchPlan extends FragmentChanges, PatchPrice {
   /** The version of the value that is patched, or undefined if there is none. */
   readonly baseVersion: number | undefined;
   /** The version of its fragments, or undefined if it has none. */
@@ -107,8 +117,7 @@ interface PatchPlan extends FragmentChanges {
   readonly extents: Extents;
   /** The number of fragments before the patch. */
   readonly oldCount: number;
-  /** The size of the key's first record, and the number of its kind of document. */
-  readonly oldHeadBytes: number;
+  /** The number of its kind of document. */
   readonly typeNumber: number;
 }
 
@@ -120,36 +129,40 @@ interface PatchPlan extends FragmentChanges {
  */
 export function applyPatch(store: SegmentStore, patch: Patch, version: number): number {
   const { key } = patch;
-  const end = patch.offset + insertedBytesOf(patch);
-  // Each new page is a record, so one patch extends a long string by no more than it may extend any other.
-  const existingBytes = end > LIMITS.maxValueBytes && versionOf(store, key) !== undefined ? store.entry.valueBytes : 0;
-  store.checkSizes(key, end - existingBytes);
+  store.checkSizes(key, checkedBytesOf(store, patch));
   for (;;) {
     if (patch.removedBytes !== undefined && versionOf(store, key) === undefined) return 0;
-    const plan = planPatch(store, patch);
-    const headBytes = recordBytes(RECORD_HEAD, key.length, plan.extents.encode(0).length, plan.expiresAtMs > 0);
-    let [bytes, largestBytes] = [headBytes, headBytes];
-    for (const { length } of plan.fragments.values()) {
-      const size = recordBytes(RECORD_FRAGMENT, key.length, length, false);
-      bytes += size;
-      largestBytes = Math.max(largestBytes, size);
-    }
-    plan.extents.onResized(bytes - headBytes - plan.replacedBytes);
-    const growthBytes = bytes - plan.replacedBytes - plan.oldHeadBytes;
+    const plan = planPatch(store, patch, store.values.compression);
+    const { bytes, largestBytes, growthBytes } = plan;
     if (growthBytes > 0) store.admitGrowth(growthBytes);
     store.allocator.makeSpaceForAll(bytes, largestBytes);
     if (versionOf(store, key) !== plan.baseVersion) continue;
-    store.commands.atomically(bytes, () => write(store, key, plan, version, bytes, growthBytes));
+    store.commands.atomically(bytes, () => write(store, key, plan, version));
     store.maintain(bytes);
     return plan.extents.valueBytes;
   }
+}
+
+/**
+ * Returns what `applyPatch` would write now for a string, or undefined if it would refuse the size. It changes nothing,
+ * and counts a tail as uncompressed. The fragments that the patch touches must be local.
+ */
+export function priceOfPatch(store: SegmentStore, patch: Patch): PatchPrice | undefined {
+  return checkedBytesOf(store, patch) > store.maxValueBytes ? undefined : planPatch(store, patch, undefined);
+}
+
+/** Each new page is a record, so one patch extends a long string by no more than it may extend any other. */
+function checkedBytesOf(store: SegmentStore, patch: Patch): number {
+  const end = patch.offset + insertedBytesOf(patch);
+  return end > LIMITS.maxValueBytes && versionOf(store, patch.key) !== undefined ? end - store.entry.valueBytes : end;
 }
 
 function versionOf(store: SegmentStore, key: Uint8Array): number | undefined {
   return store.lookUp(key, store.clockMs) === 'hit' ? store.entry.version : undefined;
 }
 
-function planPatch(store: SegmentStore, patch: Patch): PatchPlan {
+/** @param compression It is used for the new fragments of a tail. */
+function planPatch(store: SegmentStore, patch: Patch, compression: RecordCompression | undefined): PatchPlan {
   const { partition, entry } = store;
   const { found, table } = partition;
   const { key, removedBytes } = patch;
@@ -167,7 +180,7 @@ function planPatch(store: SegmentStore, patch: Patch): PatchPlan {
   assert(extents !== undefined, 'the fragments of a value that is patched are local');
   const oldCount = extents.count;
   let changes: FragmentChanges;
-  if (patch.isTail === true && exists) changes = planTail(store, run, extents, small, patch);
+  if (patch.isTail === true && exists) changes = planTail(partition, run, extents, small, patch, compression);
   else if (removedBytes !== undefined && run !== undefined)
     changes = planSplice(store, run, extents, { ...patch, removedBytes });
   else
@@ -178,7 +191,17 @@ function planPatch(store: SegmentStore, patch: Patch): PatchPlan {
       small,
       patch.isAppend === true && !exists ? { ...patch, offset: 0 } : patch,
     );
-  return { baseVersion, run, expiresAtMs, extents, oldCount, oldHeadBytes, typeNumber, ...changes };
+  const headBytes = recordBytes(RECORD_HEAD, key.length, extents.encode(0).length, expiresAtMs > 0);
+  let [bytes, largestBytes] = [headBytes, headBytes];
+  for (const { length } of changes.fragments.values()) {
+    const size = recordBytes(RECORD_FRAGMENT, key.length, length, false);
+    bytes += size;
+    largestBytes = Math.max(largestBytes, size);
+  }
+  extents.onResized(bytes - headBytes - changes.replacedBytes);
+  const growthBytes = bytes - changes.replacedBytes - oldHeadBytes;
+  const price = { records: changes.fragments.size + 1, bytes, largestBytes, growthBytes };
+  return { baseVersion, run, expiresAtMs, extents, oldCount, typeNumber, ...changes, ...price };
 }
 
 /** Plans the patch of a string, which has the fragments of version `run` or else is `small`, and applies it to `extents`. */
@@ -230,16 +253,9 @@ function planPages(
   return { fragments: pages, deferred: completed, replacedBytes };
 }
 
-function write(
-  store: SegmentStore,
-  key: Uint8Array,
-  plan: PatchPlan,
-  version: number,
-  bytes: number,
-  growthBytes: number,
-): void {
+function write(store: SegmentStore, key: Uint8Array, plan: PatchPlan, version: number): void {
   const { partition, placement, values } = store;
-  const { expiresAtMs, run = values.nextRun() } = plan;
+  const { expiresAtMs, bytes, growthBytes, run = values.nextRun() } = plan;
   const tag = partition.keyTag(key);
   const superseded = new RecordRefs();
   for (const [number, page] of plan.fragments) {

@@ -73,7 +73,7 @@ export class SegmentStore {
   readonly plugger: Plugger;
   private readonly survivors: SurvivorsDeps;
   private readonly maxKeyBytes: number;
-  private readonly maxValueBytes: number;
+  readonly maxValueBytes: number;
   private readonly refs = new RecordRefs();
   private readonly view = new RecordView();
   private readonly makeSpaceFor = (sizeBytes: number): void => this.allocator.makeSpace(sizeBytes);

@@ -11,7 +11,7 @@ import { assert } from '../../../base/assert.js';
 import type { RecordCompression } from '../compression/record-compression.js';
 import { type Extents, pageBytesOf, type Span } from './extents.js';
 import type { SegmentLayout } from './layout.js';
-import type { SegmentStore } from './segment-store.js';
+import type { PartitionStore } from './partition-store.js';
 import type { FragmentChanges } from './splices.js';
 
 /** Returns the length from which a string of one record gets a tail. Below it, a head would cost what the tail saves. */
@@ -48,11 +48,12 @@ export function mergedSpans(layout: SegmentLayout, extents: Extents, addedBytes:
  * @param run The version of its fragments, or undefined if it is one record with the content `small`.
  */
 export function planTail(
-  { partition, values }: SegmentStore,
+  partition: PartitionStore,
   run: number | undefined,
   extents: Extents,
   small: Uint8Array,
   { key, value }: { readonly key: Uint8Array; readonly value: Uint8Array },
+  compression: RecordCompression | undefined,
 ): FragmentChanges {
   const { found, table } = partition;
   const pageBytes = pageBytesOf(table.layout);
@@ -80,8 +81,8 @@ export function planTail(
     parts.push(content.subarray(pagedBytes));
     extents.append(content.length - pagedBytes);
   }
-  const compression = values.compression?.isWantedFor(key) === true ? values.compression : undefined;
-  return { ...storedForms(compression, parts, firstNumber, pageBytes / 8), replacedBytes };
+  const wanted = compression?.isWantedFor(key) === true ? compression : undefined;
+  return { ...storedForms(wanted, parts, firstNumber, pageBytes / 8), replacedBytes };
 }
 
 /** Parts below `minBytes` stay uncompressed, because they gain little and are soon merged. */

@@ -81,7 +81,10 @@ describe.each([
     for (const isCompressed of [false, true]) {
       const store = setUp(isCompressed, isCompressed);
       const { liveBytes } = store;
-      for (const write of splicesTo(after)) expect(costOfWrite(store.segments, write, 0).grows).toBe(false);
+      for (const write of splicesTo(after)) {
+        const alone = { type: 'transaction', key: write.key, unchanged: [], requests: [write] } as const;
+        expect(costOfWrite(store.segments, alone, 0).grows).toBe(false);
+      }
       const { totalBytes, growthBytes } = change(store, after);
       expect(totalBytes).toBeLessThan(4 * ITEMS.length);
       expect(growthBytes).toBe(0);

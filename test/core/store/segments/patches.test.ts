@@ -9,9 +9,11 @@ import { FORMAT_RULES } from '../../../../src/core/store/formats.js';
 import { recordsNeeded } from '../../../../src/core/store/records-needed.js';
 import type { GetRequest } from '../../../../src/protocol/requests.js';
 import { offsetOf, segmentOf, STANDARD_LAYOUT } from '../../../../src/core/store/segments/layout.js';
+import { patchOf, priceOfPatch } from '../../../../src/core/store/segments/patches.js';
 import type { SegmentStore } from '../../../../src/core/store/segments/segment-store.js';
 import type { SegmentStoreOptions } from '../../../../src/core/store/segments/store-options.js';
 import { decisionStateOf, restoreDecisionState } from '../../../../src/core/store/snapshot/decision-state.js';
+import { costOfWrite } from '../../../../src/core/store/write-cost.js';
 import { bytes, Mirror, patterned, smallStore } from '../store-fixture.js';
 
 const MIB = 2 ** 20;
@@ -57,6 +59,64 @@ test.each([1, 2, 3, 4])('random patches match an array, stay within their cost a
   expect(store.partition.headless.count).toBe(0);
   store.delete(key, 0);
   expect(store.partition.table.liveBytes).toBe(0);
+});
+
+test.each([1, 2, 3])('the price of a patch is exactly what it then writes (seed %i)', (seed) => {
+  const random = new Prng(seed);
+  const [store, keys] = setUp({});
+  const { table } = store.partition;
+  store.defersCleaning = true;
+  let [length, pricedCount] = [0, 0];
+  for (let step = 0; step < 300; step++) {
+    if (step % 60 === 0) keys.put(key, patterned((length = random.below(step % 120 === 0 ? 600 : 40_000)), step), 9e9);
+    const value = patterned(random.between(1, 300), step);
+    const request = random.chance(1, 3)
+      ? ({ type: 'append', key, value } as const)
+      : patch(random.below(length + 900), value);
+    const asPatch = patchOf(store, request);
+    const [written, live] = [store.recentBytes, table.liveBytes];
+    const price = asPatch && priceOfPatch(store, asPatch);
+    const cost = costOfWrite(store, request, 0);
+    expect([store.recentBytes, table.liveBytes]).toEqual([written, live]);
+    keys.write(request);
+    length = read(keys).length;
+    if (price === undefined) continue;
+    pricedCount++;
+    expect([price.bytes, price.growthBytes]).toEqual([store.recentBytes - written, table.liveBytes - live]);
+    expect(cost.bytes).toBeGreaterThan(price.bytes);
+    expect(cost.grows).toBe(table.liveBytes > live);
+  }
+  expect(pricedCount).toBeGreaterThan(200);
+});
+
+test('a lone patch within a page is no growth, unlike one that lengthens the string', () => {
+  const [store, keys] = setUp();
+  keys.put(key, patterned(MIB, 1), Infinity);
+  keys.write(patch(5_000));
+  expect([patch(5_001), patch(MIB)].map((request) => costOfWrite(store, request, 0).grows)).toEqual([false, true]);
+});
+
+test('a patch that is too long costs nothing, so that it is refused for its size and not for memory', () => {
+  const [store, keys] = setUp();
+  const request = patch(store.maxValueBytes);
+  expect(costOfWrite(store, request, 0)).toEqual({ bytes: 0, grows: false });
+  expect(keys.write(request)).toMatchObject({ code: 'VALUE_TOO_LARGE' });
+});
+
+test('the bound of a transaction stays as released, because Raft replicas decide by it', () => {
+  const [store, keys] = setUp();
+  keys.put(key, patterned(MIB, 1), Infinity);
+  const transactions = [
+    [patch(5_000)],
+    [patch(5_000), patch(MIB + 9_000)],
+    [{ type: 'append', key, value: bytes('x') } as const],
+  ];
+  const bounds = transactions.map((requests) => costOfPatches(store, requests));
+  expect(bounds.map(({ bytes, growth }) => [bytes, growth])).toEqual([
+    [268_648, 6_520],
+    [273_312, 10_872],
+    [129, 129],
+  ]);
 });
 
 test('a byte of a 16 MiB string rewrites one fragment at first, and then one page', () => {

@@ -97,8 +97,9 @@ test('a growing number rewrites one fragment at first, and then 16 KiB', () => {
 
 test('a removal is no growth, and frees its memory', () => {
   const [store, keys] = storeWith(noise(1, 4096 * KIB));
-  expect(costOfWrite(store, splice(9, 0, bytes('1')), 0).grows).toBe(true);
-  expect(costOfWrite(store, splice(9, 4000 * KIB), 0).grows).toBe(false);
+  const grows = (write: Splice): boolean =>
+    costOfWrite(store, { type: 'transaction', key, unchanged: [], requests: [write] }, 0).grows;
+  expect([splice(9, 0, bytes('1')), splice(9, 4000 * KIB)].map(grows)).toEqual([true, false]);
   keys.write(splice(9, 4000 * KIB));
   expect(store.partition.table.liveBytes).toBeLessThan(98 * KIB);
 });
