@@ -8,8 +8,8 @@
  *   --each                  also prints the bill of each workload
  *
  * Measuring:
- *   --sizes=224,1130,9000   bytes of a value, at least two sizes
- *   --mib=300               keys and values of each size
+ *   --sizes=224,1130,...    mean bytes of a value (shared/value-sizes.ts), at least two; by default those of `UNIT_COSTS`
+ *   --mib=420               keys and values of each size
  *   --used=0.55             the share of --max-memory that they take on the fullest node
  *   --overwrites=1          overwrites per key before the warm-up, so that cleaning is steady
  *   --seconds=20            of the warm-up, and of the measured mix
@@ -31,12 +31,14 @@ import { versionOf } from '../../src/bench/rivals/rival.js';
 import { untilStopped } from '../../src/bench/run/stop-signals.js';
 import { checkValueBytes } from '../../src/bench/workload/entries.js';
 import { DEFAULT_PRICES } from '../../src/transfer/estimate/pricing.js';
+import { UNIT_COSTS } from '../../src/transfer/estimate/unit-costs.js';
 import { keyCountOf, type MeasurePlan, measureSize } from './bill/measure.js';
 import { type Assumptions, priceWorkloads, summarize } from './bill/pricing.js';
 import { parseUnitCosts, type SizeCosts, type UnitCosts } from './bill/unit-costs.js';
 import { parseWorkloads, type Workload } from './bill/workload-table.js';
 import { Generator, runBenchmark } from './redis/generator.js';
 import { MACHINE_LINE, parseFlags, positive, print, refuse } from './shared/command-line.js';
+import { largestSizeAround } from './shared/value-sizes.js';
 
 interface Plan extends MeasurePlan {
   readonly sizes: readonly number[];
@@ -54,8 +56,8 @@ function readPlan(): Plan {
     save: undefined,
     costs: undefined,
     each: false,
-    sizes: '224,1130,9000',
-    mib: '300',
+    sizes: UNIT_COSTS.map(({ size }) => size).join(','),
+    mib: '420',
     used: '0.55',
     overwrites: '1',
     seconds: '20',
@@ -69,6 +71,7 @@ function readPlan(): Plan {
     fill: '0.88',
   });
   const sizes = [...new Set(flags.sizes.split(',').map((size) => checkValueBytes(positive('sizes', size))))];
+  for (const size of sizes) checkValueBytes(largestSizeAround(size));
   if (sizes.length < 2) refuse('--sizes needs two different sizes, to interpolate between them');
   if (flags.costs !== undefined && flags.save !== undefined)
     refuse('--costs measures nothing, so there is nothing to --save');
