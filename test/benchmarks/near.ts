@@ -101,6 +101,7 @@ interface Reader {
 }
 
 interface Contender {
+  readonly name: string;
   /** @param share The share of the keys that its cache can hold. */
   open(share: number): Promise<Reader>;
   readonly writer: ChildProcess;
@@ -125,14 +126,15 @@ async function prepareDcache(endpoints: readonly string[], writer: ChildProcess)
     const cache = new DcacheClient({ endpoints, nearCache });
     return Promise.resolve({ cache, statistics: () => cache.nearStatistics() ?? NO_HITS, close: () => cache.close() });
   };
-  return { open, writer };
+  return { name: 'dcache', open, writer };
 }
 
-async function prepareValkey(url: string, writer: ChildProcess): Promise<Contender> {
+/** The default policy, LRU, has more hits, but each takes several times as long as under FIFO. */
+async function prepareValkey(url: string, writer: ChildProcess): Promise<Contender[]> {
   const loader = new Redis(url);
   await forAll(KEYS, (key) => loader.set(key, VALUE)).finally(() => loader.disconnect());
-  const open = async (share: number): Promise<Reader> => {
-    const near = new BasicClientSideCache({ maxEntries: share === 1 ? 0 : KEYS.length * share, evictPolicy: 'LRU' });
+  const open = async (evictPolicy: 'LRU' | 'FIFO', share: number): Promise<Reader> => {
+    const near = new BasicClientSideCache({ maxEntries: share === 1 ? 0 : KEYS.length * share, evictPolicy });
     const cache = await createClient({ url, RESP: 3, ...(share > 0 && { clientSideCache: near }) }).connect();
     const statistics = (): ReturnType<Reader['statistics']> => {
       const { hitCount, missCount } = near.stats();
@@ -140,7 +142,11 @@ async function prepareValkey(url: string, writer: ChildProcess): Promise<Contend
     };
     return { cache, statistics, close: () => cache.close() };
   };
-  return { open, writer };
+  return (['LRU', 'FIFO'] as const).map((policy) => ({
+    name: `node-redis, ${policy}`,
+    open: (share) => open(policy, share),
+    writer,
+  }));
 }
 
 interface Sample {
@@ -162,24 +168,28 @@ async function sample(contender: Contender, { share, writes }: (typeof CASES)[nu
   }
 }
 
-async function compare(dcache: Contender, valkey: Contender): Promise<void> {
-  const cases = CASES.map((each) => ({ ...each, ours: new Array<Sample>(), theirs: new Array<Sample>() }));
+/** The ratio is against the rival with the higher median in that case. */
+async function compare(dcache: Contender, rivals: readonly Contender[]): Promise<void> {
+  const contenders = [dcache, ...rivals];
+  const cases = CASES.map((each) => ({ ...each, samples: contenders.map((): Sample[] => []) }));
   for (let round = 0; round < Number(flags.rounds); round++) {
-    for (const each of cases) {
-      each.ours.push(await sample(dcache, each));
-      each.theirs.push(await sample(valkey, each));
-    }
+    for (const each of cases)
+      for (const [i, contender] of contenders.entries()) each.samples[i]?.push(await sample(contender, each));
   }
+  const rateOf = (samples: readonly Sample[]): number => median(samples.map(({ rate }) => rate));
   const cellsOf = (samples: readonly Sample[]): string[] => [
-    Math.round(median(samples.map(({ rate }) => rate))).toLocaleString('en'),
+    Math.round(rateOf(samples)).toLocaleString('en'),
     `${(100 * median(samples.map(({ hitRatio }) => hitRatio))).toFixed(1)}%`,
   ];
-  const rows = cases.map(({ name, ours, theirs }) => {
-    const ratios = ours.map(({ rate }, i) => rate / (theirs[i]?.rate ?? NaN));
+  const rows = cases.map(({ name, samples }) => {
+    const [ours = [], ...theirs] = samples;
+    const [fastest = []] = theirs.toSorted((a, b) => rateOf(b) - rateOf(a));
+    const ratios = ours.map(({ rate }, i) => rate / (fastest[i]?.rate ?? NaN));
     const byRound = ratios.map((ratio) => ratio.toFixed(2)).join(' ');
-    return [name, ...cellsOf(ours), ...cellsOf(theirs), median(ratios).toFixed(2), byRound];
+    return [name, ...samples.flatMap(cellsOf), median(ratios).toFixed(2), byRound];
   });
-  console.log(plainTable(['Gets a second', 'dcache', 'hits', 'node-redis', 'hits', 'median ratio', 'by round'], rows));
+  const head = ['Gets a second', ...contenders.flatMap(({ name }) => [name, 'hits']), 'median ratio', 'by round'];
+  console.log(plainTable(head, rows));
 }
 
 async function costToWriters(endpoints: readonly string[], holder: ChildProcess): Promise<void> {
