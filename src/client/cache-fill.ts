@@ -76,12 +76,23 @@ export class CacheFill<V> {
     this.events = events;
   }
 
-  async find(request: ComputeRequest<V>, validity: Validity): Promise<Found<V>> {
-    const { key, produce, computeOnce, staleMs } = request;
-    let cached = await (staleMs > 0
-      ? this.readAndRefresh(request)
-      : this.send({ type: 'get', key, notesMiss: true }, request));
-    if (computeOnce && cached?.value === null) cached = await this.awaitClaim(request);
+  /** A hit, which is the common case, needs no async function. */
+  find(request: ComputeRequest<V>, validity: Validity): Promise<Found<V>> {
+    const { key, staleMs } = request;
+    const read = staleMs > 0 ? this.readAndRefresh(request) : this.send({ type: 'get', key, notesMiss: true }, request);
+    return read.then((cached) =>
+      cached === undefined || cached.value === null ? this.fill(request, validity, cached) : this.found(cached.value),
+    );
+  }
+
+  /** @param missed Undefined if the cache could not be read. */
+  private async fill(
+    request: ComputeRequest<V>,
+    validity: Validity,
+    missed: ReplyTo<GetRequest> | undefined,
+  ): Promise<Found<V>> {
+    const { key, produce, computeOnce } = request;
+    const cached = computeOnce && missed !== undefined ? await this.awaitClaim(request) : missed;
     if (cached !== undefined && cached.value !== null) return this.found(cached.value);
     let isStored = false;
     try {
