@@ -429,6 +429,8 @@ export interface GroupPort {
 export function isRoutine(message: DataMessage): boolean {
   if (message.type === 'commit-notice' || message.type === 'range-request' || message.type === 'range-reply')
     return true;
+  // Maintenance continues a discard, and runs as often during any traffic.
+  if (message.type === 'discard-request' || message.type === 'discard-reply') return true;
   if (message.type === 'append') return message.askedBytes === 0;
   return message.type === 'append-reply' && message.status === 'matched' && message.pressure === 'none';
 }

@@ -15,6 +15,8 @@ const PATIENCE_MS = 5_000;
 /** The pause between passes doubles from the first value to the second while they release nothing. */
 const MIN_PAUSE_MS = 20;
 const MAX_PAUSE_MS = 1_000;
+/** The share of the largest segment that shortens the pause again. */
+const WORTHWHILE_SHARE = 1 / 4;
 /** A request or reply is lost with its connection. */
 const REPLY_TIMEOUT_MS = 1_000;
 /** Only a segment without live records has a higher dead share. */
@@ -118,7 +120,7 @@ export class Discards {
     if (clears.count !== seen.clears) this.onNewClear(nowMs);
     if (liveBytes !== seen.liveBytes) this.asksUntilMs = nowMs + PATIENCE_MS;
     // Segments die about as often as they are opened, in this partition and in the others.
-    if (opened !== seen.opened) {
+    if (opened !== seen.opened && this.areWorthAPass(this.deps.store.table.inState('open'))) {
       this.restart(nowMs);
       this.askAtMs = Math.min(this.askAtMs, nowMs + MIN_PAUSE_MS);
     }
@@ -143,9 +145,16 @@ export class Discards {
     this.round = undefined;
     const unreleased = segments.filter((each) => store.table.maybe(each.number) === each && each.state === 'sealed');
     if (unreleased.length === 0) return;
+    const hasFlushed = unreleased.some(({ isCleared }) => isCleared);
+    if (hasFlushed || this.areWorthAPass(unreleased)) this.restart(nowMs);
     release(unreleased);
-    this.restart(nowMs);
-    if (unreleased.some(({ isCleared }) => isCleared)) this.pendingUntilMs = this.asksUntilMs;
+    if (hasFlushed) this.pendingUntilMs = this.asksUntilMs;
+  }
+
+  /** A pass costs all members more CPU time than small segments do, so those wait for the slow passes. */
+  private areWorthAPass(segments: readonly Segment[]): boolean {
+    const { largestBytes } = this.deps.store.table.layout;
+    return segments.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0) >= WORTHWHILE_SHARE * largestBytes;
   }
 
   private askNext({ epoch, replicas }: Holders, isPatient: boolean, onlyFlushed: boolean, nowMs: number): void {
