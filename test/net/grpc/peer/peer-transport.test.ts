@@ -33,6 +33,7 @@ class Peer implements PeerHandler {
   readonly unreachable: number[] = [];
   connections = 0;
   clusterVersion = newestVersion;
+  mode: NodeIdentity['mode'] = 'raft';
   /** Its reason for refusing peers. */
   refuses: DcacheError | undefined;
   joinAnswer: JoinAnswer = { type: 'ask-leader', controlAddress: undefined };
@@ -69,8 +70,8 @@ class Peer implements PeerHandler {
   }
 
   nodeIdentity(): NodeIdentity {
-    const { raftId, clusterVersion } = this;
-    return nodeIdentity(`n${raftId}`, { raftId, clusterVersion, newestVersion, incarnation: raftId });
+    const { raftId, clusterVersion, mode } = this;
+    return nodeIdentity(`n${raftId}`, { raftId, clusterVersion, mode, newestVersion, incarnation: raftId });
   }
 
   admitPeer(): void {
@@ -139,13 +140,12 @@ test.each([
   ['raft', NEWEST_CLUSTER_VERSION, false],
 ] as const)('in %s mode, whether links to a peer of version %i rest is %s (I168 e)', async (mode, version, rests) => {
   newestVersion = version;
-  const identify = Peer.prototype.nodeIdentity;
-  vi.spyOn(Peer.prototype, 'nodeIdentity').mockImplementation(function (this: Peer) {
-    return { ...identify.call(this), mode };
-  });
   const dial = vi.spyOn(Link, 'dial');
   onTestFinished(() => void vi.restoreAllMocks());
-  await connectedPair();
+  const [one, two] = [new Peer(1), new Peer(2)];
+  two.mode = mode;
+  one.transport.setPeers([await two.listen()]);
+  await connected(one);
   expect(dial.mock.calls.map(([{ timings }]) => timings.rest !== undefined)).toEqual([rests, rests]);
 });
 
