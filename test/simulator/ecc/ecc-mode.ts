@@ -267,6 +267,7 @@ export class EccMode implements SimMode, EccCluster {
       layout,
       flips,
       segmentFlips,
+      hasFlippedBits: (host) => this.oracle.hasFlippedBits(host),
       isStrict,
     });
     this.stripes = new StripeChecker(this, this.logs, isStrict);

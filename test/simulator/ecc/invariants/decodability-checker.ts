@@ -20,6 +20,8 @@ export interface DecodabilityCheckerDeps {
   readonly layout: SegmentLayout;
   readonly flips: Flips;
   readonly segmentFlips: SegmentFlips;
+  /** Whether the node counts as one of the m failures, because a bit that was flipped in it is not repaired yet. */
+  readonly hasFlippedBits: (host: string) => boolean;
   /** False while a group may lack segments, after a declared loss. */
   readonly isStrict: (group: Group) => boolean;
 }
@@ -29,12 +31,14 @@ export class DecodabilityChecker {
   private readonly layout: SegmentLayout;
   private readonly flips: Flips;
   private readonly segmentFlips: SegmentFlips;
+  private readonly hasFlippedBits: (host: string) => boolean;
   private readonly isStrict: (group: Group) => boolean;
   private rebuilt = 0;
   /** Receives the findings. If it is undefined, a finding is a violation. */
   private onGap: ((what: string) => void) | undefined;
 
-  constructor({ cluster, layout, flips, segmentFlips, isStrict }: DecodabilityCheckerDeps) {
+  constructor({ cluster, layout, flips, segmentFlips, hasFlippedBits, isStrict }: DecodabilityCheckerDeps) {
+    this.hasFlippedBits = hasFlippedBits;
     this.isStrict = isStrict;
     this.cluster = cluster;
     this.flips = flips;
@@ -153,7 +157,10 @@ export class DecodabilityChecker {
   private hasFlip(proc: EccProcess, group: number, number: number): boolean {
     const parity = proc.replicas.get(group)?.parity;
     if (this.segmentFlips.isIn(proc, group, number)) return true;
-    return parity !== undefined && this.flips.of(parity, number) !== undefined;
+    if (parity === undefined) return false;
+    // I156 d: a holder that has detected a damaged delta has reset the shard, and owes the stripe's segments.
+    if (this.hasFlippedBits(proc.host) && parity.owedAt(number).length > 0) return true;
+    return this.flips.of(parity, number) !== undefined;
   }
 
   private lengthOf(group: number, survivors: readonly EccProcess[], position: number, number: number): number {
