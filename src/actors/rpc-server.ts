@@ -282,6 +282,7 @@ export class RpcServer {
 
   private divert(authContext: AuthContext, request: KvRequest, caller: Caller<KvAnswer>): void {
     const again = (known: KvRequest): void => this.submitWithRetry(authContext, known, caller);
+    caller.onDetour?.();
     this.gate.divert(authContext, request, caller, again, (part) => this.executeWithRetry(authContext, part));
   }
 

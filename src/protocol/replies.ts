@@ -230,6 +230,8 @@ export interface Caller<Reply = KvReply> {
    * Not every path calls it.
    */
   onPlaced?(): void;
+  /** Reports that the request leaves its usual path, as over a Session, and so loses its order with other reads (I40). */
+  onDetour?(): void;
   /** Restarts the caller's timeout, unless it has a deadline. */
   extendDeadline?(nowMs: number): void;
 }

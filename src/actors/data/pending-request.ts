@@ -94,6 +94,7 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
   retryCount = 0;
   /** Whether an attempt was given up, whose executor or connection may still read the request. */
   private hasAbandonedAttempt = false;
+  private hasDetoured = false;
   /** The node that has it while it is `forwarded`. */
   forwardedTo: NodeId | '' = '';
   /** In ecc mode, whether the node that was asked has tried to run it without the hop to its first key. */
@@ -134,6 +135,15 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
   /** Whether nothing reads the request any more, given that it has been answered without an error (I120 b). */
   get wasSoleAttempt(): boolean {
     return this.owner !== undefined && !this.hasAbandonedAttempt && this.retryCount === 0;
+  }
+
+  /** Whether it was sent once, and on its usual path. */
+  get keptOrder(): boolean {
+    return !this.hasAbandonedAttempt && this.retryCount === 0 && !this.hasDetoured;
+  }
+
+  onDetour(): void {
+    this.hasDetoured = true;
   }
 
   /** Settles the request with its reply. A reply that is a refusal makes the request fail. */
@@ -241,7 +251,7 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
   }
 
   /** Called when an internal error has interrupted `answered` or `refused`, so that the client may wait in vain. */
-  protected onReplyLost(): void {}
+  onReplyLost(): void {}
 }
 
 export function keyLocked(): DcacheError {

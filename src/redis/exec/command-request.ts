@@ -52,7 +52,7 @@ export abstract class CommandRequest extends OrderedRequest {
 
   protected abstract complete(reply: Reply): void;
 
-  protected override onReplyLost(): void {
+  override onReplyLost(): void {
     this.client.connection.disconnect();
   }
 
@@ -63,7 +63,7 @@ export abstract class CommandRequest extends OrderedRequest {
 
   onAnswer(outcome: Outcome): void {
     const { client, command, args, request } = this;
-    if (this.mode === 'reads' && !this.isRepeated && !(outcome instanceof DcacheError)) {
+    if (this.mode !== 'writes' && !this.isRepeated && !(outcome instanceof DcacheError)) {
       const isSmallValue = outcome.type === 'get' && (outcome.value?.length ?? 0) <= SMALL_READ_BYTES;
       if (!isSmallValue && this.maybeRetryRead(outcome)) return;
     }
@@ -94,6 +94,7 @@ export abstract class CommandRequest extends OrderedRequest {
   /** The command keeps its position in the ordering. The store may be in the middle of an operation. */
   private escalate(command: Command, args: readonly Buffer[], outcome: Outcome): void {
     const { client } = this;
+    this.order?.onResent(this);
     void Promise.resolve(args)
       .then((all) => {
         const type = firstTier(client, { bytes: isStoreFull(outcome) ? 0 : Infinity });
@@ -163,6 +164,7 @@ export abstract class CommandRequest extends OrderedRequest {
     };
     this.request = claimed;
     this.isRepeated = true;
+    this.order?.onResent(this);
     void client.connection.turns
       .run(read, this)
       .catch(asDcacheError)

@@ -1,19 +1,37 @@
 /** Orders the requests of one connection that name the same key. */
 import { fnv1a } from '../../base/fnv.js';
 
-export type AccessMode = 'reads' | 'writes';
+/** A read that `repeats` runs alone, like a write. */
+export type AccessMode = 'reads' | 'repeats' | 'writes';
+
+/** Starts a request. The ticket of a read is its position among the reads of its key that overlap. */
+export type Begin = (ticket: number) => void;
 
 interface Waiting {
   readonly mode: AccessMode;
-  readonly begin: () => void;
+  readonly begin: Begin;
+  /** The ticket that a read had before it was queued to repeat. */
+  readonly ticket?: number;
 }
+
+/** The overlapping reads of one key. */
+interface Overlap {
+  lastTicket: number;
+  /** The ticket whose answer may be used next, or NO_TICKET if all the remaining reads must repeat. */
+  due: number;
+}
+
+export const NO_TICKET = -1;
 
 /**
  * Orders one connection's work key by key. Work on a key starts once earlier work can no longer observe or overtake it.
- * Reads of a key run concurrently, as does work on different keys; work on all keys runs alone.
+ * Work on different keys runs concurrently, and work on all keys runs alone.
  *
  * A write need not have replied for that. Once it is *placed* (its change is in the primary's log after all earlier
  * ones), everything decided later comes after it, on this primary and on every later one.
+ *
+ * Reads of a key also run concurrently. One whose answer may be older than that of an earlier read is repeated alone,
+ * before any later work on the key.
  *
  * Most keys have only one request at a time, and are tracked in arrays of numbers: a Map of short-lived objects would
  * keep dead requests alive until a full garbage collection.
@@ -21,14 +39,15 @@ interface Waiting {
 export class KeyOrder {
   /**
    * The hashes of the keys in use (keys that share a hash wait for each other needlessly). `modes` holds what is in
-   * flight for each: a number of reads, WRITTEN for a write whose order is not fixed yet, or 0 for writes whose order
-   * is.
+   * flight for each: a number of reads, WRITTEN for a repeated read or a write whose order is not fixed yet, or 0 for
+   * writes whose order is.
    */
   private readonly hashes: number[] = [];
   private readonly modes: number[] = [];
   /** The number of started and unfinished requests for each hash. */
   private readonly open: number[] = [];
   private readonly waiting = new Map<number, Waiting[]>();
+  private readonly overlaps = new Map<number, Overlap>();
   private inProgress = 0;
   private isBarrier = false;
   /** The barriers, which affect all keys, and everything queued behind them. */
@@ -51,22 +70,21 @@ export class KeyOrder {
 
   /** Returns whether a read that completes before anything else starts may run now. */
   mayUseFastRead(hash: number): boolean {
-    return this.mayEnter(hash, 'reads');
+    return this.mayEnter(hash, 'repeats');
   }
 
-  /** Works like `enter` if the request may start now. Returns false if it would have to wait. */
-  enterImmediately(hash: number, mode: AccessMode): boolean {
-    if (!this.mayEnter(hash, mode)) return false;
+  /** Works like `enter` if the request may start now, and returns its ticket. Otherwise it returns NO_TICKET. */
+  enterImmediately(hash: number, mode: AccessMode): number {
+    if (!this.mayEnter(hash, mode)) return NO_TICKET;
     this.inProgress++;
-    this.add(hash, mode);
-    return true;
+    return this.add(hash, mode);
   }
 
   /**
    * Calls `begin`, possibly immediately. The caller may then call `placed` for the same key, and must always call
    * `over`.
    */
-  enter(hash: number, mode: AccessMode, begin: () => void): void {
+  enter(hash: number, mode: AccessMode, begin: Begin): void {
     if (this.isBarrier || this.gate.length > 0) {
       this.gate.push({ isExclusive: false, begin: () => this.join(hash, mode, begin) });
     } else this.join(hash, mode, begin);
@@ -79,12 +97,43 @@ export class KeyOrder {
     if (this.waiting.size > 0) this.go(hash);
   }
 
+  /**
+   * Returns whether the answer to a read may be used. If not, the caller must call `repeat`.
+   * @param keptOrder Whether it was sent once, on a path that answers reads in the order in which they take effect.
+   * @param mayLinger Whether further reads may start before `over` is called for this one.
+   */
+  acceptAnswer(hash: number, ticket: number, keptOrder: boolean, mayLinger: boolean): boolean {
+    if (!mayLinger && this.overlaps.size === 0) return true;
+    const overlap = mayLinger ? this.overlapOf(hash) : this.overlaps.get(hash);
+    if (overlap === undefined) return true;
+    const isDue = keptOrder && ticket === overlap.due;
+    if (isDue) overlap.due++;
+    return isDue || ticket === 0;
+  }
+
+  /** Records that a read is sent again after its answer was accepted, so that it may see more than those behind it. */
+  onReadResent(hash: number): void {
+    const overlap = this.overlaps.get(hash);
+    if (overlap !== undefined) overlap.due = NO_TICKET;
+  }
+
+  /** Ends a read, and queues it again in the mode `repeats`, ahead of all later requests. */
+  repeat(hash: number, ticket: number, begin: Begin): void {
+    const waiting = this.waiting.get(hash) ?? [];
+    const at = waiting.findLastIndex((other) => other.ticket !== undefined && other.ticket < ticket) + 1;
+    waiting.splice(at, 0, { mode: 'repeats', begin, ticket });
+    this.waiting.set(hash, waiting);
+    this.inProgress++;
+    this.over(hash, 'reads', false);
+  }
+
   /** @param wasPlaced Whether `placed` was called for the request. */
   over(hash: number, mode: AccessMode, wasPlaced: boolean): void {
     this.inProgress--;
     const at = this.hashes.indexOf(hash);
     if (mode === 'reads') this.modes[at] = (this.modes[at] ?? 0) - 1;
     else if (!wasPlaced) this.modes[at] = 0;
+    if (this.overlaps.size > 0 && this.modes[at] === 0) this.overlaps.delete(hash);
     const left = (this.open[at] ?? 0) - 1;
     if (left > 0) this.open[at] = left;
     else this.removeAt(at);
@@ -103,15 +152,12 @@ export class KeyOrder {
     this.openGate();
   }
 
-  private join(hash: number, mode: AccessMode, begin: () => void): void {
+  private join(hash: number, mode: AccessMode, begin: Begin): void {
     this.inProgress++;
     const waiting = this.waiting.get(hash);
     if (waiting !== undefined) waiting.push({ mode, begin });
     else if (!this.mayStart(hash, mode)) this.waiting.set(hash, [{ mode, begin }]);
-    else {
-      this.add(hash, mode);
-      begin();
-    }
+    else begin(this.add(hash, mode));
   }
 
   private go(hash: number): void {
@@ -123,8 +169,7 @@ export class KeyOrder {
       if (waiting === undefined || next === undefined || !this.mayStart(hash, next.mode)) break;
       waiting.shift();
       if (waiting.length === 0) this.waiting.delete(hash);
-      this.add(hash, next.mode);
-      next.begin();
+      next.begin(this.add(hash, next.mode));
     }
     this.inFlight.delete(hash);
   }
@@ -139,7 +184,8 @@ export class KeyOrder {
     return found === 0 || (found > 0 && mode === 'reads');
   }
 
-  private add(hash: number, mode: AccessMode): void {
+  /** Returns the request's ticket. */
+  private add(hash: number, mode: AccessMode): number {
     let at = this.hashes.indexOf(hash);
     if (at < 0) {
       at = this.hashes.push(hash) - 1;
@@ -147,7 +193,15 @@ export class KeyOrder {
       this.open[at] = 0;
     }
     this.open[at] = (this.open[at] ?? 0) + 1;
-    this.modes[at] = mode === 'reads' ? (this.modes[at] ?? 0) + 1 : WRITTEN;
+    const reads = this.modes[at] ?? 0;
+    this.modes[at] = mode === 'reads' ? reads + 1 : WRITTEN;
+    return reads === 0 ? 0 : ++this.overlapOf(hash).lastTicket;
+  }
+
+  private overlapOf(hash: number): Overlap {
+    let overlap = this.overlaps.get(hash);
+    if (overlap === undefined) this.overlaps.set(hash, (overlap = { lastTicket: 0, due: 0 }));
+    return overlap;
   }
 
   /** Removes the entry by moving the last one into its position. */

@@ -9,6 +9,7 @@ import type { RpcServer } from '../../actors/rpc-server.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { slotOf } from '../../base/slots.js';
 import { rangeCode, type SlotTable } from '../../core/cluster/map/slot-table.js';
+import { releaseReply } from '../../protocol/replies.js';
 import { isStorableKey } from '../../protocol/request-checks.js';
 import { requestBytes } from '../../protocol/request-sizes.js';
 import { type BulkSet, isWrite, type KeyRequest, type KvRequest } from '../../protocol/requests.js';
@@ -20,7 +21,7 @@ import type { Ask, KvAnswer } from '../../service/ask.js';
 import { slotsOf } from '../../service/topology.js';
 import { isTooLargeResult } from '../program/program.js';
 import { resultForUnstorable } from '../spec/unstorable-keys.js';
-import { keyHash, KeyOrder, type AccessMode } from './key-order.js';
+import { type AccessMode, type Begin, keyHash, KeyOrder, NO_TICKET } from './key-order.js';
 import { type AccessKind, type Gated, type Generation, WriteOrder } from './write-order.js';
 
 /** A request that is ordered by its key. */
@@ -29,6 +30,8 @@ export abstract class OrderedRequest extends PendingRequest {
   order: OrderedRequests | undefined;
   hash = 0;
   mode: AccessMode = 'reads';
+  /** See `Begin`. */
+  ticket = 0;
   /** Set for a data write in ecc mode. */
   generation: Generation | undefined;
   /** The lane that a large write blocks until it is answered. */
@@ -54,11 +57,21 @@ export abstract class OrderedRequest extends PendingRequest {
   }
 
   protected answered(answer: KvAnswer): void {
-    this.onAnswer(answer);
+    if (this.maybeRepeat()) releaseReply(answer);
+    else this.onAnswer(answer);
   }
 
   protected refused(error: DcacheError): void {
-    this.onAnswer(error);
+    const revealsState = error.code === 'WRONG_TYPE' || error.code === 'VALUE_TOO_LARGE';
+    if (!revealsState || !this.maybeRepeat()) this.onAnswer(error);
+  }
+
+  /** Repeats a read whose outcome may be older than that of an earlier one. */
+  private maybeRepeat(): boolean {
+    const { order } = this;
+    if (this.mode !== 'reads' || order === undefined || order.acceptAnswer(this)) return false;
+    queueMicrotask(order.repeat.bind(order, this));
+    return true;
   }
 
   /** Requests that waited for this one start after the store has finished its current work. */
@@ -78,6 +91,8 @@ export interface OutcomeListener {
   onOutcome(outcome: KvAnswer | DcacheError): void;
   /** See `Caller`. It is called at most once. */
   onPlaced?(): void;
+  /** See `PendingRequest`. */
+  onReplyLost?(): void;
 }
 
 /** A request that has no reply slot. V8 initializes the fields of a class slowly once it has more than four subclasses. */
@@ -93,6 +108,10 @@ export class ListenedRequest extends OrderedRequest {
     const isFirst = !this.hasLogPosition;
     super.onPlaced();
     if (isFirst) this.listener.onPlaced?.();
+  }
+
+  override onReplyLost(): void {
+    this.listener.onReplyLost?.();
   }
 
   onAnswer(outcome: KvAnswer | DcacheError): void {
@@ -262,12 +281,12 @@ export class OrderedRequests {
     if (known !== undefined) {
       // A read that may be repeated needs a position, or a later write could overtake it.
       const isSmallValue = known.type === 'get' && (known.value?.length ?? 0) <= SMALL_READ_BYTES;
-      if (!isSmallValue && mayBeRepeated(request, known) && this.keyOrder.enterImmediately(hash, 'reads')) {
+      if (!isSmallValue && mayBeRepeated(request, known) && this.tryEnter(caller, hash, 'reads')) {
         caller.request = request;
-        this.onEntered(caller, hash, 'reads');
+        this.acceptAnswer(caller);
       }
       caller.onAnswer(known);
-    } else if (this.keyOrder.enterImmediately(hash, 'reads')) this.submit(request, hash, 'reads', caller);
+    } else if (this.tryEnter(caller, hash, 'reads')) this.send(request, caller);
     else return false;
     return true;
   }
@@ -282,28 +301,27 @@ export class OrderedRequests {
     const hash = keyHash(request.key);
     const lane = this.laneOf(request.key);
     if (writeOrder.lastIn(lane) !== undefined || requestBytes(request) > maxBytes) return false;
-    if ((kind === 'push' && writeOrder.hasDataInOtherLanes(lane)) || !this.keyOrder.enterImmediately(hash, 'writes'))
+    if ((kind === 'push' && writeOrder.hasDataInOtherLanes(lane)) || !this.tryEnter(caller, hash, 'writes'))
       return false;
     if (kind === 'data' && this.lanes > 1) caller.generation = writeOrder.onDataWrite(lane);
-    this.submit(request, hash, 'writes', caller);
+    this.send(request, caller);
     return true;
   }
 
-  private submit(request: KvRequest, hash: number, mode: AccessMode, caller: OrderedRequest): void {
-    this.onEntered(caller, hash, mode);
-    this.send(request, caller);
-  }
-
-  private onEntered(caller: OrderedRequest, hash: number, mode: AccessMode): void {
+  private tryEnter(caller: OrderedRequest, hash: number, mode: AccessMode): boolean {
+    const ticket = this.keyOrder.enterImmediately(hash, mode);
+    if (ticket === NO_TICKET) return false;
     caller.order = this;
     caller.hash = hash;
     caller.mode = mode;
+    caller.ticket = ticket;
     this.runningCount++;
+    return true;
   }
 
   private send(request: KvRequest, caller: OrderedRequest): void {
-    if (!this.isCancelled) return this.service.submitWithRetry(this.authContext, request, caller);
     caller.request = request;
+    if (!this.isCancelled) return this.service.submitWithRetry(this.authContext, request, caller);
     queueMicrotask(() => caller.onAnswer(new DcacheError('CANCELLED', 'the connection has been closed')));
   }
 
@@ -319,6 +337,27 @@ export class OrderedRequests {
 
   onPlaced({ hash }: OrderedRequest): void {
     this.keyOrder.placed(hash);
+  }
+
+  acceptAnswer({ hash, ticket, keptOrder }: OrderedRequest): boolean {
+    return this.keyOrder.acceptAnswer(hash, ticket, keptOrder, this.hasWaiters);
+  }
+
+  onResent({ hash, mode }: OrderedRequest): void {
+    if (mode === 'reads') this.keyOrder.onReadResent(hash);
+  }
+
+  /** Sends a read again once the earlier reads of its key have ended. */
+  repeat(caller: OrderedRequest): void {
+    const job = new Job(this.onReady);
+    job.start = () => {
+      this.runningCount++;
+      const listener = { onOutcome: caller.onAnswer.bind(caller), onReplyLost: caller.onReplyLost.bind(caller) };
+      this.send(caller.request, new ListenedRequest(listener));
+    };
+    caller.mode = 'repeats';
+    this.keyOrder.repeat(caller.hash, caller.ticket, job.unblock);
+    this.end();
   }
 
   onOver({ hash, mode, hasLogPosition, generation, heldLane }: OrderedRequest): void {
@@ -432,7 +471,10 @@ export class OrderedRequests {
       this.send(request, caller);
       if (lane !== undefined && keepsOrder) writeOrder.leave(lane);
     };
-    this.enterKey(job, caller.hash, caller.mode);
+    this.enterKey(job, caller.hash, caller.mode, (ticket) => {
+      caller.ticket = ticket;
+      job.unblock();
+    });
     job.unblock();
   }
 
@@ -475,14 +517,14 @@ export class OrderedRequests {
     }
   }
 
-  private enterKey(job: Job, hash: number, mode: AccessMode): void {
+  private enterKey(job: Job, hash: number, mode: AccessMode, begin: Begin = job.unblock): void {
     // A command that joined a batch now could overtake this job.
     const last = this.lastForKey.get(hash);
     if (last !== undefined && last !== job) this.close(last);
     this.openBarrier = undefined;
     job.hashes = appended(job.hashes, hash);
     job.addCondition();
-    this.keyOrder.enter(hash, mode, job.unblock);
+    this.keyOrder.enter(hash, mode, begin);
   }
 
   private close(job: Job): void {

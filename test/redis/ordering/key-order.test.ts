@@ -99,6 +99,91 @@ describe('under any schedule', () => {
   });
 });
 
+/** Runs reads of one key, beside another client that keeps incrementing it. */
+class Reads {
+  /** The value that each read has returned, in the order of the requests. */
+  readonly results: (number | undefined)[] = [];
+  sends = 0;
+  private value = 0;
+  private readonly order = new KeyOrder();
+  /** What the network and the executor may do next. */
+  private readonly events: (() => void)[] = [];
+  /** The answers on the link, in the order in which they were produced. */
+  private readonly link: (() => void)[] = [];
+
+  /** @param isResent Whether its first answer is accepted but not used, as that of a large value. */
+  start(keptOrder: boolean, isResent: boolean): void {
+    const { order } = this;
+    const id = this.results.push(undefined) - 1;
+    const finish = (mode: AccessMode) => (value: number) => {
+      this.results[id] = value;
+      order.over(1, mode, false);
+    };
+    order.enter(1, 'reads', (ticket) =>
+      this.send(keptOrder, (value) => {
+        if (!order.acceptAnswer(1, ticket, keptOrder, id % 2 === 0))
+          order.repeat(1, ticket, () => this.send(false, finish('repeats')));
+        else if (!isResent) finish('reads')(value);
+        else {
+          order.onReadResent(1);
+          this.send(false, finish('reads'));
+        }
+      }),
+    );
+  }
+
+  /** Returns false if nothing is in flight. */
+  step(choice: number): boolean {
+    const [event] = this.events.splice(choice % Math.max(1, this.events.length), 1);
+    event?.();
+    return event !== undefined;
+  }
+
+  private send(usesLink: boolean, onAnswer: (value: number) => void): void {
+    this.sends++;
+    this.events.push(() => {
+      const answer = onAnswer.bind(undefined, ++this.value);
+      if (usesLink) this.link.push(answer);
+      this.events.push(usesLink ? () => this.link.shift()?.() : answer);
+    });
+  }
+}
+
+describe('overlapping reads of a key', () => {
+  test('all end, and none returns an older value than an earlier one', () => {
+    const isRare = fc.nat(4).map((n) => n === 0);
+    const step = fc.oneof(fc.nat(), fc.record({ isDetoured: isRare, isResent: isRare }));
+    fc.assert(
+      fc.property(fc.array(step, { maxLength: 60, size: 'max' }), (steps) => {
+        const reads = new Reads();
+        for (const each of steps) {
+          if (typeof each === 'number') reads.step(each);
+          else reads.start(!each.isDetoured, each.isResent);
+        }
+        while (reads.step(steps.length));
+        expect(reads.results).not.toContain(undefined);
+        expect(reads.results).toEqual(reads.results.toSorted((a, b) => a! - b!));
+        expect(reads.sends).toBeLessThanOrEqual(2 * reads.results.length);
+      }),
+      { numRuns: 2_000 },
+    );
+  });
+
+  test('are not repeated behind one that is answered but has not ended', () => {
+    const order = new KeyOrder();
+    const accepted = [0, 1, 2].map(() => order.acceptAnswer(1, order.enterImmediately(1, 'reads'), true, true));
+    expect(accepted).toEqual([true, true, true]);
+  });
+
+  test('are sent once if they are answered in order', () => {
+    const reads = new Reads();
+    for (let i = 0; i < 100; i++) reads.start(true, false);
+    expect(reads.sends).toBe(100);
+    while (reads.step(0));
+    expect([reads.sends, reads.results.at(-1)]).toEqual([100, 100]);
+  });
+});
+
 describe('does not wait needlessly', () => {
   const states = (connection: Connection): string[] => connection.jobs.map(({ state }) => state);
 

@@ -7,11 +7,16 @@ import { EmptyCache } from '../scripts/empty-cache.js';
 
 let port: FakeRedisPort;
 let client: RedisSocket;
+/** Delays the execution of the next request. */
+let delayNext: (() => Promise<unknown>) | undefined;
 
 beforeEach(async () => {
   const cache = new EmptyCache();
   // Requests for single keys are slow, so that a transaction or script overtakes them unless it waits.
   port = await FakeRedisPort.open(async (each) => {
+    const delay = delayNext;
+    delayNext = undefined;
+    await delay?.();
     if (each.type !== 'transaction') for (let i = 0; i < 3; i++) await nextIteration();
     return cache.answer(each);
   });
@@ -26,6 +31,31 @@ async function pipeline(...commands: readonly (string | readonly string[])[]): P
   for (let i = 1; i < commands.length; i++) await client.reply();
   return (await client.reply()).trimEnd().replaceAll('\r\n', ' ');
 }
+
+/** Lets another client write while the next request waits, and later ones overtake it. */
+async function writeDuringNextRequest(command: string): Promise<void> {
+  const other = await port.connect();
+  delayNext = () => other.ask(...command.split(' '));
+}
+
+test.each([
+  ['SET k old', 'GET k', 'SET k new', '$3 new'],
+  ['HSET k f old', 'HGET k f', 'HSET k f new', '$3 new'],
+  ['RPUSH k old', 'LINDEX k 0', 'LPUSH k new', '$3 new'],
+  ['HSET k f old', 'GET k', 'SET k new', '$3 new'],
+  ['SET k old', 'EXISTS k', 'DEL k', ':0'],
+])('after %s, a %s that overtakes another sees what that one has seen', async (setup, read, write, expected) => {
+  await pipeline(setup);
+  await writeDuringNextRequest(write);
+  expect(await pipeline(read, read, read)).toBe(expected);
+});
+
+test('a write waits for a read that is repeated', async () => {
+  await writeDuringNextRequest('SET k other');
+  client.send(Buffer.concat([request('GET', 'k'), request('GET', 'k'), request('SET', 'k', 'own')]));
+  const replies = [await client.reply(), await client.reply(), await client.reply()];
+  expect(replies).toEqual(['$5\r\nother\r\n', '$5\r\nother\r\n', '+OK\r\n']);
+});
 
 test('a transaction writes after earlier writes to a key that is not its first', async () => {
   await pipeline('SET {t}b 1', 'SET {t}b 2', 'MULTI', 'SET {t}a 3', 'SET {t}b 3', 'EXEC');

@@ -573,6 +573,13 @@ export const ECC_MUTATIONS = [
     find: 'old?.run ?? values.nextRun()',
     put: 'old?.run ?? (values.lazyFree.position[1] || values.nextRun())',
   },
+  {
+    name: 'overtaking-read-accepted',
+    breaks: 'I40: a read returns no older state than an earlier read of its connection',
+    file: 'src/redis/ordering/key-order.ts',
+    find: 'return isDue || ticket === 0;',
+    put: 'return true;',
+  },
   ...LINK_MUTATIONS,
   ...MEMORY_MUTATIONS,
   ...KEY_USE_MUTATIONS,

@@ -138,6 +138,7 @@ export class LinkForwarder implements Forwarder {
 
   private forwardBySession(clientAddress: string, request: KvRequest, timeoutMs: number, caller: Caller): void {
     this.bySession.add();
+    caller.onDetour?.();
     this.sessions.forward(clientAddress, request, timeoutMs, caller);
   }
 
