@@ -14,7 +14,7 @@ export interface RequestCosts {
   readonly setBytes: number;
 }
 
-/** The costs for incompressible values of `size` bytes, whose keys have `MEASURED_KEY_BYTES`. */
+/** The costs for incompressible values of `size` bytes on average, whose keys have `MEASURED_KEY_BYTES`. */
 export type CostRow = { readonly size: number } & Readonly<Record<SystemName, RequestCosts>>;
 
 export const MEASURED_KEY_BYTES = 16;
@@ -25,15 +25,15 @@ const row = (size: number, dcache: RequestCosts, valkey: RequestCosts): CostRow 
 
 /** The rows are from `npm run bench -- bill`. */
 export const UNIT_COSTS: readonly CostRow[] = [
-  row(224, { getUs: 28, setUs: 281, setBytes: 1_402 }, { getUs: 11, setUs: 41, setBytes: 617 }),
-  row(1_130, { getUs: 32, setUs: 355, setBytes: 5_018 }, { getUs: 11, setUs: 30, setBytes: 2_399 }),
-  row(9_000, { getUs: 47, setUs: 710, setBytes: 36_251 }, { getUs: 14, setUs: 52, setBytes: 18_200 }),
-  row(16 * KIB, { getUs: 44, setUs: 1_032, setBytes: 65_371 }, { getUs: 11, setUs: 57, setBytes: 32_857 }),
-  row(128 * KIB, { getUs: 147, setUs: 4_489, setBytes: 594_000 }, { getUs: 30, setUs: 190, setBytes: 261_000 }),
+  row(224, { getUs: 29, setUs: 584, setBytes: 1_475 }, { getUs: 8, setUs: 46, setBytes: 582 }),
+  row(1_130, { getUs: 57, setUs: 831, setBytes: 4_950 }, { getUs: 11, setUs: 31, setBytes: 2_394 }),
+  row(9_000, { getUs: 43, setUs: 1_566, setBytes: 36_812 }, { getUs: 15, setUs: 57, setBytes: 18_205 }),
+  row(16 * KIB, { getUs: 68, setUs: 2_741, setBytes: 66_416 }, { getUs: 18, setUs: 73, setBytes: 32_973 }),
+  row(128 * KIB, { getUs: 154, setUs: 7_748, setBytes: 560_066 }, { getUs: 46, setUs: 302, setBytes: 265_425 }),
   row(
     2048 * KIB,
-    { getUs: 1_704, setUs: 53_100, setBytes: 8_980_000 },
-    { getUs: 345, setUs: 3_493, setBytes: 4_296_000 },
+    { getUs: 1_990, setUs: 73_359, setBytes: 7_000_375 },
+    { getUs: 828, setUs: 3_958, setBytes: 4_181_332 },
   ),
 ];
 

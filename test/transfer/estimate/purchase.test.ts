@@ -79,7 +79,8 @@ test.each(UNIT_COSTS)('requests of $size bytes cost what was measured on five no
 test.each([
   [1_000, 13_380, 16.3, FIVE],
   [1_000, 12_508, 15.3, SIX],
-  [16_384, 5_934, 109, SIX],
+  // The mean of two runs, whose bytes per request differ by 12%.
+  [16_384, 4_408, 84.2, SIX],
   [131_072, 1_874, 291, SIX],
 ])('values of %i bytes at %i requests a second cause the measured %d MiB/s', (valueBytes, rate, mib, shape) => {
   const { load } = plan(
@@ -98,9 +99,10 @@ test('a nearly idle node sends more among 24 nodes than among five', () => {
   expect(bytesOf(24) / bytesOf(5)).toBeCloseTo(1.8, 1);
 });
 
-test('a read of 1 KiB at a plain port costs what was measured on five nodes', () => {
+test('the hop of a read of 1 KiB from a plain port costs what was measured on five nodes', () => {
   const { load } = plan({ ...FIVE, workers: 1 }, 1, { reads: 1e6 }, {}, PLAIN);
-  expect(Number(load?.busyCores) / 72).toBeCloseTo(1, 1);
+  const direct = plan({ ...FIVE, workers: 1 }, 1, { reads: 1e6 }).load;
+  expect((Number(load?.busyCores) - Number(direct?.busyCores)) / 40).toBeCloseTo(1, 1);
   expect(Number(load?.networkBytes) / 1e6 / 838).toBeCloseTo(1, 1);
 });
 
@@ -118,9 +120,9 @@ test.each([
 });
 
 test('workers follow the load and the heap, and too few are a problem', () => {
-  expect(plan(SIX, 30, { reads: 120_000 })).toMatchObject({ workers: 2, cores: 3, problem: null });
+  expect(plan(SIX, 30, { reads: 70_000 })).toMatchObject({ workers: 2, cores: 3, problem: null });
   expect(plan(FIVE, 600).workers).toBe(2);
-  expect(plan({ ...SIX, workers: 1 }, 30, { reads: 120_000 }).problem).toContain('raise --workers');
+  expect(plan({ ...SIX, workers: 1 }, 30, { reads: 70_000 }).problem).toContain('raise --workers');
   expect(plan(SIX, 30, { reads: 1e6 }).problem).toContain('at most 63 workers');
 });
 

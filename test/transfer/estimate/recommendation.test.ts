@@ -26,7 +26,7 @@ test.each([
   ['valkey', 'traffic between zones', demand(30, { reads: 20_000, writes: 2_000 })],
   ['dcache', 'a month against', demand(200, { reads: 20_000, writes: 4_000 }, FREE_TRAFFIC)],
   ['valkey', 'they have 12 cores, and Valkey 6', demand(2, { reads: 1_000, writes: 100 })],
-  ['valkey', 'it needs 36 cores', demand(60, { reads: 400_000 })],
+  ['valkey', 'it needs 54 cores', demand(60, { reads: 400_000 })],
   ['valkey', 'would not suffice', demand(30, { reads: 1e6 })],
   ['unknown', 'their rates are unknown', demand(200)],
   ['valkey', 'too small', demand(2)],
@@ -75,7 +75,7 @@ test('blames a large hash tag only if it decides the bill', () => {
     reason: expect.stringContaining('{shop} has 28% of the data') as string,
     costlySlot: { evenPurchaseBytes: 6 * even.memory.machineBytes },
   });
-  const busy = recommend(SIX, skewed({ writes: 15_000 }));
+  const busy = recommend(SIX, { ...skewed({ writes: 4_000 }), prices: { ...DEFAULT_PRICES, trafficPrice: 0.1 } });
   expect(busy.reason).toContain('traffic between zones');
   expect(busy.costlySlot).not.toBeNull();
 });
