@@ -6,6 +6,7 @@
  *     npm test -- --gate                    what CI runs: the essential long tests too
  *     npm test -- --soak MINUTES            new simulator seeds and the files that are due, in a checkout of HEAD
  *     npm test -- --soak MINUTES --commit C    the same for another commit
+ *     npm test -- --soak MINUTES --no-seeds    only the files that are due
  *     npm test -- --seed N                  shifts the seeds, as a soak run does
  *     npm test -- --all [--shard I/N]       every file and seed, or one of N parts of about equal duration
  *     npm test -- --all --record            also updates test/durations.json
@@ -138,7 +139,7 @@ await runMain(async (args) => {
   const startedAt = performance.now();
   requireSupportedNode();
   await ensureDependencies();
-  if (soakMinutes !== undefined) return soak(soakMinutes, options.commit);
+  if (soakMinutes !== undefined) return soak(soakMinutes, options.commit, options.hasSeeds);
   // Without a list, Vitest chooses the files.
   const files = shard.count > 1 ? planShard(shard) : run === 'gate' ? planGate() : undefined;
   if (shard.count > 1) say(`Shard ${shard.index} of ${shard.count}.`);

@@ -39,6 +39,7 @@ import { isExclusive, isLong, secondsOf } from './test-plan.mjs';
  * @property {number} totalSeconds The length of the run.
  * @property {number} secondsLeft
  * @property {Record<Mode, number>} spent The lane time of each mode's seeds, including that of running jobs.
+ * @property {boolean} [hasSeeds] If it is false, the round gets all the time, and the run ends with it.
  */
 
 export const LANES = 2;
@@ -112,8 +113,10 @@ export function planJobs(files, record) {
 }
 
 /** @param {Mode} mode @param {Budget} budget */
-const owedSeconds = (mode, { totalSeconds, spent }) =>
-  Math.max(0, RESERVED_SHARE[mode] * LANES * Math.min(totalSeconds, MAX_RESERVING_SECONDS) - spent[mode]);
+const owedSeconds = (mode, { totalSeconds, spent, hasSeeds = true }) =>
+  hasSeeds
+    ? Math.max(0, RESERVED_SHARE[mode] * LANES * Math.min(totalSeconds, MAX_RESERVING_SECONDS) - spent[mode])
+    : 0;
 
 /**
  * Returns the next job that runs alone, before the lanes start. It must fit into the time that is neither reserved for
@@ -135,8 +138,8 @@ export function planExclusiveJob(jobs, budget) {
  * @param {number} lane @param {readonly Job[]} jobs @param {Budget} budget @returns {Job | undefined}
  */
 export function planLaneJob(lane, jobs, budget) {
-  const { secondsLeft, spent } = budget;
-  const usableSeconds = secondsLeft - MIN_SEEDS_SECONDS;
+  const { secondsLeft, spent, hasSeeds = true } = budget;
+  const usableSeconds = hasSeeds ? secondsLeft - MIN_SEEDS_SECONDS : 0;
   /** @param {Mode} mode @param {number} wanted @returns {Job} */
   const seeds = (mode, wanted) => {
     const seconds = Math.min(Math.max(wanted, MIN_SEEDS_SECONDS), JOB_SECONDS, usableSeconds);

@@ -29,7 +29,8 @@ import { VitestRuns } from './vitest.mjs';
 
 /**
  * @typedef {import('./soak-plan.mjs').Job} Job
- * @typedef {{ home: string, commit: string, startedAtMs: number, minutes: number }} SoakRun `home` is the developer's tree.
+ * @typedef {{ home: string, commit: string, startedAtMs: number, minutes: number, hasSeeds: boolean }} SoakRun
+ *   `home` is the developer's tree.
  */
 
 const RECORD_FILE = '.test-runs/soak.json';
@@ -67,8 +68,8 @@ function catchSignals() {
   return controller.signal;
 }
 
-/** @param {number} minutes @param {string} revision @returns {Promise<number>} The exit code. */
-export function soak(minutes, revision) {
+/** @param {number} minutes @param {string} revision @param {boolean} hasSeeds @returns {Promise<number>} The exit code. */
+export function soak(minutes, revision, hasSeeds) {
   const [startedAtMs, interruption] = [Date.now(), catchSignals()];
   const env = { ...process.env };
   if (env.DCACHE_RELEASES) env.DCACHE_RELEASES = resolve(ROOT, env.DCACHE_RELEASES);
@@ -76,9 +77,8 @@ export function soak(minutes, revision) {
     interruption.throwIfAborted();
     const program = join(checkout, 'bin/soak.mjs');
     if (!existsSync(program)) throw new ToolError(`Commit ${commit} has no bin/soak.mjs. Choose a later one.`, 2);
-    return runAttached([process.execPath, program, JSON.stringify({ home: ROOT, commit, startedAtMs, minutes })], {
-      env,
-    });
+    const run = { home: ROOT, commit, startedAtMs, minutes, hasSeeds };
+    return runAttached([process.execPath, program, JSON.stringify(run)], { env });
   });
 }
 
@@ -135,7 +135,8 @@ class JobRunner {
     for (const [{ mode }, startedAtMs] of this.#running) if (mode) spent[mode] += secondsSince(startedAtMs);
     const taken = new Set([...this.#givenUp, ...[...this.#running.keys()].flatMap(({ files }) => files)]);
     const free = this.#dueFiles().filter((file) => !taken.has(file));
-    const budget = { totalSeconds: 60 * this.#run.minutes, secondsLeft: this.#secondsLeft(), spent };
+    const { minutes, hasSeeds } = this.#run;
+    const budget = { totalSeconds: 60 * minutes, secondsLeft: this.#secondsLeft(), spent, hasSeeds };
     const job = plan(planJobs(free, this.#record), budget);
     // The first job of a mode begins with the seed that failed in an earlier run.
     const isFirstOfMode = job?.mode !== undefined && this.#totals[job.mode].seconds === 0 && !taken.has(job.files[0]);

@@ -6,6 +6,7 @@ import { ToolError } from './run.mjs';
  * @property {'short' | 'gate' | 'all'} run
  * @property {number | undefined} soakMinutes
  * @property {string} commit the revision that a soak run checks out
+ * @property {boolean} hasSeeds whether a soak run includes the simulator's random runs
  * @property {number} seed is added to the fixed seeds
  * @property {{ index: number, count: number }} shard of the full run
  * @property {boolean} record whether to update test/durations.json
@@ -28,10 +29,14 @@ export function parseTestOptions(args, allSteps) {
   );
 
   if (gate && all) throw usageError('--gate is a part of --all. Give only one of them.');
+  const hasSeeds = take('--no-seeds', 1) === undefined;
   if (soak !== undefined && (gate || all || (only ?? seed) !== undefined || rest.length > 0)) {
-    throw usageError('--soak chooses its own tests and seeds, and takes no other argument than --commit.');
+    throw usageError(
+      '--soak chooses its own tests and seeds, and takes no other argument than --commit and --no-seeds.',
+    );
   }
   if (commit !== undefined && soak === undefined) throw usageError('--commit needs --soak.');
+  if (!hasSeeds && soak === undefined) throw usageError('--no-seeds needs --soak.');
   if (commit === '') throw usageError('--commit takes a revision, such as a hash or a tag.');
   if (shard !== undefined && !all) throw usageError('--shard needs --all.');
   if (record && !all) throw usageError('--record needs --all, because other runs shorten some files.');
@@ -48,6 +53,7 @@ export function parseTestOptions(args, allSteps) {
     run: all ? 'all' : gate ? 'gate' : 'short',
     soakMinutes: soak === undefined ? undefined : parseMinutes(soak),
     commit: commit ?? 'HEAD',
+    hasSeeds,
     seed: parseSeed(seed ?? '0'),
     shard: parseShard(shard ?? '1/1'),
     record,

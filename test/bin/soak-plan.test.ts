@@ -45,6 +45,14 @@ test('a failure comes first with its seed, and then the oldest pass', () => {
   ]);
 });
 
+test('without seeds, both lanes work on the round, and end with it', () => {
+  const budget = { totalSeconds: 900, secondsLeft: 900, spent: { ecc: 0, raft: 0 }, hasSeeds: false };
+  for (const lane of [0, 1]) {
+    expect(planLaneJob(lane, planJobs([TLS], {}), budget)?.files).toEqual([TLS]);
+    expect(planLaneJob(lane, [], budget)).toBeUndefined();
+  }
+});
+
 test('a pass holds until the inputs of its file change or a new round begins', () => {
   const record = { [TLS]: { passedAtMs: 1, code: 'a' } };
   expect(dueFiles([TLS, ZONES], record, { [TLS]: 'a', [ZONES]: 'b' })).toEqual([ZONES]);
