@@ -84,7 +84,7 @@ describe('dcache estimate', needsServer(PROGRAM), () => {
   });
 
   test('plans for zones and rates, as flags and as Helm values', async () => {
-    const args = [dump, ...'--zones 3 --eviction allkeys-lfu --reads 120k --value-size 1kb'.split(' ')];
+    const args = [dump, ...'--zones 3 --eviction allkeys-lfu --reads 70k --value-size 1kb'.split(' ')];
     const { plan, valkey, sourceBytes } = await estimate([...args, '--valkey-headroom', '50%']);
     expect(plan).toMatchObject({ machinesByZone: [2, 2, 2], survivesZone: true, choice: 'valkey' });
     expect(valkey.map(({ purchaseBytes }) => purchaseBytes / Number(sourceBytes))).toEqual([4, 6]);
