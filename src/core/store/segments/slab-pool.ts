@@ -227,7 +227,8 @@ export class SlabPool {
 
   /**
    * Returns the pages that are set aside for the next writes: the rest of blocks that are being filled, of cut regions, and of the last
-   * huge page. They stay accounted for, and writes fault them in again, so this is for a node that is idle.
+   * huge page. Writes fault them in again, so this is for a node that is idle. They stay accounted for, unless a burst of
+   * writes has left many holes.
    */
   releaseSlack(): void {
     const { pages } = this;
@@ -235,6 +236,7 @@ export class SlabPool {
     for (const [{ slab, bytes }, { length }] of this.fillings) {
       pages.release(slab.buffer, bytes.byteOffset + length, bytes.byteOffset + bytes.length);
     }
+    if (this.regionBytes - this.blockBytesTotal > this.toleratedIdleBytes) this.releasesHoles = true;
     for (const cut of this.splitRegions) this.releaseFreePages(cut);
     const newest = this.slabs.at(-1);
     if (newest !== undefined) pages.release(newest.buffer, newest.nextRegion * REGION_BYTES, newest.buffer.byteLength);
@@ -345,6 +347,10 @@ export class SlabPool {
     this.touchedBytesTotal += bytes - before;
   }
 
+  private get toleratedIdleBytes(): number {
+    return Math.max(MIN_RETAINED_IDLE_BYTES, this.blockBytesTotal * RETAINED_IDLE_SHARE);
+  }
+
   /**
    * Small slabs are kept because they may lie in the C library's heap. The last large slab is kept too, because its
    * idle memory is soon needed again and would stay resident until the next garbage collection anyway.
@@ -352,8 +358,7 @@ export class SlabPool {
   private maybeDrop(empty: Slab): void {
     if (this.slabs.filter(isLarge).length === 1 || !isLarge(empty)) return;
     const bytes = empty.touchedBytes.reduce((sum, touched) => sum + touched, 0);
-    const keptBytes = Math.max(MIN_RETAINED_IDLE_BYTES, this.blockBytesTotal * RETAINED_IDLE_SHARE);
-    if (this.idleBytes - bytes < keptBytes) return;
+    if (this.idleBytes - bytes < this.toleratedIdleBytes) return;
     this.slabs = this.slabs.filter((slab) => slab !== empty);
     this.reservedBytes -= SLAB_BYTES;
     this.touchedBytesTotal -= bytes;

@@ -73,9 +73,9 @@ test('no byte of a block that is in use or pinned is ever released', () => {
       }
       pool.releaseIdle(Infinity);
       pool.releaseIdle(Infinity);
+      expect(pool.slabBytes).toBe(pool.regionBytes);
       pool.releaseSlack();
       expect(held.filter(({ bytes }) => bytes.includes(0))).toEqual([]);
-      expect(pool.slabBytes).toBe(pool.regionBytes);
     }),
     { numRuns: 30 },
   );
@@ -88,6 +88,18 @@ test('the unwritten part of a block is released while it is being filled', () =>
   releasedBytes = 0;
   pool.releaseSlack();
   expect(releasedBytes).toBe(REGION_BYTES - 1_000);
+});
+
+test.each([
+  [4, 4 * REGION_BYTES],
+  [5, 5 * 4096],
+])('an idle pool with one page in each of %i regions counts %i bytes', (count, expected) => {
+  const pool = newPool();
+  const pages = REGION_BYTES / 4096;
+  const blocks = Array.from({ length: count * pages }, () => pool.allocate(4096));
+  for (const [i, block] of blocks.entries()) if (i % pages !== 0) pool.free(block);
+  pool.releaseSlack();
+  expect(pool.regionBytes).toBe(expected);
 });
 
 test('a store keeps its values when memory is released between its writes', () => {
