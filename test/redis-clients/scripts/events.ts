@@ -21,7 +21,8 @@ export const EVENTS: readonly Line[] = [
   ['RENAMENX a b', ''],
   ['DEL b', 'del b'],
   ['EXPIRE a 1000', 'expire a'],
-  ['EXPIRE a -1', 'del a'],
+  // dcache follows Valkey 9 here. Redis 7.0 publishes `del`.
+  ['EXPIRE a -1', 'expired a'],
   ['DEL a', ''],
   ['MSETNX a 1 b 2', 'set a, set b'],
   ['GETDEL a', 'del a'],
