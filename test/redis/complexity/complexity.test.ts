@@ -1,6 +1,7 @@
 /** Compares the work of each command at two sizes with the complexity that Redis documents. */
 import { readFileSync } from 'node:fs';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { Plugger } from '../../../src/core/store/holes/plugger.js';
 import { Page } from '../../../src/core/types/page.js';
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
 import {
@@ -133,6 +134,9 @@ describe('a command on many elements works by page', () => {
     ['sadd', 'srem', members, 100],
     ['zadd', 'zrem', members.flatMap((member, i) => [`${(i * 7_919) % LARGE}`, member]), 200],
   ])('%s and %s write a bucket once for several members', async (add, remove, args, maxBytes) => {
+    // Merges are cleaning, which is not counted. Their bytes depend on the holes that earlier tests have left.
+    const merges = vi.spyOn(Plugger.prototype, 'maybeMerge').mockReturnValue(64 * 1024);
+    onTestFinished(() => merges.mockRestore());
     for (const words of [
       [add, add, ...args],
       [remove, add, ...members.slice(100)],
