@@ -4,12 +4,10 @@
  * Writes to different keys are ordered by write-order.ts, and reads of different keys run concurrently.
  */
 import { appended, NO_ITEMS } from '../../base/short-lists.js';
-import { PendingRequest } from '../../actors/data/pending-request.js';
 import type { RpcServer } from '../../actors/rpc-server.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { slotOf } from '../../base/slots.js';
 import { rangeCode, type SlotTable } from '../../core/cluster/map/slot-table.js';
-import { releaseReply } from '../../protocol/replies.js';
 import { isStorableKey } from '../../protocol/request-checks.js';
 import { requestBytes } from '../../protocol/request-sizes.js';
 import { type BulkSet, isWrite, type KeyRequest, type KvRequest } from '../../protocol/requests.js';
@@ -22,119 +20,8 @@ import { slotsOf } from '../../service/topology.js';
 import { isTooLargeResult } from '../program/program.js';
 import { resultForUnstorable } from '../spec/unstorable-keys.js';
 import { type AccessMode, type Begin, keyHash, KeyOrder, NO_TICKET } from './key-order.js';
+import { ListenedRequest, type OnResult, type OrderedRequest, promised } from './ordered-request.js';
 import { type AccessKind, type Gated, type Generation, WriteOrder } from './write-order.js';
-
-/** A request that is ordered by its key. */
-export abstract class OrderedRequest extends PendingRequest {
-  /** Set once the request has entered the ordering. */
-  order: OrderedRequests | undefined;
-  hash = 0;
-  mode: AccessMode = 'reads';
-  /** See `Begin`. */
-  ticket = 0;
-  /** Set for a data write in ecc mode. */
-  generation: Generation | undefined;
-  /** The lane that a large write blocks until it is answered. */
-  heldLane: number | undefined;
-
-  /** Called with the request's answer or failure. It must call `leave` before it reports a result. */
-  abstract onAnswer(outcome: KvAnswer | DcacheError): void;
-
-  /** Answers a request that never reaches the store. */
-  replyUnstorable(request: KeyRequest): void {
-    let answer: KvAnswer;
-    try {
-      answer = resultForUnstorable(request);
-    } catch (error) {
-      return this.onAnswer(asDcacheError(error));
-    }
-    this.onAnswer(answer);
-  }
-
-  override onPlaced(): void {
-    this.hasLogPosition = true;
-    this.order?.onPlaced(this);
-  }
-
-  protected answered(answer: KvAnswer): void {
-    if (this.maybeRepeat()) releaseReply(answer);
-    else this.onAnswer(answer);
-  }
-
-  protected refused(error: DcacheError): void {
-    const revealsState = error.code === 'WRONG_TYPE' || error.code === 'VALUE_TOO_LARGE';
-    if (!revealsState || !this.maybeRepeat()) this.onAnswer(error);
-  }
-
-  /** Repeats a read whose outcome may be older than that of an earlier one. */
-  private maybeRepeat(): boolean {
-    const { order } = this;
-    if (this.mode !== 'reads' || order === undefined || order.acceptAnswer(this)) return false;
-    queueMicrotask(order.repeat.bind(order, this));
-    return true;
-  }
-
-  /** Requests that waited for this one start after the store has finished its current work. */
-  protected leave(): void {
-    const { order } = this;
-    if (order === undefined) return;
-    if (order.hasWaiters) queueMicrotask(order.onOver.bind(order, this));
-    else order.onOver(this);
-  }
-}
-
-/** See `RedisClient`. */
-type OnResult = (answer: KvAnswer) => Promise<unknown> | undefined;
-
-/** Receives the outcome of a request. */
-export interface OutcomeListener {
-  onOutcome(outcome: KvAnswer | DcacheError): void;
-  /** See `Caller`. It is called at most once. */
-  onPlaced?(): void;
-  /** See `PendingRequest`. */
-  onReplyLost?(): void;
-}
-
-/** A request that has no reply slot. V8 initializes the fields of a class slowly once it has more than four subclasses. */
-export class ListenedRequest extends OrderedRequest {
-  private readonly listener: OutcomeListener;
-
-  constructor(listener: OutcomeListener) {
-    super();
-    this.listener = listener;
-  }
-
-  override onPlaced(): void {
-    const isFirst = !this.hasLogPosition;
-    super.onPlaced();
-    if (isFirst) this.listener.onPlaced?.();
-  }
-
-  override onReplyLost(): void {
-    this.listener.onReplyLost?.();
-  }
-
-  onAnswer(outcome: KvAnswer | DcacheError): void {
-    this.leave();
-    this.listener.onOutcome(outcome);
-  }
-}
-
-/** Returns a request that settles a promise. */
-function promised(
-  resolve: (answer: KvAnswer) => void,
-  reject: (error: DcacheError) => void,
-  onResult?: OnResult,
-): OrderedRequest {
-  return new ListenedRequest({
-    onOutcome: (outcome) => {
-      if (outcome instanceof DcacheError) return reject(outcome);
-      const served = onResult?.(outcome);
-      if (served === undefined) resolve(outcome);
-      else served.then(resolve.bind(undefined, outcome), reject);
-    },
-  });
-}
 
 /** The most distinct keys of a batch, because KeyOrder searches its keys linearly. */
 const MAX_ORDERED_KEYS = 256;

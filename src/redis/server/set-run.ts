@@ -10,7 +10,7 @@ import { bulkSetOf, isRefusal, replyToPart } from '../../protocol/bulk-sets.js';
 import type { KvReply } from '../../protocol/replies.js';
 import type { KvAnswer } from '../../service/ask.js';
 import { commandFailure } from '../exec/command-request.js';
-import { ListenedRequest } from '../ordering/ordered-requests.js';
+import { ListenedRequest } from '../ordering/ordered-request.js';
 import { toEncodedReply } from '../resp/encode-reply.js';
 import { errorPrefix, type Reply } from '../resp/replies.js';
 import type { SetGroup } from './gather-sets.js';
