@@ -15,6 +15,10 @@ export interface RequestTrace {
 }
 
 const NAME = 'dcache:request';
+/**
+ * The type parameters of a channel differ between versions of @types/node, so the declarations must not name it.
+ * @internal
+ */
 export const TRACES = tracingChannel<unknown, RequestTrace>(NAME);
 const CHANNELS = ['start', 'end', 'asyncStart', 'asyncEnd', 'error'].map((step) => channel(`tracing:${NAME}:${step}`));
 
