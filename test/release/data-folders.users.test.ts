@@ -31,12 +31,15 @@ describe.each(RELEASES)('of $release', NEEDS_RELEASES, (old) => {
       });
       const users = await scenario.cli(['user', 'list', '--json']);
       expect(JSON.parse(users.stdout)).toMatchObject({ users: [{ name: 'default', role: 'admin' }] });
-      // By then the log has been compacted past the command that created the user.
       await scenario.client().mset(Array.from({ length: 5_000 }, (_, i) => [`key ${i}`, 'x'.repeat(100)]));
+      // The first snapshot covers the command that created the user.
+      await scenario.until('every node has taken or received a snapshot', () =>
+        scenario.founders.every((id) => /snapshot taken|restored from a snapshot/.test(scenario.node(id).stderr)),
+      );
       await stopAll();
 
       await startAll();
-      for (const id of scenario.founders) expect(scenario.node(id).stderr).toContain('state restored from a snapshot');
+      for (const id of scenario.founders) await scenario.node(id).waitForOutput('state restored from a snapshot');
       expect(await scenario.cli(['user', 'list', '--json'])).toEqual(users);
       expect(await scenario.client().get('key')).toBe('value');
     });
