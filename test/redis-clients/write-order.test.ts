@@ -1,4 +1,4 @@
-/** Tests what a second client can see of a pipeline (docs/internals/replication.md, I40). */
+/** Tests what a pipeline and a second client can see of each other (docs/internals/replication.md, I40). */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { runs, IS_EXHAUSTIVE } from '../support/effort.js';
 import { ProcessCluster } from '../support/process-cluster.js';
@@ -115,6 +115,35 @@ describe.each(SHAPES)('in %s', (_, shape) => {
       const [seen] = await Promise.all([work(), pipeline(producer, [...before, ...writes, ...after])]);
       expect(seen).toBe(':2\r\n');
     }
+  });
+
+  test.each([
+    ['small', [8]],
+    // Each of these sizes is read on another path.
+    ['of changing size', [8, 20_000, 8, 100_000, 8, 1_200_000]],
+  ])('pipelined reads never go back to an older value that is %s', async (_name, sizes) => {
+    const key = `read${rounds++}`;
+    const writer = await connect('n1');
+    let written = 0;
+    const write = (): Promise<string> =>
+      writer.ask('SET', key, `${++written}`.padEnd(sizes[written % sizes.length] ?? 0));
+    const read = async (id: string): Promise<void> => {
+      const reader = await connect(id);
+      while (written < runs(100)) {
+        const replies = await pipeline(
+          reader,
+          times(16, () => ['GET', key]),
+        );
+        const seen = replies.map((reply) => Number(reply.split('\r\n')[1]));
+        expect(Math.min(...seen)).toBeGreaterThan(0);
+        expect(seen).toEqual(seen.toSorted((a, b) => a - b));
+      }
+    };
+    const overwrite = async (): Promise<void> => {
+      while (written < runs(100)) expect(await write()).toBe('+OK\r\n');
+    };
+    await write();
+    await Promise.all([...cluster.founders.map(read), overwrite()]);
   });
 
   // The count depends on how many commands a node reads in a turn, so only nodes that all rounds have warmed up reach it.

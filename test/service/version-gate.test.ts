@@ -4,6 +4,7 @@ import { type Feature, FEATURE_VERSIONS } from '../../src/base/features.js';
 import { ALL_DATABASES } from '../../src/protocol/databases.js';
 import { ALWAYS, type KvRequest, NO_EXPIRY } from '../../src/protocol/requests.js';
 import { NODE_AUTH_CONTEXT } from '../../src/service/access.js';
+import { pendingRequest } from '../support/callers.js';
 import { FakeCache } from '../support/fake-cache.js';
 
 const key = Buffer.from('h');
@@ -66,6 +67,15 @@ test('a new cluster accepts the request as soon as it supports them', async () =
   await vi.runAllTimersAsync();
   expect(await answer).toMatchObject({ count: 1 });
   expect(requests).toEqual([HSET]);
+});
+
+test('a request that waits for a feature loses its order with other reads', async () => {
+  const read = pendingRequest({ type: 'inspect', key });
+  cache.service.submitWithRetry(NODE_AUTH_CONTEXT, read.request, read);
+  const diverted = pendingRequest(HSET);
+  cache.service.submitWithRetry(NODE_AUTH_CONTEXT, HSET, diverted);
+  await vi.runAllTimersAsync();
+  expect([read.keptOrder, diverted.keptOrder]).toEqual([true, false]);
 });
 
 test('documents are refused in the version before theirs, also after other requests', async () => {

@@ -1,5 +1,6 @@
 import { beforeEach, expect, test } from 'vitest';
 import type { ControlRequests } from '../../../src/actors/control/control-options.js';
+import { pendingOf } from '../../../src/actors/data/pending-request.js';
 import { WorkingMemory } from '../../../src/service/working-memory.js';
 import { Router } from '../../../src/actors/raft-mode/raft-router.js';
 import { StateMachine } from '../../../src/actors/raft-mode/state-machine.js';
@@ -109,6 +110,15 @@ test('a write that reached the leader too late goes to the new one, even if its 
   await node.scheduler.settle();
   expect(node.forwardedTo).toEqual(['127.0.0.1:7102']);
   expect(write.outcome).toEqual(REPLY);
+});
+
+test('a read that a follower forwards loses its order with those that it answers itself', async () => {
+  node.router.onEvent({ type: 'view', view: ledBy(2) });
+  const get: KvRequest = { type: 'get', key: new Uint8Array([1]), notesMiss: true };
+  const read = pendingOf(get, { onReply: () => undefined, onFailure: (error) => expect.unreachable(error.message) });
+  node.router.ask(get, 1000, false, read);
+  await node.scheduler.settle();
+  expect([node.forwardedTo, read.keptOrder]).toEqual([['127.0.0.1:7102'], false]);
 });
 
 test('while the control thread is busy, writes wait here, and time out without effect', async () => {

@@ -10,7 +10,7 @@ import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../../src/protocol/requ
 import { SessionForwarder } from '../../../../src/net/grpc/session/session-forwarder.js';
 import { handshakeFrame } from '../../../../src/net/link/handshake.js';
 import { RpcClient } from '../../../../src/net/protocols/forwarding/rpc-client.js';
-import { forward } from '../../../support/callers.js';
+import { forward, pendingRequest } from '../../../support/callers.js';
 import { beforeTimeout, LONG_TIMEOUT_MS, waitFor } from '../../../support/wait-for.js';
 import { closeAll, RawServer, linkSelf, nodeId } from '../data/link-peer.js';
 import { TargetNode, ForwardingNode, closeNodes } from './target-node.js';
@@ -61,6 +61,20 @@ async function linked(): Promise<{
     ask: (request, timeoutMs = 30_000) => forward(sender.forwarder, node.address, request, timeoutMs),
   };
 }
+
+test('a read keeps its order on a link, but not on a session', async () => {
+  const node = await TargetNode.open();
+  const sender = new ForwardingNode();
+  node.answer = () => MISS;
+  const keepsOrder = (): Promise<boolean> =>
+    new Promise((resolve) => {
+      const read = pendingRequest(GET, () => resolve(read.keptOrder));
+      sender.forwarder.forward(node.address, GET, 30_000, read);
+    });
+  expect(await keepsOrder()).toBe(false);
+  await link(sender, node);
+  expect(await keepsOrder()).toBe(true);
+});
 
 test('idle links are closed, except for the four that were used last', async () => {
   const nodes: TargetNode[] = [];
