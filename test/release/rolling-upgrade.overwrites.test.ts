@@ -1,4 +1,4 @@
-/** Tests an upgrade under overwrites, whose records go into holes from the moment that the last node is upgraded. */
+/** Tests an upgrade under overwrites, whose records go into holes once all nodes support that. */
 import { expect, onTestFinished, test } from 'vitest';
 import { DcacheClient } from '../../src/client/client.js';
 import { bufferCodec } from '../../src/client/codec.js';
@@ -10,8 +10,10 @@ import { withRelease } from './release-scenario.js';
 import { NEEDS_RELEASES, RELEASES } from './releases.js';
 
 const KEYS = 4_000;
+const LAST_WITHOUT_PLUGS = '0.9.0';
+const UPGRADED = RELEASES.filter((old) => old.release === LAST_WITHOUT_PLUGS || old === RELEASES.at(-1));
 
-test.each(RELEASES.slice(-1))('from $release: all values outlast two failures afterwards', NEEDS_RELEASES, (old) =>
+test.each(UPGRADED)('from $release: all values outlast two failures afterwards', NEEDS_RELEASES, (old) =>
   withRelease(old, RS_3_2, async (scenario) => {
     await scenario.startAll();
     await scenario.untilFullyRedundant();
@@ -25,7 +27,7 @@ test.each(RELEASES.slice(-1))('from $release: all values outlast two failures af
     try {
       for (const id of scenario.founders) {
         await load.untilOverwritten(1 / 8);
-        expect(await pluggedBytes()).toBe(0);
+        if (old.release === LAST_WITHOUT_PLUGS) expect(await pluggedBytes()).toBe(0);
         await scenario.replace(id, 'this build');
         await scenario.untilReady(id);
       }
