@@ -3,6 +3,13 @@ import { describeFailure } from '../describe.js';
 import { run, runWith } from '../run.js';
 import { drawParameters } from '../scenario/parameters.js';
 
+/** Returns the first seed whose faults and settings allow all the workloads. New faults change which seeds do. */
+function seedWith(workloads: readonly string[]): number {
+  let seed = 1;
+  while (drawParameters(seed, 'ecc', workloads).workload.names.length < workloads.length) seed++;
+  return seed;
+}
+
 // Among what it evicts are fragments of values that are being written.
 test('no node exceeds a small memory limit while large values are being written', async () => {
   const report = await runWith(5, drawParameters(5, 'ecc', ['history', 'full cache']));
@@ -12,7 +19,8 @@ test('no node exceeds a small memory limit while large values are being written'
 });
 
 test('blocked clients are served in their order once all faults are healed (I24)', async () => {
-  const report = await runWith(32, drawParameters(32, 'ecc', ['queue']));
+  const seed = seedWith(['queue']);
+  const report = await runWith(seed, drawParameters(seed, 'ecc', ['queue']));
   expect(report.verdict.type, describeFailure(report)).toBe('passed');
   expect(report.counts['waits served in their order']).toBeGreaterThan(0);
 });

@@ -23,6 +23,7 @@ import { type QueueInput, queueModel, type QueueResult } from './queue-model.js'
 import { QUEUE, QueueNode } from './queue-node.js';
 
 const PUSHERS = 2;
+const LATE_WORKERS = 3;
 const MAX_THINK_MS = 600;
 const CHECK_INTERVAL_MS = 100;
 const MAX_CHECKER_STEPS = 100_000;
@@ -85,7 +86,26 @@ export class QueueClients {
     this.isStopped = true;
     await this.until('queue clients are waiting for a reply', () => this.activeCount === waiting.size);
     await this.until('the cluster is not fully redundant', () => world.mode.divergence() === undefined);
-    while (waiting.size > 0) {
+    await this.serveAll();
+    // An order needs several blocked clients, and few runs end with them.
+    for (let i = 0; i < LATE_WORKERS; i++) {
+      await this.until('no node accepts a queue client', (node) => {
+        void this.consume(`late worker ${i}`, node);
+        return true;
+      });
+    }
+    await this.serveAll();
+    const { verdict } = checkLinearizability(queueModel, this.history.operations(), {
+      maxStepsPerKey: MAX_CHECKER_STEPS,
+    });
+    if (verdict === 'violation') world.invariants.fail('pushes and pops are linearizable', 'see the trace');
+    else if (verdict !== 'undecided') world.reach.count('queues found linearizable');
+    this.problem = undefined;
+  }
+
+  /** Serves the blocked clients one by one, and leaves the list empty. */
+  private async serveAll(): Promise<void> {
+    while (this.waiting.size > 0) {
       await this.until('I24: a blocked client is not queued at the primary of its key', () => this.areAllQueued());
       await this.untilPopped();
       await this.serveOne();
@@ -93,12 +113,6 @@ export class QueueClients {
     await this.until('the queue does not drain', async (node) => {
       return (await this.perform('the last', node, { type: 'pop' })) === null;
     });
-    const { verdict } = checkLinearizability(queueModel, this.history.operations(), {
-      maxStepsPerKey: MAX_CHECKER_STEPS,
-    });
-    if (verdict === 'violation') world.invariants.fail('pushes and pops are linearizable', 'see the trace');
-    else if (verdict !== 'undecided') world.reach.count('queues found linearizable');
-    this.problem = undefined;
   }
 
   private async serveOne(): Promise<void> {
