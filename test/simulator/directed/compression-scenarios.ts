@@ -223,7 +223,8 @@ export const COMPRESSION_SCENARIOS: Record<string, Scenario> = {
         sim.ecc.map.groups.every(({ inSync, holders }) => inSync.length === holders.length),
       );
       await retire(sim, 0);
-      await sim.pass(1_000);
+      // The other nodes need that long to report that they have rewritten their values.
+      await sim.pass(2_500);
       sim.expect('I21: a report under an old map frees no dictionary', dictionaryCount(sim), 1);
       deliver();
       await untilDropped(sim);

@@ -192,7 +192,7 @@ export const REPLICATION_SCENARIOS: Record<string, Scenario> = {
 
   'nodes restart until their journals have forgotten earlier incarnations': [
     // A node starts with the map of its snapshot, which is several restarts old.
-    { ...withJournals('everysec'), snapshots: { minLogBytes: 1_500, keptEntries: 0 } },
+    { ...withJournals('everysec'), snapshots: { minLogBytes: 5_000, keptEntries: 0 } },
     async (sim) => {
       await sim.exec(`set ${A}kept 1`);
       for (let restarts = 0; restarts < 8; restarts++) {

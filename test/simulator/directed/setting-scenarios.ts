@@ -128,6 +128,10 @@ export const SETTING_SCENARIOS: Record<string, Scenario> = {
 
   'the grants of a high limit exceed a lower one': async (sim) => {
     await configure(sim, 0, 1024 ** 3, 'noeviction');
+    // A primary that can be reached would return its grants by itself (I110).
+    const members = [sim.primary(A), sim.parityHolder(0), sim.parityHolder(1)];
+    for (const other of sim.world.nodes.filter((node) => !members.includes(node)))
+      for (const { host } of members) sim.ecc.net.cut(other.host, host);
     await configure(sim, 1, MIN_BYTES, 'noeviction');
     sim.expect('I48: an empty cluster admits writes', (await write(sim, 'later', 1)).length, 1);
   },
