@@ -21,10 +21,6 @@ jobs:
   mutants:
     runs-on: ubuntu-24.04
     timeout-minutes: 240
-    strategy:
-      fail-fast: false
-      matrix:
-        mode: [directed, raft, scripts, ecc, group, memory, near, transactions]
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5
@@ -32,4 +28,4 @@ jobs:
           node-version: '20'
           cache: npm
       - run: npm ci
-      - run: npm run mutants -- --mode ${{ matrix.mode }}
+      - run: npm run mutants
