@@ -38,15 +38,12 @@ async function cutPowerDuringFlush(sim: Director, node: SimNode): Promise<void> 
 }
 
 export const REPLICATION_SCENARIOS: Record<string, Scenario> = {
-  'a miss of an earlier primary is used after a delete': async (sim) => {
-    const read = { type: 'get', key: fromLatin1(A), notesMiss: true } as const;
-    const reply = await sim.ask(sim.primary(A), read);
-    assert('miss' in reply && reply.miss !== undefined, 'the miss has a name');
-    await sim.exec(`del ${A}`);
-    await sim.failOver(A);
-    await sim.ask(sim.primary(A), read);
-    await sim.ask(sim.primary(A), { ...setOf(A, 'stale'), condition: { type: 'absent', miss: reply.miss } });
-    sim.expect('I14: a computed value follows no newer write', await sim.exec(`get ${A}`), [null]);
+  'a deposed primary is asked to read': async (sim) => {
+    sim.isolate(sim.primary(A));
+    const former = await sim.depose(A);
+    await sim.write(A);
+    void sim.transact([A], [], former);
+    await sim.pass();
   },
 
   'a primary is paused together with its clock': [

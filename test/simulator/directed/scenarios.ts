@@ -24,6 +24,7 @@ import { LINK_SCENARIOS } from './link-scenarios.js';
 import { LOCK_SCENARIOS } from './lock-scenarios.js';
 import { MAP_SCENARIOS } from './map-scenarios.js';
 import { NOTICE_SCENARIOS } from './notice-scenarios.js';
+import { MISS_SCENARIOS } from './miss-scenarios.js';
 import { OPTIMISTIC_SCENARIOS } from './optimistic-scenarios.js';
 import { OVERLOAD_SCENARIOS } from './overload-scenarios.js';
 import { OVERRIDE_SCENARIOS } from './override-scenarios.js';
@@ -49,6 +50,7 @@ import { VOTER_SCENARIOS } from './voter-scenarios.js';
 export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
   Object.entries({
     ...LOCK_SCENARIOS,
+    ...MISS_SCENARIOS,
     ...OPTIMISTIC_SCENARIOS,
     ...BLIND_SCENARIOS,
     ...COMMIT_SCENARIOS,

@@ -175,6 +175,7 @@ export const ECC_MUTATIONS = [
   },
   {
     name: 'read-after-the-lease',
+    scenario: 'a deposed primary is asked to read',
     breaks: 'I4(e): an answer without a command of its own needs the lease',
     file: 'src/actors/ecc/partition/partition-service.ts',
     find: 'if (!primary.serving || (needsLease && !lease.isHeld)) {',

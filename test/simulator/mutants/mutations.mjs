@@ -162,6 +162,7 @@ export const MUTATIONS = [
   },
   {
     name: 'miss-kept-over-a-write',
+    scenario: 'a miss is used after a delete',
     breaks: 'I14: any write to a key ends its recorded miss',
     file: 'src/core/store/noted-misses.ts',
     find: 'else if (invalidatesKey(write)) this.invalidate(write.key);',
@@ -169,6 +170,7 @@ export const MUTATIONS = [
   },
   {
     name: 'misses-of-an-earlier-term',
+    scenario: 'a miss is used after its leader has missed a delete, and leads again',
     breaks: 'I14: a leader knows no misses of earlier terms',
     file: 'src/actors/raft-mode/write-path.ts',
     find: 'if (term !== this.noted.generation) this.noted = new NotedMisses(term);',
