@@ -6,6 +6,7 @@
 /** These take several seconds each. They run in every gate, but would take plain `npm test` beyond five minutes. */
 const MEDIUM = [
   'actors/ecc/disk/checkpoints',
+  'actors/ecc/disk/disk-limit',
   'actors/ecc/large-node',
   'actors/ecc/overwrite-eviction',
   'actors/ecc/shrink-at-rest',

@@ -45,6 +45,7 @@ import type { PendingRequest } from './data/pending-request.js';
 import { DataPeers } from './ecc/data-peers.js';
 import { Reporter } from './ecc/data-report.js';
 import type { Checkpoints } from './ecc/disk/checkpoints.js';
+import { planDiskLimit } from './ecc/disk/disk-limit.js';
 import { EccRouter } from './ecc/ecc-router.js';
 import { Leave } from './ecc/leave.js';
 import type { LocalGroups } from './ecc/local-groups.js';
@@ -212,8 +213,17 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
     if (events.some(({ type }) => type !== 'health')) this.ticks.wake();
     this.guarded(() => {
       for (const event of events) onControlEvent(this, event);
-      this.groups?.applyMemoryRules();
+      this.applyLimits();
     });
+  }
+
+  private applyLimits(): void {
+    const { memory, groups, deps } = this;
+    if (memory === undefined || groups === undefined) return;
+    // The setting and the node's data are known only once the map has decided on its images.
+    if (deps.disk !== undefined && this.restoredImages.isSettled)
+      memory.diskLimitBytes = planDiskLimit(deps.disk, memory, this.isLearner);
+    groups.applyMemoryRules();
   }
 
   leave(): Promise<void> {
@@ -492,6 +502,11 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
     return this.map.groups.some((group) => group.joining.length > 0 && shardPositionOf(group, nodeId) >= 0);
   }
 
+  private get isLearner(): boolean {
+    const { nodeId } = this.deps.self;
+    return this.map.groups.some(({ joining }) => joining.some((learner) => learner.nodeId === nodeId));
+  }
+
   private tick(): void {
     this.lease.check();
     // The messages of a stream restore the full rate. A learner may wait for its promotion much longer than they flow.
@@ -506,6 +521,7 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
     this.reporter.meter.check(this.deps.scheduler.nowMs(), () => this.groups?.loads ?? []);
     this.report();
     this.maybeFinishLeave();
+    this.applyLimits();
     this.groups?.maintenance();
     this.resyncWatch.maybeLogEviction(this.memory);
     this.checkpoints?.step();

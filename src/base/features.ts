@@ -206,6 +206,11 @@ export const FEATURE_VERSIONS = {
   containment: 16,
   /** A node tolerates control links that rest (I168). Like `controlLinks`, this depends on the node's newest version. */
   restingLinks: 16,
+
+  /** With `everysec`, entries are written before they are acknowledged, and members report their disks (I31, I171, I172). */
+  writtenJournals: 17,
+  /** `--persist` is `everysec` by default. This depends on the version at which the cluster was founded. */
+  journalByDefault: 17,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

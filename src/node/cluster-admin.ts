@@ -101,6 +101,10 @@ export class NodeAdmin implements ClusterAdmin {
     this.deps.starts.start((member) => this.reports.peerReport(member));
   }
 
+  reportOf(member: Member): Promise<NodeReport> {
+    return member.nodeId === this.deps.config.nodeId ? this.nodeReport() : this.reports.peerReport(member);
+  }
+
   nodeReport(): Promise<NodeReport> {
     return this.reports.localReport();
   }

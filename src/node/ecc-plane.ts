@@ -8,7 +8,7 @@ import type { RpcServer } from '../actors/rpc-server.js';
 import { ShardStore } from '../actors/shard-store.js';
 import { formatBytes } from '../base/amounts.js';
 import { assert } from '../base/assert.js';
-import { appliedVersion } from '../base/features.js';
+import { appliedVersion, featuresOf } from '../base/features.js';
 import { isIncarnation } from '../base/ids.js';
 import { eventLoopScheduler } from '../base/scheduling/scheduler.js';
 import { overdueFlushMs } from '../core/cluster/leases/ecc-timings.js';
@@ -31,6 +31,7 @@ import { NODE_AUTH_CONTEXT } from '../service/access.js';
 import { compressionOf } from './config/config.js';
 import type { EccConfig } from './config/ecc-config.js';
 import { pieceSizesOfNode } from './config/stage-everything.js';
+import { awaitsJournal, persistOf } from './journal-default.js';
 import { LimitMarker } from './memory/limit-marker.js';
 import { DerivedMemoryRules } from './memory/memory-limit.js';
 import type { NodePlane, NodePlaneDeps } from './node-plane.js';
@@ -79,7 +80,8 @@ export class EccPlane implements NodePlane {
       dialer,
       memory: deps.workingMemory,
     });
-    const persist = (): Persist => this.store.currentView?.persist ?? settings.persist;
+    const persist = (): Persist => persistOf(this.store.currentView, settings.persist);
+    const isAwaited = (): boolean => awaitsJournal(this.store.currentView, settings.persist);
     const marker = new LimitMarker(config.dataFolder, logger);
     this.marker = marker;
     deps.settings.subscribe(() => {
@@ -97,6 +99,12 @@ export class EccPlane implements NodePlane {
       },
       logger: logger.child('values'),
       persist,
+      awaitsJournal: isAwaited,
+      chosenLimitBytes: () =>
+        deps.settings.overrides.maxmemory === undefined && config.memoryRules instanceof DerivedMemoryRules
+          ? Infinity
+          : deps.settings.memoryRules.maxBytes,
+      diskLimitBytes: () => this.store.memory?.diskLimitBytes ?? Infinity,
       checkpoints: () => this.store.checkpoints,
       codecOf: (k, m) => new ErasureCodec(erasureCode(k, m), chooseKernel().kernel),
       heldBytes: () => this.store.storeStats.bytes,
@@ -119,6 +127,7 @@ export class EccPlane implements NodePlane {
         disk: this.persistence.folder,
         rules: { ...DISK_RULES, overdueMs: overdueFlushMs(settings.timings) },
         persist,
+        limitsData: () => !isAwaited() && featuresOf(appliedVersion(this.store.currentView)).writtenJournals,
       },
       restoredImages: this.persistence.restoredImages,
       buffers: deps.memory.buffers,

@@ -38,6 +38,7 @@ import type { NodeConfig } from './config/config.js';
 import { NodeSettings } from './config/node-settings.js';
 import { SettingLeases } from './config/setting-leases.js';
 import { ControlEvents, type ControlEventsDeps } from './control-events.js';
+import { DiskSurvey } from './disk-survey.js';
 import { EccPlane } from './ecc-plane.js';
 import { limitMarkerPath } from './memory/limit-marker.js';
 import { openProcessMemory, type ProcessMemory } from './memory/process-memory.js';
@@ -97,6 +98,8 @@ export class NodeParts implements ControlEventsDeps {
   readonly leases: SettingLeases;
   readonly admin: NodeAdmin;
   readonly starts: StartCommands;
+  /** Undefined in raft mode. */
+  readonly disks: DiskSurvey | undefined;
   readonly pubSub: PubSub;
   readonly clientServer: ClientServer;
   readonly scripts: NodeScripts;
@@ -257,6 +260,17 @@ export class NodeParts implements ControlEventsDeps {
       stop: listener.onStopAsked,
       persistence: this.plane.persistence,
     });
+    const { persistence } = this.plane;
+    this.disks =
+      persistence &&
+      new DiskSurvey({
+        registry: this.admin.registry,
+        logger: logger.child('values'),
+        view: () => dataPlane.currentView,
+        reportOf: (member) => this.admin.reportOf(member),
+        disk: () => persistence.disk,
+        onSharers: (count) => (persistence.folder.guard.sharers = count),
+      });
     rpcServer.retireDictionaries = async () => {
       const mayHaveAny = settings.compression.isOn || dataPlane.compression.compressor.known.length > 0;
       if (mayHaveAny && rpcServer.features.zstandard) await countFlush(this.admin.registry);

@@ -105,8 +105,8 @@ export class Node {
 
   /** Whether an exit now would drop values that only a clean shutdown writes to disk. */
   get hasUnwrittenValues(): boolean {
-    const persist = this.parts.plane.persistence?.report.persist;
-    return !this.hasSaved && (persist === 'stop' || persist === 'everysec');
+    const { persist, unsavedGroups = 0 } = this.parts.plane.persistence?.report ?? {};
+    return !this.hasSaved && (persist === 'stop' || unsavedGroups > 0);
   }
 
   /** The reason why the node is not serving, or undefined if it is. */
@@ -185,6 +185,7 @@ export class Node {
     parts.memory.limitHeaps();
     await parts.plane.persistence?.start();
     parts.files.start();
+    parts.disks?.start();
     this.logger.info(
       { mode: config.mode, client: config.clientListen, control: config.controlListen, data: config.dataFolder },
       'node started',
@@ -251,6 +252,7 @@ export class Node {
     parts.containment.stop();
     parts.activity.stop();
     parts.starts.stop();
+    parts.disks?.stop();
     parts.files.stop();
     parts.leases.update(false);
     const redis = parts.redisPorts.close(500);

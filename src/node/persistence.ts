@@ -4,7 +4,7 @@
  */
 import type { FileFault } from '../actors/control/control-options.js';
 import type { Checkpoints } from '../actors/ecc/disk/checkpoints.js';
-import { DISK_RULES } from '../actors/ecc/disk/value-disk.js';
+import { diskBytesFor } from '../actors/ecc/disk/disk-budget.js';
 import { RestoredImages, type RestoredImagesListener } from '../actors/ecc/restored-images.js';
 import { formatBytes, formatDuration } from '../base/amounts.js';
 import { MalformedBytes } from '../base/byte-reader.js';
@@ -21,18 +21,14 @@ import type { SlabPool } from '../core/store/segments/slab-pool.js';
 import { spaceAt } from '../platform/disk/free-space.js';
 import { isMediaError, ValueFolder } from '../platform/disk/value-folder.js';
 import type { PersistenceReport } from '../service/reports/cluster-report.js';
-import { diskShortage } from '../service/reports/status/sentences.js';
+import { diskShortage } from '../service/reports/status/disks.js';
 import type { SaveCheck } from '../service/stop-safety.js';
 import { ImageRetention, type ImageRetentionDeps } from './image-retention.js';
 import type { InternalErrors } from '../service/containment/internal-errors.js';
 
-const DISK_CHECK_MS = 10_000;
+/** Writes measure the free space themselves. This check finds what other programs have changed. */
+const DISK_CHECK_MS = 1_000;
 const PROGRESS_INTERVAL_MS = 2_000;
-/**
- * The disk space needed, as a multiple of what the node holds: its images, a journal of the same size, and what is
- * being written.
- */
-const JOURNAL_DISK_FACTOR = 2.5;
 /** What a stop needs beside the images: their headers, the last writes and the Raft log. */
 const SAVE_MARGIN_BYTES = 1024 * 1024;
 
@@ -47,6 +43,12 @@ export interface PersistenceDeps extends Pick<ImageRetentionDeps, 'isClusterServ
   readonly pool?: SlabPool;
   /** Returns the current persistence mode. */
   readonly persist: () => Persist;
+  /** Returns whether the node is to get a journal once all disks have room for it. */
+  readonly awaitsJournal: () => boolean;
+  /** Returns the memory limit that an operator has chosen, or Infinity. */
+  readonly chosenLimitBytes: () => number;
+  /** Returns the memory limit that the disk sets, or Infinity. */
+  readonly diskLimitBytes: () => number;
   readonly heldBytes: () => number;
   /** Returns about the size of the images that a shutdown would write now. */
   readonly unsavedBytes: () => number;
@@ -69,7 +71,8 @@ export class Persistence {
   private readonly unread: number[] = [];
   /** Background disk tasks. They run sequentially, and all finish before anything is written. */
   private backgroundTasks = Promise.resolve();
-  private freeBytes = Number.MAX_SAFE_INTEGER;
+  /** The name of the file system, or an empty string until it is known. Only this class sets it. */
+  disk = '';
   /** The lost files whose content has not been written again yet. */
   private lost: readonly FileFault[] = [];
   /** Whether the shutdown has begun to write, after which nothing replaces a lost file. */
@@ -94,14 +97,22 @@ export class Persistence {
   }
 
   get report(): PersistenceReport {
-    const { maxBytes, heldBytes } = this.deps;
-    const persist = this.deps.persist();
+    const { deps, disk } = this;
+    const [persist, awaitsJournal] = [deps.persist(), deps.awaitsJournal()];
+    const [chosenBytes, diskLimitBytes] = [deps.chosenLimitBytes(), deps.diskLimitBytes()];
     // A cache grows to its limit, so a disk that is too small for the limit is reported from the start.
-    const bytes = maxBytes === Infinity ? heldBytes() : maxBytes;
-    const withJournal = JOURNAL_DISK_FACTOR * bytes + 2 * DISK_RULES.minJournalBytes;
-    const neededBytes = Math.ceil(persist === 'off' ? 0 : persist === 'stop' ? bytes : withJournal);
-    const { unsavedGroups = 0, failure = '' } = this.deps.checkpoints() ?? {};
-    return { persist, neededBytes, freeBytes: this.freeBytes, unsavedGroups, failure };
+    const bytes = chosenBytes === Infinity ? deps.heldBytes() : chosenBytes;
+    const { unsavedGroups = 0, failure, room } = deps.checkpoints() ?? {};
+    return {
+      persist,
+      neededBytes: diskBytesFor(awaitsJournal ? 'everysec' : persist, bytes),
+      freeBytes: this.folder.guard.availableBytes,
+      unsavedGroups,
+      failure: failure ?? (room === 'full' ? 'it has no room for the journal' : ''),
+      disk,
+      limitBytes: diskLimitBytes === Infinity ? 0 : diskLimitBytes,
+      awaitsJournal,
+    };
   }
 
   /** Whether a shutdown writes images. Until the map has decided on the files, the cluster's setting may be unknown. */
@@ -153,6 +164,7 @@ export class Persistence {
     const startedAtMs = performance.now();
     const refuse = (error: unknown): never => this.refuse(reasonOf(error), OWNERSHIP_HINT);
     const [groups, files] = await Promise.all([this.folder.groups(), this.folder.journalFiles()]).catch(refuse);
+    if (files.length > 0) await this.folder.identify().catch(refuse);
     const progress = new Progress(print);
     let left = 0;
     const onFile = (): void => progress.maybeLog(`${self.nodeId} is loading its values: ${left--} files left`);
@@ -208,7 +220,13 @@ export class Persistence {
   ): Promise<Replayed | FailedEntry> {
     const { logger, codecOf, maxBytes, errors } = this.deps;
     const { pool } = this.restoredImages;
-    const replay = new JournalReplay(read, { pool, layout: STANDARD_LAYOUT, codecOf, failed });
+    const replay = new JournalReplay(read, {
+      pool,
+      layout: STANDARD_LAYOUT,
+      codecOf,
+      failed,
+      cacheId: this.folder.cacheId,
+    });
     for (const number of files) {
       onFile();
       const take = function* (source: ImageSource): Generator<void, void> {
@@ -242,6 +260,7 @@ export class Persistence {
 
   /** Starts disk maintenance. From now on this process owns the directory. */
   async start(): Promise<void> {
+    await this.folder.identify();
     this.copies.hold();
     this.enqueue(() => this.folder.removeTempFiles());
     for (const group of this.unread) this.remove(group);
@@ -264,6 +283,7 @@ export class Persistence {
     const { self, print, checkpoints } = this.deps;
     await this.checkFiles();
     this.isSaving = true;
+    this.folder.guard.keepsReserve = false;
     this.lost = [];
     const { others: images = all, closed } = checkpoints()?.finish(all) ?? {};
     const startedAtMs = performance.now();
@@ -332,7 +352,8 @@ export class Persistence {
   }
 
   private async checkDisk(): Promise<void> {
-    this.freeBytes = await this.folder.availableBytes();
+    await this.folder.guard.measure();
+    this.disk ||= (await spaceAt(this.deps.dataFolder)).disk;
     const lack = diskShortage(this.deps.self.nodeId, this.report);
     if (lack !== undefined && !this.hasWarned) this.deps.logger.warn({ folder: this.folder.path }, lack);
     this.hasWarned = lack !== undefined;

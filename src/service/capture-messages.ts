@@ -15,6 +15,8 @@ export interface CaptureRequest {
   readonly pauseMs: number;
   /** False for release 0.4.0, which gets its records uncompressed, and without moved keys (I82). */
   readonly readsZstandard: boolean;
+  /** Whether `resume` waits until the captured writes are durable (I32 a). */
+  readonly awaitsDisks: boolean;
 }
 
 export interface NodeCut {

@@ -51,6 +51,8 @@ export interface CapturePlan {
 
 export interface CollectorDeps {
   readonly spool: Spool;
+  /** See `CaptureRequest`. */
+  readonly awaitsDisks?: boolean | undefined;
   /** Resolves when every partition has a primary. A rejection is final. */
   plan(): Promise<CapturePlan>;
   connect(address: string): CaptureLink;
@@ -206,6 +208,7 @@ class Attempt {
   }
 
   private send(link: CaptureLink, step: CaptureStep): Promise<CaptureReply> {
-    return link.send({ id: this.id, step, pauseMs: this.pauseMs, readsZstandard: true });
+    const { awaitsDisks = false } = this.deps;
+    return link.send({ id: this.id, step, pauseMs: this.pauseMs, readsZstandard: true, awaitsDisks });
   }
 }

@@ -6,7 +6,7 @@ import { NULL_LOGGER } from '../../src/base/log.js';
 import type { GroupImage } from '../../src/core/replication/group-image.js';
 import { SegmentCandidates } from '../../src/core/replication/resync/segment-candidates.js';
 import { Persistence } from '../../src/node/persistence.js';
-import { diskShortage } from '../../src/service/reports/status/sentences.js';
+import { diskShortage } from '../../src/service/reports/status/disks.js';
 import { incarnationOf } from '../core/cluster/some-maps.js';
 import { someImage } from '../core/replication/some-images.js';
 import { until } from '../support/until.js';
@@ -35,6 +35,9 @@ function withLimit(maxBytes: number, isClusterServing = false): Persistence {
     ...unused,
     errors: new InternalErrors(),
     persist: () => 'stop',
+    awaitsJournal: () => false,
+    chosenLimitBytes: () => maxBytes,
+    diskLimitBytes: () => Infinity,
     heldBytes: () => 1,
     print: () => undefined,
   });

@@ -102,14 +102,16 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     test.each(['SIGTERM', 'SIGKILL'] as const)('%s preserves the previous file', async (signal) => {
       // Another capture holds the last node, so that the command cannot finish.
       const other = openCaptureLink(cluster.endpoints.toSorted().at(-1) ?? '', PLAIN);
-      await other.send({ id: signal, step: 'open', pauseMs: 0, readsZstandard: true });
+      await other.send({ id: signal, step: 'open', pauseMs: 0, readsZstandard: true, awaitsDisks: false });
       writeFileSync(join(cluster.folder, 'kept.rdb'), 'previous');
       const hasTemporary = (): boolean => readdirSync(cluster.folder).some((name) => name.endsWith('.tmp'));
       const command = cluster.spawn('backup', ['backup', 'kept.rdb', '-e', endpoints()]);
       await cluster.until('the backup has begun', hasTemporary);
       command.signal(signal);
       expect((await command.exited).exitCode).not.toBe(0);
-      await other.send({ id: signal, step: 'release', pauseMs: 0, readsZstandard: true }).finally(() => other.close());
+      await other
+        .send({ id: signal, step: 'release', pauseMs: 0, readsZstandard: true, awaitsDisks: false })
+        .finally(() => other.close());
       expect(readFileSync(join(cluster.folder, 'kept.rdb'), 'latin1')).toBe('previous');
       expect(hasTemporary()).toBe(signal === 'SIGKILL');
     });

@@ -86,7 +86,7 @@ test('concurrent collectors run one at a time', async () => {
 test('late steps of an earlier attempt do not affect the next one', async () => {
   const { captures } = new OneNode();
   const send = (id: string, step: CaptureStep): Promise<unknown> =>
-    captures.step({ id, step, pauseMs: 800, readsZstandard: true });
+    captures.step({ id, step, pauseMs: 800, readsZstandard: true, awaitsDisks: false });
   await send('old', 'open');
   await send('old', 'release');
   await expect(send('old', 'gate')).rejects.toThrow('released');

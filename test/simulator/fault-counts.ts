@@ -55,9 +55,10 @@ const STOP_FAULTS = ['killed while it writes its values', 'old values put back']
 
 /** In runs with journals, which are more than a third (scenario/ecc-parameters.ts). */
 export const POWER_CUT = 'power of all machines cut';
+export const ALL_KILLED = 'all processes killed';
 export const DISK_FULL = 'disk of values full';
 export const DISK_HUNG = 'disk of values hung';
-const JOURNAL_FAULTS = [POWER_CUT, DISK_FULL, DISK_HUNG, 'write of a journal torn'] as const;
+const JOURNAL_FAULTS = [POWER_CUT, ALL_KILLED, DISK_FULL, DISK_HUNG, 'write of a journal torn'] as const;
 
 export type FaultKind =
   | (typeof JOURNAL_FAULTS)[number]

@@ -5,7 +5,7 @@
  */
 import { assert } from '../../src/base/assert.js';
 import { Prng } from '../../src/base/prng.js';
-import { type FaultKind, POWER_CUT, scheduledKindsOf } from './fault-counts.js';
+import { ALL_KILLED, type FaultKind, POWER_CUT, scheduledKindsOf } from './fault-counts.js';
 import type { Fault, FaultContext } from './fault-kinds.js';
 import { FaultTriggers } from './fault-triggers.js';
 import type { SimNode } from './node.js';
@@ -13,7 +13,7 @@ import type { ScheduledFault } from './scenario/fault-parameters.js';
 import type { World } from './world.js';
 
 /** The other faults have times that the rest of the run depends on. */
-const TRIGGERED_FAULTS = [...scheduledKindsOf('raft'), ...scheduledKindsOf('ecc'), POWER_CUT];
+const TRIGGERED_FAULTS = [...scheduledKindsOf('raft'), ...scheduledKindsOf('ecc'), POWER_CUT, ALL_KILLED];
 
 export class FaultInjector {
   private readonly world: World;

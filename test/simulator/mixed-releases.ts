@@ -42,6 +42,8 @@ export function unknownFeatureIn(messages: readonly DataMessage[], newestVersion
 }
 
 function featuresIn(message: DataMessage): readonly Feature[] {
+  if (message.type === 'append' && message.wantsFlush) return ['writtenJournals'];
+  if (message.type === 'append-reply' && (message.status === 'pending' || message.diskRoom)) return ['writtenJournals'];
   if (message.type === 'append-reply' && message.hasDeferredBytes) return ['deferralReports'];
   if (message.type === 'append-reply') return message.hasRoomForDead ? ['deferredCleaning'] : [];
   if (message.type === 'transfer-offer' || message.type === 'transfer-resume') return ['backlogReplay'];

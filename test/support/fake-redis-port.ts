@@ -43,6 +43,7 @@ export function describeNode(
     backups: {
       folder: '/data',
       status: { savedAtMs: 0, saves: 0, hasFailed: false },
+      refusal: () => Promise.resolve(undefined),
       save: () => Promise.resolve('this node has no disk'),
       withRdb: (use) => use(() => Readable.from([Buffer.from('REDIS'), Buffer.from('0010')])),
     },

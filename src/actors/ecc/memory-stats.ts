@@ -84,7 +84,8 @@ export function freeBytesOf(memory: NodeMemory | undefined, limitBytes: number):
   return Math.min(Number.MAX_SAFE_INTEGER, Math.floor(bytes));
 }
 
-export function underLimit(memory: NodeMemory | undefined, capBytes: number): EccMemory {
+export function underLimit(memory: NodeMemory | undefined, maxBytes: number): EccMemory {
+  const capBytes = Math.min(maxBytes, memory?.diskLimitBytes ?? Infinity);
   if (capBytes === Infinity) return { capBytes: 0, freeBytes: 0, reserveBytes: 0 };
   return { capBytes, freeBytes: freeBytesOf(memory, capBytes), reserveBytes: memory?.reserveBytes ?? 0 };
 }

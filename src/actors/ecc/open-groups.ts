@@ -1,4 +1,5 @@
 /** Assembles the groups and the checkpoints of a shard store from its other parts. */
+import { withoutRecycling } from '../../base/buffer-pool.js';
 import { appliedVersion, featuresOf } from '../../base/features.js';
 import type { ClusterId, NodeId } from '../../base/ids.js';
 import { guardedScheduler } from '../../base/scheduling/scheduler.js';
@@ -131,12 +132,15 @@ export function openCheckpoints(deps: ShardStoreDeps, parts: StoreParts, disk: D
     },
     historyOf: (group) => parts.historyOf(group),
     dictionaries: () => parts.dictionariesToSave,
-    reportsFlushes: () => featuresOf(appliedVersion(parts.currentView)).resume,
-    recordsHistory: () => featuresOf(appliedVersion(parts.currentView)).retainedCopies,
+    buffers: deps.buffers ?? withoutRecycling(),
+    features: () => featuresOf(appliedVersion(parts.currentView)),
     isUpToDate: () => parts.restoredImages.isSettled && parts.lease.leftMs > 0,
     isDecided: (group) => !parts.restoredImages.isOpen(group),
     heldBytes: () => parts.memory?.heldBytes ?? 0,
-    bytesOf: (group) => parts.groups?.groups.get(group)?.load.bytes ?? 0,
+    bytesOf: (group) => {
+      const { bytes = 0, indexBytes = 0 } = parts.groups?.groups.get(group)?.load ?? {};
+      return bytes + indexBytes;
+    },
     replica: (group) => parts.groups?.replica(group),
     onProgress: (group) => parts.guarded(() => parts.groups?.onDiskProgress(group)),
     onReportDue: () => parts.guarded(() => parts.report()),

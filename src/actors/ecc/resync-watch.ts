@@ -27,8 +27,14 @@ export class ResyncWatch {
     if (memory?.exceedsLimit === true) this.tryRaiseLimit(memory, false);
     if (!replicas.some(({ lacksMemory }) => lacksMemory)) return;
     const pauseMs = this.backoff.onOutOfMemory(nowMs);
-    if (pauseMs === undefined || this.tryRaiseLimit(memory, true)) return;
+    if (pauseMs === undefined) return;
     const { maxBytes } = this.deps.memoryRules;
+    if (memory !== undefined && memory.diskLimitBytes < maxBytes)
+      return this.deps.logger.warn(
+        { limitBytes: memory.diskLimitBytes, pauseMs },
+        "this node's share of the data does not fit on its disk: free disk space, or delete keys; the resync will be retried",
+      );
+    if (this.tryRaiseLimit(memory, true)) return;
     this.deps.logger.warn(
       { maxBytes, pauseMs },
       "this node's share of the data does not fit under --max-memory: raise the limit with " +

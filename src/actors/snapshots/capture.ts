@@ -40,6 +40,8 @@ export interface PartitionToCut {
     setPaused(isPaused: boolean): void;
     /** Resolves when all changes so far are committed, and rejects unless this node has been the primary since `open`. */
     confirm(): Promise<void>;
+    /** Returns whether the log is durable up to that committed index, and otherwise has the members flush it. */
+    tryFlush(index: number): boolean;
     rebuild(number: number): Promise<void>;
   };
 }
@@ -111,6 +113,7 @@ class NodeCapture {
   readonly id: string;
   private readonly pauseMs: number;
   private readonly readsZstandard: boolean;
+  private readonly awaitsDisks: boolean;
   private readonly deps: CapturesDeps;
   private readonly gate: TransactionGate;
   private readonly job: AsyncJob;
@@ -132,10 +135,11 @@ class NodeCapture {
   /** Set while writes are paused. */
   private cancelPause: (() => void) | undefined;
 
-  constructor({ id, pauseMs, readsZstandard }: CaptureRequest, deps: CapturesDeps, gate: TransactionGate) {
+  constructor({ id, pauseMs, readsZstandard, awaitsDisks }: CaptureRequest, deps: CapturesDeps, gate: TransactionGate) {
     this.id = id;
     this.pauseMs = Math.min(pauseMs, LIMITS.maxCapturePauseMs);
     this.readsZstandard = readsZstandard;
+    this.awaitsDisks = awaitsDisks;
     this.deps = deps;
     this.gate = gate;
     this.job = new AsyncJob('backup', deps.scheduler);
@@ -230,6 +234,7 @@ class NodeCapture {
     this.gate.open();
     this.unpause();
     await Promise.all(this.partitions.flatMap(({ primary }) => primary?.confirm() ?? []));
+    while (this.awaitsDisks && !this.tryFlush()) await this.wait();
     const { conversions, numbering } = this;
     if (conversions.size > 0) await this.measureConversions();
     const partitions = this.cuts.map((cut) => ({
@@ -238,6 +243,10 @@ class NodeCapture {
     }));
     this.job.progress = { done: 0, total: partitions.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0) };
     return { partitions, wasStill, dictionaries: [...this.dictionaries.values()], registry, numbering };
+  }
+
+  private tryFlush(): boolean {
+    return !this.partitions.map(({ primary }, i) => primary?.tryFlush(this.cutIndexes[i] ?? 0)).includes(false);
   }
 
   private async measureConversions(): Promise<void> {

@@ -5,13 +5,8 @@ import { PERSISTS } from '../../core/cluster/membership/members.js';
 import type { ClusterReport, NodeReport } from '../../service/reports/cluster-report.js';
 import { describeInternalErrors } from '../../service/reports/status/internal-errors.js';
 import { machinesUp } from '../../service/reports/status/machines.js';
-import {
-  DISK_SPACE_HINT,
-  diskProblems,
-  LOST_FILES_HINT,
-  lostFiles,
-  summary,
-} from '../../service/reports/status/sentences.js';
+import { DISK_SPACE_HINT, diskProblems, JOURNAL_HINT, missingJournal } from '../../service/reports/status/disks.js';
+import { LOST_FILES_HINT, lostFiles, summary } from '../../service/reports/status/sentences.js';
 import {
   describeSuspect,
   suspectAdvice,
@@ -146,6 +141,8 @@ function checkStop(report: ClusterReport): Finding[] {
     ...lostFiles(report).map((line) => problem(check, line, LOST_FILES_HINT)),
     ...diskProblems(report).map((lack) => warning(check, lack, DISK_SPACE_HINT)),
   ];
+  const unjournaled = missingJournal(report);
+  if (unjournaled !== undefined) findings.push(warning(check, unjournaled, JOURNAL_HINT));
   const nodesWith = (persist: string | undefined): string =>
     report.nodes
       .filter(({ ecc }) => ecc !== undefined && ecc.persistence?.persist === persist)

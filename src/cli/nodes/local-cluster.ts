@@ -92,7 +92,7 @@ export async function runLocalCluster(options: LocalClusterOptions): Promise<str
 
 /** @param report Undefined if the cluster never came up, in which case its setting is unknown. */
 function writesValuesOnStop(report: ClusterReport | undefined): boolean {
-  return report?.nodes.some(({ ecc }) => ['stop', 'everysec'].includes(ecc?.persistence?.persist ?? '')) ?? true;
+  return report?.nodes.some(({ ecc }) => ecc?.persistence?.persist === 'stop') ?? true;
 }
 
 /** Throws PORT_IN_USE if a default-layout cluster is already running on these ports. */

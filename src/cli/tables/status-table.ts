@@ -5,15 +5,14 @@ import { presentResident } from '../../service/reports/resident.js';
 import { describeInternalErrors } from '../../service/reports/status/internal-errors.js';
 import { describeUnusable, suggestReshape } from '../../service/reports/status/layout-advice.js';
 import { describeReshape } from '../../service/reports/status/reshape-status.js';
+import { DISK_SPACE_HINT, diskProblems, JOURNAL_HINT, missingJournal } from '../../service/reports/status/disks.js';
 import {
   notServingReasons,
   describeMemoryLimits,
-  DISK_SPACE_HINT,
   jobLines,
   recoveryLines,
   restartLines,
   saturationLines,
-  diskProblems,
   LOST_FILES_HINT,
   lostFiles,
   describeCompression,
@@ -70,6 +69,8 @@ export function statusTable(report: ClusterReport, maxColumns = Infinity, showsL
       ? fittingTable(COLUMNS, nodes.map(row), PRIORITY_COLUMNS, maxColumns)
       : eccTable(nodes, map, maxColumns);
   const disks = diskProblems(report).map((problem) => `${problem}; ${DISK_SPACE_HINT}`);
+  const unjournaled = missingJournal(report);
+  if (unjournaled !== undefined) disks.push(`${unjournaled}\n  ${JOURNAL_HINT}`);
   const suspects = suspectsOf(report);
   const lost = lostFiles(report);
   const lines = [

@@ -120,6 +120,11 @@ export const CLUSTER_VERSIONS = [
       'hits and misses for all reads; quarantines, suspect copies and void writes after internal errors; in ecc ' +
       'mode, failovers that rebuild no segments for renewed TTLs, and writes that wait for the cleaning of any member',
   },
+  {
+    version: 17,
+    release: '0.12.0',
+    enables: 'in ecc mode, journals by default, which survive any number of crashes, and the disk as a limit',
+  },
 ] as const satisfies readonly ClusterVersion[];
 
 export interface ClusterVersion {

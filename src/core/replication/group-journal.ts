@@ -2,6 +2,7 @@
  * The interface through which the roles in a group use their node's journal (docs/internals/persistence.md, I31 and
  * I32). The impure implementation is in actors/ecc/disk/.
  */
+import type { DiskRoom } from './messages.js';
 import type { PartitionLog } from './partition-log.js';
 
 export interface GroupJournal {
@@ -22,6 +23,8 @@ export interface GroupJournal {
    * Whether a fully resynced learner may report completion, because its disk has the data too or guarantees nothing.
    */
   readonly mayComplete: boolean;
+  /** Whether the journal has room for further writes to the group (I171). */
+  readonly room: DiskRoom;
   /** Set while the primaries accept no changes, so that an image of the committed state can be taken. */
   readonly quiescingSinceMs: number | undefined;
 }

@@ -1,6 +1,6 @@
 /**
  * Replays the journal onto the images that a process finds on its disk, to restore what its predecessor held at its
- * last flush (docs/internals/persistence.md, I31).
+ * last write (docs/internals/persistence.md, I31).
  *
  * The journal covers a group from the record that begins it or names its image, until a record revokes that or a part
  * of the journal is missing. Entries are applied as far as they were on the disks of all members, and later ones stay
@@ -27,6 +27,8 @@ import { SegmentCandidates } from './resync/segment-candidates.js';
 
 export interface ReplayDeps extends ImageMemory {
   codecOf(k: number, m: number): ErasureCodec;
+  /** Identifies the page cache through which the files are read. The caller flushes them. */
+  readonly cacheId: string;
   /** The entries that an earlier attempt could not apply. They stay in their logs, with all that follows them. */
   readonly failed?: readonly FailedEntry[];
 }
@@ -69,6 +71,8 @@ export class JournalReplay {
   private readonly firstFiles = new Map<number, number>();
   private readonly files = new Map<number, number>();
   private incarnations: readonly JournalIncarnation[] = [];
+  /** Whether the last of them wrote to the page cache that is being read, and nothing of that is missing (I31 e). */
+  private isCached = false;
   private mapIndex = 0;
   private m = 0;
   /** The m of the groups that have another than the file's head. */
@@ -82,7 +86,7 @@ export class JournalReplay {
 
   /** Replays one file. Files must be passed in ascending order, and `bytes` are handed over. */
   *take(file: number, bytes: Uint8Array): Generator<void, void> {
-    const { payloads, intactBytes, isDamaged } = framesIn(file, bytes);
+    const { payloads, intactBytes, isDamaged, hasGap } = framesIn(file, bytes);
     if (this.files.size > 0 && !this.files.has(file - 1)) this.onDamaged(file - 1);
     this.files.set(file, intactBytes);
     let count = 0;
@@ -93,6 +97,7 @@ export class JournalReplay {
       }
     }
     if (isDamaged) this.onDamaged(file);
+    if (hasGap) this.isCached = false;
   }
 
   /** Replaces `take` for a file that cannot be read. A bad sector at its end must not be mistaken for a torn write. */
@@ -103,7 +108,11 @@ export class JournalReplay {
 
   /** Hands over all images. `journal` is undefined if there were no files. */
   finish(): { readonly images: readonly ReadImage[]; readonly journal: ReadJournal | undefined } {
-    const { images, files, incarnations, mapIndex, firstFiles } = this;
+    const { images, files, mapIndex, firstFiles } = this;
+    const incarnations = this.incarnations.map(({ incarnation, isWhole }, at, all) => ({
+      incarnation,
+      isWhole: isWhole || (this.isCached && at === all.length - 1),
+    }));
     for (const [group, replayed] of this.groups) {
       const finished = replayed.finish(firstFiles.has(group) ? incarnations : undefined);
       const image = { ...finished, mapIndex: Math.max(finished.mapIndex, mapIndex) };
@@ -128,6 +137,12 @@ export class JournalReplay {
       case 'incarnations':
         this.incarnations = record.incarnations;
         this.mapIndex = record.mapIndex;
+        this.isCached = false;
+        return;
+      case 'cache':
+        this.isCached = record.id === this.deps.cacheId;
+        return;
+      case 'ahead':
         return;
       case 'entry':
         return this.coveredGroup(record.group)?.append(record.position, record.entry);

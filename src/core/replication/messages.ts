@@ -46,7 +46,16 @@ export interface Append extends PartitionName {
   readonly durableIndex?: number | undefined;
   /** Sent only to a peer that has reported a surplus. */
   readonly grantReturn?: GrantReturn | undefined;
+  /** Set while a request waits until the entries are durable. It is sent from cluster version 17 on. */
+  readonly wantsFlush?: true | undefined;
 }
+
+/**
+ * Whether a member's journal can take further writes (I171). They wait while it is `behind` with its images, and are
+ * refused while it is `full`.
+ */
+export type DiskRoom = (typeof DISK_ROOMS)[number];
+export const DISK_ROOMS = ['ample', 'behind', 'full'] as const;
 
 /** Announces commits to a replica, and gets no reply. It may wait for another message (I155), and needs cluster version 15. */
 export interface CommitNotice extends PartitionName {
@@ -71,9 +80,10 @@ export interface AppendReply extends PartitionName {
    * - `matched`: it was accepted, and `index` is its prevIndex plus its number of entries (I5);
    * - `gap`: the receiver lacks its prevIndex, and `index` is the applied index;
    * - `not-yet`: its epoch is newer than the receiver's map;
-   * - `stale`: the receiver has promised a newer epoch.
+   * - `stale`: the receiver has promised a newer epoch;
+   * - `pending`: it has arrived, and is acknowledged once the disk has it (I172). This needs cluster version 17.
    */
-  readonly status: 'matched' | 'gap' | 'not-yet' | 'stale';
+  readonly status: 'matched' | 'gap' | 'not-yet' | 'stale' | 'pending';
   /** The epoch of the Append being answered. */
   readonly epoch: number;
   readonly joinIndex: number;
@@ -99,6 +109,8 @@ export interface AppendReply extends PartitionName {
    * The flushed index of a member that journals the partition, at most `index`. It is sent from cluster version 5 on.
    */
   readonly flushedIndex?: number | undefined;
+  /** Set unless the room is ample. It is sent from cluster version 17 on. */
+  readonly diskRoom?: DiskRoom | undefined;
 }
 
 /** Identifies an entry. The time in its header tells histories apart whose epochs a restored Raft log has reused. */

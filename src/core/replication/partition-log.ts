@@ -17,8 +17,12 @@ export interface LogJournal {
   onEntry(entry: LogEntry): void;
   /** The index up to which entries are flushed, at most the last index of the log. */
   readonly flushedIndex: number;
-  /** Whether acknowledgements wait for the flush. */
-  readonly hasWaiters: boolean;
+  /** The index up to which entries are written or flushed, whichever acknowledgements wait for. */
+  readonly ackableIndex: number;
+  /** Whether entries have waited for the disk so long that their primary should hear of it (I172). */
+  readonly isLagging: boolean;
+  /** Flushes the entries without waiting for the interval. Returns false if every entry is flushed at once anyway. */
+  tryRequestFlush(): boolean;
   /** Whether all nodes support the messages that report flush progress. */
   readonly reportsFlushes: boolean;
 }
@@ -69,7 +73,7 @@ export class PartitionLog {
 
   /** The index up to which this member may acknowledge entries (I31). */
   get ackableIndex(): number {
-    return this.journal?.hasWaiters === true ? this.journal.flushedIndex : this.lastIndex;
+    return this.journal === undefined ? this.lastIndex : Math.min(this.journal.ackableIndex, this.lastIndex);
   }
 
   get lastEpoch(): number {

@@ -3,7 +3,7 @@ import { LIMITS } from '../../base/limits.js';
 import type { GroupMember, PartitionName } from '../cluster/map/cluster-map.js';
 import { HeldGrant } from './memory/grants.js';
 import type { Pressure } from './memory/pressure.js';
-import type { GroupPort, LogEntry } from './messages.js';
+import type { DiskRoom, GroupPort, LogEntry } from './messages.js';
 import type { PartitionState } from './partition-state.js';
 import type { TransferStream } from './resync/transfer-stream.js';
 
@@ -22,6 +22,8 @@ interface Streams {
  * commit notices when they are due.
  */
 export class AppendSender {
+  /** Peers are asked to flush at once until this index is durable. */
+  flushWantedIndex = 0;
   private readonly name: PartitionName;
   private readonly state: PartitionState;
   private readonly learners: Streams;
@@ -159,6 +161,7 @@ export class AppendSender {
       askedBytes,
       durableIndex: peer.hasJournal ? peer.reportedDurable : undefined,
       grantReturn: peer.grant.pendingReturn(this.state.log, prevIndex + entries.length),
+      wantsFlush: log.durableIndex < this.flushWantedIndex || undefined,
     });
     peer.onSent(prevIndex + entries.length, commitIndex, nowMs);
   }
@@ -220,6 +223,7 @@ export class PeerProgress {
   hasHeadroom = true;
   hasRoomForDead = false;
   hasDeferredBytes = false;
+  diskRoom: DiskRoom = 'ample';
   heardAtMs = -Infinity;
   /** The memory to request from it with the next Append, and the time of the last request. */
   askedBytes = 0;
@@ -292,6 +296,11 @@ export class PeerProgress {
       this.needsAppend = true;
     }
     this.unacknowledgedSinceMs = this.matched >= this.next - 1 ? undefined : nowMs;
+  }
+
+  /** Appends reach the peer, so its link works. Only the peer itself judges its disk (I172). */
+  onPending(nowMs: number): void {
+    if (this.unacknowledgedSinceMs !== undefined) this.unacknowledgedSinceMs = nowMs;
   }
 
   /** Resends everything after the index that the peer certainly has. */

@@ -41,5 +41,5 @@ export interface PrimaryDeps extends LearnersDeps, Pick<DiscardsDeps, 'discardOw
   readonly sums: MemorySumsCache;
   /** Returns whether the cluster version has the feature `commitNotices`. */
   readonly supportsNotices?: (() => boolean) | undefined;
-  readonly journal?: Pick<GroupJournal, 'quiescingSinceMs' | 'abandonImage'> | undefined;
+  readonly journal?: Pick<GroupJournal, 'quiescingSinceMs' | 'room' | 'abandonImage'> | undefined;
 }

@@ -29,7 +29,7 @@ import { outrunsImage } from './discard/dead-stripes.js';
 import { Discards } from './discard/discards.js';
 import { PrimaryMemory } from './memory/primary-memory.js';
 import { ReleaseQueue } from './memory/release-queue.js';
-import type { AppendReply, TransferOffer, TransferRetained, TransferAck } from './messages.js';
+import type { AppendReply, DiskRoom, TransferOffer, TransferRetained, TransferAck } from './messages.js';
 import { KeyVersions } from './key-versions.js';
 import { forgetMovedKeys } from './moved-keys.js';
 import { type Note, type Notes, COMPLETIONS_NOTE, type NoteChange } from './notes.js';
@@ -198,8 +198,28 @@ export class Primary {
       log.lastIndex - log.durableIndex >= UNDONE_VERSIONS / 2 ||
       this.deps.journal?.quiescingSinceMs !== undefined ||
       this.memory.isBehind ||
+      this.hasDiskThatIs('behind') ||
       this.newest?.recorder.observer?.isBehind === true
     );
+  }
+
+  /** Whether some member has no room on its disk, so that only removals are accepted (I171). */
+  get isDiskFull(): boolean {
+    return this.hasDiskThatIs('full');
+  }
+
+  private hasDiskThatIs(room: DiskRoom): boolean {
+    for (const peer of this.replicas) if (peer.diskRoom === room) return true;
+    return this.deps.journal?.room === room;
+  }
+
+  /** Has all members flush the log up to `index`, which must be logged, without waiting for their intervals. */
+  requestFlush(index: number): void {
+    const { sender } = this;
+    if (index <= Math.max(sender.flushWantedIndex, this.durableIndex)) return;
+    if (this.deps.state.log.journal?.tryRequestFlush() !== true) return;
+    sender.flushWantedIndex = index;
+    for (const peer of this.peers()) peer.needsAppend = true;
   }
 
   /** The memory that may still be needed to apply the inherited entries, and that notes hold or reserve. */
@@ -550,6 +570,7 @@ export class Primary {
         peer.hasHeadroom = reply.lacksHeadroom !== true;
         peer.hasRoomForDead = reply.hasRoomForDead === true;
         peer.hasDeferredBytes = reply.hasDeferredBytes === true;
+        peer.diskRoom = reply.diskRoom ?? 'ample';
         peer.heardAtMs = nowMs;
         this.maybeCommit();
         return;
@@ -561,12 +582,14 @@ export class Primary {
         peer.pausedUntilMs = nowMs + NOT_YET_PAUSE_MS;
         peer.rewind();
         return;
+      case 'pending':
+        return peer.onPending(nowMs);
       case 'stale':
         return; // The map that deposes this primary will arrive.
     }
   }
 
-  /** Called when the journal has flushed more of the log, or is no longer waited for. */
+  /** Called when the journal has written or flushed more of the log, or is no longer waited for. */
   onFlushed(): void {
     this.maybeCommit();
   }
@@ -592,6 +615,8 @@ export class Primary {
     const { state } = this.deps;
     if (newest !== undefined && newest.recorder.openBytes > 0) this.closeEntry();
     if (this.phase === 'restarting') this.maybeCommit();
+    // Writes wait for an image, and that for its entries to be durable.
+    if (this.hasDiskThatIs('behind')) this.requestFlush(state.log.lastIndex);
     for (const peer of this.replicas) sender.sendTo(peer, this.epoch, nowMs, this.awaitedIndexOf(peer));
     if (learners.isEmpty) state.log.dropThrough(state.appliedIndex);
     else this.flushLearners(nowMs);

@@ -13,7 +13,7 @@ import { assert } from '../../base/assert.js';
 import { sameMember, type GroupMember } from '../cluster/map/cluster-map.js';
 import { MemoryGrant } from './memory/grants.js';
 import type { Pressure } from './memory/pressure.js';
-import type { Append, AppendReply, CommitNotice } from './messages.js';
+import type { Append, AppendReply, CommitNotice, DiskRoom } from './messages.js';
 import type { PartitionLog } from './partition-log.js';
 import { type PartitionState, unappliedCost } from './partition-state.js';
 import { IncomingStream, type IncomingStreamDeps, type StreamMessage } from './resync/incoming-stream.js';
@@ -33,6 +33,7 @@ export class Receiver {
   private reportedPressure: Pressure = 'none';
   private reportedLackOfHeadroom = false;
   private reportedSurplusBytes = 0;
+  private reportedRoom: DiskRoom = 'ample';
   private readonly grant: MemoryGrant;
   /** The index up to which the primary's last Append in this configuration matched, or -1 if none has. */
   private matched = -1;
@@ -151,7 +152,9 @@ export class Receiver {
     this.matched = matched;
     this.reportedFlushed = -1;
     this.requestedBytes = Math.max(this.requestedBytes, append.askedBytes);
+    if (append.wantsFlush === true) log.journal?.tryRequestFlush();
     if (log.ackableIndex >= matched) this.acknowledge(from, matched);
+    else if (log.journal?.isLagging === true) this.reply(from, append, 'pending', matched);
   }
 
   /** I155 c: a notice counts only in its epoch, and only for entries that an Append of that epoch has matched. */
@@ -173,13 +176,13 @@ export class Receiver {
     port.send(from.nodeId, { type: 'transfer-offer', ...name, epoch, joinIndex, appliedIndex: offered.appliedIndex });
   }
 
-  /** Called when the journal has flushed more of the log or the group, or is no longer waited for. */
+  /** Called when the journal has written or flushed more of the log or the group, or its room has changed. */
   onFlushed(): void {
     const { state, matched } = this;
     const { primary } = this.configuration;
     if (state === undefined || primary === undefined || this.stream.isBroken) return;
-    const isSignificant = matched >= 0 && this.reportedFlushed !== state.log.journal?.flushedIndex;
-    if (isSignificant) this.acknowledge(primary, Math.min(matched, state.log.ackableIndex));
+    const isSignificant = this.reportedFlushed !== state.log.journal?.flushedIndex || this.reportedRoom !== this.room;
+    if (matched >= 0 && isSignificant) this.acknowledge(primary, Math.min(matched, state.log.ackableIndex));
     this.stream.onFlushed();
   }
 
@@ -221,13 +224,17 @@ export class Receiver {
     const isGranted = status === 'matched' && state !== undefined;
     const freeBytes = isGranted ? this.grant.renew(state.log, index, this.requestedBytes) : 0;
     if (isGranted) this.requestedBytes = 0;
-    this.reportedSurplusBytes = isGranted ? this.grant.surplusBytes(state.log) : 0;
+    const surplusBytes = isGranted ? this.grant.surplusBytes(state.log) : 0;
     const journal = state?.log.journal;
     const { group, position } = name;
-    const { pressure } = this;
+    const { pressure, room } = this;
     const lacksHeadroom = this.deps.memory.reportsNoHeadroom;
-    this.reportedLackOfHeadroom = lacksHeadroom;
-    this.reportedPressure = pressure;
+    if (status !== 'pending') {
+      this.reportedSurplusBytes = surplusBytes;
+      this.reportedLackOfHeadroom = lacksHeadroom;
+      this.reportedPressure = pressure;
+      this.reportedRoom = room;
+    }
     port.send(to, {
       type: 'append-reply',
       group,
@@ -244,8 +251,13 @@ export class Receiver {
       hasDeferredBytes: (pressure !== 'none' && this.deps.memory.reportsDeferredBytes) || undefined,
       flushedIndex: isGranted && journal?.reportsFlushes === true ? Math.min(index, journal.flushedIndex) : undefined,
       returnSerial: this.grant.returnSerial || undefined,
-      surplusBytes: this.reportedSurplusBytes || undefined,
+      surplusBytes: surplusBytes || undefined,
+      diskRoom: room === 'ample' ? undefined : room,
     });
+  }
+
+  private get room(): DiskRoom {
+    return this.deps.journal?.room ?? 'ample';
   }
 
   /** This node's memory pressure, as reported to the primary. */

@@ -26,7 +26,7 @@ import type { TransferPace } from './resync/transfer-pace.js';
 /** A partition as seen by its primary. */
 export interface PrimaryPartition
   extends
-    Pick<Primary, 'recorded' | 'completions' | 'logCompletions' | 'isActing'>,
+    Pick<Primary, 'recorded' | 'completions' | 'logCompletions' | 'isActing' | 'isDiskFull' | 'requestFlush'>,
     Readonly<Pick<Primary, 'changeCount' | 'loggedChangeCount' | 'restarts' | 'isInterrupted' | 'hasTakenOver'>>,
     Pick<Primary, 'resume' | 'setMaintenancePaused'> {
   /**

@@ -9,6 +9,7 @@ import { eventLoopScheduler } from '../../base/scheduling/scheduler.js';
 import { hasCode, syncDir } from '../../platform/disk/folders.js';
 import { requireSpace } from '../../platform/disk/spool-file.js';
 import { type Backups, DUMP_FILE, type SaveStatus } from '../../redis/backup/backups.js';
+import { durabilityObstacle } from '../../service/reports/status/disks.js';
 import { convertCapture } from './convert-capture.js';
 import { takeCapture, type TakeCaptureDeps } from './take-capture.js';
 
@@ -48,6 +49,7 @@ export class NodeBackups implements Backups {
   async withRdb(
     use: (rdb: () => AsyncIterable<Uint8Array>) => Promise<void>,
     isWanted = (): boolean => true,
+    awaitsDisks = false,
   ): Promise<void> {
     const { dialer, report, logger } = this.deps;
     const check = (): void => {
@@ -57,6 +59,7 @@ export class NodeBackups implements Backups {
     const capture = await takeCapture({
       dialer,
       tempDir: this.folder,
+      awaitsDisks,
       report: () => report().finally(check),
       onProgress: check,
     });
@@ -88,12 +91,24 @@ export class NodeBackups implements Backups {
     }
   }
 
+  async refusal(): Promise<string | undefined> {
+    const obstacle = durabilityObstacle(await this.deps.report());
+    if (obstacle === undefined) return undefined;
+    return `a restart would not find the saved keys: ${obstacle}. For a backup alone, use dcache backup or redis-cli --rdb`;
+  }
+
   async save(): Promise<string | undefined> {
     const startedAtMs = Date.now();
     const savedWrites = this.deps.totals.writes;
     this.status = { ...this.status, startedAtMs };
     try {
-      await this.withRdb((rdb) => this.replaceFile(rdb()));
+      const write = async (rdb: () => AsyncIterable<Uint8Array>): Promise<void> => {
+        // A journal may have ended while the capture was waiting for it.
+        const refusal = await this.refusal();
+        if (refusal !== undefined) throw new DcacheError('DISK_FULL', refusal);
+        await this.replaceFile(rdb());
+      };
+      await this.withRdb(write, undefined, true);
       this.status = { savedAtMs: Date.now(), saves: this.status.saves + 1, savedWrites, hasFailed: false };
       return undefined;
     } catch (error) {

@@ -20,6 +20,8 @@ const POLL_MS = 250;
 export interface TakeCaptureDeps {
   readonly dialer: Dialer;
   readonly tempDir: string;
+  /** See `CaptureRequest`. */
+  readonly awaitsDisks?: boolean;
   /** Both functions may throw CANCELLED. */
   readonly report: () => Promise<ClusterReport>;
   readonly onProgress: (bytes: number, total: number) => void;
@@ -29,6 +31,7 @@ export interface TakeCaptureDeps {
 export async function takeCapture({
   dialer,
   tempDir,
+  awaitsDisks,
   report,
   onProgress,
 }: TakeCaptureDeps): Promise<SpooledCapture<SpoolFile>> {
@@ -36,6 +39,7 @@ export async function takeCapture({
   try {
     const collected = await collectCapture({
       spool,
+      awaitsDisks,
       plan: () => untilPlanned(report),
       connect: (address) => openCaptureLink(address, dialer),
       sleep,

@@ -29,8 +29,8 @@ export interface EccConfig extends Code {
   readonly replaceAfterMs: number;
   /** This node's failure domain. */
   readonly zone: string;
-  /** The persistence mode, until `cluster persist` overrides it. */
-  readonly persist: Persist;
+  /** The persistence mode, until `cluster persist` overrides it. Undefined for the default (journal-default.ts). */
+  readonly persist: Persist | undefined;
 }
 
 const MAX_TIME_MS = 600_000;
@@ -76,7 +76,7 @@ export function resolveEcc(
       MAX_REPLACE_AFTER_MS,
     ),
     zone: resolveZone(options.zone),
-    persist: resolvePersist(options.persist ?? SETTINGS.persist.default),
+    persist: options.persist === undefined ? undefined : resolvePersist(options.persist),
   };
 }
 

@@ -248,10 +248,10 @@ export const SETTINGS = {
   persist: {
     kind: 'text',
     description:
-      'when values are written to the data directory: never, at shutdown, once per second, or before each ' +
-      'write is acknowledged; `cluster persist` overrides it',
+      'how values are kept in the data directory: not at all, at shutdown, in a journal that survives crashes and is ' +
+      'flushed once per second, or in one that is flushed for each write; `cluster persist` overrides it',
     helpValue: 'off|stop|everysec|always',
-    default: 'stop',
+    default: 'everysec',
     onlyIn: 'ecc',
     anyCase: true,
   },

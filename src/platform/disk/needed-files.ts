@@ -35,6 +35,13 @@ export class NeededFiles {
     return this.files.has(path);
   }
 
+  /** Returns the total size of the files whose paths start with `prefix`. */
+  bytesOf(prefix: string): number {
+    let bytes = 0;
+    for (const [path, { minBytes }] of this.files) if (path.startsWith(prefix)) bytes += minBytes;
+    return bytes;
+  }
+
   /** Adds a file that never changes. */
   addFinished(path: string, stats: BigIntStats): void {
     this.files.set(path, { stats, isFinished: true, minBytes: Number(stats.size) });

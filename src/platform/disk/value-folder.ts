@@ -5,18 +5,20 @@
  * were finished.
  */
 import { closeSync, constants, fdatasync, fstatSync, openSync, readSync, write } from 'node:fs';
-import { mkdir, open, rm, stat, statfs, writeFile, type FileHandle } from 'node:fs/promises';
+import { mkdir, open, rm, stat, writeFile, type FileHandle } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setImmediate as nextIteration, setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import type { FileFault } from '../../actors/control/control-options.js';
-import { DISK_RULES, type ValueDisk } from '../../actors/ecc/disk/value-disk.js';
+import { FlushWindow } from '../../actors/ecc/disk/flush-window.js';
+import { DISK_RULES, type DiskSpace, type ValueDisk } from '../../actors/ecc/disk/value-disk.js';
 import { setBytes } from '../../base/bytes.js';
 import type { ImageSource } from '../../core/replication/codecs/image-codec.js';
 import { hasCode, namesIn, syncDir } from './folders.js';
-import { freeBytesIn } from './free-space.js';
 import { type Pause, removeGradually, removeIfLarge, replaceGradually } from './gradual-removal.js';
 import { NeededFiles } from './needed-files.js';
+import { pageCacheIdOf } from './page-cache-id.js';
+import { SpaceGuard } from './space-guard.js';
 
 const TEMP_SUFFIX = 'unfinished';
 const PROBE_BYTES = 4096;
@@ -24,17 +26,12 @@ const PROBE_BYTES = 4096;
 const STEPS_PER_ITERATION = 32;
 /** The number of bytes per system call. */
 const BATCH_BYTES = 2 * 1024 * 1024;
-/**
- * An image is flushed after every this many bytes, because the journal's flushes wait behind whatever the file system
- * still has to write.
- */
-const UNFLUSHED_BYTES = 8 * BATCH_BYTES;
 /** Makes a write and its flush one call to the thread pool. On macOS the flag leaves the drive's cache unflushed, and `datasync` does not. */
 const SYNC_FLAG = process.platform === 'linux' ? constants.O_DSYNC : undefined;
 
 /**
- * The zeros written after a small frame that extends the file, so that flushing the next frames changes no file system
- * metadata.
+ * The zeros written after a small frame that extends the file and is flushed by itself, so that flushing the next frames
+ * changes no file system metadata.
  */
 const PREALLOCATED_BYTES = DISK_RULES.preallocatedBytes;
 const SMALL_FRAME_BYTES = PREALLOCATED_BYTES / 8;
@@ -43,14 +40,27 @@ interface OpenJournal {
   readonly number: number;
   readonly path: string;
   readonly file: FileHandle;
+  /** Whether each write is flushed. */
+  readonly flushes: boolean;
+  /** Whether the file's name is flushed. */
+  isLinked: boolean;
   /** The length up to which the file has been written since it was opened. */
   length: number;
 }
 
+type QueueId = number | 'journal' | 'flush';
+
 export class ValueFolder implements ValueDisk {
   readonly path: string;
-  /** The last operation queued for the journal and for each group's image. */
-  private readonly queues = new Map<number | 'journal', Promise<unknown>>();
+  readonly guard: SpaceGuard;
+  /** It is empty until `identify` has found the data directory. */
+  cacheId = '';
+  /** The last operation queued for the journal, for its flushes and for each group's image. */
+  private readonly queues = new Map<QueueId, Promise<unknown>>();
+  /** Images are flushed in steps, because the journal's flushes wait behind whatever the file system still has to write. */
+  private readonly imageWindow = new FlushWindow(DISK_RULES.maxUnflushedBytes);
+  /** The sizes of the images that have no final name yet, by group. */
+  private readonly unfinished = new Map<number, number>();
   private journal: OpenJournal | undefined;
   /** The files that this process has read or written, and not removed. */
   private readonly needed = new NeededFiles();
@@ -65,6 +75,19 @@ export class ValueFolder implements ValueDisk {
 
   constructor(dataDir: string) {
     this.path = join(dataDir, 'values');
+    this.guard = new SpaceGuard(dataDir, () => ({
+      bytes: [...this.unfinished.values()].reduce((sum, bytes) => sum + bytes, this.needed.bytesOf(this.path)),
+      imageBytes: this.needed.bytesOf(join(this.path, 'group-')),
+    }));
+  }
+
+  get space(): DiskSpace {
+    return this.guard.space;
+  }
+
+  /** Sets `cacheId`. The data directory must exist. */
+  async identify(): Promise<void> {
+    this.cacheId = await pageCacheIdOf(dirname(this.path));
   }
 
   /** Returns the groups that have images, in ascending order. */
@@ -109,15 +132,32 @@ export class ValueFolder implements ValueDisk {
     }
   }
 
-  writeJournal(number: number, offset: number, frame: Uint8Array): Promise<void> {
+  writeJournal(number: number, offset: number, frame: Uint8Array, flushes: boolean): Promise<void> {
+    const flushed = this.queues.get('flush');
     return this.enqueue('journal', async () => {
-      const journal = this.journal?.number === number ? this.journal : await this.openJournal(number);
-      const preallocates = offset + frame.length > journal.length && frame.length < SMALL_FRAME_BYTES;
+      let { journal } = this;
+      if (journal?.number !== number || journal.flushes !== flushes) {
+        await flushed;
+        journal = await this.openJournal(number, flushes);
+      }
+      const preallocates = flushes && offset + frame.length > journal.length && frame.length < SMALL_FRAME_BYTES;
       const bytes = preallocates ? Buffer.concat([frame], frame.length + PREALLOCATED_BYTES) : frame;
+      if (!this.guard.tryClaim(bytes.length)) await this.guard.claim(bytes.length);
       await writeAll(journal.file, bytes, offset);
-      if (SYNC_FLAG === undefined) await journal.file.datasync();
+      if (flushes && SYNC_FLAG === undefined) await journal.file.datasync();
+      if (flushes && !journal.isLinked) await this.link(journal);
       journal.length = Math.max(journal.length, offset + bytes.length);
       this.needed.onWritten(journal.path, offset, frame);
+    });
+  }
+
+  flushJournal(): Promise<void> {
+    const written = this.queues.get('journal');
+    return this.enqueue('flush', async () => {
+      await written;
+      const { journal } = this;
+      await journal?.file.datasync();
+      if (journal?.isLinked === false) await this.link(journal);
     });
   }
 
@@ -132,7 +172,9 @@ export class ValueFolder implements ValueDisk {
     };
     // Nothing is written to an old file, and no flush has to wait until it is gone.
     if (number < (this.journal?.number ?? 0)) return remove(number);
+    const flushed = this.queues.get('flush');
     return this.enqueue('journal', async () => {
+      await flushed;
       await this.closeJournal();
       await remove(number);
       if (!this.mayHaveForeignFiles) return;
@@ -161,15 +203,20 @@ export class ValueFolder implements ValueDisk {
       try {
         let [written, flushed] = [0, 0];
         for (const batch of batchesOf(pieces)) {
+          await this.guard.claim(batch.length);
           await writeAll(file, batch, written);
           written += batch.length;
+          this.unfinished.set(group, written);
           await onWritten?.(batch.length);
-          if (written - flushed < UNFLUSHED_BYTES) continue;
+          if (written - flushed < this.imageWindow.bytes) continue;
+          const startedAtMs = performance.now();
           await file.datasync();
+          this.imageWindow.onFlushed(written - flushed, performance.now() - startedAtMs);
           flushed = written;
         }
         await file.datasync();
       } catch (error) {
+        this.unfinished.delete(group);
         await rm(this.tempPath(group), { force: true });
         throw error;
       } finally {
@@ -183,7 +230,9 @@ export class ValueFolder implements ValueDisk {
       await this.barrier;
       const [from, to] = [this.tempPath(group), this.imagePath(group)];
       await this.needed.replace(to, await stat(from, { bigint: true }), () => replaceGradually(from, to, this.pause));
+      this.unfinished.delete(group);
       await syncDir(this.path);
+      await this.guard.measure();
     });
   }
 
@@ -191,6 +240,7 @@ export class ValueFolder implements ValueDisk {
     return this.enqueue(group, async () => {
       await this.barrier;
       this.needed.delete(this.imagePath(group));
+      this.unfinished.delete(group);
       await removeGradually(this.imagePath(group), this.pause);
       await removeGradually(this.tempPath(group));
     });
@@ -217,16 +267,6 @@ export class ValueFolder implements ValueDisk {
     }
   }
 
-  /** Returns the free space on the disk plus the size of this directory's own files. */
-  async availableBytes(): Promise<number> {
-    const freeBytes = freeBytesIn(await statfs(dirname(this.path)));
-    const paths = await this.files();
-    // A file may have been deleted meanwhile.
-    const files = await Promise.allSettled(paths.map((path) => stat(path)));
-    const own = files.reduce((sum, file) => sum + (file.status === 'fulfilled' ? file.value.size : 0), 0);
-    return Math.min(Number.MAX_SAFE_INTEGER, freeBytes + own);
-  }
-
   imagePath(group: number): string {
     return join(this.path, `group-${group}`);
   }
@@ -251,26 +291,32 @@ export class ValueFolder implements ValueDisk {
       .sort((a, b) => a - b);
   }
 
-  private enqueue(queueId: number | 'journal', work: () => Promise<void>): Promise<void> {
+  private enqueue(queueId: QueueId, work: () => Promise<void>): Promise<void> {
     const done = (this.queues.get(queueId) ?? Promise.resolve()).then(work);
     // The caller gets the failure, and the next operation still runs.
     this.queues.set(queueId, Promise.allSettled([done]));
     return done;
   }
 
-  private async openJournal(number: number): Promise<OpenJournal> {
+  private async openJournal(number: number, flushes: boolean): Promise<OpenJournal> {
+    // The directory is flushed with the file, so that no write waits for that.
+    const isNew = this.journal === undefined;
     await this.closeJournal();
-    await this.make();
+    await (isNew ? this.make() : mkdir(this.path, { recursive: true, mode: 0o700 }));
     const path = this.journalPath(number);
-    const file = await open(path, constants.O_WRONLY | constants.O_CREAT | (SYNC_FLAG ?? 0), 0o600);
+    const file = await open(path, constants.O_WRONLY | constants.O_CREAT | (flushes ? (SYNC_FLAG ?? 0) : 0), 0o600);
     try {
-      await syncDir(this.path);
       if (!this.needed.has(path)) this.needed.addOpen(path, await file.stat({ bigint: true }));
     } catch (error) {
       await file.close();
       throw error;
     }
-    return (this.journal = { number, path, file, length: 0 });
+    return (this.journal = { number, path, file, flushes, isLinked: false, length: 0 });
+  }
+
+  private async link(journal: OpenJournal): Promise<void> {
+    await syncDir(this.path);
+    journal.isLinked = true;
   }
 
   private async closeJournal(): Promise<void> {

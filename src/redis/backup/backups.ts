@@ -19,7 +19,12 @@ export interface Backups {
   /** The absolute path of the directory of `DUMP_FILE`. */
   readonly folder: string;
   readonly status: SaveStatus;
-  /** Replaces `DUMP_FILE`. Resolves with the reason if that has failed, which is also logged. Calls must not overlap. */
+  /** Resolves with the reason if `save` could not make the cluster's writes durable. */
+  refusal(): Promise<string | undefined>;
+  /**
+   * Makes all acknowledged writes durable, and replaces `DUMP_FILE`. Resolves with the reason if that has failed, which is
+   * also logged. Calls must not overlap.
+   */
   save(): Promise<string | undefined>;
   /** Captures the cluster. Each call of `rdb` yields the same file, in chunks that are borrowed until the next one. */
   withRdb(use: (rdb: () => AsyncIterable<Uint8Array>) => Promise<void>, isWanted: () => boolean): Promise<void>;

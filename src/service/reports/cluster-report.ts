@@ -192,6 +192,12 @@ export interface PersistenceReport {
   readonly unsavedGroups: number;
   /** The reason why the node cannot write to its disk, or empty if it can. */
   readonly failure: string;
+  /** Nodes with the same value share a file system. It is empty while the node starts. */
+  readonly disk: string;
+  /** The memory limit that the size of the disk sets, or 0 if it sets none. */
+  readonly limitBytes: number;
+  /** Whether the node gets a journal once all disks have room for it. `neededBytes` is then for that journal. */
+  readonly awaitsJournal: boolean;
 }
 
 export interface ClusterReport {

@@ -65,7 +65,12 @@ export class VirtualNode {
   ) {
     this.self = incarnationOf(number, incarnation);
     this.values = values;
-    this.disk = new MemoryDisk(values, (task) => nodes.scheduler.after(nodes.flushMs, task));
+    this.disk = new MemoryDisk(values, (task, bytes) =>
+      nodes.scheduler.after(
+        bytes === undefined ? nodes.writeMs : nodes.flushMs + bytes / nodes.flushedBytesPerMs,
+        task,
+      ),
+    );
     const restoredImages = new RestoredImages(this.self, {
       onObsolete: (group) => values.images.delete(group),
       onIrreplaceable: (reason) => this.quarantined.push(reason),
@@ -127,8 +132,10 @@ export type Outcome = KvReply | DcacheError | undefined;
 export class VirtualNodes {
   readonly scheduler = new VirtualScheduler();
   persist: Persist = 'stop';
-  /** The duration of each disk operation. */
+  /** The duration of a write to the page cache, and that of every other disk operation. */
+  writeMs = 0.25;
   flushMs = 5;
+  flushedBytesPerMs = Infinity;
   readonly diskRules = { ...DISK_RULES, preallocatedBytes: 0 };
   clusterVersion = NEWEST_CLUSTER_VERSION;
   readonly nodes: VirtualNode[];
@@ -219,7 +226,7 @@ export class VirtualNodes {
   }
 
   /** Cuts the power of a node. Its next incarnation reads these files, by default its own. */
-  restart(number: number, values = new ValueFiles(this.node(number).values)): VirtualNode {
+  restart(number: number, values = this.node(number).values.afterPowerLoss()): VirtualNode {
     const { incarnation } = this.node(number).self;
     this.kill(number);
     const node = new VirtualNode(this, number, this.rules(number), incarnation + 1, values);

@@ -82,12 +82,12 @@ describe.each(Object.entries(MISHAPS))('a file that is %s', (_, mishap) => {
 
   test('is noticed if it is the journal of the values, even after more appends', async () => {
     const values = openValues();
-    await values.writeJournal(1, 0, Buffer.from('one'));
+    await values.writeJournal(1, 0, Buffer.from('one'), false);
     const copy = copyOf(values.journalPath(1));
-    await values.writeJournal(1, 3, Buffer.from('two'));
+    await values.writeJournal(1, 3, Buffer.from('two'), false);
     expect(await values.checkFiles()).toEqual([]);
     mishap(values.journalPath(1), copy);
-    await values.writeJournal(1, 6, Buffer.from('three'));
+    await values.writeJournal(1, 6, Buffer.from('three'), false);
     expect(namesOf(await values.checkFiles())).toEqual(['journal-1']);
   });
 
@@ -116,7 +116,7 @@ describe.each(Object.entries(MISHAPS))('a file that is %s', (_, mishap) => {
 test('files that the node itself removes or replaces are not lost, even during a check', async () => {
   const values = openValues();
   for (let file = 1; file <= 20; file++) {
-    await values.writeJournal(file, 0, Buffer.from('frame'));
+    await values.writeJournal(file, 0, Buffer.from('frame'), false);
     const [faults] = await Promise.all([values.checkFiles(), values.removeJournal(file), writeImage(values, file)]);
     expect(faults).toEqual([]);
   }
@@ -124,7 +124,7 @@ test('files that the node itself removes or replaces are not lost, even during a
 
 test('the journal files that came with a replacement are removed with the journal', async () => {
   const values = openValues();
-  await values.writeJournal(5, 0, Buffer.from('frame'));
+  await values.writeJournal(5, 0, Buffer.from('frame'), false);
   truncateSync(values.journalPath(5));
   writeFileSync(values.journalPath(1), 'foreign');
   expect(namesOf(await values.checkFiles())).toEqual(['journal-5']);

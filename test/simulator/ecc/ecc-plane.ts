@@ -128,6 +128,8 @@ export class EccSimPlane implements SimPlane {
   private readonly world: World;
   /** Read-only for other classes. */
   isStopped = false;
+  /** Whether its crash takes the page cache with it. By default that is random. */
+  losesPower: boolean | undefined;
 
   constructor(shared: EccPlaneDeps, deps: PlaneDeps) {
     const { world, ecc, net, logs, shards, folders, newestMap, onRebuild } = shared;
@@ -150,7 +152,7 @@ export class EccSimPlane implements SimPlane {
       if (this.isStopped) return folders.write(disk, values, this.checkpoints, this.side.exportImages(), isNeeded);
       // A dead process does nothing more.
       this.checkpoints.stop();
-      folders.cutPower(disk, values);
+      folders.crash(disk, values, this.losesPower ?? prng.chance(1, 2));
     };
     const buffers = new PoisoningBufferPool();
     this.side = new ShardStore({

@@ -1,9 +1,9 @@
 /**
- * Handles runs in which nodes keep journals: the setting changes, disks fill up, and more than m machines lose power.
- * It checks (docs/internals/persistence.md):
+ * Handles runs in which nodes keep journals: the setting changes, disks fill up, all processes are killed, and more than
+ * m machines lose power. It checks (docs/internals/persistence.md):
  *
- * - I31: whenever a member exits, a disk that marks its incarnation as whole has every committed entry; no node comes
- *   in sync before its state is on its disk; and no journal file is deleted while an image needs it.
+ * - I31: whenever a member exits, a disk that marks its incarnation as whole has every committed entry; a killed
+ *   process leaves such a disk; no node comes in sync before its state is on its disk; and no journal file is deleted while an image needs it.
  * - I32: only groups with too few surviving members are undone, entries declared durable never are, and no version is
  *   assigned twice. In the history, replies from the first undone entry on have an unknown outcome.
  * - I36: a node that is started with a journal after a shutdown has the group on its disk at every moment.
@@ -28,7 +28,7 @@ import { ownedSlots } from '../../../src/core/cluster/map/slot-table.js';
 import type { Persist } from '../../../src/core/cluster/membership/members.js';
 import type { KvInput, KvResult } from '../../checker/kv-model.js';
 import { type HistoryEvent } from '../../checker/recorder.js';
-import { DISK_FULL, DISK_HUNG, POWER_CUT } from '../fault-counts.js';
+import { ALL_KILLED, DISK_FULL, DISK_HUNG, POWER_CUT } from '../fault-counts.js';
 import type { Fault, FaultContext } from '../fault-kinds.js';
 import type { SimNode } from '../node.js';
 import type { EccParameters } from '../scenario/ecc-parameters.js';
@@ -115,7 +115,16 @@ export class PowerCuts {
         return true;
       },
     });
-    return [{ fault: POWER_CUT, counted: 'when it happens', inject: cut }, diskFault(DISK_FULL), diskFault(DISK_HUNG)];
+    const kill = (context: FaultContext): boolean => {
+      this.killSoon(context, 0, 2);
+      return true;
+    };
+    return [
+      { fault: POWER_CUT, counted: 'when it happens', inject: cut },
+      { fault: ALL_KILLED, counted: 'when it happens', inject: kill },
+      diskFault(DISK_FULL),
+      diskFault(DISK_HUNG),
+    ];
   }
 
   /** All nodes have been stopped. If they come back with journals, the power is cut at some step of that transition. */
@@ -137,10 +146,28 @@ export class PowerCuts {
   cutPowerOf(victims: readonly SimNode[]): void {
     this.deps.world.faults.add(POWER_CUT);
     for (const { host } of victims) {
-      const self = this.deps.plane(host)?.proc.self;
-      if (self !== undefined) this.poweredOff.push(self);
+      const plane = this.deps.plane(host);
+      if (plane === undefined) continue;
+      plane.losesPower = true;
+      this.poweredOff.push(plane.proc.self);
     }
     for (const node of victims) node.crash();
+  }
+
+  /** Kills the processes, whose journals must cover their groups. Their machines keep their page caches. */
+  kill(victims: readonly SimNode[]): void {
+    const { cluster, folders, world } = this.deps;
+    world.faults.add(ALL_KILLED);
+    for (const node of victims) {
+      const plane = this.deps.plane(node.host);
+      if (plane === undefined) continue;
+      const { self } = plane.proc;
+      const groups = cluster.map.groups.filter(({ inSync }) => inSync.some((member) => sameMember(member, self)));
+      plane.losesPower = false;
+      node.crash();
+      for (const group of groups.filter((each) => !folders.has(each, self)))
+        cluster.fail('I31: a killed process leaves a whole journal', `${node.host} in group ${group.id}`);
+    }
   }
 
   /** Deletes the journal of a node that is down. An `undo` that was proposed from it may still be committed. */
@@ -295,6 +322,24 @@ export class PowerCuts {
     });
   }
 
+  /** Works like `cutSoon`. Nothing may be undone afterwards, however many processes it kills. */
+  private killSoon(context: FaultContext, afterMs: number, killsLeft: number): void {
+    const { world, prng } = context;
+    world.time.after(afterMs, () => {
+      if (world.time.nowMs >= world.parameters.safetyMs) return;
+      // A process with a damaged copy saves nothing.
+      const isDamaged = world.nodes.some(({ host }) => this.deps.oracle.isDamaged(host));
+      if (!this.mayCut || isDamaged) return this.killSoon(context, RETRY_MS, killsLeft);
+      const live = world.nodes.filter(({ proc }) => proc !== undefined);
+      const spared = prng.chance(1, 3) && live.length > 1 ? prng.pick(live) : undefined;
+      const victims = live.filter((node) => node !== spared);
+      this.kill(victims);
+      const withinMs = prng.pick([0, 300, 1_500]);
+      for (const node of victims) world.time.after(prng.between(0, withinMs), () => node.start());
+      if (killsLeft > 1 && prng.chance(1, 2)) this.killSoon(context, prng.between(1, RECUT_WINDOW_MS), killsLeft - 1);
+    });
+  }
+
   private get mayCut(): boolean {
     const { cluster, folders, oracle, world } = this.deps;
     const persist = world.parameters.ecc?.journals?.settings.at(-1)?.persist;
@@ -366,7 +411,7 @@ export class PowerCuts {
     if (waitedMs > ecc.timings.linkTimeoutMs + IDLE_CHECK_MS) {
       cluster.fail('I38: a node whose flush hangs asks to leave', `${proc.host} after ${waitedMs} ms`);
     }
-    const isAwaited = plane.persist === 'always' && checkpoints['journal']?.outstanding !== undefined;
+    const isAwaited = plane.persist === 'always' && checkpoints['journal']?.outstandingFlush !== undefined;
     proc.thread.after(RETRY_MS, () => this.expectToLeave(plane, isAwaited ? waitedMs + RETRY_MS : 0));
   }
 }

@@ -21,6 +21,9 @@ import type { SimThread } from '../thread.js';
 import type { World } from '../world.js';
 import { codecOf } from './codecs.js';
 
+/** A write to the page cache takes this share of the time of a flush. */
+const WRITE_SHARE = 1 / 10;
+
 interface ValueDir {
   files: ValueFiles;
   /** The files that the last process left, by group. */
@@ -86,9 +89,10 @@ export class ValueDirs {
     const { files } = this.of(machine);
     const prng = this.prng.fork();
     const maxMs = this.ecc.journals?.maxFlushMs ?? 0;
-    const disk = new MemoryDisk(files, (task) =>
-      thread.after(machine.flushDelayMs + (maxMs * prng.between(1, 100)) / 100, task),
-    );
+    const disk = new MemoryDisk(files, (task, flushedBytes) => {
+      const ms = machine.flushDelayMs + (maxMs * prng.between(1, 100)) / 100;
+      thread.after(flushedBytes === undefined ? ms * WRITE_SHARE : ms, task);
+    });
     const restoredImages = new RestoredImages(self, {
       onObsolete: (group) => {
         if (this.prng.chance(1, 2)) files.images.delete(group);
@@ -125,10 +129,12 @@ export class ValueDirs {
     this.check(folder);
   }
 
-  /** Handles a crash. */
-  cutPower(machine: SimDisk, disk: MemoryDisk): void {
-    if (disk.cutPower(this.prng)) this.world.faults.add('write of a journal torn');
-    this.check(this.of(machine));
+  /** Handles the crash of a process, or of its whole machine. */
+  crash(machine: SimDisk, disk: MemoryDisk, losesPower: boolean): void {
+    const folder = this.of(machine);
+    const isTorn = disk.interrupt(this.prng);
+    if ((losesPower && folder.files.losePower(this.prng)) || isTorn) this.world.faults.add('write of a journal torn');
+    this.check(folder);
   }
 
   /** Copies the files of a node that is down, and returns the function that puts them back. */
@@ -166,7 +172,7 @@ export class ValueDirs {
     folder.left = new Map(images.map((image) => [image.group, image]));
   }
 
-  private replayDeps(pool: SlabPool): ReplayDeps {
+  private replayDeps(pool: SlabPool): Omit<ReplayDeps, 'cacheId'> {
     return { pool, layout: this.ecc.layout, codecOf };
   }
 

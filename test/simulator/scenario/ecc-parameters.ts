@@ -9,6 +9,7 @@ import type { EvictionPolicy } from '../../../src/core/store/reclaim/eviction-po
 import { NO_LIMIT, type MemoryRules } from '../../../src/core/store/reclaim/memory-limiter.js';
 import { MAX_SEGMENTS, SegmentLayout } from '../../../src/core/store/segments/layout.js';
 import {
+  ALL_KILLED,
   ALL_STOPPED,
   DEPOSED,
   DISK_FULL,
@@ -259,10 +260,12 @@ function drawPowerCut(draw: Draw, nodes: number, faultFreeMs: number, safetyMs: 
   const faults: readonly FaultKind[] = [
     POWER_CUT,
     ...prng.pick<readonly FaultKind[]>([[DISK_FULL], [DISK_HUNG], [], []]),
+    ALL_KILLED,
   ];
   return faults.map((fault) => {
     // A disk fails early, because after a power cut it takes long until its groups can do without it.
-    const atMs = fault !== POWER_CUT ? prng.between(500, 1_000) : prng.between(faultFreeMs + 800, safetyMs - 1_000);
+    const isEarly = fault === DISK_FULL || fault === DISK_HUNG;
+    const atMs = isEarly ? prng.between(500, 1_000) : prng.between(faultFreeMs + 800, safetyMs - 1_000);
     return { atMs, fault, victim: prng.below(nodes), seed: prng.uint32() };
   });
 }

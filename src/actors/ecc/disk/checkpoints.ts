@@ -4,11 +4,12 @@
  * the setting changes. It takes images one at a time, oldest first, which allows old journal files to be removed.
  *
  * An image contains only committed state, and replaces its predecessor once all members have flushed that far, so no
- * disk is ever ahead of the log on another. If the disk fails, `always` keeps retrying and the node leaves its groups,
- * whereas `everysec` gives up its journal for a while. If the disk hangs, the node leaves its groups under both
- * settings (I38).
+ * disk is ever ahead of the log on another. If the disk fails or hangs, the journal keeps retrying and the node leaves
+ * its groups (I38).
  */
-import { DcacheError, reasonOf } from '../../../base/errors.js';
+import type { BufferPool } from '../../../base/buffer-pool.js';
+import { DcacheError } from '../../../base/errors.js';
+import type { Features } from '../../../base/features.js';
 import type { ClusterId } from '../../../base/ids.js';
 import type { Logger } from '../../../base/log.js';
 import { AsyncJob } from '../../../base/scheduling/jobs.js';
@@ -20,8 +21,10 @@ import { cutImage, isIncomplete } from '../../../core/replication/codecs/image-w
 import type { GroupImage, ImageHead, LiveHoldings } from '../../../core/replication/group-image.js';
 import type { ImageHistory } from '../../../core/replication/image-history.js';
 import type { ReadJournal } from '../../../core/replication/journal-replay.js';
+import type { DiskRoom } from '../../../core/replication/messages.js';
 import type { Replica } from '../../../core/replication/replica.js';
-import { FlushWatchdog } from '../../runtime/flush-watchdog.js';
+import { DiskWatch } from './disk-watch.js';
+import { firstNeededFile, JournalRoom } from './journal-room.js';
 import { type FlushMode, Journal } from './journal.js';
 import { PersistedGroup, type NextImage } from './persisted-group.js';
 import type { DiskRules, ValueDisk } from './value-disk.js';
@@ -34,10 +37,6 @@ const QUIESCE_POLL_MS = 1;
 const WAIT_POLL_MS = 50;
 /** Primaries that have not quiesced within this time resume, and are not paused again for the same duration. */
 const MAX_QUIESCE_MS = 500;
-/** A flush that no acknowledgement waits for may take this many times as long before it is overdue. */
-const UNAWAITED_TIMEOUT_FACTOR = 5;
-/** Writes wait for a handover until a flush has taken this many times its limit, and are refused from then on. */
-const REFUSAL_TIMEOUT_FACTOR = 4;
 
 /** The disk dependencies that the I/O shell provides. */
 export interface DiskDeps {
@@ -45,6 +44,8 @@ export interface DiskDeps {
   readonly rules: DiskRules;
   /** Returns the current persistence setting. */
   persist(): Persist;
+  /** Returns whether the node must hold no more than its disk can keep (I171). It does by default. */
+  limitsData?(): boolean;
 }
 
 export interface CheckpointsDeps extends DiskDeps {
@@ -52,15 +53,13 @@ export interface CheckpointsDeps extends DiskDeps {
   readonly m: number;
   readonly scheduler: Scheduler;
   readonly logger: Logger;
+  readonly buffers: BufferPool;
   /** Returns the node's cluster and applied map index, or undefined until it knows its cluster. */
   enrollment(): { readonly clusterId: ClusterId; readonly mapIndex: number } | undefined;
   historyOf(group: number): ImageHistory;
   /** Returns the same list until it changes, or undefined if the cluster version allows no `dictionaries` records. */
   dictionaries(): ImageHistory['dictionaries'];
-  /** Returns whether all nodes support the messages that report flush progress. */
-  reportsFlushes(): boolean;
-  /** Returns whether the cluster version allows `history` records. */
-  recordsHistory(): boolean;
+  features(): Features;
   /** Returns whether `persist` is the current setting, and not an old one from log replay. */
   isUpToDate(): boolean;
   /** Returns whether the map has decided on the image that the node started with, if there was one. */
@@ -76,11 +75,12 @@ export interface CheckpointsDeps extends DiskDeps {
 }
 
 export class Checkpoints {
-  /** The reason why the disk lacks data that it should have, or undefined while it works. */
-  failure: string | undefined;
+  /** Whether the journal has room for writes. Read-only for other classes. */
+  room: DiskRoom = 'ample';
   private readonly deps: CheckpointsDeps;
   private readonly groups = new Map<number, PersistedGroup>();
-  private readonly watchdog = new FlushWatchdog();
+  private readonly watch: DiskWatch;
+  private readonly space: JournalRoom;
   private journal: Journal | undefined;
   private state: 'new' | 'open' | 'ending' | 'stopped' = 'new';
   private isContinued = false;
@@ -98,6 +98,13 @@ export class Checkpoints {
 
   constructor(deps: CheckpointsDeps) {
     this.deps = deps;
+    this.watch = new DiskWatch(deps);
+    this.space = new JournalRoom(deps);
+  }
+
+  /** The reason why the disk lacks data that it should have, or undefined while it works. */
+  get failure(): string | undefined {
+    return this.watch.failure;
   }
 
   /**
@@ -119,33 +126,32 @@ export class Checkpoints {
 
   /** Whether this incarnation may replace an earlier one, which requires that the journal, if any, records it. */
   get isRecorded(): boolean {
-    return !this.isContinued || this.journal?.flushed !== 0;
+    return !this.isContinued || this.journal === undefined || this.journal.recordedMode !== undefined;
   }
 
   /** Whether the node has to leave its groups because of its disk. */
   get mustLeave(): boolean {
-    return this.isStuck || this.watchdog.state !== 'healthy';
+    return this.isStuck || this.watch.isSuspect;
   }
 
-  /** Whether a flush is in progress, which `step` must monitor. */
+  /** Whether a write or flush is in progress, which `step` must monitor. */
   get isAwaitingDisk(): boolean {
-    return this.journal?.outstanding !== undefined;
+    return (this.journal?.outstandingFlush ?? this.journal?.outstandingWrite) !== undefined;
   }
 
-  /** Whether a flush is overdue now. */
+  /** Whether a write or flush is overdue now. */
   get isHung(): boolean {
-    return this.watchdog.state === 'overdue';
+    return this.watch.isHung;
   }
 
   /** Whether writes cannot be acknowledged. */
   get isStuck(): boolean {
-    return this.failure !== undefined && this.journal?.hasWaiters === true && (this.journal.hasFailed || this.isHung);
+    return this.failure !== undefined && this.journal !== undefined && (this.journal.hasFailed || this.isHung);
   }
 
   /** The error for writes while the disk is stuck. */
   get refusal(): DcacheError | undefined {
-    const mayBeHandedOver = this.isHung && this.watchdog.waitedMs < REFUSAL_TIMEOUT_FACTOR * this.deps.rules.overdueMs;
-    if (!this.isStuck || mayBeHandedOver) return undefined;
+    if (!this.isStuck || this.watch.mayBeHandedOver) return undefined;
     const what = `${this.deps.self.nodeId} cannot write to its disk (${this.failure ?? ''}); the write was not applied`;
     return new DcacheError(
       'DISK_FULL',
@@ -158,9 +164,9 @@ export class Checkpoints {
    * setting.
    */
   get unsavedGroups(): number {
-    const persist = this.deps.persist();
-    if (persist === 'off' || persist === 'stop') return 0;
-    const matchesSetting = this.journal?.recordedMode === persist && this.state !== 'ending' && !this.hasLostFiles;
+    const { flushMode } = this;
+    if (flushMode === undefined) return 0;
+    const matchesSetting = this.journal?.recordedMode === flushMode && this.state !== 'ending' && !this.hasLostFiles;
     const { adopting } = this;
     const isUnsaved = ({ id, firstFile, startedAt }: PersistedGroup): boolean =>
       this.deps.replica(id)?.isInSync === true &&
@@ -201,18 +207,22 @@ export class Checkpoints {
   /** I93: an excluded node has nothing to flush, and its peers, with which it is compared, may be idle. */
   onHealth({ records }: ClusterHealth): void {
     const isDue = records.some((record) => record.cause === 'disk' && isSuspect(record));
-    if (isDue && this.state === 'open') this.journal?.probe();
+    if (isDue && this.state === 'open') this.journal?.maybeProbe();
   }
 
   get journalBytes(): number {
-    return this.journal?.bytesFrom(0) ?? 0;
+    return this.journal?.bytes ?? 0;
   }
 
   /** Returns the disk state for that group's replica, creating it if necessary. */
   of(id: number): PersistedGroup {
     let group = this.groups.get(id);
     if (group === undefined) {
-      group = new PersistedGroup(id, { journal: () => this.journal, headOf: (of) => this.headOf(of) });
+      group = new PersistedGroup(id, {
+        journal: () => this.journal,
+        room: () => this.room,
+        headOf: (of) => this.headOf(of),
+      });
       this.groups.set(id, group);
     }
     return group;
@@ -228,9 +238,8 @@ export class Checkpoints {
   /** Applies the persistence setting. Call it before groups assume their roles. */
   applySetting(): void {
     const { deps, journal } = this;
-    if (this.state === 'ending' || this.state === 'stopped' || deps.scheduler.nowMs() < this.retryAtMs) return;
-    const persist = deps.persist();
-    const flushing = persist === 'always' || (persist === 'everysec' && deps.reportsFlushes()) ? persist : undefined;
+    if (this.state === 'ending' || this.state === 'stopped') return;
+    const flushing = this.flushMode;
     if (journal === undefined) {
       if (flushing === undefined) return;
       this.journal = this.newJournal(flushing, this.nextFile);
@@ -238,9 +247,16 @@ export class Checkpoints {
     } else if (this.hasLostFiles && this.mayStartAgain) this.closeJournal(journal);
     else if (flushing === 'always') journal.setFlushMode(flushing);
     else if (this.state === 'open' && deps.isUpToDate()) {
-      if (flushing === undefined || journal.hasFailed) this.closeJournal(journal);
+      if (flushing === undefined) this.closeJournal(journal);
       else journal.setFlushMode(flushing);
     }
+  }
+
+  /** Until all nodes can read frames that were written ahead of a flush, `everysec` flushes each of them. */
+  private get flushMode(): FlushMode | undefined {
+    const persist = this.deps.persist();
+    if (persist === 'off' || persist === 'stop') return undefined;
+    return this.deps.features().writtenJournals ? persist : 'always';
   }
 
   /** Replaces the journal and all images, as if the setting had been turned off and on. */
@@ -277,7 +293,7 @@ export class Checkpoints {
     this.applySetting();
     this.recordDictionaries();
     const { journal, deps } = this;
-    if (journal !== undefined) this.watchFlushes(journal);
+    if (journal !== undefined) this.watch.check(journal, deps.scheduler.nowMs());
     if (journal === undefined || this.state !== 'open') return;
     const groups = [...this.groups.values()];
     for (const group of groups) {
@@ -286,16 +302,18 @@ export class Checkpoints {
         this.removeImage(group.id);
       }
       if (group.next?.state === 'written') this.maybeCommitImage(journal, group, group.next);
-      if (deps.recordsHistory() && deps.replica(group.id)?.isInSync === true)
+      if (deps.features().retainedCopies && deps.replica(group.id)?.isInSync === true)
         group.recordHistory(deps.historyOf(group.id));
     }
     const enrollment = deps.isUpToDate() ? deps.enrollment() : undefined;
     if (enrollment !== undefined) journal.dropEarlierIncarnations(enrollment.mapIndex);
+    this.space.plan(journal, groups, this.job?.progress?.done ?? 0);
+    this.updateRoom();
     if (this.job === undefined && deps.scheduler.nowMs() >= this.retryAtMs) this.cutNext(journal, groups);
-    journal.trim(Math.min(...groups.map(({ firstFile, next }) => firstFile ?? next?.file ?? Infinity)));
+    journal.trim(firstNeededFile(groups));
     this.cancelCheck?.();
     const isQuiescing = groups.some(needsQuiesce);
-    if (!isQuiescing && groups.every(({ next }) => next?.state !== 'written')) return;
+    if (!isQuiescing && this.room !== 'behind' && groups.every(({ next }) => next?.state !== 'written')) return;
     this.cancelCheck = deps.scheduler.after(isQuiescing ? QUIESCE_POLL_MS : WAIT_POLL_MS, () => this.step());
   }
 
@@ -330,35 +348,47 @@ export class Checkpoints {
   async removeJournal(): Promise<void> {
     this.stop();
     this.hasLostFiles = false;
-    await this.journal?.end().catch((error: unknown) => this.onFailure(error));
+    await this.journal?.end().catch((error: unknown) => this.watch.onFailure(error));
   }
 
   private newJournal(flushing: FlushMode, firstFile: number, before?: ReadJournal): Journal {
-    const { self, m, disk, rules, scheduler } = this.deps;
-    const onFlushed = (groups: ReadonlySet<number>): void => {
-      this.watchdog.onCompleted();
-      const isSignificant = this.isContinued || (this.failure !== undefined && scheduler.nowMs() >= this.retryAtMs);
-      if (this.watchdog.state === 'unproven') this.deps.onReportDue();
-      else if (isSignificant) this.onDiskHealthy();
-      for (const group of groups) this.deps.onProgress(group);
+    const { deps, watch } = this;
+    const onFlushed = (): void => {
+      watch.onFlushed();
+      const isSignificant =
+        this.isContinued || (this.failure !== undefined && deps.scheduler.nowMs() >= this.retryAtMs);
+      if (watch.isSuspect) deps.onReportDue();
+      else if (isSignificant && this.journal?.hasFailed === false) this.onDiskHealthy();
     };
     const onFailure = (error: unknown): void => {
-      if (this.journal?.hasFailed === true) this.watchdog.reset();
-      this.onFailure(error);
+      if (this.journal?.hasFailed === true) watch.reset();
+      watch.onFailure(error);
       this.step();
     };
-    const reportsFlushes = (): boolean => this.deps.reportsFlushes();
-    const parts = { incarnation: self.incarnation, m, disk, rules, scheduler, reportsFlushes, onFlushed, onFailure };
+    const parts = {
+      ...deps,
+      incarnation: deps.self.incarnation,
+      reportsFlushes: () => deps.features().resume,
+      reportsLag: () => deps.features().writtenJournals,
+      onGrown: () => this.updateRoom(),
+      onFlushed,
+      onFailure,
+    };
     return new Journal(parts, flushing, firstFile, before);
   }
 
-  private watchFlushes(journal: Journal): void {
-    const { rules, scheduler } = this.deps;
-    const limitMs = rules.overdueMs * (journal.hasWaiters ? 1 : UNAWAITED_TIMEOUT_FACTOR);
-    if (this.watchdog.check(journal.outstanding, limitMs, scheduler.nowMs())) {
-      this.onFailure(`a flush has not completed within ${Math.round(limitMs)} ms`);
-    }
-    if (this.watchdog.state === 'unproven') journal.probe();
+  /** It may be called in the middle of a change to a partition, so the groups are told afterwards. */
+  private updateRoom(): void {
+    const { journal, deps } = this;
+    const found = journal === undefined ? 'ample' : this.space.roomOf(journal);
+    if (found === this.room || (found !== 'ample' && !deps.features().writtenJournals)) return;
+    if (found === 'full') deps.logger.error({}, 'the disk has no room for the journal: writes are refused');
+    else if (this.room === 'full') deps.logger.info({}, 'the disk has room for the journal again');
+    this.room = found;
+    deps.scheduler.soon(() => {
+      for (const id of this.groups.keys()) deps.onProgress(id);
+      if (found === 'behind') this.step();
+    });
   }
 
   private closeJournal(journal: Journal): void {
@@ -369,13 +399,13 @@ export class Checkpoints {
       if (this.state !== 'ending') return;
       this.state = 'open';
       this.journal = undefined;
-      this.watchdog.reset();
-      this.isContinued = false;
+      this.watch.reset();
       this.nextFile = journal.file + 1;
-      const isReplaced = this.hasLostFiles && this.failure === undefined;
+      const isReplaced = this.hasLostFiles;
       this.hasLostFiles = false;
-      if (this.deps.persist() === 'everysec' && !isReplaced) this.retryAtMs = scheduler.nowMs() + rules.retryMs;
-      else this.onDiskHealthy();
+      this.retryAtMs = -Infinity;
+      this.onDiskHealthy();
+      this.updateRoom();
       for (const group of this.groups.values()) {
         group.onJournalRemoved();
         this.removeImage(group.id);
@@ -384,9 +414,8 @@ export class Checkpoints {
       if (isReplaced) this.step();
     };
     journal.end().then(onEnded, (error: unknown) => {
-      this.onFailure(error);
+      this.watch.onFailure(error);
       // The remaining files would be mistaken for everything that this incarnation has acknowledged.
-      if (!journal.hasWaiters) return onEnded();
       if (this.state === 'ending')
         this.cancelCheck = scheduler.after(rules.flushIntervalMs, () => this.closeJournal(journal));
     });
@@ -395,12 +424,11 @@ export class Checkpoints {
   private cutNext(journal: Journal, groups: readonly PersistedGroup[]): void {
     const { deps } = this;
     const nowMs = deps.scheduler.nowMs();
-    const maxBytes = Math.max(deps.rules.minJournalBytes, deps.heldBytes());
     const rank = (group: PersistedGroup): number => (needsQuiesce(group) ? -1 : (group.firstFile ?? 0));
     for (const group of groups.toSorted((a, b) => rank(a) - rank(b))) {
-      const { firstFile, head } = group;
+      const { head } = group;
       if (group.next !== undefined || head === undefined || nowMs < group.exemptUntilMs) continue;
-      const isDue = firstFile === undefined || journal.bytesFrom(firstFile) > maxBytes;
+      const isDue = this.space.isDue(journal, group);
       const holdings = isDue || group.isIncomplete ? deps.replica(group.id)?.liveHoldings() : undefined;
       const isUseful = holdings !== undefined && (isDue || holdings === 'changing' || !isIncomplete(holdings));
       if (isUseful && holdings === 'changing' && nowMs - (group.quiescingSinceMs ??= nowMs) < MAX_QUIESCE_MS) return;
@@ -425,10 +453,10 @@ export class Checkpoints {
     const cut = cutImage({ ...head, ...deps.enrollment(), history: deps.historyOf(id) }, name, holdings);
     const { file } = journal;
     const recorded = journal.markBase({ type: 'cut', group: id, name }, id, group.m);
-    const next: NextImage = { cut, file, recorded, indexes, state: 'writing' };
+    const next: NextImage = { cut, file, recorded, indexes, bytes: deps.bytesOf(id), state: 'writing' };
     group.next = next;
     const job = (this.job = new AsyncJob('checkpoint', deps.scheduler));
-    job.progress = { done: 0, total: deps.bytesOf(id) };
+    job.progress = { done: 0, total: next.bytes };
     const onWritten = (): void => {
       next.state = 'written';
     };
@@ -466,31 +494,19 @@ export class Checkpoints {
   }
 
   private onImageFailed(group: PersistedGroup, next: NextImage, error: unknown): void {
-    const { journal, deps } = this;
     if (group.next !== next) return;
     group.dropNext();
-    this.onFailure(error);
-    // A learner would otherwise wait for its image indefinitely.
-    if (journal !== undefined && this.state === 'open' && !journal.hasWaiters) this.closeJournal(journal);
-    else this.retryAtMs = deps.scheduler.nowMs() + deps.rules.retryMs;
+    this.watch.onFailure(error);
+    this.retryAtMs = this.deps.scheduler.nowMs() + this.deps.rules.retryMs;
   }
 
   private removeImage(group: number): void {
-    this.deps.disk.removeImage(group).catch((error: unknown) => this.onFailure(error));
-  }
-
-  private onFailure(error: unknown): void {
-    const reason = reasonOf(error);
-    if (reason !== this.failure) this.deps.logger.error({ reason }, 'values cannot be written to the disk');
-    this.failure = reason;
-    this.deps.onReportDue();
+    this.deps.disk.removeImage(group).catch((error: unknown) => this.watch.onFailure(error));
   }
 
   private onDiskHealthy(): void {
-    if (this.failure !== undefined) this.deps.logger.info({}, 'the disk no longer blocks writes');
-    this.failure = undefined;
     this.isContinued = false;
-    this.deps.onReportDue();
+    this.watch.onHealthy();
   }
 
   private headOf(group: Group): ImageHead | undefined {

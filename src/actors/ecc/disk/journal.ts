@@ -1,13 +1,14 @@
 /**
- * Writes a node's journal (codecs/journal-codec.ts). Everything that its partitions append in one event-loop
- * iteration goes into one frame, and one flush is in progress at a time. With `always` the flush starts at the end of
- * the iteration, and with `everysec` one second after the first record. If many clients write concurrently and the
- * machine is overloaded, the next flush is delayed slightly: fewer, larger flushes leave more CPU time for requests.
+ * Keeps a node's journal (codecs/journal-codec.ts). What its partitions append in one event-loop iteration, or during
+ * the previous write, goes into one frame. With `everysec` an entry may be acknowledged once its frame is written, and
+ * with `always` once it is flushed. If many clients write concurrently under `always` and the machine is overloaded, the
+ * next flush is delayed slightly: fewer, larger flushes leave more CPU time for requests.
  *
- * I31: the journal marks an incarnation as whole only while nothing is acknowledged before it is flushed.
- * Acknowledgements therefore start waiting before that mark is written, and keep waiting until its revocation is
- * flushed or the files are removed.
+ * I31: the journal marks an incarnation as whole for every reader only while nothing is acknowledged before it is
+ * flushed. Acknowledgements therefore start waiting for flushes before that mark is written, and continue until its
+ * revocation is flushed or the files are removed. Otherwise it is whole for readers of the same page cache.
  */
+import type { BufferPool } from '../../../base/buffer-pool.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
 import type { Incarnation } from '../../../base/ids.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
@@ -20,8 +21,10 @@ import {
 } from '../../../core/replication/codecs/journal-codec.js';
 import type { ReadJournal } from '../../../core/replication/journal-replay.js';
 import type { LogEntry } from '../../../core/replication/messages.js';
-import type { LogJournal, PartitionLog } from '../../../core/replication/partition-log.js';
+import type { PartitionLog } from '../../../core/replication/partition-log.js';
 import { type OutstandingWrite, FastestFlush } from '../../runtime/flush-watchdog.js';
+import { FrameQueue, type QueuedFrame } from './frame-queue.js';
+import { JournaledLog } from './journaled-log.js';
 import type { DiskRules, ValueDisk } from './value-disk.js';
 
 export type FlushMode = 'always' | 'everysec';
@@ -40,6 +43,8 @@ const PAUSE_MS = 1;
  * for a busy machine.
  */
 const MIN_LATENCY_DECAY = 1.01;
+/** The journal lags once an entry has waited for this share of `overdueMs`. */
+const LAG_SHARE = 1 / 10;
 
 export interface JournalDeps {
   readonly incarnation: Incarnation;
@@ -48,40 +53,49 @@ export interface JournalDeps {
   readonly disk: ValueDisk;
   readonly rules: DiskRules;
   readonly scheduler: Scheduler;
+  readonly buffers: BufferPool;
   /** Returns whether all nodes support the messages that report flush progress. */
   reportsFlushes(): boolean;
-  /** Called when more of these groups' entries are flushed, or when they no longer wait for flushes. */
-  onFlushed(groups: ReadonlySet<number>): void;
+  /** Returns whether they also understand the replies of a member whose journal lags. */
+  reportsLag(): boolean;
+  /** Called when more of the group's entries are written or flushed. */
+  onProgress(group: number): void;
+  onFlushed(): void;
+  /** Called when a frame has been added to `bytes`. */
+  onGrown(): void;
   /** Reports a disk failure. The journal keeps retrying until it is stopped. */
   onFailure(error: unknown): void;
 }
 
-interface Flush extends OutstandingWrite {
-  readonly file: number;
-  readonly offset: number;
-  readonly frame: Uint8Array;
+interface Frame extends QueuedFrame {
+  /** The logs that have entries in it, and the last index of each. */
   readonly logs: readonly JournaledLog[];
-  /** The value of `recorded` when the flush began. */
+  readonly indexes: number[];
+  /** The value of `recorded` at its end. */
   readonly recorded: number;
-  /** Whether the flush marks this incarnation as whole (I31); undefined if it does not change the mark. */
-  readonly marksComplete: boolean | undefined;
-  readonly startedAtMs: number;
+  /** The mode that it records (I31), or undefined if it does not change the mark. */
+  readonly mode: FlushMode | undefined;
 }
 
 export class Journal {
   /** The numbers of records appended and flushed. */
   recorded = 0;
   flushed = 0;
-  /** Whether the last flush failed. */
-  hasFailed = false;
   /** The flush mode as recorded on disk. */
   recordedMode: FlushMode | undefined;
+  /** Whether the disk marks this incarnation as whole for every reader (I31), or is about to. */
+  awaitsFlushes: boolean;
+  /** Whether entries have waited long for the disk, as of the last `checkLag`. */
+  isLagging = false;
+  /** The size of all files. Read-only for other classes, like the previous fields. */
+  bytes = 0;
+  /** The size at which the next file is started. */
+  fileBytes: number;
   /** It counts only flushes for which acknowledgements wait. */
   readonly fastest = new FastestFlush();
   private readonly deps: JournalDeps;
+  private readonly queue: FrameQueue<Frame>;
   private flushing: FlushMode;
-  /** Whether the disk marks this incarnation as whole (I31), or is about to. */
-  private mayMarkComplete: boolean;
   private earlierIncarnations: readonly JournalIncarnation[];
   /** Maps before this index may name incarnations that have been forgotten. */
   private mapIndex: number;
@@ -89,17 +103,24 @@ export class Journal {
   /** The file lengths by file number, in ascending order. The next frame goes to the last file. */
   private readonly files: Map<number, number>;
   private newestFile: number;
-  private writer = new ByteWriter().skip(FRAME_HEAD_BYTES);
-  /** The logs that have entries in `writer` or a newer durable index to record. */
-  private touched = new Set<JournaledLog>();
-  private inProgress: Flush | undefined;
-  private cancelTimer: (() => void) | undefined;
+  /** The newest file of which a frame is flushed. It names the incarnations, so no trim may reach it. */
+  private flushedFile = 0;
+  private readonly writer = new ByteWriter();
+  /** The logs that have entries in `writer`. */
+  private touched: JournaledLog[] = [];
+  /** Whether `writer` has something that must not wait for the next entry. */
   private isDue = false;
+  /** Whether its frame must also be flushed without waiting for the interval. */
+  private isUrgent = false;
   private isExpedited = false;
   /** Set during the pause between two flushes. */
   private isPaused = false;
   /** The duration of the fastest recent flush, which estimates the latency of the disk itself. */
   private minLatencyMs = Infinity;
+  /** The number of records that may be acknowledged. */
+  private acknowledgeable = 0;
+  /** The value of `recorded` that `checkLag` is waiting for, and since when. */
+  private awaited = { recorded: 0, sinceMs: 0 };
   private state: 'new' | 'open' | 'over' = 'new';
   private isTrimming = false;
   /** Set while `end` removes a file. */
@@ -112,11 +133,19 @@ export class Journal {
   constructor(deps: JournalDeps, flushing: FlushMode, firstFile: number, before?: ReadJournal) {
     this.deps = deps;
     this.flushing = flushing;
-    this.mayMarkComplete = flushing === 'always';
+    this.awaitsFlushes = flushing === 'always';
     this.earlierIncarnations = before?.incarnations ?? [];
     this.mapIndex = before?.mapIndex ?? 0;
     this.files = new Map(before?.files);
+    this.bytes = this.bytesFrom(0);
+    this.fileBytes = deps.rules.fileBytes;
     this.newestFile = firstFile;
+    this.queue = new FrameQueue<Frame>({
+      ...deps,
+      onWritten: (frame) => this.onWritten(frame),
+      onFlushed: (frames, bytes, tookMs) => this.onFlushed(frames, bytes, tookMs),
+    });
+    this.writer.skip(FRAME_HEAD_BYTES);
     this.beginFile(firstFile);
   }
 
@@ -124,9 +153,9 @@ export class Journal {
     return this.deps.reportsFlushes();
   }
 
-  /** Whether acknowledgements wait for flushes. This also holds when the disk cannot keep up with the writes. */
-  get hasWaiters(): boolean {
-    return this.mayMarkComplete || this.writer.length > this.deps.rules.maxUnflushedBytes;
+  /** Whether the disk has failed, and no flush has succeeded since. */
+  get hasFailed(): boolean {
+    return this.queue.hasFailed;
   }
 
   /** The number of the file that will hold the next record. */
@@ -135,9 +164,13 @@ export class Journal {
   }
 
   /** The flush or removal that has been submitted to the disk and has not completed. */
-  get outstanding(): OutstandingWrite | undefined {
+  get outstandingFlush(): OutstandingWrite | undefined {
     if (this.state === 'over') return this.removal;
-    return this.hasFailed ? undefined : this.inProgress;
+    return this.hasFailed ? undefined : this.queue.flush;
+  }
+
+  get outstandingWrite(): OutstandingWrite | undefined {
+    return this.state === 'over' || this.hasFailed ? undefined : this.queue.write;
   }
 
   /** Returns the disk space that the files from `first` on may occupy. */
@@ -150,15 +183,15 @@ export class Journal {
   /** Starts writing, once this process owns the directory. */
   open(): void {
     this.state = 'open';
-    this.flush();
+    this.isUrgent = true;
+    this.endFrame();
   }
 
   setFlushMode(flushing: FlushMode): void {
     if (flushing === this.flushing) return;
     this.flushing = flushing;
-    this.mayMarkComplete ||= flushing === 'always';
-    this.mustWriteIncarnations = true;
-    this.flushSoon();
+    this.awaitsFlushes ||= flushing === 'always';
+    this.probe();
   }
 
   /** Forgets the earlier incarnations, which the map at that index no longer lists. */
@@ -174,10 +207,14 @@ export class Journal {
   }
 
   /** Flushes soon even if nothing is written, in order to learn how long the disk takes. */
-  probe(): void {
-    if (this.inProgress !== undefined) return;
-    this.mustWriteIncarnations = true;
-    this.flushSoon();
+  maybeProbe(): void {
+    if (this.queue.frames.length === 0) this.probe();
+  }
+
+  /** Starts a new file soon if the current one has outgrown a lowered `fileBytes`, so that it can be trimmed. */
+  maybeEndFile(): void {
+    if ((this.files.get(this.newestFile) ?? 0) >= this.fileBytes || this.flushedFile < this.newestFile)
+      this.maybeProbe();
   }
 
   /**
@@ -194,7 +231,7 @@ export class Journal {
    */
   mark(record: JournalRecord): number {
     this.write(record);
-    this.flushSoon();
+    this.requestFlush();
     return this.recorded;
   }
 
@@ -211,29 +248,50 @@ export class Journal {
     return this.mark({ type: 'discard', group, stripes });
   }
 
+  /** Flushes all records so far without waiting for the interval. */
+  requestFlush(): void {
+    if (this.isDue) this.isUrgent = true;
+    else this.queue.flushSoon();
+  }
+
   /** While this is set, entries are flushed without waiting for the interval. */
   setExpedited(isExpedited: boolean): void {
     this.isExpedited = isExpedited;
-    // A frame without records would be read as damage.
-    if (isExpedited && this.writer.length > FRAME_HEAD_BYTES) this.flushSoon();
+    if (isExpedited) this.requestFlush();
   }
 
   onEntry(log: JournaledLog, entry: LogEntry): void {
     this.write({ type: 'entry', group: log.group, position: log.position, entry });
-    this.touched.add(log);
-    this.planFlush();
+    log.recordedIndex = entry.index;
+    if (!this.touched.includes(log)) this.touched.push(log);
+    // A backlog must reach the disk in parts that fit into its window.
+    if (this.writer.length >= this.deps.rules.frameBytes && !this.awaitsFlushes) this.endFrame();
+  }
+
+  onTruncated(log: JournaledLog, lastIndex: number): void {
+    for (const { logs, indexes } of this.queue.frames) {
+      const at = logs.indexOf(log);
+      if (at >= 0) indexes[at] = Math.min(indexes[at] ?? 0, lastIndex);
+    }
+  }
+
+  /** Updates `isLagging`. Call it periodically. */
+  checkLag(nowMs: number): void {
+    if (this.acknowledgeable >= this.awaited.recorded) this.awaited = { recorded: this.recorded, sinceMs: nowMs };
+    this.isLagging = nowMs - this.awaited.sinceMs >= LAG_SHARE * this.deps.rules.overdueMs && this.deps.reportsLag();
   }
 
   /** Removes the files before `first`, the oldest first. */
   trim(first: number): void {
     const [oldest = Infinity] = this.files.keys();
-    if (this.isTrimming || this.state !== 'open' || oldest >= Math.min(first, this.newestFile - 1)) return;
-    this.isTrimming = true;
     // An image that is cut during the removal needs the files from the current one on.
-    const end = Math.min(first, this.newestFile);
+    const end = Math.min(first, this.flushedFile);
+    if (this.isTrimming || this.state !== 'open' || oldest >= end) return;
+    this.isTrimming = true;
     this.deps.disk.removeJournal(oldest).then(
       () => {
         this.files.delete(oldest);
+        this.bytes = this.bytesFrom(0);
         this.isTrimming = false;
         this.trim(end);
       },
@@ -242,6 +300,12 @@ export class Journal {
         this.deps.onFailure(error);
       },
     );
+  }
+
+  /** Whether the files that no group needs are about to be removed. */
+  mayShrinkTo(first: number): boolean {
+    const [oldest = Infinity] = this.files.keys();
+    return oldest < Math.min(first, this.newestFile);
   }
 
   /**
@@ -259,19 +323,24 @@ export class Journal {
 
   /** Closes the journal at shutdown, after the last acknowledgement, and marks it whole regardless of the setting. */
   async close(): Promise<void> {
-    const { inProgress, state } = this;
+    const { state } = this;
     this.stop();
     if (state !== 'open') return;
     this.flushing = 'always';
     this.mustWriteIncarnations = true;
-    const last = [...(inProgress !== undefined && this.hasFailed ? [inProgress] : []), this.nextFlush()];
-    await Promise.all(last.map(({ file, offset, frame }) => this.deps.disk.writeJournal(file, offset, frame)));
+    this.queue.push(this.takeFrame());
+    await this.queue.drain();
   }
 
   /** Stops all writing. */
   stop(): void {
     this.state = 'over';
-    this.cancelTimer?.();
+    this.queue.stop();
+  }
+
+  private probe(): void {
+    this.mustWriteIncarnations = this.isUrgent = true;
+    this.endFrameSoon();
   }
 
   private write(record: JournalRecord): void {
@@ -285,174 +354,127 @@ export class Journal {
       throw error;
     }
     this.recorded++;
+    this.endFrameSoon();
   }
 
   private beginFile(file: number): void {
     const previousBytes = this.files.get(file - 1) ?? 0;
     this.newestFile = file;
     this.files.set(file, 0);
-    this.write({ type: 'head', m: this.deps.m, previousBytes });
+    this.bytes += this.deps.rules.preallocatedBytes;
+    writeRecord(this.writer, { type: 'head', m: this.deps.m, previousBytes });
     this.mustWriteIncarnations = true;
   }
 
-  private planFlush(): void {
-    const { rules, scheduler } = this.deps;
-    if (this.mayMarkComplete || this.isExpedited || this.writer.length >= rules.frameBytes) return this.flushSoon();
-    if (this.cancelTimer !== undefined || this.state === 'over') return;
-    this.cancelTimer = scheduler.after(rules.flushIntervalMs, () => {
-      this.cancelTimer = undefined;
-      this.flushSoon();
-    });
-  }
-
-  private flushSoon(): void {
+  private endFrameSoon(): void {
     if (this.isDue) return;
     this.isDue = true;
-    if (this.inProgress === undefined) this.flushBehindGroups();
+    this.maybeEndFrameBehindGroups();
   }
 
   /**
-   * Flushes after the primaries have closed their entries at the end of the event-loop iteration. Those entries would
-   * otherwise need a separate flush.
+   * Ends the frame after the primaries have closed their entries at the end of the event-loop iteration. Those entries
+   * would otherwise need a separate write.
    */
-  private flushBehindGroups(): void {
-    const { scheduler } = this.deps;
-    scheduler.whenBatched(() => scheduler.whenBatched(this.flushIfDue));
+  private maybeEndFrameBehindGroups(): void {
+    if (this.isDue && this.queue.isWritten) this.deps.scheduler.whenBatched(this.endFrameBehindGroups);
   }
 
-  private readonly flushIfDue = (): void => {
-    if (this.isDue && !this.isPaused) this.flush();
+  private readonly endFrameBehindGroups = (): void => this.deps.scheduler.whenBatched(this.endFrameIfDue);
+
+  private readonly endFrameIfDue = (): void => {
+    if (this.isDue && !this.isPaused && this.queue.isWritten) this.endFrame();
   };
 
-  private flush(): void {
-    if (this.state !== 'open' || this.inProgress !== undefined) return;
-    this.isDue = false;
-    this.cancelTimer?.();
-    this.cancelTimer = undefined;
-    this.inProgress = this.nextFlush();
-    this.tryFlush(this.inProgress);
+  private endFrame(): void {
+    if (this.state !== 'open') return;
+    const isUrgent = this.isUrgent || this.isExpedited;
+    this.isDue = this.isUrgent = false;
+    this.queue.push(this.takeFrame());
+    if (isUrgent) this.queue.flushSoon();
+    this.deps.onGrown();
   }
 
-  private nextFlush(): Flush {
-    const { writer, newestFile: file, deps } = this;
-    const logs = [...this.touched];
-    this.touched.clear();
+  private takeFrame(): Frame {
+    const { writer, newestFile: file, touched: logs, deps, awaitsFlushes: flushes } = this;
+    this.touched = [];
     for (const log of logs) {
-      const index = log.beginFlush();
+      const index = log.takeDurableIndex();
       if (index > 0) writeRecord(writer, { type: 'durable', group: log.group, position: log.position, index });
     }
-    const marksComplete = this.mustWriteIncarnations ? this.flushing === 'always' : undefined;
-    if (marksComplete !== undefined) {
-      const incarnations = [...this.earlierIncarnations, { incarnation: deps.incarnation, isWhole: marksComplete }];
-      writeRecord(writer, { type: 'incarnations', mapIndex: this.mapIndex, incarnations });
-      this.mustWriteIncarnations = false;
-    }
+    const mode = this.mustWriteIncarnations ? this.flushing : undefined;
+    if (mode !== undefined) this.writeMark(mode);
     const offset = this.files.get(file) ?? 0;
-    const frame = finishFrame(writer, file, offset);
-    const startedAtMs = deps.scheduler.nowMs();
-    const flush = {
-      file,
-      offset,
-      frame,
-      bytes: frame.length,
-      logs,
-      recorded: this.recorded,
-      marksComplete,
-      startedAtMs,
-    };
-    this.writer = new ByteWriter(Math.min(frame.length + FRAME_HEAD_BYTES, deps.rules.frameBytes));
-    this.writer.skip(FRAME_HEAD_BYTES);
-    this.files.set(file, offset + frame.length);
-    if (offset + frame.length >= deps.rules.fileBytes) this.beginFile(file + 1);
-    return flush;
+    const [oldest] = this.queue.frames;
+    const flushedBytes = oldest === undefined ? offset : oldest.file === file ? oldest.offset : 0;
+    // The last frame of a journal is written behind others without waiting for their flush.
+    const followsFlush = flushes && (this.state === 'open' || oldest?.flushes !== false);
+    if (flushedBytes < offset && !followsFlush) writeRecord(writer, { type: 'ahead', flushedBytes });
+    const bytes = deps.buffers.copy(finishFrame(writer, file, offset));
+    // A flush that acknowledgements wait for may have collected much more than a frame usually has.
+    if (writer.capacity > 4 * deps.rules.frameBytes) writer.reset();
+    writer.clear(FRAME_HEAD_BYTES);
+    this.files.set(file, offset + bytes.length);
+    this.bytes += bytes.length;
+    if (offset + bytes.length >= this.fileBytes) this.beginFile(file + 1);
+    const indexes = logs.map(({ recordedIndex }) => recordedIndex);
+    return { file, offset, bytes, flushes, logs, indexes, recorded: this.recorded, mode };
   }
 
-  private tryFlush(flush: Flush): void {
-    const { disk, scheduler, rules } = this.deps;
-    disk.writeJournal(flush.file, flush.offset, flush.frame).then(
-      () => this.onFlushed(flush),
-      (error: unknown) => {
-        if (this.state === 'over') return;
-        this.hasFailed = true;
-        this.cancelTimer?.();
-        this.cancelTimer = scheduler.after(rules.flushIntervalMs, () => {
-          this.cancelTimer = undefined;
-          this.tryFlush(flush);
-        });
-        this.deps.onFailure(error);
-      },
-    );
+  private writeMark(mode: FlushMode): void {
+    const { writer, deps, mapIndex } = this;
+    const incarnations = [...this.earlierIncarnations, { incarnation: deps.incarnation, isWhole: mode === 'always' }];
+    writeRecord(writer, { type: 'incarnations', mapIndex, incarnations });
+    if (mode === 'everysec') writeRecord(writer, { type: 'cache', id: deps.disk.cacheId });
+    this.mustWriteIncarnations = false;
   }
 
-  private onFlushed({ bytes, logs, recorded, marksComplete, startedAtMs }: Flush): void {
-    if (this.state === 'over') return;
-    this.inProgress = undefined;
-    this.hasFailed = false;
-    this.flushed = recorded;
-    if (marksComplete !== undefined) this.recordedMode = marksComplete ? 'always' : 'everysec';
-    if (marksComplete === false && this.flushing === 'everysec' && !this.mustWriteIncarnations)
-      this.mayMarkComplete = false;
-    for (const log of logs) log.endFlush();
-    const groups = new Set((this.hasWaiters ? logs : [...logs, ...this.touched]).map(({ group }) => group));
-    const tookMs = this.deps.scheduler.nowMs() - startedAtMs;
-    if (this.mayMarkComplete) this.fastest.onFlushed(bytes, tookMs);
+  private onWritten({ logs, indexes, recorded }: Frame): void {
+    for (const [at, log] of logs.entries()) log.writtenIndex = Math.max(log.writtenIndex, indexes[at] ?? 0);
+    this.maybeEndFrameBehindGroups();
+    if (this.awaitsFlushes) return;
+    this.acknowledgeable = recorded;
+    this.reportProgress(logs);
+  }
+
+  private onFlushed(frames: readonly Frame[], bytes: number, tookMs: number): void {
+    const progressed = new Set<JournaledLog>();
+    for (const { file, logs, indexes, recorded, mode, bytes: buffer } of frames) {
+      for (const [at, log] of logs.entries()) {
+        log.flushedIndex = Math.max(log.flushedIndex, indexes[at] ?? 0);
+        log.writtenIndex = Math.max(log.writtenIndex, log.flushedIndex);
+        progressed.add(log);
+      }
+      this.flushed = recorded;
+      this.flushedFile = file;
+      this.recordedMode = mode ?? this.recordedMode;
+      this.deps.buffers.release(buffer);
+    }
+    this.acknowledgeable = Math.max(this.acknowledgeable, this.flushed);
+    if (this.awaitsFlushes) this.onAwaitedFlush(bytes, tookMs, progressed.size);
+    this.maybeEndFrameBehindGroups();
+    this.deps.onFlushed();
+    this.reportProgress([...progressed]);
+  }
+
+  private onAwaitedFlush(bytes: number, tookMs: number, logs: number): void {
+    const isMarkPending = this.mustWriteIncarnations || this.queue.frames.some(({ mode }) => mode !== undefined);
+    this.awaitsFlushes = this.flushing === 'always' || this.recordedMode !== 'everysec' || isMarkPending;
+    this.fastest.onFlushed(bytes, tookMs);
     this.minLatencyMs = Math.min(tookMs, this.minLatencyMs * MIN_LATENCY_DECAY);
-    if (this.mayMarkComplete && logs.length >= MANY_LOGS && tookMs > this.minLatencyMs + LATE_MS) this.pause();
-    if (this.isDue) this.flushBehindGroups();
-    else if (this.touched.size > 0) this.planFlush();
-    this.deps.onFlushed(groups);
+    if (this.awaitsFlushes && logs >= MANY_LOGS && tookMs > this.minLatencyMs + LATE_MS) this.pause();
+  }
+
+  private reportProgress(logs: readonly JournaledLog[]): void {
+    for (const [at, { group }] of logs.entries())
+      if (logs.findIndex((log) => log.group === group) === at) this.deps.onProgress(group);
   }
 
   private pause(): void {
     this.isPaused = true;
     this.deps.scheduler.after(PAUSE_MS, () => {
       this.isPaused = false;
-      if (this.isDue) this.flushBehindGroups();
+      this.maybeEndFrameBehindGroups();
     });
-  }
-}
-
-class JournaledLog implements LogJournal {
-  readonly group: number;
-  readonly position: number;
-  flushedIndex: number;
-  private readonly journal: Journal;
-  private readonly log: PartitionLog;
-  /** The index that will be on disk when the flush in progress completes. */
-  private flushingIndex: number;
-  private writtenDurable = 0;
-
-  constructor(journal: Journal, group: number, position: number, log: PartitionLog) {
-    this.journal = journal;
-    this.group = group;
-    this.position = position;
-    this.log = log;
-    this.flushedIndex = this.flushingIndex = log.lastIndex;
-  }
-
-  get hasWaiters(): boolean {
-    return this.journal.hasWaiters;
-  }
-
-  get reportsFlushes(): boolean {
-    return this.journal.reportsFlushes;
-  }
-
-  onEntry(entry: LogEntry): void {
-    this.flushedIndex = Math.min(this.flushedIndex, entry.index - 1);
-    this.flushingIndex = Math.min(this.flushingIndex, entry.index - 1);
-    this.journal.onEntry(this, entry);
-  }
-
-  /** @returns the durable index if the journal has not recorded it yet, otherwise 0 */
-  beginFlush(): number {
-    const { lastIndex, durableIndex, journal } = this.log;
-    this.flushingIndex = lastIndex;
-    if (journal !== this || durableIndex <= this.writtenDurable) return 0;
-    return (this.writtenDurable = durableIndex);
-  }
-
-  endFlush(): void {
-    this.flushedIndex = this.flushingIndex;
   }
 }

@@ -4,6 +4,7 @@ import type { ImageCut } from '../../../core/replication/codecs/image-writer.js'
 import { type GroupImage, type ImageHead, nameOf } from '../../../core/replication/group-image.js';
 import type { GroupJournal } from '../../../core/replication/group-journal.js';
 import { type ImageHistory, NO_HISTORY, staleReason } from '../../../core/replication/image-history.js';
+import type { DiskRoom } from '../../../core/replication/messages.js';
 import type { PartitionLog } from '../../../core/replication/partition-log.js';
 import type { Journal } from './journal.js';
 
@@ -14,11 +15,14 @@ export interface NextImage {
   /** The record count that the journal must have flushed. */
   readonly recorded: number;
   readonly indexes: readonly { readonly log: PartitionLog; readonly index: number }[];
+  /** About its size. */
+  readonly bytes: number;
   state: 'writing' | 'written' | 'naming';
 }
 
 interface PersistedGroupDeps {
   journal(): Journal | undefined;
+  room(): DiskRoom;
   headOf(group: Group): ImageHead | undefined;
 }
 
@@ -34,6 +38,8 @@ export class PersistedGroup implements GroupJournal {
   /** The logs whose entries are journaled. */
   logs: PartitionLog[] = [];
   next: NextImage | undefined;
+  /** About the size of the last image that this process has taken, or 0. */
+  imageBytes = 0;
   /** The image header according to the latest map. */
   head: ImageHead | undefined;
   /** The number of the group's parity positions, once there is a head. */
@@ -62,6 +68,10 @@ export class PersistedGroup implements GroupJournal {
 
   get mayComplete(): boolean {
     return this.deps.journal() === undefined || (this.firstFile !== undefined && this.logs.length > 0);
+  }
+
+  get room(): DiskRoom {
+    return this.logs.length > 0 ? this.deps.room() : 'ample';
   }
 
   get areDiscardsFlushed(): boolean {
@@ -143,14 +153,15 @@ export class PersistedGroup implements GroupJournal {
     for (const log of this.logs) log.journal = undefined;
     this.logs = [];
     this.firstFile = undefined;
-    this.startedAt = this.discardedAt = 0;
+    this.startedAt = this.discardedAt = this.imageBytes = 0;
     this.history = NO_HISTORY;
     this.dictionaries = undefined;
     this.adopted = undefined;
     this.dropNext();
   }
 
-  onImageCommitted({ file, cut }: NextImage): void {
+  onImageCommitted({ file, cut, bytes }: NextImage): void {
+    this.imageBytes = bytes;
     this.firstFile = file;
     this.isIncomplete = cut.isIncomplete;
     this.next = undefined;

@@ -4,16 +4,37 @@
  */
 import { DEFAULT_ECC_TIMINGS, overdueFlushMs } from '../../../core/cluster/leases/ecc-timings.js';
 
+/** The last measurement of the space for a node's values. It excludes the reserve of the Raft log. */
+export interface DiskSpace {
+  /** The size of the node's own files, plus its share of the free space. */
+  readonly usableBytes: number;
+  /** All free space, which other nodes may share. */
+  readonly freeBytes: number;
+  /** The size of the images that have their final names. */
+  readonly imageBytes: number;
+}
+
+export const UNLIMITED_SPACE: DiskSpace = { usableBytes: Infinity, freeBytes: Infinity, imageBytes: 0 };
+
 /**
- * Every method resolves when its effect is flushed. Journal operations run in order, and so do the operations on one
- * group's image.
+ * Every method but `writeJournal` resolves when its effect is flushed. Journal operations start in order, and so do
+ * the operations on one group's image.
  */
 export interface ValueDisk {
   /**
-   * Writes a frame to the journal. The same write may be retried after a failure.
-   * @param frame Stays unmodified.
+   * Identifies the page cache that holds what is written and not flushed. A process that finds the same value lacks
+   * none of those writes.
    */
-  writeJournal(file: number, offset: number, frame: Uint8Array): Promise<void>;
+  readonly cacheId: string;
+  readonly space: DiskSpace;
+  /**
+   * Hands a frame to the operating system. It may be written again after a failure.
+   * @param frame Stays unmodified.
+   * @param flushes Whether to flush it too, which requires that all earlier frames are flushed.
+   */
+  writeJournal(file: number, offset: number, frame: Uint8Array, flushes: boolean): Promise<void>;
+  /** Flushes the frames that have been requested so far. Only frames of another file wait for it. */
+  flushJournal(): Promise<void>;
   removeJournal(file: number): Promise<void>;
   /**
    * Writes a new image next to the group's current one, which is kept.
@@ -28,19 +49,19 @@ export interface ValueDisk {
 
 /** Disk timings and sizes. The simulator uses smaller ones. */
 export interface DiskRules {
-  /** The longest that a record waits to be flushed with `everysec`. */
+  /** The longest that a written frame waits for its flush to begin with `everysec`. */
   readonly flushIntervalMs: number;
-  /** This many buffered bytes are flushed without waiting for `flushIntervalMs`. */
+  /** With `everysec`, a frame ends once it has this many bytes. */
   readonly frameBytes: number;
-  /** With more unflushed bytes than this, acknowledgements wait as with `always`. */
+  /** The most bytes that may be written and not flushed. A slow disk gets fewer (flush-window.ts). */
   readonly maxUnflushedBytes: number;
-  /** The size at which a new journal file is started. */
+  /** The size at which a new journal file is started, unless the disk is small. */
   readonly fileBytes: number;
-  /** New images are taken when the journal exceeds both this size and the size of the node's data. */
+  /** A journal below this size needs no new images, unless the disk is small. */
   readonly minJournalBytes: number;
-  /** The retry delay after a disk failure. */
+  /** The retry delay after an image could not be written. */
   readonly retryMs: number;
-  /** Each file of the journal may be this much longer than its frames. */
+  /** A file whose frames are flushed one by one may be this much longer than they are. */
   readonly preallocatedBytes: number;
   /** A flush that acknowledgements wait for counts as a failed disk after this time (I38). */
   readonly overdueMs: number;
@@ -51,10 +72,10 @@ const MIB = 1024 * 1024;
 export const DISK_RULES: DiskRules = {
   flushIntervalMs: 1_000,
   frameBytes: MIB,
-  maxUnflushedBytes: 32 * MIB,
+  maxUnflushedBytes: 16 * MIB,
   fileBytes: 16 * MIB,
-  minJournalBytes: 64 * MIB,
+  minJournalBytes: 128 * MIB,
   retryMs: 10_000,
-  preallocatedBytes: MIB,
+  preallocatedBytes: MIB / 4,
   overdueMs: overdueFlushMs(DEFAULT_ECC_TIMINGS),
 };

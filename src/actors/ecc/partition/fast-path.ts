@@ -67,7 +67,7 @@ export class FastPath implements StampedReader {
   mayWrite({ type, key }: KeyWrite): boolean {
     const { primary, service, slowPath } = this;
     if (service.hasEnded || service.isDraining || this.deps.isImpaired()) return false;
-    if (!primary.serving || primary.isFull || slowPath.locks.blocks(key, false)) return false;
+    if (!primary.serving || primary.isFull || primary.isDiskFull || slowPath.locks.blocks(key, false)) return false;
     // A set never waits for a long script, but restarts it (I27).
     return type === 'set' || !slowPath.runsLongScript;
   }

@@ -61,6 +61,12 @@ export function partitionsToCut(group: LocalGroup, { map, routes, guarded }: Par
             await routes.send({ type: 'count', partition: slots.addressOf(owned) }, LIMITS.defaultRequestTimeoutMs);
           checkRole();
         },
+        tryFlush: (index) => {
+          checkRole();
+          // The next tick sends the request.
+          service.primary.requestFlush(index);
+          return service.primary.durableIndex >= index;
+        },
         rebuild: (segment) => group.recovery.rebuild(position, [segment], 'background'),
       },
     };

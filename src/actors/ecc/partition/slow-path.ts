@@ -203,6 +203,7 @@ export class SlowPath {
     const needsDisk = isWrite(request) || !primary.serving;
     const refusal = needsDisk && !this.service.isDraining ? this.deps.diskProblem?.() : undefined;
     if (refusal !== undefined) return refusal;
+    if (primary.isDiskFull && needsDiskRoom(request)) return diskFull();
     const isBlocked =
       isWrite(request) && (primary.isFull || this.deps.shortage() !== undefined || this.deps.isDiskStuck?.() === true);
     return !primary.serving || isBlocked || (mayLog && this.service.isDraining) ? 'wait' : undefined;
@@ -425,4 +426,18 @@ export class SlowPath {
 /** Returns when the request's timeout last started. It restarts while a queue advances (I89). */
 function timeoutStartMsOf({ deadlineMs, timeoutMs }: PendingRequest): number {
   return deadlineMs - timeoutMs;
+}
+
+/** Removals make room, and the last steps of a transaction cannot be refused. */
+function needsDiskRoom(request: KvRequest): boolean {
+  const type = messageTypeOf(request) ?? request.type;
+  return !['delete', 'flush', 'decide', 'commit', 'abort', 'query'].includes(type) && mayChange(request);
+}
+
+function diskFull(): DcacheError {
+  return new DcacheError(
+    'DISK_FULL',
+    'a node that would hold the value has no room on its disk, so the write was not applied: free disk space, or ' +
+      'delete keys; `dcache cluster status` names the node',
+  );
 }

@@ -4,7 +4,7 @@ import { DcacheError } from '../../../base/errors.js';
 import { PERSIST_CHOICE } from '../../../core/cluster/membership/members.js';
 import { callNode } from '../../../net/grpc/cluster-client.js';
 import type { ClusterReport } from '../../../service/reports/cluster-report.js';
-import { diskProblems } from '../../../service/reports/status/sentences.js';
+import { diskProblems } from '../../../service/reports/status/disks.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { callCluster } from '../../../admin/call-cluster.js';
 import { fetchReport } from '../../../admin/report-source.js';
@@ -12,7 +12,8 @@ import { fetchReport } from '../../../admin/report-source.js';
 const MEANINGS: Readonly<Record<string, string>> = {
   stop: 'nodes write their values to disk at shutdown and load them at startup',
   off: 'values are in memory only, and are lost when all nodes stop',
-  everysec: 'values are flushed to disk once per second: a power failure loses at most the last second',
+  everysec:
+    'a journal keeps every write through crashes, and is flushed once per second: a power failure may lose that second',
   always: 'every write is on disk before it is acknowledged',
   mixed: 'nodes have different settings; set one for the whole cluster',
 };

@@ -4,7 +4,7 @@
  *
  *   batch   := count (message | appends | answers)...      (count: the number of message-codec.ts messages plus parts)
  *   appends := 27 parts (marks group position epoch prevIndex commitIndex [rare] [durableIndex] [return] entries ([epoch] bytes)...)...
- *   answers := 28 parts (marks group position epoch index appliedIndex [rare] [flushedIndex] [freeBytes] [surplus])...
+ *   answers := 28 parts (marks group position epoch index appliedIndex [rare] [flushedIndex] [freeBytes] [surplus] [diskRoom])...
  *
  * A part is decoded as the standalone Append or reply that it stands for. Its marks indicate which of the bracketed
  * fields are present; in steady-state replication few are.
@@ -15,7 +15,7 @@ import { type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import type { ByteWriter } from '../../../base/byte-writer.js';
 import { LIMITS } from '../../../base/limits.js';
 import { PRESSURES } from '../memory/pressure.js';
-import type { Append, AppendReply, DataMessage, LogEntry } from '../messages.js';
+import { type Append, type AppendReply, type DataMessage, DISK_ROOMS, type LogEntry } from '../messages.js';
 import { readDataMessage, readPressure, readStatus, STATUSES, writeDataMessage } from './message-codec.js';
 import { readBelow, readIndexAfter } from './transfer-codec.js';
 
@@ -36,6 +36,8 @@ const NO_HEADROOM = 8;
 const WITH_RETURN = 16;
 const ROOM_FOR_DEAD = 32;
 const DEFERRED_BYTES = 64;
+/** Marks an Append that wants a flush, and a reply that has a `diskRoom`. */
+const DISK_REQUEST = 128;
 
 /** @param joinsPartitions Whether every node of the cluster can read `appends` and `answers`. */
 export function encodeMessageBatch(
@@ -87,8 +89,8 @@ function writeAppend(writer: ByteWriter, append: Append): void {
   const { epoch, prevIndex, entries, durableIndex, grantReturn } = append;
   let isExtended = append.joinIndex > 0 || append.askedBytes > 0 || append.prevEpoch !== epoch;
   for (const entry of entries) isExtended ||= entry.epoch !== epoch;
-  const returnMark = grantReturn === undefined ? 0 : WITH_RETURN;
-  writer.uint8((isExtended ? EXTENDED : 0) | (durableIndex === undefined ? 0 : WITH_DISK) | returnMark);
+  const rareMarks = (grantReturn === undefined ? 0 : WITH_RETURN) | (append.wantsFlush ? DISK_REQUEST : 0);
+  writer.uint8((isExtended ? EXTENDED : 0) | (durableIndex === undefined ? 0 : WITH_DISK) | rareMarks);
   writer.varint(append.group).varint(append.position).varint(epoch).varint(prevIndex).varint(append.commitIndex);
   if (isExtended) writer.varint(append.joinIndex).varint(append.askedBytes).varint(append.prevEpoch);
   if (durableIndex !== undefined) writer.varint(durableIndex);
@@ -103,7 +105,7 @@ function writeAppend(writer: ByteWriter, append: Append): void {
 }
 
 function readAppend(reader: ByteReader): Append {
-  const marks = readFlags(reader, EXTENDED | WITH_DISK | WITH_RETURN);
+  const marks = readFlags(reader, EXTENDED | WITH_DISK | WITH_RETURN | DISK_REQUEST);
   const isExtended = (marks & EXTENDED) !== 0;
   const group = reader.varint();
   const position = readBelow(reader, LIMITS.maxDataPositions, 'data position');
@@ -133,6 +135,7 @@ function readAppend(reader: ByteReader): Append {
     askedBytes,
     durableIndex,
     grantReturn,
+    wantsFlush: (marks & DISK_REQUEST) !== 0 || undefined,
   };
 }
 
@@ -147,7 +150,8 @@ function writeAppendReply(writer: ByteWriter, answer: AppendReply): void {
     (hasReturn ? WITH_RETURN : 0) |
     (answer.hasRoomForDead ? ROOM_FOR_DEAD : 0) |
     (answer.hasDeferredBytes ? DEFERRED_BYTES : 0);
-  writer.uint8((isExtended ? EXTENDED : 0) | (flushedIndex === undefined ? 0 : WITH_DISK) | memoryMarks);
+  const diskMarks = (flushedIndex === undefined ? 0 : WITH_DISK) | (answer.diskRoom === undefined ? 0 : DISK_REQUEST);
+  writer.uint8((isExtended ? EXTENDED : 0) | diskMarks | memoryMarks);
   writer
     .varint(answer.group)
     .varint(answer.position)
@@ -158,13 +162,11 @@ function writeAppendReply(writer: ByteWriter, answer: AppendReply): void {
   if (flushedIndex !== undefined) writer.varint(flushedIndex);
   if (isLimited) writer.varint(freeBytes);
   if (hasReturn) writer.varint(returnSerial).varint(surplusBytes);
+  if (answer.diskRoom !== undefined) writer.varint(DISK_ROOMS.indexOf(answer.diskRoom));
 }
 
 function readAppendReply(reader: ByteReader): AppendReply {
-  const marks = readFlags(
-    reader,
-    EXTENDED | WITH_DISK | LIMITED | NO_HEADROOM | WITH_RETURN | ROOM_FOR_DEAD | DEFERRED_BYTES,
-  );
+  const marks = reader.uint8();
   const isExtended = (marks & EXTENDED) !== 0;
   const group = reader.varint();
   const position = readBelow(reader, LIMITS.maxDataPositions, 'data position');
@@ -178,6 +180,8 @@ function readAppendReply(reader: ByteReader): AppendReply {
   const freeBytes = (marks & LIMITED) === 0 ? Number.MAX_SAFE_INTEGER : reader.varint();
   const returnSerial = (marks & WITH_RETURN) === 0 ? 0 : reader.varint();
   const surplusBytes = (marks & WITH_RETURN) === 0 ? 0 : reader.varint();
+  const diskRoom =
+    (marks & DISK_REQUEST) === 0 ? undefined : DISK_ROOMS[readBelow(reader, DISK_ROOMS.length, 'disk room')];
   return {
     type: 'append-reply',
     group,
@@ -195,6 +199,7 @@ function readAppendReply(reader: ByteReader): AppendReply {
     flushedIndex,
     returnSerial: returnSerial || undefined,
     surplusBytes: surplusBytes || undefined,
+    diskRoom,
   };
 }
 

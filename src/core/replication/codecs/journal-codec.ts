@@ -3,7 +3,7 @@
  * images of its groups were taken. This is an on-disk format, so any change needs a new format number. Integers are
  * varints, and a list is its length followed by its items.
  *
- *   file    := frame* zeros                                      one frame per flush
+ *   file    := frame* zeros                                      one frame per write
  *   frame   := offset(4 bytes) length(4 bytes) hash(4 bytes) record*, zero-padded to a multiple of 4
  *   head    := 1 format(1 byte) m previousBytes                  first in each file; the length of the previous file
  *   owners  := 2 mapIndex (incarnation isWhole(1 byte))*         the journal's owners, as named by maps from that index on; the last one counts
@@ -16,13 +16,16 @@
  *   code    := 9 group m                                         precedes begin and cut if m is not that of the head; from cluster version 10
  *   dictionaries := 10 group* (number bytes isZstandard(1 byte))* what the values of these groups may need; from cluster version 11
  *   discard := 11 group stripe*                                  these parity shards are dropped (I147); from cluster version 14
+ *   cache   := 12 id                                             follows owners: the last is whole for readers of that page cache; from cluster version 17
+ *   ahead   := 13 flushedBytes                                   only this much of the file was flushed before this frame; from cluster version 17
  *
- * A frame is written only after the previous one is flushed. An invalid frame is therefore the torn end of the file,
- * unless a valid one follows it.
+ * A frame without `ahead` is written only after all earlier ones are flushed. A power failure may keep any part of what
+ * is not flushed, so an invalid frame is the torn end of the file, unless a valid one shows that it had been flushed.
  */
 import { assertNever } from '../../../base/assert.js';
 import { readList, ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import type { ByteWriter } from '../../../base/byte-writer.js';
+import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import type { Incarnation } from '../../../base/ids.js';
 import type { Dictionary } from '../../cluster/dictionaries/dictionaries.js';
 import { readDictionaryList, writeDictionaryList } from '../../cluster/dictionaries/dictionary-codec.js';
@@ -48,11 +51,13 @@ const KINDS = {
   code: 9,
   dictionaries: 10,
   discard: 11,
+  cache: 12,
+  ahead: 13,
 } as const;
 
 export interface JournalIncarnation {
   readonly incarnation: Incarnation;
-  /** Whether the incarnation has acknowledged nothing that is not flushed. */
+  /** Whether the incarnation has acknowledged nothing that the journal lacks. */
   readonly isWhole: boolean;
 }
 
@@ -67,6 +72,8 @@ export type JournalRecord =
   | { readonly type: 'history'; readonly group: number; readonly history: ImageHistory }
   | { readonly type: 'dictionaries'; readonly groups: readonly number[]; readonly dictionaries: readonly Dictionary[] }
   | { readonly type: 'discard'; readonly group: number; readonly stripes: readonly number[] }
+  | { readonly type: 'cache'; readonly id: string }
+  | { readonly type: 'ahead'; readonly flushedBytes: number }
   | { readonly type: 'code'; readonly group: number; readonly m: number };
 
 export function writeRecord(writer: ByteWriter, record: JournalRecord): void {
@@ -100,6 +107,10 @@ export function writeRecord(writer: ByteWriter, record: JournalRecord): void {
       return writeList(writer.varint(record.group), record.stripes, (stripe) => writer.varint(stripe));
     case 'code':
       return void writer.varint(record.group).varint(record.m);
+    case 'cache':
+      return void writer.lengthAndBytes(fromLatin1(record.id));
+    case 'ahead':
+      return void writer.varint(record.flushedBytes);
     default:
       assertNever(record, 'record of a journal');
   }
@@ -153,17 +164,21 @@ function readRecord(reader: ByteReader): JournalRecord {
       return { type: 'discard', group: reader.varint(), stripes: readList(reader, () => reader.varint()) };
     case KINDS.code:
       return { type: 'code', group: reader.varint(), m: reader.varint() };
+    case KINDS.cache:
+      return { type: 'cache', id: toLatin1(reader.lengthAndBytes()) };
+    case KINDS.ahead:
+      return { type: 'ahead', flushedBytes: reader.varint() };
     default:
       throw new MalformedBytes(`record of a journal of unknown kind ${kind}`);
   }
 }
 
 /**
- * Completes a frame and empties the writer, which must have skipped FRAME_HEAD_BYTES before its records.
+ * Completes a frame, which is borrowed from the writer. That must have skipped FRAME_HEAD_BYTES before its records.
  * @param offset The frame's offset in file number `file`.
  */
 export function finishFrame(writer: ByteWriter, file: number, offset: number): Uint8Array {
-  const bytes = writer.align(WORD_BYTES).finishView();
+  const bytes = writer.align(WORD_BYTES).written();
   const length = bytes.length - FRAME_HEAD_BYTES;
   new Int32Array(bytes.buffer, 0, 3).set([offset, length, hashBytes(bytes.subarray(FRAME_HEAD_BYTES), length, file)]);
   return bytes;
@@ -176,9 +191,14 @@ export interface JournalFrames {
   readonly intactBytes: number;
   /** Whether flushed data has been corrupted. */
   readonly isDamaged: boolean;
+  /** Whether a valid frame follows an invalid one. */
+  readonly hasGap: boolean;
 }
 
-/** @param bytes The content of file number `file`, starting at a multiple of 4 in its buffer. */
+/**
+ * @param bytes The content of file number `file`, starting at a multiple of 4 in its buffer.
+ * @throws MalformedBytes
+ */
 export function framesIn(file: number, bytes: Uint8Array): JournalFrames {
   const words = new Int32Array(bytes.buffer, bytes.byteOffset, Math.floor(bytes.length / WORD_BYTES));
   const payloadAt = (offset: number): Uint8Array | undefined => {
@@ -196,8 +216,18 @@ export function framesIn(file: number, bytes: Uint8Array): JournalFrames {
     payloads.push(payload);
     intactBytes += FRAME_HEAD_BYTES + payload.length;
   }
+  let hasGap = false;
   for (let offset = intactBytes + WORD_BYTES; offset < bytes.length; offset += WORD_BYTES) {
-    if (payloadAt(offset) !== undefined) return { payloads, intactBytes, isDamaged: true };
+    const payload = payloadAt(offset);
+    if (payload === undefined) continue;
+    hasGap = true;
+    if (flushedBefore(payload, offset) > intactBytes) return { payloads, intactBytes, hasGap, isDamaged: true };
+    offset += payload.length + FRAME_HEAD_BYTES - WORD_BYTES;
   }
-  return { payloads, intactBytes, isDamaged: false };
+  return { payloads, intactBytes, hasGap, isDamaged: false };
+}
+
+function flushedBefore(payload: Uint8Array, offset: number): number {
+  for (const record of recordsIn(payload)) if (record.type === 'ahead') return record.flushedBytes;
+  return offset;
 }

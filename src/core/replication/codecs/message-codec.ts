@@ -77,7 +77,13 @@ const TYPES = new Map(
   (Object.keys(KINDS) as readonly DataMessage['type'][]).map((type) => [KINDS[type] as number, type]),
 );
 
-export const STATUSES = ['matched', 'gap', 'not-yet', 'stale'] as const satisfies readonly AppendReply['status'][];
+export const STATUSES = [
+  'matched',
+  'gap',
+  'not-yet',
+  'stale',
+  'pending',
+] as const satisfies readonly AppendReply['status'][];
 
 /** An upper bound on the size of any message's kind and numeric fields. */
 const FIXED_BYTES = 96;
@@ -348,6 +354,7 @@ function readAppend(reader: ByteReader, durableIndex?: number): Append {
     askedBytes,
     durableIndex,
     grantReturn: undefined,
+    wantsFlush: undefined,
   };
 }
 
@@ -377,6 +384,7 @@ function readAppendReply(reader: ByteReader, flushedIndex?: number): AppendReply
     flushedIndex,
     returnSerial: undefined,
     surplusBytes: undefined,
+    diskRoom: undefined,
   };
 }
 

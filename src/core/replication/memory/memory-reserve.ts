@@ -147,6 +147,19 @@ export function sufficientLimitBytes(limitBytes: number, shape: NodeShape): numb
   return limitBytes === Infinity || isSufficient(limitBytes, shape) ? limitBytes : minMemoryLimitBytes(shape);
 }
 
+/** Returns a sufficient limit under which a node holds at most `dataBytes`, unless `usedBytes` needs a higher one. */
+export function limitForData(dataBytes: number, usedBytes: number, shape: NodeShape, policy: EvictionPolicy): number {
+  let limitBytes = sufficientLimitBytes(Math.floor(dataBytes + reserveBytes(dataBytes, shape)), shape);
+  // The reserve and the slack grow with the limit.
+  for (;;) {
+    const keptBytes = reserveBytes(limitBytes, shape) + slackBytes(limitBytes, shape, policy);
+    // A lowered limit voids the grants, and must leave room for new ones.
+    const neededBytes = Math.ceil(usedBytes + keptBytes + partitionsHeld(shape) * defaultGrantBytes(limitBytes, shape));
+    if (neededBytes <= limitBytes) return limitBytes;
+    limitBytes = sufficientLimitBytes(neededBytes, shape);
+  }
+}
+
 /**
  * Returns how many shard positions a node has capacity for, including the reserve for each. It counts those of a node
  * in a new cluster, for which every valid limit suffices, plus as many more as fit. The extra ones are counted as

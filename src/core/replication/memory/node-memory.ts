@@ -38,6 +38,7 @@ import { DeadByteBudget } from './dead-byte-budget.js';
 import { BORROWED_SLACK_SHARE, cleanableBytesOf, cleaningMarginBytes } from './dead-bytes.js';
 import { budgetOf, type MemoryBudget } from './memory-budget.js';
 import {
+  limitForData,
   partitionsHeld,
   RESHAPE_SLACK_SHARE,
   standingBytes,
@@ -89,6 +90,8 @@ export class NodeMemory {
   limitBytes: number;
   /** How often the limit has been lowered. Each time voids all grants. */
   limitReductions = 0;
+  /** The limit that the node's disk sets (I171). It takes effect with `applyLimit`. */
+  diskLimitBytes = Infinity;
   private targetBytes: number;
   /** `rules.ceilingBytes` at the last `applyLimit`. Once there is one, the data that was loaded may exceed the target. */
   private ceilingBytes: number | undefined;
@@ -187,7 +190,7 @@ export class NodeMemory {
 
   /** Called after `rules.maxBytes` has been raised. */
   onLimitRaised(): void {
-    this.targetBytes = this.rules.maxBytes;
+    this.targetBytes = Math.min(this.rules.maxBytes, this.diskLimitBytes);
     this.setLimit(this.targetBytes);
   }
 
@@ -195,7 +198,9 @@ export class NodeMemory {
   applyLimit(): 'lowered' | 'raised' | undefined {
     const { maxBytes: configuredBytes, ceilingBytes } = this.rules;
     // Under a target that the reserve fills, the node would evict everything and admit no write.
-    const maxBytes = ceilingBytes === undefined ? configuredBytes : sufficientLimitBytes(configuredBytes, this.shape);
+    const sufficientBytes =
+      ceilingBytes === undefined ? configuredBytes : sufficientLimitBytes(configuredBytes, this.shape);
+    const maxBytes = Math.min(sufficientBytes, this.diskLimitBytes);
     if (maxBytes === this.targetBytes && ceilingBytes === this.ceilingBytes) return undefined;
     const isLowered = maxBytes < this.targetBytes;
     if (isLowered) this.limitReductions++;
@@ -208,6 +213,14 @@ export class NodeMemory {
     this.limitTo(isLowered ? this.grantsUnderTarget() : 0);
     this.onShortageEnded();
     return isLowered ? 'lowered' : 'raised';
+  }
+
+  /**
+   * Returns the limit under which the node holds at most `dataBytes`.
+   * @param keepsUsage Whether to raise it as far as what is in use now needs.
+   */
+  limitFor(dataBytes: number, keepsUsage: boolean): number {
+    return limitForData(dataBytes, keepsUsage ? this.usedBytes : 0, this.shape, this.rules.policy);
   }
 
   /** Near the minimum limit, not even an empty node has memory for a default grant to each partition. */
@@ -395,7 +408,9 @@ export class NodeMemory {
 
   /** Whether the primaries of this node's groups may put off cleaning. */
   get hasRoomForDead(): boolean {
-    if (!this.defersCleaning || !this.isLimited || this.isDescending || this.demandBytes > 0) return false;
+    // A limit that only the disk sets may exceed the machine's memory.
+    if (!this.defersCleaning || this.rules.maxBytes === Infinity || this.isDescending || this.demandBytes > 0)
+      return false;
     let freeBytes = this.spareBytes + this.transientBytes;
     for (const { resyncNeed } of this.users) freeBytes -= resyncNeed?.awaitedBytes ?? 0;
     const marginBytes = cleaningMarginBytes(freeBytes + this.cleanableBytes, this.backlogs.limitBytes);
@@ -437,7 +452,10 @@ export class NodeMemory {
 
   /** The maximum log bytes that a primary retains for a lagging learner. */
   get learnerLogBytes(): number {
-    const bytes = Math.min(LIMITS.maxLearnerLogBytes, this.rules.maxBytes * LEARNER_LOG_SHARE);
+    const bytes = Math.min(
+      LIMITS.maxLearnerLogBytes,
+      Math.min(this.rules.maxBytes, this.diskLimitBytes) * LEARNER_LOG_SHARE,
+    );
     // A full node keeps the log in its slack (I59), which is smaller under `lru`.
     const isSlackSmall = this.slackBytes < this.share.slackBytes && !this.hasHeadroom;
     return isSlackSmall ? Math.min(bytes, this.slackBytes * LEARNER_SLACK_SHARE) : bytes;

@@ -58,7 +58,7 @@ export interface IncomingStreamDeps {
   readonly newStore: () => PartitionStore;
   readonly newLog: (index: number, epoch: number) => PartitionLog;
   readonly memory: NodeMemory;
-  readonly journal?: Pick<GroupJournal, 'mayComplete'> | undefined;
+  readonly journal?: Pick<GroupJournal, 'mayComplete' | 'room'> | undefined;
   readonly port: GroupPort;
 }
 

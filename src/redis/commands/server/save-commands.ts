@@ -31,20 +31,28 @@ async function awaitEarlierWrites({ isExecuting, requests, node }: RedisClient):
   return requests.runAsBarrier(() => Promise.resolve(node.backups));
 }
 
+/** Rejects if the nodes would not load what a save has saved. */
+async function prepareSave(client: RedisClient): Promise<Backups> {
+  const backups = await awaitEarlierWrites(client);
+  const refusal = await backups.refusal();
+  if (refusal !== undefined) throw new CommandError(`ERR ${refusal}`);
+  return backups;
+}
+
 function startSave(backups: Backups): Promise<string | undefined> {
   if (backups.status.startedAtMs !== undefined) throw new CommandError('ERR Background save already in progress');
   return backups.save();
 }
 
 async function save(client: RedisClient): Promise<Reply> {
-  const failure = await startSave(await awaitEarlierWrites(client));
+  const failure = await startSave(await prepareSave(client));
   if (failure !== undefined) throw new CommandError(`ERR ${DUMP_FILE} was not saved: ${failure}`);
   return OK;
 }
 
 async function saveInBackground(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
   if (args.length > 1 || (args.length === 1 && word(args, 0) !== 'schedule')) throw syntaxError();
-  void startSave(await awaitEarlierWrites(client));
+  void startSave(await prepareSave(client));
   return { type: 'status', text: 'Background saving started' };
 }
 
@@ -110,7 +118,8 @@ const ROWS: readonly Omit<CommandRow, 'flags'>[] = [
     since: '1.0.0',
     usage: '',
     summary:
-      'Writes a backup of the whole cluster to `dump.rdb` in the data directory of this node; other clients continue',
+      'Makes all earlier writes durable, and writes a backup of the whole cluster to `dump.rdb` in the data directory of ' +
+      'this node; other clients continue. It is refused without a journal',
     isBarrier: true,
     run: save,
   },

@@ -7,15 +7,8 @@ import { describeFallbackCodecs, describeUndecodable } from './compression-statu
 import { explain } from './explanation.js';
 import { describeInternalErrors } from './internal-errors.js';
 import { successorsOf } from './node-positions.js';
-import {
-  diskProblems,
-  DISK_SPACE_HINT,
-  ACKNOWLEDGE_LOSS_HINT,
-  describeRollback,
-  LOST_FILES_HINT,
-  lostFiles,
-  saturationLines,
-} from './sentences.js';
+import { DISK_SPACE_HINT, diskProblems, JOURNAL_HINT, missingJournal } from './disks.js';
+import { ACKNOWLEDGE_LOSS_HINT, describeRollback, LOST_FILES_HINT, lostFiles, saturationLines } from './sentences.js';
 import { startCommand } from './start-command.js';
 import { CRASH_LOOP_HINT, describeCrashLoops } from './suspects.js';
 import { ALMOST_FULL_HINT, describeAlmostFull } from './writable-memory.js';
@@ -62,6 +55,9 @@ export function findingsOf(
       toDo: ['send fewer or smaller requests of that kind, or spread the clients and keys over more nodes'],
     })),
     ...diskProblems(report).map((lack): Finding => ({ severity: 'hint', text: `${lack}.`, toDo: [DISK_SPACE_HINT] })),
+    ...[missingJournal(report) ?? []]
+      .flat()
+      .map((lack): Finding => ({ severity: 'hint', text: `${lack}.`, toDo: [JOURNAL_HINT] })),
     ...[describeRollback(report) ?? []]
       .flat()
       .map((undone): Finding => ({ severity: 'hint', text: `${undone}.`, toDo: [ACKNOWLEDGE_LOSS_HINT] })),

@@ -7,7 +7,7 @@ import type { MapReport } from '../../../core/cluster/map/map-report.js';
 import { removedHolders } from '../../../core/cluster/redundancy.js';
 import { describeService, describeTolerance } from '../../../core/cluster/service-state.js';
 import { recoveryProgress, type NodeRecovery } from '../../../core/recovery/recovery-progress.js';
-import type { ClusterReport, NodeReport, PersistenceReport } from '../cluster-report.js';
+import type { ClusterReport, NodeReport } from '../cluster-report.js';
 import { nodesThatMayFail, stateOf } from './cluster-state.js';
 import { healthOf } from './health.js';
 import { summarizeContainment } from './internal-errors.js';
@@ -119,29 +119,6 @@ export function saturationLines(nodes: readonly NodeReport[]): readonly string[]
 
 /** The reason given while a node is still loading its values. */
 export const LOADING_REASON = 'the node is loading its values from disk';
-export const DISK_SPACE_HINT =
-  'free disk space for its data directory, or disable persistence: dcache cluster persist off';
-
-/**
- * Returns a message such as "n2 needs 8.0 GiB for its values, and its disk has 1.2 GiB free", or undefined if there is
- * enough space.
- */
-export function diskShortage(nodeId: string, report: PersistenceReport | undefined): string | undefined {
-  if (report === undefined || report.neededBytes <= report.freeBytes) return undefined;
-  const [needed, free] = [formatBytes(report.neededBytes), formatBytes(report.freeBytes)];
-  return `${nodeId} needs ${needed} for its values, and its disk has ${free} free`;
-}
-
-/** Returns one message for each node that lacks disk space or cannot write. */
-export function diskProblems({ nodes }: ClusterReport): readonly string[] {
-  return nodes.flatMap(({ nodeId, ecc }) => {
-    const { failure = '', persist } = ecc?.persistence ?? {};
-    if (failure === '') return diskShortage(nodeId, ecc?.persistence) ?? [];
-    const consequence =
-      persist === 'always' ? 'it acknowledges only writes that reach the disk' : 'it continues from memory';
-    return `${nodeId} cannot write its values to its disk (${failure}): ${consequence}`;
-  });
-}
 
 export const LOST_FILES_HINT =
   'wait if they are values or snapshots, which are written again; otherwise move the original files back, or delete ' +

@@ -1,61 +1,23 @@
-/**
- * Tests checkpoints on five nodes with journals, in virtual time. Group 0 has data on n1, n2, n3 and parity on n4, n5.
- */
+/** Tests checkpoints on five nodes with journals, in virtual time. */
 import { describe, expect, test, vi } from 'vitest';
 import { DcacheError } from '../../../../src/base/errors.js';
-import { partitionOfSlot, slotOf } from '../../../../src/base/slots.js';
-import type { ClusterMap } from '../../../../src/core/cluster/map/cluster-map.js';
-import type { Persist } from '../../../../src/core/cluster/membership/members.js';
-import type { KvRequest } from '../../../../src/protocol/requests.js';
-import { applyAll, groupOf, newMap } from '../../../core/cluster/some-maps.js';
+import { applyAll } from '../../../core/cluster/some-maps.js';
 import { fileOf } from '../../../support/images.js';
 import { ValueFiles } from '../../../support/memory-disk.js';
-import { bytes, set } from '../partition/served-partition.js';
-import { type Outcome, VirtualNodes } from '../virtual-nodes.js';
-
-const MAP: ClusterMap = { ...newMap(3, 2), groups: newMap(3, 2).groups.slice(0, 1) };
-const ALL = [1, 2, 3, 4, 5];
-/** Keys for which n1 is the primary. */
-const KEYS = Array.from({ length: 900 }, (_, i) => bytes(`key-${i}`)).filter(
-  (key) => partitionOfSlot(slotOf(key), 1, 3).position === 0,
-);
-const KEY = KEYS[0] ?? bytes('');
-const write = (value: string, key = KEY): KvRequest => set(value, { key });
-
-async function clusterWith(persist: Persist): Promise<VirtualNodes> {
-  const cluster = new VirtualNodes(5);
-  cluster.persist = persist;
-  await cluster.updateMap(10, MAP);
-  return cluster;
-}
-
-/**
- * Cuts the power of all nodes, and admits their next incarnations to the map.
- * @param dataDirs Replaces the data directories of some nodes.
- */
-async function cutPower(cluster: VirtualNodes, type: 'resume' | 'undo', dataDirs: ValueFiles[] = []): Promise<void> {
-  const { map } = cluster.node(1).side;
-  const successions = ALL.map((number) => {
-    const member = cluster.node(number).self;
-    return { member, successor: cluster.restart(number, dataDirs[number]).self.incarnation };
-  });
-  await cluster.updateMap(20, applyAll(map, [{ type, group: 0, epoch: groupOf(map).epoch, successions }]));
-}
-
-async function valueOf(cluster: VirtualNodes, key = KEY): Promise<string | undefined> {
-  const reply = await cluster.execute(1, { type: 'get', key }, 20);
-  return reply !== undefined && 'value' in reply && reply.value instanceof Uint8Array
-    ? Buffer.from(reply.value).toString()
-    : undefined;
-}
-
-const versionOf = (outcome: Outcome): number => (outcome !== undefined && 'version' in outcome ? outcome.version : NaN);
-
-async function fill(cluster: VirtualNodes, letter: string): Promise<void> {
-  const requests = KEYS.map((key) => write(letter.repeat(3_000), key));
-  const outcomes = await cluster.executeAll(requests, 5_000, () => undefined);
-  expect(outcomes.filter((outcome) => !(versionOf(outcome) > 0))).toEqual([]);
-}
+import type { Outcome, VirtualNodes } from '../virtual-nodes.js';
+import {
+  ALL,
+  clusterWith,
+  cutPower,
+  fill,
+  KEY,
+  KEYS,
+  killAll,
+  MAP,
+  valueOf,
+  versionOf,
+  write,
+} from './journaled-cluster.js';
 
 describe('with always', () => {
   test('a write is answered when all members have flushed it, and survives a power cut', async () => {
@@ -70,29 +32,31 @@ describe('with always', () => {
     expect(await valueOf(cluster)).toBe('kept');
   });
 
-  test('the journal stays about as large as the data, and with the images it has the latest values', async () => {
+  test('the journal stays about twice as large as the data, and with the images it has the latest values', async () => {
     const cluster = await clusterWith('always');
     Object.assign(cluster.diskRules, { fileBytes: 200_000, minJournalBytes: 400_000 });
     for (const letter of 'abcdefghijkl') await fill(cluster, letter);
     await cluster.scheduler.advance(2_000);
     const { side, values } = cluster.node(1);
     expect(values.images.size).toBe(1);
-    expect(side.checkpoints?.journalBytes).toBeLessThan(2 * side.storeStats.bytes);
+    expect(side.checkpoints?.journalBytes).toBeLessThan(3 * side.storeStats.bytes);
     await cutPower(cluster, 'resume');
     for (const key of KEYS.slice(0, 40)) expect(await valueOf(cluster, key)).toBe('l'.repeat(3_000));
   });
 
   test('the journal keeps its files until the image that replaces them is recorded', async () => {
     const cluster = await clusterWith('always');
-    Object.assign(cluster.diskRules, { fileBytes: 200_000, minJournalBytes: 400_000 });
+    cluster.diskRules.fileBytes = 200_000;
     await fill(cluster, 'a');
-    await cluster.scheduler.advance(2_000);
     const naming = cluster.nodes.map(({ disk }) =>
       vi.spyOn(disk, 'nameImage').mockReturnValue(new Promise(() => undefined)),
     );
-    for (const letter of 'bcdefghijkl') await fill(cluster, letter);
+    for (const { side } of cluster.nodes) Object.assign(side.checkpoints?.of(0) ?? {}, { isIncomplete: true });
+    await cluster.scheduler.advance(2_000);
+    await fill(cluster, 'l');
     await cluster.scheduler.advance(2_000);
     expect(naming[0]).toHaveBeenCalled();
+    expect(cluster.node(1).values.journal.has(1)).toBe(true);
     await cutPower(cluster, 'resume');
     expect(await valueOf(cluster)).toBe('l'.repeat(3_000));
   });
@@ -160,6 +124,48 @@ describe('with always', () => {
 });
 
 describe('with everysec', () => {
+  test('a write is answered when all members have written it, and survives the crash of all', async () => {
+    const cluster = await clusterWith('everysec');
+    cluster.writeMs = 20;
+    expect(await cluster.execute(1, write('slow'), 15)).toBeUndefined();
+    await cluster.scheduler.advance(100);
+    cluster.writeMs = 1;
+    expect(await cluster.execute(1, write('kept'), 4)).toMatchObject({ applied: true });
+    expect(cluster.node(4).values.unflushed).not.toEqual([]);
+    await killAll(cluster);
+    expect(cluster.nodes.flatMap(({ saved }) => saved.map(({ isPartial }) => isPartial))).toEqual(ALL.map(() => false));
+    expect(await valueOf(cluster)).toBe('kept');
+  });
+
+  test('a journal with a gap is not whole, even in the same page cache', async () => {
+    const cluster = await clusterWith('everysec');
+    for (const value of ['one', 'two']) await cluster.execute(1, write(value), 4);
+    const { values } = cluster.node(1);
+    const { file, offset } = values.unflushed[0] ?? expect.unreachable('the writes are not flushed');
+    values.write(file, offset, new Uint8Array(16));
+    expect(cluster.restart(1, values).saved).toMatchObject([{ isPartial: true }]);
+  });
+
+  test('what a failed flush has dropped is written again', async () => {
+    const cluster = await clusterWith('everysec');
+    const { disk, reports } = cluster.node(1);
+    disk.failsFlushes = true;
+    expect(await cluster.execute(1, write('kept'), 1_500)).toMatchObject({ applied: true });
+    expect(reports.at(-1)?.leaving).toBe(true);
+    disk.failsFlushes = false;
+    await cluster.scheduler.advance(2_000);
+    expect(reports.at(-1)?.leaving).toBe(false);
+    await cutPower(cluster, 'undo');
+    expect(await valueOf(cluster)).toBe('kept');
+  });
+
+  test('beside a node of the previous release, every write is flushed before it is answered', async () => {
+    const cluster = await clusterWith('everysec', 16);
+    expect(await cluster.execute(1, write('kept'), 10)).toMatchObject({ applied: true });
+    await cutPower(cluster, 'resume');
+    expect([cluster.node(1).saved[0]?.isPartial, await valueOf(cluster)]).toEqual([false, 'kept']);
+  });
+
   test('a power failure loses at most the last second, and no version is reused', async () => {
     const cluster = await clusterWith('everysec');
     await cluster.execute(1, write('flushed'), 1_000 + 2 * cluster.flushMs);
@@ -170,7 +176,7 @@ describe('with everysec', () => {
     expect(versionOf(await cluster.execute(1, write('next')))).toBeGreaterThan(undone);
   });
 
-  test('a flush of all keys is answered when it is on all disks', async () => {
+  test('a flush of all keys is answered when it is on all disks, without waiting for the interval', async () => {
     const cluster = await clusterWith('everysec');
     await cluster.execute(1, write('flushed'), 1_100);
     let answeredAtMs = 0;
@@ -178,7 +184,7 @@ describe('with everysec', () => {
       if (!(outcome instanceof DcacheError)) answeredAtMs = cluster.scheduler.nowMs();
     };
     cluster.node(1).side.ask({ type: 'flush' }, 5_000, false, { onReply: onAnswer, onFailure: onAnswer });
-    for (let waitedMs = 0; answeredAtMs === 0 && waitedMs < 2_000; waitedMs++) await cluster.scheduler.advance(1);
+    for (let waitedMs = 0; answeredAtMs === 0 && waitedMs < 50; waitedMs++) await cluster.scheduler.advance(1);
     await cutPower(cluster, 'undo');
     expect(answeredAtMs).toBeGreaterThan(0);
     expect(await cluster.execute(1, { type: 'get', key: KEY })).toMatchObject({ value: null });
@@ -187,8 +193,8 @@ describe('with everysec', () => {
   test('an image replaces the old one only when all members have flushed up to it', async () => {
     const cluster = await clusterWith('everysec');
     const { diskRules } = cluster;
-    Object.assign(diskRules, { flushIntervalMs: 60_000, frameBytes: Infinity, fileBytes: 1_000 });
-    await fill(cluster, 'a');
+    Object.assign(diskRules, { flushIntervalMs: 60_000, frameBytes: Infinity });
+    await cluster.execute(1, write('a'));
     // Only n4 writes an image, and flushes for it.
     Object.assign(cluster.node(4).side.checkpoints?.of(0) ?? {}, { isIncomplete: true });
     await cluster.scheduler.advance(2_000);
@@ -197,17 +203,17 @@ describe('with everysec', () => {
     expect(cluster.node(4).values.images.size).toBe(1);
   });
 
-  test('a node with a full disk serves from memory, reports that, and restarts its journal when space is free', async () => {
+  test('a node with a full disk acknowledges nothing, keeps its journal, and resumes when space is free', async () => {
     const cluster = await clusterWith('everysec');
-    const { disk, side, values } = cluster.node(4);
+    const { disk, side, reports } = cluster.node(4);
     disk.isFull = true;
-    await cluster.execute(1, write('one'), 1_600);
-    expect(await cluster.execute(1, write('two'), 4)).toMatchObject({ applied: true });
-    expect(side.checkpoints).toMatchObject({ failure: expect.stringContaining('ENOSPC') as string, unsavedGroups: 1 });
-    expect(values.journal.size).toBe(0);
+    expect(await cluster.execute(1, write('under way'), 1_600)).toBeUndefined();
+    expect([reports.at(-1)?.leaving, side.checkpoints?.failure]).toEqual([true, expect.stringContaining('ENOSPC')]);
     disk.isFull = false;
-    await cluster.scheduler.advance(cluster.diskRules.retryMs + 2_000);
+    await cluster.scheduler.advance(1_500);
     expect(side.checkpoints).toMatchObject({ failure: undefined, unsavedGroups: 0 });
+    await killAll(cluster);
+    expect(await valueOf(cluster)).toBe('under way');
   });
 });
 
@@ -295,10 +301,23 @@ describe('a disk that hangs', () => {
     expect(reports.slice(since).filter(({ leaving }) => !leaving)).toEqual([]);
   });
 
-  test('has a longer timeout with everysec, which serves from memory meanwhile', async () => {
+  test('makes its node ask to leave with everysec too, before the clients time out', async () => {
     const cluster = await clusterWith('everysec');
-    const { disk, reports } = cluster.node(4);
+    const { disk, reports, side } = cluster.node(4);
     disk.isHung = true;
+    expect(await cluster.execute(1, write('one'), 1_800)).toBeUndefined();
+    expect(reports.at(-1)?.leaving).toBe(false);
+    await cluster.scheduler.advance(500);
+    expect([reports.at(-1)?.leaving, side.notReady]).toEqual([true, expect.stringContaining('a write has not')]);
+    disk.isHung = false;
+    await cluster.scheduler.advance(1_500);
+    expect([reports.at(-1)?.leaving, await valueOf(cluster)]).toEqual([false, 'one']);
+  });
+
+  test('has a longer timeout for flushes with everysec, which acknowledges writes meanwhile', async () => {
+    const cluster = await clusterWith('everysec');
+    const { reports } = cluster.node(4);
+    cluster.flushMs = 60_000;
     expect(await cluster.execute(1, write('one'), 4_000)).toMatchObject({ applied: true });
     expect(reports.at(-1)?.leaving).toBe(false);
     await cluster.scheduler.advance(3_000);

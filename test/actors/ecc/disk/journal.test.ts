@@ -1,11 +1,25 @@
 /** Tests when a journal with `always` starts its flushes, in virtual time. */
 import { expect, test } from 'vitest';
-import { Journal } from '../../../../src/actors/ecc/disk/journal.js';
+import { Journal, type JournalDeps } from '../../../../src/actors/ecc/disk/journal.js';
 import { DISK_RULES } from '../../../../src/actors/ecc/disk/value-disk.js';
 import type { Incarnation } from '../../../../src/base/ids.js';
 import { PartitionLog } from '../../../../src/core/replication/partition-log.js';
 import { MemoryDisk, ValueFiles } from '../../../support/memory-disk.js';
+import { PoisoningBufferPool } from '../../../support/poisoning-buffer-pool.js';
 import { VirtualScheduler } from '../../../support/virtual-scheduler.js';
+
+const DEPS: Omit<JournalDeps, 'disk' | 'scheduler'> = {
+  incarnation: 1 as Incarnation,
+  m: 1,
+  rules: DISK_RULES,
+  buffers: new PoisoningBufferPool(),
+  reportsFlushes: () => true,
+  reportsLag: () => true,
+  onProgress: () => undefined,
+  onFlushed: () => undefined,
+  onGrown: () => undefined,
+  onFailure: () => expect.fail('the disk works'),
+};
 
 /**
  * Appends an entry to this many partitions, and another to one of them as soon as that is flushed. Returns how long the
@@ -19,15 +33,10 @@ async function pauseMs(partitions: number, lateMs: number): Promise<number> {
   const write = (log: PartitionLog): void =>
     log.append([{ index: log.lastIndex + 1, epoch: 1, bytes: Uint8Array.of(1) }]);
   const flushedAtMs: number[] = [];
-  const onFlushed = (groups: ReadonlySet<number>): void => {
-    if (groups.size > 0 && flushedAtMs.push(scheduler.nowMs()) === 1) logs.slice(0, 1).forEach(write);
+  const onProgress = (group: number): void => {
+    if (group === 0 && flushedAtMs.push(scheduler.nowMs()) === 1) logs.slice(0, 1).forEach(write);
   };
-  const parts = { incarnation: 1 as Incarnation, m: 1, disk, rules: DISK_RULES, scheduler, onFlushed };
-  const journal = new Journal(
-    { ...parts, reportsFlushes: () => true, onFailure: () => expect.fail('the disk works') },
-    'always',
-    1,
-  );
+  const journal = new Journal({ ...DEPS, disk, scheduler, onProgress }, 'always', 1);
   logs.forEach((log, group) => journal.attach(group, 0, log));
   journal.open();
   await scheduler.advance(100);
@@ -52,17 +61,7 @@ test('a trim while no group needs the journal spares the files that are begun du
   const removed: number[] = [];
   disk.removeJournal = (file) =>
     new Promise((resolve) => scheduler.after(1_000, () => resolve(void removed.push(file))));
-  const parts = { incarnation: 1 as Incarnation, m: 1, disk, rules: { ...DISK_RULES, fileBytes: 1 }, scheduler };
-  const journal = new Journal(
-    {
-      ...parts,
-      reportsFlushes: () => true,
-      onFlushed: () => undefined,
-      onFailure: () => expect.fail('the disk works'),
-    },
-    'always',
-    1,
-  );
+  const journal = new Journal({ ...DEPS, disk, rules: { ...DISK_RULES, fileBytes: 1 }, scheduler }, 'always', 1);
   const log = new PartitionLog(0, 0);
   const writeFiles = async (): Promise<number> => {
     for (let i = 0; i < 4; i++) {
@@ -77,5 +76,6 @@ test('a trim while no group needs the journal spares the files that are begun du
   journal.trim(Infinity);
   await writeFiles();
   await scheduler.advance(60_000);
-  expect(removed.at(-1)).toBe(needed - 1);
+  // The file before the needed one is the newest that names the incarnations on disk.
+  expect(removed.at(-1)).toBe(needed - 2);
 });

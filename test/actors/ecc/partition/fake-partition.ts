@@ -10,6 +10,8 @@ import type { PartitionStore } from '../../../../src/core/store/segments/partiti
 import { SegmentStore } from '../../../../src/core/store/segments/segment-store.js';
 
 export class FakePartition implements PrimaryPartition {
+  isDiskFull = false;
+  readonly requestFlush = (): void => undefined;
   readonly isActing = false;
   readonly delaysResync = false;
   readonly notes = new Notes();

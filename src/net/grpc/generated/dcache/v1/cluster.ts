@@ -469,6 +469,12 @@ export interface PersistenceStatus {
   unsavedGroups: number;
   /** The reason why the node cannot write to its disk; empty while it can. */
   failure: string;
+  /** Nodes with the same value share a file system. It is empty while the node starts. */
+  disk: string;
+  /** The memory limit that the size of the disk sets, or 0 if it sets none. */
+  limitBytes: number;
+  /** Whether the node gets a journal once all disks have room for it. needed_bytes is then for that journal. */
+  awaitsJournal: boolean;
 }
 
 /** The progress of one partition's transfer to one learner, in bytes of sealed segments. */
@@ -1048,6 +1054,8 @@ export interface CaptureRequest {
   pauseMs: number;
   /** Whether the caller reads records that are compressed with Zstandard. Otherwise a node that may have any refuses. */
   readsZstandard: boolean;
+  /** Whether "resume" waits until the captured writes are flushed on all nodes that keep a journal of them. */
+  awaitsDisks: boolean;
 }
 
 export interface CaptureResponse {
@@ -4324,7 +4332,16 @@ export const EccStatus: MessageFns<EccStatus> = {
 };
 
 function createBasePersistenceStatus(): PersistenceStatus {
-  return { persist: "", neededBytes: 0, freeBytes: 0, unsavedGroups: 0, failure: "" };
+  return {
+    persist: "",
+    neededBytes: 0,
+    freeBytes: 0,
+    unsavedGroups: 0,
+    failure: "",
+    disk: "",
+    limitBytes: 0,
+    awaitsJournal: false,
+  };
 }
 
 export const PersistenceStatus: MessageFns<PersistenceStatus> = {
@@ -4343,6 +4360,15 @@ export const PersistenceStatus: MessageFns<PersistenceStatus> = {
     }
     if (message.failure !== "") {
       writer.uint32(42).string(message.failure);
+    }
+    if (message.disk !== "") {
+      writer.uint32(50).string(message.disk);
+    }
+    if (message.limitBytes !== 0) {
+      writer.uint32(56).uint64(message.limitBytes);
+    }
+    if (message.awaitsJournal !== false) {
+      writer.uint32(64).bool(message.awaitsJournal);
     }
     return writer;
   },
@@ -4398,6 +4424,30 @@ export const PersistenceStatus: MessageFns<PersistenceStatus> = {
             }
 
             message.failure = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.disk = reader.string();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.limitBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.awaitsJournal = reader.bool();
             continue;
           }
         }
@@ -9183,7 +9233,7 @@ export const UserStatus: MessageFns<UserStatus> = {
 };
 
 function createBaseCaptureRequest(): CaptureRequest {
-  return { id: "", step: "", pauseMs: 0, readsZstandard: false };
+  return { id: "", step: "", pauseMs: 0, readsZstandard: false, awaitsDisks: false };
 }
 
 export const CaptureRequest: MessageFns<CaptureRequest> = {
@@ -9199,6 +9249,9 @@ export const CaptureRequest: MessageFns<CaptureRequest> = {
     }
     if (message.readsZstandard !== false) {
       writer.uint32(32).bool(message.readsZstandard);
+    }
+    if (message.awaitsDisks !== false) {
+      writer.uint32(40).bool(message.awaitsDisks);
     }
     return writer;
   },
@@ -9246,6 +9299,14 @@ export const CaptureRequest: MessageFns<CaptureRequest> = {
             }
 
             message.readsZstandard = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.awaitsDisks = reader.bool();
             continue;
           }
         }

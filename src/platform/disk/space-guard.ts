@@ -1,0 +1,71 @@
+/**
+ * Measures the space for a node's values, and keeps their writes out of the reserve that the Raft log needs
+ * (docs/internals/persistence.md, I171 c).
+ */
+import { statfs } from 'node:fs/promises';
+import { type DiskSpace, UNLIMITED_SPACE } from '../../actors/ecc/disk/value-disk.js';
+import { formatBytes } from '../../base/amounts.js';
+import { freeBytesIn } from './free-space.js';
+
+const MAX_RESERVE_BYTES = 64 * 1024 * 1024;
+/** A small file system gives at most this share to the reserve. */
+const RESERVE_SHARE = 1 / 8;
+/** Other programs write too, so an older measurement allows no write. */
+const MAX_AGE_MS = 250;
+
+export interface OwnFiles {
+  readonly bytes: number;
+  readonly imageBytes: number;
+}
+
+export class SpaceGuard {
+  /** Read-only for other classes, like the next one. */
+  space: DiskSpace = UNLIMITED_SPACE;
+  /** The free space including the reserve, plus the size of the node's own files. */
+  availableBytes = Number.MAX_SAFE_INTEGER;
+  /** The number of nodes on this file system, which divide its free space. */
+  sharers = 1;
+  /** A shutdown clears it, because the Raft log needs no more space then. */
+  keepsReserve = true;
+  private readonly path: string;
+  private readonly ownFiles: () => OwnFiles;
+  /** What may be written before the next measurement. */
+  private allowedBytes = 0;
+  private measuredAtMs = -Infinity;
+
+  /** @param path A directory that exists. */
+  constructor(path: string, ownFiles: () => OwnFiles) {
+    this.path = path;
+    this.ownFiles = ownFiles;
+  }
+
+  /** Returns false if the write needs `claim` instead. */
+  tryClaim(bytes: number): boolean {
+    this.allowedBytes -= bytes;
+    return !this.keepsReserve || (this.allowedBytes >= 0 && performance.now() - this.measuredAtMs < MAX_AGE_MS);
+  }
+
+  /** Rejects if a write of this size would take the reserve. */
+  async claim(bytes: number): Promise<void> {
+    if (this.tryClaim(bytes)) return;
+    const reserveBytes = await this.measure();
+    if (bytes > this.space.freeBytes)
+      throw new Error(`ENOSPC: no space left on device, apart from ${formatBytes(reserveBytes)} for the Raft log`);
+    this.allowedBytes -= bytes;
+  }
+
+  /** Returns the size of the reserve. */
+  async measure(): Promise<number> {
+    // A file that is removed meanwhile must not count twice.
+    const stats = await statfs(this.path);
+    const own = this.ownFiles();
+    const allFreeBytes = freeBytesIn(stats);
+    const reserveBytes = Math.min(MAX_RESERVE_BYTES, RESERVE_SHARE * freeBytesIn({ ...stats, bavail: stats.blocks }));
+    const freeBytes = Math.max(0, allFreeBytes - reserveBytes);
+    this.space = { usableBytes: own.bytes + freeBytes / this.sharers, freeBytes, imageBytes: own.imageBytes };
+    this.availableBytes = Math.min(Number.MAX_SAFE_INTEGER, allFreeBytes + own.bytes);
+    this.allowedBytes = freeBytes / (2 * this.sharers);
+    this.measuredAtMs = performance.now();
+    return reserveBytes;
+  }
+}
