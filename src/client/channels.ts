@@ -2,7 +2,6 @@
  * Implements Pub/Sub for the client library over one link to any node, since channels are cluster-wide. If the link
  * breaks, the client connects to another node and notifies subscribers that they may have missed messages.
  */
-import { copyBytes } from '../base/bytes.js';
 import { DcacheError } from '../base/errors.js';
 import type { Message, Subject } from '../net/protocols/pubsub/channels.js';
 import type { PeerLink } from '../net/protocols/pubsub/peer-link.js';
@@ -99,11 +98,10 @@ export class ClientChannels {
 
   /**
    * Publishes a message and resolves with the number of subscribers that received it, across all nodes. The bytes are
-   * borrowed until it returns.
+   * handed over.
    */
   async publish(channel: Uint8Array, data: Uint8Array, options: CallOptions = {}): Promise<number> {
-    const message = this.connector.link ? { channel, data } : { channel: copyBytes(channel), data: copyBytes(data) };
-    const send: Call['send'] = (link) => link.ask({ type: 'publish', isSharded: false, ...message });
+    const send: Call['send'] = (link) => link.ask({ type: 'publish', isSharded: false, channel, data });
     return (await this.ask({ send, isRepeatable: false }, options)).numbers[0] ?? 0;
   }
 

@@ -7,6 +7,8 @@
  * - definitely not done: it rejects, and `outcome` is 'not-done';
  * - unknown: it rejects, and `outcome` is 'unknown'. A write may have been applied, or may be applied a moment later.
  *   Read the key to find out.
+ *
+ * Nothing reads a call's arguments once it has settled, because `encodeKey` and `encodeOwned` copy the caller's bytes.
  */
 import { EMPTY_BYTES } from '../base/bytes.js';
 import { DcacheError } from '../base/errors.js';
@@ -480,6 +482,8 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     const computeTimeoutMs = checkTimeout(options.computeTimeoutMs ?? this.options.computeTimeoutMs);
     const isImpatient = options.timeoutMs !== undefined && options.computeTimeoutMs === undefined;
     const bytes = this.keyspace.key(key);
+    // A computation or a refresh may outlive the call.
+    const call = { timeoutMs: options.timeoutMs, signal: options.signal };
     const request = {
       type: 'set',
       key: bytes,
@@ -498,7 +502,7 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
       key: bytes,
       produce,
       lifetime,
-      call: options,
+      call,
       computeOnce,
       computeTimeoutMs,
       staleMs,

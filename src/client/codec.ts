@@ -7,7 +7,7 @@ import type { JsonMembers, JsonValue } from './json-types.js';
  * INVALID_ARGUMENT from `encode` (nothing was sent) and VALUE_UNREADABLE from `decode`.
  */
 export interface Codec<V> {
-  /** Encodes a value. The bytes are handed over and must not be modified until the request completes. */
+  /** Encodes a value. The client copies the result at once, so it may be part of `value` or of a reused buffer. */
   encode(value: V): Uint8Array;
   /** Decodes a value. The callee owns `bytes`. */
   decode(bytes: Uint8Array): V;
@@ -21,7 +21,7 @@ export const stringCodec: Codec<string> = {
   decode: (bytes) => decodeText('the value', bytes),
 };
 
-/** Passes bytes through unchanged, without copying in either direction. */
+/** Passes bytes through unchanged. */
 export const bufferCodec: Codec<Buffer> = {
   encode(value) {
     if (value instanceof Uint8Array) return value;
@@ -30,8 +30,18 @@ export const bufferCodec: Codec<Buffer> = {
   decode: (bytes) => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength),
 };
 
-/** The codecs whose decoded values never reference the input bytes. */
+/** The codecs whose results never share memory with their input, or with each other. */
 const INDEPENDENT = new WeakSet<object>([stringCodec]);
+
+/**
+ * Encodes a value into bytes that only the client references. A request can outlive its call: after an abort or a timeout
+ * it may still be in a queue, a gRPC stream or a socket, and a socket cannot give bytes back.
+ */
+export function encodeOwned<V>(codec: Codec<V>, value: V): Uint8Array {
+  const bytes = codec.encode(value);
+  // The validation of the request refuses anything but bytes.
+  return INDEPENDENT.has(codec) || !(bytes instanceof Uint8Array) ? bytes : Buffer.from(bytes);
+}
 
 /** A value must occupy at least this fraction of the buffer that it keeps alive, or it is copied. */
 const MIN_SHARE = 1 / 2;

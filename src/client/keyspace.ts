@@ -2,7 +2,7 @@
 import { asDcacheError, DcacheError } from '../base/errors.js';
 import { keyIn } from '../protocol/databases.js';
 import type { Lifetime } from '../protocol/requests.js';
-import { type Codec, decodeReply } from './codec.js';
+import { type Codec, decodeReply, encodeOwned } from './codec.js';
 import { type CheckedClientOptions, encodeKey, type Key, lifetimeOf, type SetOptions } from './options.js';
 
 export class Keyspace<V> {
@@ -55,9 +55,10 @@ export class Keyspace<V> {
     return lifetimeOf(options, this.defaultTtlMs);
   }
 
+  /** The result shares no memory with `value`. */
   readonly encode = (value: V): Uint8Array => {
     try {
-      return this.codec.encode(value);
+      return encodeOwned(this.codec, value);
     } catch (cause) {
       if (cause instanceof DcacheError) throw cause;
       throw new DcacheError('INVALID_ARGUMENT', `the value cannot be encoded: ${asDcacheError(cause).message}`, {

@@ -17,10 +17,7 @@ import { encodeText, kindOf, type Codec } from './codec.js';
 import { checkClientOptionNames } from './option-names.js';
 import { parseUrl } from './url.js';
 
-/**
- * A key of 1 to 65,536 bytes: a string, which is stored as UTF-8, or bytes. Bytes must not be modified until the
- * request completes.
- */
+/** A key of 1 to 65,536 bytes: a string, which is stored as UTF-8, or bytes, which may be reused once the call has settled. */
 export type Key = string | Uint8Array;
 
 export interface DcacheClientOptions<V = string> {
@@ -235,9 +232,9 @@ export function checkTimeout(timeoutMs: number): number {
   return Math.ceil(timeoutMs);
 }
 
-/** Returns the bytes of a key. Throws INVALID_ARGUMENT if it is neither a string nor bytes. */
+/** Returns a copy of a key's bytes (see `encodeOwned`). Throws INVALID_ARGUMENT if it is neither a string nor bytes. */
 export function encodeKey(key: Key): Uint8Array {
-  if (key instanceof Uint8Array) return key;
+  if (key instanceof Uint8Array) return Buffer.from(key);
   if (typeof key === 'string') return encodeText('the key', key);
   throw new DcacheError('INVALID_ARGUMENT', `the key is ${kindOf(key)}; it must be a string or a Uint8Array`);
 }
