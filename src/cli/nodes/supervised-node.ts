@@ -118,7 +118,7 @@ export class SupervisedNode {
     this.logFile = launch.logFile;
     this.launch = launch;
     this.supervision = supervision;
-    if (this.logFile !== '') mkdirSync(dirname(this.logFile), { recursive: true });
+    if (this.logFile !== '') mkdirSync(dirname(this.logFile), { recursive: true, mode: 0o700 });
     this.exited = new Promise((resolve) => (this.resolveExited = resolve));
     this.child = this.spawn();
   }
@@ -163,7 +163,7 @@ export class SupervisedNode {
   }
 
   private spawn(): ChildProcess {
-    const log = this.logFile === '' ? 'inherit' : openSync(this.logFile, 'a');
+    const log = this.logFile === '' ? 'inherit' : openSync(this.logFile, 'a', 0o600);
     const child = spawn(process.execPath, [this.deps.program, 'node', 'start', ...this.launch.flags], {
       // The IPC channel lets a node detect that this process has exited (run-node.ts).
       stdio: ['ignore', log, log, 'ipc', 'pipe'],

@@ -2,7 +2,9 @@
  * Writes the output files of commands. New content goes to a temporary file, which replaces the target only on success,
  * so a failure, a full disk or Ctrl-C leaves the previous file as it was.
  *
- * Symbolic links are followed, and an existing file keeps its owner and permissions. Where a rename cannot achieve that
+ * A file is private unless its command says otherwise, because most hold keys or values.
+ *
+ * Symbolic links are followed, and an existing file keeps its owner. Where a rename cannot achieve that
  * (the directory is read-only, or the file is a mount point or belongs to another user), the finished content is copied
  * into the file instead. Devices, pipes and open descriptors such as /dev/stdout have no previous content to protect,
  * and are written directly.
@@ -21,6 +23,14 @@ import { cleanUpOnExit } from '../../platform/system/stop-signals.js';
 const MAX_LINKS = 40;
 const COPY_BYTES = 1024 * 1024;
 
+const PRIVATE_MODE = 0o600;
+
+/**
+ * Only the owner can read a `private` file, whatever the umask and the previous file allow. An `ordinary` one follows
+ * those. A number is the exact mode, with which even a read-only file is replaced.
+ */
+type Permissions = 'private' | 'ordinary' | number;
+
 interface Sink {
   readonly fd: number;
   commit(): void;
@@ -33,8 +43,7 @@ export class OutputFile {
   private readonly path: string;
   private readonly sink: Sink;
 
-  /** @param mode The permissions that the file gets even if it already exists, as needed for a private key. */
-  constructor(path: string, mode?: number) {
+  constructor(path: string, mode: Permissions = 'private') {
     this.path = path;
     this.sink = this.attempt(() => openSink(path, mode));
   }
@@ -74,7 +83,7 @@ export class OutputFile {
 export interface FileContent {
   readonly path: string;
   readonly content: string | Uint8Array;
-  readonly mode?: number;
+  readonly mode?: Permissions;
 }
 
 /** Writes all of the files before it replaces the first. */
@@ -110,7 +119,7 @@ export function cannotWrite(what: string, error: unknown): DcacheError {
   return new DcacheError(isFull ? 'DISK_FULL' : 'INVALID_ARGUMENT', message, { cause: error });
 }
 
-function openSink(path: string, mode: number | undefined): Sink {
+function openSink(path: string, mode: Permissions): Sink {
   const target = followLinks(path);
   if (typeof target === 'number') return directSink(target, () => undefined);
   const previous = fs.statSync(path, { throwIfNoEntry: false });
@@ -156,18 +165,18 @@ class Replacement implements Sink {
   /** Set if copying into the target failed, which leaves the temporary file as the only complete copy. */
   private keepsTemporary = false;
 
-  constructor(target: string, previous: fs.Stats | undefined, mode: number | undefined) {
-    if (previous !== undefined && mode === undefined) fs.accessSync(target, fs.constants.W_OK);
+  constructor(target: string, previous: fs.Stats | undefined, mode: Permissions) {
+    if (previous !== undefined && typeof mode !== 'number') fs.accessSync(target, fs.constants.W_OK);
     this.target = target;
     this.previous = previous;
-    this.mode = mode;
+    this.mode = mode === 'ordinary' ? undefined : mode === 'private' ? PRIVATE_MODE : mode;
     this.isBesideTarget = previous === undefined || succeeds(() => fs.accessSync(dirname(target), fs.constants.W_OK));
     const dir = this.isBesideTarget ? dirname(target) : tmpdir();
     this.temporary = join(dir, `.dcache-${randomBytes(6).toString('hex')}.tmp`);
     this.cancelCleanup = cleanUpOnExit(() => this.removeTemporary());
     try {
       // The content is never readable by more users than the finished file is.
-      this.fd = fs.openSync(this.temporary, 'wx+', previous === undefined ? (mode ?? 0o666) : 0o600);
+      this.fd = fs.openSync(this.temporary, 'wx+', previous === undefined ? (this.mode ?? 0o666) : PRIVATE_MODE);
     } catch (error) {
       this.cancelCleanup();
       throw error;
@@ -206,7 +215,12 @@ class Replacement implements Sink {
   private copy(): void {
     const to = fs.openSync(this.target, fs.constants.O_WRONLY | fs.constants.O_CREAT, this.mode);
     try {
-      if (this.mode !== undefined) fs.fchmodSync(to, this.mode);
+      const { mode } = this;
+      // Only its owner can change a file's mode. That owner may share the file with a group, but not with everyone.
+      if (mode !== undefined && !succeeds(() => fs.fchmodSync(to, mode)) && fs.fstatSync(to).mode & ~mode & 0o004)
+        throw new Error(
+          'all users can read it, and only its owner can change that; run chmod o-r, or choose another file',
+        );
       fs.ftruncateSync(to);
       const buffer = Buffer.allocUnsafe(COPY_BYTES);
       for (let at = 0, count = 1; count > 0; at += count) {

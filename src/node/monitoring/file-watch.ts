@@ -123,7 +123,7 @@ export class FileWatch {
       });
       if (found !== undefined) return void this.markers.set(path, found);
       if (known === undefined) return;
-      await writeFile(path, known, { flush: true });
+      await writeFile(path, known, { flush: true, mode: 0o600 });
       this.deps.logger.warn({ file: path }, 'a file of the data directory was missing, and has been written again');
     } catch (error) {
       // A directory that is gone is reported with the log.

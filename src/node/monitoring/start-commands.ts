@@ -50,7 +50,9 @@ export class StartCommands {
   /** The main thread must not block on a disk that hangs. */
   private async save(): Promise<void> {
     try {
-      await writeFile(`${this.path}.new`, `${JSON.stringify(Object.fromEntries(this.commands), null, 2)}\n`);
+      await writeFile(`${this.path}.new`, `${JSON.stringify(Object.fromEntries(this.commands), null, 2)}\n`, {
+        mode: 0o600,
+      });
       await rename(`${this.path}.new`, this.path);
     } catch (error) {
       this.logger.warn(

@@ -30,7 +30,7 @@ export function checkWorkerCount({ id, workers, dataFolder }: MachineConfig): vo
 /** Call it once all workers have started, so that a failed first start does not fix the number. */
 export function recordWorkerCount({ workers, dataFolder }: MachineConfig): void {
   if (recordedCount(dataFolder) !== workers)
-    writeFileSync(workerCountPath(dataFolder), `${workers}\n`, { flush: true });
+    writeFileSync(workerCountPath(dataFolder), `${workers}\n`, { flush: true, mode: 0o600 });
 }
 
 function recordedCount(dataDir: string): number | undefined {

@@ -21,9 +21,9 @@ export function syncDir(dir: string): void {
  */
 const MAY_FAIL: ReadonlySet<unknown> = new Set(['EACCES', 'EPERM', 'EINVAL']);
 
-/** Durably creates a directory and any missing parents. */
+/** Durably creates a directory and any missing parents, which only their owner may use. */
 export function makeDurableDir(dir: string): void {
-  const first = mkdirSync(dir, { recursive: true });
+  const first = mkdirSync(dir, { recursive: true, mode: 0o700 });
   if (first === undefined) return;
   const top = dirname(resolve(first));
   for (let at = dirname(resolve(dir)); ; at = dirname(at)) {

@@ -43,7 +43,8 @@ export class SnapshotFolder implements SnapshotFiles {
     const nameOf = (checksum: number): string => snapshotName(index, term, checksum);
     try {
       // A new directory's own entry must be flushed too.
-      if ((await mkdir(this.folder, { recursive: true })) !== undefined) await syncDir(dirname(this.folder));
+      if ((await mkdir(this.folder, { recursive: true, mode: 0o700 })) !== undefined)
+        await syncDir(dirname(this.folder));
       return new FileWriter(this.folder, nameOf, tempPath, await open(tempPath, 'wx', 0o600));
     } catch (error) {
       throw diskError(this.folder, error);

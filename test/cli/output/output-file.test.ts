@@ -8,7 +8,7 @@ import { pathToFileURL } from 'node:url';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { checkOutput, OutputFile, replaceFiles } from '../../../src/cli/output/output-file.js';
 import { DCACHE } from '../../support/process-cluster.js';
-import { NEEDS_DEV_FULL } from '../../support/requirements.js';
+import { needs, NEEDS_DEV_FULL } from '../../support/requirements.js';
 
 const IS_ROOT = process.getuid?.() === 0;
 const MODULE = pathToFileURL(join(import.meta.dirname, '../../../dist/cli/output/output-file.js')).href;
@@ -30,10 +30,10 @@ function expectOnly(content: string): void {
 }
 
 /** Arguments for Node that replace `target` with "new", as a user without privileges. */
-function replacing(target: string): string[] {
+function replacing(target: string, mode = 'private'): string[] {
   const program = `const { replaceFiles } = await import('${MODULE}');
     if (process.argv[2] === 'unprivileged' && process.getuid() === 0) process.setuid(10001);
-    replaceFiles({ path: process.argv[1], content: 'new' });`;
+    replaceFiles({ path: process.argv[1], content: 'new', mode: '${mode}' });`;
   return ['--input-type=module', '-e', program, target];
 }
 
@@ -54,14 +54,30 @@ describe('an output file', () => {
     expectOnly('previous');
   });
 
-  test('keeps its permissions and owner, unless it is given a mode', () => {
+  test('keeps its permissions and owner if it is ordinary', () => {
     fs.chmodSync(path, 0o640);
     if (IS_ROOT) fs.chownSync(path, 10001, 10002);
     const { mode, uid, gid } = fs.statSync(path);
-    replaceFiles({ path, content: 'new' });
+    replaceFiles({ path, content: 'new', mode: 'ordinary' });
     expect(fs.statSync(path)).toMatchObject({ mode, uid, gid });
     replaceFiles({ path, content: 'key', mode: 0o600 });
     expect(fs.statSync(path).mode & 0o777).toBe(0o600);
+  });
+
+  test.each(['backup', 'not-there-yet'])('is private by default, whatever the umask and the mode of %s', (name) => {
+    fs.chmodSync(path, 0o666);
+    const target = join(folder, name);
+    spawnSync('sh', ['-c', 'umask 0; exec "$@"', 'sh', process.execPath, ...replacing(target)]);
+    expect([read(target), fs.statSync(target).mode & 0o777]).toEqual(['new', 0o600]);
+  });
+
+  test('is refused if all users can read it and it belongs to another', needs('root', IS_ROOT), () => {
+    fs.chmodSync(folder, 0o777);
+    fs.chmodSync(path, 0o666);
+    const replace = (): string => spawnSync(process.execPath, [...replacing(path), 'unprivileged']).stderr.toString();
+    expect([replace(), read()]).toEqual([expect.stringContaining('all users can read it'), 'previous']);
+    fs.chmodSync(path, 0o662);
+    expect([replace(), read()]).toEqual(['', 'new']);
   });
 
   test.each(['backup', 'not-there-yet'])('is written through a symbolic link to %s', (name) => {
@@ -78,7 +94,7 @@ describe('an output file', () => {
     expectOnly('previous');
     fs.chmodSync(path, 0o666);
     fs.chmodSync(folder, 0o555);
-    const { status } = spawnSync(process.execPath, [...replacing(path), 'unprivileged']);
+    const { status } = spawnSync(process.execPath, [...replacing(path, 'ordinary'), 'unprivileged']);
     fs.chmodSync(folder, 0o700);
     expect(status).toBe(0);
     expectOnly('new');

@@ -100,7 +100,7 @@ export default class BenchCompare extends BaseCommand {
     );
     this.log(compareTables(report));
     if (flags.output !== undefined) {
-      replaceFiles({ path: flags.output, content: `${JSON.stringify(report, null, 2)}\n` });
+      replaceFiles({ path: flags.output, content: `${JSON.stringify(report, null, 2)}\n`, mode: 'ordinary' });
       this.log(`\nThe report is in ${flags.output}`);
     }
     return report;

@@ -52,7 +52,7 @@ export default class BenchReport extends BaseCommand {
       );
     checkOutput(output);
     const page = renderPage(reports);
-    replaceFiles({ path: output, content: page });
+    replaceFiles({ path: output, content: page, mode: 'ordinary' });
     this.log(`The page is in ${output}; open it in a browser`);
     return { output, bytes: Buffer.byteLength(page), reports: files.length };
   }

@@ -118,7 +118,7 @@ export default class BenchRun extends BaseCommand {
     const report = await this.measure(shape, splitEndpoints(flags.endpoints), credentialsOf(flags), plan);
     this.log(runTables(report));
     if (flags.output !== undefined) {
-      replaceFiles({ path: flags.output, content: `${JSON.stringify(report, null, 2)}\n` });
+      replaceFiles({ path: flags.output, content: `${JSON.stringify(report, null, 2)}\n`, mode: 'ordinary' });
       this.log(`\nThe report is in ${flags.output}`);
     }
     return report;

@@ -15,7 +15,10 @@ const LOCK_FILE_BYTES = 16_384;
  * lmdb.
  */
 export function openLmdb(logPath: string): LogDatabase {
+  // lmdb honours this option, but does not declare it.
+  const ownerOnly = { permissionsMode: 0o600 };
   return open<Buffer, Buffer>({
+    ...ownerOnly,
     path: logPath,
     noSubdir: false,
     encoding: 'binary',
