@@ -65,7 +65,7 @@ async function startRedis(): Promise<System> {
   };
 }
 
-/** Uses the settings that docs/guides/client-failover.md recommends. */
+/** Uses the connection timeouts of docs/guides/client-failover.md. It keeps the resends, which are harmless for its writes. */
 function connect({ sentinelPorts }: System): Redis {
   const redis = new Redis({
     name: MASTER_NAME,
