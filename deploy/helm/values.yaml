@@ -41,7 +41,7 @@ storage:
   className: ''
 
 auth:
-  # A Secret with `cluster-secret`, and `NAME-password` for each user. Without it, the chart generates one.
+  # A Secret with `cluster-secret`, and `NAME-password` for each user. Without it, `helm install` generates one.
   existingSecret: ''
   # The users besides `admin`. Each has a role, and optionally a list of key `prefixes`.
   users:

@@ -27,7 +27,6 @@ interface Container {
 
 interface Resource {
   readonly kind: string;
-  readonly data?: Readonly<Record<string, string>>;
   readonly spec: {
     readonly template?: { readonly spec: { readonly containers: readonly Container[] } };
     readonly jobTemplate?: Resource;
@@ -48,8 +47,10 @@ function helm(command: readonly string[], values: string): string {
 
 /** Renders the release `cache`, and returns a function that finds the first resource of a kind. */
 function render(values: string): (kind: string) => Resource {
-  const resources = parseAllDocuments(helm(['template', 'cache'], values)).map((each) => each.toJS() as Resource);
-  return (kind) => resources.find((resource) => resource.kind === kind) ?? expect.fail(`there is no ${kind}`);
+  const resources = parseAllDocuments(helm(['template', 'cache'], values)).map(
+    (each) => each.toJS() as Resource | null,
+  );
+  return (kind) => resources.find((resource) => resource?.kind === kind) ?? expect.fail(`there is no ${kind}`);
 }
 
 /** Renders the chart as a subchart of the release `shop`, against an API server that has the given objects by path. */
@@ -65,13 +66,18 @@ async function renderSubchart(
     verbs: ['get'],
   });
   const version = (name: string): object => ({ name, versions: [{ groupVersion: `${name}/v1`, version: 'v1' }] });
-  const core = ['Secret', 'Service', 'PersistentVolumeClaim'];
+  const core = ['Secret', 'Service', 'ServiceAccount', 'PersistentVolumeClaim'];
   const replies: Readonly<Record<string, object>> = {
     '/version': { major: '1', minor: '34', gitVersion: 'v1.34.0' },
     '/api': { versions: ['v1'] },
-    '/apis': { groups: ['apps', 'policy', 'batch'].map(version) },
+    '/apis': { groups: ['apps', 'policy', 'batch', 'rbac.authorization.k8s.io'].map(version) },
     '/api/v1': { groupVersion: 'v1', resources: core.map(resource) },
-    '/apis/apps/v1': { groupVersion: 'apps/v1', resources: [resource('StatefulSet')] },
+    '/apis/apps/v1': { groupVersion: 'apps/v1', resources: ['StatefulSet', 'Deployment'].map(resource) },
+    '/apis/rbac.authorization.k8s.io/v1': {
+      groupVersion: 'rbac.authorization.k8s.io/v1',
+      resources: ['Role', 'RoleBinding'].map(resource),
+    },
+    '/api/v1/namespaces/n/secrets': { apiVersion: 'v1', kind: 'SecretList', items: [] },
     '/apis/policy/v1': { groupVersion: 'policy/v1', resources: [resource('PodDisruptionBudget')] },
     '/apis/batch/v1': { groupVersion: 'batch/v1', resources: [resource('Job')] },
     ...objects,
@@ -177,10 +183,9 @@ describe('the chart', needs('Helm', HAS_HELM), () => {
     ['zones: 1, founders: 5', 5],
   ])('with %s, caps each zone at %d pods, however many the other zones have', (values, maxSkew) => {
     expect(render(values)('StatefulSet').spec.template?.spec).toMatchObject({
-      topologySpreadConstraints: [
-        { maxSkew, minDomains: 1000, whenUnsatisfiable: 'DoNotSchedule' },
-        { maxSkew: 1, whenUnsatisfiable: 'ScheduleAnyway' },
-      ],
+      // `kubectl apply` would merge a second constraint with the same key into this one.
+      topologySpreadConstraints: [{ maxSkew, minDomains: 1000, whenUnsatisfiable: 'DoNotSchedule' }],
+      affinity: { podAntiAffinity: { preferredDuringSchedulingIgnoredDuringExecution: [{ weight: 100 }] } },
     });
   });
 
@@ -188,6 +193,26 @@ describe('the chart', needs('Helm', HAS_HELM), () => {
     expect(render('zones: 0')('StatefulSet').spec.template?.spec).toMatchObject({
       topologySpreadConstraints: [{ whenUnsatisfiable: 'ScheduleAnyway' }],
     });
+  });
+
+  it('renders the same without a cluster every time, and so no Secret', () => {
+    const output = helm(['template', 'cache'], '');
+    expect(output).toBe(helm(['template', 'cache'], ''));
+    expect(output).not.toContain('kind: Secret');
+    expect(output).toContain('The pods wait for the Secret cache.');
+  });
+
+  it('generates a Secret if the cluster has none', async () => {
+    expect(await renderSubchart({})).toMatch(/^ {2}cluster-secret: \S{64}$/m);
+  });
+
+  it('leaves the replacement of pods to its own controller', () => {
+    const find = render('');
+    expect(find('StatefulSet').spec).toMatchObject({ updateStrategy: { type: 'OnDelete' } });
+    const { args } = containerOf(find('Deployment'));
+    expect(args).toEqual([read('deploy/helm/files/rollout.mjs')]);
+    // Kubernetes would change these in an argument.
+    expect(args.join('')).not.toMatch(/\$[$(]/);
   });
 
   it('lets a drain evict one ready pod, and any that is broken', () => {
@@ -363,8 +388,8 @@ describe('the chart', needs('Helm', HAS_HELM), () => {
         const pod = await network.addMachine(number);
         await pod.run(`echo '${hosts.join('')}10.0.0.1 cache' >> /etc/hosts`);
         mkdirSync(join(pod.home, 'secrets'));
-        for (const [key, value] of Object.entries(find('Secret').data ?? {}))
-          writeFileSync(join(pod.home, 'secrets', key), value, 'base64');
+        for (const key of ['cluster-secret', 'admin-password', 'app-password', 'metrics-password'])
+          writeFileSync(join(pod.home, 'secrets', key), key.repeat(3));
         return pod;
       };
       const client = await addPod(9);
@@ -381,6 +406,7 @@ describe('the chart', needs('Helm', HAS_HELM), () => {
         }),
       );
       await untilReady(client, nodes);
+      expect(await client.run('! dcache kv get a --endpoints cache:7101 2>&1')).toContain('no users yet');
       const [setUsers, env] = commandOf(find('Job'), client);
       await client.run(setUsers, env);
 

@@ -7,7 +7,7 @@
 # Exit code 0: all of it works; 77: a tool is missing.
 set -euo pipefail
 
-for tool in helm kubectl kube-apiserver kube-scheduler kube-controller-manager etcd openssl curl ip unshare; do
+for tool in helm kubectl kube-apiserver kube-scheduler kube-controller-manager etcd node openssl curl ip unshare; do
   command -v "$tool" > /dev/null || { echo "skipped: there is no $tool"; exit 77; }
 done
 # The servers end with the PID namespace.
@@ -28,7 +28,7 @@ echo "$token,admin,admin,system:masters" > tokens.csv
 openssl ecparam -name prime256v1 -genkey -noout -out accounts.key
 etcd --data-dir etcd &> etcd.log &
 kube-apiserver --etcd-servers http://127.0.0.1:2379 --bind-address 127.0.0.1 --advertise-address 127.0.0.1 \
-  --endpoint-reconciler-type none --cert-dir certs --token-auth-file tokens.csv --service-cluster-ip-range 10.96.0.0/24 \
+  --authorization-mode RBAC --endpoint-reconciler-type none --cert-dir certs --token-auth-file tokens.csv --service-cluster-ip-range 10.96.0.0/24 \
   --service-account-issuer https://localhost --service-account-key-file accounts.key \
   --disable-admission-plugins TaintNodesByCondition --service-account-signing-key-file accounts.key &> apiserver.log &
 curl -fsk --retry 60 --retry-delay 1 --retry-all-errors -o /dev/null -H "Authorization: Bearer $token" \
@@ -171,6 +171,32 @@ for pod in "$name-0" "$name-1"; do set_ready False "$pod"; done
 await 'the budget does not see the broken pods' has_healthy 4
 may_evict "$name-0" || fail 'a drain cannot evict one of two broken pods'
 ! may_evict "$name-2" || fail 'a drain can evict a third pod'
+
+# The rollout runs with the rights that the chart gives it. It must wait for a pod that is down, and then replace all.
+uids() { kubectl get pods -l "app=$name" -o jsonpath='{range .items[*]}{.metadata.uid}{.metadata.deletionTimestamp} {end}'; }
+is_stopping() { [ -n "$(kubectl get pod "$1" -o jsonpath='{.metadata.deletionTimestamp}')" ]; }
+install 3 3 1 1 1
+await 'the pods are not placed' has_placed 3
+for pod in 0 1 2; do set_ready True "$name-$pod"; done
+kubectl patch pod "$name-0" --subresource status --type merge > /dev/null \
+  -p '{ "status": { "containerStatuses": [{ "name": "dcache", "state": { "running": {} } }] } }'
+set_ready False "$name-0"
+kubectl create token "$name-rollout" | tr -d '\n' > rollout.token
+helm upgrade --no-hooks "$name" "$deploy/helm" --reuse-values --set image.tag=next > /dev/null
+STATEFUL_SET=$name POD_NAMESPACE=default TOKEN_FILE=rollout.token NODE_EXTRA_CA_CERTS=certs/apiserver.crt \
+  KUBERNETES_SERVICE_HOST=127.0.0.1 KUBERNETES_SERVICE_PORT=6443 node --input-type=module \
+  --eval "$(kubectl get deployment "$name-rollout" -o jsonpath='{..args[0]}')" > rollout.log &
+for pod in "$name-0" "$name-2" "$name-1"; do
+  await "$pod is not replaced" is_stopping "$pod"
+  kubectl delete pod --force "$pod" &> /dev/null
+  await "$pod does not return" has_placed 3
+  before=$(uids)
+  await "the rollout does not wait for $pod" grep -qx "waiting for $pod" rollout.log
+  [ "$(uids)" = "$before" ] || fail "another pod was stopped while $pod was not ready"
+  set_ready True "$pod"
+done
+await 'the rollout does not end' grep -q 'all pods are up to date' rollout.log
+echo 'a rollout replaces one pod at a time'
 
 install 3 6 4 4 1
 is_refused() { [[ $(kubectl get pods -l "app=$name" -o jsonpath='{..message}') == *'topology spread'* ]] && has_placed 5; }

@@ -53,7 +53,6 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 
 {{/* The fields that all pods share. */}}
 {{- define "dcache.pod" -}}
-automountServiceAccountToken: false
 # Service links would add variables that start with DCACHE_.
 enableServiceLinks: false
 securityContext:

@@ -18,6 +18,7 @@ spec:
           labels:
             {{- include "dcache.labels" . | nindent 12 }}
         spec:
+          automountServiceAccountToken: false
           {{- include "dcache.pod" . | nindent 10 }}
           restartPolicy: Never
           containers:

@@ -84,9 +84,8 @@ spec:
   serviceName: {{ $name }}-nodes
   replicas: {{ $replicas }}
   podManagementPolicy: Parallel
-  # Pods are replaced one at a time, each once the previous one is in sync.
-  updateStrategy: { type: RollingUpdate }
-  minReadySeconds: 5
+  # A RollingUpdate would stop a pod while others are down. The Deployment {{ $name }}-rollout replaces them instead.
+  updateStrategy: { type: OnDelete }
   selector:
     matchLabels: { app: {{ $name }} }
   template:
@@ -99,6 +98,7 @@ spec:
         {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
+      automountServiceAccountToken: false
       {{- include "dcache.pod" . | nindent 6 }}
       {{- with .Values.priorityClassName }}
       priorityClassName: {{ . }}
@@ -112,7 +112,7 @@ spec:
               labelSelector:
                 matchLabels: { app: {{ $name }} }
           {{- if .Values.zones }}
-          # The preferred spread alone can be outweighed by the load of the hosts.
+          # This spreads the pods evenly below the cap.
           preferredDuringSchedulingIgnoredDuringExecution:
             - weight: 100
               podAffinityTerm:
@@ -120,6 +120,7 @@ spec:
                 labelSelector:
                   matchLabels: { app: {{ $name }} }
           {{- end }}
+      # There is only one constraint, because `kubectl apply` merges those with the same topologyKey.
       topologySpreadConstraints:
         {{- with .Values.zones }}
         # This caps the pods per zone: with fewer zones than minDomains, the skew is counted from 0. A required even spread
@@ -130,12 +131,13 @@ spec:
           whenUnsatisfiable: DoNotSchedule
           labelSelector:
             matchLabels: { app: {{ $name }} }
-        {{- end }}
+        {{- else }}
         - maxSkew: 1
           topologyKey: topology.kubernetes.io/zone
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: { app: {{ $name }} }
+        {{- end }}
       containers:
         - name: dcache
           {{- include "dcache.container" . | nindent 10 }}

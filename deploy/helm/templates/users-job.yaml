@@ -1,4 +1,4 @@
-# The Redis ports reject every client until this Job has created the users.
+# All ports reject every client until this Job has created the users.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -16,6 +16,7 @@ spec:
       labels:
         {{- include "dcache.labels" . | nindent 8 }}
     spec:
+      automountServiceAccountToken: false
       {{- include "dcache.pod" . | nindent 6 }}
       restartPolicy: Never
       containers:
