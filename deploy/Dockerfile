@@ -28,9 +28,10 @@ COPY --from=build /app/bundle ./bundle
 COPY --from=build /app/dist ./dist
 COPY --from=build /app/node_modules ./node_modules
 # A named volume that is mounted here inherits this owner.
-RUN ln -s /app/bin/dcache /usr/local/bin/dcache && mkdir /data && chown node:node /data
+RUN ln -s /app/bin/dcache /usr/local/bin/dcache && install -d -o node -g node /data /secrets
 USER node
 # Loopback is unreachable from outside a container, so the node listens on all IPv4 and IPv6 addresses.
+# It therefore starts only with DCACHE_CLUSTER_SECRET_FILE or certificates, and serves only those who authenticate.
 # --advertise-host and --peers set how peers reach this node.
 ENV DCACHE_LISTEN=[::]:7101 \
     DCACHE_CONTROL_LISTEN=[::]:7201 \

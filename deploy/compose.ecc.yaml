@@ -2,6 +2,10 @@
 #
 #     docker compose -f deploy/compose.ecc.yaml up --build --detach --no-recreate
 #
+# Clients are refused until there is a user:
+#
+#     docker compose -f deploy/compose.ecc.yaml exec n1 dcache user set default --role admin
+#
 # Without --no-recreate, `up` restarts all nodes together after a change, which causes downtime. docs/operations/upgrade.md describes a rolling upgrade.
 
 x-node: &node
@@ -9,6 +13,19 @@ x-node: &node
   build:
     context: ..
     dockerfile: deploy/Dockerfile
+  # The first node to start creates the cluster secret in the shared volume. `ln` never replaces a file.
+  entrypoint: [tini, --, sh, -ec]
+  command:
+    - |
+      secret=$$DCACHE_CLUSTER_SECRET_FILE
+      if [ ! -e "$$secret" ]; then
+        new=$$(mktemp "$$secret.XXXXXX")
+        od -An -N32 -tx1 /dev/urandom | tr -d ' \n' > "$$new"
+        sync "$$new"
+        ln "$$new" "$$secret" 2> /dev/null || true
+        rm "$$new"
+      fi
+      exec dcache node start
   restart: unless-stopped
   # Set this in production: each node derives its own memory limit from it (docs/operations/sizing.md).
   # mem_limit: 2g
@@ -21,8 +38,7 @@ x-environment: &environment
   DCACHE_REDIS_LISTEN: '[::]:7501'
   DCACHE_SENTINEL_LISTEN: '[::]:7701'
   DCACHE_SUPERVISED: 'true'
-  # There is no TLS or authentication, because these containers have a private network.
-  DCACHE_INSECURE: 'true'
+  DCACHE_CLUSTER_SECRET_FILE: /secrets/cluster-secret
   DCACHE_DATA_LISTEN: '[::]:7301'
   DCACHE_K: '3'
   DCACHE_M: '2'
@@ -38,7 +54,7 @@ services:
       DCACHE_ADVERTISE_HOST: n1
       DCACHE_SENTINEL_ADVERTISE: '127.0.0.1:7701'
       DCACHE_SENTINEL_MASTER_ADVERTISE: '127.0.0.1:7501'
-    volumes: ['n1-data:/data']
+    volumes: ['n1-data:/data', 'secrets:/secrets']
     ports: ['127.0.0.1:7101:7101', '127.0.0.1:7401:7401', '127.0.0.1:7501:7501', '127.0.0.1:7701:7701']
   n2:
     <<: *node
@@ -48,7 +64,7 @@ services:
       DCACHE_ADVERTISE_HOST: n2
       DCACHE_SENTINEL_ADVERTISE: '127.0.0.1:7702'
       DCACHE_SENTINEL_MASTER_ADVERTISE: '127.0.0.1:7502'
-    volumes: ['n2-data:/data']
+    volumes: ['n2-data:/data', 'secrets:/secrets']
     ports: ['127.0.0.1:7102:7101', '127.0.0.1:7402:7401', '127.0.0.1:7502:7501', '127.0.0.1:7702:7701']
   n3:
     <<: *node
@@ -58,7 +74,7 @@ services:
       DCACHE_ADVERTISE_HOST: n3
       DCACHE_SENTINEL_ADVERTISE: '127.0.0.1:7703'
       DCACHE_SENTINEL_MASTER_ADVERTISE: '127.0.0.1:7503'
-    volumes: ['n3-data:/data']
+    volumes: ['n3-data:/data', 'secrets:/secrets']
     ports: ['127.0.0.1:7103:7101', '127.0.0.1:7403:7401', '127.0.0.1:7503:7501', '127.0.0.1:7703:7701']
   n4:
     <<: *node
@@ -68,7 +84,7 @@ services:
       DCACHE_ADVERTISE_HOST: n4
       DCACHE_SENTINEL_ADVERTISE: '127.0.0.1:7704'
       DCACHE_SENTINEL_MASTER_ADVERTISE: '127.0.0.1:7504'
-    volumes: ['n4-data:/data']
+    volumes: ['n4-data:/data', 'secrets:/secrets']
     ports: ['127.0.0.1:7104:7101', '127.0.0.1:7404:7401', '127.0.0.1:7504:7501', '127.0.0.1:7704:7701']
   n5:
     <<: *node
@@ -78,7 +94,7 @@ services:
       DCACHE_ADVERTISE_HOST: n5
       DCACHE_SENTINEL_ADVERTISE: '127.0.0.1:7705'
       DCACHE_SENTINEL_MASTER_ADVERTISE: '127.0.0.1:7505'
-    volumes: ['n5-data:/data']
+    volumes: ['n5-data:/data', 'secrets:/secrets']
     ports: ['127.0.0.1:7105:7101', '127.0.0.1:7405:7401', '127.0.0.1:7505:7501', '127.0.0.1:7705:7701']
 
 volumes:
@@ -87,3 +103,4 @@ volumes:
   n3-data:
   n4-data:
   n5-data:
+  secrets:

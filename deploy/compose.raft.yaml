@@ -1,12 +1,29 @@
 # Three nodes in raft mode: every value on the disks of a majority, any one may fail.
 #
 #     docker compose -f deploy/compose.raft.yaml up --build --detach --no-recreate
+#
+# Clients are refused until there is a user:
+#
+#     docker compose -f deploy/compose.raft.yaml exec n1 dcache user set default --role admin
 
 x-node: &node
   image: dcache
   build:
     context: ..
     dockerfile: deploy/Dockerfile
+  # The first node to start creates the cluster secret in the shared volume. `ln` never replaces a file.
+  entrypoint: [tini, --, sh, -ec]
+  command:
+    - |
+      secret=$$DCACHE_CLUSTER_SECRET_FILE
+      if [ ! -e "$$secret" ]; then
+        new=$$(mktemp "$$secret.XXXXXX")
+        od -An -N32 -tx1 /dev/urandom | tr -d ' \n' > "$$new"
+        sync "$$new"
+        ln "$$new" "$$secret" 2> /dev/null || true
+        rm "$$new"
+      fi
+      exec dcache node start
   restart: unless-stopped
   # Set this in production: each node derives its own memory limit from it (docs/operations/sizing.md).
   # mem_limit: 2g
@@ -19,8 +36,7 @@ x-environment: &environment
   DCACHE_REDIS_LISTEN: '[::]:7501'
   DCACHE_SENTINEL_LISTEN: '[::]:7701'
   DCACHE_SUPERVISED: 'true'
-  # There is no TLS or authentication, because these containers have a private network.
-  DCACHE_INSECURE: 'true'
+  DCACHE_CLUSTER_SECRET_FILE: /secrets/cluster-secret
 
 # The Sentinel ports return the published addresses, which suit clients on the host. For Sentinel clients in the network of these
 # containers, delete the two DCACHE_SENTINEL_*ADVERTISE lines of each node: the nodes then return n1:7501, n2:7501 and so on.
@@ -33,7 +49,7 @@ services:
       DCACHE_ADVERTISE_HOST: n1
       DCACHE_SENTINEL_ADVERTISE: '127.0.0.1:7701'
       DCACHE_SENTINEL_MASTER_ADVERTISE: '127.0.0.1:7501'
-    volumes: ['n1-data:/data']
+    volumes: ['n1-data:/data', 'secrets:/secrets']
     ports: ['127.0.0.1:7101:7101', '127.0.0.1:7401:7401', '127.0.0.1:7501:7501', '127.0.0.1:7701:7701']
   n2:
     <<: *node
@@ -43,7 +59,7 @@ services:
       DCACHE_ADVERTISE_HOST: n2
       DCACHE_SENTINEL_ADVERTISE: '127.0.0.1:7702'
       DCACHE_SENTINEL_MASTER_ADVERTISE: '127.0.0.1:7502'
-    volumes: ['n2-data:/data']
+    volumes: ['n2-data:/data', 'secrets:/secrets']
     ports: ['127.0.0.1:7102:7101', '127.0.0.1:7402:7401', '127.0.0.1:7502:7501', '127.0.0.1:7702:7701']
   n3:
     <<: *node
@@ -53,10 +69,11 @@ services:
       DCACHE_ADVERTISE_HOST: n3
       DCACHE_SENTINEL_ADVERTISE: '127.0.0.1:7703'
       DCACHE_SENTINEL_MASTER_ADVERTISE: '127.0.0.1:7503'
-    volumes: ['n3-data:/data']
+    volumes: ['n3-data:/data', 'secrets:/secrets']
     ports: ['127.0.0.1:7103:7101', '127.0.0.1:7403:7401', '127.0.0.1:7503:7501', '127.0.0.1:7703:7701']
 
 volumes:
   n1-data:
   n2-data:
   n3-data:
+  secrets:

@@ -38,7 +38,7 @@ export function isWildcard(host: string): boolean {
 }
 
 export function isLoopback(host: string): boolean {
-  return host === 'localhost' || host === '::1' || /^127\./.test(host);
+  return host === 'localhost' || host === '::1' || /^127(\.\d+){1,3}$/.test(host);
 }
 
 /** Returns 0 for an invalid address. */

@@ -40,6 +40,7 @@ import { SettingLeases } from './config/setting-leases.js';
 import { ControlEvents, type ControlEventsDeps } from './control-events.js';
 import { DiskSurvey } from './disk-survey.js';
 import { EccPlane } from './ecc-plane.js';
+import { withAuthRule } from './exposure.js';
 import { limitMarkerPath } from './memory/limit-marker.js';
 import { openProcessMemory, type ProcessMemory } from './memory/process-memory.js';
 import { observeRetained } from './memory/retained-items.js';
@@ -302,7 +303,7 @@ export class NodeParts implements ControlEventsDeps {
       this.admin,
       logger.child('client-port'),
       linkPeer,
-      guardClients({ protocols: ['h2'], refusal: '' }),
+      withAuthRule(config, config.clientListen, guardClients({ protocols: ['h2'], refusal: '' })),
       this.pubSub,
     );
     const sentinel = new Sentinel({

@@ -22,12 +22,12 @@ import { sharedZstandard } from '../platform/system/zstandard.js';
 import { KeyLookup } from '../service/key-lookup.js';
 import type { NodeReport } from '../service/reports/cluster-report.js';
 import type { NodeConfig } from './config/config.js';
+import { checkNodePorts, withAuthRule } from './exposure.js';
 import { registerContainmentGauges, registerGauges } from './monitoring/gauges.js';
 import type { Invocation } from './monitoring/start-line.js';
 import { VitalsMeter } from './monitoring/vitals-meter.js';
 import type { NodeListener } from './node-listener.js';
 import { NodeParts, type NodePartsOptions } from './node-parts.js';
-import { servesUsersOnly } from './redis/redis-node.js';
 import { startControl } from './start-control.js';
 import { checkWorkerCount } from './workers/worker-count.js';
 
@@ -71,6 +71,7 @@ export class Node {
     listener: NodeListener,
     invocation: Invocation,
   ): Promise<Node> {
+    checkNodePorts(config);
     installKernels();
     const zstandard = await sharedZstandard();
     if (zstandard.nativeProblem !== undefined)
@@ -285,10 +286,11 @@ export class Node {
     const { parts } = this;
     const address = parseAddress(listen);
     assert(address !== undefined, 'addresses of a NodeConfig are valid');
+    const guard = withAuthRule(this.config, listen, parts.security.guardClients(HTTP));
     this.httpServer = await startHttpServer({
       ...address,
       logger: this.logger.child('http'),
-      guard: new ConnectionLimit(this.config.connections.http).guard(parts.security.guardClients(HTTP)),
+      guard: new ConnectionLimit(this.config.connections.http).guard(guard),
       access: parts.rpcServer.access,
       health: () => healthOf(this.notServing ?? parts.health.exclusion),
       metrics: () => withTimeout(parts.commitGauge.refresh(), SCRAPE_WAIT_MS).then(() => expose(parts.metrics)),
@@ -296,7 +298,6 @@ export class Node {
       overview: (sinceMs, authContext) => parts.overviews.read(sinceMs, authContext),
       keys: new KeyLookup(parts.rpcServer),
       hostNames: [this.config.advertiseHost],
-      showsKeysToUsersOnly: servesUsersOnly(this.config, listen),
     });
   }
 }

@@ -3,9 +3,10 @@
  * every request is checked before it proceeds. Users can change while connections are open, and the user table at the
  * time of the request applies.
  *
- * Without users, every client may do everything. A node that has just started does not know yet whether there are
- * users. Requests wait until it does, and meanwhile only the cluster's status is open to all. Cluster nodes are always
- * authorized; the port determines whether a connection comes from a node.
+ * A port that requires authentication (node/exposure.ts) never serves an anonymous client. At other ports, every client
+ * may do everything while there are no users. A node that has just started does not know yet whether there are users.
+ * Requests wait until it does, and meanwhile only the cluster's status is open. Cluster nodes are always authorized; the
+ * port determines whether a connection comes from a node.
  */
 import { formatAddress } from '../base/address.js';
 import { DcacheError } from '../base/errors.js';
@@ -23,6 +24,8 @@ export interface Identity {
   readonly node: 'proven' | 'believed' | 'no';
   /** The common name of the certificate that the peer presented. */
   readonly certificateName: string | undefined;
+  /** Set if the port serves only nodes, and users with a password or a certificate. */
+  readonly requiresAuth?: true;
   /** Set if the connection is beyond the limit of client connections (security/connection-limits.ts). */
   readonly excess?: ExcessConnection;
 }
@@ -36,6 +39,8 @@ export interface ExcessConnection {
 
 /** The identity of a connection that has presented no credentials. */
 export const UNAUTHENTICATED_IDENTITY: Identity = { node: 'no', certificateName: undefined };
+/** Stands in for an identity that is no longer known, and so has the strictest port's rule. */
+export const UNKNOWN_IDENTITY: Identity = { ...UNAUTHENTICATED_IDENTITY, requiresAuth: true };
 /** The identity of a connection when nodes do not authenticate each other. */
 export const UNRESTRICTED_IDENTITY: Identity = { node: 'believed', certificateName: undefined };
 
@@ -61,7 +66,7 @@ export class Access {
   private users = new Map<string, User>();
   /** Whether the users are known. Every request reads this field and the next; callers must not modify them. */
   isKnown: boolean;
-  /** Whether no authentication is required. */
+  /** Whether there are known to be no users. */
   isOpen: boolean;
   private readonly listeners = new Set<() => void>();
   private waiting = new Set<() => void>();
@@ -132,8 +137,6 @@ export interface AuthContextOptions {
   readonly from: string;
   /** The peer's port, if it is known. */
   readonly port?: number | undefined;
-  /** Whether all clients are refused while there are no users. */
-  readonly needsUser?: boolean;
   /** Whether the listener puts the client's commands in the slow log, in place of their requests to the store. */
   readonly logsCommands?: boolean;
 }
@@ -196,17 +199,27 @@ export class AuthContext {
   /** The current user. It is undefined if no authentication is required, or the client is unauthenticated. */
   get user(): User | undefined {
     const { access, login } = this;
-    const { certificateName } = this.options.identity;
+    const { certificateName, requiresAuth } = this.options.identity;
     if (login !== undefined) {
       const { name, proof } = login;
       const user = access.userOf(name);
-      if (user === undefined || user.needsNoPassword) return user;
+      if (user === undefined || (user.needsNoPassword && !requiresAuth)) return user;
       return proof !== undefined && access.logins.isStillValid(user, proof) ? user : undefined;
     }
     const shown = certificateName === undefined ? undefined : access.userOf(certificateName);
     if (shown !== undefined) return shown;
     const defaultUser = access.userOf(DEFAULT_USER);
-    return defaultUser?.needsNoPassword === true ? defaultUser : undefined;
+    return defaultUser?.needsNoPassword === true && !requiresAuth ? defaultUser : undefined;
+  }
+
+  /** Whether the client has proven nothing, whatever it is allowed to do. */
+  get isAnonymous(): boolean {
+    return !this.isNode && this.login?.proof === undefined && this.options.identity.certificateName === undefined;
+  }
+
+  /** Throws NOT_AUTHENTICATED if the port serves this client nothing at all. */
+  checkPort(): void {
+    if (this.options.identity.requiresAuth && !this.isNode && !this.mustWait) this.known();
   }
 
   /**
@@ -228,7 +241,7 @@ export class AuthContext {
     const { access } = this;
     const user = access.userOf(name);
     // Any password is accepted then.
-    const isUnrestricted = access.isOpen || user?.needsNoPassword === true;
+    const isUnrestricted = access.isOpen || (user?.needsNoPassword === true && !this.options.identity.requiresAuth);
     const proof = isUnrestricted ? undefined : await access.logins.check(user, name, password, this.options.from);
     if (!isUnrestricted && proof === undefined) {
       throw new DcacheError('NOT_AUTHENTICATED', `the user "${name}" does not exist, or the password is wrong`);
@@ -246,7 +259,8 @@ export class AuthContext {
 
   /** Whether the client's permissions are not known yet. */
   get mustWait(): boolean {
-    return !this.access.isKnown && this.options.identity.node !== 'proven';
+    if (this.access.isKnown || this.isNode) return false;
+    return !(this.options.identity.requiresAuth && this.isAnonymous);
   }
 
   /**
@@ -279,6 +293,7 @@ export class AuthContext {
 
   /** Returns the entries whose keys the client may see. Throws NOT_AUTHENTICATED if it is not logged in. */
   visible<Entry extends { readonly key: Uint8Array }>(entries: readonly Entry[]): readonly Entry[] {
+    if (this.mustWait) return [];
     const user = this.isUnrestricted() ? undefined : this.known();
     if (user === undefined || user.prefixes.length === 0) return entries;
     return entries.filter(({ key }) => mayUse(user, key));
@@ -286,8 +301,8 @@ export class AuthContext {
 
   /** Returns whether no user's permissions restrict the client. */
   isUnrestricted(): boolean {
-    const { identity, needsUser } = this.options;
-    return identity.node === 'proven' || (this.access.isOpen && needsUser !== true);
+    const { identity } = this.options;
+    return identity.node === 'proven' || (this.access.isOpen && identity.requiresAuth !== true);
   }
 
   private known(): User {
@@ -295,16 +310,20 @@ export class AuthContext {
     if (user !== undefined) return user;
     if (this.access.isOpen) throw new DcacheError('NOT_AUTHENTICATED', NO_USERS_ERROR);
     const { certificateName } = options.identity;
+    if (certificateName === undefined && this.access.userOf(DEFAULT_USER)?.needsNoPassword === true)
+      throw new DcacheError('NOT_AUTHENTICATED', NO_PASSWORD_ERROR);
     const principal =
       certificateName === undefined ? 'give a user name and a password' : `there is no user "${certificateName}"`;
     throw new DcacheError('NOT_AUTHENTICATED', `this cluster requires authentication: ${principal}`);
   }
 }
 
-/** The error message of a port that other machines reach in plain text. */
-export const NO_USERS_ERROR =
-  'this port accepts plaintext connections from other machines, so it requires authentication, but there ' +
-  'are no users yet: create one with `dcache user set`, or start the node with --tls-cert or --insecure';
+const NO_USERS_ERROR =
+  'this port listens beyond loopback, so it requires authentication, but there are no users yet: create one with ' +
+  '`dcache user set NAME --role admin` and the --cluster-secret-file or certificate of the nodes, or start them with --insecure';
+const NO_PASSWORD_ERROR =
+  'this port listens beyond loopback, so it requires authentication: give a user name and a password, or start the ' +
+  'nodes with --insecure, which admits the user "default" without one';
 
 /** Returns the error of a node that has started but not yet caught up. */
 export function notCaughtUp(): DcacheError {

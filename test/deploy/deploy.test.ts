@@ -1,7 +1,11 @@
 /** Checks the files in `deploy/` against the settings that nodes accept. No container engine is needed. */
-import { readFileSync } from 'node:fs';
+import { execFile } from 'node:child_process';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { Parser } from '@oclif/core';
-import { afterEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
 import { nodeFlags, nodeOptions } from '../../src/cli/flags/node-flags.js';
 import { ROUTES } from '../../src/net/http/http-server.js';
@@ -10,6 +14,7 @@ import { type NodeConfig, resolveConfig } from '../../src/node/config/config.js'
 interface Service {
   readonly image: string;
   readonly build: { readonly context: string; readonly dockerfile: string };
+  readonly command: readonly string[];
   readonly restart: string;
   readonly stop_grace_period: string;
   readonly environment: Readonly<Record<string, string>>;
@@ -96,10 +101,28 @@ describe.each([
         controlListen: '[::]:7201',
         redis: { listen: '[::]:7501' },
         dataFolder: '/data',
+        isInsecure: false,
+        security: { takesPlain: false, nodes: { by: 'secret', file: '/secrets/cluster-secret' } },
       });
       expect(environment.DCACHE_PEERS).toBe(names.map((each) => `${each}=${each}:7201`).join(','));
       vi.unstubAllEnvs();
     }
+  });
+
+  it('gives all nodes one private secret, whether they start together or later', async () => {
+    const folder = mkdtempSync(join(tmpdir(), 'dcache-test-'));
+    onTestFinished(() => rmSync(folder, { recursive: true }));
+    const secret = join(folder, 'secret');
+    writeFileSync(join(folder, 'dcache'), `#!/bin/sh\ncat '${secret}'`, { mode: 0o755 });
+    const env = { PATH: `${folder}:${process.env['PATH']}`, DCACHE_CLUSTER_SECRET_FILE: secret };
+    const start = async ({ command }: Service): Promise<string> =>
+      (await promisify(execFile)('sh', ['-ec', command.join('').replaceAll('$$', '$')], { env })).stdout;
+    const startAll = (): Promise<string[]> => Promise.all(Object.values(services).map(start));
+
+    const seen = new Set([...(await startAll()), ...(await startAll())]);
+
+    expect([...seen]).toEqual([expect.stringMatching(/^[0-9a-f]{64}$/)]);
+    expect([statSync(secret).mode & 0o777, readdirSync(folder)]).toEqual([0o600, ['dcache', 'secret']]);
   });
 
   it('gives Sentinel clients on the host the published ports', async () => {
@@ -122,10 +145,10 @@ describe.each([
   });
 
   it('keeps data in a volume for each node, and restarts nodes', () => {
-    expect(Object.keys(volumes)).toEqual(names.map((name) => `${name}-data`));
+    expect(Object.keys(volumes)).toEqual([...names.map((name) => `${name}-data`), 'secrets']);
     for (const [name, service] of Object.entries(services)) {
       expect(service).toMatchObject({
-        volumes: [`${name}-data:/data`],
+        volumes: [`${name}-data:/data`, 'secrets:/secrets'],
         restart: 'unless-stopped',
       });
       expect(service.environment.DCACHE_SUPERVISED).toBe('true');

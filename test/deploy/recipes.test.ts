@@ -40,6 +40,29 @@ async function startService(machine: Machine, recipe: string): Promise<Child> {
   return machine.start(script.join('\n'));
 }
 
+/** Asks each port for clients at 10.0.0.1 without credentials. */
+async function expectClosed(client: Machine, isTls = false): Promise<void> {
+  for (const command of [
+    'kv get fruit',
+    'kv clear --yes',
+    'cluster status',
+    'user set thief --role admin --no-password',
+  ]) {
+    const output = await client.run(
+      `! dcache ${command} --endpoints 10.0.0.1:7101 ${isTls ? '--tls-ca ca.pem' : ''} 2>&1`,
+    );
+    expect(output).toContain('requires authentication');
+  }
+  for (const port of [7501, 7601, 7701]) {
+    const output = await client.run(`redis-cli -h 10.0.0.1 -p ${port} ${isTls ? '--tls --cacert ca.pem' : ''} info`);
+    expect(output).toContain('NOAUTH');
+  }
+  for (const path of ['', 'overview.json', 'metrics']) {
+    const url = `${isTls ? '--cacert ca.pem https' : 'http'}://10.0.0.1:7401/${path}`;
+    expect(await client.run(`curl -s -o /dev/null -w '%{http_code}' ${url}`)).toBe('401');
+  }
+}
+
 describe('the recipe', needs('network and mount namespaces, and iproute2', CAN_SIMULATE), () => {
   it.each([
     { name: 'separate hosts', page: HOSTS_PAGE, start: (machine: Machine, recipe: string) => machine.start(recipe) },
@@ -57,6 +80,7 @@ describe('the recipe', needs('network and mount namespaces, and iproute2', CAN_S
       }),
     );
     await untilReady(client, nodes);
+    await expectClosed(client);
     await client.run(blockWith(HOSTS_PAGE, 'dcache user set'));
     expect(await client.run(blockWith(HOSTS_PAGE, 'REDISCLI_AUTH'))).toBe('OK\ncherry\n');
 
@@ -64,6 +88,24 @@ describe('the recipe', needs('network and mount namespaces, and iproute2', CAN_S
     expect(await client.run(`${cli} -p 7601 -c get fruit`)).toBe('cherry\n');
     const master = await client.run(`${cli} -p 7701 sentinel get-master-addr-by-name mymaster`);
     expect(master).toMatch(/^10\.0\.0\.[123]\n7501\n$/);
-    expect(await client.run('redis-cli -h 10.0.0.3 -p 7501 get fruit')).toContain('NOAUTH');
+    await expectClosed(client);
+  });
+
+  it('with certificates serves no anonymous client either, and takes its first user from a node certificate', async () => {
+    const network = new Network();
+    onTestFinished(() => network.close());
+    const machine = await network.addMachine(1);
+    await machine.run('dcache tls init n1=10.0.0.1 --dir .');
+    const own = '--tls-ca ca.pem --tls-cert n1.pem --tls-key n1-key.pem';
+    const recipe = blockWith(HOSTS_PAGE, FIRST_LINE)
+      .replace(/,n2=\S+/, '')
+      .replace('--cluster-secret-file cluster-secret', own);
+    await untilReady(machine, [machine.start(recipe)], 'https');
+
+    await expectClosed(machine, true);
+    await machine.run(`echo long-password > password
+      dcache user set root --role admin --new-password-file password --endpoints 10.0.0.1:7101 ${own}`);
+    const login = '--user root --password-file password --tls-ca ca.pem';
+    await machine.run(`dcache kv set fruit cherry --endpoints 10.0.0.1:7101 ${login}`);
   });
 });

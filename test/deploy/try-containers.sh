@@ -63,9 +63,13 @@ unshare --net --mount --propagation private bash -euo pipefail -c '
   start() { compose="podman-compose -f $clone/deploy/compose.$1.yaml"; trap "$compose down -v > /dev/null 2>&1" EXIT; $compose up --detach --no-recreate > up.log 2>&1; }
   # One word for a container of the compose file: `exec` of podman-compose says more than the answer.
   run() { podman exec "deploy_$1_1" dcache "${@:2}"; }
+  add_user() {
+    [ "$(curl -s -o /dev/null -w "%{http_code}" http://127.0.0.1:7401/overview.json)" = 401 ] || fail "a new cluster is open"
+    podman exec deploy_n1_1 sh -ec "echo for-this-test > /tmp/password; dcache user set default --role admin --new-password-file /tmp/password"
+  }
   # Arguments: the address of each Sentinel. The client prints the value of "fruit", which it reads from the master.
   client="const sentinels = process.argv.slice(1).map((text) => ({ host: text.split(/:/)[0], port: text.split(/:/)[1] }));
-    const cache = new (require(process.env.IOREDIS))({ sentinels, name: \"mymaster\", maxRetriesPerRequest: null });
+    const cache = new (require(process.env.IOREDIS))({ sentinels, name: \"mymaster\", password: \"for-this-test\", sentinelPassword: \"for-this-test\", maxRetriesPerRequest: null });
     cache.on(\"error\", () => {}).get(\"fruit\").then((value) => { console.log(value); process.exit(); });"
   from_host() { timeout 60 env IOREDIS="$clone/node_modules/ioredis" node -e "$client" "$@"; }
   from_network() {
@@ -76,13 +80,15 @@ unshare --net --mount --propagation private bash -euo pipefail -c '
 
   start ecc
   for n in 1 2 3 4 5; do ready $n; done
+  add_user
   run n1 kv set fruit cherry
   podman kill deploy_n1_1 deploy_n5_1
   [ "$(run n2 kv get fruit)" = cherry ] || fail "two nodes have died, and the value is gone"
   [ "$(from_host 127.0.0.1:770{1,2,3})" = cherry ] || fail "a Sentinel client on the host does not reach the master"
   podman start deploy_n1_1 deploy_n5_1
   ready 1; ready 5
-  podman run --rm --network deploy_default dcache cluster restart --endpoints n1:7101,n2:7101,n3:7101
+  podman run --rm --network deploy_default --volume deploy_secrets:/secrets:ro dcache cluster restart \
+    --endpoints n1:7101,n2:7101,n3:7101 --cluster-secret-file /secrets/cluster-secret
   [ "$(run n3 kv get fruit)" = cherry ] || fail "nodes were restarted one by one, and the value is gone"
   $compose up --detach --no-recreate > up.log 2>&1
   [ "$(run n3 kv get fruit)" = cherry ] || fail "the command for starting was given again, and the value is gone"
@@ -101,6 +107,7 @@ unshare --net --mount --propagation private bash -euo pipefail -c '
 
   start raft
   for n in 1 2 3; do ready $n; done
+  add_user
   run n1 kv set fruit cherry
   $compose stop > stop.log 2>&1
   $compose start > start.log 2>&1

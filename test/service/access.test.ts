@@ -61,16 +61,6 @@ describe('without users', () => {
     anonymous.requireRole('admin');
   });
 
-  test('a port that requires users serves no client', () => {
-    const access = accessFor();
-    const needsAuth = new AuthContext(access, {
-      identity: UNAUTHENTICATED_IDENTITY,
-      from: '10.0.0.9',
-      needsUser: true,
-    });
-    expect(() => needsAuth.check(get('a'))).toThrow(expect.objectContaining({ code: 'NOT_AUTHENTICATED' }));
-  });
-
   test('a request that claims to be forwarded is trusted only until a user exists', () => {
     const access = accessFor();
     const node = authContext(access, UNRESTRICTED_IDENTITY);
@@ -78,6 +68,46 @@ describe('without users', () => {
     access.setUsers([user('root', 'admin')]);
     expect(node.mayForward).toBe(false);
     expect(authContext(access, { ...UNAUTHENTICATED_IDENTITY, node: 'proven' }).mayForward).toBe(true);
+  });
+});
+
+describe('at a port that requires authentication', () => {
+  const STRANGER: Identity = { ...UNAUTHENTICATED_IDENTITY, requiresAuth: true };
+  const withoutPassword = { ...user('default', 'admin'), passwords: [], needsNoPassword: true };
+  const withUsers = (...users: User[]): Access => {
+    const access = accessFor();
+    access.setUsers(users);
+    return access;
+  };
+
+  test.each([
+    ['there are no users', () => withUsers(), 'dcache user set'],
+    ['the users are unknown', () => new Access(logins().logins, false), 'give a user name'],
+    ['the default user has no password', () => withUsers(withoutPassword), '--insecure'],
+  ])('an anonymous client is refused while %s', (_, access, remedy) => {
+    const client = authContext(access(), STRANGER);
+    expect(client.mustWait).toBe(false);
+    for (const ask of [() => client.check(get('a')), () => client.requireRole('read'), () => client.checkPort()])
+      expect(ask).toThrow(remedy);
+  });
+
+  test('a login counts only if its password was checked', async () => {
+    const access = withUsers();
+    const client = authContext(access, STRANGER);
+    await client.logIn('default', 'anything');
+    expect(() => client.checkPort()).toThrow('no users yet');
+    access.setUsers([withoutPassword]);
+    expect(client.user).toBeUndefined();
+    await expect(client.logIn('default', 'anything')).rejects.toMatchObject({ code: 'NOT_AUTHENTICATED' });
+  });
+
+  test('a certificate counts if it names a user or a node', () => {
+    const access = withUsers();
+    const client = authContext(access, { ...STRANGER, certificateName: 'shop' });
+    expect(() => client.checkPort()).toThrow('no users yet');
+    authContext(access, { ...STRANGER, node: 'proven' }).requireRole('admin');
+    access.setUsers([user('shop', 'write')]);
+    client.check(set('a'));
   });
 });
 

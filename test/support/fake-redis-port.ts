@@ -32,7 +32,6 @@ export function describeNode(
   return {
     serverMode: owners === undefined ? 'standalone' : 'cluster',
     owners,
-    requiresAuth: false,
     disconnectsOnFailure: false,
     alwaysStages: false,
     service,

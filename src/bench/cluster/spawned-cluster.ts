@@ -5,6 +5,7 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { isLoopback } from '../../base/address.js';
 import { assertNever } from '../../base/assert.js';
 import { DcacheError, EXIT_RESTART } from '../../base/errors.js';
 import { committedIn, isFullyRedundant } from '../../core/cluster/redundancy.js';
@@ -266,6 +267,8 @@ export class SpawnedCluster {
         ? {}
         : { k: String(code.k), m: String(code.m), 'data-listen': `${host}:${ports.dataPort}` }),
     };
-    return Object.entries(flags).flatMap(([flag, value]) => [`--${flag}`, value]);
+    // Other hosts are those of a private network that the caller has made.
+    const access = isLoopback(host) ? [] : ['--insecure'];
+    return [...Object.entries(flags).flatMap(([flag, value]) => [`--${flag}`, value]), ...access];
   }
 }

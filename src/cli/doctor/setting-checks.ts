@@ -75,8 +75,8 @@ function checkCollections({ nodes }: ClusterReport): Finding[] {
 function checkPorts({ nodes }: ClusterReport): Finding[] {
   const addresses = nodes.flatMap(({ settings }) => Object.values(settings?.lockedPorts ?? {}));
   if (addresses.length === 0) return [];
-  const message = `no client is admitted at ${addresses.join(', ')}: plaintext ports beyond loopback need a user, and there is none`;
+  const message = `no client is admitted at ${addresses.join(', ')}: ports beyond loopback need a user, and there is none`;
   const fix =
-    'start all nodes with --cluster-secret-file, then dcache user set NAME --role admin; or start them with --insecure';
+    'dcache user set NAME --role admin, with the --cluster-secret-file or certificate that all nodes need; or start them with --insecure';
   return [warning('Redis ports', message, fix)];
 }

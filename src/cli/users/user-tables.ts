@@ -11,7 +11,7 @@ const ROLE_PERMISSIONS: Readonly<Record<Role, string>> = {
 };
 
 export const NO_USERS_YET =
-  'There are no users: authentication is disabled. `dcache user set NAME --role admin` adds the first.';
+  'There are no users: authentication is disabled on loopback and with --insecure, and other ports admit no client. `dcache user set NAME --role admin` adds the first.';
 
 /** Returns the key prefixes in the form that `--prefix` accepts. */
 export function formatPrefixes({ prefixes }: Pick<UserReport, 'prefixes'>): string[] {
@@ -53,10 +53,11 @@ export function describePermissions(user: UserReport): string {
 export function anonymousAccessNote(before: readonly UserReport[], after: readonly UserReport[]): string | undefined {
   const isOpen = (users: readonly UserReport[]): boolean =>
     users.length === 0 || users.some(({ name, needsNoPassword }) => name === DEFAULT_USER && needsNoPassword);
-  if (after.length === 0) return 'There are no users any more: authentication is disabled.';
+  if (after.length === 0)
+    return 'There are no users any more: authentication is disabled on loopback and with --insecure, and other ports admit no client.';
   if (!isOpen(before) || isOpen(after)) return undefined;
   return (
     'Unauthenticated clients are rejected from now on. `dcache user set default --role write --no-password` ' +
-    'admits them.'
+    'admits them on loopback and with --insecure.'
   );
 }

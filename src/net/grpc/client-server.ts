@@ -44,7 +44,7 @@ import { withEncodableReplies } from './session/session-replies.js';
 
 type Unary<Request, Response> = (call: ServerUnaryCall<Request, Response>, answer: sendUnaryData<Response>) => void;
 
-type StreamCall = ServerDuplexStream<Buffer, SessionResponse> | ServerWritableStream<ScrubRequest, ScrubResponse>;
+type StreamCall = Call & { emit(event: 'error', status: object): boolean };
 
 /** The request kinds that have their own RPC in addition to the Session. */
 type RpcKind = Exclude<WireRequest['$case'], 'newer' | 'changeHash'>;
@@ -84,7 +84,7 @@ export class ClientServer {
     this.server = createGrpcServer(LIMITS.maxClientMessageBytes, 'clients');
     this.addKv();
     this.addCluster();
-    addToolServices(this.server, service);
+    addToolServices(this.server, service, (call, begin) => this.admit(call, begin));
   }
 
   /** Starts listening and resolves with the port. Rejects with PORT_IN_USE or CONFIG_INVALID. */
@@ -172,8 +172,9 @@ export class ClientServer {
     return (call, answer) =>
       this.serve(rpc, answer, () =>
         service.counts.run(rpc, async () => {
-          // The status can be queried even without a leader.
-          const authContext = service.access.isKnown || kind !== 'status' ? await this.authContextOf(call) : undefined;
+          // The status can be queried even without a leader, except that a password cannot be checked then.
+          const isEarly = kind === 'status' && !service.access.isKnown && !identityOf(this.server, call).requiresAuth;
+          const authContext = isEarly ? undefined : await this.authContextOf(call);
           authContext?.requireRole(kind === 'status' ? 'read' : 'admin');
           // A new cluster reaches the required version in a moment.
           if (name === 'changeSettings') await service.untilFeature('liveSettings');
@@ -200,7 +201,7 @@ export class ClientServer {
     call.once('close', () => this.sessions.delete(session));
   }
 
-  private authContextOf(call: ServerUnaryCall<unknown, unknown> | StreamCall): AuthContext | Promise<AuthContext> {
+  private authContextOf(call: Call): AuthContext | Promise<AuthContext> {
     return authContextOf(this.service.access, identityOf(this.server, call), call);
   }
 

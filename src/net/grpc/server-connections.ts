@@ -15,7 +15,7 @@ import { createServer, isIP, type Server as NetServer, type Socket } from 'node:
 import { ServerCredentials, type Server } from '@grpc/grpc-js';
 import { parseAddress } from '../../base/address.js';
 import { DcacheError } from '../../base/errors.js';
-import { UNAUTHENTICATED_IDENTITY, type Identity } from '../../service/access.js';
+import { UNKNOWN_IDENTITY, type Identity } from '../../service/access.js';
 import { AcceptedSockets } from '../link/accepted-sockets.js';
 import { MAGIC } from '../link/frame.js';
 import { addressesOf, isUnavailable, listenError, listenOn } from '../link/listen.js';
@@ -172,9 +172,9 @@ export async function bindGrpcServer(
   }
 }
 
-/** Returns the caller's identity, which is unauthenticated if its connection has closed. */
+/** Returns the caller's identity, which is unknown if its connection has closed. */
 export function identityOf(server: Server, call: { getPeer(): string }): Identity {
-  return connections.get(server)?.identityOf(call.getPeer()) ?? UNAUTHENTICATED_IDENTITY;
+  return connections.get(server)?.identityOf(call.getPeer()) ?? UNKNOWN_IDENTITY;
 }
 
 /** Accepts no further connections, and leaves the open ones alone. */

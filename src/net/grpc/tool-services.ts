@@ -35,7 +35,12 @@ const REFLECTION_PATHS = ['v1', 'v1alpha'].map(
   (version) => `/grpc.reflection.${version}.ServerReflection/ServerReflectionInfo`,
 );
 
-export function addToolServices(server: Server, cache: RpcServer): void {
+/** @param admit Calls `begin` unless the port refuses the caller. Health is a probe, and is open to all. */
+export function addToolServices(
+  server: Server,
+  cache: RpcServer,
+  admit: (call: ServerDuplexStream<Buffer, Buffer>, begin: () => void) => void,
+): void {
   const health = {
     check: rawMethod('/grpc.health.v1.Health/Check', false, false),
     watch: rawMethod('/grpc.health.v1.Health/Watch', false, true),
@@ -61,7 +66,11 @@ export function addToolServices(server: Server, cache: RpcServer): void {
       { info: rawMethod(path, true, true) },
       {
         info: (call: ServerDuplexStream<Buffer, Buffer>) => {
-          import('./reflection-service.js').then(({ serveReflection }) => serveReflection(call)).catch(endsCall(call));
+          admit(call, () => {
+            import('./reflection-service.js')
+              .then(({ serveReflection }) => serveReflection(call))
+              .catch(endsCall(call));
+          });
         },
       },
     );

@@ -14,7 +14,6 @@ import type { Role } from '../../core/cluster/users/users.js';
 import {
   type Access,
   type Identity,
-  NO_USERS_ERROR,
   UNAUTHENTICATED_IDENTITY,
   notCaughtUp,
   type AuthContext,
@@ -44,12 +43,11 @@ export interface HttpServerOptions {
   /**
    * Returns the dashboard's data.
    * @param sinceMs The dashboard already has the data from before this time.
-   * @param authContext Undefined while the users are not yet known.
+   * @param authContext Undefined if no key may be named.
    */
   readonly overview: (sinceMs: number, authContext: AuthContext | undefined) => Promise<Overview>;
   /** If undefined, no keys are shown. */
   readonly keys?: Pick<KeyLookup, 'find' | 'list'>;
-  readonly showsKeysToUsersOnly?: boolean;
   /** The host names by which others know this node. */
   readonly hostNames?: readonly string[];
   readonly logger: Logger;
@@ -173,12 +171,14 @@ async function reply(request: IncomingMessage, options: HttpServerOptions): Prom
   }
   const authContext = await admit(request, route, options);
   if (authContext !== undefined && 'status' in authContext) return authContext;
-  if (route.method === undefined)
-    return route.answer(options, { query: new URLSearchParams(query), question: {}, authContext });
-  const isOpen = options.access?.isOpen !== false;
-  if (isOpen && options.showsKeysToUsersOnly === true) return json(403, { error: NO_USERS_ERROR });
-  if (isOpen && !isOwnName(request.headers.host, options.hostNames ?? [])) {
-    const remedy = 'use its IP address, or create users (dcache user set)';
+  // The page of another site may have rebound its name to this address, but it cannot have credentials.
+  const isForeign = authContext?.isAnonymous !== false && !isOwnName(request.headers.host, options.hostNames ?? []);
+  if (route.method === undefined) {
+    const viewer = isForeign ? undefined : authContext;
+    return route.answer(options, { query: new URLSearchParams(query), question: {}, authContext: viewer });
+  }
+  if (isForeign) {
+    const remedy = 'use its IP address, or log in as a user (dcache user set)';
     return json(403, {
       error: `without authentication, a node does not expose keys under an unknown host name: ${remedy}`,
     });
@@ -192,17 +192,17 @@ async function reply(request: IncomingMessage, options: HttpServerOptions): Prom
 
 /**
  * Authenticates a request. Returns its AuthContext, an error reply, or undefined if the route needs no role or the
- * users are not yet known.
+ * users are not yet known at a port that may serve anonymous clients.
  */
 async function admit(
   { headers, socket }: IncomingMessage,
   { needs }: Route,
   { access }: HttpServerOptions,
 ): Promise<AuthContext | Reply | undefined> {
-  if (needs === undefined || access?.isKnown !== true) return undefined;
+  const identity = identities.get(socket) ?? UNAUTHENTICATED_IDENTITY;
+  if (needs === undefined || access === undefined || !(access.isKnown || identity.requiresAuth)) return undefined;
   try {
     const { authorization } = headers;
-    const identity = identities.get(socket) ?? UNAUTHENTICATED_IDENTITY;
     const authContext = await authContextWith(access, {
       authorization,
       identity,
@@ -215,7 +215,7 @@ async function admit(
     if (code === 'NOT_AUTHENTICATED')
       return json(401, { error: message }, { 'www-authenticate': 'Basic realm="dcache"' });
     if (code === 'NOT_ALLOWED') return json(403, { error: message });
-    if (code === 'OVERLOADED') return json(503, { error: message });
+    if (code === 'OVERLOADED' || code === 'NO_LEADER') return json(503, { error: message });
     throw error;
   }
 }

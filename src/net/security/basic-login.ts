@@ -18,11 +18,15 @@ export function authContextWith(
   { authorization, identity, from }: BasicCall,
 ): AuthContext | Promise<AuthContext> {
   const authContext = new AuthContext(access, { identity, from });
-  if (authorization === undefined) return authContext;
+  const admit = (): AuthContext => {
+    authContext.checkPort();
+    return authContext;
+  };
+  if (authorization === undefined) return admit();
   const named = readBasic(authorization);
-  if (named !== undefined) return authContext.logIn(named.name, named.password).then(() => authContext);
+  if (named !== undefined) return authContext.logIn(named.name, named.password).then(admit);
   // While no authentication is required, the header does not matter.
-  if (access.isOpen) return authContext;
+  if (access.isOpen) return admit();
   throw new DcacheError('NOT_AUTHENTICATED', 'the authorization header is not Basic, with user:password in base64');
 }
 

@@ -44,7 +44,7 @@ export class Overviews {
 
   /**
    * @param sinceMs Returns the samples after this time, and some before it.
-   * @param authContext Undefined while the users are not yet known.
+   * @param authContext Undefined if no key may be named.
    */
   async read(sinceMs: number, authContext: AuthContext | undefined): Promise<Overview> {
     const [report, activity] = await this.ask(Math.max(0, sinceMs - REFRESH_MS));

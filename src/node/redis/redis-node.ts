@@ -1,6 +1,5 @@
 /** Describes a node as its Redis clients see it, including where they reach it. */
 import type { RpcServer } from '../../actors/rpc-server.js';
-import { isLoopback, parseAddress } from '../../base/address.js';
 import { LIMITS } from '../../base/limits.js';
 import type { PubSub } from '../../net/protocols/pubsub/pubsub.js';
 import { ownResidentBytes } from '../../platform/system/resident-memory.js';
@@ -41,7 +40,7 @@ export interface PortRole {
   readonly broker?: RedisNode['broker'];
 }
 
-export function describeNode(deps: RedisNodeDeps, listen: string, role: PortRole): RedisNode {
+export function describeNode(deps: RedisNodeDeps, role: PortRole): RedisNode {
   const { config, plane: nodePlane, service, scripts, pubSub, runId } = deps;
   const { serverMode, owners, broker = pubSub } = role;
   const plane = nodePlane.store;
@@ -68,7 +67,6 @@ export function describeNode(deps: RedisNodeDeps, listen: string, role: PortRole
     backups: deps.backups,
     tunings: new Tunings(),
     renewals: new Renewals(),
-    requiresAuth: servesUsersOnly(config, listen),
     alwaysStages: stagesEverything(),
     disconnectsOnFailure: config.redisHangsUp && serverMode !== 'sentinel',
     runId,
@@ -101,12 +99,4 @@ export function describeNode(deps: RedisNodeDeps, listen: string, role: PortRole
       return plane.currentView?.clusterId ?? '';
     },
   };
-}
-
-/**
- * Returns whether a port is reachable in plaintext from other machines, in which case only authenticated users may
- * access values there.
- */
-export function servesUsersOnly({ security, isInsecure }: NodeConfig, listen: string): boolean {
-  return !isLoopback(parseAddress(listen)?.host ?? '') && security?.clients === undefined && !isInsecure;
 }

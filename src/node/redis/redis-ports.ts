@@ -10,7 +10,8 @@ import { RedisServer, type RedisServerOptions } from '../../redis/server/redis-s
 import type { Connected } from '../../service/reports/activity/connected-clients.js';
 import type { NodeReport } from '../../service/reports/cluster-report.js';
 import type { RedisPortConfig } from '../config/redis-port-config.js';
-import { describeNode, type PortRole, type RedisNodeDeps, servesUsersOnly } from './redis-node.js';
+import { requiresAuth, withAuthRule } from '../exposure.js';
+import { describeNode, type PortRole, type RedisNodeDeps } from './redis-node.js';
 import { SlotOwnersOfNode } from './redis-slot-owners.js';
 
 export interface RedisPortsDeps extends RedisNodeDeps {
@@ -44,7 +45,7 @@ export class RedisPorts {
     const { config, service } = this.deps;
     if (!service.access.isKnown || !service.access.isOpen) return {};
     const ports = [...this.ports].filter(
-      ([kind, port]) => kind !== 'sentinel' && servesUsersOnly(config, port.config.listen),
+      ([kind, port]) => kind !== 'sentinel' && requiresAuth(config, port.config.listen),
     );
     return Object.fromEntries(ports.map(([kind, port]) => [kind, port.config.address]));
   }
@@ -115,8 +116,9 @@ export class RedisPorts {
   ): Promise<void> {
     if (config === undefined) return;
     const { logger, newGuard } = this.deps;
-    const node = describeNode(this.deps, config.listen, role);
-    const server = new RedisServer(node, logger.child(LOGGERS[role.serverMode]), newGuard(), options);
+    const node = describeNode(this.deps, role);
+    const guard = withAuthRule(this.deps.config, config.listen, newGuard());
+    const server = new RedisServer(node, logger.child(LOGGERS[role.serverMode]), guard, options);
     try {
       await server.listen(config.listen);
       this.ports.set(role.serverMode, { server, config });

@@ -67,11 +67,6 @@ export interface RedisNode {
   readonly clusterId: string;
   /** The number of nodes that may fail simultaneously without losing any write. */
   readonly copies: number;
-  /**
-   * Whether the port accepts plaintext connections from other machines, in which case it serves no client until there
-   * are users.
-   */
-  readonly requiresAuth: boolean;
   /** Whether a cluster failure closes the client's connection, as if Redis had died, instead of returning an error. */
   readonly disconnectsOnFailure: boolean;
   /** For tests: whether every command on keys runs as a staged batch, whatever its size. */

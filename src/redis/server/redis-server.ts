@@ -146,7 +146,6 @@ export class RedisServer {
       identity,
       from: unmapped(socket.remoteAddress),
       port: socket.remotePort,
-      needsUser: node.requiresAuth,
       logsCommands: true,
     });
     const parts = { id, node, address, localAddress, others, departed, stats, authContext, logger };

@@ -4,11 +4,14 @@ import { connect } from 'node:net';
 import { afterEach, describe, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
 import {
+  ROUTES,
   startHttpServer,
   type Health,
   type HttpServer,
   type HttpServerOptions,
 } from '../../../src/net/http/http-server.js';
+import { OPEN_PORT } from '../../../src/net/security/port-guard.js';
+import { withAuthRule } from '../../../src/node/exposure.js';
 import { Access } from '../../../src/service/access.js';
 import type { KeyPreview } from '../../../src/service/key-lookup.js';
 import type { Overview } from '../../../src/service/reports/status/overview.js';
@@ -133,9 +136,15 @@ describe('keys', () => {
   };
   const access = new Access();
 
-  function ask(server: HttpServer, path: string, query: string, headers: object = {}): Promise<number | string> {
+  function ask(
+    server: HttpServer,
+    path: string,
+    query: string,
+    headers: object = {},
+    method = 'POST',
+  ): Promise<number | string> {
     return new Promise((resolve, reject) => {
-      const options = { host: '127.0.0.1', port: server.port, path, method: 'POST' };
+      const options = { host: '127.0.0.1', port: server.port, path, method };
       const all = { 'content-type': 'application/json', connection: 'close', ...headers };
       const requested = request({ ...options, headers: all }, (response) => {
         if (response.statusCode !== 200) return resolve(response.statusCode ?? 0);
@@ -166,14 +175,35 @@ describe('keys', () => {
       expect(await as(host)).toBe('{"key":"fruit"}');
   });
 
-  test('require authentication where the port is remotely reachable in plaintext', async () => {
-    const server = await start({ keys, access, showsKeysToUsersOnly: true });
-    expect(await ask(server, '/key.json', '{"key": "fruit"}')).toBe(403);
-    const user = { name: 'default', role: 'read', prefixes: [], passwords: [], needsNoPassword: true } as const;
-    access.setUsers([user]);
-    expect(await ask(server, '/key.json', '{"key": "fruit"}')).toBe('{"key":"fruit"}');
-    access.setUsers([]);
+  test.each([
+    ['there are no users', []],
+    [
+      'the default user has no password',
+      [{ name: 'default', role: 'read', prefixes: [], passwords: [], needsNoPassword: true }],
+    ],
+  ] as const)('are named by no route under a foreign host name while %s', async (_, users) => {
+    const anonymous = new Access();
+    anonymous.setUsers(users);
+    const overview: HttpServerOptions['overview'] = (_, viewer) =>
+      Promise.resolve({ atMs: viewer ? 1 : 0 } as Overview);
+    const server = await start({ keys, access: anonymous, overview });
+    const foreign = { host: 'other.example', authorization: 'Basic ZGVmYXVsdDp4' };
+    expect(await ask(server, '/overview.json', '', {}, 'GET')).toBe('{"atMs":1}');
+    expect(await ask(server, '/overview.json', '', foreign, 'GET')).toBe('{"atMs":0}');
+    for (const path of ['/key.json', '/keys.json']) expect(await ask(server, path, '{}', foreign)).toBe(403);
   });
+
+  test.each([true, false])(
+    'and all else but the probes are refused beyond loopback (users known: %s)',
+    async (isKnown) => {
+      const guard = withAuthRule({ isInsecure: false }, '10.0.0.1:7401', OPEN_PORT);
+      const server = await start({ keys, access: new Access(undefined, isKnown), guard });
+      const served: string[] = [];
+      for (const [path, { method }] of Object.entries(ROUTES))
+        if ((await get(server, path, method)).status !== 401) served.push(path);
+      expect(served).toEqual(['/healthz', '/readyz', '/livez']);
+    },
+  );
 
   test('are not logged on failure', async () => {
     const server = await start({

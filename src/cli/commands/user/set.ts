@@ -18,7 +18,7 @@ export default class UserSet extends BaseCommand {
     'An existing user keeps the settings that are omitted. The command prompts for a password if the user is ' +
     'new, or if nothing else changes. The first user must be an admin. To enable authentication on a running ' +
     'cluster without rejecting its clients, begin with `default`, the user of all clients that do not ' +
-    'authenticate.';
+    'authenticate. Beyond loopback, it admits them only at nodes with --insecure.';
   static override examples = [
     '<%= config.bin %> user set default --role admin --no-password',
     '<%= config.bin %> user set ann --role admin',
