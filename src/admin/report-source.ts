@@ -59,6 +59,8 @@ export class ReportSource {
   private readonly maxWaitMs: number;
   private readonly fetchOne: Fetch;
   private unsafe: UnsafeAddress | undefined;
+  /** The refusal, in this fetch, of a node that has just started and cannot check a password yet. */
+  private notCaughtUp: DcacheError | undefined;
 
   /** @param addresses The client addresses of some nodes, from which the others are discovered. */
   constructor(addresses: readonly string[], timeoutMs: number, fetchOne: Fetch) {
@@ -74,6 +76,7 @@ export class ReportSource {
    */
   async fetch(): Promise<ClusterReport> {
     let best: Answer | undefined;
+    this.notCaughtUp = undefined;
     for (const address of this.addresses) {
       const report = await this.ask(address);
       if (report === undefined) continue;
@@ -84,7 +87,7 @@ export class ReportSource {
       }
     }
     best ??= await this.queryAll();
-    if (best === undefined) throw this.unsafe ?? unreachableError(this.addresses);
+    if (best === undefined) throw this.unsafe ?? this.notCaughtUp ?? unreachableError(this.addresses);
     best = (await this.preferLeader(best)) ?? best;
     const addresses = best.report.nodes.map(({ clientAddress }) => clientAddress).filter((address) => address !== '');
     this.addresses = [...new Set([best.address, ...this.addresses, ...addresses])];
@@ -131,8 +134,9 @@ export class ReportSource {
       return await this.fetchOne(address, timeoutMs);
     } catch (error) {
       if (error instanceof UnsafeAddress) this.unsafe = error;
-      const isSilent = error instanceof DcacheError && ['UNREACHABLE', 'DEADLINE_EXCEEDED'].includes(error.code);
-      if (!isSilent) throw error;
+      if (!(error instanceof DcacheError)) throw error;
+      if (error.code === 'NO_LEADER') this.notCaughtUp = error;
+      else if (error.code !== 'UNREACHABLE' && error.code !== 'DEADLINE_EXCEEDED') throw error;
       return undefined;
     }
   }

@@ -80,3 +80,9 @@ test('if no node responds the error names those that were asked, and other error
   const refused = new DcacheError('WRONG_CLUSTER', 'another one');
   await expect(sourceOf({ a: refused, c: FULL_REPORT }).source.fetch()).rejects.toBe(refused);
 });
+
+test('a node that cannot check a password yet is skipped, and named only if no other responds', async () => {
+  const starting = new DcacheError('NO_LEADER', 'this node has not caught up with its cluster yet');
+  expect(await sourceOf({ a: starting, b: FULL_REPORT }).source.fetch()).toBe(FULL_REPORT);
+  await expect(sourceOf({ a: starting }).source.fetch()).rejects.toBe(starting);
+});
