@@ -168,7 +168,8 @@ export class EccPlane implements NodePlane {
   }
 
   async open(service: RpcServer): Promise<void> {
-    const { config, metrics, security } = this.deps;
+    const { config, metrics, security, lockDirectory } = this.deps;
+    lockDirectory();
     const logger = this.deps.logger.child('data-port');
     const forwardingServer = new ForwardingServer(service, logger);
     this.forwardingServer = forwardingServer;

@@ -24,6 +24,7 @@ import { ConnectionLimit } from '../net/security/connection-limits.js';
 import { PasswordLogins } from '../net/security/logins.js';
 import { type PortProtocol, createSecurity, type Security } from '../net/security/node-security.js';
 import { type PortGuard, withSocketOptions } from '../net/security/port-guard.js';
+import { DirectoryLock } from '../platform/disk/directory-lock.js';
 import { MetricsRecorder } from '../platform/metrics/recorder.js';
 import { setKeepalive } from '../platform/system/tcp-keepalive.js';
 import { Sentinel } from '../redis/sentinel/sentinel.js';
@@ -154,7 +155,9 @@ export class NodeParts implements ControlEventsDeps {
       buffers: this.memory.buffers,
       onReleased: (bytes) => this.memory.onGarbage(bytes),
     });
+    const lock = new DirectoryLock(config.dataFolder);
     const deps: NodePlaneDeps = {
+      lockDirectory: () => lock.acquire(),
       settings,
       config,
       logger,
@@ -228,6 +231,8 @@ export class NodeParts implements ControlEventsDeps {
     this.files = new FileWatch({
       nodeId: config.nodeId,
       logger: logger.child('files'),
+      lock,
+      onFailure,
       checkLog: () => control()?.checkFiles(),
       persistence: this.plane.persistence,
       // The first worker has the id of its machine.

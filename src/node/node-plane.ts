@@ -29,7 +29,8 @@ export interface NodePlane {
   /** Present only in ecc mode. In raft mode everything is on disk at all times. */
   readonly persistence?: Persistence;
   /**
-   * Opens the plane's own ports. It is called once, before the first event. Rejects with PORT_IN_USE or CONFIG_INVALID.
+   * Opens the plane's own ports. It is called once, before the first event. Rejects with PORT_IN_USE, NODE_ID_IN_USE or
+   * CONFIG_INVALID.
    * @param service Handles the requests that other nodes send to those ports.
    */
   open(service: RpcServer): Promise<void>;
@@ -45,6 +46,8 @@ export interface NodePlane {
 
 export interface NodePlaneDeps {
   readonly config: NodeConfig;
+  /** Locks the data directory. `open` calls it first, and nothing in the directory may be changed before. */
+  readonly lockDirectory: () => void;
   readonly settings: NodeSettings;
   readonly logger: Logger;
   readonly metrics: Metrics;

@@ -106,6 +106,8 @@ export class PlannedStops {
    */
   async onStopped(failure: string | undefined): Promise<void> {
     const { nodeId } = this.deps.config;
+    // A caller may start the node again as soon as it has its reply.
+    this.deps.files.unlock();
     this.onSaved({ nodeId, state: failure === undefined ? 'saved' : 'failed', reason: failure ?? '' });
     await Promise.all(this.replies);
   }

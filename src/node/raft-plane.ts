@@ -35,10 +35,12 @@ export class RaftPlane implements NodePlane, DataPlane {
   private readonly forwarder: LinkForwarder;
   readonly compression: Compression;
   private readonly kvStore: SegmentKvStore;
+  private readonly lockDirectory: () => void;
 
   constructor(deps: NodePlaneDeps) {
     const { config, settings, logger, metrics, nodeIdentity, control, submit, security } = deps;
     const { scripts, watch, memory, workingMemory, zstandard, onFailure } = deps;
+    this.lockDirectory = deps.lockDirectory;
     this.forwarder = new LinkForwarder({
       self: { clusterId: () => this.currentView?.clusterId ?? '', clientAddress: nodeIdentity.clientAddress },
       logger: logger.child('forwarder'),
@@ -135,6 +137,7 @@ export class RaftPlane implements NodePlane, DataPlane {
 
   /** Starts the plane, which has no port of its own. */
   open(): Promise<void> {
+    this.lockDirectory();
     this.compression.start();
     return Promise.resolve();
   }

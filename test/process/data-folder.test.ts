@@ -1,5 +1,5 @@
 /** Tests data directories that must not be used. Each refusal names the directory, the reason and the remedy. */
-import { cpSync, rmSync, truncateSync } from 'node:fs';
+import { cpSync, readdirSync, rmSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';
 import type { Child } from '../support/child.js';
@@ -130,4 +130,16 @@ scenario('a node id that is in use is refused, and the node does not take part',
   const report = await scenario.status('n2');
   expect(report?.nodes.map((node) => node.clientAddress)).not.toContain(scenario.planOf('spare').client);
   expect(report?.nodes).toHaveLength(3);
+});
+
+scenario('a data directory in use is refused even after all its files have been deleted', async (scenario) => {
+  await scenario.plan('n1', 'n2', 'n3', 'spare');
+  const node = await scenario.start('n1');
+  node.signal('SIGSTOP');
+  const folder = join(scenario.folder, 'data-n1');
+  for (const name of readdirSync(folder)) rmSync(join(folder, name), { recursive: true });
+  const { exitCode, stderr } = await scenario.cli(scenario.startCommand('spare', { id: 'n1', 'data-dir': 'data-n1' }));
+  expect(exitCode, stderr).toBe(5);
+  expect(readdirSync(folder)).toEqual([]);
+  await node.kill();
 });

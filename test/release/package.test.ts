@@ -200,11 +200,11 @@ describe('installed from', () => {
 describe('without addons', () => {
   const ADDONS = ['lmdb', 'reed-solomon', 'koffi', 'zstandard', 'xxhash', 'crc32'];
 
-  /** Removes optional packages, but not the binary of lmdb, which takes minutes to compile. */
-  function removeOptional(folder: string): void {
+  /** Removes optional packages, but not the binary of lmdb, which takes minutes to compile, or koffi, which a node needs. */
+  function removeOptional(folder: string, more: readonly string[] = []): void {
     const modules = join(folder, 'node_modules');
     const binaries = readdirSync(join(modules, '@node-rs')).filter((name) => !ADDONS.includes(name));
-    for (const name of ['@ronomon', '@cloudpss', 'koffi', ...binaries.map((each) => `@node-rs/${each}`)])
+    for (const name of ['@ronomon', '@cloudpss', ...more, ...binaries.map((each) => `@node-rs/${each}`)])
       rmSync(join(modules, name), { recursive: true });
   }
 
@@ -235,7 +235,7 @@ describe('without addons', () => {
     const project = new Project('global');
     const flags = ['--global', '--prefix', project.folder, '--ignore-scripts'];
     expect(await project.npm('install', packed, ...flags)).toMatchObject({ exitCode: 0 });
-    removeOptional(join(project.folder, 'lib/node_modules/dcache'));
+    removeOptional(join(project.folder, 'lib/node_modules/dcache'), ['koffi']);
     await expectRepair(project, join(project.folder, 'bin/dcache'), ADDONS.slice(1));
   });
 

@@ -9,6 +9,7 @@ import { basePortOf, nodesOf, resolveConfig } from '../../node/config/config.js'
 import type { NodeOptions } from '../../node/config/node-options.js';
 import { checkWorkerCount, recordWorkerCount } from '../../node/workers/worker-count.js';
 import type { MachineConfig } from '../../node/workers/worker-options.js';
+import { DirectoryLock } from '../../platform/disk/directory-lock.js';
 import { readMachineLimits } from '../../platform/system/machine-limits.js';
 import { handleStopSignals } from '../../platform/system/stop-signals.js';
 import { sendHeartbeats } from './heartbeat-pipe.js';
@@ -32,11 +33,18 @@ export async function runMachine(options: NodeOptions, flags: readonly string[],
   const { machine, timings } = resolveConfig(options, await layoutIndexOf(options), readMachineLimits());
   const frozenAfterMs = Math.max(FROZEN_AFTER_MS, FROZEN_AFTER_HANGS * timings.hangMs);
   assert(machine !== undefined, 'a machine has several workers');
-  checkWorkerCount(machine);
-  for (;;) {
-    const code = await runWorkers(machine, flags, frozenAfterMs, print);
-    // An outer supervisor also replaces this process, which may give it new flags or a new release.
-    if (code !== EXIT_RESTART || options.supervised === true) return code;
+  // Each worker locks its own directory. This lock also excludes a node with another number of workers.
+  const lock = new DirectoryLock(machine.dataFolder);
+  lock.acquire();
+  try {
+    checkWorkerCount(machine);
+    for (;;) {
+      const code = await runWorkers(machine, flags, frozenAfterMs, print);
+      // An outer supervisor also replaces this process, which may give it new flags or a new release.
+      if (code !== EXIT_RESTART || options.supervised === true) return code;
+    }
+  } finally {
+    lock.release();
   }
 }
 

@@ -8,6 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { FileCheck, FileFault } from '../../actors/control/control-options.js';
 import { DcacheError, reasonOf } from '../../base/errors.js';
 import { errorFields, type Logger } from '../../base/log.js';
+import type { DirectoryLock } from '../../platform/disk/directory-lock.js';
 import { hasCode } from '../../platform/disk/folders.js';
 import { describeFileProblems, LOST_FILES_HINT } from '../../service/reports/status/sentences.js';
 import type { Persistence } from '../persistence.js';
@@ -22,7 +23,10 @@ const REWRITE_POLL_MS = 100;
 export interface FileWatchDeps {
   readonly nodeId: string;
   readonly logger: Logger;
-  /** Checks the Raft log, its snapshot and the claim on the directory. Returns undefined until the log is open. */
+  readonly lock: Pick<DirectoryLock, 'renew' | 'release'>;
+  /** Called if another node has taken a directory that replaced this node's, which must then write no more. */
+  readonly onFailure: (error: unknown) => void;
+  /** Checks the Raft log and its snapshot. Returns undefined until the log is open. */
   readonly checkLog: () => Promise<FileCheck> | undefined;
   readonly persistence: Pick<Persistence, 'checkFiles'> | undefined;
   /** Small files that never change once they exist. They are written again if they disappear. */
@@ -50,6 +54,11 @@ export class FileWatch {
   stop(): void {
     this.isStopped = true;
     clearInterval(this.timer);
+  }
+
+  /** Lets the next node have the directory. Call it once all its files are closed. */
+  unlock(): void {
+    this.deps.lock.release();
   }
 
   /** Checks now, and returns the problems that a shutdown would leave. It writes lost values again, but no log. */
@@ -98,6 +107,8 @@ export class FileWatch {
 
   private async check(): Promise<Found> {
     const { checkLog, persistence, markers } = this.deps;
+    // The other checks write what is missing, which they must not do in another node's directory.
+    await this.renewLock();
     const [log = { faults: [], isRewriting: false }, values = []] = await Promise.all([
       checkLog(),
       persistence?.checkFiles(),
@@ -105,6 +116,15 @@ export class FileWatch {
     ]);
     this.report([...log.faults, ...values].map(describe));
     return { log, values };
+  }
+
+  private async renewLock(): Promise<void> {
+    try {
+      await this.deps.lock.renew();
+    } catch (error) {
+      if (error instanceof DcacheError) this.deps.onFailure(error);
+      throw error;
+    }
   }
 
   private report(problems: readonly string[]): void {

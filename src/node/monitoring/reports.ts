@@ -69,7 +69,7 @@ export interface ReportDeps {
   readonly activity: ActivityWatch;
   readonly health: KnownHealth;
   readonly containment: Containment;
-  readonly files: Pick<FileWatch, 'problems' | 'obstacles'>;
+  readonly files: Pick<FileWatch, 'problems' | 'obstacles' | 'unlock'>;
   readonly nodeIdentity: NodeIdentity;
   /** The dialer for connecting to other nodes. */
   readonly dialer: Dialer;

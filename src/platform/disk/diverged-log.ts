@@ -16,7 +16,7 @@ export function markLogAsDiverged(dataDir: string): void {
   writeFileSync(join(dataDir, LOG_DIR, MARKER), '');
 }
 
-/** This process must have claimed the directory. The log moves last, so that a crash in between repeats the step. */
+/** This process must have locked the directory. The log moves last, so that a crash in between repeats the step. */
 export function maybeSetLogAside(dataDir: string): void {
   const log = join(dataDir, LOG_DIR);
   if (!existsSync(join(log, MARKER))) return;

@@ -2,10 +2,19 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'no
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { DcacheError } from '../../../src/base/errors.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import { FileWatch } from '../../../src/node/monitoring/file-watch.js';
 
-const DEPS = { nodeId: 'n1', logger: NULL_LOGGER, checkLog: () => undefined, persistence: undefined, markers: [] };
+const DEPS = {
+  nodeId: 'n1',
+  logger: NULL_LOGGER,
+  checkLog: () => undefined,
+  persistence: undefined,
+  markers: [],
+  lock: { renew: () => Promise.resolve(), release: () => undefined },
+  onFailure: () => undefined,
+};
 
 test('a marker that has existed is written again, and no other', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'dcache-test-'));
@@ -29,4 +38,12 @@ test('a node whose disk does not answer has not saved', async () => {
     code: 'DATA_CORRUPT',
     message: expect.stringContaining('cannot be checked') as string,
   });
+});
+
+test('a node whose directory another one has taken fails, and writes nothing there', async () => {
+  const taken = new DcacheError('NODE_ID_IN_USE', 'taken');
+  const [onFailure, checkLog] = [vi.fn(), vi.fn()];
+  const lock = { ...DEPS.lock, renew: () => Promise.reject(taken) };
+  await new FileWatch({ ...DEPS, lock, onFailure, checkLog }).obstacles();
+  expect([onFailure.mock.calls, checkLog.mock.calls]).toEqual([[[taken]], []]);
 });

@@ -1,18 +1,8 @@
-import {
-  copyFileSync,
-  existsSync,
-  mkdtempSync,
-  readdirSync,
-  renameSync,
-  rmSync,
-  truncateSync,
-  writeFileSync,
-} from 'node:fs';
+import { copyFileSync, mkdtempSync, renameSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import type { FileFault } from '../../../src/actors/control/control-options.js';
-import { lockDir } from '../../../src/platform/disk/lmdb/folder-lock.js';
 import { type OpenLog, openRaftLog } from '../../../src/platform/disk/lmdb/open-log.js';
 import { SnapshotFolder } from '../../../src/platform/disk/snapshot-folder.js';
 import { ValueFolder } from '../../../src/platform/disk/value-folder.js';
@@ -130,16 +120,4 @@ test('the journal files that came with a replacement are removed with the journa
   expect(namesOf(await values.checkFiles())).toEqual(['journal-5']);
   await values.removeJournal(5);
   expect(await values.journalFiles()).toEqual([]);
-});
-
-test('a deleted claim is written again, unless another node has taken the directory', async () => {
-  const opened = await openLog();
-  const claim = join(folder, readdirSync(folder).find((name) => name.startsWith('claim-')) ?? '');
-  rmSync(claim);
-  expect([await opened.checkFiles(), existsSync(claim)]).toEqual([[], true]);
-  rmSync(claim);
-  const release = await lockDir(folder);
-  expect(await opened.checkFiles()).toMatchObject([{ problem: `has been taken by process ${process.pid}` }]);
-  release();
-  expect(await opened.checkFiles()).toEqual([]);
 });

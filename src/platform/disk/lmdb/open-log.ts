@@ -11,13 +11,12 @@ import { FIRST_CLUSTER_VERSION } from '../../../core/cluster/cluster-version.js'
 import type { RaftLog } from '../../../core/raft/log-store.js';
 import { EMPTY_CONF_STATE, EMPTY_HARD_STATE } from '../../../core/raft/types.js';
 import { LOG_DIR, maybeSetLogAside } from '../diverged-log.js';
-import { syncDir } from '../durable-folder.js';
+import { makeDurableDir, syncDir } from '../durable-folder.js';
 import { faultOf, NeededFiles } from '../needed-files.js';
 import { checkDatabaseFile, DamagedFile } from './check-file.js';
 import { allocateLockFile, DATABASE_FILE, type LogDatabase, openLmdb } from './database.js';
 import { DatabaseWatch } from './database-watch.js';
 import { dataCorrupt, diskError } from './disk-errors.js';
-import { lockDir, renewClaim } from './folder-lock.js';
 import { createJournal, Journal, JOURNAL_FILE } from './journal.js';
 import { LmdbRaftLog } from './raft-log.js';
 import { readFormat, readJournal, readLog, type StoredLog } from './read-log.js';
@@ -45,35 +44,27 @@ export interface OpenLogOptions {
 
 export interface OpenLog {
   readonly log: RaftLog;
-  /** Checks that the log's files are still in place, and renews the claim on the directory. Never rejects. */
+  /** Checks that the log's files are still in place. Never rejects. */
   readonly checkFiles: () => Promise<readonly FileFault[]>;
-  /** Releases the directory. The log must not be used afterwards. */
+  /** The log must not be used afterwards. */
   readonly close: () => Promise<void>;
 }
 
 /**
  * Opens the log. It reads and verifies the whole log, so the time is proportional to its size (about 1 s per GB).
+ *
+ * The caller must have locked the directory (directory-lock.ts). Opening alone may damage the log of a process that has
+ * it open: lmdb-js (3.5.6, mdb_env_open2) sets the newest transaction number, which all processes share, to a value
+ * that it read from the file earlier.
  * @throws DcacheError DATA_CORRUPT if the directory holds anything but an intact log of this format version;
- *   NODE_ID_IN_USE if a live process has it open; DISK_FULL or CONFIG_INVALID if it cannot be written.
+ *   DISK_FULL or CONFIG_INVALID if it cannot be written.
  */
 export async function openRaftLog(options: OpenLogOptions): Promise<OpenLog> {
-  const { folder } = options;
-  const release = await lockDir(folder).catch((error: unknown) => {
-    throw diskError(folder, 'opening', error);
-  });
-  try {
-    return await openClaimed(options, release);
-  } catch (error) {
-    release();
-    throw error;
-  }
-}
-
-async function openClaimed(options: OpenLogOptions, release: () => void): Promise<OpenLog> {
   const { folder } = options;
   const logPath = resolve(folder, LOG_DIR);
   const path = join(logPath, DATABASE_FILE);
   try {
+    makeDurableDir(folder);
     removeUnfinished(folder);
     maybeSetLogAside(folder);
     if (!existsSync(logPath)) await createLog(logPath, options.journalBytes);
@@ -95,8 +86,8 @@ async function openClaimed(options: OpenLogOptions, release: () => void): Promis
     const log = new LmdbRaftLog(folder, path, database, watch, opened, found, options.onWriting);
     return {
       log,
-      checkFiles: () => checkFiles(folder, path, files, watch),
-      close: () => closeLog(log, database, [opened, watch], folder, release),
+      checkFiles: () => checkFiles(path, files, watch),
+      close: () => closeLog(log, database, [opened, watch]),
     };
   } catch (error) {
     journal?.close();
@@ -106,17 +97,15 @@ async function openClaimed(options: OpenLogOptions, release: () => void): Promis
 }
 
 async function checkFiles(
-  folder: string,
   databasePath: string,
   files: NeededFiles,
   watch: DatabaseWatch,
 ): Promise<readonly FileFault[]> {
-  // These two run before the first wait, after which the log may be closed.
-  const claim = renewClaim(folder);
+  // This runs before the first wait, after which the log may be closed.
   const content = await faultOf(databasePath, () => !watch.isOverwritten());
   const faults = await files.check();
   const isListed = faults.some(({ path }) => path === databasePath);
-  return [...faults, isListed ? undefined : content, claim].filter((fault) => fault !== undefined);
+  return [...faults, isListed ? undefined : content].filter((fault) => fault !== undefined);
 }
 
 /** Replays the journal and reads the log. Its changes are rolled back if it throws. */
@@ -151,26 +140,12 @@ function openJournal(dir: string, path: string, files: NeededFiles): Journal {
 }
 
 /** Closes the log after emptying the journal, so a cleanly closed directory has everything in its database. */
-async function closeLog(
-  log: LmdbRaftLog,
-  database: LogDatabase,
-  files: readonly { close(): void }[],
-  dir: string,
-  release: () => void,
-): Promise<void> {
+async function closeLog(log: LmdbRaftLog, database: LogDatabase, files: readonly { close(): void }[]): Promise<void> {
   try {
     log.emptyJournal();
   } finally {
     for (const file of files) file.close();
-    await database.close().finally(() => giveBack(dir, release));
-  }
-}
-
-function giveBack(dir: string, release: () => void): void {
-  try {
-    release();
-  } catch (error) {
-    throw diskError(dir, 'closing', error);
+    await database.close();
   }
 }
 
@@ -185,7 +160,7 @@ function openError(dir: string, error: unknown): Error {
 const UNFINISHED_PREFIX = 'log-unfinished-';
 
 /**
- * Creates an empty log at `logPath` with a journal of the given size. This process must have claimed the parent
+ * Creates an empty log at `logPath` with a journal of the given size. This process must have locked the parent
  * directory.
  *
  * The log is built in a sibling directory and then renamed. A crash part-way therefore leaves nothing that looks like a
@@ -214,7 +189,7 @@ export async function createLog(logPath: string, journalBytes: number): Promise<
   syncDir(parent);
 }
 
-/** Removes the leftovers of interrupted creations. Only the process that has claimed the directory may do this. */
+/** Removes the leftovers of interrupted creations. Only the process that has locked the directory may do this. */
 function removeUnfinished(dir: string): void {
   for (const name of readdirSync(dir)) {
     if (name.startsWith(UNFINISHED_PREFIX)) rmSync(join(dir, name), { recursive: true, force: true });

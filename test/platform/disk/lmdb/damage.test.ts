@@ -159,7 +159,7 @@ describe('a database', () => {
     expect(await refusal('DATA_CORRUPT')).toMatch(reason);
   });
 
-  test('is unlocked when it is refused', async () => {
+  test('leaves no other file when it is refused', async () => {
     await edit((it) => it.removeSync(records.entryKey(33)));
     await refusal('DATA_CORRUPT');
     expect(readdirSync(folder)).toEqual(['log']);
@@ -167,14 +167,6 @@ describe('a database', () => {
 });
 
 describe('a directory', () => {
-  test('that is already open in this process is refused', async () => {
-    const { close } = await openRaftLog({ folder, maxTailBytes, journalBytes });
-    await expect(openRaftLog({ folder, maxTailBytes, journalBytes })).rejects.toMatchObject({ code: 'NODE_ID_IN_USE' });
-    await close();
-    const again = await openRaftLog({ folder, maxTailBytes, journalBytes });
-    await again.close();
-  });
-
   test('that is a file is refused', async () => {
     rmSync(folder, { recursive: true });
     writeFileSync(folder, '');

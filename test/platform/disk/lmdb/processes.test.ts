@@ -6,7 +6,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-import { afterEach, beforeAll, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
+import { DirectoryLock } from '../../../../src/platform/disk/directory-lock.js';
 import { openRaftLog } from '../../../../src/platform/disk/lmdb/open-log.js';
 import { requireBuild } from '../../../support/dist.js';
 
@@ -68,30 +69,21 @@ test('a directory held by a live process is refused, with its pid, and released 
   for await (const line of lines) {
     if (line.startsWith('durable')) break;
   }
-  await expect(openRaftLog({ folder, maxTailBytes, journalBytes })).rejects.toMatchObject({
-    code: 'NODE_ID_IN_USE',
-    message: expect.stringContaining(`locked by process ${child.pid}`) as string,
-  });
+  const lock = new DirectoryLock(folder);
+  expect(() => lock.acquire()).toThrow(
+    expect.objectContaining({
+      code: 'NODE_ID_IN_USE',
+      message: expect.stringContaining(`locked by process ${child.pid}`) as string,
+    }),
+  );
   const dead = once(child, 'exit');
   child.kill('SIGKILL');
   await dead;
+  lock.acquire();
+  onTestFinished(() => lock.release());
   const open = await openRaftLog({ folder, maxTailBytes, journalBytes });
   expect(open.log.lastIndex()).toBeGreaterThan(0);
   await open.close();
-});
-
-test('a directory is reported as in use, not corrupt, while its owner writes at full speed', async () => {
-  const { lines } = run(process.execPath, [appender, folder]);
-  for await (const line of lines) {
-    if (line.startsWith('durable')) break;
-  }
-  const codes = new Set<unknown>();
-  for (let opening = 0; opening < 100; opening++) {
-    await openRaftLog({ folder, maxTailBytes, journalBytes }).catch((error: { code: unknown }) =>
-      codes.add(error.code),
-    );
-  }
-  expect([...codes]).toEqual(['NODE_ID_IN_USE']);
 });
 
 test('of several processes that open a new directory concurrently, one gets it', async () => {
