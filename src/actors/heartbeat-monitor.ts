@@ -187,8 +187,10 @@ export class HeartbeatMonitor {
     const nowMs = this.deps.scheduler.nowMs();
     const isSignificant = this.observer.isSignificant(heartbeat, nowMs);
     const { lastIndex } = this.deps.raft.status();
-    const { quorumContactMs, groupsInProgress: inProgress } = this;
-    const context = { nowMs, quorumContactMs, lastLogIndex: lastIndex, inProgress };
+    // Another leader may have been elected during a suspend, so that counts towards the age of the contact (I170).
+    const { leaseClock } = this.deps.scheduler;
+    const quorumContactMs = nowMs - (leaseClock.nowMs() - leaseClock.at(this.quorumContactMs));
+    const context = { nowMs, quorumContactMs, lastLogIndex: lastIndex, inProgress: this.groupsInProgress };
     const reply = this.observer.onHeartbeat(heartbeat, context);
     this.observer.onStepEnded(this.deps.scheduler.nowMs());
     if (heartbeat.offeredDictionary !== undefined) this.maybeRestoreDictionary();

@@ -100,7 +100,7 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
     const { self, scheduler, forwarder, readLease, files, logger, layout = STANDARD_LAYOUT } = deps;
     this.deps = deps;
     this.restoredImages = deps.restoredImages ?? new RestoredImages(self);
-    this.lease = new LeaseReader({ readLease, nowMs: () => scheduler.nowMs() });
+    this.lease = new LeaseReader({ readLease, clock: scheduler.leaseClock });
     this.router = new EccRouter({
       self: self.nodeId,
       forwarder,

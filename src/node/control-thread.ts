@@ -21,6 +21,7 @@ import { ConnectionLimit } from '../net/security/connection-limits.js';
 import { createSecurity, type SecurityOptions } from '../net/security/node-security.js';
 import { markLogAsDiverged } from '../platform/disk/diverged-log.js';
 import { SnapshotFolder, snapshotFolder } from '../platform/disk/snapshot-folder.js';
+import { installBootClock } from '../platform/system/boot-clock.js';
 import { openLogger, type LogFormat } from '../platform/system/logger.js';
 import { isMainThreadRunnable } from '../platform/system/thread-state.js';
 import { openControlLog } from './control-log.js';
@@ -143,4 +144,5 @@ function giveUpLog(dataFolder: string): DcacheError {
   );
 }
 
+installBootClock();
 runActorThread(createControlActor, () => disconnect());

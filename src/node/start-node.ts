@@ -4,6 +4,7 @@ import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import type { Logger } from '../base/log.js';
 import { nodeNumberOf } from '../core/cluster/default-layout.js';
+import { installBootClock } from '../platform/system/boot-clock.js';
 import { openLogger } from '../platform/system/logger.js';
 import { readMachineLimits } from '../platform/system/machine-limits.js';
 import { isExposed, nodesOf, resolveConfig, type NodeConfig, RAFT_LIMIT_REASON } from './config/config.js';
@@ -30,6 +31,7 @@ export async function startNode(options: NodeOptions, listener: NodeListener, pr
       'CONFIG_INVALID',
       'a node needs Node.js; under Bun, start it as a process and use the client',
     );
+  installBootClock();
   const fixed = options.id === undefined ? undefined : (nodeNumberOf(options.id) ?? 1);
   const machine = readMachineLimits();
   const startAt = (number: number): Promise<StartedNode> => {

@@ -210,9 +210,10 @@ describe('the lease', () => {
 
   test('keeps reads waiting, but not writes', async () => {
     await cluster.execute(1, set(own, '1'));
-    cluster.node(1).lease = { leaseEndMs: Infinity, leaseMapIndex: 99, exceptGroups: [] };
+    cluster.node(1).lease = { leaseStartMs: 0, leaseEndMs: Infinity, leaseMapIndex: 99, exceptGroups: [] };
     const unusable = new VirtualNodes(3);
-    for (const node of unusable.nodes) node.lease = { leaseEndMs: Infinity, leaseMapIndex: 9, exceptGroups: [] };
+    for (const node of unusable.nodes)
+      node.lease = { leaseStartMs: 0, leaseEndMs: Infinity, leaseMapIndex: 9, exceptGroups: [] };
     await unusable.updateMap(5, MAP);
     expect(await unusable.execute(1, set(own, '1'))).toMatchObject({ applied: true });
     expect(await unusable.execute(1, get(own))).toBeUndefined();

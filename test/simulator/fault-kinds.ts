@@ -115,9 +115,13 @@ export const FAULTS: readonly Fault[] = [
   fault('clock jumped', ({ prng, world }, victim) => {
     const { maxClockJumpMs, maxDurationMs } = world.parameters.faults;
     const byMs = prng.between(-maxClockJumpMs, maxClockJumpMs);
-    victim.clock.jump(byMs);
+    const jump = (ms: number): void => {
+      victim.clock.jump(ms);
+      if (victim.proc !== undefined) victim.proc.machine.steppedMs += ms;
+    };
+    jump(byMs);
     // Half of the clocks are corrected again, even if everything else is healed.
-    if (prng.chance(1, 2)) world.time.after(prng.between(1, maxDurationMs), () => victim.clock.jump(-byMs));
+    if (prng.chance(1, 2)) world.time.after(prng.between(1, maxDurationMs), () => jump(-byMs));
     return true;
   }),
   fault('leader moved on request', ({ world }) => {
@@ -167,7 +171,9 @@ export function pause(context: FaultContext, { proc }: SimNode, threads: 'both' 
   if (proc === undefined) return false;
   if (threads !== 'control') proc.dataThread.pause();
   if (threads !== 'data') proc.controlThread.pause();
-  if (threads === 'both' && context.world.parameters.ecc?.clocksPause === true) proc.machine.stop();
+  const { clocksPause, suspends } = context.world.parameters.ecc ?? {};
+  if (threads === 'both' && clocksPause === true) proc.machine.stop();
+  if (threads === 'both' && suspends === true) proc.machine.suspend();
   context.healLater(() => proc.resume());
   return true;
 }

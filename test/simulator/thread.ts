@@ -4,6 +4,7 @@
  * at its own rate.
  */
 import { BackgroundQueue } from '../../src/base/scheduling/background-queue.js';
+import { LeaseClock } from '../../src/base/scheduling/lease-clock.js';
 import type { Scheduler } from '../../src/base/scheduling/scheduler.js';
 import { WorkQueue, type WorkQueueDeps } from '../../src/base/scheduling/work-queue.js';
 import type { VirtualTime } from './virtual-time.js';
@@ -11,27 +12,50 @@ import type { VirtualTime } from './virtual-time.js';
 /** The duration of an idle event-loop iteration. */
 const SLICE_MS = 0.02;
 
-/** The monotonic clock of a machine, which its threads share. It stops while the whole machine is paused. */
+/** The clocks of a machine, which its threads share. */
 export class MachineClock {
   private readonly time: VirtualTime;
   private pausedMs = 0;
   private stoppedAtMs: number | undefined;
+  private isSuspended = false;
+  /** The part of `pausedMs` in which only the monotonic clock stood still. */
+  private suspendedMs = 0;
+  /** The sum of the steps of the wall clock, as leases see it. */
+  steppedMs = 0;
 
   constructor(time: VirtualTime) {
     this.time = time;
   }
 
+  /** The monotonic clock. */
   get nowMs(): number {
     return (this.stoppedAtMs ?? this.time.nowMs) - this.pausedMs;
   }
 
+  get bootMs(): number {
+    return this.nowMs + this.suspendedMs + (this.isSuspended ? this.stoppedForMs : 0);
+  }
+
+  /** Stops all clocks, as some hypervisors do. */
   stop(): void {
     this.stoppedAtMs ??= this.time.nowMs;
   }
 
+  /** Stops only the monotonic clock. */
+  suspend(): void {
+    this.isSuspended ||= this.stoppedAtMs === undefined;
+    this.stop();
+  }
+
   resume(): void {
-    this.pausedMs += this.time.nowMs - (this.stoppedAtMs ?? this.time.nowMs);
+    this.pausedMs += this.stoppedForMs;
+    if (this.isSuspended) this.suspendedMs += this.stoppedForMs;
     this.stoppedAtMs = undefined;
+    this.isSuspended = false;
+  }
+
+  private get stoppedForMs(): number {
+    return this.time.nowMs - (this.stoppedAtMs ?? this.time.nowMs);
   }
 }
 
@@ -52,6 +76,7 @@ export class SimThread implements Scheduler {
   };
   readonly work: WorkQueue = new WorkQueue(this.eventLoop);
   readonly background: BackgroundQueue = new BackgroundQueue({ ...this.eventLoop, after: this.after.bind(this) });
+  readonly leaseClock: LeaseClock;
   /** The duration of each program that the thread runs in one step. */
   programMs = 0;
   /** The total duration of its computations. */
@@ -71,6 +96,10 @@ export class SimThread implements Scheduler {
   constructor(time: VirtualTime, options: ThreadOptions) {
     this.time = time;
     this.options = options;
+    const { machine, clockRate } = options;
+    const bootMs = (): number => (machine?.bootMs ?? time.nowMs) * clockRate;
+    const wallMs = (): number => bootMs() + (machine?.steppedMs ?? 0);
+    this.leaseClock = new LeaseClock({ monotonicMs: () => this.nowMs(), wallMs, bootMs });
   }
 
   get alive(): boolean {

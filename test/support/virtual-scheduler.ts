@@ -1,5 +1,6 @@
 /** A scheduler in virtual time. Tasks run only when the test lets them, in a deterministic order. */
 import { BackgroundQueue } from '../../src/base/scheduling/background-queue.js';
+import { LeaseClock } from '../../src/base/scheduling/lease-clock.js';
 import type { Scheduler } from '../../src/base/scheduling/scheduler.js';
 import { WorkQueue, type WorkQueueDeps } from '../../src/base/scheduling/work-queue.js';
 
@@ -17,6 +18,13 @@ export class VirtualScheduler implements Scheduler {
   readonly work: WorkQueue = new WorkQueue(this.eventLoop);
   readonly background: BackgroundQueue = new BackgroundQueue({ ...this.eventLoop, after: this.after.bind(this) });
   private now = 0;
+  /** How far the wall clock is ahead. A test raises it for a suspend. */
+  wallAheadMs = 0;
+  readonly leaseClock = new LeaseClock({
+    monotonicMs: () => this.now,
+    wallMs: () => this.now + this.wallAheadMs,
+    bootMs: () => NaN,
+  });
   private readonly thisIteration: (() => void)[] = [];
   private readonly laterIterations: (() => void)[] = [];
   private timers: Timer[] = [];

@@ -1,6 +1,6 @@
 /**
  * Asks the other members of a group whether this node is still primary, for reads that must not depend on a clock
- * alone. When an entire machine is paused, its clock stops too, so its lease looks valid long after it has expired and
+ * alone. When a hypervisor pauses a machine with all its clocks, its lease looks valid long after it has expired and
  * another node has taken over.
  *
  * **I13** A read is answered once every other member, asked after the value was read, has replied that it knows no

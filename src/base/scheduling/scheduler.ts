@@ -5,6 +5,7 @@
 import { BackgroundQueue } from './background-queue.js';
 import { flushPolicy } from './flush-policy.js';
 import type { BackgroundWork, JobName, JobState } from './jobs.js';
+import { type LeaseClock, machineLeaseClock } from './lease-clock.js';
 import { type ClientWork, WorkQueue, type WorkQueueDeps } from './work-queue.js';
 
 export interface Scheduler {
@@ -12,6 +13,8 @@ export interface Scheduler {
   readonly work: ClientWork;
   /** The queue for all work on this thread that can wait for clients. */
   readonly background: BackgroundWork;
+  /** Decides whether a lease that this thread relies on has ended. A wait for another's lease uses `nowMs` (I170). */
+  readonly leaseClock: Pick<LeaseClock, 'nowMs' | 'at'>;
   /** Runs `task` in this event-loop iteration, after the currently running code. */
   soon(task: () => void): void;
   /** Runs `task` after pending I/O has been handled. */
@@ -70,6 +73,12 @@ export const backgroundWork = new BackgroundQueue({
   },
 });
 
+/** `performance.now()` has a different origin in each thread. */
+function processNowMs(): number {
+  const time = hrtime();
+  return time[0] * 1e3 + time[1] / 1e6;
+}
+
 /** The scheduler backed by this thread's event loop. */
 export const eventLoopScheduler: Scheduler = {
   work: clientWork,
@@ -81,11 +90,8 @@ export const eventLoopScheduler: Scheduler = {
     const timer = setTimeout(task, delayMs);
     return () => clearTimeout(timer);
   },
-  // `performance.now()` has a different origin in each thread.
-  nowMs: () => {
-    const time = hrtime();
-    return time[0] * 1e3 + time[1] / 1e6;
-  },
+  nowMs: processNowMs,
+  leaseClock: machineLeaseClock(processNowMs),
 };
 
 /** Returns a scheduler that runs every task through `guard`, which is also told the job of a background step. */
@@ -121,5 +127,6 @@ export function guardedScheduler(scheduler: Scheduler, guard: (task: () => void,
     },
     after: (delayMs, task) => scheduler.after(delayMs, guarded(task)),
     nowMs: scheduler.nowMs.bind(scheduler),
+    leaseClock: scheduler.leaseClock,
   };
 }

@@ -7,7 +7,8 @@ import { isWrite, type KvRequest } from '../../protocol/requests.js';
 import { LinkPool } from '../../net/link/link-pool.js';
 import { NearLink } from '../../net/protocols/near/near-link.js';
 import type { Dialer } from '../../net/security/dialer.js';
-import { clearTimeout, nowMs, setImmediate, setTimeout } from '../../platform/system/real-timers.js';
+import { installBootClock } from '../../platform/system/boot-clock.js';
+import { clearTimeout, nowMs, realScheduler, setImmediate, setTimeout } from '../../platform/system/real-timers.js';
 import { NEAR_LEASE_MS } from '../../service/near/messages.js';
 import type { Key } from '../options.js';
 import { Copies, type Copy } from './copies.js';
@@ -45,6 +46,9 @@ const SLICE_MS = 1;
 /** Stands for all keys among the names being written. No real key is empty. */
 const ALL_KEYS = '';
 
+/** Holds, and the requests that they count from, are timed by a clock that includes suspends (I170). */
+const leaseNowMs = (): number => realScheduler.leaseClock.nowMs();
+
 interface NodeLink {
   readonly link: NearLink;
   readonly holding: Holding;
@@ -66,6 +70,7 @@ export class NearCache {
   private timer: NodeJS.Timeout | undefined;
 
   constructor(deps: NearCacheDeps) {
+    installBootClock();
     this.deps = deps;
     this.copies = new Copies(deps.maxBytes);
   }
@@ -87,7 +92,7 @@ export class NearCache {
 
   /** Works like `find`, for a read that has already been counted. */
   findUncounted(name: string): Copy | undefined {
-    this.readAtMs = nowMs();
+    this.readAtMs = leaseNowMs();
     return this.isWritten(name) ? undefined : this.copies.find(name, this.readAtMs);
   }
 
@@ -164,7 +169,7 @@ export class NearCache {
 
   private renew(): void {
     const { hits } = this.counts;
-    const atMs = nowMs();
+    const atMs = leaseNowMs();
     for (const { link, holding } of this.nodes.all) {
       holding.failPending(atMs - MAX_WAIT_MS);
       if (link.isReady && holding.renew(hits - this.reportedHits)) this.reportedHits = hits;
@@ -173,7 +178,7 @@ export class NearCache {
   }
 
   private dial(address: string): NodeLink {
-    const holding = new Holding(this.copies, (message) => link.send(message), nowMs);
+    const holding = new Holding(this.copies, (message) => link.send(message), leaseNowMs);
     const link: NearLink = new NearLink(address, this.deps.clusterId(), this.deps.dialer, {
       onMessage: (message) => {
         if (message.type === 'recall') this.counts.recalls++;

@@ -230,7 +230,7 @@ export const SETTINGS = {
   /** In ecc mode, lease or confirmed; see EccConfig.confirmsReads. */
   reads: {
     kind: 'text',
-    description: 'serve reads under a lease, or confirm each with other nodes, for machines that may be paused',
+    description: 'serve reads under a lease, or confirm each with other nodes, for machines whose clocks may all stop',
     helpValue: 'lease|confirmed',
     default: 'lease',
     onlyIn: 'ecc',

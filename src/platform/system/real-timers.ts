@@ -2,6 +2,7 @@
  * Captures the timers and the clock at load time. Test frameworks replace them with fakes that stand still until a test
  * advances them, and a client that used those would neither send requests nor time out.
  */
+import { machineLeaseClock } from '../../base/scheduling/lease-clock.js';
 import { backgroundWork, clientWork, type Scheduler } from '../../base/scheduling/scheduler.js';
 
 export const { setTimeout, clearTimeout, setImmediate, queueMicrotask } = globalThis;
@@ -23,4 +24,5 @@ export const realScheduler: Scheduler = {
     return () => clearTimeout(timer);
   },
   nowMs,
+  leaseClock: machineLeaseClock(nowMs),
 };

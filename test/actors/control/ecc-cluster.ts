@@ -37,7 +37,7 @@ export class EccNode {
   directory: Directory | undefined;
   map: ClusterMap = EMPTY_MAP;
   mapIndex = 0;
-  lease: HeldLease = { leaseEndMs: 0, mapIndex: 0, exceptGroups: [] };
+  lease: HeldLease = { leaseStartMs: 0, leaseEndMs: 0, mapIndex: 0, exceptGroups: [] };
   mainHangs = false;
   restored = 0;
   private pulse = 0;

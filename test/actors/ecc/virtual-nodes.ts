@@ -45,7 +45,7 @@ export class VirtualNode {
   readonly written: unknown[] = [];
   /** The reasons for which the node has asked to set its files aside. */
   readonly quarantined: string[] = [];
-  lease: PublishedLease = { leaseEndMs: Infinity, leaseMapIndex: 0, exceptGroups: [] };
+  lease: PublishedLease = { leaseStartMs: 0, leaseEndMs: Infinity, leaseMapIndex: 0, exceptGroups: [] };
   /** The number of lease checks: one per tick, and those for replies. */
   checks = 0;
   peers: readonly NodeId[] = [];

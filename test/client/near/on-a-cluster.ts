@@ -1,5 +1,5 @@
 /** Defines tests of clients with a near cache, to run against an existing cluster. */
-import { afterEach, expect, test } from 'vitest';
+import { afterEach, expect, test, vi } from 'vitest';
 import { bufferCodec, DcacheClient, type DcacheClientOptions } from '../../../src/index.js';
 import type { Mode } from '../../../src/base/ids.js';
 import type { ProcessCluster } from '../../support/process-cluster.js';
@@ -41,6 +41,18 @@ export function testNearCache(cluster: () => ProcessCluster, mode: Mode): void {
       expect(await reader.get('näh')).toBe(value);
       expect(await near(reader, () => reader.mget(['näh', Buffer.from('näh')]))).toEqual([value, value]);
     }
+  });
+
+  test('a copy is not served after a suspend, which only the wall clock shows, until its hold is renewed', async () => {
+    const client = connect({ nearCache: '1mb' });
+    await client.set('asleep', 'a');
+    await near(client, () => client.get('asleep'));
+    const before = client.nearStatistics()?.hits;
+    const wallClock = vi.spyOn(Date, 'now').mockReturnValue(Date.now() + 5_000);
+    const read = client.get('asleep');
+    wallClock.mockRestore();
+    expect([await read, client.nearStatistics()?.hits]).toEqual(['a', before]);
+    expect(await near(client, () => client.get('asleep'))).toBe('a');
   });
 
   test('each reader gets its own copy, and calls are rejected as without a near cache', async () => {

@@ -1,6 +1,6 @@
 /** Forces the situations in which a lease must end (docs/internals/replication.md, I4). */
 import { FAULT_FREE_RAFT, faultFreeEcc, ECC } from './calm-parameters.js';
-import { A, type Scenario } from './director.js';
+import { A, processOf, type Scenario } from './director.js';
 
 const { heartbeatMs, leaseMs, minElectionTimeoutMs } = ECC.timings;
 
@@ -16,6 +16,42 @@ export const LEASE_SCENARIOS: Record<string, Scenario> = {
     network.release(leader.host, follower.host);
     await sim.pass(leaseMs / 2);
     sim.expect('I4: a lease counts from its heartbeat', proc.leaseHeldFor(0), false);
+  },
+
+  'a primary is suspended': async (sim) => {
+    const { machine, dataThread } = processOf(sim.primary(A));
+    machine.suspend();
+    dataThread.pause();
+    sim.isolate(sim.primary(A));
+    const former = await sim.depose(A);
+    await sim.write(A);
+    void sim.transact([A], [], former);
+    processOf(former).resume();
+    await sim.pass();
+  },
+
+  'the leader is suspended': async (sim) => {
+    const { leader } = sim;
+    const proc = processOf(leader);
+    proc.machine.suspend();
+    proc.dataThread.pause();
+    proc.controlThread.pause();
+    sim.isolate(leader);
+    await sim.pass(4 * (minElectionTimeoutMs + leaseMs));
+    proc.resume();
+    await sim.pass(minElectionTimeoutMs);
+    sim.expect('I170: a quorum from before a suspend grants no lease', sim.plane(leader).proc.leaseHeldFor(0), false);
+  },
+
+  'wall clocks jump in both directions': async (sim) => {
+    const epochs = (): number[] => sim.ecc.map.groups.map(({ epoch }) => epoch);
+    const before = epochs();
+    for (const byMs of [3_600_000, -7_200_000]) {
+      for (const node of sim.world.nodes) processOf(node).machine.steppedMs += byMs;
+      await sim.pass(leaseMs);
+      const holdsLease = sim.world.nodes.every((node) => sim.plane(node).proc.leaseHeldFor(0));
+      sim.expect('I170: a step costs only a renewal', [holdsLease, epochs()], [true, before]);
+    }
   },
 
   'the leader gets heartbeats but reaches no quorum': [

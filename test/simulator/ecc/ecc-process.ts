@@ -56,7 +56,7 @@ export class EccProcess {
     this.host = host;
     this.self = self;
     this.thread = thread;
-    this.lease = new LeaseReader({ readLease, nowMs: () => thread.nowMs() });
+    this.lease = new LeaseReader({ readLease, clock: thread.leaseClock });
   }
 
   /** Returns whether the main thread's lease would let it serve that group now. */

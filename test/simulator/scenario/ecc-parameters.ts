@@ -87,8 +87,10 @@ export interface EccParameters {
   readonly joiners?: { readonly count: number; readonly as: 'workers' | 'nodes' } | undefined;
   /** The number of initial nodes. */
   readonly groupsPerNode: number;
-  /** Whether a pause also stops the machine's clock, so that leases prove nothing and reads are confirmed. */
+  /** Whether a pause also stops all clocks of the machine, so that leases prove nothing and reads are confirmed. */
   readonly clocksPause: boolean;
+  /** Whether a pause otherwise stops the monotonic clock alone, which leases must notice (I170). */
+  readonly suspends?: boolean;
 }
 
 const KIB = 1024;
@@ -197,6 +199,7 @@ export function drawEccParameters(draw: Draw): Parameters {
         { times: 10_000, cpus: 0 },
       ),
       clocksPause: draw.percent('clocks stand still', 25),
+      suspends: draw.percent('machines are suspended', 40),
     },
   };
 }

@@ -2,6 +2,7 @@
  * Holds this node's lease in shared memory. The control thread publishes it, and the main thread reads it before every
  * reply (I4(e)).
  */
+import type { Scheduler } from '../../../base/scheduling/scheduler.js';
 import type { HeldLease } from '../../../core/cluster/leases/lease-holder.js';
 import { GROUP_ID_MODULUS } from '../../../core/cluster/reshape/reshape.js';
 import { newPublishedNumbers, type Numbers, NumbersReader, NumbersWriter } from '../../runtime/published-numbers.js';
@@ -9,12 +10,13 @@ import { newPublishedNumbers, type Numbers, NumbersReader, NumbersWriter } from 
 const WORD_BITS = 32;
 /** The bitmap of the groups that a lease excludes, by their IDs modulo its size. */
 const EXCEPTIONS = Array.from({ length: GROUP_ID_MODULUS / WORD_BITS }, (_, word) => `except${word}` as const);
-const NAMES = ['leaseEndMs', 'leaseMapIndex', ...EXCEPTIONS] as const;
+const NAMES = ['leaseStartMs', 'leaseEndMs', 'leaseMapIndex', ...EXCEPTIONS] as const;
 
 type LeaseNumbers = Numbers<(typeof NAMES)[number]>;
 
 /** A lease as the main thread reads it. */
 export interface PublishedLease {
+  readonly leaseStartMs: number;
   readonly leaseEndMs: number;
   /** The lease is usable once the map has been applied up to this index. */
   readonly leaseMapIndex: number;
@@ -32,13 +34,13 @@ export function newLeaseMemory(): SharedArrayBuffer {
 
 export function leasePublisher(memory: SharedArrayBuffer): (lease: HeldLease) => void {
   const writer = new NumbersWriter(memory, NAMES);
-  return ({ leaseEndMs, mapIndex, exceptGroups }) => {
+  return ({ leaseStartMs, leaseEndMs, mapIndex, exceptGroups }) => {
     const words: Record<string, number> = Object.fromEntries(EXCEPTIONS.map((name) => [name, 0]));
     for (const group of new Set(exceptGroups.map((id) => id % GROUP_ID_MODULUS))) {
       const name = `except${Math.floor(group / WORD_BITS)}`;
       words[name] = (words[name] ?? 0) + 2 ** (group % WORD_BITS);
     }
-    writer.publish({ ...words, leaseEndMs, leaseMapIndex: mapIndex });
+    writer.publish({ ...words, leaseStartMs, leaseEndMs, leaseMapIndex: mapIndex });
   };
 }
 
@@ -50,13 +52,13 @@ export function leasePublisher(memory: SharedArrayBuffer): (lease: HeldLease) =>
 export function leaseReader(memory: SharedArrayBuffer): () => PublishedLease {
   const reader = new NumbersReader(memory, NAMES);
   let numbers: LeaseNumbers | undefined;
-  let lease: PublishedLease = { leaseEndMs: 0, leaseMapIndex: 0, exceptGroups: [] };
+  let lease: PublishedLease = { leaseStartMs: 0, leaseEndMs: 0, leaseMapIndex: 0, exceptGroups: [] };
   return () => {
     const latest = reader.read();
     if (latest !== numbers) {
       numbers = latest;
-      const { leaseEndMs, leaseMapIndex } = latest;
-      lease = { leaseEndMs, leaseMapIndex, exceptGroups: groupsIn(latest) };
+      const { leaseStartMs, leaseEndMs, leaseMapIndex } = latest;
+      lease = { leaseStartMs, leaseEndMs, leaseMapIndex, exceptGroups: groupsIn(latest) };
     }
     return lease;
   };
@@ -76,8 +78,7 @@ function groupsIn(numbers: LeaseNumbers): readonly number[] {
 export interface LeaseReaderDeps {
   /** Returns the latest lease. */
   readonly readLease: () => PublishedLease;
-  /** Reads the clock that `leaseEndMs` refers to. */
-  readonly nowMs: () => number;
+  readonly clock: Scheduler['leaseClock'];
 }
 
 /**
@@ -91,6 +92,8 @@ export class LeaseReader {
   private readonly deps: LeaseReaderDeps;
   private mapIndex = 0;
   /** The latest expiry among the leases that have become usable. It never decreases, because leases are not revoked. */
+  private publishedEndMs = 0;
+  /** That expiry in lease time, which includes suspends (I170). */
   private endMs = 0;
   /** The earlier expiry of each group that the latest lease excludes, by group. */
   private earlierExpiriesMs: ReadonlyMap<number, number> = new Map();
@@ -105,18 +108,18 @@ export class LeaseReader {
    */
   isHeldFor(group: number): boolean {
     this.check();
-    return this.expiryOf(group) > this.deps.nowMs();
+    return this.expiryOf(group) > this.deps.clock.nowMs();
   }
 
   remainingMsFor(group: number): number {
     this.check();
-    return Math.max(0, this.expiryOf(group) - this.deps.nowMs());
+    return Math.max(0, this.expiryOf(group) - this.deps.clock.nowMs());
   }
 
   /** The remaining lease time for groups that the lease does not exclude, or 0 without a lease. */
   get leftMs(): number {
     this.check();
-    return Math.max(0, this.endMs - this.deps.nowMs());
+    return Math.max(0, this.endMs - this.deps.clock.nowMs());
   }
 
   /** The map has been applied up to `index`. */
@@ -130,12 +133,15 @@ export class LeaseReader {
    * the usable leases and, when a map change makes it a primary, find only a lease that requires the following change.
    */
   check(): void {
-    const { leaseEndMs, leaseMapIndex, exceptGroups } = this.deps.readLease();
-    if (leaseMapIndex > this.mapIndex || leaseEndMs <= this.endMs) return;
+    const { leaseStartMs, leaseEndMs, leaseMapIndex, exceptGroups } = this.deps.readLease();
+    if (leaseMapIndex > this.mapIndex || leaseEndMs <= this.publishedEndMs) return;
     const earlier = new Map<number, number>();
     for (const group of exceptGroups) earlier.set(group, this.expiryOf(group));
     this.earlierExpiriesMs = earlier;
-    this.endMs = leaseEndMs;
+    this.publishedEndMs = leaseEndMs;
+    // An idle node would otherwise find a step of the wall clock only at its next read, which would then have to wait.
+    this.deps.clock.nowMs();
+    this.endMs = leaseEndMs + (this.deps.clock.at(leaseStartMs) - leaseStartMs);
   }
 
   private expiryOf(group: number): number {

@@ -8,7 +8,8 @@ import type { Incarnation } from '../../../base/ids.js';
 import type { HeartbeatReply } from './heartbeat.js';
 
 export interface HeldLease {
-  /** The end of the lease, on the clock of {@link LeaseHolder.begin}. */
+  /** When its heartbeat was sent and when it ends, on the clock of {@link LeaseHolder.begin}. */
+  readonly leaseStartMs: number;
   readonly leaseEndMs: number;
   /** The index up to which the main thread must have applied the map before it uses the lease. */
   readonly mapIndex: number;
@@ -24,7 +25,7 @@ export class LeaseHolder {
   /** The send time of each of the newest MAX_TRACKED_HEARTBEATS heartbeats, by sequence number. */
   private readonly sentMs = new Map<number, number>();
   private lastSequence = 0;
-  private current: HeldLease = { leaseEndMs: Number.NEGATIVE_INFINITY, mapIndex: 0, exceptGroups: [] };
+  private current: HeldLease = { leaseStartMs: -Infinity, leaseEndMs: -Infinity, mapIndex: 0, exceptGroups: [] };
 
   constructor(incarnation: Incarnation) {
     this.incarnation = incarnation;
@@ -59,7 +60,7 @@ export class LeaseHolder {
     const leaseEndMs = sentMs + reply.leaseMs;
     const isOlder = leaseEndMs <= this.current.leaseEndMs;
     if (isOlder) return undefined;
-    this.current = { leaseEndMs, mapIndex: reply.mapIndex, exceptGroups: reply.exceptGroups };
+    this.current = { leaseStartMs: sentMs, leaseEndMs, mapIndex: reply.mapIndex, exceptGroups: reply.exceptGroups };
     return this.current;
   }
 }

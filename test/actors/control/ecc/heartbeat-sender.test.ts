@@ -123,13 +123,13 @@ test('a lease counts from when its heartbeat was sent, however late the reply is
   const heartbeat = lastSent();
   await scheduler.advance(150);
   sender.onReply(replyTo(heartbeat));
-  expect(grants).toEqual([{ leaseEndMs: leaseMs, mapIndex: 7, exceptGroups: [] }]);
+  expect(grants).toEqual([{ leaseStartMs: 0, leaseEndMs: leaseMs, mapIndex: 7, exceptGroups: [] }]);
 });
 
 test('a reply without a grant does not end the current lease', () => {
   sender.onReply(replyTo(lastSent()));
   sender.onReply(replyTo(lastSent(), { leaseMs: 0 }));
-  expect(grants).toEqual([{ leaseEndMs: leaseMs, mapIndex: 7, exceptGroups: [] }]);
+  expect(grants).toEqual([{ leaseStartMs: 0, leaseEndMs: leaseMs, mapIndex: 7, exceptGroups: [] }]);
 });
 
 test('a reply without a grant is confirmed immediately, once per term', () => {

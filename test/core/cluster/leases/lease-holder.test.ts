@@ -29,8 +29,8 @@ test('a lease counts from when its heartbeat was sent', () => {
   const holder = new LeaseHolder(SELF);
   holder.begin(1_000);
   holder.begin(1_100);
-  expect(holder.onReply(reply(1))).toEqual({ leaseEndMs: 1_500, mapIndex: 3, exceptGroups: [] });
-  expect(holder.lease).toEqual({ leaseEndMs: 1_500, mapIndex: 3, exceptGroups: [] });
+  expect(holder.onReply(reply(1))).toEqual({ leaseStartMs: 1_000, leaseEndMs: 1_500, mapIndex: 3, exceptGroups: [] });
+  expect(holder.lease).toEqual({ leaseStartMs: 1_000, leaseEndMs: 1_500, mapIndex: 3, exceptGroups: [] });
 });
 
 test('without a reply there is no lease', () => {
@@ -42,7 +42,7 @@ test('a reply to an older heartbeat does not shorten the lease', () => {
   const [first, second] = [holder.begin(0), holder.begin(100)];
   holder.onReply(reply(second));
   expect(holder.onReply(reply(first, { mapIndex: 9 }))).toBeUndefined();
-  expect(holder.lease).toEqual({ leaseEndMs: 600, mapIndex: 3, exceptGroups: [] });
+  expect(holder.lease).toEqual({ leaseStartMs: 100, leaseEndMs: 600, mapIndex: 3, exceptGroups: [] });
 });
 
 test.each<[string, HeartbeatReply]>([
