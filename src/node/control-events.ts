@@ -20,6 +20,7 @@ import type { NodeConfig } from './config/config.js';
 import type { NodeSettings } from './config/node-settings.js';
 import type { SettingLeases } from './config/setting-leases.js';
 import { TimingAdvisor } from './config/timing-advice.js';
+import { DerivedMemoryRules } from './memory/memory-limit.js';
 import { unusableMemoryWarning } from './memory/usable-memory.js';
 import type { ActivityWatch } from './monitoring/activity-watch.js';
 import type { KnownHealth } from './monitoring/known-health.js';
@@ -83,6 +84,7 @@ export class ControlEvents {
     for (const event of events) {
       if (event.type !== 'view') continue;
       this.deps.settings.onView(event.view);
+      this.maybeShareMemory(event.view);
       this.deps.containment.onView(event.view);
     }
     this.deps.dataPlane.onEvents(events);
@@ -118,6 +120,14 @@ export class ControlEvents {
     const { ecc } = dataPlane;
     this.lacked = lackOf(rpcServer.isCaughtUp, ecc);
     listener.onView(view, ecc, rpcServer.isCaughtUp);
+  }
+
+  /** Nodes that were added on this machine are not among the flags from which the limit was derived. */
+  private maybeShareMemory({ members }: ClusterView): void {
+    const { config, dataPlane, logger } = this.deps;
+    const rules = config.memoryRules;
+    if (rules instanceof DerivedMemoryRules && rules.shareWith(members, dataPlane.storeStats.bytes))
+      logger.info({ maxBytes: rules.maxBytes }, rules.description);
   }
 
   private onHealth(health: ClusterHealth): void {

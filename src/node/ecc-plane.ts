@@ -6,7 +6,6 @@ import { DISK_RULES } from '../actors/ecc/disk/value-disk.js';
 import type { Coding, DataLinks } from '../actors/ecc/ports.js';
 import type { RpcServer } from '../actors/rpc-server.js';
 import { ShardStore } from '../actors/shard-store.js';
-import { formatBytes } from '../base/amounts.js';
 import { assert } from '../base/assert.js';
 import { appliedVersion, featuresOf } from '../base/features.js';
 import { isIncarnation } from '../base/ids.js';
@@ -226,11 +225,7 @@ export class EccPlane implements NodePlane {
     if (this.deps.settings.overrides.maxmemory !== undefined) return false;
     const rules = config.memoryRules;
     if (!(rules instanceof DerivedMemoryRules) || !rules.raise(neededBytes, isResyncing)) return false;
-    logger.warn(
-      { maxBytes: rules.maxBytes, cgroupBytes: rules.cgroup.limitBytes },
-      `the existing data exceeds the derived memory limit, which is raised to ${formatBytes(rules.maxBytes)}: ` +
-        'give the cgroup more memory, or set --max-memory',
-    );
+    logger.warn({ maxBytes: rules.maxBytes }, rules.raiseWarning);
     return true;
   }
 

@@ -22,6 +22,7 @@ import { LinkForwarder } from '../net/grpc/session/link-forwarder.js';
 import { SnapshotFolder, snapshotFolder } from '../platform/disk/snapshot-folder.js';
 import { compressionOf } from './config/config.js';
 import { pieceSizesOfNode } from './config/stage-everything.js';
+import { DerivedMemoryRules } from './memory/memory-limit.js';
 import type { NodePlane, NodePlaneDeps } from './node-plane.js';
 
 export class RaftPlane implements NodePlane, DataPlane {
@@ -82,6 +83,12 @@ export class RaftPlane implements NodePlane, DataPlane {
       wallMs: () => Date.now(),
       pausedSinceMs: () => settings.pausedSinceMs,
       memoryRules: settings.memoryRules,
+      beforeLowering: (loggedBytes) => {
+        const rules = config.memoryRules;
+        if (!(rules instanceof DerivedMemoryRules) || settings.overrides.maxmemory !== undefined) return;
+        if (rules.keep(this.storeStats.bytes, loggedBytes))
+          logger.warn({ maxBytes: rules.maxBytes }, rules.raiseWarning);
+      },
       logger: logger.child('router'),
       compression,
       scripts,

@@ -84,23 +84,20 @@ export function logLimits({ mode, memoryRules, cgroup, connections }: NodeConfig
     const message = `at most ${connections.clients} client connections fit the limit of open files; raise that (ulimit -n) for more`;
     logger.info({ maxClients: connections.clients }, message);
   }
-  if (cgroup === undefined) return;
   const { maxBytes } = memoryRules;
-  const fields = { maxBytes, cgroupBytes: cgroup.limitBytes, nodesInCgroup: cgroup.nodes };
-  const cgroupLimit = `the cgroup limit of ${formatBytes(cgroup.limitBytes)}`;
+  const fields = { maxBytes, cgroupBytes: cgroup?.limitBytes, nodesInCgroup: cgroup?.nodes };
   if (memoryRules instanceof DerivedMemoryRules) {
-    logger.info(
-      fields,
-      `the memory limit is ${formatBytes(maxBytes)}, derived from ${cgroupLimit}; --max-memory overrides it`,
-    );
-    const derivedBytes = derivedLimitBytes(cgroup);
-    if (mode === 'raft' && derivedBytes > maxBytes) {
+    const { pool } = memoryRules;
+    logger.info(fields, memoryRules.description);
+    const derivedBytes = derivedLimitBytes(pool);
+    if (mode === 'raft' && pool.source === 'cgroup' && derivedBytes > maxBytes) {
       const usable = `${formatBytes(maxBytes)} of the ${formatBytes(derivedBytes)} that its cgroup allows`;
       logger.warn(fields, `this node can use only ${usable}: ${RAFT_LIMIT_REASON}`);
     }
   }
-  if (mayExceed(cgroup, maxBytes)) {
+  if (cgroup !== undefined && mayExceed(cgroup, maxBytes)) {
     const remedy = `raise that limit, or lower --max-memory, to leave ${formatBytes(PEAK_OVERHEAD_BYTES)} per node`;
+    const cgroupLimit = `the cgroup limit of ${formatBytes(cgroup.limitBytes)}`;
     logger.warn(fields, `a full node may exceed ${cgroupLimit} and be killed: ${remedy}`);
   }
 }

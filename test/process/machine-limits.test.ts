@@ -112,9 +112,11 @@ describe('under a cgroup limit', needs('root, for a mount namespace', MAY_MOUNT)
 
   test('nodes derive their memory limit, show it, and refuse writes at it', () =>
     withScenario(ECC, async (scenario) => {
-      scenario.script = underCgroup(260);
+      scenario.script = underCgroup(3 * 260);
       await scenario.startAll({ compression: 'off' });
-      await scenario.node('n1').waitForOutput('the memory limit is 44.0 MiB, derived from the cgroup limit of 260');
+      await scenario
+        .node('n1')
+        .waitForOutput('the memory limit is 44.0 MiB, derived from the cgroup limit of 780.0 MiB, which 3 nodes share');
       expect(await ask(scenario.planOf('n1').redis, 'INFO', 'memory')).toContain(`maxmemory:${44 * MIB}\r`);
       expect((await scenario.cli(['cluster', 'status'])).stdout).toContain('memory limit: 44.0 MiB at n1, n2, n3');
       const client = scenario.client();
@@ -130,17 +132,18 @@ describe('under a cgroup limit', needs('root, for a mount namespace', MAY_MOUNT)
       await untilRedundant(scenario);
       await scenario.cli(['cluster', 'stop']);
       await Promise.all(scenario.founders.map((id) => scenario.node(id).exited));
-      scenario.script = underCgroup(80);
+      scenario.script = underCgroup(3 * 80);
       await Promise.all(scenario.founders.map((id) => scenario.start(id, { 'max-memory': 'auto' })));
       await untilRedundant(scenario);
       await retryTransient(() => scenario.client().mset(KEYS.map((key) => [key, key])));
       expect(await readAll(scenario, scenario.client(), KEYS)).toEqual(KEYS);
     }));
 
-  test.each([ECC, RAFT])('$mode mode: data above the derived limit survive a restart and a resync', (shape) =>
+  test.each([ECC, RAFT])('$mode mode: data above the derived limit are not evicted by a restart or a resync', (shape) =>
     withScenario(shape, async (scenario) => {
       const untilFullyRedundant = (): Promise<unknown> =>
         shape.mode === 'ecc' ? untilRedundant(scenario) : scenario.untilServing();
+      const derived = { 'max-memory': 'auto', eviction: 'lru' };
       await scenario.startAll({ 'max-memory': 'off', compression: 'off' });
       const client = scenario.client();
       for (const key of KEYS) await retryTransient(() => client.set(key, valueOf(key)));
@@ -148,12 +151,13 @@ describe('under a cgroup limit', needs('root, for a mount namespace', MAY_MOUNT)
       await scenario.cli(['cluster', 'stop']);
       await Promise.all(scenario.founders.map((id) => scenario.node(id).exited));
 
-      scenario.script = underCgroup(260);
-      await Promise.all(scenario.founders.map((id) => scenario.start(id, { 'max-memory': 'auto' })));
+      scenario.script = underCgroup(3 * 260);
+      await Promise.all(scenario.founders.map((id) => scenario.start(id, derived)));
       await untilFullyRedundant();
       await scenario.node('n2').kill();
-      await scenario.start('n2', { 'max-memory': 'auto' });
+      await scenario.start('n2', derived);
       await untilFullyRedundant();
+      for (let i = 0; i < 20; i++) await retryTransient(() => scenario.client().set(`new ${i}`, 'value'));
       const values = await readAll(scenario, scenario.client(), KEYS);
       expect(KEYS.filter((key, i) => values[i] !== valueOf(key))).toEqual([]);
       expect(await scenario.client().delete('key 0')).toBe(true);

@@ -32,6 +32,8 @@ export interface LogMaintenanceDeps {
   readonly writes: WritePath;
   readonly reserved: ReservedKeys;
   memoryRules(): MemoryRules;
+  /** See `RouterDeps`. */
+  readonly beforeLowering?: ((loggedBytes: number) => void) | undefined;
   isQuarantined(): boolean;
   view(): ClusterView | undefined;
 }
@@ -102,6 +104,9 @@ export class LogMaintenance {
 
   /** The memory rules for all replicas, restricted to what all of their releases support. */
   private get memoryRules(): MemoryRules {
+    const loggedBytes = this.deps.store.memoryRules.maxBytes;
+    // The end of `use-memory-slack` lowers the logged limit too.
+    if (loggedBytes > limitWithSlack(this.deps.memoryRules().maxBytes)) this.deps.beforeLowering?.(loggedBytes);
     const { maxBytes, policy, usesSlack, evictsCollections } = this.deps.memoryRules();
     const features = featuresOf(appliedVersion(this.deps.view()));
     return {

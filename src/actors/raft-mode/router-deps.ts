@@ -39,6 +39,8 @@ export interface RouterDeps extends RequestRouterDeps, ControlSubmitterDeps {
   readonly pausedSinceMs?: () => number | undefined;
   /** The store's memory rules from this node's live settings. They apply cluster-wide while this node is leader. */
   readonly memoryRules: MemoryRules;
+  /** Called before this node logs a lower limit than the one in force. It may raise that of `memoryRules`. */
+  readonly beforeLowering?: (loggedBytes: number) => void;
   /** Compresses values before they are logged. If omitted, values are logged unchanged. */
   readonly compression?: Pick<Compression, 'writes' | 'recompression' | 'onApplied'>;
   /** If undefined, scripts are refused. */

@@ -11,6 +11,7 @@ import { quoted } from '../../base/shell-words.js';
 import { defaultNode } from '../../core/cluster/default-layout.js';
 import { planConnections } from '../../net/security/connection-limits.js';
 import { derivedLimitBytes, mayExceed, PEAK_OVERHEAD_BYTES } from '../../node/memory/memory-limit.js';
+import { describePool, memoryPoolOf } from '../../node/memory/memory-pool.js';
 import { freeBytesIn } from '../../platform/disk/free-space.js';
 import type { MachineLimits } from '../../platform/system/machine-limits.js';
 import { ok, problem, warning, type Finding } from './finding.js';
@@ -37,14 +38,16 @@ export function checkNode(version: string = process.versions.node, isBuiltIn = i
 /**
  * Reports the settings that a node started here would derive from the machine's limits. Irrelevant limits are omitted.
  */
-export function checkLimits({ memoryBytes, openFiles }: MachineLimits): Finding[] {
+export function checkLimits(limits: MachineLimits): Finding[] {
   const findings: Finding[] = [];
-  if (memoryBytes < Infinity) {
-    const cgroup = { limitBytes: memoryBytes, nodes: 1 };
-    const maxBytes = derivedLimitBytes(cgroup);
-    const message = `this cgroup has ${formatBytes(memoryBytes)}; without --max-memory a single node in it holds up to ${formatBytes(maxBytes)}`;
-    const fix = `give the container or service 512 MiB or more, since a node needs up to ${formatBytes(PEAK_OVERHEAD_BYTES)} beside its data`;
-    findings.push(mayExceed(cgroup, maxBytes) ? warning('memory limit', message, fix) : ok('memory limit', message));
+  const { openFiles } = limits;
+  const pool = memoryPoolOf(limits, 1);
+  if (pool !== undefined) {
+    const maxBytes = derivedLimitBytes(pool);
+    const message = `without --max-memory a single node holds up to ${formatBytes(maxBytes)}, derived from ${describePool(pool)}`;
+    const owner = pool.source === 'cgroup' ? 'the container or service 512 MiB' : 'the machine 1 GiB';
+    const fix = `give ${owner} or more, since a node needs up to ${formatBytes(PEAK_OVERHEAD_BYTES)} beside its data`;
+    findings.push(mayExceed(pool, maxBytes) ? warning('memory limit', message, fix) : ok('memory limit', message));
   }
   const { clients } = planConnections(openFiles);
   if (clients < MIN_CLIENTS) {

@@ -28,7 +28,9 @@ import type { NodeAuth, SecurityOptions } from '../../net/security/node-security
 import { LOG_FORMATS, type LogFormat } from '../../platform/system/logger.js';
 import { type MachineLimits, NO_LIMITS } from '../../platform/system/machine-limits.js';
 import { tryDictionaryInWorker } from '../../platform/threads/dictionary-trainer/dictionary-trainer.js';
-import { type Cgroup, derivedLimitBytes, DerivedMemoryRules } from '../memory/memory-limit.js';
+import { type Derivation, DerivedMemoryRules } from '../memory/memory-limit.js';
+import { countLocalNodes, memoryPoolOf, type SharedBytes } from '../memory/memory-pool.js';
+import { heapBoundOf } from '../memory/usable-memory.js';
 import { defaultPortStep, type MachineConfig, planWorker, resolveWorkers } from '../workers/worker-options.js';
 import { isUsedDataDir, resolveDataDir } from './data-dir.js';
 import { type EccConfig, minMemoryBytes, refuseEccOptions, resolveCode, resolveEcc } from './ecc-config.js';
@@ -62,12 +64,12 @@ export interface NodeConfig extends RedisPortsConfig {
   readonly logFormat: LogFormat;
   readonly timings: ControlTimings;
   readonly snapshots: SnapshotPolicy;
-  /** A `DerivedMemoryRules`, whose limit may rise, unless `--max-memory` is given. */
+  /** A `DerivedMemoryRules`, whose limit may change, unless `--max-memory` is given. */
   readonly memoryRules: MemoryRules;
   /** The name under which the policy was given, if it was. */
   readonly policyName?: string | undefined;
-  /** The node's cgroup, or undefined if it does not limit memory. */
-  readonly cgroup: Cgroup | undefined;
+  /** The node's cgroup and the nodes that are certainly in it, or undefined if it does not limit memory. */
+  readonly cgroup: SharedBytes | undefined;
   readonly connections: ConnectionBudget;
   readonly compression: CompressionConfig;
   /** Undefined if connections are plaintext and every caller is trusted. */
@@ -117,10 +119,11 @@ function resolveWithWorkers(options: NodeOptions, layoutIndex: number, limits: M
   const machine = { id, workers, dataFolder };
   const portStep = peers.length === 0 ? defaultPortStep(workers, Math.max(layoutIndex, founders.length)) : 1;
   const worker = planWorker(options, machine, defaultNode(layoutIndex, basePortOf(options)), portStep);
-  return { ...resolve(worker.options, layoutIndex + worker.portOffset, limits), founders, machine };
+  return { ...resolve(worker.options, layoutIndex + worker.portOffset, limits, id), founders, machine };
 }
 
-function resolve(options: NodeOptions, layoutIndex: number, limits: MachineLimits): NodeConfig {
+/** @param machineId The ID under which `--peers` lists a worker. */
+function resolve(options: NodeOptions, layoutIndex: number, limits: MachineLimits, machineId?: string): NodeConfig {
   const basePort = basePortOf(options);
   const defaults = defaultNode(layoutIndex, basePort);
   const mode = resolveMode(options.mode);
@@ -140,10 +143,13 @@ function resolve(options: NodeOptions, layoutIndex: number, limits: MachineLimit
   const timings = resolveTimings(options);
   const founders = resolveFounders(options, nodesOf(options), nodeId, controlListen);
   // The nodes of the default layout run on one machine, usually as children of one `cluster start`.
-  const localNodes =
-    ((options.peers ?? []).length === 0 ? founders.length : 1) * resolveWorkers(options, founders.length);
-  const cgroup = limits.memoryBytes === Infinity ? undefined : { limitBytes: limits.memoryBytes, nodes: localNodes };
-  const memoryRules = resolveMemoryRules(options, founders.length, cgroup);
+  const workers = resolveWorkers(options, founders.length);
+  const isDefaultLayout = (options.peers ?? []).length === 0;
+  const inCgroup = (isDefaultLayout ? founders.length : 1) * workers;
+  const cgroup = limits.memoryBytes === Infinity ? undefined : { limitBytes: limits.memoryBytes, nodes: inCgroup };
+  const hosts = [advertiseHost, ...(limits.machine?.hosts ?? [])];
+  const pool = memoryPoolOf(limits, countLocalNodes(machineId ?? nodeId, founders, hosts) * workers);
+  const memoryRules = resolveMemoryRules(options, founders.length, limits, pool && { pool, nodeId, hosts });
   const withZone = { ...options, zone: options.zone ?? advertiseHost };
   if (mode === 'raft') refuseEccOptions(options);
   const dataFolder =
@@ -278,20 +284,26 @@ function resolveTimings(options: NodeOptions): ControlTimings {
   return { tickMs, heartbeatTicks, electionTicks, hangMs };
 }
 
-function resolveMemoryRules(options: NodeOptions, nodes: number, cgroup: Cgroup | undefined): MemoryRules {
+function resolveMemoryRules(
+  options: NodeOptions,
+  founders: number,
+  { machine }: MachineLimits,
+  sharing: Pick<Derivation, 'pool' | 'nodeId' | 'hosts'> | undefined,
+): MemoryRules {
   const { eviction = 'noeviction', workers = 1 } = options;
   const policy = policyNamed(eviction);
   if (policy === undefined) throw invalid('eviction', eviction, POLICY_NAMES.join(', ') + nearestPolicyHint(eviction));
   const text = String(options.maxMemory ?? SETTINGS.maxMemory.default);
   const isRaft = resolveMode(options.mode) === 'raft';
-  if (text === 'auto' && cgroup !== undefined) {
-    const derived = derivedLimitBytes(cgroup);
-    const maxBytes = isRaft
-      ? Math.min(derived, MAX_STORE_BYTES)
-      : Math.max(derived, minMemoryBytes(resolveCode(options, nodes, false)));
-    return new DerivedMemoryRules({ maxBytes, policy }, cgroup);
+  if (text === 'auto') {
+    if (sharing === undefined) return { maxBytes: Infinity, policy };
+    if (isRaft)
+      return new DerivedMemoryRules({ ...sharing, policy, minBytes: MIN_MAX_MEMORY_BYTES, maxBytes: MAX_STORE_BYTES });
+    const code = resolveCode(options, founders, false);
+    const maxBytes = heapBoundOf(machine?.heapLimitBytes ?? Infinity, code);
+    return new DerivedMemoryRules({ ...sharing, policy, minBytes: minMemoryBytes(code), maxBytes });
   }
-  const isOff = text === 'off' || text === 'auto';
+  const isOff = text === 'off';
   const maxBytes = isOff ? Infinity : Math.floor((parseBytes(text) ?? 0) / workers);
   const highestBytes = isRaft ? MAX_STORE_BYTES : MAX_MAX_MEMORY_BYTES;
   if (maxBytes < MIN_MAX_MEMORY_BYTES || (!isOff && maxBytes > highestBytes)) {
@@ -300,7 +312,7 @@ function resolveMemoryRules(options: NodeOptions, nodes: number, cgroup: Cgroup 
     throw invalid('maxMemory', text, `bytes ${range}, like 512mb, 2gb or 1073741824, or off, or auto${reason}`);
   }
   if (maxBytes === Infinity && policy !== 'noeviction') {
-    throw invalid('eviction', eviction, 'noeviction unless --max-memory sets a limit: nothing would ever be evicted');
+    throw invalid('eviction', eviction, 'noeviction with --max-memory off: nothing would ever be evicted');
   }
   return { maxBytes, policy };
 }

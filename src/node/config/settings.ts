@@ -311,13 +311,13 @@ export const SETTINGS = {
   },
   /**
    * The store's memory limit in bytes: an integer, optionally with a unit such as `512mb`. `off` means unlimited, and
-   * `auto` derives it from the cgroup.
+   * `auto` derives it from the cgroup or the machine.
    */
   maxMemory: {
     kind: 'text or whole number',
     description:
       "memory limit for the node's data, including all overhead of the store; in raft mode the leader's limit " +
-      'applies to all. auto derives it from the memory limit of the cgroup, and is off without one',
+      'applies to all. auto derives it from the memory of the cgroup or else the machine, and the nodes that share it',
     helpValue: 'BYTES|512mb|2gb|auto|off',
     default: 'auto',
   },

@@ -1,13 +1,24 @@
-/** Reads the limits that the operating system puts on this process: the memory of its cgroup, and its open files. */
+/** Reads the limits that the operating system puts on this process: its memory and its open files. */
 import { readFileSync } from 'node:fs';
-import { totalmem } from 'node:os';
+import { hostname, networkInterfaces, totalmem } from 'node:os';
 import { posix } from 'node:path';
+import { getHeapStatistics } from 'node:v8';
+
+export interface Machine {
+  readonly memoryBytes: number;
+  /** The limit of this process's JavaScript heap. */
+  readonly heapLimitBytes: number;
+  /** Its host name, and the addresses of its interfaces. */
+  readonly hosts: readonly string[];
+}
 
 export interface MachineLimits {
   /** The cgroup's memory limit, or Infinity if no cgroup limits the process to less than the machine has. */
   readonly memoryBytes: number;
   /** The limit on open files, or Infinity if there is none or it is unknown. */
   readonly openFiles: number;
+  /** It is omitted where options are validated for another machine. */
+  readonly machine?: Machine;
 }
 
 export const NO_LIMITS: MachineLimits = { memoryBytes: Infinity, openFiles: Infinity };
@@ -18,12 +29,26 @@ export type ReadText = (path: string) => string | undefined;
 const CGROUPS = '/sys/fs/cgroup';
 
 export function readMachineLimits(): MachineLimits {
-  if (process.platform !== 'linux') return { memoryBytes: Infinity, openFiles: openFilesFromReport() };
+  const machine = { memoryBytes: totalmem(), heapLimitBytes: getHeapStatistics().heap_size_limit, hosts: ownHosts() };
+  if (process.platform !== 'linux') return { memoryBytes: Infinity, openFiles: openFilesFromReport(), machine };
   const memoryBytes = cgroupMemoryBytes(readIfPresent);
   return {
-    memoryBytes: memoryBytes < totalmem() ? memoryBytes : Infinity,
+    memoryBytes: memoryBytes < machine.memoryBytes ? memoryBytes : Infinity,
     openFiles: limitOf(/^Max open files +(\d+)/m.exec(readIfPresent('/proc/self/limits') ?? '')?.[1]),
+    machine,
   };
+}
+
+function ownHosts(): readonly string[] {
+  try {
+    return [
+      hostname(),
+      ...Object.values(networkInterfaces()).flatMap((each = []) => each.map(({ address }) => address)),
+    ];
+  } catch {
+    // A sandbox may deny the netlink socket that lists the interfaces.
+    return [hostname()];
+  }
 }
 
 /**

@@ -14,3 +14,9 @@ test('doctor shows the derived memory limit, and warns of limits that are too ti
   expect(tight.map(({ state }) => state)).toEqual(['warning', 'warning']);
   expect(tight[1]?.message).toContain('544 client connections');
 });
+
+test('doctor shows the limit that a node derives from the machine', () => {
+  const machine = { memoryBytes: 16_384 * MIB, heapLimitBytes: Infinity, hosts: [] };
+  const [finding] = checkLimits({ memoryBytes: Infinity, openFiles: Infinity, machine });
+  expect([finding?.state, finding?.message]).toEqual(['ok', expect.stringMatching(/10.5 GiB, .* machine's memory/)]);
+});
