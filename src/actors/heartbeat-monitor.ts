@@ -110,6 +110,7 @@ export class HeartbeatMonitor {
     this.observer = new NodeObserver({
       timings,
       code: ecc,
+      isCodeDefault: ecc.isCodeDefault,
       lossPolicy,
       replaceAfterMs,
       groupsPerNode,

@@ -199,7 +199,7 @@ export class ControlEvents {
     const change = before && describeShapeChange(before, map);
     if (change !== undefined) logger.info({ k: map.k, m: map.m }, change);
     const isFirst = (before?.groups.length ?? 0) === 0 && map.groups.length > 0;
-    if (!isFirst || config.ecc === undefined || (config.ecc.k === map.k && config.ecc.m === map.m)) return;
+    if (!isFirst || config.ecc?.isCodeDefault !== false || (config.ecc.k === map.k && config.ecc.m === map.m)) return;
     logger.info(
       { k: map.k, m: map.m },
       `the cluster uses RS(${map.k},${map.m}); --k and --m apply only to a new cluster, and \`dcache cluster reshape\` changes the code`,

@@ -47,6 +47,8 @@ export interface EccOptions {
   /** The numbers of data (`k`) and parity (`m`) positions in a group. */
   readonly k: number;
   readonly m: number;
+  /** Whether a new cluster may get another code that survives a zone. Defaults to false. */
+  readonly isCodeDefault?: boolean;
   readonly timings: EccTimings;
   /** The number of groups per node in a new cluster. Defaults to GROUPS_PER_NODE. */
   readonly groupsPerNode?: number;

@@ -17,6 +17,8 @@ const SMALL: readonly Code[] = [
   { k: 3, m: 1 },
 ];
 const DEFAULT_PARITY_POSITIONS = 2;
+/** Wider codes save little more memory, and read more shards for each one that they rebuild. */
+export const MAX_WISE_WIDTH = 10;
 
 /**
  * @param nodes The cluster size, at least 1. If there are more nodes than the widest code spans, they share its groups.

@@ -12,6 +12,8 @@ import { address, durationOrOff, invalid, parseBytes, whole } from './option-che
 import { SETTING_NAMES, settingOf, SETTINGS, type SettingName } from './settings.js';
 
 export interface EccConfig extends Code {
+  /** Whether `--k` and `--m` were omitted, so that a new cluster may get another code that survives a zone. */
+  readonly isCodeDefault: boolean;
   /** The host:port for data links from other nodes. */
   readonly dataListen: string;
   readonly timings: EccTimings;
@@ -52,6 +54,7 @@ export function resolveEcc(
   checkMemoryLimit(memoryRules, code, options.workers ?? 1);
   return {
     ...code,
+    isCodeDefault: options.k === undefined,
     dataListen: address('dataListen', options.dataListen ?? dataListen),
     timings: resolveEccTimings(options, timings),
     rebuildDelayMs: durationOrOff(

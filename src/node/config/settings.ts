@@ -66,14 +66,14 @@ export const SETTINGS = {
   k: {
     kind: 'whole number',
     description: 'data shards of a new cluster: the number of nodes needed to serve',
-    default: 'depends on the number of nodes, 3 of 5',
+    default: 'depends on the nodes and their zones, 3 of 5',
     onlyIn: 'ecc',
   },
   /** The number of parity positions in a group. It must be given together with k. */
   m: {
     kind: 'whole number',
     description: 'parity shards of a new cluster: the number of node failures tolerated',
-    default: 'depends on the number of nodes, 2 of 5',
+    default: 'depends on the nodes and their zones, 2 of 5',
     onlyIn: 'ecc',
   },
   /** The founding members as id=host:port, with their control addresses. */

@@ -51,7 +51,9 @@ export function startLine(options: NodeOptions, config: NodeConfig, program: str
   const { dataFolder } = machine ?? config;
   const { peers = [], configFile } = options;
   const peerFlags = peers.length > 0 ? ['--peers', peers.join(',')] : ['--nodes', String(founders.length)];
-  const code = ecc === undefined ? [] : ['--k', String(ecc.k), '--m', String(ecc.m)];
+  // Flags would pin a default code that the zones may have overruled.
+  const mayFollowZones = ecc?.isCodeDefault === true && (peers.length > 0 || options.zone !== undefined);
+  const code = ecc === undefined || mayFollowZones ? [] : ['--k', String(ecc.k), '--m', String(ecc.m)];
   const others = SETTING_NAMES.filter((name) => !SPECIAL_SETTINGS.includes(name)).flatMap((name) =>
     wordsOf(name, options),
   );

@@ -1,7 +1,6 @@
 /** Compares the monthly bill of a planned cluster with that of a Valkey that tolerates as many failures. Pure. */
 import { dollars } from '../../base/amounts.js';
-import { type Code, defaultCode } from '../../core/cluster/code-layout.js';
-import { MAX_WISE_WIDTH } from '../../service/reports/status/layout-advice.js';
+import { type Code, defaultCode, MAX_WISE_WIDTH } from '../../core/cluster/code-layout.js';
 import type { Shape } from './cluster-memory.js';
 import type { HotSlot } from './hot-slots.js';
 import type { Bill } from './pricing.js';

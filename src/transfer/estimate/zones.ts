@@ -1,11 +1,10 @@
 /** Computes what follows from spreading equal machines over zones as evenly as possible. Pure. */
 import type { NodeId } from '../../base/ids.js';
-import { type Code, defaultCode } from '../../core/cluster/code-layout.js';
+import { type Code, defaultCode, MAX_WISE_WIDTH } from '../../core/cluster/code-layout.js';
 import { defaultGroups, defaultNode, GROUPS_PER_NODE } from '../../core/cluster/default-layout.js';
 import { settle } from '../../core/cluster/placement/balance.js';
 import { plannedTolerance } from '../../core/cluster/placement/layout.js';
 import { countInZone, interleaved } from '../../core/cluster/placement/zones.js';
-import { MAX_WISE_WIDTH } from '../../service/reports/status/layout-advice.js';
 
 /** Of two zones, one has at least half of the votes. */
 export const MIN_ZONES = 3;

@@ -35,6 +35,8 @@ import {
   unsettledGroups,
 } from '../placement/planned-hand-over.js';
 import { planReplacement } from '../placement/replacement-plan.js';
+import { foundingCode } from '../placement/zone-code.js';
+import { zonesOf } from '../placement/zones.js';
 import { planReshapeStep } from '../reshape/migration-plan.js';
 import { applyMapCommand, isSucceeded, MAX_VERSION_FLOOR } from './apply-map-command.js';
 import {
@@ -154,10 +156,13 @@ export function planReleases(
  * holds nothing.
  */
 function planCreation(observed: Observations): MapCommand | undefined {
-  const { k, m } = observed.code;
+  const { code: usual, isCodeDefault = false } = observed;
   const nodeIds = sortedNodeIds([...observed.nodes.keys()].filter((nodeId) => isAlive(observed, nodeId)));
-  const machines = new Set(nodeIds.map(machinesOf(observed.workers)));
-  if (machines.size < k + m || mayMoreArrive(observed)) return undefined;
+  const [machineOf, zoneOf] = [machinesOf(observed.workers), zonesOf(observed)];
+  // The usual code spans all founders that a code can, so their zones are known before it is replaced.
+  if (new Set(nodeIds.map(machineOf)).size < usual.k + usual.m || mayMoreArrive(observed)) return undefined;
+  const domains = nodeIds.map((nodeId) => ({ machine: machineOf(nodeId), zone: zoneOf(nodeId) }));
+  const { k, m } = isCodeDefault ? foundingCode(domains, usual) : usual;
   return {
     type: 'create-groups',
     k,

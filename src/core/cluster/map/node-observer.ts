@@ -74,6 +74,8 @@ const LATENESS_WINDOW_MS = 60_000;
 export interface NodeObserverDeps {
   readonly timings: EccTimings;
   readonly code: Code;
+  /** See `Observations`. */
+  readonly isCodeDefault?: boolean | undefined;
   /** The number of groups per node for a new cluster. */
   readonly groupsPerNode: number;
   readonly usableBytes: UsableBytes;
@@ -101,6 +103,7 @@ export interface NodeObserverDeps {
 export class NodeObserver {
   private readonly timings: EccTimings;
   private readonly code: Code;
+  private readonly isCodeDefault: boolean | undefined;
   private readonly groupsPerNode: number;
   private readonly usableBytes: UsableBytes;
   private readonly lossPolicy: LossPolicy;
@@ -147,6 +150,7 @@ export class NodeObserver {
   constructor(deps: NodeObserverDeps) {
     this.timings = deps.timings;
     this.code = deps.code;
+    this.isCodeDefault = deps.isCodeDefault;
     this.groupsPerNode = deps.groupsPerNode;
     this.usableBytes = deps.usableBytes;
     this.weights = new LastingWeights(deps.sizesLastMs);
@@ -424,6 +428,7 @@ export class NodeObserver {
       handOverRequest: this.handOverRequest,
       timings: this.timings,
       code: this.code,
+      isCodeDefault: this.isCodeDefault,
       groupsPerNode: this.groupsPerNode,
       usableBytes: this.usableBytes,
       // A node that has lost its disk is listed under two Raft IDs until the new one replaces the old.

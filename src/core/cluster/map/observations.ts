@@ -84,6 +84,8 @@ export interface Observations {
   /** The code and the number per node of the groups to be created. */
   readonly code: Code;
   readonly groupsPerNode: number;
+  /** Whether the operator has named no code, so that the zones of the founders may call for another. */
+  readonly isCodeDefault?: boolean | undefined;
   readonly usableBytes: UsableBytes;
   /** The nodes that belong to the cluster. Any other node that a group still names was permanently removed. */
   readonly members: readonly NodeId[];

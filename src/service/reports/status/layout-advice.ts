@@ -1,19 +1,17 @@
 /** Advises a healthy ecc-mode cluster on its code and on memory that it cannot use (docs/operations/scaling.md). Pure. */
 import { formatBytes } from '../../../base/amounts.js';
 import { featuresOf } from '../../../base/features.js';
-import { LIMITS } from '../../../base/limits.js';
-import { type Code, defaultCode } from '../../../core/cluster/code-layout.js';
+import { type Code, defaultCode, MAX_WISE_WIDTH } from '../../../core/cluster/code-layout.js';
 import { GROUPS_PER_NODE } from '../../../core/cluster/default-layout.js';
 import type { PlannedLayout } from '../../../core/cluster/placement/forecast.js';
 import { judgeLayout, widestGroup } from '../../../core/cluster/placement/layout.js';
+import { codeSurvivingZone } from '../../../core/cluster/placement/zone-code.js';
 import { isFullyRedundant } from '../../../core/cluster/redundancy.js';
 import type { ClusterReport } from '../cluster-report.js';
 import { hasZones, layoutOf, type LayoutSummary, layoutSummaryOf, usableBytesOf } from './layout.js';
 
 /** A code that tolerates no more failures is suggested only if it saves this share of the memory. */
 const MIN_SAVING = 0.1;
-/** Wider codes save little more memory, and read more shards for each one that they rebuild. */
-export const MAX_WISE_WIDTH = 10;
 /** With fewer shard positions per node than this, the nodes cannot have similar shares. */
 const MIN_POSITIONS_PER_NODE = 3;
 
@@ -33,14 +31,11 @@ export function suggestReshape(report: ClusterReport): ReshapeSuggestion | undef
   return suggestForZones(layout) ?? suggestNarrower(layout, zones) ?? suggestForGrowth(layout, zones);
 }
 
-/** Suggests the cheapest code that survives a zone, and among equally cheap ones the narrowest. */
+/** Suggests the cheapest code that survives a zone and tolerates as many nodes. */
 function suggestForZones(layout: PlannedLayout): ReshapeSuggestion | undefined {
-  const widthWith = (m: number): number => widestGroup(layout.nodes.values(), m, 1);
-  if (!hasZones(layout) || widthWith(layout.m) >= layout.k + layout.m) return undefined;
-  const codes: Code[] = [];
-  for (let m = Math.max(1, layout.m); m <= LIMITS.maxParityPositions; m++)
-    for (let k = m + 1; k + m <= Math.min(widthWith(m), MAX_WISE_WIDTH); k++) codes.push({ k, m });
-  const [code] = codes.sort((a, b) => copiesOf(a) - copiesOf(b) || a.k - b.k);
+  const nodes = [...layout.nodes.values()];
+  if (!hasZones(layout) || widestGroup(nodes, layout.m, 1) >= layout.k + layout.m) return undefined;
+  const code = codeSurvivingZone(nodes, Math.max(1, layout.m));
   if (code === undefined) return undefined;
   const count = new Set([...layout.nodes.values()].map(({ zone }) => zone)).size;
   const reason =

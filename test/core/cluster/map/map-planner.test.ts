@@ -74,6 +74,20 @@ describe('creation of the groups', () => {
     expect(planMapChange(map, observe(map, 8, reports, { members: nodes(8) }))).toBeUndefined();
   });
 
+  test('chooses a code that survives a zone, unless the operator has named one', () => {
+    const reports = Object.fromEntries(nodes(9).map((_, i) => [i + 1, { report: { zone: String(i % 3) } }]));
+    const planned = (count: number, isCodeDefault: boolean) =>
+      planMapChange(
+        EMPTY_MAP,
+        observe(EMPTY_MAP, count, reports, { members: nodes(9), code: { k: 7, m: 2 }, isCodeDefault }),
+      );
+    expect([planned(9, true), planned(9, false), planned(8, true)]).toMatchObject([
+      { k: 4, m: 2 },
+      { k: 7, m: 2 },
+      undefined,
+    ]);
+  });
+
   test('ignores zones until all nodes have reported theirs', () => {
     const reports = { 1: { report: { zone: 'a' } }, 2: { report: { zone: 'b' } } };
     const command = planMapChange(EMPTY_MAP, observe(EMPTY_MAP, 7, reports, { members: nodes(7) }));
