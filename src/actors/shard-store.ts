@@ -460,6 +460,7 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
     this.memory = memory;
     this.groups = groups;
     groups.onMap(this.map, this.appliedIndex);
+    this.resyncWatch.keepLoaded(memory);
   }
 
   historyOf(group: number): ImageHistory {

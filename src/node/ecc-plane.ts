@@ -33,6 +33,7 @@ import { pieceSizesOfNode } from './config/stage-everything.js';
 import { awaitsJournal, persistOf } from './journal-default.js';
 import { LimitMarker } from './memory/limit-marker.js';
 import { DerivedMemoryRules } from './memory/memory-limit.js';
+import { StoredLimit } from './memory/stored-limit.js';
 import type { NodePlane, NodePlaneDeps } from './node-plane.js';
 import { Persistence } from './persistence.js';
 
@@ -57,6 +58,7 @@ export class EccPlane implements NodePlane {
   private readonly forwarder: LinkForwarder;
   private forwardingServer: ForwardingServer | undefined;
   private readonly marker: LimitMarker;
+  private readonly storedLimit: StoredLimit;
   private links: DataLinks | undefined;
   /** One pool per code. An idle pool has no threads. */
   private readonly codecPools: CodecPool[] = [];
@@ -83,6 +85,7 @@ export class EccPlane implements NodePlane {
     const isAwaited = (): boolean => awaitsJournal(this.store.currentView, settings.persist);
     const marker = new LimitMarker(config.dataFolder, logger);
     this.marker = marker;
+    this.storedLimit = new StoredLimit(config, logger);
     deps.settings.subscribe(() => {
       if (deps.settings.wasLimitSet) marker.set();
     });
@@ -147,6 +150,8 @@ export class EccPlane implements NodePlane {
       minReplicas: () => deps.settings.minReplicas,
       pausedSinceMs: () => deps.settings.pausedSinceMs,
       tryRaiseLimit: (neededBytes, isResyncing) => this.tryRaiseLimit(neededBytes, isResyncing),
+      keepLoaded: (neededBytes, isComplete) =>
+        deps.settings.overrides.maxmemory === undefined && this.storedLimit.keep(neededBytes, isComplete),
       code: { k, m },
       scrubIntervalMs: settings.scrubIntervalMs,
       rebuildDelayMs: settings.rebuildDelayMs,
@@ -216,6 +221,7 @@ export class EccPlane implements NodePlane {
       ...this.codecPools.map((pool) => pool.close()),
       this.persistence.stop(),
       this.marker.saved,
+      this.storedLimit.saved,
     ]);
     await this.persistence.folder.close();
   }

@@ -86,5 +86,5 @@ eccScenario(
     // A load that outlived its nodes would spin, and hide the failed assertion.
     return followAdvice(scenario, load).finally(() => load.stop());
   },
-  { mode: 'ecc', nodes: 9 },
+  { mode: 'ecc', nodes: 9, code: { k: 7, m: 2 } },
 );

@@ -139,6 +139,11 @@ export interface ShardStoreDeps extends ShardStoreEvents {
    * raised.
    */
   readonly tryRaiseLimit?: (neededBytes: number, isResyncing: boolean) => boolean;
+  /**
+   * Told what the data that the node starts with needs, up to the call at which it is complete. Returns whether it has
+   * raised the memory limit, so that none of that data is evicted.
+   */
+  readonly keepLoaded?: (neededBytes: number, isComplete: boolean) => boolean;
   /** The erasure code that the node was started with. */
   readonly code: Code;
   /** How large values are split. Defaults to the values in LIMITS. */

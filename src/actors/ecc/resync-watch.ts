@@ -7,12 +7,13 @@ import type { NodeMemory } from '../../core/replication/memory/node-memory.js';
 import type { Replica } from '../../core/replication/replica.js';
 import type { ShardStoreDeps } from './ports.js';
 
-type ResyncWatchDeps = Pick<ShardStoreDeps, 'tryRaiseLimit' | 'memoryRules' | 'logger'>;
+type ResyncWatchDeps = Pick<ShardStoreDeps, 'tryRaiseLimit' | 'keepLoaded' | 'memoryRules' | 'logger'>;
 
 export class ResyncWatch {
   readonly backoff = new ResyncBackoff();
   private readonly deps: ResyncWatchDeps;
   private isEvicting = false;
+  private isLoaded = false;
 
   constructor(deps: ResyncWatchDeps) {
     this.deps = deps;
@@ -20,7 +21,9 @@ export class ResyncWatch {
 
   /** @param memory Undefined until the groups are known. */
   check(replicas: readonly Replica[], memory: NodeMemory | undefined, nowMs: number): void {
-    if (replicas.every(({ isInSync }) => isInSync)) {
+    const areInSync = replicas.every(({ isInSync }) => isInSync);
+    if (memory !== undefined) this.keepLoaded(memory, areInSync && replicas.length > 0);
+    if (areInSync) {
       this.backoff.onInSync();
       memory?.resync.onInSync();
     }
@@ -40,6 +43,14 @@ export class ResyncWatch {
       "this node's share of the data does not fit under --max-memory: raise the limit with " +
         'dcache cluster config maxmemory SIZE, or delete keys; the resync will be retried',
     );
+  }
+
+  /** Call it first when the groups are opened, since their primaries may evict before the next check. */
+  keepLoaded(memory: NodeMemory, isComplete = false): void {
+    if (this.isLoaded) return;
+    this.isLoaded = isComplete;
+    if (this.deps.keepLoaded?.(memory.neededLimitBytes + memory.slackBytes, isComplete) === true)
+      memory.onLimitRaised();
   }
 
   tryRaiseLimit(memory: NodeMemory | undefined, isResyncing: boolean): boolean {

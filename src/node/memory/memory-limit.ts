@@ -24,7 +24,7 @@ const SMALL_SHARE = 1 / 6;
 /** The headroom above the data that overwrites and cleaning need. */
 const SLACK_FACTOR = 1.12;
 const RESYNC_FACTOR = 1.5;
-/** A raft-mode store evicts once its live data takes about seven eighths of the limit. */
+/** The room for data from a higher limit. Eviction begins when live data takes about seven eighths of a limit. */
 const STORE_FACTOR = 1.25;
 /** A running node lowers its limit only if its data takes at most this share of the new one. */
 const LOWERABLE_SHARE = 1 / 2;
@@ -81,8 +81,8 @@ export class DerivedMemoryRules implements MemoryRules {
   }
 
   /**
-   * Raises the limit so that a raft-mode store keeps what it has stored under a higher one. Returns whether it changed.
-   * @param earlierBytes That limit, which is never exceeded, so that changes of the leader cannot add up.
+   * Raises the limit so that the node keeps what it has stored under a higher one. Returns whether it changed.
+   * @param earlierBytes That limit, which is never exceeded, so that restarts and changes of the leader cannot add up.
    */
   keep(heldBytes: number, earlierBytes: number): boolean {
     return this.raiseTo(Math.min(roundToMib(heldBytes * STORE_FACTOR), earlierBytes, this.derivation.maxBytes));

@@ -82,7 +82,7 @@ test.each<[NodeOptions, RegExp]>([
   ],
   [{ maxMemory: '5mb' }, /^--max-memory is "5242880"; it must be 15mb at least for RS\(3, 2\)/],
   [{ k: 20, m: 4, maxMemory: '100mb' }, /^--max-memory is "104857600"; it must be 134mb at least for RS\(20, 4\)/],
-  [{ maxMemory: 'off', eviction: 'lru' }, /^--eviction is "lru"; it must be noeviction unless/],
+  [{ maxMemory: 'off', eviction: 'lru' }, /^--eviction is "lru"; it must be noeviction with --max-memory off/],
   [
     { recoveryRate: 'fast' },
     /^--recovery-rate is "fast"; it must be off, or at least 64kb \(bytes per second\), like 50mb$/,

@@ -39,7 +39,11 @@ test('the shards and the votes of a new cluster survive a zone if any code allow
       const code = codeIn(zones);
       expect(checkCode(code.k, code.m, zones.length)).toBeUndefined();
       if (!anyCodeSurvives(zones)) return;
-      const machines = machinesIn(zones).map((machine) => ({ ...machine, workers, limitBytes: machine.zone === 'a' ? factor * GIB : GIB }));
+      const machines = machinesIn(zones).map((machine) => ({
+        ...machine,
+        workers,
+        limitBytes: machine.zone === 'a' ? factor * GIB : GIB,
+      }));
       expect(new ModelCluster(code, machines, 1).settle().tolerance.zones).toBeGreaterThan(0);
     }),
     { numRuns: 25 },
