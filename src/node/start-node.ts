@@ -7,7 +7,7 @@ import { nodeNumberOf } from '../core/cluster/default-layout.js';
 import { installBootClock } from '../platform/system/boot-clock.js';
 import { openLogger } from '../platform/system/logger.js';
 import { readMachineLimits } from '../platform/system/machine-limits.js';
-import { isExposed, nodesOf, resolveConfig, type NodeConfig, RAFT_LIMIT_REASON } from './config/config.js';
+import { nodesOf, resolveConfig, type NodeConfig, RAFT_LIMIT_REASON } from './config/config.js';
 import type { NodeOptions } from './config/node-options.js';
 import { derivedLimitBytes, DerivedMemoryRules, mayExceed, PEAK_OVERHEAD_BYTES } from './memory/memory-limit.js';
 import { invocationOf, type Invocation } from './monitoring/start-line.js';
@@ -60,7 +60,6 @@ async function startWith(config: NodeConfig, listener: NodeListener, invocation:
     format: config.logFormat,
     fields: { node: config.nodeId },
   });
-  warnIfExposed(config, logger);
   logLimits(config, logger);
   try {
     return { node: await Node.start(config, logger, listener, invocation), closeLog: close };
@@ -68,15 +67,6 @@ async function startWith(config: NodeConfig, listener: NodeListener, invocation:
     await close();
     throw error;
   }
-}
-
-function warnIfExposed(config: NodeConfig, logger: Logger): void {
-  if (!isExposed(config) || config.security !== undefined) return;
-  logger.warn(
-    { client: config.clientListen, control: config.controlListen },
-    'this node listens beyond loopback and accepts unauthenticated connections: --cluster-secret-file ' +
-      'protects traffic between nodes, and --tls-cert also protects clients',
-  );
 }
 
 export function logLimits({ mode, memoryRules, cgroup, connections }: NodeConfig, logger: Logger): void {

@@ -14,7 +14,7 @@ import { blocksOf } from './pages.js';
 
 const ROOT = join(import.meta.dirname, '../..');
 const PORTS_ON_PAGE = '[7701, 7702, 7703]';
-const PAGES_WITH_CLIENTS = ['docs/guides/client-failover.md', 'docs/guides/redis-compatibility.md'];
+const PAGES_WITH_CLIENTS = ['README.md', 'docs/guides/client-failover.md', 'docs/guides/redis-compatibility.md'];
 /** The installed packages that stand for each import on the page. */
 const VERSIONS: Readonly<Record<string, readonly string[]>> = {
   ioredis: ['ioredis', 'ioredis6'],

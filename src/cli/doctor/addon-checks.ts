@@ -45,12 +45,15 @@ function checkCodec(installation: Installation, load: Load): Finding {
 }
 
 function checkAllocator(installation: Installation, load: Load): Finding {
+  const missing = loadProblem(load, 'koffi');
+  if (missing !== undefined)
+    return problem('koffi', `a node cannot lock its data directory: ${missing}`, remedyFor(installation, 'koffi'));
   const { problem: reason } = loadAllocator(load);
   if (reason === undefined) return ok('koffi', 'nodes return free memory to the operating system');
   return warning(
     'koffi',
     `nodes stay at their peak memory, and cannot return it to the operating system: ${reason}`,
-    loadProblem(load, 'koffi') === undefined ? OTHER_PLATFORM : remedyFor(installation, 'koffi'),
+    OTHER_PLATFORM,
   );
 }
 

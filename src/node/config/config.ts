@@ -6,7 +6,7 @@ import type { CompressionRules } from '../../actors/compression/compressed-write
 import type { CompressionOptions } from '../../actors/compression/compression.js';
 import type { ControlTimings } from '../../actors/control/control-options.js';
 import type { SnapshotPolicy } from '../../actors/control/snapshots/snapshot-store.js';
-import { bracketed, isLoopback, isWildcard, parseAddress } from '../../base/address.js';
+import { bracketed, isWildcard, parseAddress } from '../../base/address.js';
 import { DcacheError } from '../../base/errors.js';
 import { isMode, isNodeId, type Mode, MODES, type NodeId } from '../../base/ids.js';
 import { isLogLevel, type LogLevel } from '../../base/log.js';
@@ -74,7 +74,7 @@ export interface NodeConfig extends RedisPortsConfig {
   readonly compression: CompressionConfig;
   /** Undefined if connections are plaintext and every caller is trusted. */
   readonly security: SecurityOptions | undefined;
-  /** Whether remote Redis clients are served in plaintext without authentication. */
+  /** Whether ports beyond loopback behave as on loopback (node/exposure.ts). */
   readonly isInsecure: boolean;
   readonly redisHangsUp: boolean;
   /** Undefined in raft mode. */
@@ -327,14 +327,6 @@ function resolveCompression({ compression, compressionExcept = [] }: NodeOptions
 
 function isLogFormat(text: string): text is LogFormat {
   return (LOG_FORMATS as readonly string[]).includes(text);
-}
-
-/** Returns whether the node can be reached from other machines. */
-export function isExposed(config: NodeConfig): boolean {
-  const { clientListen, controlListen, redis, redisCluster, redisSentinel, ecc } = config;
-  const data = ecc === undefined ? [] : [ecc.dataListen];
-  const listens = [clientListen, controlListen, ...data, redis?.listen, redisCluster?.listen, redisSentinel?.listen];
-  return listens.some((text = '127.0.0.1:0') => !isLoopback(parseAddress(text)?.host ?? ''));
 }
 
 /**

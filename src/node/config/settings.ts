@@ -378,7 +378,7 @@ export const SETTINGS = {
   },
   insecure: {
     kind: 'true or false',
-    description: 'accept unauthenticated plaintext Redis connections from other machines',
+    description: 'serve unauthenticated clients and nodes beyond loopback too; users, if there are any, still apply',
   },
 } as const satisfies Readonly<Record<string, Setting>>;
 

@@ -35,7 +35,7 @@ export class LimitMarker {
 
   private async save(): Promise<void> {
     try {
-      await writeFile(limitMarkerPath(this.folder), '');
+      await writeFile(limitMarkerPath(this.folder), '', { mode: 0o600 });
       await syncDir(this.folder);
     } catch (error) {
       this.isSet = false;

@@ -81,7 +81,12 @@ export function describeNode(deps: RedisNodeDeps, role: PortRole): RedisNode {
     },
     settings: deps.settings,
     get isMaxMemoryDerived() {
-      return config.memoryRules instanceof DerivedMemoryRules && deps.settings.overrides.maxmemory === undefined;
+      const rules = config.memoryRules;
+      return (
+        rules instanceof DerivedMemoryRules &&
+        rules.pool.source === 'cgroup' &&
+        deps.settings.overrides.maxmemory === undefined
+      );
     },
     maxClients: Math.min(config.connections.clients, LIMITS.maxRedisConnections),
     get usedMemoryBytes() {

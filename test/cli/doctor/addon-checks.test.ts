@@ -26,18 +26,15 @@ test.each([
   expect(findInstallation(join(top, root))).toEqual({ kind, directory: join(top, directory) });
 });
 
-test.each(['executable', 'other manager'] as const)('only lmdb is required, and npm repairs no %s', async (kind) => {
-  const findings = await checkAddons({ kind, directory: '/app' }, withoutAddons);
-  expect(findings.map(({ state }) => state)).toEqual([
-    'problem',
-    'warning',
-    'warning',
-    'warning',
-    'warning',
-    'warning',
-  ]);
-  for (const { fix } of findings) expect(fix).not.toMatch(/npm (install|rebuild)/);
-});
+test.each(['executable', 'other manager'] as const)(
+  'only lmdb and koffi are required, and npm repairs no %s',
+  async (kind) => {
+    const findings = await checkAddons({ kind, directory: '/app' }, withoutAddons);
+    expect(findings.filter(({ state }) => state === 'problem').map(({ check }) => check)).toEqual(['lmdb', 'koffi']);
+    expect(findings.filter(({ state }) => state === 'warning')).toHaveLength(4);
+    for (const { fix } of findings) expect(fix).not.toMatch(/npm (install|rebuild)/);
+  },
+);
 
 test('a package that loads, but does not work on this platform, is not installed again', async () => {
   const findings = await checkAddons({ kind: 'project', directory: '/app' }, (name) =>

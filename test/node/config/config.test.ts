@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { DEFAULT_MODE } from '../../../src/core/cluster/default-layout.js';
-import { isExposed, resolveConfig } from '../../../src/node/config/config.js';
+import { resolveConfig } from '../../../src/node/config/config.js';
 import type { NodeOptions } from '../../../src/node/config/node-options.js';
 
 const resolve = (options: NodeOptions = {}, ordinal = 1): ReturnType<typeof resolveConfig> =>
@@ -75,12 +75,6 @@ test('a custom layout is used as given', () => {
 test('an advertised IPv6 address is put into brackets once', () => {
   expect(resolve({ advertiseHost: 'fd00::1' }).advertiseHost).toBe('[fd00::1]');
   expect(resolve({ advertiseHost: '[fd00::1]' }).advertiseHost).toBe('[fd00::1]');
-});
-
-test('a node detects that it is reachable from other machines', () => {
-  expect(isExposed(resolve())).toBe(false);
-  expect(isExposed(resolve({ listen: '10.0.0.1:7101' }))).toBe(true);
-  expect(isExposed(resolve({ controlListen: '10.0.0.1:7201' }))).toBe(true);
 });
 
 test.each<[NodeOptions, RegExp]>([

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { isExposed, resolveConfig, type NodeConfig } from '../../../src/node/config/config.js';
+import { resolveConfig, type NodeConfig } from '../../../src/node/config/config.js';
 import type { NodeOptions } from '../../../src/node/config/node-options.js';
 
 const resolve = (options: NodeOptions = {}, ordinal = 1): NodeConfig =>
@@ -55,11 +55,6 @@ test('traffic to learners is unlimited by default', () => {
 test('the code is derived from the node count of a custom layout', () => {
   const peers = ['a=h:1', 'b=h:2', 'c=h:3'];
   expect(resolve({ id: 'a', peers }).ecc).toMatchObject({ k: 2, m: 1 });
-});
-
-test('a node detects that its data port is reachable from other machines', () => {
-  expect(isExposed(resolve())).toBe(false);
-  expect(isExposed(resolve({ dataListen: '10.0.0.1:7301' }))).toBe(true);
 });
 
 test.each<[NodeOptions, RegExp]>([
