@@ -143,6 +143,7 @@ export const GATE = [
   ...MEDIUM,
   'process/computed-values',
   'process/cut-off-clients',
+  'process/default-journal',
   'process/ecc-pauses',
   'process/ecc-survival',
   'process/metrics',

@@ -103,7 +103,9 @@ export class EccPlane implements NodePlane {
       persist,
       awaitsJournal: isAwaited,
       chosenLimitBytes: () =>
-        deps.settings.overrides.maxmemory === undefined && config.memoryRules instanceof DerivedMemoryRules
+        deps.settings.overrides.maxmemory === undefined &&
+        config.memoryRules instanceof DerivedMemoryRules &&
+        config.memoryRules.pool.source !== 'cgroup'
           ? Infinity
           : deps.settings.memoryRules.maxBytes,
       diskLimitBytes: () => this.store.memory?.diskLimitBytes ?? Infinity,

@@ -326,6 +326,7 @@ export class NodeParts implements ControlEventsDeps {
       registry: this.admin.registry,
       backups: new NodeBackups({
         totals: rpcServer.activity.totals,
+        keptBytes: () => persistence?.unclaimedBytes ?? 0,
         dataFolder: config.dataFolder,
         dialer: this.security.dialer,
         report: () => this.admin.clusterReport(),

@@ -45,7 +45,7 @@ export interface PersistenceDeps extends Pick<ImageRetentionDeps, 'isClusterServ
   readonly persist: () => Persist;
   /** Returns whether the node is to get a journal once all disks have room for it. */
   readonly awaitsJournal: () => boolean;
-  /** Returns the memory limit that an operator has chosen, or Infinity. */
+  /** Returns the memory limit that an operator has chosen, also through a cgroup, or Infinity. */
   readonly chosenLimitBytes: () => number;
   /** Returns the memory limit that the disk sets, or Infinity. */
   readonly diskLimitBytes: () => number;
@@ -102,17 +102,23 @@ export class Persistence {
     const [chosenBytes, diskLimitBytes] = [deps.chosenLimitBytes(), deps.diskLimitBytes()];
     // A cache grows to its limit, so a disk that is too small for the limit is reported from the start.
     const bytes = chosenBytes === Infinity ? deps.heldBytes() : chosenBytes;
-    const { unsavedGroups = 0, failure, room } = deps.checkpoints() ?? {};
+    const { unsavedGroups = 0, failure, lacksRoom = false } = deps.checkpoints() ?? {};
     return {
       persist,
       neededBytes: diskBytesFor(awaitsJournal ? 'everysec' : persist, bytes),
       freeBytes: this.folder.guard.availableBytes,
       unsavedGroups,
-      failure: failure ?? (room === 'full' ? 'it has no room for the journal' : ''),
+      failure: failure ?? (lacksRoom ? 'it has no room for the journal' : ''),
       disk,
       limitBytes: diskLimitBytes === Infinity ? 0 : diskLimitBytes,
       awaitsJournal,
     };
+  }
+
+  /** The free space that the journal and the images may still need for the present data. */
+  get unclaimedBytes(): number {
+    const { persist, heldBytes } = this.deps;
+    return Math.max(0, diskBytesFor(persist(), heldBytes()) - diskBytesFor(persist(), 0) - this.folder.ownBytes);
   }
 
   /** Whether a shutdown writes images. Until the map has decided on the files, the cluster's setting may be unknown. */

@@ -1,9 +1,10 @@
 /**
  * `npm run bench -- persist` measures the sets per second of three nodes with RS(2,1) for each setting of --persist,
- * compared with Redis for each `appendfsync`. It uses 50 connections and 100,000 keys. The systems alternate, and each
+ * compared with Redis for each `appendfsync`. The systems alternate, and each
  * is under load for one minute in total, so that dcache writes images and Redis rewrites its AOF. Linux only.
  *
- *   --rounds=6 --seconds=10 --value-bytes=100
+ *   --rounds=6 --seconds=10 --value-bytes=100 --connections=50 --keys=100000
+ *   --settings=stop,everysec,always --rival=yes
  *   --kills=10 --mib=2048     instead: five nodes with so many values are killed together under 32 writers, so often with each setting
  */
 import { median } from '../../src/bench/measure/statistics.js';
@@ -16,14 +17,25 @@ import { type LapResult, runLap } from './redis/lap.js';
 import { startDcache, type System } from './redis/systems.js';
 import { refuse, parseFlags } from './shared/command-line.js';
 
-const flags = parseFlags({ rounds: '6', seconds: '10', 'value-bytes': '100', kills: undefined, mib: '2048' });
+const flags = parseFlags({
+  rounds: '6',
+  seconds: '10',
+  'value-bytes': '100',
+  connections: '50',
+  keys: '100000',
+  settings: 'stop,everysec,always',
+  rival: 'yes',
+  kills: undefined,
+  mib: '2048',
+});
 const WARM_UP_MS = 3_000;
 /** dcache's settings, and their Redis equivalents. */
-const SETTINGS = [
+const ALL_SETTINGS = [
   ['stop', 'no'],
   ['everysec', 'everysec'],
   ['always', 'always'],
 ] as const;
+const SETTINGS = ALL_SETTINGS.filter(([persist]) => flags.settings.split(',').includes(persist));
 
 interface Contender extends Pick<System, 'name' | 'endpoints' | 'pids' | 'stop'> {
   readonly laps: LapResult[];
@@ -35,7 +47,7 @@ async function startAll(signal: AbortSignal, started: Contender[]): Promise<void
     const system = await startDcache('ecc', undefined, undefined, { persist });
     started.push({ ...system, name: `dcache, --persist ${persist}`, laps: [], first: started[0] });
   }
-  for (const [, fsync] of redisVersion() === undefined ? [] : SETTINGS) {
+  for (const [, fsync] of flags.rival !== 'yes' || redisVersion() === undefined ? [] : SETTINGS) {
     const servers = await startRedisServers(0, signal, undefined, ['--appendonly', 'yes', '--appendfsync', fsync]);
     const endpoints = servers.ports.map((port) => ({ host: '127.0.0.1', port }));
     started.push({
@@ -50,12 +62,21 @@ async function startAll(signal: AbortSignal, started: Contender[]): Promise<void
 
 function lapOf({ endpoints, pids }: Contender, seed: number, ms: number): Promise<LapResult> {
   const shape = { operation: 'set', valueBytes: Number(flags['value-bytes']), replicas: 0 } as const;
-  return runLap({ endpoints, pids, shape, connections: 50, depth: 1, keys: 100_000, random: { seed, ms } });
+  return runLap({
+    endpoints,
+    pids,
+    shape,
+    connections: Number(flags.connections),
+    depth: 1,
+    keys: Number(flags.keys),
+    random: { seed, ms },
+  });
 }
 
 function rowOf({ name, laps, first }: Contender): string[] {
   const rate = ({ answered, seconds }: LapResult): number => answered / seconds;
   const formatInteger = (number: number): string => Math.round(number).toLocaleString('en-US');
+  const cpuOf = ({ systemCpuSeconds, answered }: LapResult): number => (1e6 * systemCpuSeconds) / answered;
   const rates = laps.map(rate);
   const share = median(laps.map((lap, i) => rate(lap) / rate(first?.laps[i] ?? lap)));
   return [
@@ -65,7 +86,9 @@ function rowOf({ name, laps, first }: Contender): string[] {
       `${formatInteger(Math.min(...rates))} to ${formatInteger(Math.max(...rates))}`,
       share.toFixed(2),
     ],
-    formatInteger(median(laps.map(({ systemCpuSeconds, answered }) => (1e6 * systemCpuSeconds) / answered))),
+    formatInteger(median(laps.map(cpuOf))),
+    median(laps.map((lap, i) => cpuOf(lap) / cpuOf(first?.laps[i] ?? lap))).toFixed(2),
+    median(laps.map(({ p50Ms }) => p50Ms)).toFixed(2),
     median(laps.map(({ p99Ms }) => p99Ms)).toFixed(1),
     formatInteger(laps.reduce((sum, { failed }) => sum + failed, 0)),
   ];
@@ -83,14 +106,21 @@ async function compare(signal: AbortSignal): Promise<string> {
         contender.laps.push(await lapOf(contender, round, 1000 * Number(flags.seconds)));
       }
     }
-    return plainTable(['', 'sets a second', 'spread', 'share', 'µs each', 'p99 ms', 'failed'], contenders.map(rowOf));
+    return plainTable(
+      ['', 'sets a second', 'spread', 'share', 'µs each', 'CPU ratio', 'p50 ms', 'p99 ms', 'failed'],
+      contenders.map(rowOf),
+    );
   } finally {
     await Promise.all(contenders.map((contender) => contender.stop()));
   }
 }
 
 const isCount = (text = '1'): boolean => Number(text) > 0 && Number(text) < Infinity;
-if (![flags.rounds, flags.seconds, flags['value-bytes'], flags.kills, flags.mib].every((text) => isCount(text)))
+if (
+  ![flags.rounds, flags.seconds, flags['value-bytes'], flags.connections, flags.keys, flags.kills, flags.mib].every(
+    (text) => isCount(text),
+  )
+)
   refuse('all options take numbers above 0');
 const reported =
   flags.kills === undefined ? await untilStopped(compare) : await killAll(Number(flags.kills), Number(flags.mib));

@@ -1,6 +1,16 @@
 /** Tests that nodes in ecc mode restart with their values. */
 import { execFileSync } from 'node:child_process';
-import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect } from 'vitest';
 import { EXIT_DATA, EXIT_UNKNOWN_OUTCOME } from '../../src/base/errors.js';
@@ -60,7 +70,7 @@ async function restartAll(scenario: Scenario): Promise<void> {
 eccScenario(
   'all nodes are stopped by signals, then by a command with a disk that fails, then with damage: every value is back',
   async (scenario) => {
-    await scenario.startAll({ compression: 'off' });
+    await scenario.startAll({ compression: 'off', persist: 'stop' });
     await fill(scenario);
     for (const id of scenario.founders) scenario.node(id).signal('SIGTERM');
     expect(await exitCodes(scenario)).toEqual([0, 0, 0]);
@@ -106,7 +116,7 @@ eccScenario(
 eccScenario(
   'no node is stopped while one cannot write its values, unless that is forced',
   async (scenario) => {
-    await scenario.startAll();
+    await scenario.startAll({ persist: 'stop' });
     await fill(scenario);
     // A file in place of the directory makes every write fail.
     rmSync(valuesDirOf(scenario, 'n2'), { recursive: true, force: true });
@@ -141,7 +151,7 @@ eccScenario(
       (await scenario.cli(['cluster', 'persist'])).stdout.startsWith('off:'),
     );
     expect(await stopCluster(scenario)).toEqual([0, 0, 0]);
-    expect(scenario.founders.filter((id) => existsSync(valuesDirOf(scenario, id)))).toEqual([]);
+    expect(scenario.founders.flatMap((id) => filesOf(scenario, id))).toEqual([]);
     await restartAll(scenario);
     await scenario.node('n1').waitForOutput('starts empty');
     expect((await scenario.cli(['cluster', 'persist'])).stdout).toMatch(/^off:/);
@@ -155,7 +165,7 @@ async function killAll(scenario: Scenario): Promise<void> {
 }
 
 eccScenario(
-  'all nodes are killed at once: `always` restores everything, and `everysec` what was flushed, which is reported',
+  'all nodes are killed at once: `always` restores everything, and so does `everysec`, whose copies report a rollback',
   async (scenario) => {
     await scenario.startAll();
     await fill(scenario);
@@ -176,6 +186,11 @@ eccScenario(
       async () => (await scenario.cli(['cluster', 'persist', 'everysec'])).exitCode === 0,
     );
     await killAll(scenario);
+    // A copy does not share the page cache, like a disk after a power cut.
+    for (const dataDir of scenario.founders.map((id) => dirname(valuesDirOf(scenario, id)))) {
+      renameSync(dataDir, `${dataDir}-original`);
+      cpSync(`${dataDir}-original`, dataDir, { recursive: true });
+    }
     await restartAll(scenario);
     await expectAll(scenario);
     expect((await scenario.cli(['cluster', 'status'])).stdout).toContain('may have been rolled back');
@@ -208,7 +223,7 @@ function quarantinedAt(scenario: Scenario, id: string): readonly string[] {
 eccScenario(
   'a shutdown by signals tolerates one killed node, a start with `always` tolerates a kill of all, and a lone copy is set aside',
   async (scenario) => {
-    await scenario.startAll(SLOW_TIMEOUTS);
+    await scenario.startAll({ ...SLOW_TIMEOUTS, persist: 'stop' });
     await fill(scenario);
     await expectAll(scenario);
     await stopBy(scenario, 'n1', 'SIGTERM');
@@ -272,7 +287,7 @@ eccScenario(
 eccScenario(
   'nodes that take long to save after `cluster stop` get a grace period, and stay live but not ready',
   async (scenario) => {
-    await scenario.startAll({ compression: 'off', 'log-level': 'info' });
+    await scenario.startAll({ compression: 'off', 'log-level': 'info', persist: 'stop' });
     await untilRedundant(scenario);
     const client = scenario.client();
     for (const key of KEYS.slice(0, 160)) await setAll(scenario, client, [[`large:${key}`, key.padEnd(500_000, '.')]]);

@@ -247,9 +247,9 @@ export class PeerProgress {
     return this.state === 'following';
   }
 
-  /** Whether the primary is waiting for its acknowledgement or its flush. */
+  /** Whether the primary is waiting for its acknowledgement, its flush or room on its disk. */
   get hasWaiters(): boolean {
-    return this.unacknowledgedSinceMs !== undefined || this.flushed < this.matched;
+    return this.unacknowledgedSinceMs !== undefined || this.flushed < this.matched || this.diskRoom !== 'ample';
   }
 
   /** Drops its grant, and asks for a new one. */

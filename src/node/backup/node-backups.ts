@@ -18,6 +18,8 @@ const FLUSH_BYTES = 32 * 1024 * 1024;
 
 export interface NodeBackupsDeps extends Pick<TakeCaptureDeps, 'dialer' | 'report'> {
   readonly dataFolder: string;
+  /** Returns the free space there that the node's values may need. */
+  readonly keptBytes: () => number;
   readonly logger: Logger;
   readonly totals: { readonly writes: number };
 }
@@ -59,6 +61,7 @@ export class NodeBackups implements Backups {
     const capture = await takeCapture({
       dialer,
       tempDir: this.folder,
+      keptBytes: this.deps.keptBytes(),
       awaitsDisks,
       report: () => report().finally(check),
       onProgress: check,
@@ -127,7 +130,7 @@ export class NodeBackups implements Backups {
     try {
       let unflushedBytes = 0;
       for await (const chunk of chunks) {
-        if (unflushedBytes === 0) await requireSpace(this.folder, FLUSH_BYTES);
+        if (unflushedBytes === 0) await requireSpace(this.folder, FLUSH_BYTES + this.deps.keptBytes());
         await file.writeFile(chunk);
         unflushedBytes += chunk.length;
         if (unflushedBytes < FLUSH_BYTES) continue;

@@ -20,6 +20,8 @@ const POLL_MS = 250;
 export interface TakeCaptureDeps {
   readonly dialer: Dialer;
   readonly tempDir: string;
+  /** The free space in `tempDir` that the capture must leave. */
+  readonly keptBytes?: number;
   /** See `CaptureRequest`. */
   readonly awaitsDisks?: boolean;
   /** Both functions may throw CANCELLED. */
@@ -31,11 +33,12 @@ export interface TakeCaptureDeps {
 export async function takeCapture({
   dialer,
   tempDir,
+  keptBytes,
   awaitsDisks,
   report,
   onProgress,
 }: TakeCaptureDeps): Promise<SpooledCapture<SpoolFile>> {
-  const spool = await SpoolFile.open(tempDir);
+  const spool = await SpoolFile.open(tempDir, keptBytes);
   try {
     const collected = await collectCapture({
       spool,

@@ -5,6 +5,6 @@ import { bootId } from './free-space.js';
 
 /** A copy or another device has a different value, because it may have been made without the unflushed writes. */
 export async function pageCacheIdOf(path: string): Promise<string> {
-  const [boot, { dev, ino }] = await Promise.all([bootId(), stat(path, { bigint: true })]);
-  return createHash('sha256').update(`${boot} ${dev} ${ino}`).digest('hex').slice(0, 32);
+  const [boot, { dev, ino, birthtimeNs }] = await Promise.all([bootId(), stat(path, { bigint: true })]);
+  return createHash('sha256').update(`${boot} ${dev} ${ino} ${birthtimeNs}`).digest('hex').slice(0, 32);
 }

@@ -45,17 +45,18 @@ export class SpaceGuard {
     return !this.keepsReserve || (this.allowedBytes >= 0 && performance.now() - this.measuredAtMs < MAX_AGE_MS);
   }
 
-  /** Rejects if a write of this size would take the reserve. */
-  async claim(bytes: number): Promise<void> {
+  /** Rejects if a write of this size would take the space of the Raft log. */
+  async claim(bytes: number, use: 'journal' | 'image'): Promise<void> {
     if (this.tryClaim(bytes)) return;
-    const reserveBytes = await this.measure();
-    if (bytes > this.space.freeBytes)
-      throw new Error(`ENOSPC: no space left on device, apart from ${formatBytes(reserveBytes)} for the Raft log`);
+    const { allFreeBytes, reserveBytes } = await this.measure();
+    // A full node accepts only removals, and must still journal those and its own start.
+    const keptBytes = use === 'journal' ? reserveBytes / 2 : reserveBytes;
+    if (bytes > allFreeBytes - keptBytes)
+      throw new Error(`ENOSPC: no space left on device, apart from ${formatBytes(keptBytes)} for the Raft log`);
     this.allowedBytes -= bytes;
   }
 
-  /** Returns the size of the reserve. */
-  async measure(): Promise<number> {
+  async measure(): Promise<{ readonly allFreeBytes: number; readonly reserveBytes: number }> {
     // A file that is removed meanwhile must not count twice.
     const stats = await statfs(this.path);
     const own = this.ownFiles();
@@ -66,6 +67,6 @@ export class SpaceGuard {
     this.availableBytes = Math.min(Number.MAX_SAFE_INTEGER, allFreeBytes + own.bytes);
     this.allowedBytes = freeBytes / (2 * this.sharers);
     this.measuredAtMs = performance.now();
-    return reserveBytes;
+    return { allFreeBytes, reserveBytes };
   }
 }

@@ -41,19 +41,22 @@ export function readSpool({ folder, fd }: SharedSpool, target: Uint8Array, at: n
 export class SpoolFile implements Spool {
   private readonly folder: string;
   private readonly file: FileHandle;
+  private readonly keptBytes: number;
   private length = 0;
 
-  private constructor(folder: string, file: FileHandle) {
+  private constructor(folder: string, file: FileHandle, keptBytes: number) {
+    this.keptBytes = keptBytes;
     this.folder = folder;
     this.file = file;
   }
 
-  static async open(folder: string): Promise<SpoolFile> {
+  /** @param keptBytes The free space that others need, beside the reserve. */
+  static async open(folder: string, keptBytes = 0): Promise<SpoolFile> {
     const path = join(folder, `.dcache-${randomBytes(6).toString('hex')}.spool`);
     try {
       const file = await open(path, 'wx+', 0o600);
       await unlink(path);
-      return new SpoolFile(folder, file);
+      return new SpoolFile(folder, file, keptBytes);
     } catch (error) {
       throw spoolError(folder, error);
     }
@@ -62,7 +65,7 @@ export class SpoolFile implements Spool {
   async reset(bytes: number): Promise<void> {
     this.length = 0;
     await this.file.truncate().catch(this.fail);
-    await requireSpace(this.folder, bytes).catch(this.fail);
+    await requireSpace(this.folder, bytes + this.keptBytes).catch(this.fail);
   }
 
   async append(bytes: Uint8Array): Promise<number> {

@@ -76,9 +76,13 @@ export class ValueFolder implements ValueDisk {
   constructor(dataDir: string) {
     this.path = join(dataDir, 'values');
     this.guard = new SpaceGuard(dataDir, () => ({
-      bytes: [...this.unfinished.values()].reduce((sum, bytes) => sum + bytes, this.needed.bytesOf(this.path)),
+      bytes: this.ownBytes,
       imageBytes: this.needed.bytesOf(join(this.path, 'group-')),
     }));
+  }
+
+  get ownBytes(): number {
+    return [...this.unfinished.values()].reduce((sum, bytes) => sum + bytes, this.needed.bytesOf(this.path));
   }
 
   get space(): DiskSpace {
@@ -142,7 +146,7 @@ export class ValueFolder implements ValueDisk {
       }
       const preallocates = flushes && offset + frame.length > journal.length && frame.length < SMALL_FRAME_BYTES;
       const bytes = preallocates ? Buffer.concat([frame], frame.length + PREALLOCATED_BYTES) : frame;
-      if (!this.guard.tryClaim(bytes.length)) await this.guard.claim(bytes.length);
+      if (!this.guard.tryClaim(bytes.length)) await this.guard.claim(bytes.length, 'journal');
       await writeAll(journal.file, bytes, offset);
       if (flushes && SYNC_FLAG === undefined) await journal.file.datasync();
       if (flushes && !journal.isLinked) await this.link(journal);
@@ -203,7 +207,7 @@ export class ValueFolder implements ValueDisk {
       try {
         let [written, flushed] = [0, 0];
         for (const batch of batchesOf(pieces)) {
-          await this.guard.claim(batch.length);
+          await this.guard.claim(batch.length, 'image');
           await writeAll(file, batch, written);
           written += batch.length;
           this.unfinished.set(group, written);

@@ -26,14 +26,18 @@ function leaseCopy(sim: Director): number {
   return time.nowMs + copy.holds.issueHold({ recall }, copy.tag) * (1 + ECC.timings.driftPercent / 100);
 }
 
-async function cutPowerDuringFlush(sim: Director, node: SimNode): Promise<void> {
-  await sim.write(A);
+async function hangDuringWrites(sim: Director, node: SimNode): Promise<void> {
   sim.plane(node).disk.isHung = true;
   // The first write is in flight, and may survive.
   for (let i = 0; i < 2; i++) {
     void sim.transact([], [A]);
     await sim.pass();
   }
+}
+
+async function cutPowerDuringFlush(sim: Director, node: SimNode): Promise<void> {
+  await sim.write(A);
+  await hangDuringWrites(sim, node);
   sim.ecc.powerCuts.cutPowerOf(sim.world.nodes);
 }
 
@@ -186,6 +190,46 @@ export const REPLICATION_SCENARIOS: Record<string, Scenario> = {
     (sim) => cutPowerDuringFlush(sim, sim.parityHolder(0)),
   ],
   'power fails while a primary flushes': [withJournals('always'), (sim) => cutPowerDuringFlush(sim, sim.primary(A))],
+
+  'all processes are killed while a replica writes': [
+    withJournals('everysec'),
+    async (sim) => {
+      await sim.exec(`set ${A}kept 1`);
+      await hangDuringWrites(sim, sim.parityHolder(0));
+      sim.ecc.powerCuts.kill(sim.world.nodes);
+      sim.startAll();
+      await sim.untilHealthy();
+      sim.expect('I31 e: nothing is undone', sim.ecc.map.groups[0]?.loss, 'none');
+      sim.expect('I31: the write survives', await sim.exec(`get ${A}kept`), ['1']);
+    },
+  ],
+
+  'power fails before the flush of written entries': [
+    withJournals('everysec', { flushIntervalMs: 60_000 }),
+    async (sim) => {
+      for (let i = 0; i < 10; i++) await sim.write(A);
+      sim.ecc.powerCuts.cutPowerOf(sim.world.nodes);
+      sim.startAll();
+      await sim.untilHealthy();
+      sim.expect('I32: the rollback is reported', sim.ecc.map.groups[0]?.loss, 'undone');
+    },
+  ],
+
+  'a disk is slower than the link timeout': [
+    withJournals('everysec'),
+    async (sim) => {
+      const { epoch } = sim.ecc.map.groups[0] ?? {};
+      const { disk } = sim.plane(sim.parityHolder(0));
+      const { linkTimeoutMs = 0 } = sim.world.parameters.ecc?.timings ?? {};
+      disk.isHung = true;
+      const written = sim.write(A);
+      await sim.pass(1.2 * linkTimeoutMs);
+      disk.isHung = false;
+      await written;
+      await sim.pass(linkTimeoutMs);
+      sim.expect('I172: the node stays', sim.ecc.map.groups[0]?.epoch, epoch);
+    },
+  ],
 
   'nodes restart until their journals have forgotten earlier incarnations': [
     // A node starts with the map of its snapshot, which is several restarts old.

@@ -1,6 +1,6 @@
 /**
  * Lists the bugs to inject into the state that running ecc mode nodes keep on disk (docs/internals/persistence.md, I31,
- * I32, I35, I36 and I38).
+ * I32, I35, I36, I38 and I172).
  */
 
 /** @type {readonly import('./mutations.mjs').Mutation[]} */
@@ -30,10 +30,43 @@ export const JOURNAL_MUTATIONS = [
     put: 'this.isComplete && index < 0 ?',
   },
   {
+    name: 'acknowledged-before-the-write',
+    scenario: 'all processes are killed while a replica writes',
+    breaks: 'I31: with everysec, a member acknowledges only what the operating system has',
+    file: 'src/actors/ecc/disk/journaled-log.ts',
+    find: 'this.flushedIndex : this.writtenIndex;',
+    put: 'this.flushedIndex : this.recordedIndex;',
+  },
+  {
+    name: 'page-cache-not-recognized',
+    scenario: 'all processes are killed while a replica writes',
+    breaks: 'I31: a journal is whole for readers of the same page cache',
+    file: 'src/core/replication/journal-replay.ts',
+    find: 'record.id === this.deps.cacheId',
+    put: 'false',
+  },
+  {
+    name: 'page-cache-trusted-after-a-power-cut',
+    scenario: 'power fails before the flush of written entries',
+    breaks: 'I31: a journal is whole only for readers of the same page cache',
+    file: 'src/core/replication/journal-replay.ts',
+    find: 'record.id === this.deps.cacheId',
+    put: 'true',
+  },
+  {
+    name: 'slow-disk-taken-for-a-broken-link',
+    scenario: 'a disk is slower than the link timeout',
+    breaks: 'I172: a member whose journal lags shows that its link works',
+    file: 'src/core/replication/primary.ts',
+    find: 'return peer.onPending(nowMs);',
+    put: 'return;',
+  },
+  {
     name: 'journal-whole-without-its-mark',
+    scenario: 'power fails before the flush of written entries',
     breaks: 'I31: with everysec, a journal is complete only after a clean stop',
     file: 'src/actors/ecc/disk/journal.ts',
-    find: 'isWhole: marksComplete }',
+    find: "isWhole: mode === 'always' }",
     put: 'isWhole: true }',
   },
   {
@@ -56,7 +89,7 @@ export const JOURNAL_MUTATIONS = [
     name: 'journal-trimmed-before-the-image',
     scenario: 'power fails during a checkpoint',
     breaks: 'I31: entries stay until an image has them',
-    file: 'src/actors/ecc/disk/checkpoints.ts',
+    file: 'src/actors/ecc/disk/journal-room.ts',
     find: 'firstFile ?? next?.file ?? Infinity',
     put: 'next?.file ?? firstFile ?? Infinity',
   },
@@ -102,7 +135,7 @@ export const JOURNAL_MUTATIONS = [
     name: 'hung-flush-unnoticed',
     breaks: 'I38: an overdue flush is a failed disk',
     file: 'src/actors/ecc/disk/checkpoints.ts',
-    find: 'if (journal !== undefined) this.watchFlushes(journal);',
+    find: 'if (journal !== undefined) this.watch.check(journal, deps.scheduler.nowMs());',
     put: '',
   },
   {

@@ -174,6 +174,13 @@ export class Checkpoints {
     return [...this.groups.values()].filter(isUnsaved).length;
   }
 
+  /** Whether the disk is too full for the journal, or for the first image of a group. */
+  get lacksRoom(): boolean {
+    const lacksImage = ({ id, firstFile, next }: PersistedGroup): boolean =>
+      firstFile === undefined && next === undefined && !this.space.fits(id);
+    return this.room === 'full' || (this.journal !== undefined && [...this.groups.values()].some(lacksImage));
+  }
+
   /** The groups whose shutdown image the journal has not adopted durably yet (I36). */
   get adopting(): readonly number[] {
     const isAdopting = (group: PersistedGroup): boolean =>

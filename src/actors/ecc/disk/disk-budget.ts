@@ -17,8 +17,6 @@ const IMAGE_DISK_FACTOR = 1.05;
 const MARGIN_SHARE = 1 / 16;
 /** With enough space, images are taken when the journal is this many times as large as the data. */
 const JOURNAL_PER_IMAGE = 2;
-/** With any amount of space, writes wait when the journal has this many times its usual size. */
-const MAX_BACKLOG = 3;
 const FILES_PER_JOURNAL = 8;
 /** A small disk gets files down to this share of their usual size. */
 const MIN_FILE_SHARE = 1 / 64;
@@ -56,12 +54,12 @@ export function planJournal(space: DiskSpace, holdings: Holdings, rules: DiskRul
   const { heldBytes, largestGroupBytes, backlogBytes } = holdings;
   const usualBytes = Math.max(rules.minJournalBytes, JOURNAL_PER_IMAGE * heldBytes);
   const leftBytes = (1 - MARGIN_SHARE) * space.usableBytes - Math.max(heldBytes, space.imageBytes) - largestGroupBytes;
-  const maxBytes = Math.max(0, Math.min(leftBytes, MAX_BACKLOG * usualBytes));
+  const maxBytes = Math.max(0, leftBytes);
   const checkpointBytes = Math.min(usualBytes, maxBytes / 2);
   const backlogShare = Math.min(1, backlogBytes / Math.max(1, heldBytes));
   return {
     checkpointBytes,
-    allowedBytes: maxBytes - (backlogShare * (maxBytes - checkpointBytes)) / 2,
+    allowedBytes: checkpointBytes + (1 - backlogShare / 2) * (maxBytes - checkpointBytes),
     fileBytes: Math.min(rules.fileBytes, Math.max(MIN_FILE_SHARE * rules.fileBytes, leftBytes / FILES_PER_JOURNAL)),
   };
 }

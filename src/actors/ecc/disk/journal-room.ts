@@ -61,12 +61,16 @@ export class JournalRoom {
 
   /** Returns whether the group needs a new image, and that would fit. */
   isDue(journal: Journal, { id, firstFile, imageBytes }: PersistedGroup): boolean {
-    if (firstFile === undefined) return true;
+    if (firstFile === undefined) return this.fits(id);
     const holdsFiles = firstFile < journal.file;
     const isExceeded = this.isExceededBy(journal);
     if (!isExceeded && !(holdsFiles && journal.bytesFrom(firstFile) > this.budget.checkpointBytes)) return false;
-    const bytes = this.deps.bytesOf(id);
-    return bytes <= this.deps.disk.space.freeBytes && (holdsFiles || imageBytes > OUTGROWN_FACTOR * bytes);
+    return this.fits(id) && (holdsFiles || imageBytes > OUTGROWN_FACTOR * this.deps.bytesOf(id));
+  }
+
+  /** Returns whether there is space for a new image of the group. */
+  fits(group: number): boolean {
+    return this.deps.bytesOf(group) <= this.deps.disk.space.freeBytes;
   }
 
   private isExceededBy(journal: Journal): boolean {

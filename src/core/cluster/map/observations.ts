@@ -64,7 +64,7 @@ export interface Observations {
    * it.
    */
   readonly awakeSinceMs: number;
-  /** If the leader is late, later heartbeats may be waiting in its sockets, so silence counts only up to here (I171). */
+  /** If the leader is late, later heartbeats may be waiting in its sockets, so silence counts only up to here (I169). */
   readonly heardUntilMs?: number;
   /** The timeout for nodes that this leader has not heard from yet. */
   readonly firstSilenceLimitMs: number;

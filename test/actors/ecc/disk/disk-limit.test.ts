@@ -72,6 +72,18 @@ describe('a small disk', () => {
     expect([await valueOf(cluster), hasAskedToLeave(cluster)]).toEqual(['waits', false]);
   });
 
+  test('without space for a first image says so, and blocks no writes', async () => {
+    const cluster = await withDisks(Infinity, 'off', 'noeviction');
+    await writeKeys(cluster, 600);
+    const { disk, side } = cluster.node(4);
+    disk.capacityBytes = MIB;
+    cluster.persist = 'everysec';
+    await cluster.scheduler.advance(2_000);
+    expect(side.checkpoints).toMatchObject({ lacksRoom: true, unsavedGroups: 1 });
+    const removal = { type: 'delete', key: bytes('large 0'), condition: ALWAYS } as const;
+    expect(await cluster.execute(1, removal)).toMatchObject({ deleted: true });
+  });
+
   test('that shrinks evicts nothing, refuses writes but not removals, and recovers once those have made room', async () => {
     const cluster = await withDisks(64 * MIB, 'everysec', 'lru');
     await writeKeys(cluster, 1_500);

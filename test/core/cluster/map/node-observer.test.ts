@@ -271,7 +271,7 @@ test('a primary that never releases its group does not keep the learners of othe
   expect(promotedAfterMs[0]).toBeLessThan((askedAtMs[0] ?? 0) + 3 * STABLE_MS);
 });
 
-test('a leader that is late takes no node for silent before it has read its input (I171)', () => {
+test('a leader that is late takes no node for silent before it has read its input (I169)', () => {
   const observer = monitor();
   receiveAll(observer, NOW);
   observer.onInputRead(NOW);
