@@ -23,9 +23,18 @@ afterAll(() => {
   rmSync(dataFolder, { recursive: true });
 });
 
-test('a save that could use the disk reserve fails, and leaves only the previous file', async () => {
+test('a save that could use the disk reserve or the space of the journal fails, and leaves only the previous file', async () => {
+  let keptBytes = 0;
   const report = (): never => expect.unreachable();
-  const backups = new NodeBackups({ dataFolder, logger: NULL_LOGGER, totals: { writes: 0 }, dialer: PLAIN, report });
+  const backups = new NodeBackups({
+    keptBytes: () => keptBytes,
+    dataFolder,
+    logger: NULL_LOGGER,
+    totals: { writes: 0 },
+    dialer: PLAIN,
+    report,
+  });
+  backups.refusal = () => Promise.resolve(undefined);
   const save = (content: string, freeMib: number): Promise<string | undefined> => {
     disk.bavail = freeMib;
     backups.withRdb = (use) => use(() => Readable.from([Buffer.from(content)]));
@@ -33,6 +42,8 @@ test('a save that could use the disk reserve fails, and leaves only the previous
   };
   expect(await save('first', 160)).toBeUndefined();
   expect(await save('second', 159)).toContain('159.0 MiB are free');
+  keptBytes = 1024 * 1024;
+  expect(await save('third', 160)).toContain('160.0 MiB are free');
   expect(backups.status).toMatchObject({ saves: 1, hasFailed: true });
   expect(readdirSync(dataFolder)).toEqual(['dump.rdb']);
   expect(readFileSync(join(dataFolder, 'dump.rdb'), 'utf8')).toBe('first');
