@@ -101,7 +101,7 @@ async function compare(url: string, { plan, shapes: [shape] }: Estimate): Promis
         const rates = { ...NO_REQUESTS, ...(await serve(clients, seconds)) };
         const [cpuAfter, after] = [cpuSecondsOf(pids), await sentBytes(pids)];
         const load = forecastLoad(
-          { rates, keyBytes: `key:${keys}`.length, valueBytes, storedShare: 1, clients: 'plain' },
+          { rates, keyBytes: `key:${keys}`.length, valueBytes, storedShare: 1, clients: 'plain', hasJournal: true },
           code,
           {
             machines,

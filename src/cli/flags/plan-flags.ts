@@ -5,6 +5,7 @@ import { invalid } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { nearestPolicyHint, POLICY_NAMES, policyNamed } from '../../core/store/reclaim/eviction-policy.js';
 import { resolveConfig } from '../../node/config/config.js';
+import { SETTINGS } from '../../node/config/settings.js';
 import { resolveWorkers } from '../../node/workers/worker-options.js';
 import type { Shape } from '../../transfer/estimate/cluster-memory.js';
 import { type PlanOptions, USUAL_SHAPES } from '../../transfer/estimate/estimate.js';
@@ -42,7 +43,7 @@ export const planFlags = {
     helpValue: 'POLICY',
   }),
   persist: Flags.string({
-    description: 'persistence, which decides the disk space',
+    description: `persistence, which decides the disk space and the CPU time of writes [default: ${SETTINGS.persist.default}]`,
     helpValue: 'off|stop|everysec|always',
   }),
   'data-size': Flags.string({
@@ -74,6 +75,7 @@ export const planFlags = {
   }),
   'memory-price': priceFlag('GiB and month', DEFAULT_PRICES.memoryPrice),
   'core-price': priceFlag('core and month', DEFAULT_PRICES.corePrice),
+  'disk-price': priceFlag('GiB of disk and month', DEFAULT_PRICES.diskPrice),
   'traffic-price': priceFlag('GB between zones', DEFAULT_PRICES.trafficPrice),
   'valkey-headroom': Flags.string({
     description: 'share of a Valkey machine that stays free for fragmentation, forks and buffers',
@@ -136,6 +138,7 @@ export async function planRequestOf(flags: PlanFlags): Promise<PlanRequest> {
     clients: flags.clients,
     valkeyReads: flags['valkey-reads'],
     nearHitRatio,
+    persist: ecc?.persist,
     prices: pricesOf(flags),
     valkeyHeadroomPercent: parsePercentage('valkey-headroom', flags['valkey-headroom'], MAX_HEADROOM_PERCENT),
   };
@@ -155,11 +158,12 @@ function evictionOf({ eviction }: PlanFlags): Shape['eviction'] {
 }
 
 function pricesOf(flags: PlanFlags): Prices {
-  const priceOf = (flag: `${'memory' | 'core' | 'traffic'}-price`, byDefault: number): number =>
+  const priceOf = (flag: `${'memory' | 'core' | 'disk' | 'traffic'}-price`, byDefault: number): number =>
     parsePrice(flag, flags[flag] ?? String(byDefault));
   const prices = {
     memoryPrice: priceOf('memory-price', DEFAULT_PRICES.memoryPrice),
     corePrice: priceOf('core-price', DEFAULT_PRICES.corePrice),
+    diskPrice: priceOf('disk-price', DEFAULT_PRICES.diskPrice),
     trafficPrice: priceOf('traffic-price', DEFAULT_PRICES.trafficPrice),
   };
   if (prices.memoryPrice + prices.corePrice === 0) throw invalid('--memory-price or --core-price must be above 0');

@@ -9,7 +9,7 @@ import { purchaseLines, recommendationLines } from './purchase-lines.js';
 import { narrowTable } from './tables.js';
 
 const HEAD = ['Cluster', 'Failures', 'Machines', 'In use', 'Per machine', 'To buy', 'Cores'];
-const BILL_HEAD = ['Monthly bill', 'Memory', 'Cores', 'Server traffic', 'Read traffic', 'Total'];
+const BILL_HEAD = ['Monthly bill', 'Memory', 'Cores', 'Disks', 'Server traffic', 'Read traffic', 'Total'];
 
 export function estimateLines(estimate: Estimate, leftOut: OmissionReport): readonly string[] {
   const { shapes, valkey, plan, expiredKeys, keysExpiredSinceSave, sourceBytes } = estimate;
@@ -89,8 +89,8 @@ function valkeyRowOf(valkey: ValkeyPlan): readonly string[] {
 
 const valkeyNameOf = ({ replicas }: ValkeyPlan): string => `Valkey, ${counted(replicas, 'replica', 'replicas')}`;
 
-function billRowOf(name: string, { memory, cpu, traffic }: Bill, reads: ReadBill): readonly string[] {
-  return [name, ...[memory, cpu, traffic, reads.traffic, reads.total].map(dollars)];
+function billRowOf(name: string, { memory, cpu, disk, traffic }: Bill, reads: ReadBill): readonly string[] {
+  return [name, ...[memory, cpu, disk, traffic, reads.traffic, reads.total].map(dollars)];
 }
 
 function valkeyBillRowsOf(valkey: ValkeyPlan): readonly (readonly string[])[] {
@@ -101,12 +101,14 @@ function valkeyBillRowsOf(valkey: ValkeyPlan): readonly (readonly string[])[] {
   ];
 }
 
-function assumptionLines({ prices, valkeyHeadroomPercent, plan }: Estimate): readonly string[] {
-  const { memoryPrice, corePrice, trafficPrice } = prices;
+function assumptionLines({ prices, persist, valkeyHeadroomPercent, plan }: Estimate): readonly string[] {
+  const { memoryPrice, corePrice, diskPrice, trafficPrice } = prices;
+  const valkeyDisk = persist === 'off' ? 'no disk' : 'a disk for two snapshots, but no append-only file';
   const nearHitRatio = plan.workload?.nearHitRatio ?? 0;
   return [
     `Assumed prices: $${memoryPrice} per GiB and month (--memory-price), $${corePrice} per core and month (--core-price),`,
-    `and $${trafficPrice} per GB between zones (--traffic-price). A Valkey machine has ${valkeyHeadroomPercent}% free (--valkey-headroom).`,
+    `$${diskPrice} per GiB of disk and month (--disk-price), and $${trafficPrice} per GB between zones (--traffic-price).`,
+    `A Valkey machine has ${valkeyHeadroomPercent}% free (--valkey-headroom), and ${valkeyDisk}.`,
     ...((plan.machinesByZone?.length ?? 1) === 1
       ? ['All machines are assumed to be in one zone, where traffic is free; otherwise give --zones.']
       : [

@@ -3,6 +3,8 @@ import type { CompressionRules } from '../../actors/compression/compressed-write
 import { formatBytes } from '../../base/amounts.js';
 import { assert } from '../../base/assert.js';
 import type { Mode } from '../../base/ids.js';
+import type { Persist } from '../../core/cluster/membership/members.js';
+import { SETTINGS } from '../../node/config/settings.js';
 import { type DataType, asDocument } from '../../protocol/data-types.js';
 import { type ClusterMemory, PROCESS_BYTES, type Shape } from './cluster-memory.js';
 import { USUAL_KEY_BYTES } from './described-sample.js';
@@ -50,6 +52,8 @@ export interface PlanOptions {
   readonly clients?: ClientKind | undefined;
   readonly nearHitRatio?: number | undefined;
   readonly valkeyReads?: ReadSource | undefined;
+  /** The default is that of a node. */
+  readonly persist?: Persist | undefined;
   readonly prices?: Prices;
   readonly settings?: Settings;
   readonly valkeyHeadroomPercent?: number;
@@ -74,8 +78,9 @@ export interface ShapeEstimate extends Omit<ClusterMemory, 'problem'> {
   readonly purchaseBytes: number;
   readonly purchaseRatio: number | null;
   readonly purchaseVerdict: Verdict;
-  /** Per machine. */
+  /** These two are per machine. */
   readonly cores: number;
+  readonly diskBytes: number;
   readonly bill: Bill;
   readonly reads: ReadBill;
 }
@@ -103,6 +108,8 @@ export interface Estimate {
   readonly valkeyHeadroomPercent: number;
   /** Where Valkey's clients are assumed to read, for the choice and the break-even rate of the plan. */
   readonly valkeyReads: ReadSource;
+  /** The persistence setting that is planned for ecc mode. */
+  readonly persist: Persist;
   readonly prices: Prices;
   readonly plan: Purchase & Recommendation;
   readonly expiredKeys: number;
@@ -120,6 +127,7 @@ export async function estimate(
   const { counts, redisBytes, expired } = sample;
   const { planned = shapes[0], rates, settings = {}, clients = 'cluster', prices = DEFAULT_PRICES } = options;
   const { valkeyHeadroomPercent = VALKEY_HEADROOM_PERCENT, valkeyReads = 'primary', nearHitRatio = 0 } = options;
+  const { persist = SETTINGS.persist.default } = options;
   assert(planned !== undefined, 'there is a shape');
   const valkey =
     redisBytes === undefined
@@ -127,6 +135,7 @@ export async function estimate(
       : { usedBytes: redisBytes, machineBytes: Math.ceil(redisBytes / (1 - valkeyHeadroomPercent / 100)) };
   const requests = {
     clients,
+    hasJournal: persist === 'everysec' || persist === 'always',
     nearHitRatio,
     keyBytes: meanOf(sample, ({ key }) => key.length) ?? USUAL_KEY_BYTES,
     valueBytes: options.valueBytes ?? meanOf(sample, requestBytesOf) ?? 0,
@@ -136,6 +145,7 @@ export async function estimate(
     data: size,
     requests,
     workload: rates && { rates, ...requests },
+    persist,
     prices,
     valkey,
     valkeyReads,
@@ -166,6 +176,7 @@ export async function estimate(
       valkey === undefined ? [] : [1, 2].map((replicas) => planValkey(replicas, valkey, planned.zones, comparison)),
     valkeyHeadroomPercent,
     valkeyReads,
+    persist,
     prices,
     plan: {
       ...purchaseOf(planCluster(withPolicy(planned), comparison), comparison.workload, settings),
@@ -198,7 +209,10 @@ function meanOf({ keys }: DataSample, bytesOf: (key: SampledKey) => number): num
   return count === 0 ? undefined : Math.round(bytes / count);
 }
 
-function compare({ shape, memory, cores, bill, reads }: Cluster, valkey: ValkeyCopy | undefined): ShapeEstimate {
+function compare(
+  { shape, memory, cores, diskBytes, bill, reads }: Cluster,
+  valkey: ValkeyCopy | undefined,
+): ShapeEstimate {
   const { nodes, code, workers } = shape;
   const copies = memory.toleratedFailures + 1;
   const purchaseBytes = nodes * memory.machineBytes;
@@ -220,6 +234,7 @@ function compare({ shape, memory, cores, bill, reads }: Cluster, valkey: ValkeyC
     purchaseRatio,
     purchaseVerdict: memory.problem === undefined ? verdictOf(purchaseRatio) : 'does-not-fit',
     cores,
+    diskBytes,
     bill,
     reads,
   };

@@ -12,16 +12,20 @@ export interface Prices {
   readonly memoryPrice: number;
   /** Dollars per core and month. */
   readonly corePrice: number;
+  /** Dollars per GiB and month. */
+  readonly diskPrice: number;
   /** Dollars per GB between zones. */
   readonly trafficPrice: number;
 }
 
 /** These are assumptions, and no provider's prices. */
-export const DEFAULT_PRICES: Prices = { memoryPrice: 2.3, corePrice: 20, trafficPrice: 0.02 };
+export const DEFAULT_PRICES: Prices = { memoryPrice: 2.3, corePrice: 20, diskPrice: 0.08, trafficPrice: 0.02 };
 /** Background jobs, such as a resync, take up to half of a worker's time. Valkey gets the same allowance. */
 export const MAX_UTILIZATION = 0.5;
 /** The percentage of a Valkey machine that is assumed to stay free for fragmentation, forks and buffers. */
 export const VALKEY_HEADROOM_PERCENT = 25;
+/** A Valkey machine is assumed to have the disk space for two snapshots: the last one, and one that is being written. */
+export const VALKEY_DISK_FACTOR = 2;
 
 const GIB = 1024 ** 3;
 const SECONDS_PER_MONTH = (365.25 / 12) * 86_400;
@@ -34,7 +38,7 @@ const HOURLY_PRICE_FACTOR = 50;
 /** Warns of prices that are probably per hour. They would make the traffic outweigh all memory and cores. */
 export function priceNotes(prices: Prices): readonly string[] {
   const hours = Math.floor(SECONDS_PER_MONTH / 3_600);
-  return (['memory', 'core'] as const).flatMap((resource) => {
+  return (['memory', 'core', 'disk'] as const).flatMap((resource) => {
     const [price, usual] = [prices[`${resource}Price`], DEFAULT_PRICES[`${resource}Price`]];
     if (price === 0 || price >= usual / HOURLY_PRICE_FACTOR) return [];
     const monthly = Number((hours * price).toPrecision(3));
@@ -45,6 +49,7 @@ export function priceNotes(prices: Prices): readonly string[] {
 export interface Resources {
   readonly memoryBytes: number;
   readonly cores: number;
+  readonly diskBytes: number;
   /** Bytes per second. */
   readonly zoneBytes: number;
 }
@@ -53,15 +58,17 @@ export interface Resources {
 export interface Bill {
   readonly memory: number;
   readonly cpu: number;
+  readonly disk: number;
   readonly traffic: number;
   readonly total: number;
 }
 
-export function billOf({ memoryBytes, cores, zoneBytes }: Resources, prices: Prices): Bill {
+export function billOf({ memoryBytes, cores, diskBytes, zoneBytes }: Resources, prices: Prices): Bill {
   const memory = (memoryBytes / GIB) * prices.memoryPrice;
   const cpu = cores * prices.corePrice;
+  const disk = (diskBytes / GIB) * prices.diskPrice;
   const traffic = ((zoneBytes * SECONDS_PER_MONTH) / 1e9) * prices.trafficPrice;
-  return { memory, cpu, traffic, total: memory + cpu + traffic };
+  return { memory, cpu, disk, traffic, total: memory + cpu + disk + traffic };
 }
 
 export interface EntrySize {

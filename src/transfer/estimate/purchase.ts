@@ -1,9 +1,11 @@
 /** Plans the machines of a dcache cluster and of a Valkey for the same demand, and prices both. Pure. */
+import { diskBytesFor } from '../../actors/ecc/disk/disk-budget.js';
 import { LIMITS } from '../../base/limits.js';
+import type { Persist } from '../../core/cluster/membership/members.js';
 import { heapBoundOf } from '../../node/memory/usable-memory.js';
 import { type ClusterMemory, memoryOn, type Placed, type Shape } from './cluster-memory.js';
 import type { HotSlot } from './hot-slots.js';
-import { type Bill, billOf, MAX_UTILIZATION, type Prices } from './pricing.js';
+import { type Bill, billOf, MAX_UTILIZATION, type Prices, VALKEY_DISK_FACTOR } from './pricing.js';
 import { type ReadBill, readBillOf, type ReadSource } from './read-traffic.js';
 import {
   busyCores,
@@ -22,8 +24,7 @@ const GIB = 1024 ** 3;
 const SPARE_CORES = 1;
 /** Node's default on a large machine. */
 const HEAP_LIMIT_BYTES = 4 * GIB;
-/** The disk space per byte of the memory limit, and per worker for its logs (docs/operations/sizing.md#disk). */
-const DISK_FACTORS: Readonly<Record<string, number>> = { off: 0, stop: 1, everysec: 2.5, always: 2.5 };
+/** The disk space per byte of the memory limit in raft mode, and per worker for its logs (docs/operations/sizing.md#disk). */
 const RAFT_DISK_FACTOR = 3;
 const LOG_BYTES = 512 * MIB;
 
@@ -36,14 +37,17 @@ export interface Demand {
   /** The slot with the most keys. Requests are assumed to be spread as the keys are. */
   readonly busiestSlot?: HotSlot | undefined;
   readonly workload: Workload | undefined;
+  /** It decides the disk space in ecc mode. With `off`, Valkey has no disks either. */
+  readonly persist: Persist;
   readonly prices: Prices;
 }
 
 export interface Cluster {
   readonly shape: Shape & { readonly workers: number };
   readonly memory: ClusterMemory;
-  /** Per machine. */
+  /** These two are per machine. */
   readonly cores: number;
+  readonly diskBytes: number;
   /** Undefined without request rates, and in raft mode. */
   readonly load: LoadForecast | undefined;
   readonly bill: Bill;
@@ -65,6 +69,15 @@ function exceedsHeap({ code }: Shape, workers: number, { maxMemoryBytes }: Clust
   return code !== undefined && maxMemoryBytes > workers * heapBoundOf(HEAP_LIMIT_BYTES, code);
 }
 
+const wholeGib = (bytes: number): number => Math.ceil(bytes / GIB) * GIB;
+
+/** Returns the disk space of a machine, with which none of its workers has to lower its memory limit. */
+function diskBytesOf({ code, workers }: Cluster['shape'], { maxMemoryBytes }: ClusterMemory, persist: Persist): number {
+  const limitBytes = maxMemoryBytes / workers;
+  const valueBytes = code === undefined ? RAFT_DISK_FACTOR * limitBytes : diskBytesFor(persist, limitBytes);
+  return wholeGib(workers * (valueBytes + LOG_BYTES));
+}
+
 /** Returns a function that gives the memory of a shape for a number of workers, and computes each only once. */
 export function memoryByWorkers(shape: Shape, data: Placed): (workers: number) => ClusterMemory {
   const known: ClusterMemory[] = [];
@@ -83,10 +96,15 @@ export function planCluster(given: Shape, demand: Demand, memoryFor = memoryByWo
     workers++;
   const [shape, memory, cores] = [{ ...given, workers }, memoryFor(workers), workers + SPARE_CORES];
   const load = code && demand.workload && forecastLoad(demand.workload, code, { machines, workers, zones });
-  const memoryBytes = machines * memory.machineBytes;
-  const bill = billOf({ memoryBytes, cores: machines * cores, zoneBytes: load?.zoneBytes ?? 0 }, demand.prices);
+  const diskBytes = diskBytesOf(shape, memory, demand.persist);
+  const resources = {
+    memoryBytes: machines * memory.machineBytes,
+    cores: machines * cores,
+    diskBytes: machines * diskBytes,
+  };
+  const bill = billOf({ ...resources, zoneBytes: load?.zoneBytes ?? 0 }, demand.prices);
   const reads = readBillOf(bill, { copies: 1, zones }, demand);
-  return { shape, memory, cores, load, bill, reads, problem: problemOf(shape, memory, demand) };
+  return { shape, memory, cores, diskBytes, load, bill, reads, problem: problemOf(shape, memory, demand) };
 }
 
 function problemOf(shape: Cluster['shape'], memory: ClusterMemory, demand: Demand): string | undefined {
@@ -117,8 +135,9 @@ export interface ValkeyPlan {
   /** The memory to buy for each copy of the data, and for all. */
   readonly machineBytes: number;
   readonly purchaseBytes: number;
-  /** Per machine. */
+  /** These two are per machine. */
   readonly cores: number;
+  readonly diskBytes: number;
   /** `bill` leaves out the traffic with clients, and `readsFrom` adds that of their reads. */
   readonly bill: Bill;
   readonly readsFrom: Readonly<Record<ReadSource, ReadBill>>;
@@ -129,16 +148,19 @@ export function planValkey(
   replicas: number,
   { usedBytes, machineBytes }: ValkeyCopy,
   zones: number | undefined,
-  { workload, prices }: Pick<Demand, 'workload' | 'prices'>,
+  { workload, persist, prices }: Pick<Demand, 'workload' | 'persist' | 'prices'>,
 ): ValkeyPlan {
   const machines = replicas + 1;
   const { busyCores: busy = 0, zoneBytes = 0 } = workload ? forecastValkey(workload, replicas, zones ?? 1) : {};
   const cores = Math.max(1, Math.ceil(busy / MAX_UTILIZATION / machines)) + SPARE_CORES;
   const purchaseBytes = machines * machineBytes;
-  const bill = billOf({ memoryBytes: purchaseBytes, cores: machines * cores, zoneBytes }, prices);
+  const diskBytes = persist === 'off' ? 0 : wholeGib(VALKEY_DISK_FACTOR * usedBytes);
+  const resources = { memoryBytes: purchaseBytes, cores: machines * cores, diskBytes: machines * diskBytes };
+  const bill = billOf({ ...resources, zoneBytes }, prices);
   const readsAt = (copies: number): ReadBill => readBillOf(bill, { copies, zones }, { workload, prices });
   const readsFrom = { primary: readsAt(1), replica: readsAt(machines) };
-  return { replicas, machines, totalBytes: machines * usedBytes, machineBytes, purchaseBytes, cores, bill, readsFrom };
+  const totalBytes = machines * usedBytes;
+  return { replicas, machines, totalBytes, machineBytes, purchaseBytes, cores, diskBytes, bill, readsFrom };
 }
 
 export interface Purchase {
@@ -163,11 +185,9 @@ export interface Purchase {
 
 /** @param passedOn Further settings, such as `persist`. */
 export function purchaseOf(cluster: Cluster, workload: Workload | undefined, passedOn: Settings): Purchase {
-  const { shape, memory, cores, load, bill, reads, problem } = cluster;
+  const { shape, memory, cores, diskBytes, load, bill, reads, problem } = cluster;
   const { nodes: machines, code, zones, eviction, workers } = shape;
   const { machineBytes, maxMemoryBytes } = memory;
-  const diskFactor = code === undefined ? RAFT_DISK_FACTOR : (DISK_FACTORS[passedOn['persist'] ?? 'stop'] ?? 1);
-  const diskGib = Math.ceil((diskFactor * maxMemoryBytes + workers * LOG_BYTES) / GIB);
   const layout = { mode: code === undefined ? 'raft' : 'ecc', ...code };
   const settings = {
     ...(workers > 1 && { workers }),
@@ -182,7 +202,7 @@ export function purchaseOf(cluster: Cluster, workload: Workload | undefined, pas
     workers,
     cores,
     machineBytes,
-    diskBytes: diskGib * GIB,
+    diskBytes,
     workload: workload ?? null,
     load: load ?? null,
     bill,
@@ -194,7 +214,7 @@ export function purchaseOf(cluster: Cluster, workload: Workload | undefined, pas
       ...(zones !== undefined && zones > 1 && { zones: Math.min(zones, machines) }),
       settings,
       resources: { requests: { cpu: String(cores) }, limits: { memory: `${machineBytes / MIB}Mi` } },
-      storage: { size: `${diskGib}Gi` },
+      storage: { size: `${diskBytes / GIB}Gi` },
     },
     problem: problem ?? null,
   };

@@ -29,6 +29,6 @@ export function readBillOf(
   { workload, prices }: { readonly workload: Workload | undefined; readonly prices: Prices },
 ): ReadBill {
   const zoneBytes = workload === undefined ? 0 : Math.round(readBytes(workload) * Math.max(0, 1 - copies / zones));
-  const { traffic } = billOf({ memoryBytes: 0, cores: 0, zoneBytes }, prices);
+  const { traffic } = billOf({ memoryBytes: 0, cores: 0, diskBytes: 0, zoneBytes }, prices);
   return { zoneBytes, traffic, total: bill.total + traffic };
 }

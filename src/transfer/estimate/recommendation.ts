@@ -23,7 +23,7 @@ const USUAL_MIX: Rates = { ...NO_REQUESTS, reads: 0.86, writes: 0.14 };
 const MIN_SAVING = 0.05;
 /** A hash slot is blamed only if it raises the memory to buy by this factor. */
 const MIN_SKEW_FACTOR = 1.1;
-const ITEMS = ['memory', 'cpu', 'traffic'] as const;
+const ITEMS = ['memory', 'cpu', 'disk', 'traffic'] as const;
 
 export interface Comparison extends Demand {
   /** The requests apart from their rates, which may be unknown. */
@@ -136,6 +136,7 @@ function causeOf(cluster: Cluster, rival: ValkeyPlan, remedies: Remedies, compar
     return `${shape.nodes} machines with this code are a costly shape for the data`;
   if (item === 'traffic' && excessOf(item) > 0)
     return `its traffic between zones costs ${dollars(excessOf(item))} more, mostly for writes`;
+  if (item === 'disk' && excessOf(item) > 0) return `its disks cost ${dollars(excessOf(item))} more`;
   const allCores = `${shape.nodes * cores} cores, and Valkey ${rival.machines * rival.cores}`;
   const idle = planCluster({ ...shape, workers: undefined }, { ...comparison, workload: undefined });
   if (item === 'cpu' && cores > idle.cores) return `it needs ${allCores}`;

@@ -5,7 +5,16 @@
  */
 import type { Code } from '../../core/cluster/code-layout.js';
 import { type EntrySize, requestCostsOf } from './pricing.js';
-import { BATCH_KEYS, BATCH_US, HOP, IDLE_NODE, MEASURED_COPIES, type SystemName, UNIT_COSTS } from './unit-costs.js';
+import {
+  BATCH_KEYS,
+  BATCH_US,
+  HOP,
+  IDLE_NODE,
+  JOURNAL_COST,
+  MEASURED_COPIES,
+  type SystemName,
+  UNIT_COSTS,
+} from './unit-costs.js';
 import { crossingShare, placedCrossingShare } from './zones.js';
 
 /** Requests per second. */
@@ -19,6 +28,8 @@ export type ClientKind = (typeof CLIENT_KINDS)[number];
 export interface Workload extends EntrySize {
   readonly rates: Rates;
   readonly clients: ClientKind;
+  /** Whether dcache writes a journal. Valkey is assumed to have no append-only file. */
+  readonly hasJournal: boolean;
   /** The share of the reads that a cache in the client answers, in dcache and in Valkey alike. The default is 0. */
   readonly nearHitRatio?: number;
 }
@@ -44,6 +55,14 @@ export function readBytes(workload: Workload): number {
   return (reads + BATCH_KEYS * mgets) * (workload.valueBytes + HOP.bytes);
 }
 
+/** Returns the factor by which the journal raises the CPU time of a write. Each doubling of the size adds the same. */
+function journalFactorOf({ hasJournal, valueBytes }: Workload): number {
+  if (!hasJournal) return 1;
+  const { small, smallBytes, large, largeBytes } = JOURNAL_COST;
+  const share = Math.log(Math.max(1, valueBytes / smallBytes)) / Math.log(largeBytes / smallBytes);
+  return small + Math.min(1, share) * (large - small);
+}
+
 /** Returns the cores that the requests keep busy on this many copies of each key. */
 function coresOf(system: SystemName, workload: Workload, copies: number): number {
   const { valueBytes, clients } = workload;
@@ -60,7 +79,8 @@ function coresOf(system: SystemName, workload: Workload, copies: number): number
   // Batches and scripts were measured at a plain port, so they include their hops.
   const hopUs = system === 'dcache' && clients === 'plain' ? HOP.us + (HOP.usPerKib * valueBytes) / KIB : 0;
   const hops = (rates.reads + rates.writes) * hopUs;
-  return (reads + (writes * copies) / MEASURED_COPIES + rates.scripts * script + hops) / 1e6;
+  const writeFactor = ((system === 'dcache' ? journalFactorOf(workload) : 1) * copies) / MEASURED_COPIES;
+  return (reads + writes * writeFactor + rates.scripts * script + hops) / 1e6;
 }
 
 /** Returns the cores that all nodes together keep busy. */

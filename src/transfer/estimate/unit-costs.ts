@@ -23,7 +23,7 @@ export const MEASURED_COPIES = 3;
 const KIB = 1024;
 const row = (size: number, dcache: RequestCosts, valkey: RequestCosts): CostRow => ({ size, dcache, valkey });
 
-/** The rows are from `npm run bench -- bill`. */
+/** The rows are from `npm run bench -- bill`, without a journal. */
 export const UNIT_COSTS: readonly CostRow[] = [
   row(224, { getUs: 29, setUs: 584, setBytes: 1_475 }, { getUs: 8, setUs: 46, setBytes: 582 }),
   row(1_130, { getUs: 57, setUs: 831, setBytes: 4_950 }, { getUs: 11, setUs: 31, setBytes: 2_394 }),
@@ -58,6 +58,9 @@ export const HOP = { us: 40, usPerKib: 0.65, bytes: 24 } as const;
 
 /** The factors by which compression raises the CPU time. */
 export const COMPRESSION_COST = { get: 1.1, largeGet: 1.9, largeBytes: 100 * KIB, set: 1.4 } as const;
+
+/** The factors by which a journal raises the CPU time of a write, up to `smallBytes` and from `largeBytes` on. */
+export const JOURNAL_COST = { small: 1.2, smallBytes: KIB, large: 1.5, largeBytes: KIB * KIB } as const;
 
 /** An idle node among five. Among 24 it takes no more CPU time, but the leader's broadcasts list every further node. */
 export const IDLE_NODE = { cores: 0.04, bytesPerSecond: 5_800, nodes: 5, bytesPerFurtherNode: 240 } as const;

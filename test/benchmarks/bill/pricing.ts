@@ -17,7 +17,7 @@ import type { SystemName } from '../../../src/transfer/estimate/unit-costs.js';
 import type { SizeCosts } from './unit-costs.js';
 import type { Workload } from './workload-table.js';
 
-export interface Assumptions extends Prices {
+export interface Assumptions extends Omit<Prices, 'diskPrice'> {
   /** The keys and values of each workload. */
   readonly dataGib: number;
   /** The share of a value that remains after dcache's compression. */
@@ -39,7 +39,7 @@ export interface Summary {
   readonly cheaper: number;
   readonly medianRatio: number;
   /** The mean share of each item in the bills of dcache. */
-  readonly shares: Omit<Bill, 'total'>;
+  readonly shares: Omit<Bill, 'disk' | 'total'>;
 }
 
 const GIB = 1024 ** 3;
@@ -85,5 +85,6 @@ function priceOn(system: SystemName, workload: Workload, costs: readonly SizeCos
     cores: (requestsPerSecond * ((1 - writeShare) * getUs + writeShare * setUs)) / 1e6 / MAX_UTILIZATION,
     zoneBytes: requestsPerSecond * writeShare * setBytes * CROSSING[system],
   };
-  return billOf(resources, assumed);
+  // The unit costs are those without a journal, so neither side has disks.
+  return billOf({ ...resources, diskBytes: 0 }, { ...assumed, diskPrice: 0 });
 }

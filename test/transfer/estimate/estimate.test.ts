@@ -14,6 +14,7 @@ import { encodeFields } from '../../../src/protocol/fields.js';
 import { lengthBytes } from '../../../src/redis/rdb/dump-strings.js';
 import { TYPE } from '../../../src/redis/rdb/rdb-types.js';
 import { RdbReader } from '../../../src/redis/rdb/read-rdb.js';
+import { runInProcess } from '../../support/run-in-process.js';
 import { IN_MEMORY } from '../../../src/redis/scratch/scratch.js';
 import { ENTRIES, inChunks, rdbOf } from '../../redis/rdb/rdb-samples.js';
 import { noise } from '../../support/noise.js';
@@ -178,9 +179,23 @@ describe('the recommendation', () => {
   }
   const kib = set('key', random(1, 1024));
 
+  test('plans a journal by default, and smaller disks and less CPU time without one', async () => {
+    const planFor = async (...flags: string[]): Promise<Estimate['plan']> => {
+      const args = ['estimate', '--data-size', '30gb', '--value-size', '1000', '--writes', '1k', '--json', ...flags];
+      return (JSON.parse((await runInProcess(args)).stdout) as Estimate).plan;
+    };
+    const [usual, stop, off] = [await planFor(), await planFor('--persist', 'stop'), await planFor('--persist', 'off')];
+    expect(stop.bill.disk).toBeLessThan(usual.bill.disk / 2);
+    expect(off.bill.disk).toBeLessThan(stop.bill.disk / 2);
+    expect(stop.load?.busyCores).toBeLessThan(Number(usual.load?.busyCores));
+    expect((await planFor('--disk-price', '0.16')).bill.disk).toBeCloseTo(2 * usual.bill.disk);
+  });
+
   test('states its assumptions, and names the shapes that the data does not fit', async () => {
     const text = await textFor([kib], 20e6, 25 * GIB);
-    expect(text).toMatch(/\$2.3 per GiB and month.*\n.*\n.*assumed to be in one zone/);
+    expect(text).toMatch(
+      /\$2.3 per GiB and month.*\n\$0.08 per GiB of disk.*\n.*two snapshots.*\n.*assumed to be in one zone/,
+    );
     expect(text).toMatch(/dcache is cheaper: it costs \$\d+ a month against .*\n.* up to [\d,]+ requests a second/);
     expect(text).toContain('The data would NOT fit raft on 3 nodes');
   });

@@ -1,5 +1,7 @@
 import { expect, test } from 'vitest';
+import { dataLimitOf } from '../../../src/actors/ecc/disk/disk-budget.js';
 import { checkCode } from '../../../src/core/cluster/code-layout.js';
+import type { Persist } from '../../../src/core/cluster/membership/members.js';
 import { derivedLimitBytes } from '../../../src/node/memory/memory-limit.js';
 import { memoryOn, type Shape } from '../../../src/transfer/estimate/cluster-memory.js';
 import { DEFAULT_PRICES } from '../../../src/transfer/estimate/pricing.js';
@@ -9,16 +11,15 @@ import {
   planValkey,
   type Purchase,
   purchaseOf,
-  type Settings,
 } from '../../../src/transfer/estimate/purchase.js';
 import { NO_REQUESTS, type Rates, type Workload } from '../../../src/transfer/estimate/request-costs.js';
-import { UNIT_COSTS } from '../../../src/transfer/estimate/unit-costs.js';
+import { JOURNAL_COST, UNIT_COSTS } from '../../../src/transfer/estimate/unit-costs.js';
 import { codeForZones, survivesZone } from '../../../src/transfer/estimate/zones.js';
 
 const [MIB, GIB] = [1024 ** 2, 1024 ** 3];
 const FIVE = { nodes: 5, code: { k: 3, m: 2 } };
 const SIX = { nodes: 6, code: { k: 4, m: 2 }, zones: 3 };
-const REQUESTS = { keyBytes: 16, valueBytes: 1024, storedShare: 1, clients: 'cluster' } as const;
+const REQUESTS = { keyBytes: 16, valueBytes: 1024, storedShare: 1, clients: 'cluster', hasJournal: true } as const;
 const PLAIN = { clients: 'plain' } as const;
 const dataOf = (gib: number) => ({
   bytes: gib * GIB,
@@ -31,11 +32,11 @@ function plan(
   shape: Shape,
   gib: number,
   rates?: Partial<Rates>,
-  settings: Settings = {},
+  { persist = 'everysec' }: { readonly persist?: Persist } = {},
   requests: Partial<Workload> = {},
 ): Purchase {
   const workload = rates && { ...REQUESTS, ...requests, rates: { ...NO_REQUESTS, ...rates } };
-  return purchaseOf(planCluster(shape, { data: dataOf(gib), workload, prices: DEFAULT_PRICES }), workload, settings);
+  return purchaseOf(planCluster(shape, { data: dataOf(gib), workload, persist, prices: DEFAULT_PRICES }), workload, {});
 }
 
 test.each([1, 4])('a container of the advised size derives the advised limit for %i workers', (workers) => {
@@ -44,10 +45,56 @@ test.each([1, 4])('a container of the advised size derives the advised limit for
   expect([0, MIB]).toContain(excess);
 });
 
-test('lru needs less memory, and a journal more disk', () => {
+test('lru needs less memory', () => {
   const usual = plan(FIVE, 30);
   expect(plan({ ...FIVE, eviction: 'lru' }, 30).machineBytes / usual.machineBytes).toBeCloseTo(0.97, 2);
-  expect(plan(FIVE, 30, undefined, { persist: 'always' }).diskBytes).toBeGreaterThan(2.3 * usual.diskBytes);
+});
+
+test('a journal needs the most disk, and the disks of all machines are billed', () => {
+  const [off, stop, everysec, always] = (['off', 'stop', 'everysec', 'always'] as const).map((persist) =>
+    plan(FIVE, 30, undefined, { persist }),
+  );
+  expect(off?.diskBytes).toBe(GIB);
+  expect(everysec?.diskBytes).toBeGreaterThan(2.3 * stop!.diskBytes);
+  expect(always?.diskBytes).toBe(everysec?.diskBytes);
+  const { bill, diskBytes } = everysec!;
+  expect(bill.disk).toBeCloseTo((5 * 0.08 * diskBytes) / GIB);
+  expect(bill.total).toBeCloseTo(bill.memory + bill.cpu + bill.disk + bill.traffic);
+});
+
+test.each([1, 4])('the planned disk lowers the memory limit of none of %i workers', (workers) => {
+  const shape = { ...FIVE, workers };
+  const usableBytes = plan(shape, 30).diskBytes / workers - 128 * MIB;
+  expect(dataLimitOf('everysec', { usableBytes, freeBytes: usableBytes, imageBytes: 0 }, false)).toBeGreaterThan(
+    memoryOn(shape, dataOf(30)).maxMemoryBytes / workers,
+  );
+});
+
+test.each([
+  [100, JOURNAL_COST.small],
+  [32 * 1024, (JOURNAL_COST.small + JOURNAL_COST.large) / 2],
+  [MIB, JOURNAL_COST.large],
+  [8 * MIB, JOURNAL_COST.large],
+])('a journal raises the CPU time of writes of %i bytes by the factor %d, and no other', (valueBytes, factor) => {
+  const factorsOf = (rates: Partial<Rates>): readonly number[] => {
+    const [without, withJournal] = [false, true].map(
+      (hasJournal) => plan({ ...FIVE, workers: 1 }, 1, rates, {}, { valueBytes, hasJournal }).load!,
+    );
+    return (['busyCores', 'valkeyBusyCores'] as const).map((figure) => withJournal![figure] / without![figure]);
+  };
+  for (const rates of [{ writes: 1e6 }, { msets: 1e6 }]) expect(factorsOf(rates)).toEqual([expect.closeTo(factor), 1]);
+  expect(factorsOf({ reads: 1e6 })).toEqual([1, 1]);
+});
+
+test('Valkey has disks for two snapshots, unless nothing is persisted', () => {
+  const valkeyWith = (persist: Persist) =>
+    planValkey(2, { usedBytes: 3 * GIB, machineBytes: 4 * GIB }, 3, {
+      workload: undefined,
+      persist,
+      prices: DEFAULT_PRICES,
+    });
+  expect(valkeyWith('everysec')).toMatchObject({ diskBytes: 6 * GIB, bill: { disk: 18 * 0.08 } });
+  expect(valkeyWith('off')).toMatchObject({ diskBytes: 0, bill: { disk: 0 } });
 });
 
 test('the code for three or more zones is valid, and survives one', () => {
@@ -68,7 +115,8 @@ test('a seventh machine in three zones does not make the others smaller', () => 
 });
 
 test.each(UNIT_COSTS)('requests of $size bytes cost what was measured on five nodes', ({ size, dcache, valkey }) => {
-  const loadOf = (rates: Partial<Rates>) => plan({ ...FIVE, workers: 1 }, 1, rates, {}, { valueBytes: size }).load!;
+  const loadOf = (rates: Partial<Rates>) =>
+    plan({ ...FIVE, workers: 1 }, 1, rates, {}, { valueBytes: size, hasJournal: false }).load!;
   const [reads, writes] = [loadOf({ reads: 1e6 }), loadOf({ writes: 1e6 })];
   expect([reads.busyCores, writes.busyCores].map(Math.round)).toEqual([dcache.getUs, dcache.setUs]);
   expect([reads.valkeyBusyCores, writes.valkeyBusyCores].map(Math.round)).toEqual([valkey.getUs, valkey.setUs]);
@@ -132,6 +180,7 @@ test('a load that one hash tag takes gets no more workers, and is a problem beyo
       data: dataOf(10),
       busiestSlot: { name: 'the hash tag {shop}', share },
       workload: { ...REQUESTS, rates: { ...NO_REQUESTS, reads } },
+      persist: 'everysec',
       prices: DEFAULT_PRICES,
     });
   expect(planFor(200_000, 1)).toMatchObject({
@@ -152,7 +201,11 @@ test('both bills count whole machines, and traffic only between zones', () => {
   expect(plan(FIVE, 30, rates).bill.traffic).toBe(0);
 
   const valkey = (replicas: number, workload: Workload) =>
-    planValkey(replicas, { usedBytes: 3 * GIB, machineBytes: 4 * GIB }, 3, { workload, prices: DEFAULT_PRICES });
+    planValkey(replicas, { usedBytes: 3 * GIB, machineBytes: 4 * GIB }, 3, {
+      workload,
+      persist: 'everysec',
+      prices: DEFAULT_PRICES,
+    });
   const [one, two] = [valkey(1, { ...REQUESTS, rates }), valkey(2, { ...REQUESTS, rates })];
   expect(two).toMatchObject({ machines: 3, cores: 2, bill: { memory: 12 * 2.3, cpu: 120 } });
   expect(one.bill.traffic / two.bill.traffic).toBeCloseTo(0.5);

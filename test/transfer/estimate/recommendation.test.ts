@@ -7,7 +7,7 @@ import { NO_REQUESTS, type Rates } from '../../../src/transfer/estimate/request-
 
 const [MIB, GIB] = [1024 ** 2, 1024 ** 3];
 const SIX: Shape = { nodes: 6, code: { k: 4, m: 2 }, zones: 3, eviction: 'lru' };
-const REQUESTS = { keyBytes: 16, valueBytes: 1024, storedShare: 1, clients: 'cluster' } as const;
+const REQUESTS = { keyBytes: 16, valueBytes: 1024, storedShare: 1, clients: 'cluster', hasJournal: true } as const;
 const FREE_TRAFFIC = { prices: { ...DEFAULT_PRICES, trafficPrice: 0 } };
 
 function demand(gib: number, rates?: Partial<Rates>, rest: Partial<Comparison> = {}): Comparison {
@@ -15,6 +15,7 @@ function demand(gib: number, rates?: Partial<Rates>, rest: Partial<Comparison> =
     data: { bytes: gib * GIB, uncompressedBytes: gib * GIB, records: gib * MIB, bySlot: new Map() },
     requests: REQUESTS,
     workload: rates && { ...REQUESTS, rates: { ...NO_REQUESTS, ...rates } },
+    persist: 'everysec',
     prices: DEFAULT_PRICES,
     valkey: { usedBytes: 1.05 * gib * GIB, machineBytes: 1.4 * gib * GIB },
     ...rest,
@@ -23,7 +24,12 @@ function demand(gib: number, rates?: Partial<Rates>, rest: Partial<Comparison> =
 
 test.each([
   ['dcache', 'a month against', demand(200, { reads: 10_000, writes: 100 })],
-  ['valkey', 'traffic between zones', demand(30, { reads: 20_000, writes: 2_000 })],
+  [
+    'valkey',
+    'traffic between zones',
+    demand(20, { reads: 15_000, writes: 1_500 }, { prices: { ...DEFAULT_PRICES, trafficPrice: 0.04 } }),
+  ],
+  ['valkey', 'its disks cost', demand(200, {}, { persist: 'off', prices: { ...DEFAULT_PRICES, diskPrice: 500 } })],
   ['dcache', 'a month against', demand(200, { reads: 20_000, writes: 4_000 }, FREE_TRAFFIC)],
   ['valkey', 'they have 12 cores, and Valkey 6', demand(2, { reads: 1_000, writes: 100 })],
   ['valkey', 'it needs 54 cores', demand(60, { reads: 400_000 })],
