@@ -218,7 +218,8 @@ metadata:
     app.kubernetes.io/instance: "dcache"
   annotations:
     dcache/shape: mode=ecc,founders=5,k=0,m=0
-    dcache/disk-mib: "1140"
+    dcache/disk-mib: "2978"
+    dcache/default-persist: everysec
 spec:
   serviceName: dcache-nodes
   replicas: 5
@@ -343,7 +344,7 @@ spec:
       spec:
         accessModes: [ReadWriteOnce]
         resources:
-          requests: { storage: 2Gi }
+          requests: { storage: 4Gi }
 ---
 # Source: dcache/templates/users-job.yaml
 # All ports reject every client until this Job has created the users.

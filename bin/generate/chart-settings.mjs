@@ -9,6 +9,7 @@ export async function renderChartSettings(compiled) {
   const { resolveConfig } = await compiled('node/config/config.js');
   const { minMemoryBytes } = await compiled('node/config/ecc-config.js');
   const { BASE_OVERHEAD_BYTES, PEAK_OVERHEAD_BYTES } = await compiled('node/memory/memory-limit.js');
+  const { JOURNAL_DISK_BASE_BYTES, JOURNAL_DISK_FACTOR } = await compiled('actors/ecc/disk/disk-budget.js');
   const { checkCode } = await compiled('core/cluster/code-layout.js');
   const { LIMITS } = await compiled('base/limits.js');
   const { POLICY_NAMES } = await compiled('core/store/reclaim/eviction-policy.js');
@@ -51,6 +52,8 @@ export async function renderChartSettings(compiled) {
     m: LIMITS.maxParityPositions,
     overheadMib: BASE_OVERHEAD_BYTES / 2 ** 20,
     peakOverheadMib: PEAK_OVERHEAD_BYTES / 2 ** 20,
+    journalDiskFactor: JOURNAL_DISK_FACTOR,
+    journalDiskBaseMib: JOURNAL_DISK_BASE_BYTES / 2 ** 20,
   };
   const minMib = {};
   for (let nodes = 3; nodes <= limits.nodes; nodes++)

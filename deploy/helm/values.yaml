@@ -34,8 +34,9 @@ resources:
   limits: { memory: 1600Mi }
 
 storage:
-  # A stopping node writes all its data here, and a journal needs more (docs/operations/sizing.md#disk).
-  size: 2Gi
+  # By default, a new cluster gets what a full node and its journal need, which is 4Gi for the memory above, and an
+  # upgrade keeps the installed size (docs/operations/kubernetes.md#volumes). Set it if you use `helm template`.
+  size: ''
   # Accepts a size that cannot hold a full node. `helm template` needs this once the claims have been grown.
   skipSizeCheck: false
   className: ''

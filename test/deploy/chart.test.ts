@@ -38,12 +38,18 @@ const HELM = process.env['HELM'] ?? 'helm';
 const HAS_HELM = process.env['HELM'] !== undefined || spawnSync(HELM, ['version']).status === 0;
 /** Running the pods takes too much CPU time for every CI run. Set this variable after changing the chart. */
 const RUNS_PODS = process.env['TEST_CHART_PODS'] === '1';
+const SMALL = 'storage: { size: 2Gi }';
+const STOP = 'settings: { persist: stop }';
 const EXTRAS = 'serviceMonitor: { enabled: true }, alerts: { enabled: true }, backup: { enabled: true, keep: 2 }';
 
 function helm(command: readonly string[], values: string): string {
   const args = [...command, 'deploy/helm', '--namespace', 'shop', '--kube-version', '1.34.0', '--values', '-'];
   return execFileSync(HELM, args, { cwd: ROOT, input: `---\n{ ${values} }`, encoding: 'utf8', stdio: 'pipe' });
 }
+
+const claimTemplateOf = (storage: string): object => ({
+  volumeClaimTemplates: [{ spec: { resources: { requests: { storage } } } }],
+});
 
 /** Renders the release `cache`, and returns a function that finds the first resource of a kind. */
 function render(values: string): (kind: string) => Resource {
@@ -239,16 +245,27 @@ describe('the chart', needs('Helm', HAS_HELM), () => {
   });
 
   it.each([
+    ['', '4Gi'],
+    [STOP, '2Gi'],
+    ['mode: raft', '5Gi'],
+    ['resources: { limits: { memory: 8Gi } }', '20Gi'],
+    ['storage: { size: 3Gi }', '3Gi'],
+  ])('gives a new cluster with { %s } volumes of %s', (values, storage) => {
+    expect(render(values)('StatefulSet').spec).toMatchObject(claimTemplateOf(storage));
+  });
+
+  it.each([
     ['replicas: 3', 'replicas'],
     ['k: 4, m: 2', 'must not exceed founders'],
     ['founders: 60, addedNodes: 4', 'must not exceed 63'],
-    ['resources: { limits: { memory: 8Gi } }', 'needs 7073Mi of disk'],
-    ['resources: { limits: { memory: 4000000000 } }', 'needs 3134Mi of disk'],
+    [SMALL, 'needs 2978Mi of disk'],
+    [`${SMALL}, ${STOP}, resources: { limits: { memory: 8Gi } }`, 'needs 7073Mi of disk'],
+    [`${SMALL}, ${STOP}, resources: { limits: { memory: 4000000000 } }`, 'needs 3134Mi of disk'],
     ['settings: { max-memory: 1401mb }', 'holds at most 1400mb'],
     ['settings: { max-memory: 1300mb, workers: 2 }', 'holds at most 1200mb'],
-    ['settings: { max-memory: 3gb }, resources: { limits: { memory: 4Gi } }', 'needs 3072Mi of disk'],
-    ['settings: { persist: always }', 'needs 2978Mi of disk'],
-    ['mode: raft', 'needs 3420Mi of disk'],
+    [`${SMALL}, settings: { max-memory: 3gb }, resources: { limits: { memory: 4Gi } }`, 'needs 7808Mi of disk'],
+    [`${SMALL}, settings: { persist: always }`, 'needs 2978Mi of disk'],
+    [`${SMALL}, mode: raft`, 'needs 3420Mi of disk'],
     ['resources: { limits: { memory: null } }', 'memory'],
     ['settings: { peers: x }', 'is set by the chart'],
     [`fullnameOverride: ${'a'.repeat(30)}`, 'at most 29'],
@@ -361,7 +378,7 @@ describe('the chart', needs('Helm', HAS_HELM), () => {
 
     it('is upgraded unless its disk requirement grows beyond its volume claims', async () => {
       const more = 'dcache.resources.limits.memory=8Gi';
-      const before = installed({ ...SHAPE, 'dcache/disk-mib': '1140' });
+      const before = installed({ ...SHAPE, 'dcache/disk-mib': '1140' }, claimTemplateOf('2Gi'));
       const spec = { resources: { requests: { storage: '8Gi' } } };
       const claim = {
         '/api/v1/namespaces/n/persistentvolumeclaims/data-shop-0': {
@@ -372,7 +389,26 @@ describe('the chart', needs('Helm', HAS_HELM), () => {
       };
       await expect(renderSubchart(before, more)).rejects.toThrow(/needs 7073Mi of disk.*; grow each claim/);
       await renderSubchart({ ...before, ...claim }, more);
-      await renderSubchart(installed(SHAPE), more);
+      await renderSubchart(installed(SHAPE, claimTemplateOf('2Gi')), more);
+    });
+
+    it('keeps the small volumes of a cluster that has no journal yet, upgrade after upgrade', async () => {
+      const old = { ...SHAPE, 'dcache/disk-mib': '1140' };
+      for (const annotations of [old, { ...old, 'dcache/default-persist': 'stop' }]) {
+        const before = installed(annotations, claimTemplateOf('2Gi'));
+        for (const values of [undefined, 'dcache.storage.size=2Gi'])
+          expect(await renderSubchart(before, values)).toMatch(/default-persist: stop[^]*storage: 2Gi/);
+        await expect(renderSubchart(before, 'dcache.settings.persist=everysec')).rejects.toThrow('needs 2978Mi');
+      }
+    });
+
+    it('requires room for the journal once the volumes have had it', async () => {
+      const old = installed({ ...SHAPE, 'dcache/disk-mib': '1140' }, claimTemplateOf('4Gi'));
+      expect(await renderSubchart(old)).toContain('default-persist: everysec');
+      const annotations = { ...SHAPE, 'dcache/disk-mib': '2978', 'dcache/default-persist': 'everysec' };
+      await expect(
+        renderSubchart(installed(annotations, claimTemplateOf('4Gi')), 'dcache.resources.limits.memory=3Gi'),
+      ).rejects.toThrow('needs 6290Mi of disk');
     });
   });
 

@@ -60,6 +60,9 @@ done
 
 kubectl apply -f "$earlier"
 kubectl label namespace default pod-security.kubernetes.io/warn=restricted
+# Kubernetes cannot change the size in a claim template. There are no pods to orphan, and no controller that would.
+claim_size() { grep -o 'storage: [0-9]*Gi' "$1"; }
+[ "$(claim_size "$earlier")" = "$(claim_size "$deploy/kubernetes.yaml")" ] || kubectl delete statefulset dcache
 kubectl apply --warnings-as-errors -f "$deploy/kubernetes.yaml"
 extras=serviceMonitor.enabled=true,alerts.enabled=true,backup.enabled=true,tls.existingSecret=tls,addedNodes=1
 helm template strict "$deploy/helm" --set "$extras" | kubectl create --dry-run=server --warnings-as-errors -f -
@@ -125,7 +128,7 @@ apiVersion: v1
 kind: PersistentVolume
 metadata: { name: $name-$zone-$host }
 spec:
-  capacity: { storage: 2Gi }
+  capacity: { storage: 4Gi }
   accessModes: [ReadWriteOnce]
   storageClassName: zonal
   local: { path: /data }

@@ -110,24 +110,24 @@ A small pod may have what `auto` would give it.
 {{- range dig "spec" "volumeClaimTemplates" list .installed -}}
 {{- $size := .spec.resources.requests.storage -}}
 {{- $class := .spec.storageClassName | default "" -}}
-{{- if or (ne (include "dcache.bytes" $size) (include "dcache.bytes" $storage.size)) (ne $class ($storage.className | default "")) -}}
+{{- if or (ne (include "dcache.bytes" $size) (include "dcache.bytes" ($storage.size | default $size))) (ne $class ($storage.className | default "")) -}}
 {{- $remedy := printf "kubectl delete statefulset -n %s %s --cascade=orphan" $.root.Release.Namespace (include "dcache.name" $.root) -}}
 {{- fail (printf "Kubernetes cannot change storage.size (%s) or storage.className (%q) of a StatefulSet. Grow existing claims with `kubectl edit pvc`. To change future claims, first run `%s`, which keeps the pods" $size $class $remedy) -}}
 {{- end -}}
 {{- end -}}
 {{- end }}
 
-{{/* The disk space of a full node in MiB (docs/operations/sizing.md). Takes the same argument as dcache.checkSettings. */}}
+{{/* The disk space of a full node in MiB (docs/operations/sizing.md). Takes the root context, the settings and the default of `persist`. */}}
 {{- define "dcache.diskMib" -}}
 {{- $limit := divf (include "dcache.bytes" .root.Values.resources.limits.memory) 1048576 -}}
-{{- $overheadMib := (.root.Files.Get "files/settings.yaml" | fromYaml).limits.peakOverheadMib -}}
-{{- $data := maxf (subf (mulf $limit 0.9) $overheadMib) (divf $limit 6) -}}
+{{- $limits := (.root.Files.Get "files/settings.yaml" | fromYaml).limits -}}
+{{- $data := maxf (subf (mulf $limit 0.9) $limits.peakOverheadMib) (divf $limit 6) -}}
 {{- $memory := get .settings "max-memory" | toString -}}
 {{- if not (has $memory (list "auto" "off")) }}{{ $data = divf (include "dcache.bytes" $memory) 1048576 }}{{ end -}}
-{{- $persist := get .settings "persist" | default "stop" | lower -}}
+{{- $persist := get .settings "persist" | default .persist | lower -}}
 {{- if ne .root.Values.mode "ecc" }}{{ mulf $data 3 | ceil | int64 }}
 {{- else if eq $persist "off" }}0
 {{- else if eq $persist "stop" }}{{ ceil $data | int64 }}
-{{- else }}{{ mulf $data 2.5 | addf 128 | ceil | int64 }}
+{{- else }}{{ mulf $data $limits.journalDiskFactor | addf $limits.journalDiskBaseMib | ceil | int64 }}
 {{- end -}}
 {{- end }}

@@ -61,11 +61,24 @@
 {{- include "dcache.checkMemory" (dict "root" . "settings" $settings "installed" $set) -}}
 {{- include "dcache.checkClaimTemplate" (dict "root" . "installed" $set) -}}
 
-{{- /* An upgrade that needs no more space than before is never refused. Claims may have been grown since they were created. */ -}}
-{{- $diskMib := include "dcache.diskMib" (dict "root" . "settings" $settings) | int64 -}}
+{{- /* A new volume has a tenth more for its file system, and 512 MiB for the Raft log of each worker. */ -}}
+{{- $diskMib := include "dcache.diskMib" (dict "root" . "settings" $settings "persist" "everysec") | int64 -}}
+{{- $newSize := divf (addf (mulf $diskMib 1.1) (mul 512 (include "dcache.workers" .))) 1024 | ceil | int64 | printf "%dGi" -}}
+{{- range dig "spec" "volumeClaimTemplates" list $set }}{{ $newSize = .spec.resources.requests.storage }}{{ end -}}
+{{- $newSize = .Values.storage.size | default $newSize -}}
+{{- /* Claims may have been grown since they were created. */ -}}
+{{- $size := dig "spec" "resources" "requests" "storage" $newSize $claim -}}
+{{- $sizeMib := div (include "dcache.bytes" $size) 1048576 -}}
+
+{{- /* A cluster that was founded before the journal became the default keeps `stop` until its disks have room. */ -}}
+{{- $journalMib := include "dcache.diskMib" (dict "root" . "settings" (omit $settings "persist") "persist" "everysec") | int64 -}}
+{{- $awaitsJournal := and (or $set $claim) (ne (get $annotations "dcache/default-persist") "everysec") (gt $journalMib $sizeMib) -}}
+{{- $defaultPersist := empty $awaitsJournal | ternary "everysec" "stop" -}}
+{{- $diskMib = include "dcache.diskMib" (dict "root" . "settings" $settings "persist" $defaultPersist) | int64 -}}
+
+{{- /* An upgrade that needs no more space than before is never refused. */ -}}
 {{- $needsMore := or (empty $annotations) (gt $diskMib (get $annotations "dcache/disk-mib" | default $diskMib | int64)) -}}
-{{- $size := dig "spec" "resources" "requests" "storage" .Values.storage.size $claim -}}
-{{- if and (not .Values.storage.skipSizeCheck) $needsMore (gt (mul $diskMib 1048576) (include "dcache.bytes" $size | int64)) -}}
+{{- if and (not .Values.storage.skipSizeCheck) $needsMore (gt $diskMib $sizeMib) -}}
 {{- $remedy := empty (or $set $claim) | ternary "raise storage.size" (printf "grow each claim first: kubectl edit pvc -n %s -l app=%s" .Release.Namespace $name) -}}
 {{- fail (printf "a full node needs %dMi of disk, and its volume has %s; %s" $diskMib $size $remedy) -}}
 {{- end -}}
@@ -80,6 +93,7 @@ metadata:
   annotations:
     dcache/shape: {{ $shape }}
     dcache/disk-mib: {{ quote $diskMib }}
+    dcache/default-persist: {{ $defaultPersist }}
 spec:
   serviceName: {{ $name }}-nodes
   replicas: {{ $replicas }}
@@ -207,4 +221,4 @@ spec:
         storageClassName: {{ . }}
         {{- end }}
         resources:
-          requests: { storage: {{ .Values.storage.size }} }
+          requests: { storage: {{ $newSize }} }
