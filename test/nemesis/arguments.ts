@@ -4,7 +4,8 @@ import { DcacheError } from '../../src/base/errors.js';
 import { isMode, type Mode } from '../../src/base/ids.js';
 import { resolveShape, toleratedFailures, type ClusterShape } from '../../src/bench/cluster/shape.js';
 import { checkCode, type Code } from '../../src/core/cluster/code-layout.js';
-import { FAULT_KINDS, GRAY_KINDS, kindsFor, TOLERATED_KINDS, type FaultKind } from './faults.js';
+import { isPersist, type Persist, PERSIST_CHOICE } from '../../src/core/cluster/membership/members.js';
+import { FAULT_KINDS, GRAY_KINDS, isOutage, kindsFor, toleratedKindsFor, type FaultKind } from './faults.js';
 import { NAMESPACE_FAULT_KINDS } from './namespaces.js';
 import { type Program, PROGRAMS } from './programs/job-program.js';
 import { isProtocol, type Protocol } from './protocols.js';
@@ -14,8 +15,9 @@ export const EXIT_CODES = { passed: 0, violation: 1, usage: 2, stuck: 3, defect:
 export const HELP = `npm run nemesis -- [flags]
 
 Starts a cluster of real processes with something on every link, lets clients work, and does to it what a seed says: kills, pauses,
-stops and restarts nodes, cuts, slows and breaks links, never more at once than the cluster tolerates. After each round of
-20 to 60 s everything is mended, the cluster has to be whole again within a bound, another client reads every key, and the history
+stops and restarts nodes, cuts, slows and breaks links, never more at once than the cluster tolerates. It also kills more
+nodes than that, or all, which must lose nothing either. After each round of 20 to 60 s everything
+is mended, the cluster has to be whole again within a bound, another client reads every key, and the history
 of all requests is judged by the checker of linearizability.
 
   --mode raft|ecc     ecc by default
@@ -34,10 +36,10 @@ of all requests is judged by the checker of linearizability.
   --seed S            1 by default; even seeds run without compression, except with --combined
   --round R           begins with round R, 1 by default: what was drawn for it is drawn again, though the cluster is a new one
   --minutes M         how long, 1 by default; fractions too
-  --only KIND,KIND    only these kinds of faults: ${FAULT_KINDS.slice(0, 6).join(', ')},
-                      ${FAULT_KINDS.slice(6, -GRAY_KINDS.length).join(', ')}
+  --only KIND,KIND    only these kinds of faults: ${FAULT_KINDS.slice(0, 8).join(', ')},
+                      ${FAULT_KINDS.slice(8, -GRAY_KINDS.length).join(', ')}
   --gray              adds faults that degrade a node: ${GRAY_KINDS.join(', ')}. With slow-disk, even seeds use --persist always
-  --all-at-once       sometimes kills all nodes at once; ecc mode then runs with --persist always
+  --persist SETTING   in ecc mode, replaces the nodes' default; off and stop leave out crash-many and crash-all
   --network HOW       what lies between the nodes: proxies, TCP proxies of this program, the default; or namespaces, of Linux, where cuts
                       lose packets, and only nodes and cuts fail
   --whole-within S    the bound, 120 s by default, which allows for the longest probation
@@ -68,6 +70,7 @@ export interface RunArguments {
   readonly isCombined?: boolean;
   readonly isFull?: boolean;
   readonly hasOverwrites?: boolean;
+  readonly persist?: Persist | undefined;
   readonly reshapeTo?: Code | undefined;
   readonly seed: number;
   readonly firstRound: number;
@@ -147,7 +150,7 @@ function parse(args: readonly string[]): Arguments | string {
       round: { type: 'string', default: '1' },
       minutes: { type: 'string', default: '1' },
       only: { type: 'string' },
-      'all-at-once': { type: 'boolean', default: false },
+      persist: { type: 'string' },
       network: { type: 'string', default: 'proxies' },
       'whole-within': { type: 'string', default: '120' },
       output: { type: 'string' },
@@ -169,11 +172,12 @@ function parse(args: readonly string[]): Arguments | string {
   if (!(lengthMs > 0)) return `--minutes is a number above 0, not "${values.minutes}"`;
   const redundancyBoundMs = Number(values['whole-within']) * 1_000;
   if (!(redundancyBoundMs > 0)) return `--whole-within is a number of seconds above 0, not "${values['whole-within']}"`;
-  const allAtOnce = values['all-at-once'];
+  const { persist } = values;
+  if (persist !== undefined && !isPersist(persist)) return `--persist is ${PERSIST_CHOICE}, not "${persist}"`;
+  if (persist !== undefined && mode !== 'ecc') return '--persist needs ecc mode';
   if (network !== 'proxies' && network !== 'namespaces') return `--network is proxies or namespaces, not "${network}"`;
   const { combined: isCombined } = values;
-  if (isCombined && (allAtOnce || values.channels || protocol !== 'grpc'))
-    return '--combined excludes --all-at-once, --channels and --protocol';
+  if (isCombined && (values.channels || protocol !== 'grpc')) return '--combined excludes --channels and --protocol';
   if (values.full && !isCombined) return '--full needs --combined';
   if (values.overwrites && (isCombined || mode !== 'ecc' || values.reshape !== undefined))
     return '--overwrites needs ecc mode, and excludes --combined and --reshape';
@@ -181,9 +185,9 @@ function parse(args: readonly string[]): Arguments | string {
     values.nodes = '4';
     if (mode === 'ecc') [values.k, values.m, values.reshape] = ['2', '1', values.reshape ?? '3+1'];
   }
-  const possible = [...(isCombined ? TOLERATED_KINDS : kindsFor(allAtOnce)), ...(values.gray ? GRAY_KINDS : [])].filter(
-    (kind) => network === 'proxies' || NAMESPACE_FAULT_KINDS.includes(kind),
-  );
+  const possible = [...(isCombined ? toleratedKindsFor(mode) : kindsFor(mode)), ...(values.gray ? GRAY_KINDS : [])]
+    .filter((kind) => network === 'proxies' || NAMESPACE_FAULT_KINDS.includes(kind))
+    .filter((kind) => !isOutage(kind) || (persist !== 'off' && persist !== 'stop'));
   const kinds = kindsOf(possible, values.only);
   if (typeof kinds === 'string') return kinds;
   const shape = shapeOf(mode, values);
@@ -198,6 +202,7 @@ function parse(args: readonly string[]): Arguments | string {
     isCombined,
     isFull: values.full,
     hasOverwrites: values.overwrites,
+    persist,
     reshapeTo,
     shape,
     protocol,

@@ -18,6 +18,16 @@ test('no more nodes are affected than are tolerated, and affected ones may be hi
   expect(budget.degraded).toEqual(['n1', 'n2']);
 });
 
+test('an outage may hit a degraded cluster, but nothing follows it until the nodes are back', () => {
+  const budget = new Budget(1);
+  const charges = [taken(budget, 'n1'), ...(budget.overdraw(['n2', 'n3']) ?? [])];
+  expect(charges).toHaveLength(3);
+  for (const charge of charges) budget.healed(charge, 0);
+  expect([budget.overdraw(['n1', 'n2']), budget.take(['n1'])]).toEqual([undefined, undefined]);
+  budget.observe([], LATER_MS);
+  expect(budget.overdraw(['n1', 'n2'])).toHaveLength(2);
+});
+
 test('a link fault counts against one of its endpoints', () => {
   const budget = new Budget(2);
   taken(budget, 'n1', 'n2');

@@ -52,8 +52,12 @@ export class Budget {
     return charge;
   }
 
-  /** Charges all nodes at once, which no cluster tolerates. It requires `isClear`. */
-  takeAll(nodes: readonly string[]): readonly Charge[] {
+  /**
+   * Charges more nodes than the cluster tolerates, on top of other faults.
+   * @returns Undefined while the budget is exceeded, so that the cluster serves between two such outages.
+   */
+  overdraw(nodes: readonly string[]): readonly Charge[] | undefined {
+    if (maxDown([...this.charges]) > this.tolerated) return undefined;
     const charges = nodes.map((node): Charge => ({ nodes: [node], healedAtMs: undefined }));
     for (const charge of charges) this.charges.add(charge);
     return charges;

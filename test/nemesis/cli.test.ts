@@ -5,6 +5,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { historyHeader } from '../checker/history-file.js';
 import { parseArguments, type RunArguments } from './arguments.js';
 import { nemesis } from './cli.js';
+import { isOutage } from './faults.js';
 
 let folder = '';
 beforeAll(() => {
@@ -33,8 +34,15 @@ test('omitted options use their defaults', () => {
   expect(runOf('--network', 'namespaces').kinds).not.toContain('slow');
   expect(runOf().kinds).not.toContain('flap');
   expect(runOf('--gray', '--only', 'flap,kill').kinds).toEqual(['kill', 'flap']);
-  expect(runOf('--all-at-once').kinds).toContain('crash-all');
-  expect(runOf('--mode', 'raft', '--all-at-once').kinds).toContain('crash-all');
+});
+
+test('all nodes are killed under default settings, but neither without a journal nor in a combined run', () => {
+  expect(runOf().persist).toBeUndefined();
+  const outagesOf = (...args: string[]): readonly string[] => runOf(...args).kinds.filter(isOutage);
+  for (const args of [[], ['--mode', 'raft'], ['--persist', 'always'], ['--network', 'namespaces']])
+    expect(outagesOf(...args)).toEqual(['crash-many', 'crash-all']);
+  for (const args of [['--persist', 'stop'], ['--persist', 'off'], ['--combined']])
+    expect(outagesOf(...args)).toEqual([]);
 });
 
 test.each([
@@ -52,7 +60,9 @@ test.each([
   [['--programs', '--only', 'kill'], /--only takes bullmq, celery, rq/],
   [['--programs', '--jobs', '0'], /--jobs is an integer/],
   [['--combined', '--nodes', '3'], /--nodes is at least 4/],
-  [['--combined', '--all-at-once'], /--combined excludes/],
+  [['--combined', '--channels'], /--combined excludes/],
+  [['--persist', 'sometimes'], /everysec/],
+  [['--mode', 'raft', '--persist', 'always'], /needs ecc mode/],
   [['--full'], /needs --combined/],
   [['--hours', '1'], /--hours/],
 ])('%j is refused with the reason', (args, reason) => {

@@ -6,7 +6,9 @@ const NODES = ['n1', 'n2', 'n3'];
 
 function drawMany(seed: number, kinds: readonly FaultKind[], degraded: readonly string[] = []): string[] {
   const prng = new Prng(seed);
-  return Array.from({ length: 500 }, () => describeFault(drawFault(prng, kinds, { nodes: NODES, degraded })));
+  return Array.from({ length: 500 }, () =>
+    describeFault(drawFault(prng, kinds, { nodes: NODES, degraded, tolerated: 1 })),
+  );
 }
 
 test('the same seed generates the same faults', () => {
@@ -35,7 +37,16 @@ test('affected nodes are hit more often', () => {
   expect(hitsOf(drawMany(1, ['kill'], ['n3']))).toBeGreaterThan(1.2 * hitsOf(drawMany(1, ['kill'])));
 });
 
-test('all nodes are killed simultaneously only on request', () => {
-  expect(kindsFor(true)).toContain('crash-all');
-  expect(kindsFor(false)).not.toContain('crash-all');
+test('a crash of many nodes has more victims than are tolerated, and a survivor', () => {
+  const prng = new Prng(1);
+  const victims = { nodes: [...NODES, 'n4', 'n5'], degraded: [], tolerated: 2 };
+  const faults = Array.from({ length: 100 }, () => drawFault(prng, ['crash-many'], victims));
+  expect(new Set(faults.map((fault) => new Set('victims' in fault ? fault.victims : []).size))).toEqual(
+    new Set([3, 4]),
+  );
+});
+
+test('a node loses only its values in ecc mode alone', () => {
+  expect(kindsFor('ecc')).toContain('empty');
+  expect(kindsFor('raft')).not.toContain('empty');
 });

@@ -1,5 +1,6 @@
 /** Defines the faults that the nemesis can inject, and how one is drawn. This module is pure. */
 import { assertNever } from '../../src/base/assert.js';
+import type { Mode } from '../../src/base/ids.js';
 import type { Prng } from '../../src/base/prng.js';
 
 /** The faults that degrade one node without stopping it (gray-faults.ts). */
@@ -19,10 +20,12 @@ const GRAY_LEVELS: Readonly<Record<GrayKind, { readonly levels: readonly number[
 /** Kinds of faults, as they are counted and as `--only` names them. */
 export const FAULT_KINDS = [
   'kill',
+  'empty',
   'wipe',
   'stop',
   'pause',
   'rolling-restart',
+  'crash-many',
   'crash-all',
   'cut',
   'cut-one-way',
@@ -41,10 +44,12 @@ export type FloodCommand = (typeof FLOOD_COMMANDS)[number];
 
 export const FAULT_NAMES: Readonly<Record<FaultKind, string>> = {
   kill: 'node killed (SIGKILL)',
+  empty: 'node killed, and its values lost',
   wipe: 'node killed, and its disk lost',
   stop: 'node stopped cleanly (SIGTERM)',
   pause: 'node paused (SIGSTOP)',
   'rolling-restart': 'rolling restart of all nodes',
+  'crash-many': 'more nodes killed than tolerated',
   'crash-all': 'all nodes killed at once',
   cut: 'link cut',
   'cut-one-way': 'link cut one way',
@@ -65,10 +70,12 @@ export const FAULT_NAMES: Readonly<Record<FaultKind, string>> = {
 
 /** `ms` is the duration of the fault. */
 export type Fault =
-  | { readonly kind: 'kill' | 'wipe' | 'stop' | 'pause'; readonly node: string; readonly ms: number }
+  | { readonly kind: 'kill' | 'empty' | 'wipe' | 'stop' | 'pause'; readonly node: string; readonly ms: number }
   | { readonly kind: 'isolate'; readonly node: string; readonly ms: number }
   | { readonly kind: 'isolate-one-way'; readonly node: string; readonly ms: number; readonly receives: boolean }
   | { readonly kind: 'rolling-restart' }
+  /** The victims are killed in their order, `apartMs` apart. */
+  | { readonly kind: 'crash-many'; readonly victims: readonly string[]; readonly apartMs: number; readonly ms: number }
   | { readonly kind: 'crash-all'; readonly ms: number }
   /** One way: what the first sends does not reach the second. */
   | { readonly kind: 'cut' | 'cut-one-way'; readonly link: Link; readonly ms: number }
@@ -117,11 +124,13 @@ export type Link = readonly [from: string, to: string];
 
 /** The relative frequency of each kind among those of a round. */
 const WEIGHTS: Readonly<Record<FaultKind, number>> = {
-  kill: 8,
+  kill: 6,
+  empty: 4,
   wipe: 2,
   stop: 4,
   pause: 6,
   'rolling-restart': 1,
+  'crash-many': 2,
   'crash-all': 2,
   cut: 4,
   'cut-one-way': 4,
@@ -145,21 +154,32 @@ export interface Victims {
   readonly nodes: readonly string[];
   /** The nodes that are already faulty or recovering, so that another fault on them costs no budget. */
   readonly degraded: readonly string[];
+  /** The number of nodes that may be down at once. */
+  readonly tolerated: number;
 }
 
-/**
- * Returns the faults of a run that is not combined.
- * @param allAtOnce Whether all nodes may be killed at once.
- */
-export function kindsFor(allAtOnce: boolean): readonly FaultKind[] {
-  return USUAL_KINDS.filter((kind) => kind !== 'wipe' && kind !== 'flood' && (kind !== 'crash-all' || allAtOnce));
+/** Returns whether the fault kills more nodes than the cluster tolerates. It may then stop serving, but loses nothing. */
+export function isOutage(kind: FaultKind): boolean {
+  return kind === 'crash-many' || kind === 'crash-all';
 }
 
-/** The faults during which the cluster must keep serving. */
-export const TOLERATED_KINDS: readonly FaultKind[] = USUAL_KINDS.filter((kind) => kind !== 'crash-all');
+/** Only in ecc mode are the values apart from the Raft log. */
+function usualKindsIn(mode: Mode): readonly FaultKind[] {
+  return USUAL_KINDS.filter((kind) => kind !== 'empty' || mode === 'ecc');
+}
+
+/** Returns the faults of a run that is not combined. */
+export function kindsFor(mode: Mode): readonly FaultKind[] {
+  return usualKindsIn(mode).filter((kind) => kind !== 'wipe' && kind !== 'flood');
+}
+
+/** Returns the faults during which the cluster must keep serving. */
+export function toleratedKindsFor(mode: Mode): readonly FaultKind[] {
+  return usualKindsIn(mode).filter((kind) => !isOutage(kind));
+}
 
 /** @param kinds at least one */
-export function drawFault(prng: Prng, kinds: readonly FaultKind[], { nodes, degraded }: Victims): Fault {
+export function drawFault(prng: Prng, kinds: readonly FaultKind[], { nodes, degraded, tolerated }: Victims): Fault {
   const kind = drawKind(prng, kinds);
   const again = prng.chance(1, 3) && degraded.length > 0;
   const first = prng.pick(again ? degraded : nodes);
@@ -176,6 +196,7 @@ export function drawFault(prng: Prng, kinds: readonly FaultKind[], { nodes, degr
   }
   switch (kind) {
     case 'kill':
+    case 'empty':
     case 'wipe':
       return { kind, node: first, ms: prng.pick([0, 0, 300, 1_500, 5_000, 9_000]) };
     case 'stop':
@@ -185,6 +206,13 @@ export function drawFault(prng: Prng, kinds: readonly FaultKind[], { nodes, degr
       return { kind, node: first, ms: prng.pick([100, 400, 700, 1_200, 3_000, 6_000]) };
     case 'rolling-restart':
       return { kind };
+    case 'crash-many': {
+      const victims = [first];
+      const count = Math.min(nodes.length, tolerated + 1 + prng.below(Math.max(1, nodes.length - tolerated - 1)));
+      while (victims.length < count) victims.push(prng.pick(nodes.filter((node) => !victims.includes(node))));
+      // With the longest gap, the first victims are removed from their groups, and miss writes.
+      return { kind, victims, apartMs: prng.pick([0, 200, 2_000]), ms: prng.pick([0, 500, 3_000]) };
+    }
     case 'crash-all':
       return { kind, ms: prng.pick([0, 500, 3_000]) };
     case 'isolate':
@@ -227,6 +255,8 @@ export function describeFault(fault: Fault): string {
       return `${fault.kind}${target}${length}, ${fault.latencyMs} ms and ${fault.bytesPerMs} kB/s`;
     case 'lossy':
       return `${fault.kind}${target}${length}, one in ${fault.oneIn} sent again after ${fault.resentAfterMs} ms`;
+    case 'crash-many':
+      return `${fault.kind} ${fault.victims.join(', ')}${length}, ${fault.apartMs} ms apart`;
     case 'flood':
       return `${fault.kind} ${fault.entry} with ${fault.command}${length}`;
     default:

@@ -43,7 +43,7 @@ export function expectToPass(
     seed,
     firstRound: 1,
     lengthMs: seconds * 1_000,
-    kinds: kindsFor(shape.mode === 'raft'),
+    kinds: kindsFor(shape.mode),
     network: 'proxies',
     redundancyBoundMs: MAX_WAIT_MS,
     output: undefined,

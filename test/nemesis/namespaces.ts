@@ -26,9 +26,11 @@ const BLACKHOLE_MAC = '02:00:00:00:ff:ff';
 /** The link conditions that a switch can produce. */
 export const NAMESPACE_FAULT_KINDS: readonly FaultKind[] = [
   'kill',
+  'empty',
   'stop',
   'pause',
   'rolling-restart',
+  'crash-many',
   'crash-all',
   'cut',
   'cut-one-way',

@@ -1,7 +1,7 @@
 /**
- * Draws faults from a seed and injects them into a cluster of real processes. Faults overlap, but never beyond what the
- * cluster tolerates (`budget.ts`). The seed determines the faults and their order; the cluster's state determines when
- * the budget allows each.
+ * Draws faults from a seed and injects them into a cluster of real processes. Faults overlap, but only crashes go beyond
+ * what the cluster tolerates (`budget.ts`). The seed determines the faults and their order; the cluster's state
+ * determines when the budget allows each.
  */
 import { rmSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -11,8 +11,9 @@ import { EXIT_RESTART } from '../../src/base/errors.js';
 import { Prng } from '../../src/base/prng.js';
 import { NodeProcess } from '../../src/bench/cluster/node-process.js';
 import { hasRejoined } from '../../src/core/cluster/redundancy.js';
+import { ValueFolder } from '../../src/platform/disk/value-folder.js';
 import { Budget, type Charge } from './budget.js';
-import { describeFault, drawFault, type Fault, type FaultKind, type FloodFault } from './faults.js';
+import { describeFault, drawFault, type Fault, type FaultKind, type FloodFault, isOutage } from './faults.js';
 import { type GrayFaultDeps, runGrayFault } from './gray-faults.js';
 import { inject, directionsAround, directionsOf, end, type LinkFault } from './link-faults.js';
 import type { FaultWindow } from './messages.js';
@@ -70,7 +71,6 @@ export class Nemesis {
   /** The node that is leaving or joining the cluster. */
   private reserved: string | undefined;
   private leader: string | undefined;
-  private inFlight = 0;
   private injectedCount = 0;
   private watching = false;
   private polledAtMs = 0;
@@ -104,7 +104,11 @@ export class Nemesis {
         const faultPrng = prng.fork();
         await pause(faultPrng.below(maxGapMs));
         const nodes = this.nodes.filter((node) => node !== this.reserved);
-        const drawn = drawFault(faultPrng, kinds, { nodes, degraded: this.budget.degraded });
+        const drawn = drawFault(faultPrng, kinds, {
+          nodes,
+          degraded: this.budget.degraded,
+          tolerated: this.deps.tolerated,
+        });
         const leader = aimsAtLeader && counted % 2 === 0 ? nodes.find((node) => node === this.leader) : undefined;
         const fault = leader !== undefined && 'node' in drawn ? { ...drawn, node: leader } : drawn;
         const charges = await this.acquireBudget(fault, Math.min(endMs(), performance.now() + MAX_WAIT_MS));
@@ -157,7 +161,7 @@ export class Nemesis {
 
   private async acquireBudget(fault: Fault, giveUpAtMs: number): Promise<readonly Charge[] | undefined> {
     // A busy machine removes nodes from their groups, and delays the reports that would show it. A crash would then lose data.
-    const needsReport = fault.kind === 'kill' || fault.kind === 'wipe';
+    const needsReport = fault.kind === 'kill' || fault.kind === 'empty' || fault.kind === 'wipe';
     for (;;) {
       const charges = !needsReport || (await this.check()) ? this.take(fault) : undefined;
       if (charges !== undefined) return charges;
@@ -168,13 +172,10 @@ export class Nemesis {
 
   /** Returns undefined while the fault would exceed the budget, or its victims are affected by another fault. */
   private take(fault: Fault): readonly Charge[] | undefined {
-    const { budget, nodes } = this;
+    const { budget } = this;
     if (this.claimsOf(fault).some((claim) => this.busy.has(claim))) return undefined;
     if (fault.kind === 'reset' || fault.kind === 'flood') return [];
-    if (fault.kind === 'crash-all') {
-      if (!budget.isClear || this.inFlight > 0) return undefined;
-      return budget.takeAll(nodes);
-    }
+    if (isOutage(fault.kind)) return this.busy.has(ROLLING_RESTART) ? undefined : budget.overdraw(this.claimsOf(fault));
     if (fault.kind === 'rolling-restart' && (!budget.isClear || this.reserved !== undefined)) return undefined;
     const affected = 'node' in fault ? [fault.node] : 'link' in fault ? fault.link : [];
     if (affected.some((node) => node === this.reserved)) return undefined;
@@ -186,6 +187,7 @@ export class Nemesis {
   private claimsOf(fault: Fault): readonly string[] {
     switch (fault.kind) {
       case 'kill':
+      case 'empty':
       case 'wipe':
       case 'stop':
       case 'pause':
@@ -199,6 +201,8 @@ export class Nemesis {
       case 'narrow':
       case 'mtu':
         return directionsAround(fault.node, this.nodes).map((link) => link.join('>'));
+      case 'crash-many':
+        return fault.victims;
       case 'crash-all':
         return this.nodes;
       case 'rolling-restart':
@@ -215,14 +219,13 @@ export class Nemesis {
   private async execute(fault: Fault, charges: readonly Charge[], prng: Prng): Promise<void> {
     const claims = this.claimsOf(fault);
     for (const claim of claims) this.busy.add(claim);
-    this.inFlight++;
     // A flood does not excuse a failed rolling restart.
     if (fault.kind !== 'flood') this.injectedCount++;
     this.counts.set(fault.kind, (this.counts.get(fault.kind) ?? 0) + 1);
     this.deps.logLine(describeFault(fault));
     const nodes = 'link' in fault ? fault.link : 'node' in fault ? [fault.node] : [];
     const faultWindow = { nodes, fromMs: performance.now(), untilMs: Infinity };
-    if (nodes.length > 0 && fault.kind !== 'kill' && fault.kind !== 'stop') this.faultWindows.push(faultWindow);
+    if (nodes.length > 0 && !['kill', 'empty', 'stop'].includes(fault.kind)) this.faultWindows.push(faultWindow);
     // The cluster may exclude either end of a disturbed link. Broken connections are merely opened again.
     const impaired = fault.kind === 'reset' ? [] : nodes;
     const episode = this.timeline.begin(fault.kind, describeFault(fault), impaired, faultWindow.fromMs);
@@ -231,7 +234,6 @@ export class Nemesis {
     } finally {
       faultWindow.untilMs = performance.now();
       episode.healedAtMs = faultWindow.untilMs;
-      this.inFlight--;
       for (const claim of claims) this.busy.delete(claim);
       for (const charge of charges) this.budget.healed(charge, performance.now());
     }
@@ -244,10 +246,21 @@ export class Nemesis {
     switch (fault.kind) {
       case 'kill':
         return this.whileDown([fault.node], fault.ms, () => cluster.processOf(fault.node).kill());
+      case 'empty':
+        return this.whileDown([fault.node], fault.ms, async () => {
+          await cluster.processOf(fault.node).kill();
+          rmSync(new ValueFolder(cluster.dataDirOf(fault.node)).path, { recursive: true, force: true });
+        });
       case 'wipe':
         return this.whileDown([fault.node], fault.ms, async () => {
           await cluster.processOf(fault.node).kill();
           rmSync(cluster.dataDirOf(fault.node), { recursive: true });
+        });
+      case 'crash-many':
+        return this.whileDown(fault.victims, fault.ms, async () => {
+          const kill = (node: string, i: number): Promise<void> =>
+            pause(i * fault.apartMs).then(() => cluster.processOf(node).kill());
+          await Promise.all(fault.victims.map(kill));
         });
       case 'crash-all':
         return this.whileDown(this.nodes, fault.ms, async () => {

@@ -25,8 +25,8 @@ test(
     const network = hasNamespaces() ? 'namespaces' : 'proxies';
     if (network === 'proxies')
       console.log('no network namespaces for this user on this machine: links have proxies instead');
-    const seed = String(shortRunSeed(4, kindsFor(true)));
-    const args = ['--mode', 'raft', '--all-at-once', '--network', network, '--seed', seed, '--minutes', '0.2'];
+    const seed = String(shortRunSeed(5, kindsFor('raft')));
+    const args = ['--mode', 'raft', '--network', network, '--seed', seed, '--minutes', '0.2'];
     const nemesis = new Child('nemesis', [NEMESIS, ...args, '--output', folder], { cwd: folder });
     const { exitCode } = await nemesis.exited;
     const { output } = nemesis;

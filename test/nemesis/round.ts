@@ -7,6 +7,7 @@ import { DcacheError } from '../../src/base/errors.js';
 import { Prng } from '../../src/base/prng.js';
 import type { SpawnedCluster } from '../../src/bench/cluster/spawned-cluster.js';
 import { DcacheClient } from '../../src/client/client.js';
+import type { ClusterReport } from '../../src/service/reports/cluster-report.js';
 import { kvCodec } from '../checker/history-codec.js';
 import { historyHeader, historyLine } from '../checker/history-file.js';
 import type { KvInput, KvResult } from '../checker/kv-model.js';
@@ -124,7 +125,7 @@ export async function runRound(plan: RoundPlan, deps: RoundDeps): Promise<RoundR
     await transactions.stop();
     if (outcome !== undefined) throw outcome.error;
     const healedAtMs = performance.now();
-    await untilFullyRedundant(deps);
+    checkNoLosses(await untilFullyRedundant(deps));
     const redundantAfterMs = performance.now() - healedAtMs;
     if (!ended)
       throw new VerdictError('stuck', 'requests of the client library have not ended long after their timeouts');
@@ -197,14 +198,20 @@ async function injectWhileServing(plan: RoundPlan, { nemesis }: RoundDeps, workl
   }
 }
 
-async function untilFullyRedundant({ cluster, nemesis, redundancyBoundMs }: RoundDeps): Promise<void> {
+async function untilFullyRedundant({ cluster, nemesis, redundancyBoundMs }: RoundDeps): Promise<ClusterReport> {
   try {
-    await cluster.untilFullyRedundant(redundancyBoundMs);
+    return await cluster.untilFullyRedundant(redundancyBoundMs);
   } catch (error) {
     await nemesis.checkNodes();
     if (error instanceof DcacheError) throw new VerdictError('stuck', error.message);
     throw error;
   }
+}
+
+/** A rollback to the journals counts as a loss, even if it has undone no write that a client can miss. */
+function checkNoLosses({ map }: ClusterReport): void {
+  const group = map?.groups.find(({ lossGeneration }) => lossGeneration > 0);
+  if (group !== undefined) throw new VerdictError('violation', `group ${group.id} reports a loss: ${group.loss}`);
 }
 
 async function read(key: string, client: DcacheClient, recorder: HistoryRecorder<KvInput, KvResult>): Promise<void> {

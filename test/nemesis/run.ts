@@ -110,12 +110,12 @@ class Run {
     const { isCombined = false, hasOverwrites = false, reshapeTo } = args;
     const network = args.network === 'proxies' ? new LinkProxies() : new NamespaceNetwork(folder);
     const disks = kinds.includes('slow-disk') ? new HangingDisks(resolve(folder)) : undefined;
-    const persists = kinds.includes('crash-all') || ((isCombined || disks !== undefined) && seed % 2 === 0);
+    const persist = args.persist ?? ((isCombined || disks !== undefined) && seed % 2 === 0 ? 'always' : undefined);
     const cluster = await SpawnedCluster.start(shape, {
       network,
       environmentOf: (nodeId) => disks?.environmentOf(nodeId) ?? {},
       flags: [
-        ...(shape.mode === 'ecc' && persists ? ['--persist', 'always'] : []),
+        ...(shape.mode === 'ecc' && persist !== undefined ? ['--persist', persist] : []),
         // The values compress so well that only runs without compression fill segments and store fragments.
         ...(seed % 2 === 0 && !isCombined ? ['--compression', 'off'] : []),
         ...(isCombined ? MEMORY_FLAGS : []),
