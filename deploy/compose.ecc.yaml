@@ -27,8 +27,6 @@ x-node: &node
       fi
       exec dcache node start
   restart: unless-stopped
-  # Set this in production: each node derives its own memory limit from it (docs/operations/sizing.md).
-  # mem_limit: 2g
   # SIGTERM starts a graceful handover, which waits for any resync of another node. Killing the node earlier can lose data.
   stop_grace_period: 1h
 
@@ -38,6 +36,8 @@ x-environment: &environment
   DCACHE_REDIS_LISTEN: '[::]:7501'
   DCACHE_SENTINEL_LISTEN: '[::]:7701'
   DCACHE_SUPERVISED: 'true'
+  # The containers cannot tell that they share a machine, so each would derive its limit from all of its memory.
+  DCACHE_MAX_MEMORY: ${DCACHE_MAX_MEMORY:-1gb}
   DCACHE_CLUSTER_SECRET_FILE: /secrets/cluster-secret
   DCACHE_DATA_LISTEN: '[::]:7301'
   DCACHE_K: '3'

@@ -13,7 +13,7 @@ image:
 mode: ecc
 founders: 5
 
-# The code of a new cluster. With 0, it follows from the founders: 2 + 1 for three, and 3 + 2 for five.
+# The code of a new cluster. With 0, it follows from the founders and their zones: 2 + 1 for three, and 3 + 2 for five.
 # Only `dcache cluster reshape` changes it later. These values may then stay, or follow it.
 k: 0
 m: 0

@@ -1,4 +1,4 @@
-/** Runs three ecc nodes on this thread, for the programs of request-costs.test.ts. */
+/** Runs three ecc nodes on this thread, for the programs of request-costs.test.ts. `COSTS_PERSIST` gives them a journal. */
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { join } from 'node:path';
@@ -27,8 +27,9 @@ async function startNodes(folder, dist) {
   }));
   const peers = nodes.map(({ id, controlListen }) => `${id}=${controlListen}`);
   const common = { peers, httpListen: 'off', sentinelListen: 'off', compression: 'off', logLevel: 'error', ...PATIENT };
+  const persist = process.env.COSTS_PERSIST ?? 'stop';
   const listener = { onView() {}, onObstacle() {}, onFailure: console.error };
-  await Promise.all(nodes.map((node) => startNode({ ...node, ...common }, listener, 'dcache')));
+  await Promise.all(nodes.map((node) => startNode({ ...node, ...common, persist }, listener, 'dcache')));
   return ports;
 }
 

@@ -42,12 +42,12 @@ export class ValueFiles {
     return copy;
   }
 
-  /** Loses a random part of what is not flushed, and returns whether that has left a gap. */
-  losePower(prng: Prng): boolean {
+  /** Loses all or a random part of what is not flushed, and returns whether that has left a gap. */
+  losePower(prng: Prng, losesAll = false): boolean {
     const { unflushed } = this;
     this.unflushed = [];
     this.cacheId = `cache ${caches++}`;
-    const keptCount = prng.between(0, unflushed.length);
+    const keptCount = losesAll ? 0 : prng.between(0, unflushed.length);
     for (const { file, offset } of unflushed.slice(keptCount)) this.truncate(file, offset);
     const torn = prng.chance(1, 2) ? unflushed[prng.between(0, keptCount)] : undefined;
     if (torn === undefined || torn.offset + torn.length > (this.journal.get(torn.file)?.length ?? 0)) return false;
@@ -122,6 +122,8 @@ export class MemoryDisk implements ValueDisk {
   failsFlushes = false;
   /** Whether operations neither complete nor fail. */
   isHung = false;
+  /** Whether only the flushes of the journal hang, so that a power loss takes all that has been written since. */
+  hangsFlushes = false;
   /** The groups whose images make no progress, while the journal does. */
   readonly hungImages = new Set<number>();
   /** Whether operations complete before the call returns. */
@@ -180,7 +182,7 @@ export class MemoryDisk implements ValueDisk {
     const earlierWrites = [...(this.queues.get('journal') ?? [])];
     let covered = earlierWrites.length === 0 ? new Set(files.unflushed) : undefined;
     const flush = (): boolean => {
-      if (this.isQueued('journal', earlierWrites)) return false;
+      if (this.isQueued('journal', earlierWrites) || (this.hangsFlushes && !this.isSynchronous)) return false;
       const extents = (covered ??= new Set(files.unflushed));
       files.unflushed = files.unflushed.filter((extent) => !extents.has(extent));
       if (!this.failsFlushes) return true;

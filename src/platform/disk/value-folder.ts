@@ -298,7 +298,10 @@ export class ValueFolder implements ValueDisk {
   private enqueue(queueId: QueueId, work: () => Promise<void>): Promise<void> {
     const done = (this.queues.get(queueId) ?? Promise.resolve()).then(work);
     // The caller gets the failure, and the next operation still runs.
-    this.queues.set(queueId, Promise.allSettled([done]));
+    this.queues.set(
+      queueId,
+      done.catch(() => undefined),
+    );
     return done;
   }
 

@@ -92,7 +92,8 @@ export async function measureSize(
 }
 
 async function measureDcache(load: Load, { program, usedShare, overwrites, mixMs }: MeasurePlan): Promise<SystemCosts> {
-  const cluster = await BenchCluster.start({ ...eccShape(RS_3_2), program });
+  // The estimate adds the cost of a journal to these figures.
+  const cluster = await BenchCluster.start({ ...eccShape(RS_3_2), program }, { persist: 'stop' });
   try {
     await cluster.untilFullyRedundant();
     const system = await asClusterClients(systemOf('dcache', cluster), load.keys);

@@ -178,7 +178,7 @@ export const COMMIT_SCENARIOS: Record<string, Scenario> = {
       const outcome = holdOutcome(sim);
       await sim.exec(`set ${A} 1`, `set ${B} 1`);
       await sim.pass(500);
-      sim.plane(sim.primary(B)).disk.isHung = true;
+      sim.plane(sim.primary(B)).disk.hangsFlushes = true;
       // The write in flight may survive the power loss, so it must not be the apply.
       await sim.exec(`set ${B}other 1`);
       await sim.pass(200);

@@ -119,7 +119,7 @@ export const DEAD_STRIPE_SCENARIOS: Record<string, Scenario> = {
       await fillEvenly(sim);
       await fillAll(sim);
       await sim.pass(300);
-      sim.plane(holder(sim, 2)).disk.isHung = true;
+      sim.plane(holder(sim, 2)).disk.hangsFlushes = true;
       await emptyFirstSegments(sim, A, B, C);
       await sim.pass(500);
       sim.expect('I147 c: no shard is dropped for deletes that power loss can undo', parityAt(sim, P).hasShard(1));

@@ -288,7 +288,7 @@ export const FLUSH_SCENARIOS: Record<string, Scenario> = {
     async (sim) => {
       await fillAll(sim);
       await sim.pass(300);
-      sim.plane(holder(sim, 2)).disk.isHung = true;
+      sim.plane(holder(sim, 2)).disk.hangsFlushes = true;
       await clear(sim, 0, 1, 2);
       await sim.pass(500);
       sim.expect('I147: no shard is dropped for a flush that power loss can undo', parityAt(sim, P).discarded.isEmpty);
@@ -305,7 +305,7 @@ export const FLUSH_SCENARIOS: Record<string, Scenario> = {
       await clear(sim, 0, 1, 2);
       await sim.until('the flush is durable', () => parityAt(sim, P).count === 0);
       await sim.pass(300);
-      sim.plane(holder(sim, Q)).disk.isHung = true;
+      sim.plane(holder(sim, Q)).disk.hangsFlushes = true;
       resume();
       await sim.until('the other holder drops its shards', () => parityAt(sim, Q).count === 0);
       await sim.pass(300);

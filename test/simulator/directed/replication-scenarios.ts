@@ -249,7 +249,7 @@ export const REPLICATION_SCENARIOS: Record<string, Scenario> = {
   'power fails when only the primary has flushed': [
     withJournals('everysec'),
     async (sim) => {
-      for (const number of [0, 1] as const) sim.plane(sim.parityHolder(number)).disk.isHung = true;
+      for (const number of [0, 1] as const) sim.plane(sim.parityHolder(number)).disk.hangsFlushes = true;
       await sim.write(A);
       await sim.pass(300);
       const log = sim.plane(sim.primary(A)).proc.replicas.get(0)?.state(0)?.log;

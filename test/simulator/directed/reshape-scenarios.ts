@@ -313,11 +313,11 @@ export const RESHAPE_SCENARIOS: Record<string, Scenario> = {
       await sim.when(
         'a fence begins',
         () => phaseOf(sim) === 'fenced',
-        () => void (disk.isHung = true),
+        () => void (disk.hangsFlushes = true),
       );
       await sim.pass(100);
       sim.expect('I73: the switch waits for the journals of the target', switchesOf(sim.ecc), 0);
-      disk.isHung = false;
+      disk.hangsFlushes = false;
       await untilReshaped(sim);
     },
   ],

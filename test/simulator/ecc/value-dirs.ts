@@ -133,7 +133,8 @@ export class ValueDirs {
   crash(machine: SimDisk, disk: MemoryDisk, losesPower: boolean): void {
     const folder = this.of(machine);
     const isTorn = disk.interrupt(this.prng);
-    if ((losesPower && folder.files.losePower(this.prng)) || isTorn) this.world.faults.add('write of a journal torn');
+    if ((losesPower && folder.files.losePower(this.prng, disk.hangsFlushes)) || isTorn)
+      this.world.faults.add('write of a journal torn');
     this.check(folder);
   }
 

@@ -15,8 +15,8 @@ export const DAMAGE_MUTATIONS = [
     breaks: 'I31: journal files are removed only after their image is on disk',
     scenario: 'an image cannot be written, and the power fails',
     file: 'src/actors/ecc/disk/checkpoints.ts',
-    find: '    group.dropNext();\n    this.onFailure(error);',
-    put: '    group.onImageCommitted(next);\n    this.onFailure(error);',
+    find: '    group.dropNext();\n    this.watch.onFailure(error);',
+    put: '    group.onImageCommitted(next);\n    this.watch.onFailure(error);',
   },
   {
     name: 'kept-segment-trusted-unread',

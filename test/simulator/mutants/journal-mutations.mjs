@@ -11,7 +11,7 @@ export const JOURNAL_MUTATIONS = [
     breaks: 'I31: a replica acknowledges only what is flushed',
     file: 'src/core/replication/receiver.ts',
     find: 'if (log.ackableIndex >= matched) this.acknowledge(from, matched);',
-    put: 'this.acknowledge(from, matched);',
+    put: 'if (matched >= 0) this.acknowledge(from, matched);',
   },
   {
     name: 'committed-before-the-flush',

@@ -120,8 +120,8 @@ export const RESHAPE_MUTATIONS = [
     breaks: 'I73: a fence leaves the journal readable',
     scenario: 'power fails with always behind a complete fence',
     file: 'src/actors/ecc/disk/journal.ts',
-    find: 'isExpedited && this.writer.length > FRAME_HEAD_BYTES',
-    put: 'isExpedited',
+    find: 'if (isExpedited) this.requestFlush();',
+    put: 'if (isExpedited) this.endFrameSoon();',
   },
   {
     name: 'image-of-new-group-discarded',

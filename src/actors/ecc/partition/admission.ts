@@ -231,9 +231,8 @@ export class Admission {
     this.deps.onRefused();
     return new DcacheError(
       'STORE_FULL',
-      `a node that would hold the value has no free memory under its --max-memory for the ${bytes} bytes that ` +
-        `it may need, ${reason}: raise the limit (dcache cluster config maxmemory SIZE), or ${other}; ` +
-        '`dcache cluster status` tells if a small disk has lowered the limit',
+      `a node that would hold the value has no free memory under its --max-memory, or under a lower limit that its disk sets, for the ${bytes} bytes that ` +
+        `it may need, ${reason}: raise the limit (dcache cluster config maxmemory SIZE), or ${other}`,
     );
   }
 
