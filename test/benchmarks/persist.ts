@@ -5,6 +5,8 @@
  *
  *   --rounds=6 --seconds=10 --value-bytes=100 --connections=50 --keys=100000
  *   --settings=stop,everysec,always --rival=yes
+ *   --rate=N                  so many sets a second for every system, which makes their CPU times comparable
+ *   --warm-up=3               seconds
  *   --kills=10 --mib=2048     instead: five nodes with so many values are killed together under 32 writers, so often with each setting
  */
 import { median } from '../../src/bench/measure/statistics.js';
@@ -25,10 +27,11 @@ const flags = parseFlags({
   keys: '100000',
   settings: 'stop,everysec,always',
   rival: 'yes',
+  rate: undefined,
+  'warm-up': '3',
   kills: undefined,
   mib: '2048',
 });
-const WARM_UP_MS = 3_000;
 /** dcache's settings, and their Redis equivalents. */
 const ALL_SETTINGS = [
   ['stop', 'no'],
@@ -68,6 +71,7 @@ function lapOf({ endpoints, pids }: Contender, seed: number, ms: number): Promis
     shape,
     connections: Number(flags.connections),
     depth: 1,
+    ...(flags.rate !== undefined && { rate: Number(flags.rate) }),
     keys: Number(flags.keys),
     random: { seed, ms },
   });
@@ -98,7 +102,7 @@ async function compare(signal: AbortSignal): Promise<string> {
   const contenders: Contender[] = [];
   try {
     await startAll(signal, contenders);
-    for (const contender of contenders) await lapOf(contender, 0, WARM_UP_MS);
+    for (const contender of contenders) await lapOf(contender, 0, 1000 * Number(flags['warm-up']));
     for (let round = 1; round <= Number(flags.rounds); round++) {
       process.stderr.write(`round ${round} of ${flags.rounds}\n`);
       for (const contender of contenders) {
@@ -117,9 +121,17 @@ async function compare(signal: AbortSignal): Promise<string> {
 
 const isCount = (text = '1'): boolean => Number(text) > 0 && Number(text) < Infinity;
 if (
-  ![flags.rounds, flags.seconds, flags['value-bytes'], flags.connections, flags.keys, flags.kills, flags.mib].every(
-    (text) => isCount(text),
-  )
+  ![
+    flags.rounds,
+    flags.seconds,
+    flags['value-bytes'],
+    flags.connections,
+    flags.keys,
+    flags.rate,
+    flags['warm-up'],
+    flags.kills,
+    flags.mib,
+  ].every((text) => isCount(text))
 )
   refuse('all options take numbers above 0');
 const reported =

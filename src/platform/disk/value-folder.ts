@@ -14,6 +14,7 @@ import { FlushWindow } from '../../actors/ecc/disk/flush-window.js';
 import { DISK_RULES, type DiskSpace, type ValueDisk } from '../../actors/ecc/disk/value-disk.js';
 import { setBytes } from '../../base/bytes.js';
 import type { ImageSource } from '../../core/replication/codecs/image-codec.js';
+import { dropCache } from './drop-cache.js';
 import { hasCode, namesIn, syncDir } from './folders.js';
 import { type Pause, removeGradually, removeIfLarge, replaceGradually } from './gradual-removal.js';
 import { NeededFiles } from './needed-files.js';
@@ -36,6 +37,9 @@ const SYNC_FLAG = process.platform === 'linux' ? constants.O_DSYNC : undefined;
 const PREALLOCATED_BYTES = DISK_RULES.preallocatedBytes;
 const SMALL_FRAME_BYTES = PREALLOCATED_BYTES / 8;
 
+/** This much of what a journal file has flushed may stay in the page cache. */
+const CACHED_BYTES = 512 * 1024;
+
 interface OpenJournal {
   readonly number: number;
   readonly path: string;
@@ -46,6 +50,8 @@ interface OpenJournal {
   isLinked: boolean;
   /** The length up to which the file has been written since it was opened. */
   length: number;
+  /** The length up to which it has been dropped from the page cache. */
+  droppedBytes: number;
 }
 
 type QueueId = number | 'journal' | 'flush';
@@ -152,6 +158,7 @@ export class ValueFolder implements ValueDisk {
       if (flushes && !journal.isLinked) await this.link(journal);
       journal.length = Math.max(journal.length, offset + bytes.length);
       this.needed.onWritten(journal.path, offset, frame);
+      if (flushes) await this.maybeDropCache(journal, offset);
     });
   }
 
@@ -160,8 +167,11 @@ export class ValueFolder implements ValueDisk {
     return this.enqueue('flush', async () => {
       await written;
       const { journal } = this;
-      await journal?.file.datasync();
-      if (journal?.isLinked === false) await this.link(journal);
+      if (journal === undefined) return;
+      const { length } = journal;
+      await journal.file.datasync();
+      if (!journal.isLinked) await this.link(journal);
+      await this.maybeDropCache(journal, length);
     });
   }
 
@@ -216,9 +226,11 @@ export class ValueFolder implements ValueDisk {
           const startedAtMs = performance.now();
           await file.datasync();
           this.imageWindow.onFlushed(written - flushed, performance.now() - startedAtMs);
+          await dropCache(file.fd, written);
           flushed = written;
         }
         await file.datasync();
+        await dropCache(file.fd, written);
       } catch (error) {
         this.unfinished.delete(group);
         await rm(this.tempPath(group), { force: true });
@@ -318,7 +330,13 @@ export class ValueFolder implements ValueDisk {
       await file.close();
       throw error;
     }
-    return (this.journal = { number, path, file, flushes, isLinked: false, length: 0 });
+    return (this.journal = { number, path, file, flushes, isLinked: false, length: 0, droppedBytes: 0 });
+  }
+
+  private async maybeDropCache(journal: OpenJournal, flushedBytes: number): Promise<void> {
+    if (flushedBytes - journal.droppedBytes < CACHED_BYTES) return;
+    journal.droppedBytes = flushedBytes;
+    await dropCache(journal.file.fd, flushedBytes);
   }
 
   private async link(journal: OpenJournal): Promise<void> {

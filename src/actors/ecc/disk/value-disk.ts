@@ -72,7 +72,7 @@ const MIB = 1024 * 1024;
 export const DISK_RULES: DiskRules = {
   flushIntervalMs: 1_000,
   frameBytes: MIB,
-  maxUnflushedBytes: 16 * MIB,
+  maxUnflushedBytes: 8 * MIB,
   fileBytes: 16 * MIB,
   minJournalBytes: 128 * MIB,
   retryMs: 10_000,
