@@ -96,8 +96,8 @@ describe.each([ECC, RAFT])('in $mode mode', (shape) => {
   });
 
   alertTest('the alerts about failures tell one failed node from two', shape, async (cluster) => {
-    await cluster.startAll();
     const isEcc = shape === ECC;
+    await cluster.startAll(isEcc ? { persist: 'stop' } : {});
     const [alerts, redis] = [probe(cluster), connect(cluster)];
     let count = 0;
     const stopWriting = repeat(() => redis.set(`key:${count++ % 100}`, 'value'), 20);
@@ -288,17 +288,17 @@ describe('on Linux', NEEDS_LINUX, () => {
     await alerts.untilFiring('DcacheDamagedShards');
   });
 
-  alertTest('a full disk leaves values unsaved', ECC, async (cluster) => {
+  alertTest('a full disk leaves values unsaved', ONE_ECC_NODE, async (cluster) => {
     const disks = new FullDisks(cluster.folder);
     cluster.environmentOf = (id) => disks.environmentOf(id);
-    await cluster.startAll({ persist: 'everysec' });
-    const [alerts, redis] = [probe(cluster), connect(cluster)];
-    let count = 0;
-    repeat(() => redis.set(`key:${count++}`, 'value'), 20);
+    await cluster.startAll({ persist: 'stop' });
+    const alerts = probe(cluster);
+    await connect(cluster).set('key', 'value');
     expect(await alerts.firingOf('DcacheValuesNotOnDisk', 'DcacheDiskTooSmall')).toEqual([]);
-    disks.fill('n3');
+    disks.fill('n1');
+    await cluster.cli(['cluster', 'persist', 'everysec']);
     await alerts.untilFiring('DcacheValuesNotOnDisk');
-    disks.free('n3');
+    disks.free('n1');
     await alerts.untilResolved('DcacheValuesNotOnDisk');
   });
 });

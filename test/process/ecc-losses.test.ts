@@ -24,7 +24,7 @@ function untilLossDetected(scenario: Scenario): Promise<CliResult> {
 eccScenario(
   'three of five nodes that were only paused continue; once they are killed, requests fail at once and say why',
   async (scenario) => {
-    await scenario.startAll();
+    await scenario.startAll({ persist: 'stop' });
     await untilRedundant(scenario);
     await setAll(scenario, scenario.client(), ENTRIES);
     const dead = ['n1', 'n3', 'n4'];
@@ -69,26 +69,29 @@ eccScenario(
   },
 );
 
-eccScenario('a cluster of which every node was killed begins empty, and says that it did', async (scenario) => {
-  await scenario.startAll();
-  await untilRedundant(scenario);
-  await setAll(scenario, scenario.client(), ENTRIES);
-  await Promise.all(scenario.founders.map((id) => scenario.node(id).kill()));
-  await Promise.all(scenario.founders.map((id) => scenario.start(id)));
+eccScenario(
+  'a cluster without journals begins empty after all nodes were killed, and says that it did',
+  async (scenario) => {
+    await scenario.startAll({ persist: 'stop' });
+    await untilRedundant(scenario);
+    await setAll(scenario, scenario.client(), ENTRIES);
+    await Promise.all(scenario.founders.map((id) => scenario.node(id).kill()));
+    await Promise.all(scenario.founders.map((id) => scenario.start(id)));
 
-  const { map } = await untilRedundant(scenario);
-  expect(new Set(map?.groups.map(({ lossGeneration }) => lossGeneration))).toEqual(new Set([1]));
-  for (const id of scenario.founders) await scenario.node(id).waitForOutput('starts empty');
-  const client = scenario.client();
-  expect(await client.count()).toBe(0);
-  await setText(client, 'fruit', 'cherry');
-  expect(await getText(client, 'fruit')).toBe('cherry');
-});
+    const { map } = await untilRedundant(scenario);
+    expect(new Set(map?.groups.map(({ lossGeneration }) => lossGeneration))).toEqual(new Set([1]));
+    for (const id of scenario.founders) await scenario.node(id).waitForOutput('starts empty');
+    const client = scenario.client();
+    expect(await client.count()).toBe(0);
+    await setText(client, 'fruit', 'cherry');
+    expect(await getText(client, 'fruit')).toBe('cherry');
+  },
+);
 
 eccScenario(
   'when three of five nodes lose their memory, no loss is declared until an operator accepts it',
   async (scenario) => {
-    await scenario.startAll();
+    await scenario.startAll({ persist: 'stop' });
     const full = await untilRedundant(scenario);
     await setAll(scenario, scenario.client(), ENTRIES);
     const dead = ['n1', 'n3', 'n4'];
@@ -153,7 +156,7 @@ eccScenario(
 eccScenario(
   'when a machine is also lost permanently and removed, each step that recover names leads to the next, up to the end',
   async (scenario) => {
-    await scenario.startAll();
+    await scenario.startAll({ persist: 'stop' });
     await untilRedundant(scenario);
     await setAll(scenario, scenario.client(), ENTRIES);
     await Promise.all(['n2', 'n3'].map((id) => scenario.node(id).kill()));

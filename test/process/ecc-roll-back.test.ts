@@ -12,7 +12,7 @@ const valueOf = (key: string): string => key.padEnd(4_000, 'v');
 eccScenario(
   'with min-replicas-to-write, a pause and a crash lose no acknowledged write',
   async (scenario) => {
-    await scenario.startAll(SMALL_LIMIT);
+    await scenario.startAll({ ...SMALL_LIMIT, persist: 'stop' });
     await untilRedundant(scenario);
     await fillTenfold(scenario);
     await setAll(
@@ -72,7 +72,7 @@ eccScenario(
 eccScenario(
   'partitions are rolled back to the files of a node that was stopped before another crashed',
   async (scenario) => {
-    await scenario.startAll(SMALL_LIMIT);
+    await scenario.startAll({ ...SMALL_LIMIT, persist: 'stop' });
     await untilRedundant(scenario);
     await fillTenfold(scenario);
     await setAll(

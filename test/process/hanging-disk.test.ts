@@ -15,9 +15,10 @@ async function isReady(scenario: Scenario, id: string): Promise<boolean> {
 // Preloading a library needs Linux.
 test.each([
   { mode: 'ecc', flags: { persist: 'always' } },
+  { mode: 'ecc', flags: {} },
   { mode: 'raft', flags: {} },
 ] as const)(
-  'in $mode mode a leader whose disk hangs steps down with the reason, the others serve, and it rejoins when the disk recovers',
+  'in $mode mode with $flags a leader whose disk hangs steps down with the reason, the others serve, and it rejoins when the disk recovers',
   { ...NEEDS_LINUX, timeout: SCENARIO_TIMEOUT_MS },
   ({ mode, flags }) =>
     runScenario(
