@@ -70,7 +70,9 @@ for (const shape of [ECC, RAFT]) {
       expect(status).toMatchObject({ exitCode: 1, stdout: expect.stringMatching(missing) as string });
       expect((await scenario.cli(['doctor', '--endpoints', scenario.endpoints.join()])).stdout).toMatch(missing);
       expect(scenario.node('n2').output).toMatch(missing);
-      expect(await scenario.metrics('n2')).toMatch(/^dcache_lost_files 2$/m);
+      await scenario.until('only the log is missing', async () =>
+        /^dcache_lost_files 2$/m.test(await scenario.metrics('n2')),
+      );
       expect(await scenario.cli(['cluster', 'stop'])).toMatchObject({
         exitCode: EXIT_DATA,
         stderr: expect.stringContaining('no node was stopped') as string,

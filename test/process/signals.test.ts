@@ -30,7 +30,7 @@ async function signalUntil(scenario: Scenario, child: Child, isForced: () => boo
 eccScenario(
   'nodes that get a signal twice write their values, and a node that is forced to exit says that it has not',
   async (scenario) => {
-    await scenario.startAll();
+    await scenario.startAll({ persist: 'stop' });
     await untilRedundant(scenario);
     await retryTransient(() => scenario.client().mset(KEYS.map((key) => [key, key])));
     for (const id of scenario.founders) signalTwice(scenario.node(id));
@@ -61,7 +61,7 @@ eccScenario(
   async (scenario) => {
     useDefaultLayout(scenario, 3);
     const start = async (): Promise<Child> => {
-      const cluster = scenario.spawn('cluster start', ['cluster', 'start', '--nodes', '3']);
+      const cluster = scenario.spawn('cluster start', ['cluster', 'start', '--nodes', '3', '--persist', 'stop']);
       await cluster.waitForOutput('The cluster is running.');
       return cluster;
     };

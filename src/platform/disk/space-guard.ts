@@ -2,9 +2,11 @@
  * Measures the space for a node's values, and keeps their writes out of the reserve that the Raft log needs
  * (docs/internals/persistence.md, I171 c).
  */
+import type { StatsFs } from 'node:fs';
 import { statfs } from 'node:fs/promises';
 import { type DiskSpace, UNLIMITED_SPACE } from '../../actors/ecc/disk/value-disk.js';
 import { formatBytes } from '../../base/amounts.js';
+import { hasCode } from './folders.js';
 import { freeBytesIn } from './free-space.js';
 
 const MAX_RESERVE_BYTES = 64 * 1024 * 1024;
@@ -32,6 +34,7 @@ export class SpaceGuard {
   /** What may be written before the next measurement. */
   private allowedBytes = 0;
   private measuredAtMs = -Infinity;
+  private stats: StatsFs | undefined;
 
   /** @param path A directory that exists. */
   constructor(path: string, ownFiles: () => OwnFiles) {
@@ -57,8 +60,13 @@ export class SpaceGuard {
   }
 
   async measure(): Promise<{ readonly allFreeBytes: number; readonly reserveBytes: number }> {
-    // A file that is removed meanwhile must not count twice.
-    const stats = await statfs(this.path);
+    const stats = await statfs(this.path).catch((error: unknown) => {
+      // The open files of a deleted directory still take writes, until the check for lost files replaces them.
+      if (this.stats === undefined || !hasCode(error, 'ENOENT')) throw error;
+      return this.stats;
+    });
+    this.stats = stats;
+    // This comes second, so that a file that is removed meanwhile does not count twice.
     const own = this.ownFiles();
     const allFreeBytes = freeBytesIn(stats);
     const reserveBytes = Math.min(MAX_RESERVE_BYTES, RESERVE_SHARE * freeBytesIn({ ...stats, bavail: stats.blocks }));

@@ -180,9 +180,7 @@ export class ValueFolder implements ValueDisk {
       await this.barrier;
       this.needed.delete(this.journalPath(one));
       await rm(this.journalPath(one), { force: true });
-      await syncDir(this.path).catch((error: unknown) => {
-        if (!hasCode(error, 'ENOENT')) throw error;
-      });
+      await this.syncIfPresent();
     };
     // Nothing is written to an old file, and no flush has to wait until it is gone.
     if (number < (this.journal?.number ?? 0)) return remove(number);
@@ -340,8 +338,15 @@ export class ValueFolder implements ValueDisk {
   }
 
   private async link(journal: OpenJournal): Promise<void> {
-    await syncDir(this.path);
+    await this.syncIfPresent();
     journal.isLinked = true;
+  }
+
+  /** A deleted directory is no failure of the disk, and is found by `checkFiles`. */
+  private async syncIfPresent(): Promise<void> {
+    await syncDir(this.path).catch((error: unknown) => {
+      if (!hasCode(error, 'ENOENT')) throw error;
+    });
   }
 
   private async closeJournal(): Promise<void> {
