@@ -61,7 +61,9 @@ eccScenario(
   async (scenario) => {
     useDefaultLayout(scenario, 3);
     const start = async (): Promise<Child> => {
-      const cluster = scenario.spawn('cluster start', ['cluster', 'start', '--nodes', '3', '--persist', 'stop']);
+      const cluster = scenario.spawn('cluster start', ['cluster', 'start', '--nodes', '3'], {
+        env: { DCACHE_PERSIST: 'stop' },
+      });
       await cluster.waitForOutput('The cluster is running.');
       return cluster;
     };
