@@ -39,7 +39,8 @@ export const DAMAGE_SCENARIOS: Record<string, Scenario> = {
       disk.writeImage = (group, pieces) =>
         group === 0 ? Promise.reject(new Error(`EIO ${++failures}`)) : writeImage(group, pieces);
       await sim.until('a checkpoint fails', () => sim.fill(A).then(() => failures > 0));
-      for (let round = 0; round < 4; round++) await sim.fill(A);
+      // The other groups need time for their images, after which nothing else holds the old files.
+      for (let round = 0; round < 12; round++) await sim.fill(A).then(() => sim.pass(100));
       await set(sim, A, 'new');
       sim.ecc.powerCuts.cutPowerOf(sim.world.nodes);
       sim.expect('I31: a failed image replaces no journal file', isComplete(sim));

@@ -6,6 +6,7 @@ import { sameMember } from '../../../src/core/cluster/map/cluster-map.js';
 import { Invalidation } from '../../../src/core/store/watch/invalidations.js';
 import { trueWallMs } from '../clock.js';
 import type { SimNode } from '../node.js';
+import type { Parameters } from '../scenario/parameters.js';
 import { Trace } from '../trace.js';
 import { World } from '../world.js';
 import { faultFreeEcc, ECC, withJournals } from './calm-parameters.js';
@@ -24,6 +25,14 @@ function leaseCopy(sim: Director): number {
     return invalidation;
   };
   return time.nowMs + copy.holds.issueHold({ recall }, copy.tag) * (1 + ECC.timings.driftPercent / 100);
+}
+
+/** It ends before a client's timeout. */
+const SHORT_LINK_TIMEOUT_MS = 900;
+
+function withShortLinkTimeout({ ecc, ...parameters }: Parameters): Parameters {
+  assert(ecc !== undefined, 'the run is in ecc mode');
+  return { ...parameters, ecc: { ...ecc, timings: { ...ecc.timings, linkTimeoutMs: SHORT_LINK_TIMEOUT_MS } } };
 }
 
 async function hangDuringWrites(sim: Director, node: SimNode): Promise<void> {
@@ -216,18 +225,28 @@ export const REPLICATION_SCENARIOS: Record<string, Scenario> = {
   ],
 
   'a disk is slower than the link timeout': [
-    withJournals('everysec'),
+    withShortLinkTimeout(withJournals('everysec')),
     async (sim) => {
       const { epoch } = sim.ecc.map.groups[0] ?? {};
       const { disk } = sim.plane(sim.parityHolder(0));
-      const { linkTimeoutMs = 0 } = sim.world.parameters.ecc?.timings ?? {};
       disk.isHung = true;
       const written = sim.write(A);
-      await sim.pass(1.2 * linkTimeoutMs);
+      await sim.pass(1.25 * SHORT_LINK_TIMEOUT_MS);
       disk.isHung = false;
       await written;
-      await sim.pass(linkTimeoutMs);
+      await sim.pass(SHORT_LINK_TIMEOUT_MS);
       sim.expect('I172: the node stays', sim.ecc.map.groups[0]?.epoch, epoch);
+    },
+  ],
+
+  'a disk hangs under a write': [
+    withShortLinkTimeout(withJournals('everysec')),
+    async (sim) => {
+      const { disk, checkpoints } = sim.plane(sim.parityHolder(0));
+      await hangDuringWrites(sim, sim.parityHolder(0));
+      await sim.until('I38: the node asks to leave', () => checkpoints.mustLeave);
+      await sim.write(A);
+      disk.isHung = false;
     },
   ],
 

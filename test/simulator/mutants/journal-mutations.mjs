@@ -133,6 +133,7 @@ export const JOURNAL_MUTATIONS = [
   },
   {
     name: 'hung-flush-unnoticed',
+    scenario: 'a disk hangs under a write',
     breaks: 'I38: an overdue flush is a failed disk',
     file: 'src/actors/ecc/disk/checkpoints.ts',
     find: 'if (journal !== undefined) this.watch.check(journal, deps.scheduler.nowMs());',
