@@ -1,4 +1,4 @@
-/** Runs three ecc nodes on this thread, for the programs of request-costs.test.ts. `COSTS_PERSIST` gives them a journal. */
+/** Runs three ecc nodes on this thread, for the programs of request-costs.test.ts. */
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { join } from 'node:path';
@@ -15,7 +15,7 @@ const PATIENT = {
 };
 
 /** Returns the Redis, Redis Cluster and client ports of the first node. */
-async function startNodes(folder, dist) {
+async function startNodes(folder, dist, options) {
   const { startNode } = await import(`${dist}/node/start-node.js`);
   const { freePorts } = await import(`${dist}/bench/cluster/free-ports.js`);
   const listeners = ['redisListen', 'redisClusterListen', 'listen', 'controlListen', 'dataListen'];
@@ -27,9 +27,10 @@ async function startNodes(folder, dist) {
   }));
   const peers = nodes.map(({ id, controlListen }) => `${id}=${controlListen}`);
   const common = { peers, httpListen: 'off', sentinelListen: 'off', compression: 'off', logLevel: 'error', ...PATIENT };
-  const persist = process.env.COSTS_PERSIST ?? 'stop';
+  // The work of a journal depends on the timing of the disk, so it cannot be counted exactly.
+  const persist = 'stop';
   const listener = { onView() {}, onObstacle() {}, onFailure: console.error };
-  await Promise.all(nodes.map((node) => startNode({ ...node, ...common, persist }, listener, 'dcache')));
+  await Promise.all(nodes.map((node) => startNode({ ...node, ...common, persist, ...options }, listener, 'dcache')));
   return ports;
 }
 
@@ -42,8 +43,8 @@ export async function ask(socket, ...words) {
 }
 
 /** Returns a connection to the first node, its client port's address, and the hash tags of a `local` and a `forwarded` key. */
-export async function startCluster(folder, dist) {
-  const ports = await startNodes(folder, dist);
+export async function startCluster(folder, dist, options = {}) {
+  const ports = await startNodes(folder, dist, options);
   const [socket, clusterSocket] = ports.slice(0, 2).map((port) => connect({ port, host: '127.0.0.1', noDelay: true }));
   // This command needs the newest cluster version.
   while ((await ask(socket, 'HTTL', 'key', 'FIELDS', '1', 'field')).startsWith('-')) await sleep(50);

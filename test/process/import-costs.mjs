@@ -16,7 +16,8 @@ const FILES = [
 ];
 
 const [folder, dist] = [process.argv[2], new URL('../../dist', import.meta.url).href];
-const { endpoint } = await startCluster(folder, dist);
+// Under a limit, the command first reads the file to estimate whether it fits.
+const { endpoint } = await startCluster(folder, dist, { maxMemory: 'off' });
 await countChecksums(dist);
 const { OmissionReport } = await import(`${dist}/base/omission-report.js`);
 const { Requester } = await import(`${dist}/client/requester.js`);

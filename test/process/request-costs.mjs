@@ -39,6 +39,14 @@ await session.post('Profiler.startPreciseCoverage', { callCount: true, detailed:
 const { clientWork } = await import(`${dist}/base/scheduling/scheduler.js`);
 clientWork.hasTime = clientWork.hasTime.bind(clientWork, 0);
 
+// The boot clock is read once in ten milliseconds, which is also shorter than a profiled request.
+const { LeaseClock } = await import(`${dist}/base/scheduling/lease-clock.js`);
+LeaseClock.prototype.compareClocks = function () {
+  this.bootDueMs = Infinity;
+  this.wallAheadMs = this.clocks.wallMs() - this.clocks.monotonicMs();
+  return this.clocks.monotonicMs() + this.gainedMs;
+};
+
 /** Sends a request, or a pipeline of them, and resolves with the replies. Those of a pipeline must all be OK. */
 function ask(socket, { text, count }, onSent, onReply) {
   return new Promise((resolve) => {

@@ -71,6 +71,11 @@ class LiveMemoryRules implements MemoryRules {
   get maxBytes(): number {
     return this.overrideBytes ?? this.own.maxBytes;
   }
+
+  get appliesWhenNear(): boolean {
+    // An eviction policy needs to know the use of keys from the start.
+    return this.overrideBytes === undefined && this.policy === 'noeviction' && this.own.appliesWhenNear === true;
+  }
 }
 
 export class NodeSettings implements LiveSettings {

@@ -68,6 +68,11 @@ export class DerivedMemoryRules implements MemoryRules {
     this.maxBytes = this.limitIn(this.pool);
   }
 
+  /** Most nodes stay far below the memory of their machine, and should neither pay for that limit nor grow into it. */
+  get appliesWhenNear(): boolean {
+    return this.pool.source !== 'cgroup';
+  }
+
   /** Lowers the limit if further members run on this machine and the data fits easily. Returns whether it did. */
   shareWith(members: readonly AddressedNode[], heldBytes: number): boolean {
     const { nodeId, hosts } = this.derivation;

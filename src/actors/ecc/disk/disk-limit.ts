@@ -1,10 +1,9 @@
 /** Turns the size of a node's disk into a memory limit (docs/internals/persistence.md, I171). The module is pure. */
+import { isFarBelow } from '../../../core/replication/memory/memory-reserve.js';
 import type { NodeMemory } from '../../../core/replication/memory/node-memory.js';
 import type { DiskDeps } from './checkpoints.js';
 import { dataLimitOf } from './disk-budget.js';
 
-/** A limit applies only once the data is this close to it, which no writer covers between two checks. */
-const NEAR_BYTES = 512 * 1024 * 1024;
 /** Smaller changes are ignored, because free space varies all the time, and each reduction voids the node's grants. */
 const MIN_CHANGE_SHARE = 1 / 16;
 
@@ -15,8 +14,7 @@ export function planDiskLimit(deps: DiskDeps, memory: LimitedMemory, isResyncing
   const { diskLimitBytes: current, heldBytes, rules } = memory;
   const dataBytes =
     deps.limitsData?.() === false ? Infinity : dataLimitOf(deps.persist(), deps.disk.space, isResyncing);
-  const isFar = dataBytes - heldBytes > (current === Infinity ? 1 : 2) * Math.max(heldBytes, NEAR_BYTES);
-  if (isFar || dataBytes >= rules.maxBytes) return Infinity;
+  if (isFarBelow(dataBytes, heldBytes, current !== Infinity) || dataBytes >= rules.maxBytes) return Infinity;
   const fitting = memory.limitFor(dataBytes, false);
   if (fitting > (1 + MIN_CHANGE_SHARE) * current) return fitting;
   const lowest = memory.limitFor(dataBytes, true);

@@ -47,6 +47,9 @@ const GRANT_SHARES = { ample: 1 / 32, scarce: 1 / 128 } as const;
 const MAX_GRANT_BYTES = 4 * 1024 * 1024;
 const ENTRY_RESERVE_BYTES = 64 * 1024;
 
+/** No writer adds this much between two checks of a limit. */
+const NEAR_BYTES = 512 * 1024 * 1024;
+
 /** The upper bound on a node's reported capacity in shard positions. */
 const MAX_POSITIONS = 1_000;
 
@@ -145,6 +148,14 @@ export function minMemoryLimitBytes(shape: NodeShape): number {
 /** Returns the memory limit, or the minimum if it is too low for the node's shard positions. */
 export function sufficientLimitBytes(limitBytes: number, shape: NodeShape): number {
   return limitBytes === Infinity || isSufficient(limitBytes, shape) ? limitBytes : minMemoryLimitBytes(shape);
+}
+
+/**
+ * Returns whether a limit need not be enforced yet, because the node could hold twice as much.
+ * @param isEnforced Whether it is now, in which case the distance must be twice as large.
+ */
+export function isFarBelow(limitBytes: number, heldBytes: number, isEnforced: boolean): boolean {
+  return limitBytes - heldBytes > (isEnforced ? 2 : 1) * Math.max(heldBytes, NEAR_BYTES);
 }
 
 /** Returns a sufficient limit under which a node holds at most `dataBytes`, unless `usedBytes` needs a higher one. */

@@ -38,6 +38,7 @@ import { DeadByteBudget } from './dead-byte-budget.js';
 import { BORROWED_SLACK_SHARE, cleanableBytesOf, cleaningMarginBytes } from './dead-bytes.js';
 import { budgetOf, type MemoryBudget } from './memory-budget.js';
 import {
+  isFarBelow,
   limitForData,
   partitionsHeld,
   RESHAPE_SLACK_SHARE,
@@ -200,7 +201,8 @@ export class NodeMemory {
     // Under a target that the reserve fills, the node would evict everything and admit no write.
     const sufficientBytes =
       ceilingBytes === undefined ? configuredBytes : sufficientLimitBytes(configuredBytes, this.shape);
-    const maxBytes = Math.min(sufficientBytes, this.diskLimitBytes);
+    const isFar = this.rules.appliesWhenNear === true && isFarBelow(sufficientBytes, this.heldBytes, this.isLimited);
+    const maxBytes = Math.min(isFar ? Infinity : sufficientBytes, this.diskLimitBytes);
     if (maxBytes === this.targetBytes && ceilingBytes === this.ceilingBytes) return undefined;
     const isLowered = maxBytes < this.targetBytes;
     if (isLowered) this.limitReductions++;
@@ -409,7 +411,13 @@ export class NodeMemory {
   /** Whether the primaries of this node's groups may put off cleaning. */
   get hasRoomForDead(): boolean {
     // A limit that only the disk sets may exceed the machine's memory.
-    if (!this.defersCleaning || this.rules.maxBytes === Infinity || this.isDescending || this.demandBytes > 0)
+    if (
+      !this.defersCleaning ||
+      !this.isLimited ||
+      this.rules.maxBytes === Infinity ||
+      this.isDescending ||
+      this.demandBytes > 0
+    )
       return false;
     let freeBytes = this.spareBytes + this.transientBytes;
     for (const { resyncNeed } of this.users) freeBytes -= resyncNeed?.awaitedBytes ?? 0;

@@ -48,6 +48,8 @@ export interface MemoryRules extends FormatRules {
    * the cluster may then hold more than the limit allows. It is not logged.
    */
   readonly ceilingBytes?: number | undefined;
+  /** In ecc mode, whether the limit applies only once the data is near it, which saves its accounting. It is not logged. */
+  readonly appliesWhenNear?: boolean;
   /** Whether data may grow into the slack (I78 e). It is not logged: a Raft leader logs `limitWithSlack` instead. */
   readonly usesSlack?: boolean;
   /** In ecc mode, whether records go into the holes of sealed segments (I156), as they do by default. It is not logged. */

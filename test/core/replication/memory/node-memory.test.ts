@@ -1,6 +1,6 @@
 import { FEATURE_VERSIONS, featuresOf } from '../../../../src/base/features.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../../src/core/cluster/cluster-version.js';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { NodeMemory, type MemoryUser } from '../../../../src/core/replication/memory/node-memory.js';
 import { MemorySumsCache } from '../../../../src/core/replication/resync/memory-sums-cache.js';
 import type { EvictionPolicy } from '../../../../src/core/store/reclaim/eviction-policy.js';
@@ -175,4 +175,18 @@ test('a reshape to a wider code frees none of the reserve that its cancellation 
   const { reserveBytes } = memory;
   memory.onPositions({ data: 1, parity: 0 }, { k: 2, m: 0 }, 1);
   expect(memory.reserveBytes).toBeGreaterThanOrEqual(reserveBytes);
+});
+
+test('a limit that applies when near starts at half of it, and ends at a third', () => {
+  const memory = new NodeMemory(
+    new SlabPool(),
+    { maxBytes: 6_000 * MIB, policy: 'noeviction', appliesWhenNear: true },
+    { k: 2, m: 1, layout: STANDARD_LAYOUT },
+  );
+  const isLimitedAt = (mib: number): boolean => {
+    vi.spyOn(memory, 'heldBytes', 'get').mockReturnValue(mib * MIB);
+    memory.applyLimit();
+    return memory.isLimited;
+  };
+  expect([0, 2_900, 3_100, 2_100, 1_900].map(isLimitedAt)).toEqual([false, false, true, true, false]);
 });
