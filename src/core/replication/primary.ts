@@ -209,7 +209,8 @@ export class Primary {
   }
 
   private hasDiskThatIs(room: DiskRoom): boolean {
-    for (const peer of this.replicas) if (peer.diskRoom === room) return true;
+    // Every write asks, and an iterator would allocate.
+    for (let i = 0; i < this.replicas.length; i++) if (this.replicas[i]?.diskRoom === room) return true;
     return this.deps.journal?.room === room;
   }
 
