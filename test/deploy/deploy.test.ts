@@ -54,7 +54,9 @@ interface Manifest {
 }
 
 const read = (path: string): string => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8');
-const compose = (mode: string): Compose => parse(read(`deploy/compose.${mode}.yaml`), { merge: true }) as Compose;
+/** Reads a compose file as Compose does when no variable is set: `${NAME:-default}` gives its default. */
+const compose = (mode: string): Compose =>
+  parse(read(`deploy/compose.${mode}.yaml`).replaceAll(/\$\{\w+:-([^}]*)\}/g, '$1'), { merge: true }) as Compose;
 
 const dockerfile = read('deploy/Dockerfile');
 /** Returns the variables of the last stage, as in `ENV A=1 \ B=2`. */
