@@ -38,7 +38,10 @@ async function expectRefusal(scenario: ReleaseScenario, id: string, { release }:
     scenario.spawn(name, scenario.startCommand(id, { 'data-dir': dataDir }), {}, scenario.oldProgram);
 
   const onOwnDataDir = start(`${id}, old, on its folder`, `data-${id}`);
-  await onOwnDataDir.waitForOutput(release === '0.1.0' ? 'format version' : 'the log is of cluster version');
+  // A release that reads journals finds the newer records there, before it reads the Raft log.
+  const refusal =
+    release === '0.1.0' ? /format version/ : /the log is of cluster version|start the release that wrote them/;
+  await scenario.until('the old release refuses the directory', () => refusal.test(onOwnDataDir.output));
   expect((await onOwnDataDir.exited).exitCode).not.toBe(0);
 
   const onEmptyDataDir = start(`${id}, old, on an empty folder`, `empty-${id}`);
