@@ -30,7 +30,9 @@ test.each(OLD)(
       await scenario.until('the status names the lack', async () =>
         lack.test((await scenario.cli(['cluster', 'status'])).stdout),
       );
-      expect((await scenario.cli(['doctor'])).stdout).toContain('has no journal yet');
+      expect((await scenario.cli(['doctor', '--endpoints', scenario.planOf('n1').client])).stdout).toContain(
+        'has no journal yet',
+      );
       expect(await persistence()).toMatch(/^stop:/);
 
       expect((await scenario.cli(['cluster', 'config', 'maxmemory', '100mb'])).exitCode).toBe(0);
