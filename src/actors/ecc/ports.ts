@@ -140,7 +140,7 @@ export interface ShardStoreDeps extends ShardStoreEvents {
    */
   readonly tryRaiseLimit?: (neededBytes: number, isResyncing: boolean) => boolean;
   /**
-   * Told what the data that the node starts with needs, up to the call at which it is complete. Returns whether it has
+   * Is called with the memory that the node's initial data needs, until that data is fully loaded. Returns whether it has
    * raised the memory limit, so that none of that data is evicted.
    */
   readonly keepLoaded?: (neededBytes: number, isComplete: boolean) => boolean;
