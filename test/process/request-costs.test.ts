@@ -10,11 +10,11 @@ import { Child } from '../support/child.js';
  * a third as much. Tasks are timers, ticks and write requests, and frames are those between nodes.
  */
 const BOUNDS = {
-  'local GET': { calls: 237, bytes: 3_900, promises: 0, tasks: 0, frames: 0, encodings: 0 },
-  'local SET': { calls: 1_335, bytes: 22_800, promises: 0, tasks: 0, frames: 2, encodings: 0 },
+  'local GET': { calls: 235, bytes: 3_900, promises: 0, tasks: 0, frames: 0, encodings: 0 },
+  'local SET': { calls: 1_320, bytes: 22_800, promises: 0, tasks: 0, frames: 2, encodings: 0 },
   'local EVAL': { calls: 2_410, bytes: 49_000, promises: 9, tasks: 0, frames: 2, encodings: 0 },
   'forwarded GET': { calls: 570, bytes: 11_400, promises: 0, tasks: 0, frames: 2, encodings: 0 },
-  'forwarded SET': { calls: 1_645, bytes: 30_600, promises: 0, tasks: 0, frames: 4, encodings: 0 },
+  'forwarded SET': { calls: 1_630, bytes: 30_600, promises: 0, tasks: 0, frames: 4, encodings: 0 },
   'forwarded EVAL': { calls: 2_820, bytes: 60_500, promises: 9, tasks: 0, frames: 4, encodings: 1 },
   // These count transaction messages. The applies of an MSET outlast its reply, so it has a wider margin.
   'ten-key MGET': { calls: 4_650, bytes: 135_000, promises: 72, frames: 8, messages: 4 },

@@ -193,7 +193,7 @@ export class Primary {
   get isFull(): boolean {
     const { log } = this.deps.state;
     return (
-      log.bytesBetween(this.commitIndex, log.lastIndex) >= LIMITS.maxPartitionUncommittedBytes ||
+      log.bytesBetween(this.deps.state.appliedIndex, log.lastIndex) >= LIMITS.maxPartitionUncommittedBytes ||
       log.lastIndex + LIMITS.maxEntriesPerChange >= this.configuration.versionFloor ||
       log.lastIndex - log.durableIndex >= UNDONE_VERSIONS / 2 ||
       this.deps.journal?.quiescingSinceMs !== undefined ||
@@ -281,7 +281,7 @@ export class Primary {
     if (isReleasing) this.releases.add(this.lastIndex, released, plugged);
     if (recorder.takeSealed() || isReleasing) this.awaitedIndex = this.lastIndex;
     const isIsolated = this.isolatedChanges > 0 && this.isolatedChanges-- > 0;
-    if (this.isSoleMember || isIsolated || openBytes >= THRESHOLDS.fullEntryBytes) this.closeEntry();
+    if (this.replicas.length === 0 || isIsolated || openBytes >= THRESHOLDS.fullEntryBytes) this.closeEntry();
     return this.lastIndex;
   }
 
@@ -713,10 +713,10 @@ export class Primary {
       flushed = Math.min(flushed, peer.flushed);
     }
     if (this.configuration.hasFormerMembers === true) index = Math.min(index, this.knownCommitted());
-    if (index > this.commitIndex) this.commitThrough(index);
-    log.durableIndex = Math.max(log.durableIndex, Math.min(flushed, this.commitIndex));
+    if (index > this.deps.state.appliedIndex) this.commitThrough(index);
+    log.durableIndex = Math.max(log.durableIndex, Math.min(flushed, this.deps.state.appliedIndex));
     if (hasLearners) learners.maybeCount(this.commitIndex);
-    this.maybeTakeOver();
+    if (this.newest === undefined || this.phase !== 'running') this.maybeTakeOver();
     this.isTorn = true;
     this.releases.free(this.minAppliedIndex());
     this.isTorn = false;
@@ -748,7 +748,7 @@ export class Primary {
 
   private maybeTakeOver(): void {
     const { newStore, port } = this.deps;
-    if ((this.newest !== undefined && this.phase === 'running') || this.commitIndex < this.inheritedIndex) return;
+    if (this.commitIndex < this.inheritedIndex) return;
     this.newest = newStore();
     this.phase = 'running';
     this.newest.segments.pausesMaintenance = this.pausesMaintenance;
@@ -767,7 +767,7 @@ export class Primary {
 
   /** Returns the index up to which every member, including this one, has applied. */
   private minAppliedIndex(): number {
-    let index = this.commitIndex;
+    let index = this.deps.state.appliedIndex;
     for (const peer of this.replicas) index = Math.min(index, peer.applied);
     return index;
   }

@@ -311,8 +311,8 @@ export const ECC_MUTATIONS = [
     breaks: 'a new primary serves when the tail that it inherited is committed and applied',
     world: 'group',
     file: 'src/core/replication/primary.ts',
-    find: ' || this.commitIndex < this.inheritedIndex) return;',
-    put: ') return;',
+    find: 'if (this.commitIndex < this.inheritedIndex) return;',
+    put: '',
   },
   {
     name: 'replica-applies-all-that-it-has',

@@ -108,7 +108,8 @@ export class LeaseReader {
    */
   isHeldFor(group: number): boolean {
     this.check();
-    return this.expiryOf(group) > this.deps.clock.nowMs();
+    const endMs = this.earlierExpiriesMs.size === 0 ? this.endMs : this.expiryOf(group);
+    return endMs > this.deps.clock.nowMs();
   }
 
   remainingMsFor(group: number): number {
