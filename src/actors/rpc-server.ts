@@ -1,7 +1,7 @@
 /**
  * The RPC server validates, times and counts client requests of every protocol, and has the shard store execute them.
  * The listeners (gRPC, Redis and forwarding) only translate. It keeps no state of a request between calls;
- * per-connection state is in redis/ordering/ordered-requests.ts.
+ * per-connection state is in redis/ordering/connection-order.ts.
  *
  * Inputs: KvRequests and topology updates. Outputs: a KvAnswer to each caller, and the requests to execute to the shard
  * store (as KvPlane).
@@ -25,7 +25,7 @@ import { Access, notCaughtUp, type AuthContext } from '../service/access.js';
 import { awaitReply, type KvAnswer } from '../service/ask.js';
 import { type NormalizeDocument, withValidDocument } from '../service/client-documents.js';
 import { emulateWithOldRequests } from '../service/legacy/old-request-emulation.js';
-import { fromPortable, toPortable } from '../service/legacy/portable-collections.js';
+import { fromPortable, toPortable } from '../service/portable-collections.js';
 import { VersionGate } from '../service/version-gate.js';
 import { afterRetirement, retiresDictionaries } from '../service/dictionary-retirement.js';
 import { type NumberedPage, numberedScan, type PageOptions } from '../service/numbered-scan.js';

@@ -7,7 +7,7 @@ import { type Feature, type Features, hasAllFeatures } from '../base/features.js
 import { LIMITS } from '../base/limits.js';
 import { releaseOnAllNodes } from '../core/cluster/cluster-version.js';
 import { ALL_DATABASES } from '../protocol/databases.js';
-import { requiresVersion2 } from '../protocol/legacy/requires-version-2.js';
+import { isExtendedRequest } from '../protocol/extended-requests.js';
 import type { Caller } from '../protocol/replies.js';
 import { isOversized, requestBytes } from '../protocol/request-sizes.js';
 import {
@@ -52,7 +52,9 @@ export class VersionGate {
     if (simplified(request, features) !== undefined) return true;
     if (!features.longStrings && needsLongString(request)) return true;
     if (!features.largeElements && isOversized(request)) return true;
-    return missingFeature(request, features) !== undefined || (!features.extendedRequests && requiresVersion2(request));
+    return (
+      missingFeature(request, features) !== undefined || (!features.extendedRequests && isExtendedRequest(request))
+    );
   }
 
   /**

@@ -21,7 +21,7 @@ import type { NumberedPage, PageOptions } from '../../service/numbered-scan.js';
 import type { Tracker } from '../../service/tracking/tracked-keys.js';
 import type { Wait } from '../../service/waiting/blocked-wait.js';
 import type { Backups } from '../backup/backups.js';
-import { OrderedRequests } from '../ordering/ordered-requests.js';
+import { ConnectionOrder } from '../ordering/connection-order.js';
 import type { Libraries } from '../program/library.js';
 import { splitLookups } from '../program/lookup-report.js';
 import type { WatchedKey } from '../program/program.js';
@@ -173,7 +173,7 @@ export class RedisClient {
   readonly node: RedisNode;
   /** The client's identity and permissions. */
   readonly authContext: AuthContext;
-  readonly requests: OrderedRequests;
+  readonly requests: ConnectionOrder;
   readonly memory: ConnectionMemory;
   readonly address: string;
   readonly localAddress: string;
@@ -233,7 +233,7 @@ export class RedisClient {
     this.departed = parts.departed;
     this.stats = parts.stats;
     this.authContext = parts.authContext;
-    this.requests = new OrderedRequests(parts.node.service, parts.authContext, (answer) => this.onResult(answer));
+    this.requests = new ConnectionOrder(parts.node.service, parts.authContext, (answer) => this.onResult(answer));
     this.memory = new ConnectionMemory(parts.node.service.memory, connection);
   }
 

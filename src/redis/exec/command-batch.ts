@@ -14,7 +14,7 @@ import type { Script } from '../../protocol/requests.js';
 import type { Ask } from '../../service/ask.js';
 import { isRenewal } from '../../service/renewals.js';
 import type { QueuedCommand, RedisClient } from '../client/redis-client.js';
-import { type Batch, keepsOrderWhenForwarded, SMALL_WRITE_BYTES } from '../ordering/ordered-requests.js';
+import { type Batch, keepsOrderWhenForwarded, SMALL_WRITE_BYTES } from '../ordering/connection-order.js';
 import type { AccessKind } from '../ordering/write-order.js';
 import { textOf } from '../program/program.js';
 import { decodeBatchResults, LazyBatch } from '../program/program-batch.js';

@@ -12,7 +12,7 @@ import { CommandError, type Command } from '../definition/command.js';
 import { failureReply } from '../definition/error-replies.js';
 import { mayFreeMemory } from '../fallback/index.js';
 import { OrderedRequest } from '../ordering/ordered-request.js';
-import { answerBytes, SMALL_READ_BYTES } from '../ordering/ordered-requests.js';
+import { answerBytes, SMALL_READ_BYTES } from '../ordering/connection-order.js';
 import { decodeReplies } from '../program/program.js';
 import { extractReply } from '../requests/command-reply.js';
 import { type Outcome, replyFrom } from '../requests/direct-command.js';

@@ -5,7 +5,7 @@ import { ITEMS_PER_SLICE } from '../../base/paced.js';
 import { THRESHOLDS } from '../../base/thresholds.js';
 import { isStorableKey } from '../../protocol/request-checks.js';
 import type { Command } from '../definition/command.js';
-import { SMALL_WRITE_BYTES } from '../ordering/ordered-requests.js';
+import { SMALL_WRITE_BYTES } from '../ordering/connection-order.js';
 import { exceeds, argumentBytes, estimateElements } from '../requests/unit-size.js';
 import { extractKeys } from '../spec/key-arguments.js';
 import { routingKeys } from '../spec/unstorable-keys.js';

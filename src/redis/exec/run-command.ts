@@ -5,7 +5,7 @@ import type { RedisClient, QueuedCommand } from '../client/redis-client.js';
 import { type Command, crossSlot } from '../definition/command.js';
 import { SingleCommand } from '../executor/single-command.js';
 import { scatterGather, countFallback } from '../fallback/index.js';
-import { SMALL_WRITE_BYTES } from '../ordering/ordered-requests.js';
+import { SMALL_WRITE_BYTES } from '../ordering/connection-order.js';
 import { requestsOf, runDirect } from '../requests/direct-command.js';
 import { requestFor } from '../requests/program-request.js';
 import type { Reply } from '../resp/replies.js';

@@ -1,4 +1,4 @@
-/** The requests that a connection orders by their keys (ordered-requests.ts), and how they report their outcomes. */
+/** The requests that a connection orders by their keys (connection-order.ts), and how they report their outcomes. */
 import { PendingRequest } from '../../actors/data/pending-request.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { releaseReply } from '../../protocol/replies.js';
@@ -8,7 +8,7 @@ import { resultForUnstorable } from '../spec/unstorable-keys.js';
 import type { AccessMode } from './key-order.js';
 import type { Generation } from './write-order.js';
 
-/** The part of `OrderedRequests` to which a request reports its progress. */
+/** The part of `ConnectionOrder` to which a request reports its progress. */
 interface Ordering {
   readonly hasWaiters: boolean;
   onPlaced(request: OrderedRequest): void;

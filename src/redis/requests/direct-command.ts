@@ -13,7 +13,7 @@ import { isWrite, type KeyRequest } from '../../protocol/requests.js';
 import type { KvAnswer } from '../../service/ask.js';
 import { countLookups, type LookupCounter } from '../../service/reports/activity/lookups.js';
 import type { Command } from '../definition/command.js';
-import type { OrderedRequests } from '../ordering/ordered-requests.js';
+import type { ConnectionOrder } from '../ordering/connection-order.js';
 import type { Reply } from '../resp/replies.js';
 import { remoteContext, replyOf } from '../spec/handler.js';
 import { forEachKey, partialWriteError, writeEachKey } from './multi-key.js';
@@ -86,7 +86,7 @@ export function replyFrom(
   }
 }
 
-export type RequestSender = Pick<OrderedRequests, 'execute'>;
+export type RequestSender = Pick<ConnectionOrder, 'execute'>;
 
 /** Runs a direct command with any number of keys. With very many it runs in pieces, whose counts are summed. */
 export function runDirect(

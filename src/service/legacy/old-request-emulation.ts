@@ -24,7 +24,7 @@ type Rejected = Extract<ReturnType<typeof added>, { type: 'rejected' }>;
 
 /**
  * Emulates a request. Rejects with a DcacheError.
- * @param request A request for which `requiresVersion2` holds.
+ * @param request A request for which `isExtendedRequest` holds.
  * @param ask Executes the old kinds of requests.
  */
 export async function emulateWithOldRequests(ask: Ask, request: KvRequest, nowMs: () => number): Promise<KvAnswer> {

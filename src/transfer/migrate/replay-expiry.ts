@@ -11,8 +11,8 @@ import { fetchReport } from '../../admin/report-source.js';
 import { Retries } from '../retries.js';
 import { isTransient } from '../records/record-writer.js';
 import { SettingLease } from '../setting-lease.js';
-import type { MapExpiry } from './legacy/rewrite-expiry.js';
-import { ShiftedExpiry } from './legacy/shifted-expiry.js';
+import type { MapExpiry } from './rewrite-expiry.js';
+import { ShiftedExpiry } from './shifted-expiry.js';
 import type { Target } from './target.js';
 import type { TransferHost } from '../host.js';
 

@@ -14,7 +14,7 @@ import { hasArity } from '../../redis/definition/command.js';
 import type { ReplayCommand } from '../../redis/rdb/read-commands.js';
 import { extractKeys } from '../../redis/spec/key-arguments.js';
 import type { RedisCall } from '../redis-source/connection.js';
-import { type MapExpiry, rewriteExpiry } from './legacy/rewrite-expiry.js';
+import { type MapExpiry, rewriteExpiry } from './rewrite-expiry.js';
 import { isNoOp, toClientCommand, wordAt } from './log-forms.js';
 import type { WriterRules } from './server-rules.js';
 import { ANY_NODE, isTransient, Target } from './target.js';

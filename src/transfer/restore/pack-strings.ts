@@ -3,7 +3,7 @@ import type { ClientRequests } from '../../client/hashes.js';
 import { type Lifetime, NO_EXPIRY, type PackedBulkSet } from '../../protocol/requests.js';
 import { MAX_48_BITS } from '../../protocol/codecs/field-bytes.js';
 import type { ShortString } from '../../redis/rdb/short-strings.js';
-import type { MapExpiry } from '../migrate/legacy/rewrite-expiry.js';
+import type { MapExpiry } from '../migrate/rewrite-expiry.js';
 import { type BulkOptions, BulkPacker } from '../records/bulk-packer.js';
 import { BATCH_BYTES } from '../records/read-records.js';
 import type { KvRecord } from '../records/record.js';

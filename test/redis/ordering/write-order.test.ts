@@ -13,7 +13,7 @@ import { requestBytes } from '../../../src/protocol/request-sizes.js';
 import { isWrite, type KvRequest } from '../../../src/protocol/requests.js';
 import { isScripted } from '../../../src/protocol/programs.js';
 import { isSmall } from '../../../src/net/protocols/forwarding/kv-frames.js';
-import { SMALL_WRITE_BYTES } from '../../../src/redis/ordering/ordered-requests.js';
+import { SMALL_WRITE_BYTES } from '../../../src/redis/ordering/connection-order.js';
 import type { AccessKind } from '../../../src/redis/ordering/write-order.js';
 import type { Execute } from '../../support/callers.js';
 import { runs } from '../../support/effort.js';

@@ -4,7 +4,7 @@
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { requiresVersion2 } from '../../../src/protocol/legacy/requires-version-2.js';
+import { isExtendedRequest } from '../../../src/protocol/extended-requests.js';
 import type { KvReply } from '../../../src/protocol/replies.js';
 import {
   ALWAYS,
@@ -38,7 +38,7 @@ function decide(store: MapStore, request: KvRequest): KvReply {
  */
 function askOf(store: MapStore, pause: () => Promise<unknown> = () => Promise.resolve()): Ask {
   return async (request: KvRequest) => {
-    expect(requiresVersion2(request)).toBe(false);
+    expect(isExtendedRequest(request)).toBe(false);
     await pause();
     const reply = decide(store, request);
     if (reply.type === 'rejected') throw new Error(reply.message);
@@ -56,7 +56,7 @@ function textIn(store: MapStore): string {
 }
 
 const run = (ask: Ask, request: KvRequest): Promise<KvAnswer> =>
-  requiresVersion2(request) ? emulateWithOldRequests(ask, request, () => NOW_MS) : ask(request);
+  isExtendedRequest(request) ? emulateWithOldRequests(ask, request, () => NOW_MS) : ask(request);
 
 /** Versions may differ, because several writes replace one. */
 function oldValue(reply: KvReply): unknown {

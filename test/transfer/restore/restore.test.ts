@@ -6,7 +6,7 @@ import { Readable } from 'node:stream';
 import { withClient } from '../../../src/admin/with-client.js';
 import { OmissionReport } from '../../../src/base/omission-report.js';
 import { slotOf } from '../../../src/base/slots.js';
-import { ShiftedExpiry } from '../../../src/transfer/migrate/legacy/shifted-expiry.js';
+import { ShiftedExpiry } from '../../../src/transfer/migrate/shifted-expiry.js';
 import { Replayer } from '../../../src/transfer/migrate/replayer.js';
 import { Target } from '../../../src/transfer/migrate/target.js';
 import { Redis } from 'ioredis';

@@ -19,7 +19,7 @@ import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import { ENTRY_KIND } from '../../../base/entry-kind.js';
 import { type Completion, completionBytes, readCompletions, writeCompletions } from '../../../protocol/completions.js';
 import { decodeRewrite, encodeRewrite } from '../compression/rewrite-codec.js';
-import { requiresVersion2 } from '../../../protocol/legacy/requires-version-2.js';
+import { isExtendedRequest } from '../../../protocol/extended-requests.js';
 import { decodeWrite, encodeWrite } from '../operations/commands.js';
 import type { EvictionPolicy } from '../reclaim/eviction-policy.js';
 import { formatLevelOf, formatRulesOf } from '../formats.js';
@@ -190,9 +190,9 @@ function needsFormat4(write: LoggedWrite): boolean {
     case 'step':
       return true;
     case 'finish':
-      return requiresVersion2(write.write);
+      return isExtendedRequest(write.write);
     default:
-      return requiresVersion2(write);
+      return isExtendedRequest(write);
   }
 }
 

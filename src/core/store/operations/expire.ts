@@ -1,5 +1,5 @@
 import { MalformedBytes } from '../../../base/byte-reader.js';
-import { requiresVersion2 } from '../../../protocol/legacy/requires-version-2.js';
+import { isExtendedRequest } from '../../../protocol/extended-requests.js';
 import { LIFETIME_CONDITIONS } from '../../../protocol/requests.js';
 import type { ValueWriteCommand } from './command.js';
 import { decodeLifetime, encodeLifetime, expiryOf, mayExpireAt, storedExpiry } from './write-options.js';
@@ -29,7 +29,7 @@ export const expire = {
   },
   encode(writer, request) {
     const { key, lifetime, conditions = [], returnValue } = request;
-    const isNew = requiresVersion2(request);
+    const isNew = isExtendedRequest(request);
     writer.uint8(isNew ? KIND.expireIf : KIND.expire).lengthAndBytes(key);
     encodeLifetime(writer, lifetime);
     if (!isNew) return;

@@ -8,7 +8,7 @@ import { partsOf } from '../../../protocol/bulk-sets.js';
 import { decodeChange, decodeFieldQuery, encodeChange, encodeFieldQuery } from '../../../protocol/codecs/hash-codec.js';
 import { withWriteId } from '../../../protocol/completions.js';
 import { decodeWriteId, encodeWriteId } from '../../../protocol/write-ids.js';
-import { requiresVersion2 } from '../../../protocol/legacy/requires-version-2.js';
+import { isExtendedRequest } from '../../../protocol/extended-requests.js';
 import {
   ALWAYS,
   NO_EXPIRY,
@@ -241,7 +241,7 @@ export function writeRequest(request: KvRequest): WireRequest {
     const value = { kind: documentNumber(request.as), keepsType: 'keepsType' in request, request: wire };
     return { $case: 'newer', value: { request: { $case: 'document', value } } };
   }
-  if (!requiresVersion2(request)) return wire;
+  if (!isExtendedRequest(request)) return wire;
   switch (wire.$case) {
     case 'get':
     case 'set':

@@ -3,10 +3,10 @@ import { bytesEqual } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { decodeValues } from '../../../core/store/collections/hash-answers.js';
 import { stampIn, STATE_NAME } from '../../../core/types/stream.js';
-import type { OrderedRequests } from '../../ordering/ordered-requests.js';
+import type { ConnectionOrder } from '../../ordering/connection-order.js';
 import type { WatchedKey } from '../../program/program.js';
 
-export async function readKeyState(requests: OrderedRequests, key: Uint8Array): Promise<WatchedKey> {
+export async function readKeyState(requests: ConnectionOrder, key: Uint8Array): Promise<WatchedKey> {
   const answer = await requests.execute({ type: 'inspect', key });
   if (answer.type !== 'inspect') throw new DcacheError('INTERNAL', `an inspect was answered by ${answer.type}`);
   const seen = { key, version: answer.version, expiresAtMs: answer.expiresAtMs };
@@ -21,7 +21,7 @@ export function matchesWatched(watched: WatchedKey, current: WatchedKey): boolea
 }
 
 /** Returns a stream's content stamp, or undefined if it has none or the key no longer holds a stream. */
-async function stampOf(requests: OrderedRequests, key: Uint8Array): Promise<Uint8Array | undefined> {
+async function stampOf(requests: ConnectionOrder, key: Uint8Array): Promise<Uint8Array | undefined> {
   try {
     const answer = await requests.execute({
       type: 'get',

@@ -11,7 +11,7 @@ import type { FieldQuery, HashChange } from '../../../../src/protocol/requests.j
 import { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
 import { KeyEventBuffer } from '../../../../src/core/store/watch/key-event-buffer.js';
 import { KeyWatch } from '../../../../src/core/store/watch/key-watch.js';
-import { toPortable } from '../../../../src/service/legacy/portable-collections.js';
+import { toPortable } from '../../../../src/service/portable-collections.js';
 import { NEWEST_FORMATS } from '../../../support/newest-formats.js';
 
 const key = fromLatin1('hash');

@@ -89,7 +89,7 @@ class Job implements Gated {
   };
 }
 
-export class OrderedRequests {
+export class ConnectionOrder {
   /** The number of requests and batches that have passed the ordering, and have not ended. Callers only read it. */
   runningCount = 0;
   /** Called after one of them has ended. */

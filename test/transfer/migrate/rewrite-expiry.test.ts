@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { rewriteExpiry } from '../../../../src/transfer/migrate/legacy/rewrite-expiry.js';
+import { rewriteExpiry } from '../../../src/transfer/migrate/rewrite-expiry.js';
 
 test.each([
   ['SET ex px', 'SET ex px'],

@@ -1,6 +1,6 @@
 /** Rewrites the expiry times in the commands of an AOF or a replication stream, for shifted-expiry.ts. */
-import { MAX_48_BITS } from '../../../protocol/codecs/field-bytes.js';
-import { wordAt } from '../log-forms.js';
+import { MAX_48_BITS } from '../../protocol/codecs/field-bytes.js';
+import { wordAt } from './log-forms.js';
 
 export type MapExpiry = (atMs: number, isField: boolean) => number;
 

@@ -3,11 +3,11 @@
  * shifted alike into a distant window, which keeps their order, and are shifted back when the replay has ended. The
  * times of hash fields within the payload of RESTORE are not shifted.
  */
-import { DcacheError } from '../../../base/errors.js';
-import type { OmissionReport } from '../../../base/omission-report.js';
-import { DATABASES } from '../../../protocol/databases.js';
-import type { RedisCall } from '../../redis-source/connection.js';
-import type { Target } from '../target.js';
+import { DcacheError } from '../../base/errors.js';
+import type { OmissionReport } from '../../base/omission-report.js';
+import { DATABASES } from '../../protocol/databases.js';
+import type { RedisCall } from '../redis-source/connection.js';
+import type { Target } from './target.js';
 import type { MapExpiry } from './rewrite-expiry.js';
 
 /** Times after the year 2286 stay as they are. */

@@ -1,11 +1,11 @@
-import { assertNever } from '../../base/assert.js';
-import type { KvRequest } from '../requests.js';
+import { assertNever } from '../base/assert.js';
+import type { KvRequest } from './requests.js';
 
 /**
- * Returns whether release 0.1.0 does not support the request. Such a request is not sent before the cluster has version
- * 2 (service/legacy/old-request-emulation.ts).
+ * Returns whether the request has a type or field beyond the basic forms of the protocol. Such a request has another
+ * encoding in the log, and gRPC carries it in the wrapper `newer`.
  */
-export function requiresVersion2(request: KvRequest): boolean {
+export function isExtendedRequest(request: KvRequest): boolean {
   switch (request.type) {
     case 'get':
       return request.range !== undefined || request.hash !== undefined;

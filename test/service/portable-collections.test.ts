@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest';
-import { EMPTY_BYTES, fromLatin1 } from '../../../src/base/bytes.js';
-import { finished } from '../../../src/base/paced.js';
-import { type Field, fieldsIn, valueIn } from '../../../src/protocol/fields.js';
-import type { ScanEntry } from '../../../src/protocol/replies.js';
-import { ALWAYS, type KvRequest } from '../../../src/protocol/requests.js';
-import { elementsIn } from '../../../src/core/types/elements.js';
-import { ROOT_NAME, TreeRoot } from '../../../src/core/types/tree-root.js';
-import { fromPortable, toPortable } from '../../../src/service/legacy/portable-collections.js';
-import { CommandFixture } from '../../redis/commands/commands-on-a-store.js';
+import { EMPTY_BYTES, fromLatin1 } from '../../src/base/bytes.js';
+import { finished } from '../../src/base/paced.js';
+import { type Field, fieldsIn, valueIn } from '../../src/protocol/fields.js';
+import type { ScanEntry } from '../../src/protocol/replies.js';
+import { ALWAYS, type KvRequest } from '../../src/protocol/requests.js';
+import { elementsIn } from '../../src/core/types/elements.js';
+import { ROOT_NAME, TreeRoot } from '../../src/core/types/tree-root.js';
+import { fromPortable, toPortable } from '../../src/service/portable-collections.js';
+import { CommandFixture } from '../redis/commands/commands-on-a-store.js';
 
 function scanned(...commands: readonly string[]): ScanEntry {
   const redis = new CommandFixture();

@@ -3,17 +3,17 @@
  * 0.3.0 know only the plain form (types/tree-root.ts). This module converts what a scan returns to a form that every
  * release reads, and compacts the small sorted sets that arrive whole.
  */
-import { assert } from '../../base/assert.js';
-import { concatBytes, EMPTY_BYTES, fromLatin1, toLatin1 } from '../../base/bytes.js';
-import { DcacheError } from '../../base/errors.js';
-import { finished } from '../../base/paced.js';
-import { withoutExpiryTimes } from '../../core/store/collections/field-expiry.js';
-import { encodeFields, type Field, FieldCursor, valueIn } from '../../protocol/fields.js';
-import type { ScanEntry } from '../../protocol/replies.js';
-import type { KeyRequest, KvRequest } from '../../protocol/requests.js';
-import { compacted, elementsIn, fieldsOfNew } from '../../core/types/elements.js';
-import { List } from '../../core/types/list.js';
-import { ROOT_NAME, TreeRoot } from '../../core/types/tree-root.js';
+import { assert } from '../base/assert.js';
+import { concatBytes, EMPTY_BYTES, fromLatin1, toLatin1 } from '../base/bytes.js';
+import { DcacheError } from '../base/errors.js';
+import { finished } from '../base/paced.js';
+import { withoutExpiryTimes } from '../core/store/collections/field-expiry.js';
+import { encodeFields, type Field, FieldCursor, valueIn } from '../protocol/fields.js';
+import type { ScanEntry } from '../protocol/replies.js';
+import type { KeyRequest, KvRequest } from '../protocol/requests.js';
+import { compacted, elementsIn, fieldsOfNew } from '../core/types/elements.js';
+import { List } from '../core/types/list.js';
+import { ROOT_NAME, TreeRoot } from '../core/types/tree-root.js';
 
 /**
  * @param withFieldExpiry Whether the client reads the expiry times of hash fields.
