@@ -3,6 +3,12 @@
  * elsewhere asks for a feature by name, and never compares versions. The module is pure.
  */
 
+/**
+ * The lowest version at which this release runs: that of the previous release, whose clusters upgrade node by node.
+ * Older clusters rise to it after a stop of all nodes (I173).
+ */
+export const MIN_CLUSTER_VERSION = 16;
+
 /** The cluster version that enables each feature. A number never changes once its version has been released. */
 export const FEATURE_VERSIONS = {
   /** Heartbeats are encoded as protobuf, and no longer by legacy/heartbeat-codec.ts. */
@@ -91,8 +97,6 @@ export const FEATURE_VERSIONS = {
   workers: 9,
   /** The founding entry may state the cluster's version (cluster/membership/members.ts). */
   foundingVersion: 10,
-  /** Compression is on by default. This depends on the version at which the cluster was founded. */
-  compressionByDefault: 10,
   /** Large programs run as staged batches (docs/internals/staged-batches.md). */
   stagedBatches: 10,
   /** Holders serve ranges of their shards, and resyncs carry line sums (actors/recovery/range-reads.ts). */
@@ -138,8 +142,6 @@ export const FEATURE_VERSIONS = {
   sharedWaits: 12,
   /** Cross-partition programs may run at the node that was asked (I96), and blind writes fetch no values. */
   localCoordination: 12,
-  /** `cluster-port-events` is `local` by default. This depends on the version at which the cluster was founded. */
-  localEventsByDefault: 12,
   /** Keys may hold JSON documents. */
   json: 12,
 
@@ -155,8 +157,6 @@ export const FEATURE_VERSIONS = {
   compressedBlocks: 13,
   /** The effects of a program may splice a large document (store/segments/splices.ts). */
   splices: 13,
-  /** `protect-collections` is `no` by default. This depends on the version at which the cluster was founded. */
-  evictsCollectionsByDefault: 13,
 
   /** Raft replicas sample only keys with a TTL when they evict by expiry (`Formats.samplesKeys`). */
   keySamples: 14,
@@ -209,8 +209,6 @@ export const FEATURE_VERSIONS = {
 
   /** With `everysec`, entries are written before they are acknowledged, and members report their disks (I31, I171, I172). */
   writtenJournals: 17,
-  /** `--persist` is `everysec` by default. This depends on the version at which the cluster was founded. */
-  journalByDefault: 17,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;
@@ -223,7 +221,6 @@ function featuresAt(clusterVersion: number): Features {
   return Object.freeze(Object.fromEntries(entries) as Features);
 }
 
-const FIRST_VERSION = 1;
 const LAST_VERSION: number = Math.max(...Object.values(FEATURE_VERSIONS));
 const ALL_FEATURES: Features = featuresAt(LAST_VERSION);
 const BY_VERSION: readonly Features[] = Array.from({ length: LAST_VERSION }, (_, version) => featuresAt(version));
@@ -247,5 +244,5 @@ export function hasAllFeatures(features: Features): boolean {
  * `RpcServer.features` instead.
  */
 export function appliedVersion(view: { readonly clusterVersion: number } | undefined): number {
-  return view?.clusterVersion ?? FIRST_VERSION;
+  return view?.clusterVersion ?? MIN_CLUSTER_VERSION;
 }

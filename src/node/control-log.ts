@@ -10,42 +10,56 @@ import type { Mode } from '../base/ids.js';
 import { LIMITS } from '../base/limits.js';
 import { flushPolicy } from '../base/scheduling/flush-policy.js';
 import { BUDGET_MS } from '../base/scheduling/work-queue.js';
+import type { LogContents } from '../core/raft/log-writes.js';
 import { WriteBehindLog } from '../core/raft/write-behind-log.js';
 import type { OpenLog } from '../platform/disk/lmdb/open-log.js';
+import type { OutdatedLog } from '../platform/disk/lmdb/read-log.js';
 import type { LogThreadOptions, LogWriter } from './log-thread.js';
 
 const LOG_THREAD = new URL('./log-thread.js', import.meta.url);
 /** The timeout for stopping the log thread. The control thread's owner times out sooner and handles a stuck thread. */
 const STOP_MS = 60_000;
 
-/** @param onFailure Called if a write fails after its call has returned. */
+export interface ControlLogListener {
+  /** Awaited before a missing or outdated log is brought to the minimum cluster version. A rejection prevents that. */
+  readonly beforeUpgrade: (outdated: OutdatedLog) => Promise<void>;
+  /** Called if a write fails after its call has returned. */
+  readonly onFailure: (error: unknown) => void;
+}
+
 export async function openControlLog(
   mode: Mode,
   options: LogThreadOptions,
-  onFailure: (error: unknown) => void,
+  listener: ControlLogListener,
 ): Promise<OpenLog & Pick<ControlDeps, 'takeFlushMs'>> {
-  if (mode === 'ecc') return openInThread(options, onFailure);
+  if (mode === 'ecc') return openInThread(options, listener);
   // Only the thread that writes the log loads lmdb.
   const { openRaftLog } = await import('../platform/disk/lmdb/open-log.js');
   const [publish, fastest] = [logActivityPublisher(options.logActivity), new FastestFlush()];
   let [writingBytes, sinceMs] = [0, 0];
-  const opened = await openRaftLog({
-    folder: options.dataFolder,
-    maxTailBytes: LIMITS.maxLogTailBytes,
-    journalBytes: LIMITS.journalBytes,
-    onWriting: (bytes) => {
-      publish(bytes);
-      const nowMs = performance.now();
-      if (writingBytes > 0) fastest.onFlushed(writingBytes, nowMs - sinceMs);
-      if (writingBytes > 0 && nowMs - sinceMs > BUDGET_MS) flushPolicy.onSlowFlush();
-      writingBytes = bytes;
-      sinceMs = nowMs;
+  const opened = await openRaftLog(
+    {
+      folder: options.dataFolder,
+      maxTailBytes: LIMITS.maxLogTailBytes,
+      journalBytes: LIMITS.journalBytes,
+      onWriting: (bytes) => {
+        publish(bytes);
+        const nowMs = performance.now();
+        if (writingBytes > 0) fastest.onFlushed(writingBytes, nowMs - sinceMs);
+        if (writingBytes > 0 && nowMs - sinceMs > BUDGET_MS) flushPolicy.onSlowFlush();
+        writingBytes = bytes;
+        sinceMs = nowMs;
+      },
     },
-  });
+    listener.beforeUpgrade,
+  );
   return { ...opened, takeFlushMs: () => fastest.take() };
 }
 
-async function openInThread(options: LogThreadOptions, onFailure: (error: unknown) => void): Promise<OpenLog> {
+async function openInThread(
+  options: LogThreadOptions,
+  { beforeUpgrade, onFailure }: ControlLogListener,
+): Promise<OpenLog> {
   const thread = await ThreadActor.start<LogWriter, LogThreadOptions>({
     name: 'the Raft log',
     entry: LOG_THREAD,
@@ -55,8 +69,17 @@ async function openInThread(options: LogThreadOptions, onFailure: (error: unknow
     onFailure,
     onStuck: () => undefined,
   });
+  let contents: LogContents;
+  try {
+    const outdated = await thread.ref.outdated();
+    if (outdated !== undefined) await beforeUpgrade(outdated);
+    contents = await thread.ref.open();
+  } catch (error) {
+    await thread.stop();
+    throw error;
+  }
   let isClosing = false;
-  const log = new WriteBehindLog(await thread.ref.contents(), (write, onDurable) => {
+  const log = new WriteBehindLog(contents, (write, onDurable) => {
     if (isClosing) return;
     thread.ref.write(write).then(onDurable).catch(onFailure);
   });

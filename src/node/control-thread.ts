@@ -15,6 +15,7 @@ import { appliedVersion } from '../base/features.js';
 import type { LogLevel } from '../base/log.js';
 import type { Liveness } from '../base/progress.js';
 import { eventLoopScheduler } from '../base/scheduling/scheduler.js';
+import type { LogIdentity } from '../core/raft/log-store.js';
 import { PeerServer } from '../net/grpc/peer/peer-server.js';
 import { GrpcPeerTransport } from '../net/grpc/peer/peer-transport.js';
 import { ConnectionLimit } from '../net/security/connection-limits.js';
@@ -25,6 +26,7 @@ import { installBootClock } from '../platform/system/boot-clock.js';
 import { openLogger, type LogFormat } from '../platform/system/logger.js';
 import { isMainThreadRunnable } from '../platform/system/thread-state.js';
 import { openControlLog } from './control-log.js';
+import { greetMembers } from './greet-members.js';
 import { collectWhenIdle } from './memory/process-memory.js';
 
 export interface ControlThreadOptions {
@@ -70,15 +72,22 @@ async function createControlActor(
     takeFlushMs,
     checkFiles,
     close: closeLog,
-  } = await openControlLog(mode, { dataFolder, logActivity }, (error) => context.fail(error));
-  const identity = log.identity();
-  if (identity !== undefined && (identity.nodeId !== nodeId || identity.mode !== mode)) {
+  } = await openControlLog(
+    mode,
+    { dataFolder, logActivity },
+    {
+      beforeUpgrade: async (outdated) => {
+        checkOwner(outdated.identity, options);
+        await greetMembers(control, outdated, security.dialer);
+      },
+      onFailure: (error) => context.fail(error),
+    },
+  );
+  try {
+    checkOwner(log.identity(), options);
+  } catch (error) {
     await closeLog();
-    throw new DcacheError(
-      'CONFIG_INVALID',
-      `the data directory ${dataFolder} belongs to ${identity.nodeId} in ${identity.mode} mode; start it with ` +
-        `--id ${identity.nodeId} --mode ${identity.mode}, or choose another --data-dir`,
-    );
+    throw error;
   }
   const files = new SnapshotFolder(snapshotFolder(dataFolder));
   await files.removeTempFiles();
@@ -132,6 +141,16 @@ async function createControlActor(
   server.serve(actor);
   actor.start();
   return actor;
+}
+
+function checkOwner(identity: LogIdentity | undefined, { control, dataFolder }: ControlThreadOptions): void {
+  const { nodeId, mode } = control.nodeIdentity;
+  if (identity === undefined || (identity.nodeId === nodeId && identity.mode === mode)) return;
+  throw new DcacheError(
+    'CONFIG_INVALID',
+    `the data directory ${dataFolder} belongs to ${identity.nodeId} in ${identity.mode} mode; start it with ` +
+      `--id ${identity.nodeId} --mode ${identity.mode}, or choose another --data-dir`,
+  );
 }
 
 /** In ecc mode the values are not in the log, and the cluster may need them (I77 d). Returns the error to exit with. */

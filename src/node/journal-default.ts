@@ -1,5 +1,5 @@
 /** Decides which persistence setting applies to a node (docs/operations/persistence.md). The module is pure. */
-import { featuresOf } from '../base/features.js';
+import { hasDefault } from '../core/cluster/founding-defaults.js';
 import type { Persist } from '../core/cluster/membership/members.js';
 import type { ClusterView } from '../core/cluster/view.js';
 
@@ -11,7 +11,7 @@ type DefaultsView = Pick<ClusterView, 'foundingVersion' | 'registry' | 'persist'
 /** Returns whether the node follows the default, which in its cluster is still `stop`. */
 export function awaitsJournal(view: DefaultsView | undefined, flag: Persist | undefined): boolean {
   if ((view?.persist ?? flag) !== undefined) return false;
-  if (featuresOf(view?.foundingVersion ?? 0).journalByDefault) return false;
+  if (hasDefault('journal', view?.foundingVersion)) return false;
   return view?.registry?.entries.some(([name]) => name === HAS_JOURNAL) !== true;
 }
 

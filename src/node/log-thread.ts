@@ -5,9 +5,11 @@
 import type { FileFault } from '../actors/control/control-options.js';
 import { logActivityPublisher } from '../actors/control/raft/log-watch.js';
 import { runActorThread } from '../actors/runtime/thread-host.js';
+import { assert } from '../base/assert.js';
 import { LIMITS } from '../base/limits.js';
 import { applyLogWrite, contentsOf, type LogContents, type LogWrite } from '../core/raft/log-writes.js';
-import { openRaftLog } from '../platform/disk/lmdb/open-log.js';
+import { findRaftLog, type OpenLog } from '../platform/disk/lmdb/open-log.js';
+import type { OutdatedLog } from '../platform/disk/lmdb/read-log.js';
 
 export interface LogThreadOptions {
   readonly dataFolder: string;
@@ -15,7 +17,9 @@ export interface LogThreadOptions {
 }
 
 export interface LogWriter {
-  contents(): LogContents;
+  /** See `FoundLog`. */
+  outdated(): OutdatedLog | undefined;
+  open(): Promise<LogContents>;
   /** Returns when the write is durable. */
   write(write: LogWrite): void;
   checkFiles(): Promise<readonly FileFault[]>;
@@ -23,14 +27,28 @@ export interface LogWriter {
 }
 
 async function createLogWriter({ dataFolder, logActivity }: LogThreadOptions): Promise<LogWriter> {
-  const { log, checkFiles, close } = await openRaftLog({
+  const found = await findRaftLog({
     folder: dataFolder,
     // The control thread has all entries in memory.
     maxTailBytes: 0,
     journalBytes: LIMITS.journalBytes,
     onWriting: logActivityPublisher(logActivity),
   });
-  return { contents: () => contentsOf(log), write: (write) => applyLogWrite(log, write), checkFiles, dispose: close };
+  let opened: OpenLog | undefined;
+  const openLog = (): OpenLog => {
+    assert(opened !== undefined, 'the log is used once it is open');
+    return opened;
+  };
+  return {
+    outdated: () => found.outdated,
+    open: async () => {
+      opened = await found.open();
+      return contentsOf(opened.log);
+    },
+    write: (write) => applyLogWrite(openLog().log, write),
+    checkFiles: () => openLog().checkFiles(),
+    dispose: async () => opened?.close(),
+  };
 }
 
 runActorThread(createLogWriter);

@@ -2,8 +2,9 @@
 import { randomInt } from 'node:crypto';
 import { parseAddress } from '../base/address.js';
 import { assert } from '../base/assert.js';
+import { MIN_CLUSTER_VERSION } from '../base/features.js';
 import { isIncarnation } from '../base/ids.js';
-import { FIRST_CLUSTER_VERSION, NEWEST_CLUSTER_VERSION } from '../core/cluster/cluster-version.js';
+import { NEWEST_CLUSTER_VERSION } from '../core/cluster/cluster-version.js';
 import { foundersDigest, PEER_PROTOCOL, type NodeIdentity } from '../core/cluster/membership/node-identity.js';
 import type { NodeConfig } from './config/config.js';
 
@@ -30,7 +31,7 @@ export function newNodeIdentity(config: NodeConfig): NodeIdentity {
     k: config.ecc?.k ?? 0,
     m: config.ecc?.m ?? 0,
     newestVersion: NEWEST_CLUSTER_VERSION,
-    clusterVersion: FIRST_CLUSTER_VERSION,
+    clusterVersion: MIN_CLUSTER_VERSION,
     redisClusterAddress: '',
     isPersistOff: config.ecc?.persist === 'off',
     machine: config.machine?.id ?? '',

@@ -8,7 +8,7 @@ import type { DcacheClient } from '../../src/client/client.js';
 import * as thisBuild from '../../src/index.js';
 import type { ClusterShape } from '../support/process-cluster.js';
 import { withRelease, withThisBuild, type ReleaseScenario } from './release-scenario.js';
-import { isAtLeast, NEEDS_RELEASES, RELEASES } from './releases.js';
+import { NEEDS_RELEASES, SUPPORTED_RELEASES } from './releases.js';
 
 type Library = typeof thisBuild;
 
@@ -19,7 +19,7 @@ const SHAPES: readonly ClusterShape[] = [
 const HOUR_MS = 3_600_000;
 /** A value that is large enough to be sent in pieces. */
 const LARGE = 'large '.repeat(500_000);
-/** The private methods, and those that depend on the release (ping, publishing and near caches), which are tested below. */
+/** The private methods, and those that are tested below (ping, publishing and near caches). */
 const NOT_CALLED = [
   'constructor',
   'encode',
@@ -80,8 +80,8 @@ async function useText(client: DcacheClient): Promise<void> {
   await client.close();
 }
 
-/** Calls the methods that release 0.2.0 added. Nodes of 0.1.0 refuse them without any effect. */
-async function callNewerMethods(client: DcacheClient, areRefused: boolean): Promise<string[]> {
+/** Calls the methods that change one existing key, and returns their names. */
+async function useOneKey(client: DcacheClient): Promise<string[]> {
   await client.set('old', '1');
   const calls = {
     getAndDelete: () => client.getAndDelete('old'),
@@ -92,28 +92,12 @@ async function callNewerMethods(client: DcacheClient, areRefused: boolean): Prom
     add: () => client.add('old', 1),
     transaction: () => client.transaction().delete('old').execute(),
   };
-  if (!areRefused) {
-    for (const ask of Object.values(calls)) await ask();
-    return Object.keys(calls);
-  }
-  const refused = { code: 'INVALID_ARGUMENT', outcome: 'not-done' };
-  for (const ask of Object.values(calls)) await expect(ask()).rejects.toMatchObject(refused);
-  await expect(client.set('old', '2', { endsAt: 1 })).rejects.toMatchObject(refused);
-  await expect(client.expire('old', 1, { onlyIf: 'none' })).rejects.toMatchObject(refused);
-  expect(await client.getWithVersion('old')).toMatchObject({ value: '1' });
-  expect(await client.ttl('old')).toBeNull();
+  for (const ask of Object.values(calls)) await ask();
   return Object.keys(calls);
 }
 
-/**
- * Fails if a method of the client has not been called.
- * @param newer The expected outcome of requests that release 0.1.0 does not know.
- */
-async function useLibrary(
-  { DcacheClient: Client, bufferCodec }: Library,
-  endpoints: string[],
-  newer: 'refused' | 'done' | 'unknown',
-): Promise<void> {
+/** Fails if a method of the client has not been called. */
+async function useLibrary({ DcacheClient: Client, bufferCodec }: Library, endpoints: string[]): Promise<void> {
   const bytes = new Client({ endpoints, codec: bufferCodec });
   const key = Buffer.from([0, 255, 1]);
   await bytes.set(key, Buffer.from([255, 0]));
@@ -122,10 +106,7 @@ async function useLibrary(
   await bytes.close();
 
   const client = new Client({ endpoints, timeoutMs: 30_000 });
-  const called = new Set([
-    ...NOT_CALLED,
-    ...(newer === 'unknown' ? [] : await callNewerMethods(client, newer === 'refused')),
-  ]);
+  const called = new Set([...NOT_CALLED, ...(await useOneKey(client))]);
   await client.flush();
   const recorded = new Proxy(client, {
     get(target, name) {
@@ -148,17 +129,6 @@ async function useCallOrder({ endpoints }: ReleaseScenario): Promise<void> {
   await client.close();
 }
 
-/** Nodes before release 0.3.0 have no Pub/Sub and grant no near-cache leases, so every read goes to a node. */
-async function expectNoChannelsOrNearCache({ endpoints }: ReleaseScenario): Promise<void> {
-  const client = new thisBuild.DcacheClient({ endpoints, timeoutMs: 1_000, nearCache: '1mb' });
-  await expect(client.publish('news', 'text')).rejects.toMatchObject({ code: 'UNREACHABLE' });
-  await expect(client.subscribe('news', () => undefined)).rejects.toMatchObject({ code: 'UNREACHABLE' });
-  await client.set('far', 'away', { timeoutMs: 60_000 });
-  for (let i = 0; i < 20; i++) expect(await client.get('far', { timeoutMs: 60_000 })).toBe('away');
-  expect(client.nearStatistics()).toMatchObject({ hits: 0, misses: 20 });
-  await client.close();
-}
-
 async function useChannelsAndNearCache(scenario: ReleaseScenario): Promise<void> {
   const client = new thisBuild.DcacheClient({ endpoints: scenario.endpoints, timeoutMs: 60_000, nearCache: '1mb' });
   const received: string[] = [];
@@ -173,23 +143,23 @@ async function useChannelsAndNearCache(scenario: ReleaseScenario): Promise<void>
 }
 
 describe.each(SHAPES)('$mode mode', NEEDS_RELEASES, (shape) => {
-  test('the library of every release with nodes of this build', async () => {
-    for (const release of RELEASES) await prepareRelease(release);
+  test('the library of the last release with nodes of this build', async () => {
+    for (const release of SUPPORTED_RELEASES) await prepareRelease(release);
     await withThisBuild(shape, async (scenario) => {
       await scenario.startAll();
-      for (const { folder, release } of RELEASES) {
+      for (const { folder } of SUPPORTED_RELEASES) {
         const library = (await import(join(folder, 'dist/index.js'))) as Library;
-        await useLibrary(library, scenario.endpoints, release === '0.1.0' ? 'unknown' : 'done');
+        await useLibrary(library, scenario.endpoints);
       }
     });
   });
 
-  test.each(RELEASES)('nodes of $release with the library of this build', async (old) => {
+  test.each(SUPPORTED_RELEASES)('nodes of $release with the library of this build', async (old) => {
     await withRelease(old, shape, async (scenario) => {
       await scenario.startAll();
-      await useLibrary(thisBuild, scenario.endpoints, old.release === '0.1.0' ? 'refused' : 'done');
+      await useLibrary(thisBuild, scenario.endpoints);
       await useCallOrder(scenario);
-      await (isAtLeast(old, '0.3.0') ? useChannelsAndNearCache(scenario) : expectNoChannelsOrNearCache(scenario));
+      await useChannelsAndNearCache(scenario);
     });
   });
 });

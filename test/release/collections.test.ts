@@ -1,20 +1,14 @@
-/**
- * Collections and consumer groups that an earlier release has stored stay intact through a rolling upgrade, whichever
- * node runs a command. Afterwards that release's `kv dump` still reads them.
- */
+/** Collections and consumer groups that an earlier release has stored stay intact when this build writes to them. */
 import { describe, expect, test } from 'vitest';
-import { NEWEST_CLUSTER_VERSION } from '../../src/core/cluster/cluster-version.js';
 import { SHAPES } from '../redis-clients/redis-cluster.js';
 import { type Decoded, lastReply, scalarsOf } from '../support/redis-replies.js';
 import { RedisSocket } from '../support/redis-socket.js';
 import { type ReleaseScenario, withRelease } from './release-scenario.js';
-import { isAtLeast, type Release, NEEDS_RELEASES, RELEASES } from './releases.js';
+import { isAtLeast, NEEDS_RELEASES, RELEASES } from './releases.js';
 
 /** In ecc mode these have different primaries. */
 const STREAMS = ['a', 'b', 'c', 'd'];
 const ENTRIES_PER_READ = 60;
-/** An upgraded node refuses it while any other node is older than release 0.4.0. */
-const NEW_COMMAND = 'HSETEX expiring EX 3600 FIELDS 1 f v';
 
 /** Returns the last reply. The commands are not pipelined, because release 0.3.0 may reorder them. */
 async function ask(scenario: ReleaseScenario, id: string, ...commands: readonly string[]): Promise<Decoded> {
@@ -96,7 +90,7 @@ async function killDuringConversion(scenario: ReleaseScenario, collections: Coll
   await scenario.untilFullyRedundant();
 }
 
-async function upgrade(scenario: ReleaseScenario, old: Release): Promise<void> {
+async function upgrade(scenario: ReleaseScenario): Promise<void> {
   await scenario.startAll();
   await scenario.untilFullyRedundant();
   const collections = new Collections();
@@ -119,29 +113,15 @@ async function upgrade(scenario: ReleaseScenario, old: Release): Promise<void> {
   };
 
   for (const key of STREAMS) expect(await ask(scenario, 'n1', `XGROUP CREATE ${key} g 0 MKSTREAM`)).toBe('OK');
-  for (const id of scenario.founders) {
+  for (let round = 0; round < 3; round++) {
     await consume();
     await collections.change(scenario);
-    if (id === 'n2') {
-      const reply = await ask(scenario, 'n1', NEW_COMMAND);
-      if (isAtLeast(old, '0.4.0')) expect(reply).toBe(1);
-      else expect(reply).toContain('HSETEX commands');
-    }
-    await scenario.replace(id, 'this build');
-    await scenario.untilFullyRedundant();
   }
-  await scenario.until(
-    'the cluster version is upgraded',
-    async () => (await scenario.status('n1'))?.clusterVersion === NEWEST_CLUSTER_VERSION,
-  );
+  await scenario.upgradeAfterStop();
   await killDuringConversion(scenario, collections);
   await consume();
   await collections.change(scenario);
   await collections.expectInDump(scenario);
-  scenario.commandsOf = 'old release';
-  await collections.expectInDump(scenario);
-
-  expect(await ask(scenario, 'n1', NEW_COMMAND)).toBe(1);
 
   const all = [...expected.values()].flat();
   for (const key of STREAMS) {
@@ -157,5 +137,5 @@ async function upgrade(scenario: ReleaseScenario, old: Release): Promise<void> {
 }
 
 describe.each(RELEASES.filter((old) => isAtLeast(old, '0.3.0')))('from $release', NEEDS_RELEASES, (old) => {
-  test.each(SHAPES)('in %s', (_, shape) => withRelease(old, shape, (scenario) => upgrade(scenario, old)));
+  test.each(SHAPES)('in %s', (_, shape) => withRelease(old, shape, upgrade));
 });

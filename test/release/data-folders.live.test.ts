@@ -4,7 +4,7 @@
  */
 import { describe, expect, test } from 'vitest';
 import { COLLECTIONS, dump, expectSame, fill, send } from './contents.js';
-import { isAtLeast, NEEDS_RELEASES, RELEASES } from './releases.js';
+import { isAtLeast, NEEDS_RELEASES, RELEASES, SUPPORTED_RELEASES } from './releases.js';
 import { ECC_OF_THREE, RAFT_OF_THREE, withRelease } from './release-scenario.js';
 
 describe.each(RELEASES)('of $release', NEEDS_RELEASES, (old) => {
@@ -79,6 +79,7 @@ describe.each(RELEASES.filter((release) => isAtLeast(release, '0.3.0')))(
         expectSame(await dump(scenario), { ...before, entries });
         expect(await send(scenario, reads)).toEqual(collections);
 
+        if (!SUPPORTED_RELEASES.includes(old)) return;
         // A rollback by way of a dump needs the earlier release to read what this build writes.
         const { stdout: input } = await scenario.cli(['kv', 'dump', 'key 1']);
         expect(input).toContain('endsAtMs');

@@ -1,6 +1,5 @@
-/** Large documents that an earlier release has stored in compressed pages take updates during and after an upgrade (I121). */
+/** Large documents that an earlier release has stored in compressed pages take updates after an upgrade (I121). */
 import { describe, expect, test } from 'vitest';
-import { NEWEST_CLUSTER_VERSION } from '../../src/core/cluster/cluster-version.js';
 import { SHAPES } from '../redis-clients/redis-cluster.js';
 import { documents } from '../support/documents.js';
 import { RedisSocket } from '../support/redis-socket.js';
@@ -39,15 +38,8 @@ async function upgrade(scenario: ReleaseScenario): Promise<void> {
     const live = nodes.map(({ bytesFor }) => bytesFor['live'] ?? Infinity);
     return (map === undefined ? Math.max(...live) : live.reduce((sum, each) => sum + each)) < 2_600_000;
   });
-  for (const id of scenario.founders) {
-    await scenario.replace(id, 'this build');
-    await scenario.untilFullyRedundant();
-    await update(id, 'busy');
-  }
-  await scenario.until(
-    'the cluster version is upgraded',
-    async () => (await scenario.status('n1'))?.clusterVersion === NEWEST_CLUSTER_VERSION,
-  );
+  await scenario.upgradeAfterStop();
+  for (const id of scenario.founders) await update(id, 'busy');
   await update('n1', '');
   for (const id of scenario.founders) {
     const others = scenario.founders.filter((other) => other !== id);

@@ -74,6 +74,16 @@ export class ReleaseScenario extends Scenario {
     await this.untilReady(...this.founders);
   }
 
+  /** Stops all nodes of the earlier release with its own command, and starts this build on their directories. */
+  async upgradeAfterStop(): Promise<void> {
+    this.commandsOf = 'old release';
+    const { exitCode, stderr } = await this.cli(['cluster', 'stop']);
+    if (exitCode !== 0) throw new Error(`the cluster did not stop: ${stderr}`);
+    await Promise.all(this.founders.map((id) => this.node(id).exited));
+    this.commandsOf = 'this build';
+    await this.startAllUpgraded();
+  }
+
   async killAll(): Promise<void> {
     await Promise.all(this.founders.map((id) => this.node(id).kill()));
   }

@@ -1,9 +1,10 @@
 /**
- * Lists the earlier releases that this build stays compatible with, and their programs, which bin/tooling/releases.mjs
+ * Lists the earlier releases whose data this build opens, and their programs, which bin/tooling/releases.mjs
  * installs when a test first needs them.
  */
 import { isObtainable, listReleases, releaseFolder } from '../../bin/tooling/releases.mjs';
-import { CLUSTER_VERSIONS } from '../../src/core/cluster/cluster-version.js';
+import { MIN_CLUSTER_VERSION } from '../../src/base/features.js';
+import { CLUSTER_VERSIONS, releaseOf } from '../../src/core/cluster/cluster-version.js';
 import { needs, type Requirement } from '../support/requirements.js';
 
 export interface Release {
@@ -27,6 +28,11 @@ export const needsReleases = (releases: readonly Release[]): Requirement =>
   needs('the git history (git fetch --unshallow) or DCACHE_RELEASES', releases.every(isObtainable));
 
 export const NEEDS_RELEASES = needsReleases(RELEASES);
+
+/** The releases whose programs, clients and running clusters work with this build. Of the others, only data counts. */
+export const SUPPORTED_RELEASES: readonly Release[] = RELEASES.filter((each) =>
+  isAtLeast(each, releaseOf(MIN_CLUSTER_VERSION)),
+);
 
 /** Whether a release is `first` or a later one. */
 export function isAtLeast({ release }: Release, first: string): boolean {

@@ -11,7 +11,7 @@ import { Load } from '../process/load/load.js';
 import type { Child } from '../support/child.js';
 import { Installation, packedFiles } from './installation.js';
 import { withRelease, withThisBuild, type ReleaseScenario } from './release-scenario.js';
-import { isAtLeast, NEEDS_RELEASES, RELEASES } from './releases.js';
+import { NEEDS_RELEASES, SUPPORTED_RELEASES } from './releases.js';
 
 // Beside a cluster under load, this would take several times as long.
 beforeAll(() => packedFiles());
@@ -28,40 +28,40 @@ async function startInstalled(
   useDefaultLayout(scenario, 5);
   const installed = new Installation(join(scenario.folder, 'lib/dcache'));
   await installed.install(source);
-  // Compressed values would not fill any segment. Earlier releases do not compress by default.
+  // Compressed values would not fill any segment.
   const flags = source === undefined ? ['--compression', 'off'] : [];
   const cluster = scenario.spawn('cluster start', ['cluster', 'start', ...flags], {}, installed.program);
-  // This part of the startup message is the same in every release.
   await cluster.waitForOutput('Logs: ');
   await scenario.client().mset(KEYS.map((key, i) => [key, VALUES[i] ?? '']));
   return { installed, cluster };
 }
 
-/** The rolling upgrade tests cover the earlier ones. */
-const REPLACED = RELEASES.filter((old) => isAtLeast(old, '0.3.0'));
+test.each(SUPPORTED_RELEASES)(
+  'from $release: npm install, then cluster restart, under load',
+  NEEDS_RELEASES,
+  async (old) => {
+    await withRelease(old, RS_3_2, async (scenario) => {
+      const { installed, cluster } = await startInstalled(scenario, old.folder);
+      const load = new Load(scenario.client());
+      await load.untilWritten(300);
 
-test.each(REPLACED)('from $release: npm install, then cluster restart, under load', NEEDS_RELEASES, async (old) => {
-  await withRelease(old, RS_3_2, async (scenario) => {
-    const { installed, cluster } = await startInstalled(scenario, old.folder);
-    const load = new Load(scenario.client());
-    await load.untilWritten(300);
+      await installed.install();
+      const restart = scenario.spawn('cluster restart', ['cluster', 'restart'], {}, installed.program);
+      expect(await restart.exited, restart.tail).toEqual({ exitCode: 0, signal: null });
 
-    await installed.install();
-    const restart = scenario.spawn('cluster restart', ['cluster', 'restart'], {}, installed.program);
-    expect(await restart.exited, restart.tail).toEqual({ exitCode: 0, signal: null });
-
-    await load.untilWritten(300);
-    await load.settle(scenario.client());
-    expect(await scenario.client().mget(KEYS)).toEqual(VALUES);
-    await scenario.until('the cluster version is upgraded', async () => {
-      return (await scenario.status('n1'))?.clusterVersion === NEWEST_CLUSTER_VERSION;
+      await load.untilWritten(300);
+      await load.settle(scenario.client());
+      expect(await scenario.client().mget(KEYS)).toEqual(VALUES);
+      await scenario.until('the cluster version is upgraded', async () => {
+        return (await scenario.status('n1'))?.clusterVersion === NEWEST_CLUSTER_VERSION;
+      });
+      // The cluster version proves nothing if the release already had the newest one.
+      expect((await scenario.untilServing()).nodes.map(({ version }) => version)).not.toContain(old.release);
+      cluster.signal('SIGINT');
+      expect(await cluster.exited).toEqual({ exitCode: 0, signal: null });
     });
-    // The cluster version proves nothing if the release already had the newest one.
-    expect((await scenario.untilServing()).nodes.map(({ version }) => version)).not.toContain(old.release);
-    cluster.signal('SIGINT');
-    expect(await cluster.exited).toEqual({ exitCode: 0, signal: null });
-  });
-});
+  },
+);
 
 /** The answer to a probe of grpc.health.v1. */
 function checkHealth(address: string): Promise<Buffer | undefined> {

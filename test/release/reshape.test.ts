@@ -1,4 +1,4 @@
-/** Tests that a cluster of an earlier release can be reshaped after an upgrade, and that its client keeps working. */
+/** Tests that a cluster of an earlier release can be reshaped after an upgrade. */
 import { describe, expect, test } from 'vitest';
 import { COLLECTIONS, dump, expectSame, fill, send } from './contents.js';
 import { ECC_OF_THREE, withRelease } from './release-scenario.js';
@@ -19,13 +19,8 @@ describe.each(RELEASES.filter((old) => isAtLeast(old, '0.4.0')))('of $release', 
         COLLECTIONS.map(([write]) => write),
       );
       await fill(scenario);
-      scenario.commandsOf = 'old release';
+      await scenario.upgradeAfterStop();
       const [before, collections] = [await dump(scenario), await send(scenario, reads)];
-      await run('cluster', 'stop');
-      await Promise.all(scenario.founders.map((id) => scenario.node(id).exited));
-
-      scenario.commandsOf = 'this build';
-      await scenario.startAllUpgraded();
       for (const id of ['n4', 'n5']) await run('cluster', 'add', id);
       await scenario.plan('n4', 'n5');
       for (const id of ['n4', 'n5']) scenario.choose(id, 'this build');
@@ -38,7 +33,6 @@ describe.each(RELEASES.filter((old) => isAtLeast(old, '0.4.0')))('of $release', 
       await scenario.untilFullyRedundant();
       await Promise.all([scenario.node('n2').kill(), scenario.node('n3').kill()]);
       await scenario.untilServing('n1', 'n4', 'n5');
-      scenario.commandsOf = 'old release';
       expectSame(await dump(scenario), before);
       expect(await send(scenario, reads)).toEqual(collections);
     });

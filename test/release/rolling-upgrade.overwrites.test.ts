@@ -1,4 +1,4 @@
-/** Tests an upgrade under overwrites, whose records go into holes once all nodes support that. */
+/** Tests an upgrade under overwrites, whose records go into holes. */
 import { expect, onTestFinished, test } from 'vitest';
 import { DcacheClient } from '../../src/client/client.js';
 import { bufferCodec } from '../../src/client/codec.js';
@@ -7,13 +7,11 @@ import { totalOf } from '../benchmarks/shared/bench-cluster.js';
 import { RS_3_2 } from '../process/ecc-scenario.js';
 import { OVERWRITTEN_BYTES, Overwrites } from '../process/load/overwrites.js';
 import { withRelease } from './release-scenario.js';
-import { NEEDS_RELEASES, RELEASES } from './releases.js';
+import { NEEDS_RELEASES, SUPPORTED_RELEASES } from './releases.js';
 
 const KEYS = 4_000;
-const LAST_WITHOUT_PLUGS = '0.9.0';
-const UPGRADED = RELEASES.filter((old) => old.release === LAST_WITHOUT_PLUGS || old === RELEASES.at(-1));
 
-test.each(UPGRADED)('from $release: all values outlast two failures afterwards', NEEDS_RELEASES, (old) =>
+test.each(SUPPORTED_RELEASES)('from $release: all values outlast two failures afterwards', NEEDS_RELEASES, (old) =>
   withRelease(old, RS_3_2, async (scenario) => {
     await scenario.startAll();
     await scenario.untilFullyRedundant();
@@ -27,7 +25,6 @@ test.each(UPGRADED)('from $release: all values outlast two failures afterwards',
     try {
       for (const id of scenario.founders) {
         await load.untilOverwritten(1 / 8);
-        if (old.release === LAST_WITHOUT_PLUGS) expect(await pluggedBytes()).toBe(0);
         await scenario.replace(id, 'this build');
         await scenario.untilReady(id);
       }

@@ -1,7 +1,7 @@
 /** Tests that this build keeps the programmatic interface of an earlier release's running nodes and commands. */
 import { describe, expect, test } from 'vitest';
 import type { ClusterShape } from '../support/process-cluster.js';
-import { NEEDS_RELEASES, RELEASES, type Release } from './releases.js';
+import { NEEDS_RELEASES, type Release, SUPPORTED_RELEASES } from './releases.js';
 import { withRelease, type Program } from './release-scenario.js';
 import { surfaceOf } from './surface.js';
 
@@ -22,8 +22,7 @@ async function surfaceFrom(release: Release, shape: ClusterShape, program: Progr
   return surface;
 }
 
-// The last release has everything that earlier ones had.
-describe.each(RELEASES.slice(-1))('from $release', NEEDS_RELEASES, (old) => {
+describe.each(SUPPORTED_RELEASES)('from $release', NEEDS_RELEASES, (old) => {
   test.each(SHAPES)('$mode mode: all exit codes, --json fields, HTTP routes and metrics still exist', async (shape) => {
     const before = await surfaceFrom(old, shape, 'old release');
     const now = await surfaceFrom(old, shape, 'this build');

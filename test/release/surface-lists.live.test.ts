@@ -1,14 +1,14 @@
-/** Tests that this build keeps every public name that the files of an earlier release declare. */
+/** Tests that this build keeps every public name that the files of the last release declare. */
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { prepareRelease } from '../../bin/tooling/releases.mjs';
 import { BUF, missing, NAME_KINDS, recordedNames } from './public-names.js';
-import { NEEDS_RELEASES, RELEASES } from './releases.js';
+import { NEEDS_RELEASES, SUPPORTED_RELEASES } from './releases.js';
 
 const ROOT = join(import.meta.dirname, '../..');
 
-describe.each(RELEASES)('from $release', NEEDS_RELEASES, (old) => {
+describe.each(SUPPORTED_RELEASES)('from $release', NEEDS_RELEASES, (old) => {
   const { folder } = old;
   beforeAll(() => prepareRelease(old));
 

@@ -3,9 +3,8 @@
  * given time, so that the cluster runs that version's formats under random faults, and may rise in the middle of them.
  * Those nodes run today's code, which reads everything. This module therefore checks what an older release would refuse.
  */
-import { type Feature, featuresOf } from '../../src/base/features.js';
+import { type Feature, featuresOf, MIN_CLUSTER_VERSION } from '../../src/base/features.js';
 import { NEWEST_CLUSTER_VERSION } from '../../src/core/cluster/cluster-version.js';
-import { visitEntry } from '../../src/core/replication/codecs/entry-codec.js';
 import type { DataMessage } from '../../src/core/replication/messages.js';
 import type { Draw } from './scenario/draw.js';
 
@@ -17,14 +16,11 @@ export interface MixedReleases {
   readonly upgradesFromMs: number;
 }
 
-/** Simulated clients bypass the version gate, and use the requests of this version. */
-const OLDEST_VERSION = 13;
-
 export function drawMixedReleases(draw: Draw, nodes: number, safetyMs: number): MixedReleases {
   const first = draw.between('first older node', 0, nodes - 1);
   const count = Math.min(nodes, draw.one('older nodes', 1, 1, 1, 2, nodes));
   return {
-    olderVersion: draw.between('older version', OLDEST_VERSION, NEWEST_CLUSTER_VERSION - 1),
+    olderVersion: draw.between('older version', MIN_CLUSTER_VERSION, NEWEST_CLUSTER_VERSION - 1),
     olderHosts: Array.from({ length: count }, (_, i) => `n${((first + i) % nodes) + 1}`),
     upgradesFromMs: draw.between('start of the upgrade', 1, Math.ceil(safetyMs / 2)),
   };
@@ -44,24 +40,5 @@ export function unknownFeatureIn(messages: readonly DataMessage[], newestVersion
 function featuresIn(message: DataMessage): readonly Feature[] {
   if (message.type === 'append' && message.wantsFlush) return ['writtenJournals'];
   if (message.type === 'append-reply' && (message.status === 'pending' || message.diskRoom)) return ['writtenJournals'];
-  if (message.type === 'append-reply' && message.hasDeferredBytes) return ['deferralReports'];
-  if (message.type === 'append-reply') return message.hasRoomForDead ? ['deferredCleaning'] : [];
-  if (message.type === 'transfer-offer' || message.type === 'transfer-resume') return ['backlogReplay'];
-  if (message.type === 'transfer-verify') return message.digest === undefined ? [] : ['backlogReplay'];
-  if (message.type === 'discard-request' || message.type === 'discard-reply') return ['clearedRecords'];
-  if (message.type === 'eviction-notice') return ['deadStripes'];
-  if (message.type === 'commit-notice') return ['commitNotices'];
-  const features: Feature[] = [];
-  for (const { bytes: entry } of message.type === 'append' ? message.entries : [])
-    visitEntry(entry, {
-      clear: () => features.push('clearedRecords'),
-      discard: () => features.push('clearedRecords'),
-      override: () => features.push('expiryOverrides'),
-      plug: () => features.push('plugs'),
-      drop: () => features.push('plugs'),
-      setDue: () => features.push('dueTimes'),
-      // The bytes of a sparse release are assembled outside its entry.
-      release: (_number, _checksum, bytes) => bytes.buffer !== entry.buffer && features.push('sparseReleases'),
-    });
-  return features;
+  return [];
 }

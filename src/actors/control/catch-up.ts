@@ -4,13 +4,16 @@
  *
  * I65: until then the users, the settings and the cluster version are unknown, because the node's state may date from a
  * time with fewer of them. It has caught up once it has applied the commit index that it asked the leader for after its
- * start, as a read does, and the version is not about to rise, as that of a new cluster is.
+ * start, as a read does, and the version is not about to rise, as that of a new cluster is. An old cluster
+ * must also have logged its rise to the minimum version (I173).
  */
+import { MIN_CLUSTER_VERSION } from '../../base/features.js';
 import type { VersionUpgradeState } from '../../core/cluster/cluster-version.js';
 import type { Users } from '../../core/cluster/users/users.js';
 import type { ReadState } from '../../core/raft/ready.js';
 import type { RaftStateMachine } from '../raft-state-machine.js';
 import type { UserTable } from './cluster-state.js';
+import type { MemberTable } from './membership/member-table.js';
 import { encodeCatchUpContext, isCatchUpContext } from './raft/read-context.js';
 
 /** The ticks between retries of the catch-up request. A reply takes a round trip, and either message may be lost. */
@@ -25,6 +28,11 @@ export interface CatchUpDeps {
   readonly raft: Pick<RaftStateMachine, 'readIndex'>;
   readonly users: Pick<UserTable, 'current'>;
   readonly versionUpgradeState: () => VersionUpgradeState;
+  readonly members: Pick<MemberTable, 'loggedVersion'>;
+  /** Returns whether the leader runs an earlier release, which does not raise the version while a member is older. */
+  readonly hasEarlierLeader: () => boolean;
+  /** Called if such a leader keeps the cluster below the minimum version. */
+  readonly onHeldBack: () => void;
   /** The incarnation of this process. */
   readonly incarnation: number;
   readonly emit: (users: Users) => void;
@@ -39,6 +47,8 @@ export class CatchUp {
   private ticks = 0;
   /** The ticks since `needed` was applied. */
   private waitedTicks = 0;
+  /** Those of them in which an earlier release led the cluster below the minimum version. */
+  private heldBackTicks = 0;
 
   /** @param applied The index of the initial state. */
   constructor(deps: CatchUpDeps, applied: number) {
@@ -55,6 +65,8 @@ export class CatchUp {
     if (this.needed === undefined && ++this.ticks % RETRY_TICKS === 0) this.ask();
     if (this.published !== undefined || !this.hasAppliedNeeded) return;
     this.waitedTicks++;
+    const isHeldBack = this.isBelowMinimum && this.deps.hasEarlierLeader();
+    if (isHeldBack && ++this.heldBackTicks === MAX_WAIT_TICKS.rising) this.deps.onHeldBack();
     this.maybePublish();
   }
 
@@ -76,6 +88,10 @@ export class CatchUp {
     return this.needed !== undefined && this.applied >= this.needed;
   }
 
+  private get isBelowMinimum(): boolean {
+    return this.deps.members.loggedVersion < MIN_CLUSTER_VERSION;
+  }
+
   private ask(): void {
     // Raft refuses the request while there is no leader. `onLeader` repeats it.
     this.deps.raft.readIndex(encodeCatchUpContext(this.deps.incarnation));
@@ -83,7 +99,7 @@ export class CatchUp {
 
   private maybePublish(): void {
     const { current } = this.deps.users;
-    if (!this.hasAppliedNeeded || current === this.published) return;
+    if (!this.hasAppliedNeeded || this.isBelowMinimum || current === this.published) return;
     if (this.published === undefined && this.waitedTicks < MAX_WAIT_TICKS[this.deps.versionUpgradeState()]) return;
     this.published = current;
     this.deps.emit(current);

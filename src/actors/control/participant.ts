@@ -10,7 +10,7 @@ import { MAX_TIMEOUT_FACTOR } from '../../base/adaptive-timeout.js';
 import { DcacheError } from '../../base/errors.js';
 import type { ClusterId } from '../../base/ids.js';
 import type { Prng } from '../../base/prng.js';
-import type { VersionUpgradeState } from '../../core/cluster/cluster-version.js';
+import { describeBelowMinimum, type VersionUpgradeState } from '../../core/cluster/cluster-version.js';
 import type { DataReport } from '../../core/cluster/leases/heartbeat.js';
 import type { WorkerLocations } from '../../core/cluster/membership/machines.js';
 import type { NodeIdentity } from '../../core/cluster/membership/node-identity.js';
@@ -112,7 +112,15 @@ export class Participant {
       deps.emit({ type: 'users', users: published });
     };
     const versionUpgradeState = (): VersionUpgradeState => this.membership.versionUpgradeState;
-    this.catchUp = new CatchUp({ raft, users, versionUpgradeState, incarnation, emit }, raft.status().applied);
+    const hasEarlierLeader = (): boolean => this.membership.hasEarlierRelease(this.leader);
+    const onHeldBack = (): void => {
+      const leader = { ...options.nodeIdentity, nodeId: 'the leader', clusterVersion: members.loggedVersion };
+      deps.fail(new DcacheError('CONFIG_INVALID', describeBelowMinimum(leader)));
+    };
+    this.catchUp = new CatchUp(
+      { raft, users, members, versionUpgradeState, hasEarlierLeader, onHeldBack, incarnation, emit },
+      raft.status().applied,
+    );
     const nodeIdentity = identity.nodeIdentity();
     this.membership.onPeerIdentity(nodeIdentity);
     const { ecc } = options;

@@ -6,14 +6,16 @@
  * A cluster starts at the version that its founding entry states, or else at the first. The version rises automatically
  * once every member was last seen running a release that supports the next one, and it never falls. From then on, a
  * release that does not support it is refused, both as a peer and on the data directories.
+ *
+ * No node of this release acts below MIN_CLUSTER_VERSION. An older cluster rises to it after a stop of all nodes (I173).
  */
-import { type Feature, FEATURE_VERSIONS } from '../../base/features.js';
-import type { NodeId } from '../../base/ids.js';
+import { type Feature, FEATURE_VERSIONS, MIN_CLUSTER_VERSION } from '../../base/features.js';
+import type { Mode, NodeId } from '../../base/ids.js';
 
 /**
  * The features that each cluster version enables. Once a version has been released, any new format belongs to a new
- * version. Readers of old formats stay, for data directories and messages alike, because a cluster of any release can
- * be upgraded directly to this one. Code tests for a feature through base/features.ts.
+ * version. Readers of stored formats stay, because the data directories of any release open. Code tests for a feature
+ * through base/features.ts.
  */
 export const CLUSTER_VERSIONS = [
   { version: 1, release: '0.1.0', enables: 'the formats of the first release' },
@@ -146,6 +148,28 @@ export function releaseOnAllNodes(feature: Feature): string {
   return `release ${releaseOf(FEATURE_VERSIONS[feature])} on all nodes`;
 }
 
+/** The first version whose nodes write their values to disk in ecc mode. */
+const FIRST_SAVING_VERSION = 5;
+
+export interface OutdatedNode {
+  readonly nodeId: string;
+  readonly mode: Mode;
+  readonly clusterVersion: number;
+  readonly isPersistOff?: boolean;
+}
+
+/** Explains why this release cannot run beside a node whose cluster is below the minimum version, and the ways out. */
+export function describeBelowMinimum({ nodeId, mode, clusterVersion, isPersistOff }: OutdatedNode): string {
+  const previous = releaseOf(MIN_CLUSTER_VERSION);
+  const losesValues = mode === 'ecc' && (isPersistOff === true || clusterVersion < FIRST_SAVING_VERSION);
+  return (
+    `${nodeId} is running at cluster version ${clusterVersion}, that of release ${releaseOf(clusterVersion)}, and this ` +
+    `release runs only beside clusters that have reached ${previous}: either finish a rolling upgrade of all nodes to ` +
+    `${previous} first, or stop all nodes and then start them with this release` +
+    (losesValues ? ', which loses the values because these nodes do not write them to disk' : '')
+  );
+}
+
 export interface VersionPlan {
   /** The version to which the cluster may rise; the current one while a member holds it back. */
   readonly version: number;
@@ -167,13 +191,14 @@ export function planClusterVersion(
   members: VersionedMembers,
   newestOf: (raftId: number) => number | undefined,
 ): VersionPlan {
+  const current = Math.max(members.version, MIN_CLUSTER_VERSION);
   // A founder that has never announced a client address never ran.
   const known = members.list
     .filter(({ clientAddress }) => clientAddress !== '')
-    .map(({ raftId, nodeId }) => ({ nodeId, newest: newestOf(raftId) ?? members.version }));
+    .map(({ raftId, nodeId }) => ({ nodeId, newest: newestOf(raftId) ?? current }));
   const version = Math.min(NEWEST_CLUSTER_VERSION, ...known.map(({ newest }) => newest));
   const outdated = known.filter(({ newest }) => newest < NEWEST_CLUSTER_VERSION);
-  return { version: Math.max(members.version, version), heldBackBy: outdated.map(({ nodeId }) => nodeId) };
+  return { version: Math.max(current, version), heldBackBy: outdated.map(({ nodeId }) => nodeId) };
 }
 
 /** Whether the cluster version stays as it is, is about to rise, or depends on members that have not been seen. */

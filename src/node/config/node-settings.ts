@@ -7,6 +7,7 @@ import { DcacheError } from '../../base/errors.js';
 import { featuresOf } from '../../base/features.js';
 import { releaseOnAllNodes } from '../../core/cluster/cluster-version.js';
 import type { Code } from '../../core/cluster/code-layout.js';
+import { hasDefault } from '../../core/cluster/founding-defaults.js';
 import type { ClusterMap } from '../../core/cluster/map/cluster-map.js';
 import type { RegistryEntry } from '../../core/cluster/membership/registry.js';
 import type { ClusterView } from '../../core/cluster/view.js';
@@ -160,12 +161,11 @@ export class NodeSettings implements LiveSettings {
   /** Adopts the cluster's defaults and overrides. Call it before the store receives the events that follow in the log. */
   onView(view: SettingsView): void {
     // An upgrade does not change the default. Raft mode has one primary, so its clients get no duplicates.
-    this.areLocalEventsDefault =
-      this.own.ecc !== undefined && featuresOf(view.foundingVersion ?? 0).localEventsByDefault;
+    this.areLocalEventsDefault = this.own.ecc !== undefined && hasDefault('localEvents', view.foundingVersion);
     this.isCompressionDefault = compressesByDefault(view, this.own.ecc?.persist === 'off');
     this.compressionRules.isOn = this.isCompressing;
     this.lacksKeyUse = !featuresOf(view.clusterVersion).keyUse;
-    this.evictsCollectionsByDefault = featuresOf(view.foundingVersion ?? 0).evictsCollectionsByDefault;
+    this.evictsCollectionsByDefault = hasDefault('evictsCollections', view.foundingVersion);
     this.onRegistry(view.registry?.entries);
   }
 
@@ -350,7 +350,7 @@ export class NodeSettings implements LiveSettings {
  * one member that keeps its values off the disk turns the default off for all, even while it is down.
  */
 function compressesByDefault({ foundingVersion, persist, members }: SettingsView, isOwnPersistOff: boolean): boolean {
-  if (foundingVersion === undefined || !featuresOf(foundingVersion).compressionByDefault) return false;
+  if (!hasDefault('compression', foundingVersion)) return false;
   if (persist !== undefined) return persist !== 'off';
   return !isOwnPersistOff && !members.some(({ isPersistOff }) => isPersistOff);
 }

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import type { FileFault } from '../../../src/actors/control/control-options.js';
+import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import { type OpenLog, openRaftLog } from '../../../src/platform/disk/lmdb/open-log.js';
 import { SnapshotFolder } from '../../../src/platform/disk/snapshot-folder.js';
 import { ValueFolder } from '../../../src/platform/disk/value-folder.js';
@@ -64,7 +65,7 @@ describe.each(Object.entries(MISHAPS))('a file that is %s', (_, mishap) => {
   test('is noticed if it is the database of the log', async () => {
     const [opened, path] = [await openLog(), join(folder, 'log', 'data.mdb')];
     const copy = copyOf(path);
-    opened.log.raiseVersion(2);
+    opened.log.raiseVersion(NEWEST_CLUSTER_VERSION);
     expect(await opened.checkFiles()).toEqual([]);
     mishap(path, copy);
     expect(namesOf(await opened.checkFiles())).toEqual(['data.mdb']);

@@ -1,6 +1,5 @@
 /** Forces the cases in which a primary chooses sources and targets for plugs (docs/internals/holes.md, I156). */
 import { assert } from '../../../src/base/assert.js';
-import { FEATURE_VERSIONS } from '../../../src/base/features.js';
 import type { Segment } from '../../../src/core/store/segments/segment.js';
 import { atLeader } from '../administrator.js';
 import { backUp } from './backup-scenarios.js';
@@ -295,21 +294,4 @@ export const PLUG_SCENARIOS: Record<string, Scenario> = {
     await setReuse(sim, 1, 'yes');
     await untilPlugged(sim);
   },
-
-  'a primary overwrites before and after the last node is upgraded': [
-    {
-      ...faultFreeEcc(),
-      mixedReleases: { olderVersion: FEATURE_VERSIONS.plugs - 1, olderHosts: ['n5'], upgradesFromMs: 1 },
-    },
-    async (sim) => {
-      await load(sim);
-      await expectNoPlug(sim, 'I156: there is no plug before the cluster version allows it');
-      const older = sim.node('n5');
-      await new Promise<void>((resolve) => older.stop(resolve));
-      older.start();
-      await sim.untilHealthy();
-      await untilPlugged(sim);
-      await expectLoaded(sim, 'nothing is lost');
-    },
-  ],
 };

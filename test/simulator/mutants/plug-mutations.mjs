@@ -64,14 +64,6 @@ export const PLUG_MUTATIONS = [
     put: 'segment.overrides?.filter(() => true)',
   },
   {
-    name: 'plug-before-the-cluster-version',
-    breaks: 'I156: there is no plug before the cluster version allows it',
-    scenario: 'a primary overwrites before and after the last node is upgraded',
-    file: 'src/actors/ecc/partition/partition-deps.ts',
-    find: 'formats.logsPlugs = features.plugs;',
-    put: 'formats.logsPlugs = true;',
-  },
-  {
     name: 'plug-despite-the-setting',
     breaks: '`reuse-holes no` stops plugs',
     scenario: 'the operator turns plugs off and on again',

@@ -3,6 +3,7 @@
  * cluster/membership/members.ts.
  */
 import { ENTRY_KIND } from '../../../base/entry-kind.js';
+import { MIN_CLUSTER_VERSION } from '../../../base/features.js';
 import type { ClusterId } from '../../../base/ids.js';
 import { decodeAddedMembers, decodeMemberCommand } from '../../../core/cluster/membership/member-codec.js';
 import {
@@ -51,8 +52,13 @@ export class MemberTable {
     return this.members.keyEvents;
   }
 
-  /** The cluster version; see cluster/cluster-version.ts. */
+  /** The cluster version at which this node acts; see cluster/cluster-version.ts. */
   get version(): number {
+    return Math.max(this.members.version, MIN_CLUSTER_VERSION);
+  }
+
+  /** The version in the log, which is lower until an old cluster's rise to the minimum is applied (I173). */
+  get loggedVersion(): number {
     return this.members.version;
   }
 

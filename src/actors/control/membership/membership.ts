@@ -9,6 +9,7 @@ import { type ClusterId, isNodeId, type NodeId, type RaftId } from '../../../bas
 import { LIMITS } from '../../../base/limits.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
 import {
+  NEWEST_CLUSTER_VERSION,
   planClusterVersion,
   type VersionUpgradeState,
   upgradeStateOf,
@@ -180,6 +181,11 @@ export class Membership {
     return upgradeStateOf(this.deps.members.snapshot(), (raftId) => this.peerIdentities.get(raftId)?.newestVersion);
   }
 
+  /** Returns whether the member was last seen with an earlier release. */
+  hasEarlierRelease(raftId: number): boolean {
+    return (this.peerIdentities.get(raftId)?.newestVersion ?? Infinity) < NEWEST_CLUSTER_VERSION;
+  }
+
   get workerLocations(): WorkerLocations {
     const locations = new Map<NodeId, NodeIdentity>();
     for (const { raftId, nodeId } of this.deps.members.list) {
@@ -204,7 +210,7 @@ export class Membership {
     // An entry after an uncommitted founding would make others adopt that cluster id (cluster-identity.ts).
     if (this.deps.members.clusterId === undefined) return;
     const { version } = this.versionPlan;
-    if (version <= this.deps.members.version || this.admissions > 0 || !this.deps.hasAppliedOwnTerm()) return;
+    if (version <= this.deps.members.loggedVersion || this.admissions > 0 || !this.deps.hasAppliedOwnTerm()) return;
     if (this.proposeCommand({ type: 'raise-version', version })) this.proposedVersion = version;
   }
 

@@ -1,4 +1,5 @@
 /** Implements PeerTransport for a real node, with one PeerLink per peer and unary calls for handshakes and joins. */
+import type { Client } from '@grpc/grpc-js';
 import type { ControlMessage } from '../../../actors/control/control-message.js';
 import type { JoinAnswer, PeerAddress, PeerHandler, PeerTransport } from '../../../actors/control/ports.js';
 import type { BackoffRange } from '../../../base/backoff.js';
@@ -62,15 +63,15 @@ export class GrpcPeerTransport implements PeerTransport {
   async sendSnapshot(message: SnapshotMessage, pieces: AsyncIterable<Uint8Array>): Promise<void> {
     const address = this.links.get(message.to)?.peer.controlAddress;
     if (address === undefined) throw new DcacheError('UNREACHABLE', `no address is known for raft id ${message.to}`);
-    await this.once(address, (client) => streamSnapshot(client, address, this.nodeIdentity(), message, pieces));
+    await once(address, this.dialer, (client) => streamSnapshot(client, address, this.nodeIdentity(), message, pieces));
   }
 
   hello(controlAddress: string, timeoutMs: number): Promise<NodeIdentity> {
-    return this.once(controlAddress, (client) => sendHello(client, controlAddress, this.nodeIdentity(), timeoutMs));
+    return helloOnce(controlAddress, this.nodeIdentity(), this.dialer, timeoutMs);
   }
 
   join(controlAddress: string, replaces: boolean, timeoutMs: number): Promise<JoinAnswer> {
-    return this.once(controlAddress, (client) =>
+    return once(controlAddress, this.dialer, (client) =>
       joinThrough(client, controlAddress, this.nodeIdentity(), replaces, timeoutMs),
     );
   }
@@ -85,17 +86,6 @@ export class GrpcPeerTransport implements PeerTransport {
     return this.handler.nodeIdentity();
   }
 
-  private async once<T>(address: string, call: (client: ReturnType<typeof openChannel>) => Promise<T>): Promise<T> {
-    const client = openChannel(address, LIMITS.maxPeerMessageBytes, this.dialer);
-    try {
-      return await call(client);
-    } catch (error) {
-      throw unsafeErrorOf(client, address) ?? error;
-    } finally {
-      client.close();
-    }
-  }
-
   private linkListener(): PeerLinkListener {
     return {
       nodeIdentity: () => this.nodeIdentity(),
@@ -103,5 +93,26 @@ export class GrpcPeerTransport implements PeerTransport {
       onBroken: (peer) => this.handler?.onPeerUnreachable(peer.raftId),
       onRefused: (peer, message) => this.handler?.onRefusedByPeer(peer.nodeId, message),
     };
+  }
+}
+
+/** Returns the identity of the node at `address`, over a connection of its own. Rejects with a DcacheError. */
+export function helloOnce(
+  address: string,
+  self: NodeIdentity,
+  dialer: Dialer,
+  timeoutMs: number,
+): Promise<NodeIdentity> {
+  return once(address, dialer, (client) => sendHello(client, address, self, timeoutMs));
+}
+
+async function once<T>(address: string, dialer: Dialer, call: (client: Client) => Promise<T>): Promise<T> {
+  const client = openChannel(address, LIMITS.maxPeerMessageBytes, dialer);
+  try {
+    return await call(client);
+  } catch (error) {
+    throw unsafeErrorOf(client, address) ?? error;
+  } finally {
+    client.close();
   }
 }

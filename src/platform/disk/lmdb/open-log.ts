@@ -7,7 +7,7 @@ import { existsSync, mkdtempSync, readdirSync, renameSync, rmSync } from 'node:f
 import { dirname, join, resolve } from 'node:path';
 import type { FileFault } from '../../../actors/control/control-options.js';
 import { EMPTY_BYTES } from '../../../base/bytes.js';
-import { FIRST_CLUSTER_VERSION } from '../../../core/cluster/cluster-version.js';
+import { MIN_CLUSTER_VERSION } from '../../../base/features.js';
 import type { RaftLog } from '../../../core/raft/log-store.js';
 import { EMPTY_CONF_STATE, EMPTY_HARD_STATE } from '../../../core/raft/types.js';
 import { LOG_DIR, maybeSetLogAside } from '../diverged-log.js';
@@ -19,7 +19,7 @@ import { DatabaseWatch } from './database-watch.js';
 import { dataCorrupt, diskError } from './disk-errors.js';
 import { createJournal, Journal, JOURNAL_FILE } from './journal.js';
 import { LmdbRaftLog } from './raft-log.js';
-import { readFormat, readJournal, readLog, type StoredLog } from './read-log.js';
+import { type OutdatedLog, readFormat, readJournal, readLog, readOutdatedLog, type StoredLog } from './read-log.js';
 import {
   DamagedRecord,
   encodeBase,
@@ -50,29 +50,80 @@ export interface OpenLog {
   readonly close: () => Promise<void>;
 }
 
+/** A log that has been located and not yet changed. */
+export interface FoundLog {
+  /** Set if the log is missing or below the minimum cluster version, so that `open` shuts out earlier releases. */
+  readonly outdated: OutdatedLog | undefined;
+  /**
+   * Opens the log, at the minimum cluster version or above. It reads and verifies the whole log, so the time is
+   * proportional to its size (about 1 s per GB). Rejects like `findRaftLog`.
+   */
+  readonly open: () => Promise<OpenLog>;
+}
+
+const NO_LOG: OutdatedLog = { identity: undefined, snapshot: 'unavailable', entries: [] };
+
 /**
- * Opens the log. It reads and verifies the whole log, so the time is proportional to its size (about 1 s per GB).
- *
+ * Finds and opens the log. Throws like `findRaftLog`.
+ * @param beforeUpgrade Awaited if the log is outdated. A rejection leaves it unchanged.
+ */
+export async function openRaftLog(
+  options: OpenLogOptions,
+  beforeUpgrade?: (outdated: OutdatedLog) => Promise<void>,
+): Promise<OpenLog> {
+  const { outdated, open } = await findRaftLog(options);
+  if (outdated !== undefined) await beforeUpgrade?.(outdated);
+  return open();
+}
+
+/**
  * The caller must have locked the directory (directory-lock.ts). Opening alone may damage the log of a process that has
  * it open: lmdb-js (3.5.6, mdb_env_open2) sets the newest transaction number, which all processes share, to a value
  * that it read from the file earlier.
- * @throws DcacheError DATA_CORRUPT if the directory holds anything but an intact log of this format version;
+ * @throws DcacheError DATA_CORRUPT if the directory holds anything but an intact log of a known format version;
  *   DISK_FULL or CONFIG_INVALID if it cannot be written.
  */
-export async function openRaftLog(options: OpenLogOptions): Promise<OpenLog> {
+export async function findRaftLog(options: OpenLogOptions): Promise<FoundLog> {
   const { folder } = options;
   const logPath = resolve(folder, LOG_DIR);
-  const path = join(logPath, DATABASE_FILE);
   try {
     makeDurableDir(folder);
     removeUnfinished(folder);
     maybeSetLogAside(folder);
-    if (!existsSync(logPath)) await createLog(logPath, options.journalBytes);
-    checkDatabaseFile(path);
+    if (!existsSync(logPath)) return { outdated: NO_LOG, open: () => openNew(options, logPath) };
+    checkDatabaseFile(join(logPath, DATABASE_FILE));
     allocateLockFile(logPath);
+    return { outdated: await tryReadOutdated(folder, logPath), open: () => openChecked(options, logPath) };
   } catch (error) {
     throw openError(folder, error);
   }
+}
+
+async function tryReadOutdated(folder: string, logPath: string): Promise<OutdatedLog | undefined> {
+  const database = openDatabase(folder, logPath);
+  let journal: Journal | undefined;
+  try {
+    if (readFormat(database, folder) >= MIN_CLUSTER_VERSION) return undefined;
+    journal = openJournal(folder, join(logPath, JOURNAL_FILE), new NeededFiles());
+    return readOutdatedLog(database, journal, folder);
+  } finally {
+    journal?.close();
+    await database.close();
+  }
+}
+
+async function openNew(options: OpenLogOptions, logPath: string): Promise<OpenLog> {
+  try {
+    await createLog(logPath, options.journalBytes);
+  } catch (error) {
+    throw openError(options.folder, error);
+  }
+  return openChecked(options, logPath);
+}
+
+async function openChecked(options: OpenLogOptions, logPath: string): Promise<OpenLog> {
+  const { folder } = options;
+  const path = join(logPath, DATABASE_FILE);
   const database = openDatabase(folder, logPath);
   const files = new NeededFiles();
   let journal: Journal | undefined;
@@ -115,7 +166,8 @@ function recoverLog(
   { folder, maxTailBytes }: OpenLogOptions,
   round: JournalRound,
 ): StoredLog {
-  readFormat(database, folder); // The format is checked before anything else is read.
+  if (readFormat(database, folder) < MIN_CLUSTER_VERSION)
+    database.putSync(KEYS.format, encodeFormat(MIN_CLUSTER_VERSION));
   readJournal(database, journal, folder);
   database.putSync(KEYS.journal, encodeRound(round));
   return readLog(database, folder, maxTailBytes);
@@ -174,7 +226,7 @@ export async function createLog(logPath: string, journalBytes: number): Promise<
   const database = openLmdb(unfinished);
   try {
     database.transactionSync(() => {
-      database.putSync(KEYS.format, encodeFormat(FIRST_CLUSTER_VERSION));
+      database.putSync(KEYS.format, encodeFormat(MIN_CLUSTER_VERSION));
       database.putSync(KEYS.base, encodeBase({ index: 0, term: 0 }));
       database.putSync(KEYS.hardState, encodeHardState(EMPTY_HARD_STATE));
       const metadata = { index: 0, term: 0, confState: EMPTY_CONF_STATE };

@@ -2,15 +2,16 @@
  * This module reads a whole log and verifies it: the checksum of every record, the order of the entries, and the
  * invariants of the log's bounds.
  */
+import { ENTRY_KIND } from '../../../base/entry-kind.js';
 import { FIRST_CLUSTER_VERSION, NEWEST_CLUSTER_VERSION, releaseOf } from '../../../core/cluster/cluster-version.js';
 import { describeBrokenExtent, type LogExtent } from '../../../core/raft/log-rules.js';
 import type { LogIdentity } from '../../../core/raft/log-store.js';
-import type { Entry } from '../../../core/raft/types.js';
+import type { Entry, Snapshot } from '../../../core/raft/types.js';
 import type { LogDatabase } from './database.js';
 import { dataCorrupt } from './disk-errors.js';
 import { EntryTail } from './entry-tail.js';
 import type { Journal } from './journal.js';
-import type { JournalFrame } from './journal-frame.js';
+import type { JournalFrame, JournalRecord } from './journal-frame.js';
 import {
   DamagedRecord,
   decodeBase,
@@ -37,6 +38,14 @@ export interface StoredLog {
   readonly tail: EntryTail;
 }
 
+/** What a log below the minimum cluster version says about its cluster. */
+export interface OutdatedLog {
+  readonly identity: LogIdentity | undefined;
+  readonly snapshot: Snapshot | 'unavailable';
+  /** The entries after the snapshot that change the member list. */
+  readonly entries: readonly Entry[];
+}
+
 /**
  * Returns the cluster version whose formats the log may contain.
  * @throws DcacheError DATA_CORRUPT if this release does not support the version, or DamagedRecord if none is recorded.
@@ -59,6 +68,28 @@ export function readJournal(database: LogDatabase, journal: Journal, folder: str
     for (const key of [...replaced]) database.removeSync(key);
     for (const { key, value } of records) database.putSync(key, value);
   }
+}
+
+/**
+ * Reads the database and the journal without changing either.
+ * @throws DcacheError DATA_CORRUPT, or DamagedRecord.
+ */
+export function readOutdatedLog(database: LogDatabase, journal: Journal, folder: string): OutdatedLog {
+  const identity = database.get(KEYS.identity);
+  const snapshot = decodeSnapshot(required(database, KEYS.snapshot, 'snapshot'));
+  let entries: Entry[] = [];
+  const take = ({ key, value }: JournalRecord): void => {
+    const entry = readEntry(key, value, indexOfEntryKey(key));
+    const changesMembers = entry.type !== 'normal' || entry.data[0] === ENTRY_KIND.members;
+    if (changesMembers && entry.index > snapshot.metadata.index) entries.push(entry);
+  };
+  for (const record of database.getRange({ start: KEYS.entriesStart, end: KEYS.entriesEnd })) take(record);
+  const round = decodeRound(required(database, KEYS.journal, 'journal'));
+  for (const { firstReplaced, records } of framesOf(journal, round, folder)) {
+    entries = entries.filter(({ index }) => index < firstReplaced);
+    for (const record of records) if (!record.key.equals(KEYS.hardState)) take(record);
+  }
+  return { identity: identity === undefined ? undefined : decodeIdentity(identity), snapshot, entries };
 }
 
 function framesOf(journal: Journal, round: JournalRound, folder: string): readonly JournalFrame[] {

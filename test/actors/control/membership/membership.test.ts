@@ -1,4 +1,5 @@
 import { beforeEach, describe, expect, test } from 'vitest';
+import { MIN_CLUSTER_VERSION } from '../../../../src/base/features.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../../src/core/cluster/cluster-version.js';
 import type { NodeIdentity } from '../../../../src/core/cluster/membership/node-identity.js';
 import { CLUSTER, founders, member, nodeIdentity } from '../../../core/cluster/some-members.js';
@@ -31,22 +32,30 @@ describe('the version of the cluster', () => {
     node = new SingleNodeLeader();
     await node.lead([member(1), member(2)]);
     node.membership.onPeerIdentity(nodeIdentity('n1', { raftId: 1 }));
-    node.membership.onPeerIdentity(nodeIdentity('n2', { raftId: 2, newestVersion: 1 }));
+    node.membership.onPeerIdentity(nodeIdentity('n2', { raftId: 2, newestVersion: MIN_CLUSTER_VERSION }));
     await runTicks();
-    expect(node.members.version).toBe(1);
+    expect(node.members.version).toBe(MIN_CLUSTER_VERSION);
     node.membership.onPeerIdentity(nodeIdentity('n2', { raftId: 2 }));
     await runTicks();
     expect(node.members.version).toBe(NEWEST_CLUSTER_VERSION);
   });
 
+  test('is raised to the minimum in the log even if a member has not been seen', async () => {
+    node = new SingleNodeLeader();
+    await node.lead([member(1), member(2)]);
+    expect([node.members.loggedVersion, node.members.version]).toEqual([1, MIN_CLUSTER_VERSION]);
+    await runTicks();
+    expect(node.members.loggedVersion).toBe(MIN_CLUSTER_VERSION);
+  });
+
   test('is not raised while an older node is being admitted, and no older node is admitted once the upgrade is proposed', async () => {
     node.membership.onPeerIdentity(nodeIdentity('n1', { raftId: 1 }));
     await settled(node.membership.expect('n4'));
-    const old = { ...joiner, newestVersion: 1 };
+    const old = { ...joiner, newestVersion: MIN_CLUSTER_VERSION };
     const admission = node.membership.admit(old, false);
     await runTicks();
     expect(await admission).toMatchObject({ type: 'admitted' });
-    expect(node.members.version).toBe(1);
+    expect(node.members.version).toBe(MIN_CLUSTER_VERSION);
 
     await settled(node.membership.remove('n4'));
     await settled(node.membership.expect('n4'));

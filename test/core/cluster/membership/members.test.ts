@@ -1,7 +1,8 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { MIN_CLUSTER_VERSION } from '../../../../src/base/features.js';
 import type { NodeId } from '../../../../src/base/ids.js';
-import { NEWEST_CLUSTER_VERSION, planClusterVersion } from '../../../../src/core/cluster/cluster-version.js';
+import { NEWEST_CLUSTER_VERSION } from '../../../../src/core/cluster/cluster-version.js';
 import {
   applyMemberCommand,
   applyMembershipChange,
@@ -47,12 +48,10 @@ test('founders of this release start at its version, with what they have reporte
   ]);
 });
 
-test('a founder of an earlier release holds the version back, and the cluster never gets a founding version', () => {
-  const members = foundedWith(9);
-  expect(members.list.some(({ isPersistOff }) => isPersistOff)).toBe(false);
-  expect(planClusterVersion(members, (raftId) => (raftId === 2 ? 9 : NEWEST_CLUSTER_VERSION)).version).toBe(9);
+test('a founder of the previous release holds the version back, and decides the founding version for good', () => {
+  const members = foundedWith(MIN_CLUSTER_VERSION);
   const upgraded = applyMemberCommand(members, { type: 'raise-version', version: NEWEST_CLUSTER_VERSION });
-  expect([members.version, upgraded.foundingVersion]).toEqual([1, undefined]);
+  expect([members.version, upgraded.foundingVersion]).toEqual([MIN_CLUSTER_VERSION, MIN_CLUSTER_VERSION]);
 });
 
 test('a later founding has no effect', () => {
