@@ -14,10 +14,12 @@ export interface Entry {
   readonly keyBase64?: string;
   readonly value?: string;
   readonly valueBase64?: string;
+  readonly set?: readonly string[];
   readonly ttlMs?: number;
   /** From release 0.4.0 on. */
   readonly endsAtMs?: number;
   readonly dumpedMs?: number;
+  readonly streamBase64?: unknown;
   readonly streamJson?: unknown;
 }
 

@@ -13,16 +13,17 @@ import { archiveOf, clustersOf, STORED_BASE_PORT, unpack } from './stored-cluste
 const SHUTDOWN_MS = 60_000;
 
 /**
- * The gate opens every cluster of the newest release, and one of each earlier release, whose kinds alternate. So a
- * release adds only one cluster start to the gate.
+ * The gate opens every cluster of the newest release. Of each earlier release it opens one that was killed or stopped
+ * at rest, and those kinds alternate. So a release adds only one cluster start to the gate.
  */
-const STORED = RELEASES.flatMap((old, index) =>
-  clustersOf(old).map((cluster, kind, kinds) => ({
+const STORED = RELEASES.flatMap((old, index) => {
+  const atRest = clustersOf(old).filter(({ state }) => state === 'killed' || state === 'stopped');
+  return clustersOf(old).map((cluster) => ({
     old,
     cluster,
-    run: old === RELEASES.at(-1) || kind === index % kinds.length ? 'gate' : 'soak',
-  })),
-);
+    run: old === RELEASES.at(-1) || cluster === atRest[index % atRest.length] ? 'gate' : 'soak',
+  }));
+});
 
 /** A clock that is behind the recording would count as set back, which shifts absolute expiry times (I34). */
 function advanceClocksTo(scenario: ReleaseScenario, atMs: number): void {
@@ -51,9 +52,16 @@ export function testStoredClusters(run: 'gate' | 'soak'): void {
       await scenario.startAllUpgraded(cluster.flags);
 
       if (cluster.shape.mode === 'raft') expect(scenario.node('n1').stderr).toContain('state restored from a snapshot');
+      if (cluster.state === 'reshaping') {
+        await scenario.until('the reshape has ended', async () => {
+          const map = (await scenario.status('n1'))?.map;
+          return map?.k === 3 && map.reshape === undefined;
+        });
+      }
       expectKept(await dump(scenario), { atMs, entries: new Map(entries) });
       expect(await send(scenario, reads)).toEqual(replies);
       const client = scenario.client();
+      if (cluster.state === 'full') await client.mdel(entries.slice(0, 200).map(([key]) => key));
       await setText(client, 'large', 'replaced');
       expect(await getText(client, 'large')).toBe('replaced');
     }),
