@@ -8,7 +8,7 @@ const core = [
   ...['store', 'types', 'cluster', 'replication', 'recovery'].map((name) => `core/${name}`),
 ];
 /** These reach the world only through injected interfaces, so that the simulator can run them. */
-const inner = [...core, 'service/reports', 'service', 'service/legacy', 'actors'];
+const inner = [...core, 'service/reports', 'service', 'actors'];
 const platform = ['platform/system', 'platform/metrics', 'platform/threads', 'platform/disk'];
 const links = ['net/security', 'net/link', 'net/protocols'];
 const outer = [...platform, ...links, 'net/grpc', 'net/http', 'redis'];
@@ -28,8 +28,7 @@ const mayImport = {
   'core/recovery': ['core/cluster', 'core/store', 'core/erasure'],
   'service/reports': core,
   service: [...core, 'service/reports'],
-  'service/legacy': [...core, 'service'],
-  actors: [...core, 'service/reports', 'service', 'service/legacy'],
+  actors: [...core, 'service/reports', 'service'],
   ...Object.fromEntries(platform.map((name) => [name, inner])),
   'platform/threads': [...inner, 'platform/system'],
   'net/security': inner,

@@ -177,7 +177,6 @@ async function outcomesOf<Result>(call: Promise<Result[]>): Promise<Outcome<Resu
     return (await call).map((value) => ({ status: 'fulfilled', value }));
   } catch (reason) {
     const { failures, results } = reason as Partial<DcacheBatchError>;
-    // The clients of releases up to 0.8.0 do not keep the other results.
     if (failures === undefined || results === undefined) throw reason;
     const failed = new Set(failures.map(({ position }) => position));
     return results.map((value, i) =>

@@ -27,22 +27,6 @@ const entries = () => [
 ];
 
 /**
- * Nodes of earlier releases start their threads from these folders on demand, also after their package has been replaced
- * by this one: 0.1.0 and 0.2.0 from the first, 0.3.0 and 0.4.0 from the second.
- */
-const EARLIER_THREADS = ['adapters', 'threads'];
-
-function keepEarlierThreads() {
-  for (const earlier of EARLIER_THREADS) {
-    for (const name of ['codec-pool', 'dictionary-trainer']) {
-      const folder = join(ROOT, FOLDER, earlier, name);
-      mkdirSync(folder, { recursive: true });
-      writeFileSync(join(folder, 'worker.js'), `export { default } from '../../platform/threads/${name}/worker.js';\n`);
-    }
-  }
-}
-
-/**
  * These stay external: packages with native code or worker files, oclif's optional dependencies, the Redis client,
  * which few commands need, and the memcached client, which is a development dependency.
  */
@@ -152,7 +136,6 @@ export async function bundleDcache() {
       writeFileSync(path, `${inAscii(code)}//# sourceMappingURL=${basename(path)}.map\n`);
       writeFileSync(`${path}.map`, map);
     }
-    keepEarlierThreads();
     return Object.keys(metafile.inputs);
   } catch (error) {
     if (error instanceof Error && 'errors' in error) throw new ToolError('dist/ cannot be bundled.');

@@ -7,7 +7,7 @@
  * store (as KvPlane).
  */
 import { asDcacheError, DcacheError } from '../base/errors.js';
-import { appliedVersion, type Feature, type Features, featuresOf } from '../base/features.js';
+import { appliedVersion, type Features, featuresOf } from '../base/features.js';
 import { LIMITS } from '../base/limits.js';
 import type { Metrics } from '../base/metrics.js';
 import { eventLoopScheduler } from '../base/scheduling/scheduler.js';
@@ -24,7 +24,6 @@ import { isScripted } from '../protocol/programs.js';
 import { Access, notCaughtUp, type AuthContext } from '../service/access.js';
 import { awaitReply, type KvAnswer } from '../service/ask.js';
 import { type NormalizeDocument, withValidDocument } from '../service/client-documents.js';
-import { emulateWithOldRequests } from '../service/legacy/old-request-emulation.js';
 import { fromPortable, toPortable } from '../service/portable-collections.js';
 import { VersionGate } from '../service/version-gate.js';
 import { afterRetirement, retiresDictionaries } from '../service/dictionary-retirement.js';
@@ -94,11 +93,7 @@ export class RpcServer {
   throttle = (_: KvRequest, caller: Caller): Caller => caller;
   readonly claims = new Claims(eventLoopScheduler);
   private readonly outcomes = new Outcomes(this);
-  private readonly gate: VersionGate = new VersionGate({
-    features: () => this.features,
-    rejectIfInvalid: (authContext, request, caller) => this.rejectIfInvalid(authContext, request, caller),
-    emulate: (ask, request) => emulateWithOldRequests(ask, request, Date.now),
-  });
+  private readonly gate = new VersionGate(() => this.features);
 
   constructor(
     plane: KvPlane,
@@ -195,16 +190,9 @@ export class RpcServer {
       return this.onceCaughtUp(again, caller, requestTimeout(timeoutMs), 0);
     }
     // The forwarding node has already checked the cluster version.
-    if (!forwarded && request.writeId !== undefined && !this.features.writeIds)
-      return caller.onFailure(
-        new DcacheError('NO_LEADER', 'this node does not accept write IDs yet; try another node'),
-      );
-    if (!forwarded && !this.gate.isOpen && this.gate.isTooNew(request)) {
-      const again = (known: KvRequest): void => this.ask(authContext, known, timeoutMs, forwarded, caller);
-      return this.gate.divert(authContext, request, caller, again, (part) =>
-        this.execute(authContext, part, timeoutMs, false),
-      );
-    }
+    const unmet = forwarded ? undefined : this.gate.unmetRule(request);
+    if (unmet !== undefined)
+      return this.gate.hold(unmet, caller, this.ask.bind(this, authContext, request, timeoutMs, forwarded, caller));
     if (!forwarded && isScripted(request)) {
       return caller.onFailure(new DcacheError('INVALID_ARGUMENT', 'scripts are accepted only on the Redis port'));
     }
@@ -235,7 +223,7 @@ export class RpcServer {
     forwarded: boolean,
     caller: Caller<KvAnswer>,
   ): void {
-    const current = this.normalize(request);
+    const current = fromPortable(request);
     const pending = this.outcomes.begin(
       current,
       forwarded ? caller : this.callerFor(request, caller),
@@ -261,9 +249,11 @@ export class RpcServer {
       const again = this.submitWithRetry.bind(this, authContext, request, caller);
       return this.onceCaughtUp(again, caller, retryWindowOf(request), SHORTAGE_RETRY_MS);
     }
-    if (!this.gate.isOpen && this.gate.isTooNew(request)) return this.divert(authContext, request, caller);
+    const unmet = this.gate.unmetRule(request);
+    if (unmet !== undefined)
+      return this.gate.hold(unmet, caller, this.submitWithRetry.bind(this, authContext, request, caller));
     if (this.rejectIfInvalid(authContext, request, caller)) return;
-    const current = this.normalize(request);
+    const current = fromPortable(request);
     if (
       isScripted(request) &&
       request.requests.length > 1 &&
@@ -280,19 +270,9 @@ export class RpcServer {
     this.plane.ask(current, retryWindowOf(current), false, this.throttle(current, pending));
   }
 
-  private divert(authContext: AuthContext, request: KvRequest, caller: Caller<KvAnswer>): void {
-    const again = (known: KvRequest): void => this.submitWithRetry(authContext, known, caller);
-    caller.onDetour?.();
-    this.gate.divert(authContext, request, caller, again, (part) => this.executeWithRetry(authContext, part));
-  }
-
   private callerFor(request: KvRequest, caller: Caller<KvAnswer>): Caller<KvAnswer> {
     const retire = this.retireDictionaries;
     return retire !== undefined && retiresDictionaries(request) ? afterRetirement(caller, retire) : caller;
-  }
-
-  private normalize(request: KvRequest): KvRequest {
-    return request.type === 'transaction' && this.features.compactTrees ? fromPortable(request) : request;
   }
 
   executeWithRetry(authContext: AuthContext, request: KvRequest): Promise<KvAnswer> {
@@ -345,16 +325,10 @@ export class RpcServer {
     return this.access.isKnown;
   }
 
-  /** The features that all nodes support, or undefined until the node has caught up. */
-  get knownFeatures(): Features | undefined {
-    return this.isCaughtUp ? featuresOf(this.appliedVersion) : undefined;
-  }
-
-  /** The same, for code that runs after the catch-up. Before, it throws NO_LEADER, which invites a retry. */
+  /** The features that all nodes support. Before the node has caught up, it throws NO_LEADER, which invites a retry. */
   get features(): Features {
-    const features = this.knownFeatures;
-    if (features === undefined) throw notCaughtUp();
-    return features;
+    if (!this.isCaughtUp) throw notCaughtUp();
+    return featuresOf(this.appliedVersion);
   }
 
   /** Rejects with NO_LEADER or NOT_ENOUGH_NODES if the node stays behind. */
@@ -363,12 +337,6 @@ export class RpcServer {
     return new Promise((resolve, onFailure) =>
       this.onceCaughtUp(resolve, { onFailure }, LIMITS.defaultRequestTimeoutMs, SHORTAGE_RETRY_MS),
     );
-  }
-
-  /** Resolves when the cluster has the feature, or will not have it soon. Rejects like `untilCaughtUp`. */
-  async untilFeature(feature: Feature): Promise<void> {
-    await this.untilCaughtUp();
-    await new Promise((resolve) => this.gate.onceEnabled(feature, resolve));
   }
 
   /** Returns whether one log entry can change these keys: they are in the same hash slot, or the cluster is in raft mode. */

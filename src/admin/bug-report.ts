@@ -1,7 +1,6 @@
 /** Collects what a bug report needs from all reachable nodes, without keys, values or secrets. */
 import { asDcacheError } from '../base/errors.js';
 import { callNode } from '../net/grpc/cluster-client.js';
-import { isUnknownRequest } from '../net/grpc/status.js';
 import type { ClusterReport, NodeReport } from '../service/reports/cluster-report.js';
 import type { Diagnostics } from '../service/reports/containment-report.js';
 import { summary } from '../service/reports/status/sentences.js';
@@ -34,7 +33,7 @@ export async function collectBugReport(connection: Connection): Promise<BugRepor
     } catch (error) {
       const { code, message } = asDcacheError(error);
       if (code === 'NOT_ALLOWED' || code === 'NOT_AUTHENTICATED') throw error;
-      return { nodeId, version, problem: isUnknownRequest(error) ? 'it runs an earlier release' : message };
+      return { nodeId, version, problem: message };
     }
   };
   return {

@@ -5,6 +5,8 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DcacheError, UnsafeAddress } from '../base/errors.js';
+import { MIN_CLUSTER_VERSION } from '../base/features.js';
+import { releaseOf } from '../core/cluster/cluster-version.js';
 import { fetchClusterReport } from '../net/grpc/cluster-client.js';
 import type { ClusterReport, NodeReport } from '../service/reports/cluster-report.js';
 import { unreachableError } from './call-cluster.js';
@@ -71,8 +73,8 @@ export class ReportSource {
   }
 
   /**
-   * Returns the best available report. Rejects with UNREACHABLE if no node responds, or with the error that a node
-   * returns.
+   * Returns the best available report. Rejects with UNREACHABLE if no node responds, with INVALID_ARGUMENT if the
+   * cluster is below the minimum version, or with the error that a node returns.
    */
   async fetch(): Promise<ClusterReport> {
     let best: Answer | undefined;
@@ -89,6 +91,7 @@ export class ReportSource {
     best ??= await this.queryAll();
     if (best === undefined) throw this.unsafe ?? this.notCaughtUp ?? unreachableError(this.addresses);
     best = (await this.preferLeader(best)) ?? best;
+    requireMinimumVersion(best.report);
     const addresses = best.report.nodes.map(({ clientAddress }) => clientAddress).filter((address) => address !== '');
     this.addresses = [...new Set([best.address, ...this.addresses, ...addresses])];
     return best.report;
@@ -140,6 +143,17 @@ export class ReportSource {
       return undefined;
     }
   }
+}
+
+/** The version of a node that is catching up is only a lower bound. */
+function requireMinimumVersion({ clusterVersion, catchingUp }: ClusterReport): void {
+  if (clusterVersion >= MIN_CLUSTER_VERSION || catchingUp === true) return;
+  const release = releaseOf(MIN_CLUSTER_VERSION);
+  throw new DcacheError(
+    'INVALID_ARGUMENT',
+    `the cluster has nodes older than release ${release}, which this program does not support. Use the program of ` +
+      `release ${release} to upgrade them node by node, or stop all nodes and start them with this release`,
+  );
 }
 
 function isAuthoritative(report: ClusterReport): boolean {

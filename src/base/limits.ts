@@ -60,7 +60,7 @@ export const LIMITS = {
   maxLcsCells: 2 ** 27,
   /** The maximum source size of a Redis script. */
   maxScriptBytes: 1 * MIB,
-  /** Limits a source that is compiled in one event-loop iteration, and any source below cluster version 10. */
+  /** Limits a source that is compiled in one event-loop iteration. */
   maxOneStepScriptBytes: 64 * KIB,
   /** The total size of a cluster's function libraries, which travel with the member list. */
   maxRegistryBytes: 512 * KIB,
@@ -90,8 +90,6 @@ export const LIMITS = {
    * which all other clients wait.
    */
   maxEccScriptChanges: 20_000,
-  /** Limits the total size of the names that the KEYS calls of a script find, because they are sent with the script. */
-  maxScriptListBytes: 512 * KIB,
   /** Limits the script sources that a node caches for EVALSHA. The latest one is always kept. */
   maxScriptTextBytes: 32 * MIB,
   /** Limits the estimated memory of compiled scripts in the same way. */

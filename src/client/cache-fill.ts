@@ -160,8 +160,7 @@ export class CacheFill<V> {
   private async tryRefresh(request: ComputeRequest<V>, version: number): Promise<boolean> {
     const { pin } = this.requester.connections;
     const reply = await this.claim(request, request.computeTimeoutMs, version);
-    // A node of an earlier release grants no claims, and says nothing of them.
-    if (reply?.version !== version || reply.isClaimed === false) return false;
+    if (reply?.version !== version || reply.isClaimed !== true) return false;
     try {
       const bytes = this.serializer.encode(await request.produce());
       if (pin !== this.requester.connections.pin) return false;

@@ -216,9 +216,8 @@ export class ClientChannels {
   }
 
   private unreachable(timeoutMs: number): DcacheError {
-    const { addresses, canBatch } = this.connections;
-    const hint = canBatch ? '' : '. Channels need release 0.3.0 on the nodes';
-    return new DcacheError('UNREACHABLE', `no node responded within ${timeoutMs} ms: ${addresses.join(', ')}${hint}`);
+    const { addresses } = this.connections;
+    return new DcacheError('UNREACHABLE', `no node responded within ${timeoutMs} ms: ${addresses.join(', ')}`);
   }
 }
 

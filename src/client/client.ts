@@ -269,9 +269,7 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
   async expire(key: Key, ttlMs: number, options: ExpireOptions = {}): Promise<boolean> {
     checkCallOptions('expire', options);
     const request = expireRequest(this.keyspace.key(key), { type: 'ttl', ttlMs }, options);
-    const { applied, changed } = await this.requester.execute(request, options);
-    // Nodes of release 0.1.0 report only whether the expiry time has changed.
-    return applied || changed;
+    return (await this.requester.execute(request, options)).applied;
   }
 
   /**

@@ -45,7 +45,7 @@ export interface ClientRequests {
   /** Sends any request through the client. */
   readonly ask: Ask;
   readonly timeoutMs: number;
-  /** Returns whether a node of cluster version 13 or later has sent the client its topology. */
+  /** Returns whether a node has sent the client its topology. */
   readonly knowsLogs: () => boolean;
   /** Returns a number that distinguishes the logs to which the writes of a slot go, as far as the client knows. */
   readonly logOfSlot: (slot: number) => number;

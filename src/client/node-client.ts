@@ -262,7 +262,6 @@ export class NodeClient {
     this.linkUsedAt = Date.now();
     const link = dialClientLink(this.address, {
       clusterId: this.pin.id,
-      usesTransfers: this.session.acceptsTransfers,
       dialer: this.dialer,
       askBySession: (request, timeoutMs, caller: Caller) => {
         const onReply = (reply: KvReply): void => caller.onReply(reply);

@@ -47,8 +47,7 @@ export async function* scanEntries(
         : { withValues };
     const page = await requester.execute({ type: 'scan', prefix, cursor, limit, ...what }, options);
     onPage?.();
-    // Nodes up to release 0.7.0 return documents only together with collections.
-    yield* withHashes ? page.entries : page.entries.filter(({ isHash }) => isHash !== true);
+    yield* page.entries;
     cursor = page.cursor;
   } while (cursor.length > 0);
 }

@@ -139,7 +139,7 @@ export class NodeParts implements ControlEventsDeps {
     });
     this.memory = openProcessMemory(logger.child('memory'));
     const watch = new KeyWatch();
-    this.scripts = new NodeScripts(logger.child('scripts'), () => this.rpcServer.appliedVersion, watch);
+    this.scripts = new NodeScripts(logger.child('scripts'), watch);
     this.scripts.engine.clusterId = () => this.topology.current.clusterId;
     this.scripts.engine.isExpiryPaused = () => this.settings.pausedSinceMs !== undefined;
     const settings = new NodeSettings(

@@ -13,7 +13,6 @@ import { listFileProblems } from '../service/reports/status/sentences.js';
 import {
   requireSavable,
   type SaveCheck,
-  saveCheckFromReport,
   saveObstacles,
   type SaveOutcome,
   type StopRequest,
@@ -136,11 +135,10 @@ export class PlannedStops {
 
   private async checkPeer(node: NodeReport): Promise<readonly SaveCheck[]> {
     try {
-      return (
-        (await checkSave(node.clientAddress, true, PEER_TIMEOUT_MS, this.deps.dialer)) ?? [saveCheckFromReport(node)]
-      );
+      return await checkSave(node.clientAddress, true, PEER_TIMEOUT_MS, this.deps.dialer);
     } catch (error) {
-      return [{ ...saveCheckFromReport(node), failure: `its disk could not be checked: ${reasonOf(error)}` }];
+      const failure = `its disk could not be checked: ${reasonOf(error)}`;
+      return [{ nodeId: node.nodeId, disk: '', neededBytes: 0, freeBytes: 0, failure }];
     }
   }
 

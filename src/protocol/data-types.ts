@@ -3,7 +3,6 @@
  * row does not compile until it has an RDB codec (redis/rdb/codecs.ts), and a dump form, a digest and a size estimate
  * (transfer/types/).
  */
-import type { Feature } from '../base/features.js';
 import { MalformedBytes } from '../base/byte-reader.js';
 
 /**
@@ -19,8 +18,6 @@ interface DataTypeRow {
   readonly number: TypeNumber;
   /** The reply to TYPE. */
   readonly typeName: string;
-  /** The feature that its commands need. Their group has the name of the row. */
-  readonly feature: Feature | undefined;
   readonly aclCategory: string;
   /** Completes "the key holds" in the error for a request that expects another type. */
   readonly mismatch: string;
@@ -31,7 +28,6 @@ const ROWS = {
     storage: 'bytes',
     number: 0,
     typeName: 'string',
-    feature: undefined,
     aclCategory: 'string',
     mismatch: 'a string, not a hash',
   },
@@ -39,7 +35,6 @@ const ROWS = {
     storage: 'fields',
     number: 0,
     typeName: 'hash',
-    feature: 'hashes',
     aclCategory: 'hash',
     mismatch: 'a hash, not a string: use a Redis client, with commands such as HGET and HSET',
   },
@@ -47,7 +42,6 @@ const ROWS = {
     storage: 'fields',
     number: 1,
     typeName: 'set',
-    feature: 'collections',
     aclCategory: 'set',
     mismatch: 'a set: use a Redis client, with commands such as SMEMBERS and SADD',
   },
@@ -55,7 +49,6 @@ const ROWS = {
     storage: 'fields',
     number: 2,
     typeName: 'zset',
-    feature: 'collections',
     aclCategory: 'sortedset',
     mismatch: 'a sorted set: use a Redis client, with commands such as ZRANGE and ZADD',
   },
@@ -63,7 +56,6 @@ const ROWS = {
     storage: 'fields',
     number: 3,
     typeName: 'list',
-    feature: 'collections',
     aclCategory: 'list',
     mismatch: 'a list: use a Redis client, with commands such as LRANGE and LPUSH',
   },
@@ -71,7 +63,6 @@ const ROWS = {
     storage: 'fields',
     number: 4,
     typeName: 'stream',
-    feature: 'collections',
     aclCategory: 'stream',
     mismatch: 'a stream: use a Redis client, with commands such as XRANGE and XADD',
   },
@@ -79,7 +70,6 @@ const ROWS = {
     storage: 'bytes',
     number: 1,
     typeName: 'ReJSON-RL',
-    feature: 'json',
     aclCategory: 'json',
     mismatch: 'a JSON document: use a Redis client, with commands such as JSON.GET and JSON.SET',
   },

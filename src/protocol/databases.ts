@@ -6,7 +6,7 @@
  *   databases 1 to 7     0xff 0xdb number CRC-16(2 bytes)     the checksum of the mark is 0: the slot is that of the name alone
  *   databases 8 to 15    0xff 0xdb { letter }                 a hash tag: all keys of a database are in one slot
  *
- * Slots are therefore computed as for any key (base/slots.ts), also by clients and earlier releases. A binary key of
+ * Slots are therefore computed as for any key (base/slots.ts), also by clients. A binary key of
  * database 0 that starts with a mark belongs to the marked database, which is true of one in 70 billion.
  */
 import { concatBytes, fromLatin1, toLatin1 } from '../base/bytes.js';

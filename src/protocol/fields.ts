@@ -2,7 +2,7 @@
  * This module encodes the fields of a hash in insertion order:
  *
  *   fields := (length of the name(varint) length of the value(varint) name value [expiry])*
- *   expiry := 0x80 0x80 0x00 0x06 ms since 1970(6 bytes)          from cluster version 9 on; no length begins like this
+ *   expiry := 0x80 0x80 0x00 0x06 ms since 1970(6 bytes)          no length begins like this
  *
  * The concatenation of such encodings is again a valid one. The bytes are trusted, because only this file writes them.
  */

@@ -18,7 +18,7 @@ export interface Ticket {
    */
   readonly isBack: boolean;
   /**
-   * Set for a client that reserves the elements of a list or sorted set, from cluster version 10 on. A `move` pushes to
+   * Set for a client that reserves the elements of a list or sorted set. A `move` pushes to
    * another key, and keeps its wake-up until the clients of that key have been served.
    */
   readonly reserves?: 'pop' | 'move' | undefined;

@@ -9,7 +9,7 @@ export function isScripted(request: KvRequest): request is ScriptedTransaction {
   return request.type === 'transaction' && request.script !== undefined;
 }
 
-/** The prefix of the program of a time-sliced script, from cluster version 5 on. */
+/** The prefix of the program of a time-sliced script. */
 const LONG_TAG = 129;
 
 export function asLongProgram(program: Uint8Array): Uint8Array {
@@ -24,7 +24,7 @@ export function isStaged(request: KvRequest): boolean {
   return isScripted(request) && request.script.bytes === undefined && request.script.program[0] === STAGED_TAG;
 }
 
-/** The prefix of a message of a cross-partition transaction (actors/ecc/transactions/), from cluster version 9 on. */
+/** The prefix of a message of a cross-partition transaction (actors/ecc/transactions/). */
 export const MESSAGE_TAG = 131;
 
 export function isMessage(request: KvRequest): boolean {

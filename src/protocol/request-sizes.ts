@@ -78,9 +78,3 @@ export function largeValueOf(request: KvRequest): Uint8Array | undefined {
   if (request.type !== 'set' && request.type !== 'append' && request.type !== 'overwrite') return undefined;
   return request.value.length > LIMITS.largeValueBytes ? request.value : undefined;
 }
-
-/** Returns whether a request on collections has a size that only a large element justifies (atomic-limit.ts). */
-export function isOversized(request: KvRequest): boolean {
-  const { type } = request;
-  return (type === 'transaction' || type === 'change-hash') && requestBytes(request) > LIMITS.maxTransactionBytes;
-}

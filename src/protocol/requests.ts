@@ -5,7 +5,7 @@
  */
 import type { SlotRange } from '../base/slots.js';
 import type { Collection } from './collection.js';
-import { type Field, hasExpiry } from './fields.js';
+import type { Field } from './fields.js';
 import type { WriteId } from './write-ids.js';
 import type { DocumentKind } from './data-types.js';
 
@@ -210,7 +210,7 @@ export type WriteRequest =
        * its primary checks. The flag never appears in logs.
        */
       readonly isBulk?: true;
-      /** Lets a bulk set be answered by one reply that stands for all its sets, from cluster version 15 on. */
+      /** Lets a bulk set be answered by one reply that stands for all its sets. */
       readonly sharesReply?: true;
       /** The sets of a bulk set in their encoded form, in place of `requests`. Only the sender has this field. */
       readonly packed?: PackedSets;
@@ -243,7 +243,7 @@ export type WriteRequest =
       readonly fromTag?: number;
       /**
        * Makes a step remove the database's keys with these ascending tags, instead of searching the index. If any keys
-       * remain, the flush continues at `nextTag`. It occurs only in the log of raft mode, from cluster version 15 on.
+       * remain, the flush continues at `nextTag`. It occurs only in the log of raft mode.
        */
       readonly listed?: { readonly tags: readonly number[]; readonly nextTag: number | undefined };
     };
@@ -274,7 +274,7 @@ export type ReadRequest =
     }
   /**
    * `opens` asks for the `reader` of a collection. Only an overlay sets it, on the node that has the key. Only with
-   * `opens` or `isUse` does the request count as a use of the key. `isUse` needs cluster version 13.
+   * `opens` or `isUse` does the request count as a use of the key.
    */
   | {
       readonly type: 'inspect';
@@ -292,8 +292,7 @@ export type ReadRequest =
       /** The maximum number of keys, 1..maxScanPage. */
       readonly limit: number;
       /**
-       * Ends the page once it has examined about this many index entries, even if it is empty. Only frames carry it, from
-       * cluster version 15 on.
+       * Ends the page once it has examined about this many index entries, even if it is empty. Only frames carry it.
        */
       readonly maxVisits?: number;
       readonly withValues: boolean;
@@ -306,11 +305,11 @@ export type ReadRequest =
       readonly withFieldExpiry?: true;
       /** States that the client can tell documents from strings. */
       readonly withDocuments?: true;
-      /** Leaves collections out of a scan with values, despite `withHashes`. Older nodes ignore it. */
+      /** Leaves collections out of a scan with values, despite `withHashes`. */
       readonly skipsCollections?: true;
       /**
        * Invalidates the values that are being computed for keys with the prefix, because the caller is about to delete
-       * or move such keys (I14 c). Older nodes ignore it.
+       * or move such keys (I14 c).
        */
       readonly invalidates?: true;
       /** Restricts the scan to this partition. The cursor is then that of its store (all-partitions.ts). */
@@ -410,22 +409,6 @@ export function isBulkSet(request: KvRequest): request is BulkSet {
   return request.type === 'transaction' && request.isBulk === true;
 }
 
-/** Returns whether the request concerns a hash, which only newer nodes support. */
-export function isHashRequest(request: KvRequest): boolean {
-  switch (request.type) {
-    case 'change-hash':
-      return true;
-    case 'get':
-      return request.hash !== undefined && request.hash.type !== 'any';
-    case 'scan':
-      return request.withHashes === true;
-    case 'transaction':
-      return request.requests.some(isHashRequest);
-    default:
-      return false;
-  }
-}
-
 export function isDocumentRequest(request: KvRequest): boolean {
   if (request.type === 'transaction') return request.requests.some(isDocumentRequest);
   return (request.type === 'get' || request.type === 'set') && request.as !== undefined;
@@ -449,26 +432,6 @@ export function documentSet(set: SetRequest, as: DocumentKind | undefined, keeps
   return keepsType
     ? { type, key, value, as, keepsType, lifetime, condition, returnOld }
     : { type, key, value, as, lifetime, condition, returnOld };
-}
-
-/** Returns whether the request gives a field an expiry time. */
-export function setsFieldExpiry(request: KvRequest): boolean {
-  if (request.type === 'transaction') return request.requests.some(setsFieldExpiry);
-  return request.type === 'change-hash' && 'fields' in request.change && request.change.fields.some(hasExpiry);
-}
-
-/** Returns whether the request concerns a collection other than a hash. */
-export function isCollectionRequest(request: KvRequest): boolean {
-  switch (request.type) {
-    case 'change-hash':
-      return (request.change.of ?? 'hash') !== 'hash';
-    case 'get':
-      return request.hash !== undefined && (request.hash.of ?? 'hash') !== 'hash';
-    case 'transaction':
-      return request.requests.some(isCollectionRequest);
-    default:
-      return false;
-  }
 }
 
 export type RequestOf<Type extends KvRequest['type']> = Extract<KvRequest, { readonly type: Type }>;

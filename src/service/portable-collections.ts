@@ -1,7 +1,7 @@
 /**
- * `kv dump` and `kv load` exchange the stored fields of lists and sorted sets with the cluster, and those of release
- * 0.3.0 know only the plain form (types/tree-root.ts). This module converts what a scan returns to a form that every
- * release reads, and compacts the small sorted sets that arrive whole.
+ * `kv dump` and `kv load` exchange the stored fields of lists and sorted sets with the cluster, in the plain form
+ * (types/tree-root.ts). This module converts what a scan returns to that form, and compacts the small sorted sets that
+ * arrive whole.
  */
 import { assert } from '../base/assert.js';
 import { concatBytes, EMPTY_BYTES, fromLatin1, toLatin1 } from '../base/bytes.js';
@@ -17,11 +17,14 @@ import { ROOT_NAME, TreeRoot } from '../core/types/tree-root.js';
 
 /**
  * @param withFieldExpiry Whether the client reads the expiry times of hash fields.
- * @param withDocuments Whether it can tell documents from strings. An older one would dump them as strings.
+ * @param withDocuments Whether it can tell documents from strings. Another one would take them for strings.
  */
 export function toPortable(entry: ScanEntry, withFieldExpiry = false, withDocuments = false): ScanEntry {
   if (entry.as !== undefined && entry.value.length > 0 && !withDocuments)
-    throw new DcacheError('INVALID_ARGUMENT', 'the keys include JSON documents; read them with dcache 0.7.0 or later');
+    throw new DcacheError(
+      'INVALID_ARGUMENT',
+      'the keys include JSON documents; set with_documents in the scan to read them',
+    );
   if (entry.isHash === true && entry.of === undefined && !withFieldExpiry)
     return { ...entry, value: withoutExpiryTimes(entry.value) };
   if (entry.of !== 'list' && entry.of !== 'zset') return entry;

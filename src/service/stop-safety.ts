@@ -4,8 +4,6 @@
  */
 import { formatBytes } from '../base/amounts.js';
 import { DcacheError } from '../base/errors.js';
-import type { NodeReport } from './reports/cluster-report.js';
-import { machineOf } from './reports/status/machines.js';
 import { LOST_FILES_HINT } from './reports/status/sentences.js';
 
 /** A week, which is within the range of a timer. */
@@ -44,17 +42,8 @@ export interface SaveOutcome {
 export interface StopResult {
   /** The nodes that did not accept the request. */
   readonly unreached: readonly string[];
-  /** It is empty without a wait, and lacks the nodes of releases up to 0.9.0. */
+  /** It is empty without a wait. */
   readonly outcomes: readonly SaveOutcome[];
-}
-
-/** Stands in for the check of a node of release 0.9.0 or earlier, whose free space is up to ten seconds old. */
-export function saveCheckFromReport(node: NodeReport): SaveCheck {
-  const { persist = 'off', freeBytes = 0, unsavedGroups = 0, failure = '' } = node.ecc?.persistence ?? {};
-  const writesImages = persist === 'stop' || (persist !== 'off' && (unsavedGroups > 0 || failure !== ''));
-  // The report's own `neededBytes` is for the memory limit, and not for what the node holds.
-  const neededBytes = writesImages ? node.bytes : 0;
-  return { nodeId: node.nodeId, disk: `of ${machineOf(node)}`, neededBytes, freeBytes, failure: '' };
 }
 
 /** Returns one sentence for each node or shared disk that cannot take the values. */

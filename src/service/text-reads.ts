@@ -1,6 +1,6 @@
 /**
  * Reads a JSON document as its text where a client has asked for a string. The store refuses such a get, as Redis GET
- * must, so it is completed with requests that every node with documents knows.
+ * must, so it is completed with further requests.
  */
 import { asDcacheError, type DcacheError } from '../base/errors.js';
 import { decodeAny } from '../protocol/codecs/any-value.js';
@@ -28,7 +28,6 @@ export async function readAfterMismatch(
   execute: (request: KvRequest) => Promise<KvReply>,
 ): Promise<KvReply> {
   for (let reads = 0; reads < MAX_READS; reads++) {
-    // A node without documents could not decode a request for one.
     const state = await execute({ type: 'inspect', key: get.key });
     if (state.type !== 'inspect' || state.fieldCount !== undefined) break;
     try {

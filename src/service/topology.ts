@@ -1,5 +1,4 @@
 /** This module derives the topology for clients from what this node's data plane knows. */
-import { appliedVersion, featuresOf } from '../base/features.js';
 import type { Mode } from '../base/ids.js';
 import { evenRange, slotOf, type SlotRange } from '../base/slots.js';
 import { type ClusterMap, EMPTY_MAP } from '../core/cluster/map/cluster-map.js';
@@ -42,7 +41,10 @@ export interface Topology {
   readonly lossGenerations: readonly number[];
   /** The cluster id, which is empty until the cluster is founded. */
   readonly clusterId: string;
-  /** Whether the cluster accepts write IDs (docs/internals/exactly-once.md). */
+  /**
+   * Whether the cluster accepts write IDs (docs/internals/exactly-once.md). Clients use a capability only once a node has
+   * announced it, so a node always sets this field and the next two.
+   */
   readonly writeIds?: boolean | undefined;
   /** Whether the values within a transaction have their own versions (store/step-versions.ts). */
   readonly stepVersions?: boolean | undefined;
@@ -79,9 +81,9 @@ export function topologyOf(
     ...(slots.version > 0 && { slots }),
     lossGenerations: lossGenerationsOf(known),
     clusterId: currentView?.clusterId ?? '',
-    ...(featuresOf(appliedVersion(currentView)).writeIds && { writeIds: true }),
-    ...(featuresOf(appliedVersion(currentView)).stepVersions && { stepVersions: true }),
-    ...(featuresOf(appliedVersion(currentView)).sharedReplies && { sharedReplies: true }),
+    writeIds: true,
+    stepVersions: true,
+    sharedReplies: true,
   };
 }
 
@@ -147,22 +149,10 @@ export class TopologyUpdates {
 
   /** Notifies the listeners if the topology has changed. Call it whenever the topology's inputs change. */
   maybePublish(): void {
-    const { leader, nodes, excluded, k, primaries, lossGenerations, clusterId, slots, ...features } = this.read();
+    const { leader, nodes, excluded, k, primaries, lossGenerations, clusterId, slots } = this.read();
     // A new group without losses is no change, for which tracking clients would drop their caches.
     const losses = lossGenerations.flatMap((generation, group) => (generation === 0 ? [] : `${group}:${generation}`));
-    const published = [
-      clusterId,
-      features.writeIds,
-      features.stepVersions,
-      features.sharedReplies,
-      leader,
-      nodes,
-      excluded,
-      k,
-      slots?.version,
-      primaries,
-      losses,
-    ].join(' ');
+    const published = [clusterId, leader, nodes, excluded, k, slots?.version, primaries, losses].join(' ');
     if (published === this.published) return;
     this.published = published;
     this.knownMode = undefined;

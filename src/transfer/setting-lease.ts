@@ -1,7 +1,6 @@
 /** Keeps a cluster setting on for as long as this process lives (node/config/setting-leases.ts). */
 import { randomUUID } from 'node:crypto';
 import { type Connection, splitEndpoints } from '../admin/connection.js';
-import { featuresOf } from '../base/features.js';
 import { callNode } from '../net/grpc/cluster-client.js';
 import { LEASE_MS, type LeasedSetting } from '../service/live-settings.js';
 import type { ClusterReport } from '../service/reports/cluster-report.js';
@@ -14,20 +13,17 @@ export class SettingLease {
   private readonly connection: Connection;
   /** The given nodes may fail meanwhile, so it includes all others. */
   private readonly endpoints: string[];
-  /** In an older cluster, the setting stays on if this process is killed. */
-  private readonly isSupported: boolean;
   private readonly holder = randomUUID();
   private timer: NodeJS.Timeout | undefined;
   private renewal: Promise<void> | undefined;
 
-  constructor(name: LeasedSetting, connection: Connection, { nodes, clusterVersion }: ClusterReport) {
+  constructor(name: LeasedSetting, connection: Connection, { nodes }: ClusterReport) {
     this.name = name;
     this.connection = connection;
     this.endpoints = [
       ...splitEndpoints(connection.endpoints),
       ...nodes.filter(({ up }) => up).map(({ clientAddress }) => clientAddress),
     ];
-    this.isSupported = featuresOf(clusterVersion).settingLeases;
   }
 
   /** @param renewal With `lease`, the setting is switched on again if it has ended meanwhile. */
@@ -39,7 +35,7 @@ export class SettingLease {
         .catch(() => void this.endpoints.push(...this.endpoints.splice(0, 1)))
         .finally(() => (this.renewal = undefined));
     };
-    if (this.isSupported) this.timer ??= setInterval(renew, LEASE_MS[this.name] / RENEWALS_PER_LEASE).unref();
+    this.timer ??= setInterval(renew, LEASE_MS[this.name] / RENEWALS_PER_LEASE).unref();
   }
 
   async stopRenewing(): Promise<void> {
@@ -53,8 +49,7 @@ export class SettingLease {
   }
 
   private async send(action: 'lease' | 'renew' | 'release'): Promise<void> {
-    const plain = action === 'release' ? 'no' : 'yes';
-    const value = this.isSupported ? `${action}:${this.holder}` : plain;
+    const value = `${action}:${this.holder}`;
     await callCluster({ ...this.connection, endpoints: this.endpoints.join(',') }, (address, ...rest) =>
       callNode(address, 'changeSettings', { changes: { [this.name]: value } }, ...rest),
     );

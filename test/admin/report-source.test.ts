@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { DcacheError } from '../../src/base/errors.js';
+import { MIN_CLUSTER_VERSION } from '../../src/base/features.js';
 import { ReportSource } from '../../src/admin/report-source.js';
 import type { ClusterReport } from '../../src/service/reports/cluster-report.js';
 import { newMap } from '../core/cluster/some-maps.js';
@@ -28,6 +29,19 @@ test('the report of an unenrolled node is not trusted, and a better source is as
   expect(await source.fetch()).toBe(FULL_REPORT);
   expect(await source.fetch()).toBe(FULL_REPORT);
   expect(queried).toEqual(['a', 'b', 'c', 'c']);
+});
+
+test('a cluster below the minimum version is refused with the ways out, unless the node is only behind', async () => {
+  const old = { ...FULL_REPORT, clusterVersion: MIN_CLUSTER_VERSION - 1 };
+  await expect(sourceOf({ a: old }).source.fetch()).rejects.toMatchObject({
+    code: 'INVALID_ARGUMENT',
+    message: expect.stringMatching(/older than release 0\.11\.0.* node by node, or stop all nodes/) as string,
+  });
+  for (const report of [
+    { ...old, catchingUp: true },
+    { ...old, clusterVersion: MIN_CLUSTER_VERSION },
+  ])
+    expect(await sourceOf({ a: report }).source.fetch()).toBe(report);
 });
 
 test('the leader is asked if the first node to respond may have been removed', async () => {

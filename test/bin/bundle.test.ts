@@ -4,7 +4,6 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { isBuiltin } from 'node:module';
 import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { requireBuild } from '../support/dist.js';
 
@@ -29,15 +28,10 @@ describe('bundle/', () => {
       'bundle/node/log-thread.js',
       'bundle/node/backup/conversion-thread.js',
       'bundle/platform/threads/codec-pool/worker.js',
+      'bundle/platform/threads/dictionary-trainer/worker.js',
     ]) {
       expect([file, existsSync(join(ROOT, file))]).toEqual([file, true]);
     }
-  });
-
-  test.each(['adapters', 'threads'])('also has them in %s/, where nodes of earlier releases look', async (folder) => {
-    const file = pathToFileURL(join(ROOT, `bundle/${folder}/dictionary-trainer/worker.js`)).href;
-    expect(await import(file)).toHaveProperty('default', expect.any(Function));
-    expect(existsSync(join(ROOT, `bundle/${folder}/codec-pool/worker.js`))).toBe(true);
   });
 
   test('gives a module a URL with the same path to the project root as its source', () => {

@@ -144,24 +144,22 @@ describe('cluster status', () => {
   test('shows that the positions of a removed node wait while no node has memory for them', () => {
     const { ecc } = node(4);
     if (ecc === undefined) throw new Error('a node that is up reports its ecc state');
-    const reported = (mostPlaces: number, clusterVersion: number, isMember = true) =>
-      statusTable({
-        ...report([
+    const reported = (mostPlaces: number, isMember = true) =>
+      statusTable(
+        report([
           node(1),
           node(2),
           node(4, { ecc: { ...ecc, mostPlaces } }),
           ...(isMember ? [{ ...node(3), up: false, ecc: undefined }] : []),
         ]),
-        clusterVersion,
-      }).split('\n\n')[1];
-    expect(reported(2, 2)).toBe(
+      ).split('\n\n')[1];
+    expect(reported(2)).toBe(
       'if n3 stays down, a shard position of n3 is unassigned: no other node has free memory for it under its --max-memory',
     );
-    expect(reported(0, 2, false)).toBe(
+    expect(reported(0, false)).toBe(
       '3 shard positions of n3 are unassigned: no other node has free memory for them under its --max-memory',
     );
-    expect(reported(3, 2)).toMatch(/^DEGRADED: cluster /);
-    expect(reported(0, 1)).toMatch(/^DEGRADED: cluster /);
+    expect(reported(3)).toMatch(/^DEGRADED: cluster /);
   });
 
   test('shows the progress of a resync', () => {

@@ -304,7 +304,6 @@ test.each<[string, DcacheClientOptions]>([
 
 test.each([
   { what: 'ends in that millisecond already', changed: false, applied: true, reported: true },
-  { what: 'is at a node of release 0.1.0', changed: true, applied: false, reported: true },
   { what: 'is missing', changed: false, applied: false, reported: false },
 ])('expire of a key that $what: $reported', async ({ changed, applied, reported }) => {
   const node = await fakeNode(() => ({ type: 'expire', changed, applied }));

@@ -70,7 +70,7 @@ await session.post('HeapProfiler.startSampling', {
   includeObjectsCollectedByMinorGC: true,
 });
 let records = 0;
-for await (const entries of new RdbReader(true, IN_MEMORY, true).readBatches(chunks, packer.tryAdd)) {
+for await (const entries of new RdbReader(IN_MEMORY).readBatches(chunks, packer.tryAdd)) {
   records += entries.length;
   if (packer.isFull) packer.take();
 }

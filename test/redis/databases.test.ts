@@ -3,7 +3,6 @@
  * user's permissions.
  */
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { FEATURE_VERSIONS } from '../../src/base/features.js';
 import { databaseOf, nameOf } from '../../src/protocol/databases.js';
 import { isWrite, type KvRequest } from '../../src/protocol/requests.js';
 import { Access } from '../../src/service/access.js';
@@ -29,20 +28,6 @@ beforeEach(async () => {
 afterEach(() => port.close());
 
 const ask = async (line: string): Promise<string> => (await client.ask(...line.split(' '))).trimEnd();
-
-test('while nodes of earlier releases remain, all keys are in database 0', async () => {
-  port.cache.clusterVersion = FEATURE_VERSIONS.databases - 1;
-  expect(await ask('SELECT 1')).toMatch(
-    /^-ERR databases other than 0 need release 0\.3\.0 on all nodes: dcache cluster/,
-  );
-  expect(await ask('COPY a b DB 1')).toMatch(/^-ERR databases other than 0 need release/);
-  expect(await ask('SELECT 0')).toBe('+OK');
-  for (const line of ['MULTI', 'SELECT 2', 'SET a 1', 'EXEC', 'FLUSHDB', 'FLUSHALL']) await ask(line);
-  expect(requests).toMatchObject([{ type: 'set', key: Buffer.from('a') }, { type: 'flush' }, { type: 'flush' }]);
-  expect(requests.every((request) => !('database' in request))).toBe(true);
-  port.cache.clusterVersion = FEATURE_VERSIONS.databases;
-  expect(await ask('SELECT 1')).toBe('+OK');
-});
 
 test('the permissions of a user apply to key names in every database', async () => {
   access.setUsers([

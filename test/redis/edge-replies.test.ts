@@ -175,9 +175,8 @@ describe('a transaction', () => {
     expect(await last('WATCH k', 'MULTI', readOnly, 'INCR k', 'EXEC')).toEqual([error('ERR Write commands'), 2]);
   });
 
-  test.each([9, 10])('has no effect if a script in it is aborted, at cluster version %i', async (version) => {
+  test('has no effect if a script in it is aborted', async () => {
     let ticks = 0;
-    cache.clusterVersion = port.cache.clusterVersion = version;
     for (const engine of [cache.engine, port.scripts.engine]) {
       engine.stagedLimits = { ...STAGED_LIMITS, maxMs: 9, nowMs: () => ticks++ };
     }
@@ -185,7 +184,6 @@ describe('a transaction', () => {
       ['while true do end', '0'],
       ['while true do end', '1', 'k'],
     ];
-    if (version === 9) calls.push(["return redis.call('KEYS', '*')", '0']);
     for (const call of calls)
       expect(await last('WATCH k', 'MULTI', increment, ['EVAL', ...call], 'EXEC')).toMatch(
         /^-ERR .*nothing was changed$/,

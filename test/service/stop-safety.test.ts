@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest';
-import type { NodeReport } from '../../src/service/reports/cluster-report.js';
-import { type SaveCheck, saveCheckFromReport, saveObstacles, unsavedError } from '../../src/service/stop-safety.js';
+import { type SaveCheck, saveObstacles, unsavedError } from '../../src/service/stop-safety.js';
 
 const MIB = 2 ** 20;
 
@@ -18,19 +17,6 @@ test('each disk must take the values of all nodes on it', () => {
 
 test('free space does not help a node that cannot write', () => {
   expect(saveObstacles([{ ...check('n1', 'a', 1, 40), failure: 'EROFS' }])).toEqual(['n1 cannot save (EROFS)']);
-});
-
-test.each([
-  ['stop', 0, '', 20],
-  ['off', 0, '', 0],
-  ['always', 0, '', 0],
-  ['everysec', 2, '', 20],
-  ['everysec', 0, 'ENOSPC', 20],
-])('an older node with persist %s, %i unsaved groups and failure "%s" needs %i MiB', (...row) => {
-  const [persist, unsavedGroups, failure, mib] = row;
-  const persistence = { persist, unsavedGroups, failure, neededBytes: 900 * MIB, freeBytes: 30 * MIB };
-  const node = { nodeId: 'n1-w2', workerOf: 'n1', bytes: 20 * MIB, ecc: { persistence } } as NodeReport;
-  expect(saveCheckFromReport(node)).toEqual(check('n1-w2', 'of n1', mib, 30));
 });
 
 test('a definite failure decides the exit code before an unknown outcome', () => {

@@ -25,7 +25,7 @@ test.each([0, '1mb'])('a get reads a document before a later delete (near cache:
   expect(await Promise.all(calls)).toMatchObject([TEXT, { value: TEXT }, [TEXT], true]);
 });
 
-test('a collection is refused without any request that older nodes lack', async () => {
+test('a collection is refused without a request for a document', async () => {
   const { node, connect } = await startWithTypes();
   await expect(connect().get('hash')).rejects.toMatchObject({ code: 'WRONG_TYPE' });
   expect(node.received.some(isDocumentRequest)).toBe(false);
@@ -52,18 +52,17 @@ test.each([
   expect(node.received.map(({ type }) => type)).toEqual(['expire', 'transaction']);
 });
 
-test.each([false, true])('a scan returns documents and skips collections (older node: %s)', async (isOlder) => {
+test('a scan returns documents and skips collections', async () => {
   const { node, execute, connect } = await startWithTypes();
   let sent = 0;
   node.answer = (request) => {
-    if (isOlder) Reflect.deleteProperty(request, 'skipsCollections');
     const reply = execute(request);
     if (reply.type === 'scan') sent += reply.entries.length;
     return reply;
   };
   const items = [];
   for await (const item of connect().scan()) items.push(item);
-  expect([items, sent]).toMatchObject([[{ key: 'doc', value: TEXT }], isOlder ? 2 : 1]);
+  expect([items, sent]).toMatchObject([[{ key: 'doc', value: TEXT }], 1]);
 });
 
 test("gRPC's Get reads a document, and its Flush refuses a partition in raft mode", async () => {

@@ -1,5 +1,4 @@
 /** Turns programs into staged batches. The simulator's steps are tiny (piece-sizes.ts), so each takes several entries. */
-import { appliedVersion, featuresOf } from '../../src/base/features.js';
 import { finished } from '../../src/base/paced.js';
 import type { KvRequest } from '../../src/protocol/requests.js';
 import { isLongScript, isScripted, type ScriptedTransaction } from '../../src/protocol/programs.js';
@@ -18,8 +17,7 @@ export function asStaged(request: ScriptedTransaction): ScriptedTransaction {
   return { ...request, key, requests: requests.slice(0, 1), script: { ...script, program } };
 }
 
-/** Works like `asStaged` if the request is a program and the cluster can stage it. */
+/** Works like `asStaged` if the request is a program and the store can stage it. */
 export function maybeStaged(world: World, request: KvRequest): KvRequest {
-  const { stagedBatches } = featuresOf(appliedVersion(world.leader()?.proc?.view));
-  return stagedBatches && world.parameters.store === 'segments' && isScripted(request) ? asStaged(request) : request;
+  return world.parameters.store === 'segments' && isScripted(request) ? asStaged(request) : request;
 }

@@ -27,7 +27,6 @@ const COMMON_POINTS = [
   'nodes removed',
   'status reports checked',
   'commands refused for lack of permission',
-  'emulated requests compared',
   'stream entries acknowledged',
   'evicted keys seen to be missing',
 ] as const;

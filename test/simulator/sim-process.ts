@@ -107,7 +107,7 @@ export class SimProcess implements PeerListener {
   readonly nodeReport: NodeReport;
   readonly parts: RedisPortParts;
   private readonly settings: NodeSettings;
-  private readonly scripts = new NodeScripts(NULL_LOGGER, () => this.service.appliedVersion, this.watch);
+  private readonly scripts = new NodeScripts(NULL_LOGGER, this.watch);
   private openedPort: SimRedisPort | undefined;
   private readonly service: RpcServer;
   /** The view of the main thread. */

@@ -1,6 +1,5 @@
 /** A fake node service whose replies the test supplies, for testing the listeners in front of it. */
 import { type KvPlane, RpcServer } from '../../src/actors/rpc-server.js';
-import { FEATURE_VERSIONS } from '../../src/base/features.js';
 import { NEWEST_CLUSTER_VERSION } from '../../src/core/cluster/cluster-version.js';
 import { MetricsRecorder } from '../../src/platform/metrics/recorder.js';
 import type { Access } from '../../src/service/access.js';
@@ -9,9 +8,6 @@ import { type Topology, TopologyUpdates } from '../../src/service/topology.js';
 import { askBy, type Execute } from './callers.js';
 import { raftTopology } from './topology.js';
 import { PlantedBug } from './planted-bug.js';
-
-/** The last cluster version in which large requests take the routes of src/redis/fallback/. */
-export const UNSTAGED_VERSION: number = FEATURE_VERSIONS.stagedBatches - 1;
 
 /** The number of listeners. Each session is one. */
 class CountedListeners extends TopologyUpdates {

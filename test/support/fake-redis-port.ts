@@ -20,6 +20,7 @@ import { newPubSub } from './fake-pubsub.js';
 import { fakeRegistries } from './fake-registries.js';
 import { fakeSettings } from './fake-settings.js';
 import { RedisSocket } from './redis-socket.js';
+import { eccTopology } from './topology.js';
 
 export function describeNode(
   service: RpcServer,
@@ -67,7 +68,7 @@ export class FakeRedisPort {
   readonly server: RedisServer;
   /** Connects a store whose changes are reported to clients. */
   readonly watch = new KeyWatch();
-  readonly scripts: NodeScripts = new NodeScripts(NULL_LOGGER, () => this.cache.clusterVersion, this.watch);
+  readonly scripts: NodeScripts = new NodeScripts(NULL_LOGGER, this.watch);
   /** Its settings may be changed. */
   readonly node: Omit<RedisNode, 'disconnectsOnFailure' | 'isLoading'> & {
     disconnectsOnFailure: boolean;
@@ -96,6 +97,14 @@ export class FakeRedisPort {
   static async open(execute: Execute, access?: Access, owners?: SlotOwners): Promise<FakeRedisPort> {
     const port = new FakeRedisPort(execute, access, owners);
     port.port = await port.server.listen('127.0.0.1:0');
+    return port;
+  }
+
+  /** Opens a Redis Cluster port in ecc mode that owns all slots. Its commands are atomic only within a hash slot. */
+  static async openClusterPort(execute: Execute, access?: Access): Promise<FakeRedisPort> {
+    const self = { id: 'f'.repeat(40), host: '127.0.0.1', port: 0 };
+    const port = await FakeRedisPort.open(execute, access, { self, byPartition: [self], epoch: 1 });
+    port.cache.setTopology(eccTopology([], 1, [''], 1));
     return port;
   }
 

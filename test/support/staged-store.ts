@@ -7,7 +7,6 @@ import { assert } from '../../src/base/assert.js';
 import { fromLatin1, toLatin1 } from '../../src/base/bytes.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import { finished } from '../../src/base/paced.js';
-import { NEWEST_CLUSTER_VERSION } from '../../src/core/cluster/cluster-version.js';
 import type { BatchWrite, LoggedWrite } from '../../src/core/store/log/logged-writes.js';
 import { decodeWriteBatch, encodeWriteBatch } from '../../src/core/store/log/write-batch.js';
 import { type MemoryRules, NO_LIMIT } from '../../src/core/store/reclaim/memory-limiter.js';
@@ -38,7 +37,7 @@ export class StagedStore {
   /** Is called whenever a program waits for data. */
   onFetch = (): unknown => undefined;
   claim: StagedRunDeps['claim'] = { onUsage: () => undefined };
-  readonly engine = new NodeScripts(NULL_LOGGER, () => NEWEST_CLUSTER_VERSION, new KeyWatch()).engine;
+  readonly engine = new NodeScripts(NULL_LOGGER, new KeyWatch()).engine;
 
   constructor(rules: MemoryRules = NO_LIMIT) {
     this.store.onFounded('staged');

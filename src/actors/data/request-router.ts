@@ -4,7 +4,6 @@
  * them at their deadline.
  */
 import { DcacheError } from '../../base/errors.js';
-import { appliedVersion, featuresOf } from '../../base/features.js';
 import type { NodeId } from '../../base/ids.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
@@ -70,7 +69,6 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
       new WritesInDoubt({
         ...deps.issuer,
         scheduler: deps.scheduler,
-        isSupported: () => featuresOf(appliedVersion(this.view)).writeIds,
         isDraining: () => this.draining,
         lacksNodes: () => this.shortage !== undefined,
         keyOf: (request) => this.keyOf(request),

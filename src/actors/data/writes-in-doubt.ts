@@ -43,8 +43,6 @@ export interface IssuerDeps {
 
 export interface WritesInDoubtDeps extends IssuerDeps {
   readonly scheduler: Scheduler;
-  /** Returns whether all nodes keep completion records. */
-  isSupported(): boolean;
   isDraining(): boolean;
   lacksNodes(): boolean;
   /** Returns a key of the log to which the write goes. */
@@ -98,7 +96,7 @@ export class WritesInDoubt {
       deps.park(pending);
       return false;
     }
-    if (!changes || !deps.isSupported()) return true;
+    if (!changes) return true;
     const nowMs = deps.scheduler.nowMs();
     const wallMs = deps.wallMs();
     pending.attempt?.finish();

@@ -5,7 +5,7 @@
 import { Socket } from 'node:net';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
 
-/** Names the pipe's descriptor. It lacks the prefix DCACHE_, so that earlier releases ignore it. */
+/** Names the pipe's descriptor. It lacks the prefix DCACHE_, because it is no setting. */
 export const HEARTBEAT_FD_VARIABLE = 'SUPERVISOR_HEARTBEAT_FD';
 export const HEARTBEAT_MS = 500;
 

@@ -15,8 +15,6 @@ const DCACHE = fileURLToPath(new URL('../../../bin/dcache', import.meta.url));
 const HEARTBEAT_FD = 4;
 /** A node that loads its code or writes its values may be silent for this long. */
 const SILENT_TRANSITION_MS = 60_000;
-/** A node that sends no heartbeats has this long to stop. */
-const UNMONITORED_STOP_MS = 600_000;
 /** A process in an uninterruptible system call survives SIGKILL. A supervisor that stops abandons it after this long. */
 const KILL_MS = 10_000;
 
@@ -85,11 +83,8 @@ export interface SupervisedNodeDeps {
   readonly program: string;
 }
 
-/**
- * `unmonitored` is a process that may be of an earlier release, which sends no heartbeats. `frozen` has been sent SIGKILL for its
- * silence.
- */
-type Phase = 'starting' | 'unmonitored' | 'running' | 'stopping' | 'frozen' | 'exited';
+/** `frozen` has been sent SIGKILL for its silence. */
+type Phase = 'starting' | 'running' | 'stopping' | 'frozen' | 'exited';
 
 export class SupervisedNode {
   readonly nodeId: string;
@@ -138,8 +133,8 @@ export class SupervisedNode {
     if (this.child.connected) this.child.disconnect();
     // A paused worker can still save its data. The nodes of `cluster start` may stay paused, for experiments with failures.
     if (this.supervision.frozenAfterMs !== undefined && process.platform !== 'win32') this.child.kill('SIGCONT');
-    if (this.phase === 'running') this.phase = 'stopping';
-    else if (this.phase !== 'unmonitored') return;
+    if (this.phase !== 'running') return;
+    this.phase = 'stopping';
     this.watchdog?.reset();
   }
 
@@ -169,7 +164,6 @@ export class SupervisedNode {
       stdio: ['ignore', log, log, 'ipc', 'pipe'],
       // Ctrl-C reaches the whole process group, but this process stops the nodes itself.
       detached: true,
-      // Earlier releases accept only "1", and the program may have been replaced by one.
       env: { ...this.launch.environment, DCACHE_SUPERVISED: '1', [HEARTBEAT_FD_VARIABLE]: String(HEARTBEAT_FD) },
     });
     if (log !== 'inherit') closeSync(log);
@@ -193,17 +187,15 @@ export class SupervisedNode {
 
   private silenceLimitMs(): number {
     const { frozenAfterMs } = this.supervision;
-    if (this.phase === 'unmonitored') return this.stopping ? UNMONITORED_STOP_MS : Infinity;
     return this.phase === 'running' ? (frozenAfterMs ?? Infinity) : Math.max(SILENT_TRANSITION_MS, frozenAfterMs ?? 0);
   }
 
   private onHeartbeat(): void {
     this.watchdog?.reset();
-    if (this.phase === 'starting' || this.phase === 'unmonitored') this.phase = this.stopping ? 'stopping' : 'running';
+    if (this.phase === 'starting') this.phase = this.stopping ? 'stopping' : 'running';
   }
 
   private onMessage(message: WorkerMessage): void {
-    if (this.phase === 'starting') this.phase = 'unmonitored';
     if (this.phase === 'running' && message.type === 'stopping') this.phase = 'stopping';
     this.supervision.onMessage?.(message);
   }
@@ -230,8 +222,7 @@ export class SupervisedNode {
     if (delayMs === undefined) return this.resolveExited(exit);
     const timer = setTimeout(() => {
       this.pendingRestart = undefined;
-      // The program may have been replaced. A worker of an earlier release is recognised by its first message.
-      this.phase = this.supervision.onMessage === undefined ? 'unmonitored' : 'starting';
+      this.phase = 'starting';
       this.child = this.spawn();
     }, delayMs);
     this.pendingRestart = { timer, after: exit };

@@ -176,8 +176,8 @@ export class ClientServer {
           const isEarly = kind === 'status' && !service.access.isKnown && !identityOf(this.server, call).requiresAuth;
           const authContext = isEarly ? undefined : await this.authContextOf(call);
           authContext?.requireRole(kind === 'status' ? 'read' : 'admin');
-          // A new cluster reaches the required version in a moment.
-          if (name === 'changeSettings') await service.untilFeature('liveSettings');
+          // The current settings are known only once the node has caught up.
+          if (name === 'changeSettings') await service.untilCaughtUp();
           return (await Promise.resolve(serve(admin, call.request, authContext))) ?? {};
         }),
       );

@@ -23,7 +23,6 @@ import {
   type Shape,
 } from './generated/dcache/v1/cluster.js';
 import { serviceDefinition } from './service-definition.js';
-import { isUnknownRequest } from './status.js';
 import { callUnary } from './unary.js';
 import { readUserReport, writeUserSetting } from './user-messages.js';
 
@@ -110,20 +109,13 @@ export async function reshape(
   return withShapes(await callNode(address, 'reshape', request, timeoutMs, dialer));
 }
 
-/** Resolves with undefined if the node runs release 0.9.0 or earlier. */
 export async function checkSave(
   address: string,
   isLocal: boolean,
   timeoutMs: number,
   dialer?: Dialer,
-): Promise<readonly SaveCheck[] | undefined> {
-  try {
-    const { checks } = await callNode(address, 'checkSave', { isLocal }, timeoutMs, dialer);
-    return checks;
-  } catch (error) {
-    if (isUnknownRequest(error)) return undefined;
-    throw error;
-  }
+): Promise<readonly SaveCheck[]> {
+  return (await callNode(address, 'checkSave', { isLocal }, timeoutMs, dialer)).checks;
 }
 
 /**

@@ -32,11 +32,6 @@ export function fromGrpcError(error: unknown, peer: string): DcacheError {
   return new DcacheError(code, message, { cause: error });
 }
 
-/** Returns whether a converted error means that the peer's release lacks the method. */
-export function isUnknownRequest(error: unknown): boolean {
-  return error instanceof DcacheError && isServiceError(error.cause) && error.cause.code === status.UNIMPLEMENTED;
-}
-
 /**
  * Returns whether a stopping server refused the call, which then was not processed at all (RFC 9113, section 8.7).
  * grpc-js does not expose the HTTP/2 error code, only a fixed text for it.

@@ -49,9 +49,9 @@ const GET_PART = 18;
 const GET_HASH = 23;
 /** The kind of an inspect with `isUse`. */
 const INSPECT_AS_USE = 33;
-/** The kind of a transaction with `isBulk`, from cluster version 14 on. */
+/** The kind of a transaction with `isBulk`. */
 const BULK_SET = 34;
-/** The kind of a bulk set with `sharesReply`, from cluster version 15 on. */
+/** The kind of a bulk set with `sharesReply`. */
 const BULK_SET_SHARING_REPLY = 35;
 /**
  * Prefixes of a request. The first marks a get that records a miss; the second carries, as text, the miss that a set
@@ -61,9 +61,9 @@ const NOTING_MISS = 19;
 const AFTER_MISS = 20;
 /** A prefix that carries the deciding script before a transaction, and the script's result before its reply. */
 export const SCRIPTED = 30;
-/** A prefix that carries the ID of a write, from cluster version 11 on. */
+/** A prefix that carries the ID of a write. */
 const IDENTIFIED = 31;
-/** A prefix of a get or set, from cluster version 12 on. Its byte has the number of a document's kind, and a flag. */
+/** A prefix of a get or set. Its byte has the number of a document's kind, and a flag. */
 const OF_DOCUMENT = 32;
 const KEEPS_TYPE = 128;
 /**
@@ -84,7 +84,6 @@ const WITH_HASHES = 4;
 const ONE_DATABASE = 8;
 const ONLY_EXPIRING = 16;
 const FROM_TAG = 32;
-/** From cluster version 15 on. */
 const MAX_VISITS = 64;
 
 /** Encodes a valid request, copying its key and value. A get's request for a pinned value is not encoded. */
@@ -179,7 +178,7 @@ export function writeRequest(writer: ByteWriter, request: KvRequest): void {
       return;
     case 'flush': {
       const { partition, database } = request;
-      // Only an ID proves that the receiver knows this field. An older one starts from the beginning.
+      // The field is encoded only together with a write ID. Without it, the receiver starts from the beginning.
       const fromTag = request.writeId && request.fromTag;
       const scope = (partition === undefined ? 0 : ONE_PARTITION) + (database === undefined ? 0 : ONE_DATABASE);
       writer.uint8(scope + (fromTag === undefined ? 0 : FROM_TAG));

@@ -114,7 +114,7 @@ export class ClientPause {
     return resume;
   }
 
-  /** Undefined after CLIENT UNPAUSE. Older nodes read and write only the first two numbers. */
+  /** Undefined after CLIENT UNPAUSE. A registry of an early release has only the first two numbers. */
   private get deadlines(): Readonly<Record<Mode, Deadline>> | undefined {
     const numbers = this.registry.entries.get(ENTRY)?.split(' ').map(Number);
     if (numbers === undefined) return undefined;

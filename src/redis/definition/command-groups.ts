@@ -1,5 +1,4 @@
 /** Describes what the commands of a group have in common. Every data type is a group. */
-import type { Feature } from '../../base/features.js';
 import { DATA_TYPES } from '../../protocol/data-types.js';
 import type { CommandGroup } from '../spec/command-spec.js';
 
@@ -30,16 +29,15 @@ export type Category = (typeof CATEGORIES)[number];
 
 interface GroupRow {
   readonly aclCategory?: Category;
-  readonly feature?: Feature | undefined;
   /** How the values of its keys are stored. It is absent unless its commands read or write keys themselves. */
   readonly storage?: 'bytes' | 'fields' | 'any';
 }
 
 export const COMMAND_GROUPS: Readonly<Record<CommandGroup, GroupRow>> = {
   ...DATA_TYPES,
-  bitmap: { aclCategory: 'bitmap', feature: 'valkey9Commands', storage: 'bytes' },
-  hyperloglog: { aclCategory: 'hyperloglog', feature: 'valkey9Commands', storage: 'bytes' },
-  geo: { aclCategory: 'geo', feature: 'valkey9Commands', storage: 'fields' },
+  bitmap: { aclCategory: 'bitmap', storage: 'bytes' },
+  hyperloglog: { aclCategory: 'hyperloglog', storage: 'bytes' },
+  geo: { aclCategory: 'geo', storage: 'fields' },
   generic: { aclCategory: 'keyspace', storage: 'any' },
   connection: { aclCategory: 'connection' },
   transactions: { aclCategory: 'transaction' },

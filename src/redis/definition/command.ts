@@ -10,7 +10,6 @@ import type { SlotOwners } from '../client/slot-owners.js';
 import { textOf } from '../program/program.js';
 import type { Reply } from '../resp/replies.js';
 import type { CommandSpec, CommandFlag, CommandGroup } from '../spec/command-spec.js';
-import { COMMAND_GROUPS } from './command-groups.js';
 
 export type { CommandFlag, CommandGroup };
 
@@ -55,8 +54,6 @@ export interface RepeatedElements {
   readonly width: number;
   /** Throws a CommandError if the element that begins at this index is invalid. */
   readonly check?: (args: readonly Buffer[], at: number) => unknown;
-  /** The factor by which the write of one large element typically exceeds its size, before cluster version 9. The default is 1. */
-  readonly copies?: number;
   /** Whether the handler sorts the elements to work page by page. It pauses, and so gets many more at a time. */
   readonly isSorted?: true;
   /** Whether the reply is the sum of the replies to the steps, or the largest or last of them. */
@@ -70,7 +67,7 @@ export const COUNTED_ELEMENTS: RepeatedElements = { start: () => 1, width: 1, re
 export type CommandRow = Omit<Command, 'group' | 'keys'> & Partial<Pick<Command, 'keys'>>;
 
 export function toCommand(group: CommandGroup, row: CommandRow): Command {
-  return { keys: ONE_KEY, needs: COMMAND_GROUPS[group].feature, ...row, group };
+  return { keys: ONE_KEY, ...row, group };
 }
 
 /** @param words The number of arguments including the name. */
@@ -262,15 +259,6 @@ export function roleOf({ flags }: Pick<Command, 'flags'>): Role | undefined {
   if (flags.includes('no_auth')) return undefined;
   if (flags.includes('admin')) return 'admin';
   return flags.includes('write') ? 'write' : 'read';
-}
-
-/**
- * Returns whether a command can run by requesting its keys one after another: it only reads, or writes nothing but one
- * new value.
- */
-export function usesScatterGather(command: Command | undefined): boolean {
-  if (command?.handler === undefined || command.isDirect === true) return false;
-  return !command.flags.includes('write') || command.storesResult === true;
 }
 
 /**

@@ -1,10 +1,7 @@
 /** Parses the numbers by which clients select databases (store/databases.ts). */
-import { releaseOnAllNodes } from '../../core/cluster/cluster-version.js';
 import { DATABASES } from '../../protocol/databases.js';
 import type { RedisNode } from '../client/redis-client.js';
 import { CommandError, integer } from './command.js';
-
-export const UPGRADE_PENDING_ERROR = `databases other than 0 need ${releaseOnAllNodes('databases')}: dcache cluster status lists the older nodes`;
 
 /** @throws CommandError if the number is invalid or out of range. */
 export function databaseNumber(bytes: Buffer): number {
@@ -17,10 +14,8 @@ export function databaseNumber(bytes: Buffer): number {
  * @param refusal The error for Redis Cluster clients, which have only database 0.
  * @throws CommandError if the database is not available.
  */
-export function requireDatabase({ owners, service }: RedisNode, database: number, refusal: string): void {
-  if (database === 0) return;
-  if (owners !== undefined) throw new CommandError(`ERR ${refusal} in cluster mode`);
-  if (!service.features.databases) throw new CommandError(`ERR ${UPGRADE_PENDING_ERROR}`);
+export function requireDatabase({ owners }: RedisNode, database: number, refusal: string): void {
+  if (database !== 0 && owners !== undefined) throw new CommandError(`ERR ${refusal} in cluster mode`);
 }
 
 /**

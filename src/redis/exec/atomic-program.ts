@@ -2,12 +2,13 @@
  * Runs a command, a script or a list of commands on the first tier that accepts it. On each, a coordinator
  * uses two-phase commit if it spans partitions.
  */
+import { assert } from '../../base/assert.js';
 import type { DcacheError } from '../../base/errors.js';
 import { inSlices } from '../../base/scheduling/slices.js';
 import type { Script } from '../../protocol/requests.js';
 import type { Ask } from '../../service/ask.js';
 import type { RedisClient } from '../client/redis-client.js';
-import { sendCommands, type Retries, retryAtFullStore } from '../fallback/index.js';
+import { type Retries, retryAtFullStore } from '../fallback/index.js';
 import {
   type CommandList,
   type CommandReplies,
@@ -25,13 +26,12 @@ export interface Tiers<Result> {
   /** Returns undefined if the unit is too large. */
   oneStep(ask: Ask): Promise<Result | undefined>;
   staged(ask: Ask): Promise<Result>;
-  /** @param refusal Set at a full store, and undefined in a cluster without staged batches. */
-  unstaged(ask: Ask, refusal: DcacheError | undefined): Promise<Result>;
+  /** Runs the unit after a full store has refused it. Throws `refusal` if that cannot help. */
+  unstaged(ask: Ask, refusal: DcacheError): Promise<Result>;
 }
 
 /** @param ask Sends a request of a unit that has passed the connection's ordering. */
 export function escalate<Result>(unit: Tiers<Result>, ask: Ask, tier: Tier): Promise<Result> {
-  if (tier === 'unstaged') return unit.unstaged(ask, undefined);
   const onFailure = (error: unknown): Promise<Result> => {
     if (isStoreFull(error)) return unit.unstaged(ask, error);
     throw error;
@@ -43,20 +43,17 @@ export function escalate<Result>(unit: Tiers<Result>, ask: Ask, tier: Tier): Pro
 interface Commands extends CommandList {
   readonly readsOnly: boolean;
   readonly tier?: Tier;
-  /** Returns the retries for an older cluster or a full store. By default there are none. */
+  /** Returns the retries for a full store. By default there are none. */
   readonly retries?: (() => Retries) | undefined;
 }
 
-/**
- * Returns `tooLarge` only in a cluster without staged batches.
- * @param keys All keys that the commands name or that are watched: at least one.
- */
-export function executeAtomically(
+/** @param keys All keys that the commands name or that are watched: at least one. */
+export async function executeAtomically(
   client: RedisClient,
   ask: Ask,
   keys: readonly Uint8Array[],
   list: Commands,
-): Promise<CommandReplies> {
+): Promise<Exclude<CommandReplies, 'tooLarge'>> {
   const { readsOnly, tier = firstTier(client, {}), retries } = list;
   const named = routingKeys(keys);
   const script = (): Script => ({ program: encodeCommands(list), readsOnly });
@@ -64,10 +61,11 @@ export function executeAtomically(
     oneStep: () => tryOneStep(ask, named, script()).then((encoded) => encoded && decodeReplies(encoded)),
     staged: async () => inSlices(decodeRepliesPaced(await sendStaged(client, ask, named, list, readsOnly))),
     async unstaged(_, refusal) {
-      if (refusal === undefined) return (await sendCommands(ask, named, script(), retries?.())).replies;
       if (retries === undefined) throw refusal;
       return decodeReplies(await retryAtFullStore(client, ask, named, script(), retries(), refusal));
     },
   };
-  return escalate(unit, ask, tier);
+  const replies = await escalate(unit, ask, tier);
+  assert(replies !== 'tooLarge', 'a staged batch and a retry at a full store throw if they are too large');
+  return replies;
 }

@@ -70,7 +70,7 @@ export function runBatched(client: RedisClient, call: BatchedCall): Promise<Repl
   const [first] = keys;
   assert(first !== undefined, 'a call has a key');
   const key = call.usesOneKey ? first : undefined;
-  if (call.tier === 'staged' || !node.service.features.scriptBatches) {
+  if (call.tier === 'staged') {
     const work = (ask: Ask): Promise<Reply> => call.runUnbatched(ask);
     return key === undefined ? requests.runAsBarrier(work) : requests.change(key, kind, work);
   }

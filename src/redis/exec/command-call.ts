@@ -110,7 +110,7 @@ export class CommandCall implements BatchedCall, Tiers<Reply> {
   async runUnbatched(ask: Ask): Promise<Reply> {
     // Each pass over a million arguments takes tens of milliseconds, and several have preceded this one.
     if (this.tier === 'staged') await yieldIfDue();
-    checkElementSizes(this.command, this.args, this.client.node.service.features.largeElements);
+    checkElementSizes(this.command, this.args);
     return escalate(this, ask, this.tier);
   }
 
@@ -131,8 +131,7 @@ export class CommandCall implements BatchedCall, Tiers<Reply> {
     return this.replyOf(await sendStaged(this.client, ask, this.keys, this.list, this.kind === 'read'));
   }
 
-  unstaged(ask: Ask, refusal: DcacheError | undefined): Promise<Reply> {
-    if (refusal === undefined) return this.inSteps(ask);
+  unstaged(ask: Ask, refusal: DcacheError): Promise<Reply> {
     return retryCommandAtFullStore(this.client, this, () => this.inSteps(ask), refusal);
   }
 
@@ -187,8 +186,6 @@ export class MultiKeyCall extends CommandCall {
   }
 
   protected override async inSteps(ask: Ask): Promise<Reply> {
-    const reply = this.tier === 'unstaged' ? await this.oneStep(ask) : undefined;
-    if (reply !== undefined) return reply;
     countFallback(this.client, 'keys');
     return (this.options.runPerKey ?? runDirect)(
       { execute: ask },

@@ -119,9 +119,7 @@ export abstract class CommandRequest extends OrderedRequest {
     if (command.isDirect === true) {
       // Later writes to the key may already follow one that has its position in the log.
       const mayStage = isTooLarge(outcome) && !this.hasLogPosition && isFieldCommand(command);
-      return mayStage && this.client.node.service.features.stagedBatches
-        ? undefined
-        : replyFrom(command, args, [outcome], activity);
+      return mayStage ? undefined : replyFrom(command, args, [outcome], activity);
     }
     if (isTooLarge(outcome) || (isStoreFull(outcome) && mayFreeMemory(command))) return undefined;
     if (outcome instanceof DcacheError) throw outcome;

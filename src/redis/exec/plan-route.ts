@@ -1,5 +1,4 @@
 /** Chooses the route of a command (docs/internals/architecture.md). It is pure; run-command.ts follows the route. */
-import type { Features } from '../../base/features.js';
 import { LIMITS } from '../../base/limits.js';
 import { ITEMS_PER_SLICE } from '../../base/paced.js';
 import { THRESHOLDS } from '../../base/thresholds.js';
@@ -11,11 +10,10 @@ import { extractKeys } from '../spec/key-arguments.js';
 import { routingKeys } from '../spec/unstorable-keys.js';
 
 /** The ways to run a program, in the order in which they are tried (atomic-program.ts). */
-export type Tier = 'one-step' | 'staged' | 'unstaged';
+export type Tier = 'one-step' | 'staged';
 
 export type Route =
-  | { readonly type: 'connection' | 'request' | 'gather' | 'cross-slot' }
-  | { readonly type: 'per-key'; readonly isFallback: boolean }
+  | { readonly type: 'connection' | 'request' | 'per-key' | 'gather' | 'cross-slot' }
   | { readonly type: 'single' | 'no-touch' | Tier; readonly keys: readonly Uint8Array[] };
 
 /** A `lone` command has a reply slot, a `queued` one does not, and `run` has already been called for a `handler`. */
@@ -28,7 +26,7 @@ export interface RouteContext {
     readonly alwaysStages: boolean;
     /** Set at the Redis Cluster port. */
     readonly owners: object | undefined;
-    readonly service: { readonly features: Features; areColocated(keys: readonly Uint8Array[]): boolean };
+    readonly service: { areColocated(keys: readonly Uint8Array[]): boolean };
   };
 }
 
@@ -41,14 +39,14 @@ interface UnitSize {
 
 const CONNECTION: Route = { type: 'connection' };
 const REQUEST: Route = { type: 'request' };
-const PER_KEY: Route = { type: 'per-key', isFallback: false };
+const PER_KEY: Route = { type: 'per-key' };
 
 export function planRoute(context: RouteContext, command: Command, args: readonly Buffer[], origin: Origin): Route {
-  const { service, alwaysStages, owners } = context.node;
-  if (context.isNoTouch && origin === 'lone' && isPlainRead(command) && service.features.valkey9Commands) {
+  const { alwaysStages, owners } = context.node;
+  if (context.isNoTouch && origin === 'lone' && isPlainRead(command)) {
     const keys = extractKeys(command, args);
     // The Redis Cluster port splits a command by slot.
-    const isOneUnit = keys.length === 1 || (keys.length > 1 && owners === undefined && service.features.stagedBatches);
+    const isOneUnit = keys.length === 1 || (keys.length > 1 && owners === undefined);
     if (isOneUnit && keys.every(isStorableKey)) return { type: 'no-touch', keys };
   }
   if (command.run !== undefined && origin !== 'handler') return CONNECTION;
@@ -56,16 +54,14 @@ export function planRoute(context: RouteContext, command: Command, args: readonl
   const isDirect = command.isDirect === true;
   if (isDirect && !isMultiKey(command, args) && !hasManyFields(command, args)) {
     if (mayBeFast) return REQUEST;
-    if (isFieldCommand(command) ? !service.features.stagedBatches : !alwaysStages) return PER_KEY;
+    if (!isFieldCommand(command) && !alwaysStages) return PER_KEY;
   }
   const named = extractKeys(command, args);
   if (mayBeFast && !isDirect && named.length === 1 && named.every(isStorableKey))
     return { type: 'single', keys: named };
   const keys = routingKeys(named);
   if (isDirect && !isFieldCommand(command)) {
-    const { stagedBatches } = service.features;
-    if (!(stagedBatches ? canBeAtomic(context, keys) : spansPartitions(context))) return PER_KEY;
-    if (!stagedBatches && !fitsTransaction(command, args)) return { type: 'per-key', isFallback: true };
+    if (!canBeAtomic(context, keys)) return PER_KEY;
   } else if (keys.length === 0 || !canBeAtomic(context, keys)) {
     // Without keys the handler reports what is wrong with its arguments.
     return { type: keys.length === 0 || !command.flags.includes('write') ? 'gather' : 'cross-slot' };
@@ -79,7 +75,6 @@ export function tierOf(context: RouteContext, command: Command, args: readonly B
 
 /** Returns the tier at which a command, transaction or script of this size begins. */
 export function firstTier({ node }: RouteContext, { items = 0, elements = 0, bytes = 0 }: Partial<UnitSize>): Tier {
-  if (!node.service.features.stagedBatches) return 'unstaged';
   const isLarge =
     items > THRESHOLDS.oneStepKeys || elements > THRESHOLDS.oneStepElements || bytes > LIMITS.maxTransactionBytes;
   return isLarge || node.alwaysStages ? 'staged' : 'one-step';
@@ -87,7 +82,7 @@ export function firstTier({ node }: RouteContext, { items = 0, elements = 0, byt
 
 /** Returns whether the client's commands are atomic whichever keys they use. The Redis Cluster port keeps to hash slots. */
 export function spansPartitions({ node }: RouteContext): boolean {
-  return node.owners === undefined && node.service.features.crossPartition;
+  return node.owners === undefined;
 }
 
 export function canBeAtomic(context: RouteContext, keys: readonly Uint8Array[]): boolean {
@@ -112,8 +107,4 @@ export function isPlainRead({ name, flags, handler, buildsKeys }: Command): bool
 /** Returns whether a direct command is so large that it must keep its position in the ordering if it is refused. */
 function hasManyFields(command: Command, args: readonly Buffer[]): boolean {
   return isFieldCommand(command) && (args.length > ITEMS_PER_SLICE || exceeds(args, SMALL_WRITE_BYTES));
-}
-
-function fitsTransaction({ keys }: Command, args: readonly Buffer[]): boolean {
-  return args.length <= LIMITS.maxTransactionRequests * keys[2] && !exceeds(args, LIMITS.maxTransactionBytes);
 }

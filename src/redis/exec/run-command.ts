@@ -4,7 +4,7 @@ import { withDescribe, isWrite } from '../../protocol/requests.js';
 import type { RedisClient, QueuedCommand } from '../client/redis-client.js';
 import { type Command, crossSlot } from '../definition/command.js';
 import { SingleCommand } from '../executor/single-command.js';
-import { scatterGather, countFallback } from '../fallback/index.js';
+import { scatterGather } from '../fallback/index.js';
 import { SMALL_WRITE_BYTES } from '../ordering/connection-order.js';
 import { requestsOf, runDirect } from '../requests/direct-command.js';
 import { requestFor } from '../requests/program-request.js';
@@ -54,7 +54,6 @@ function follow(route: Route, client: RedisClient, command: Command, args: Args,
       return command.run!(client, args);
     case 'request':
     case 'per-key':
-      if (route.type === 'per-key' && route.isFallback) countFallback(client, 'keys');
       return (options?.runPerKey ?? runDirect)(requests, command, args, activity);
     case 'single':
       return joinBatch(client, command, args, route.keys);
@@ -65,8 +64,7 @@ function follow(route: Route, client: RedisClient, command: Command, args: Args,
     case 'cross-slot':
       throw crossSlot(client.node.owners);
     case 'one-step':
-    case 'staged':
-    case 'unstaged': {
+    case 'staged': {
       const Call = command.isDirect === true && !isFieldCommand(command) ? MultiKeyCall : CommandCall;
       return runBatched(client, new Call(client, command, args, { type: route.type, keys: route.keys }, options));
     }

@@ -9,7 +9,6 @@ import { type Command, NO_KEYS, toCommand } from '../definition/command.js';
 import { extractReply } from '../requests/command-reply.js';
 import type { Reply } from '../resp/replies.js';
 import { executeAtomically } from './atomic-program.js';
-import { CommandCall } from './command-call.js';
 import { isPlainRead } from './plan-route.js';
 
 /** Only nodes send this command. */
@@ -25,13 +24,12 @@ export const NO_TOUCH: Command = toCommand('connection', {
 
 /** Returns whether a transaction of these commands has to begin with `NO_TOUCH`. */
 export function isNoTouchTransaction(
-  { isNoTouch, node }: RedisClient,
+  { isNoTouch }: RedisClient,
   steps: readonly { readonly queued: { readonly command: Command } }[],
 ): boolean {
-  return isNoTouch && node.service.features.stagedBatches && steps.every(({ queued }) => isPlainRead(queued.command));
+  return isNoTouch && steps.every(({ queued }) => isPlainRead(queued.command));
 }
 
-/** Before cluster version 10, a large read counts as a use. */
 export function readNoTouch(
   client: RedisClient,
   command: Command,
@@ -42,8 +40,7 @@ export function readNoTouch(
   const commands = [[fromLatin1(NO_TOUCH.name)], [fromLatin1(command.name), ...args]];
   const read = async (ask: Ask): Promise<Reply> => {
     const replies = await executeAtomically(client, ask, keys, { watched: [], commands, protocol, readsOnly: true });
-    if (typeof replies === 'object') return extractReply('refused' in replies ? replies : replies.slice(1));
-    return new CommandCall(client, command, args, { type: 'unstaged', keys }, { protocol }).runUnbatched(ask);
+    return extractReply(replies === 'changed' || 'refused' in replies ? replies : replies.slice(1));
   };
   return keys.length === 1 ? client.requests.change(keys[0]!, 'read', read) : client.requests.runAsBarrier(read);
 }

@@ -4,7 +4,6 @@
  */
 import { bytesEqual, EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
-import type { Features } from '../../base/features.js';
 import { LargeMap } from '../../base/large-map.js';
 import { LIMITS } from '../../base/limits.js';
 import { finished, type Paced } from '../../base/paced.js';
@@ -23,9 +22,8 @@ import type { EventClass, KeyEvent, KeyRequest } from '../../protocol/requests.j
 import type { BuiltKeys } from '../../core/store/scripts.js';
 import { eventsOf } from '../../core/store/watch/key-events.js';
 import { countLookup, isHit, isLookup } from '../../service/reports/activity/lookups.js';
-import { missingCommandError, isUnknownCommand } from '../../service/version-gate.js';
 import { arg, type Command, CommandError, hasArity, sameSlotHint } from '../definition/command.js';
-import { databaseNumber, UPGRADE_PENDING_ERROR } from '../definition/database-number.js';
+import { databaseNumber } from '../definition/database-number.js';
 import { checkElementSizes } from '../definition/element-size.js';
 import { failureReply } from '../definition/error-replies.js';
 import { type ScriptScope, textOf } from '../program/program.js';
@@ -67,15 +65,10 @@ export interface ExecutorDeps {
   readonly table: ReadonlyMap<string, Command>;
   readonly overlay: TransactionOverlay;
   readonly quota: DeliveryQuota;
-  readonly indexesGroups: boolean;
-  readonly canBeStaged: boolean;
   readonly declared: DeclaredKeys;
   /** Set for a script that may also use undeclared keys. */
   readonly scope: WiderScope | undefined;
   readonly isReadOnly: boolean;
-  /** Set for a script. Other commands were checked where they were received. */
-  readonly refusesNewCommands: boolean;
-  readonly features: Features;
   /** Collects published messages for the caller to send on. Undefined if the caller cannot. */
   readonly published: PublishedMessage[] | undefined;
   readonly subscribers: KnownSubscribers | undefined;
@@ -112,7 +105,8 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
   readonly nowMs: number;
   readonly expiredUpToMs: number;
   readonly quota: DeliveryQuota;
-  readonly indexesGroups: boolean;
+  readonly indexesGroups = true;
+  readonly canBeStaged = true;
   readonly overlay: TransactionOverlay;
   readonly events: KeyEvent[] | undefined;
   readonly isStaged: boolean = false;
@@ -130,17 +124,8 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
     this.expiredUpToMs = Math.floor(deps.overlay.expiredUpToMs);
     this.quota = deps.quota;
     this.random = deps.overlay.remote?.random ?? Math.random;
-    this.indexesGroups = deps.indexesGroups;
     this.overlay = deps.overlay;
     this.events = deps.events;
-  }
-
-  get canBeStaged(): boolean {
-    return this.deps.canBeStaged;
-  }
-
-  get allowsCompactTrees(): boolean {
-    return this.overlay.allowsCompactTrees;
   }
 
   readonly notify = (of: EventClass, name: string, key: Uint8Array): void => {
@@ -251,8 +236,7 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
     const { handler } = command;
     if (handler === undefined) return this.withoutKeys(command.name, words.slice(1));
     const args = inDatabase(this.deps.scope?.database ?? 0, command, words.slice(1));
-    // The store refuses what the cluster version does not allow yet.
-    checkElementSizes(command, args, true);
+    checkElementSizes(command, args);
     this.enter(command, args);
     // A command that is refused for one of its keys must not have written to another.
     if (command.isDirect === true && command.keys[1] < 0)
@@ -294,14 +278,6 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
   }
 
   /** @throws CommandError if the command is unknown, has the wrong arity or writes in a read-only script. */
-  get allowsLargeElements(): boolean {
-    return this.deps.features.largeElements;
-  }
-
-  get allowsJson(): boolean {
-    return this.deps.features.json;
-  }
-
   protected commandOf(words: readonly Buffer[]): Command {
     const { table, isReadOnly, onWrite } = this.deps;
     const name = textOf(words[0] ?? EMPTY_BYTES);
@@ -315,8 +291,6 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
     if (!hasArity(command, words.length)) {
       throw new CommandError('ERR Wrong number of args calling Redis command from script');
     }
-    if (this.deps.refusesNewCommands && isUnknownCommand(command.needs, this.deps.features))
-      throw missingCommandError(command.needs, command.name);
     if (command.flags.includes('write')) {
       if (isReadOnly) throw new CommandError(READ_ONLY);
       onWrite(command, words);
@@ -393,11 +367,7 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
   private select(index: Buffer): Reply {
     const { scope } = this.deps;
     const database = databaseNumber(index);
-    if (database > 0 && scope?.isCluster !== false) {
-      throw new CommandError(
-        `ERR ${scope === undefined ? UPGRADE_PENDING_ERROR : 'SELECT is not allowed in cluster mode'}`,
-      );
-    }
+    if (database > 0 && scope?.isCluster !== false) throw new CommandError('ERR SELECT is not allowed in cluster mode');
     if (scope !== undefined) scope.database = database;
     return OK;
   }

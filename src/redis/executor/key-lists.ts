@@ -4,7 +4,6 @@
  * it requested. The sending node builds those lists and sends the script again with them.
  */
 import { fromLatin1, toHex } from '../../base/bytes.js';
-import type { Features } from '../../base/features.js';
 import { literalPrefix, matchesGlob } from '../../base/glob.js';
 import { LargeMap } from '../../base/large-map.js';
 import { LIMITS } from '../../base/limits.js';
@@ -19,7 +18,7 @@ export type KeyListRequest = Omit<KeyList, 'names'>;
 
 /** The maximum number of patterns per run, since every key in the database is matched against all of them. */
 const MAX_PATTERNS = 256;
-/** The prefix of a request for key lists. To a node that does not know it, it is an ordinary error. */
+/** The prefix of a request for key lists. */
 const REQUEST_PREFIX = '-ERR the script has to come with lists of keys:';
 
 const listIdOf = ({ database, pattern }: KeyListRequest): string => `${database}:${toHex(pattern)}`;
@@ -89,10 +88,9 @@ export async function buildLists(
   before: readonly KeyList[],
   wanted: readonly KeyListRequest[],
   scanNames: (database: number, prefix: Uint8Array) => AsyncIterable<Uint8Array>,
-  { stagedBatches }: Features,
 ): Promise<readonly KeyList[]> {
   const lists = wanted.map((list) => ({ ...list, names: new Array<Uint8Array>() }));
-  const maxBytes = stagedBatches ? LIMITS.maxAtomicBytes : LIMITS.maxScriptListBytes;
+  const maxBytes = LIMITS.maxAtomicBytes;
   let count = before.reduce((sum, { names }) => sum + names.length, 0);
   let bytes = before.reduce((all, { names }) => names.reduce((sum, { length }) => sum + length, all), count);
   for (const database of new Set(lists.map((list) => list.database))) {

@@ -5,7 +5,6 @@
  */
 import { MalformedBytes } from '../../base/byte-reader.js';
 import { bytesEqual, fromLatin1, toLatin1 } from '../../base/bytes.js';
-import type { Features } from '../../base/features.js';
 import { LIMITS } from '../../base/limits.js';
 import { THRESHOLDS } from '../../base/thresholds.js';
 import type { Collection } from '../../protocol/collection.js';
@@ -122,7 +121,6 @@ export interface SingleCommandDeps {
   /** The commands by lower-case name. */
   readonly table: ReadonlyMap<string, Command>;
   readonly nowMs: number;
-  readonly features: Features;
   readonly wantsEvents: boolean;
   readonly watch?: Pick<KeyWatch, 'consumersOf' | 'reservedMs'> | undefined;
   /** It is given only for a read-only command. */
@@ -143,8 +141,8 @@ export function executeSingle(
   if (calls === undefined || (script.bytes ?? 0) > MAX_BYTES) return undefined;
   // An abandoned attempt costs an exception, and no other command on a hash or set would succeed.
   if (calls.some(isOnFields) && !(calls.length === 1 && calls.every(isOnFieldTtls))) return undefined;
-  const { features, watch } = setting;
-  const hasConsumers = features.reservations && watch !== undefined && watch.consumersOf(key) > 0;
+  const { watch } = setting;
+  const hasConsumers = watch !== undefined && watch.consumersOf(key) > 0;
   if (hasConsumers && mayNeedToWait(calls, watch.reservedMs(key) !== undefined)) return undefined;
   const context = new SingleKeyContext(key, read, setting);
   let reply: Uint8Array;
@@ -161,7 +159,7 @@ export function executeSingle(
   // A command that was not encoded is answered without the envelope of a list, which `decodeReplies` allows.
   const listed = script.bytes === undefined ? encodeReplies([reply]) : reply;
   const { write, events, lookups } = context;
-  const result = features.lookupReports ? withLookups(listed, lookups) : listed;
+  const result = withLookups(listed, lookups);
   const wakes = hasConsumers && write?.type === 'change-hash' && calls.some(isPush);
   return { encodedReply: wakes ? withWokenKeys(result, [key]) : result, write, events };
 }
@@ -217,10 +215,9 @@ class SingleKeyContext implements CommandContext, Keyspace, CollectionFields {
   readonly canBeStaged = false;
   readonly key: Uint8Array;
   readonly nowMs: number;
-  readonly indexesGroups: boolean;
-  readonly allowsCompactTrees: boolean;
-  readonly allowsLargeElements: boolean;
-  readonly allowsJson: boolean;
+  readonly indexesGroups = true;
+  readonly allowsCompactTrees = true;
+  readonly allowsLargeElements = true;
   readonly notify: CommandContext['notify'];
   readonly events: KeyEvent[] | undefined;
   readonly lookups = new ProgramLookups();
@@ -247,15 +244,11 @@ class SingleKeyContext implements CommandContext, Keyspace, CollectionFields {
   private replyBytes = 0;
   private bytes = 0;
 
-  constructor(key: Uint8Array, read: ReadKey, { nowMs, features, wantsEvents, branchCache }: SingleCommandDeps) {
+  constructor(key: Uint8Array, read: ReadKey, { nowMs, wantsEvents, branchCache }: SingleCommandDeps) {
     this.branchCache = branchCache;
     this.key = key;
     this.read = read;
     this.nowMs = Math.floor(nowMs);
-    this.indexesGroups = features.consumerIndexes;
-    this.allowsCompactTrees = features.compactTrees;
-    this.allowsLargeElements = features.largeElements;
-    this.allowsJson = features.json;
     const events: KeyEvent[] | undefined = wantsEvents ? [] : undefined;
     this.events = events;
     this.notify =

@@ -1,7 +1,6 @@
 /**
- * The only entry point to the routes that give up atomicity or predate staged batches. They serve four cases:
+ * The only entry point to the routes that give up atomicity or do without staged batches. They serve three cases:
  *
- * - a cluster below version 10, for any request that is too large for one step;
  * - keys of several hash slots at the Redis Cluster port;
  * - pops, trims and deletions that a full store has refused;
  * - a bulk load in MULTI, or a SWAPDB, beyond the limits of a staged batch.
@@ -9,9 +8,8 @@
 export { mayFreeMemory, runInSteps } from './command-in-steps.js';
 export { countFallback } from './count-fallback.js';
 export { retryAtFullStore, retryCommandAtFullStore } from './full-store.js';
-export { isAtomicWithoutStaging, runAsPipeline, tryBulkLoad } from './pipeline.js';
-export { sendCommands, sendWithRetries, possibleRetries, type Retries } from './program-retries.js';
-export { putCollection } from './put-collection.js';
+export { runAsPipeline, tryBulkLoad } from './pipeline.js';
+export { ALL_RETRIES, type Retries } from './program-retries.js';
 export { ITEMS_PER_STEP, type Removal, removalCommand } from './removal-in-steps.js';
 export { scatterGather } from './scatter-gather.js';
 export { retriesFor } from './transaction-retries.js';

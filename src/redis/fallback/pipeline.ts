@@ -102,11 +102,3 @@ export async function runAsPipeline(
 function isRefusedStore(reply: Reply): boolean {
   return typeof reply === 'object' && reply !== null && 'text' in reply && reply.text === BUSY_DESTINATION;
 }
-
-/** Returns whether an older cluster tries to run a transaction without WATCH atomically. */
-export function isAtomicWithoutStaging(queued: readonly QueuedCommand[]): boolean {
-  return (
-    queued.length <= LIMITS.maxTransactionRequests &&
-    queued.every((each) => usesKeys(each) || isConnectionCommand(each))
-  );
-}

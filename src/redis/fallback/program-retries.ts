@@ -1,12 +1,12 @@
 /**
- * Sends a program (a script or a list of commands) to the node that owns its keys, and retries it while it is refused for its size. A
- * refused attempt has no effect. The program runs in one step first, then in time slices, and then with a delivery limit that shrinks
- * until the result fits, so that a consumer makes progress at any backlog and with little free memory. A program that carries or
- * reads a large element always runs in time slices, because only then may the request and its reply be large.
+ * Sends a program (a script or a list of commands) to the node that owns its keys, and retries it while it is refused
+ * for its size. A refused attempt has no effect. The program runs in one step first, then in time slices, and then with
+ * a delivery limit that shrinks until the result fits, so that a consumer makes progress at any backlog and with little
+ * free memory. A program that carries a large element always runs in time slices, because only then may the request be
+ * large.
  */
-import type { RpcServer } from '../../actors/rpc-server.js';
 import { assert } from '../../base/assert.js';
-import { bytesEqual, toLatin1 } from '../../base/bytes.js';
+import { toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { atomicLimit } from '../../protocol/atomic-limit.js';
@@ -20,7 +20,6 @@ import {
   isTooLargeResult,
   decodeLimitUnused,
   maxArgumentBytes,
-  NEEDS_SLICING,
   withDeliveryLimit,
 } from '../program/program.js';
 import { sendProgram, requestFor } from '../requests/program-request.js';
@@ -36,11 +35,7 @@ export interface Retries {
 }
 
 export const NO_RETRIES: Retries = { maySlice: false, mayLimit: false };
-
-/** Returns the retries that all nodes of the cluster support. */
-export function possibleRetries(service: RpcServer): Retries {
-  return { maySlice: service.features.timeSlicing, mayLimit: service.features.deliveryLimits };
-}
+export const ALL_RETRIES: Retries = { maySlice: true, mayLimit: true };
 
 interface Attempt {
   readonly isSliced: boolean;
@@ -82,7 +77,7 @@ export async function sendWithRetries(
       continue;
     }
     refusal = outcome;
-    if (outcome instanceof Uint8Array && !isSliced && (maySlice || bytesEqual(outcome, NEEDS_SLICING))) isSliced = true;
+    if (outcome instanceof Uint8Array && !isSliced && maySlice) isSliced = true;
     else if (mayLimit) limit = limit === Infinity ? FIRST_DELIVERY_LIMIT : shrink(limit);
     else break;
   }

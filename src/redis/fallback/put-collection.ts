@@ -4,7 +4,6 @@
  * nothing remains if this node dies. Until then it is visible to `SCAN`.
  */
 import { DcacheError } from '../../base/errors.js';
-import { releaseOnAllNodes } from '../../core/cluster/cluster-version.js';
 import type { Collection } from '../../protocol/collection.js';
 import { type Field, fieldBytes } from '../../protocol/fields.js';
 import { ALWAYS, type KeyRequest, type Lifetime, type SeenKey } from '../../protocol/requests.js';
@@ -69,7 +68,7 @@ export async function putCollection(
     if (answer !== 'changed')
       throw new DcacheError(
         'VALUE_TOO_LARGE',
-        `a collection of this size needs ${releaseOnAllNodes('collections')}; nothing was changed`,
+        'the collection is too large to replace its key in one step; nothing was changed',
       );
     if ((await transact(ask, other, [seen], [])) === undefined) throw copyExpiredError();
     return undefined;

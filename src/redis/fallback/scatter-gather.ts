@@ -1,13 +1,12 @@
 /**
- * Runs a command that cannot execute where its keys are, because they are in different hash slots or it touches too
- * much data. The handler runs on this node. What it asks for and is not here yet counts as missing, and is fetched
+ * Runs a command that cannot execute where its keys are, because they are in different hash slots at the Redis
+ * Cluster port. The handler runs on this node. What it asks for and is not here yet counts as missing, and is fetched
  * before the handler runs again, until a run lacks nothing. The command is therefore not atomic, but each collection is
  * read at a single point in time.
  *
  * If a key has changed by the time a result is to be stored, the command starts again. A destination that was read must
  * be unchanged in every attempt, and the write is conditional on its version, so no write to it is erased. Other sources
- * cause only one retry, because their writes are not erased, and a busy one would otherwise rule the command out. This
- * uses only requests that older nodes know.
+ * cause only one retry, because their writes are not erased, and a busy one would otherwise rule the command out.
  */
 import { assert } from '../../base/assert.js';
 import { bytesEqual, EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
@@ -62,12 +61,6 @@ export const BUSY_DESTINATION =
   'ERR the command cannot run in one atomic step, and its destination is a source that keeps changing; ' +
   'nothing was changed. Store the result under another key, or pause the writers';
 
-export class BusyDestination extends CommandError {
-  constructor() {
-    super(BUSY_DESTINATION);
-  }
-}
-
 /** Aborts a run that cannot get further without what it has asked for. */
 class NotFetched extends Error {}
 
@@ -83,7 +76,7 @@ interface Replacement {
 /**
  * @param ask Sends requests, once it is this command's turn to run.
  * @param command Its handler must either write nothing, set one string, or delete a key and then fill it.
- * @throws BusyDestination
+ * @throws CommandError BUSY_DESTINATION
  */
 export async function scatterGather(
   ask: Ask,
@@ -99,7 +92,7 @@ export async function scatterGather(
     });
     if (await keyspace.tryWrite(attempt === 0)) return inSlices(encodeReplyPaced(reply, protocol));
   }
-  throw new BusyDestination();
+  throw new CommandError(BUSY_DESTINATION);
 }
 
 async function runUntilComplete(

@@ -32,19 +32,17 @@ export function isSplittable({ elements }: Command, args: readonly Buffer[]): bo
 
 /**
  * Runs the command in steps. Returns undefined, without any effect, if even its first element is too much.
- * @param allowsLarge Whether the cluster has the feature `largeElements`.
  * @throws DcacheError OUTCOME_UNKNOWN if a step other than the first fails.
  */
 export async function runSplit(
   elements: RepeatedElements,
   args: readonly Buffer[],
   tryStep: TryStep,
-  allowsLarge: boolean,
 ): Promise<Reply | undefined> {
   const { width } = elements;
   const start = elements.start(args);
   const fixed = args.slice(0, start);
-  await inSlices(checkAll(elements, args, start, allowsLarge));
+  await inSlices(checkAll(elements, args, start));
   let [size, successes] = [STEP_ELEMENTS, 0];
   let total: Reply = 0;
   for (let from = start; from < args.length;) {
@@ -77,16 +75,9 @@ export async function runSplit(
 }
 
 /** Finds what would make a later step fail, so that the command is refused before anything is written. */
-function* checkAll(
-  elements: RepeatedElements,
-  args: readonly Buffer[],
-  start: number,
-  allowsLarge: boolean,
-): Paced<void> {
-  const { width, check, copies = 1 } = elements;
-  const max = allowsLarge
-    ? LIMITS.maxFieldBytes - OVERHEAD_BYTES
-    : Math.floor((LIMITS.maxTransactionBytes - OVERHEAD_BYTES - 3 * arg(args, 0).length) / copies);
+function* checkAll(elements: RepeatedElements, args: readonly Buffer[], start: number): Paced<void> {
+  const { width, check } = elements;
+  const max = LIMITS.maxFieldBytes - OVERHEAD_BYTES;
   for (let at = start, count = 1; at < args.length; at += width, count++) {
     check?.(args, at);
     const bytes = elementBytes(args, at, width);

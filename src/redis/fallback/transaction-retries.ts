@@ -1,10 +1,10 @@
 /** Decides how a transaction may be retried without a staged batch. */
 import { toLatin1 } from '../../base/bytes.js';
-import type { QueuedCommand, RedisClient } from '../client/redis-client.js';
+import type { QueuedCommand } from '../client/redis-client.js';
 import { isTimeSliced } from '../definition/command.js';
 import { isEval, writes } from '../definition/queued-commands.js';
 import { mayFreeMemory } from './command-in-steps.js';
-import { NO_RETRIES, possibleRetries, type Retries } from './program-retries.js';
+import { ALL_RETRIES, type Retries } from './program-retries.js';
 
 interface Step {
   readonly queued: QueuedCommand;
@@ -13,25 +13,13 @@ interface Step {
   readonly listed?: object;
 }
 
-/**
- * Only the transactions of consumers are retried. In an older cluster and without WATCH, one whose pops are too large
- * runs command by command instead of popping less.
- */
-export function retriesFor(
-  { node }: RedisClient,
-  steps: readonly Step[],
-  isWatched: boolean,
-  areColocated: boolean,
-): Retries {
-  const kinds = new Set(steps.flatMap(({ queued }) => (writes(queued) ? (queued.command.delivers ?? []) : [])));
-  if (steps.some(({ queued, listed }) => listed !== undefined && isEval(queued))) kinds.add('upToCount');
-  // Nodes that know no delivery limits cannot run a transaction in time slices either.
-  if (!possibleRetries(node.service).mayLimit) return NO_RETRIES;
-  const onlyFrees =
-    node.service.features.stagedBatches &&
-    steps.every(({ queued }) => !writes(queued) || mayFreeMemory(queued.command));
-  if (kinds.size === 0) return { maySlice: onlyFrees || (areColocated && consumesRanges(steps)), mayLimit: false };
-  return { maySlice: true, mayLimit: isWatched || node.service.features.stagedBatches || !kinds.has('wholeCount') };
+/** Only the transactions of consumers, and those that free memory, are retried. */
+export function retriesFor(steps: readonly Step[], areColocated: boolean): Retries {
+  const mayDeliver = ({ queued, listed }: Step): boolean =>
+    (writes(queued) && queued.command.delivers !== undefined) || (listed !== undefined && isEval(queued));
+  if (steps.some(mayDeliver)) return ALL_RETRIES;
+  const onlyFrees = steps.every(({ queued }) => !writes(queued) || mayFreeMemory(queued.command));
+  return { maySlice: onlyFrees || (areColocated && consumesRanges(steps)), mayLimit: false };
 }
 
 /**

@@ -26,8 +26,8 @@ export interface Libraries {
   parsing(): Promise<void> | undefined;
   /** Finds a function by its name, in any case. */
   find(name: string): LibraryFunction | undefined;
-  /** Adds all libraries, or none. Resolves with their names. `maxBytes` limits each of them. */
-  load(codes: readonly string[], policy: LoadPolicy, maxBytes?: number): Promise<readonly string[]>;
+  /** Adds all libraries, or none. Resolves with their names. */
+  load(codes: readonly string[], policy: LoadPolicy): Promise<readonly string[]>;
   delete(name: string): Promise<void>;
   /** Call it for a flush that finds no libraries, which another node may have flushed for the same client. */
   onFlushed(): void;

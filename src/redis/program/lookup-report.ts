@@ -1,6 +1,5 @@
 /**
  * Reports a program's hits and misses to the requesting node, and the keys that it has read without declaring them.
- * From cluster version 16 on.
  *
  *   result := 7(1 byte) hits(varint) misses(varint) count(varint) key(length, bytes)* result
  */

@@ -1,5 +1,5 @@
 /**
- * Encodes several programs (program.ts) as one batch, from cluster version 5 on. Scripts are named by their SHA-1,
+ * Encodes several programs (program.ts) as one batch. Scripts are named by their SHA-1,
  * since those of BullMQ are up to 41 KB.
  *
  *   batch   := 128(1 byte) (read-only(1 byte) digest(length, bytes) count(varint) key index(varint)* program(length, bytes))*

@@ -17,10 +17,7 @@ export interface Program {
   readonly protocol: Protocol;
   /** Whether the requesting node will send on the messages that the script publishes. */
   readonly mayPublish?: boolean;
-  /**
-   * Omitted if a node of an earlier release may have to run the script, which can then use only its declared keys, in
-   * database 0.
-   */
+  /** Without a scope, a script can use only its declared keys, in database 0. */
   readonly scope?: ScriptScope | undefined;
 }
 
@@ -38,7 +35,7 @@ export interface ScriptScope {
   readonly prefixes: readonly Uint8Array[];
   /** The results for the script's KEYS calls (key-lists.ts). */
   readonly lists?: readonly KeyList[] | undefined;
-  /** Declared keys that are empty or too long to be sent as keys; `declared` does not count them. From cluster version 7 on. */
+  /** Declared keys that are empty or too long to be sent as keys; `declared` does not count them. */
   readonly unstorable?: readonly UnstorableKey[] | undefined;
 }
 
@@ -129,20 +126,16 @@ function writeKeyLists(writer: ByteWriter, lists: readonly KeyList[]): void {
 }
 
 export interface WatchedKey extends SeenKey {
-  /** The content stamp of a stream (types/stream.ts), which is compared instead of the version. From cluster version 7 on. */
+  /** The content stamp of a stream (types/stream.ts), which is compared instead of the version. */
   readonly stamp?: Uint8Array;
 }
 
 export interface CommandList<Word = Uint8Array> {
   /** Nothing is applied unless these keys are unchanged. */
   readonly watched: readonly WatchedKey[];
-  /**
-   * Nothing is applied if the elements of these keys are needed by clients blocked on them. From cluster version 5 on.
-   */
+  /** Nothing is applied if the elements of these keys are needed by clients blocked on them. */
   readonly yields?: readonly Uint8Array[] | undefined;
-  /**
-   * The commands, each starting with its name. From cluster version 7 on, entries may also be scripts (`listedScript`).
-   */
+  /** The commands, each starting with its name. Entries may also be scripts (`listedScript`). */
   readonly commands: readonly (readonly Word[])[];
   /** The client's protocol version. */
   readonly protocol: Protocol;
@@ -156,10 +149,7 @@ const PUBLISHES_TAG = 32;
 const SCOPE_TAG = 64;
 /** Stands for a Redis Cluster client in place of a database number. */
 const CLUSTER = 255;
-/**
- * Takes the place of a script's source. Nodes that do not know command lists treat it as a script, quote it in an error
- * and do nothing.
- */
+/** Takes the place of a script's source in a command list. Receivers ignore it. */
 const LIST_TEXT = fromLatin1('#!upgrade-all-nodes-first\n');
 
 /** Programs and their results are short-lived, so they are assembled in one buffer and copied to a slab. */
@@ -382,10 +372,7 @@ export const TOO_LARGE_FOR_STEP = fromLatin1(
 );
 
 /** The outcome byte of a command list, which precedes the replies. */
-const OUTCOME = { tooLarge: 0, done: 1, changed: 2, limitUnused: 4, needsSlicing: 5 } as const;
-
-/** The result of a program that has met a large element, and must be time-sliced. From cluster version 9 on. */
-export const NEEDS_SLICING = Uint8Array.of(OUTCOME.needsSlicing);
+const OUTCOME = { tooLarge: 0, done: 1, changed: 2, limitUnused: 4 } as const;
 
 /** Returns the size of the longest argument of a script or command list. */
 export function maxArgumentBytes(program: Uint8Array): number {
@@ -397,15 +384,11 @@ export function maxArgumentBytes(program: Uint8Array): number {
 /** Returns whether a script or a command list was stopped for its size, so that another way to run it may succeed. */
 export function isTooLargeResult(encodedReply: Uint8Array): boolean {
   // The result of a script that has published begins with the same byte (published.ts), but is longer.
-  if (encodedReply.length === 1)
-    return encodedReply[0] === OUTCOME.tooLarge || encodedReply[0] === OUTCOME.needsSlicing;
+  if (encodedReply.length === 1) return encodedReply[0] === OUTCOME.tooLarge;
   return bytesEqual(encodedReply, TOO_LARGE_FOR_STEP);
 }
 
-/**
- * Precedes a program that has a delivery limit, after the marker of a long script if there is one. From cluster version
- * 7 on.
- */
+/** Precedes a program that has a delivery limit, after the marker of a long script if there is one. */
 const LIMIT_TAG = 130;
 
 export function withDeliveryLimit(program: Uint8Array, limit: number): Uint8Array {

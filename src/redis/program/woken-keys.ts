@@ -1,6 +1,6 @@
 /**
  * Reports to the requesting node the keys on which a program's pushes have woken blocked clients, so that it can delay
- * the reply until those are served (docs/internals/blocking.md, I56). From cluster version 10 on.
+ * the reply until those are served (docs/internals/blocking.md, I56).
  *
  *   result := 6(1 byte) count(varint) key(length, bytes)* result
  */

@@ -170,18 +170,18 @@ export function* requireDistinct(members: Members, scratch: ScratchSpace, elemen
   }
 }
 
-export function* sortedSetFields(members: Members, { scratch, shortensSeparators }: DecodeOptions): PacedFields {
+export function* sortedSetFields(members: Members, { scratch }: DecodeOptions): PacedFields {
   const elements = new ExternalSort(scratch);
   try {
     yield* requireDistinct(members, scratch, elements);
     const fields = new FieldQueue();
-    fields.allowsLargeElements = shortensSeparators;
+    fields.allowsLargeElements = true;
     const set = new SortedSet(fields);
     for (const piece of piecesOf(yield* elements.sorted())) {
       if (set.count > 0) yield;
       set.appendAll(
         piece.map((element) => SLAB.fromLatin1(element)),
-        shortensSeparators,
+        true,
       );
       yield* fields.takeReady();
     }

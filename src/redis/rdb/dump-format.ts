@@ -13,7 +13,6 @@ import { IN_MEMORY } from '../scratch/scratch.js';
 import { dataTypeOf, RDB_CODECS, writeValue } from './codecs.js';
 import { Crc64 } from './crc64.js';
 import { CANDIDATE_HASH_VERSION, typeOfRedis } from './dump-expiring-hashes.js';
-import type { DecodeFormats } from './dump-streams.js';
 import { DumpError, DumpReader, lengthBytes } from './dump-strings.js';
 import { TYPE } from './rdb-types.js';
 import { RdbWriter } from './rdb-writer.js';
@@ -92,23 +91,19 @@ export function* dumpOfParts(parts: readonly Uint8Array[]): Generator<undefined,
 }
 
 /**
- * Decodes a dump for the newest cluster version.
+ * Decodes a dump.
  * @param maxBytes The limit on the decompressed size.
  * @throws DumpError if the payload is invalid.
  */
 export function decodeDump(dump: Buffer, maxBytes: number = LIMITS.maxValueBytes): DumpedValue {
-  return finished(decodeDumpPaced(dump, maxBytes, { indexesGroups: true, shortensSeparators: true }));
+  return finished(decodeDumpPaced(dump, maxBytes));
 }
 
 /**
  * Decodes a dump incrementally.
  * @throws DumpError if the payload is invalid.
  */
-export function* decodeDumpPaced(
-  dump: Buffer,
-  maxBytes: number,
-  formats: DecodeFormats,
-): Generator<undefined, DumpedValue, undefined> {
+export function* decodeDumpPaced(dump: Buffer, maxBytes: number): Generator<undefined, DumpedValue, undefined> {
   const { type, body: bytes } = yield* openDump(dump);
   const body = new DumpReader(bytes, maxBytes);
   const of = dataTypeOf(type, bytes);
@@ -121,7 +116,7 @@ export function* decodeDumpPaced(
   const fields: Field[] = [];
   const changes: string[] = [];
   const onChange = (change: string): void => void changes.push(change);
-  for (const field of RDB_CODECS[of].decode(type, body, { ...formats, scratch: IN_MEMORY, onChange }))
+  for (const field of RDB_CODECS[of].decode(type, body, { scratch: IN_MEMORY, onChange }))
     if (field === undefined || fields.push(field) % ITEMS_PER_SLICE === 0) yield;
   return { of, fields, ...(changes.length > 0 && { changes }) };
 }

@@ -22,15 +22,7 @@ import type { ScratchSpace } from '../scratch/scratch.js';
 import { badFormat, DumpReader, decodePackedList, lengthBytes } from './dump-strings.js';
 import { itemsOfListpack } from './packed-lists.js';
 
-/** The forms of collections that the cluster supports. */
-export interface DecodeFormats {
-  /** As in `StreamWriter`. */
-  readonly indexesGroups: boolean;
-  /** Whether all nodes read sorted sets with short and truncated separators (types/tree-root.ts). */
-  readonly shortensSeparators: boolean;
-}
-
-export interface DecodeOptions extends DecodeFormats {
+export interface DecodeOptions {
   readonly scratch: ScratchSpace;
   /** Receives a description of what the store's form cannot keep. */
   readonly onChange: (change: string) => void;
@@ -58,13 +50,9 @@ const SAME_FIELDS = 2n;
  * Decodes a stream into the store's fields.
  * @throws DumpError if the payload is invalid.
  */
-export function* readStream(
-  body: DumpReader,
-  type: number,
-  { indexesGroups, scratch, onChange }: DecodeOptions,
-): PacedFields {
+export function* readStream(body: DumpReader, type: number, { scratch, onChange }: DecodeOptions): PacedFields {
   const fields = new FieldQueue();
-  const stream = new Stream(fields, { indexesGroups, random: Math.random });
+  const stream = new Stream(fields, { indexesGroups: true, random: Math.random });
   const nodeCount = body.length();
   for (const entry of readEntries(body, nodeCount)) {
     if (entry.id <= stream.lastId) throw badFormat();

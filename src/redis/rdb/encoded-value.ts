@@ -124,8 +124,7 @@ export class EncodedValue {
   }
 
   private get options(): DecodeOptions {
-    const { indexesGroups, shortensSeparators, scratch } = this.deps;
-    return { indexesGroups, shortensSeparators, scratch, onChange: (change) => this.changes.add(change) };
+    return { scratch: this.deps.scratch, onChange: (change) => this.changes.add(change) };
   }
 
   private get codec(): CollectionCodec {

@@ -60,20 +60,15 @@ export class RdbReader {
   hasSlotInfo = false;
   private readonly input: RdbInput;
   private readonly scratch: ScratchSpace;
-  private readonly indexesGroups: boolean;
-  private readonly shortensSeparators: boolean;
   private magic = '';
   private database = 0;
   private prefix: KeyPrefix = {};
   /** The name of the key being read, for messages. */
   private name: Buffer | undefined;
 
-  /** The parameters are those of `DecodeOptions`. */
-  constructor(indexesGroups: boolean, scratch: ScratchSpace, shortensSeparators: boolean) {
-    this.shortensSeparators = shortensSeparators;
+  constructor(scratch: ScratchSpace) {
     this.input = new RdbInput(scratch);
     this.scratch = scratch;
-    this.indexesGroups = indexesGroups;
   }
 
   /** The number of bytes parsed. */
@@ -267,7 +262,7 @@ export class RdbReader {
   private valueOf(type: number, body: Buffer | Scratch, fieldExpiry: Scratch | undefined): RdbKey['value'] {
     if (type === TYPE.module && tryDataTypeOf(type, body) === undefined) return moduleNameOf(body);
     if (type === TYPE.array) return 'array';
-    const { indexesGroups, shortensSeparators, scratch, name } = this;
+    const { scratch, name } = this;
     const { entryOffset, maxStringBytes } = this.input;
     const explain = (error: unknown): unknown => withContext(error, entryOffset, name);
     return new EncodedValue({
@@ -275,8 +270,6 @@ export class RdbReader {
       body,
       maxStringBytes,
       fieldExpiry,
-      indexesGroups,
-      shortensSeparators,
       scratch,
       explain,
     });

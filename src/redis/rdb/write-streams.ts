@@ -95,7 +95,7 @@ function* writeGroup(out: RdbWriter, open: () => Group, type: number): Paced<voi
   let group = open();
   const { pendingCount } = group;
   const consumers = yield* group.consumers.all();
-  // The pending entries of a cluster version before 7 have no index by consumer.
+  // The pending entries of a group that was stored without indexes have no index by consumer.
   const unindexed = group.isIndexed
     ? undefined
     : new Map(consumers.map(({ number }): [number, bigint[]] => [number, []]));

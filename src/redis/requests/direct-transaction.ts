@@ -27,7 +27,6 @@ export async function runDirectTransaction(
   queued: readonly QueuedCommand[],
   unchanged: readonly SeenKey[],
   counter: LookupCounter,
-  hasFallback = true,
 ): Promise<readonly Reply[] | 'changed' | 'tooLarge'> {
   const parts = queued.map(validRequestsOf);
   const requests = parts.flat();
@@ -38,8 +37,7 @@ export async function runDirectTransaction(
     const answer = key && (await ask({ type: 'transaction', key, unchanged, requests }));
     if (answer?.type === 'transaction') ({ replies } = answer);
   } catch (error) {
-    // Without a fallback, the client gets the store's error, which names the size.
-    if (hasFallback && error instanceof DcacheError && error.code === 'VALUE_TOO_LARGE') return 'tooLarge';
+    if (error instanceof DcacheError && error.code === 'VALUE_TOO_LARGE') return 'tooLarge';
     throw error;
   }
   if (replies === null) return 'changed';

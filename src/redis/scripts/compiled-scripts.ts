@@ -1,6 +1,5 @@
 /** Caches the most recently used scripts in compiled form. A batch names them by their SHA-1 digest. */
 import { createHash } from 'node:crypto';
-import type { Features } from '../../base/features.js';
 import { LIMITS } from '../../base/limits.js';
 import { finished, type Paced } from '../../base/paced.js';
 import type { Usage } from '../../base/retained-memory.js';
@@ -93,11 +92,8 @@ export function digestOf(source: string): string {
   return createHash('sha1').update(source, 'latin1').digest('hex');
 }
 
-export function maxSourceBytes({ stagedBatches }: Features): number {
-  return stagedBatches ? LIMITS.maxScriptBytes : LIMITS.maxOneStepScriptBytes;
-}
-
 /** @throws CommandError */
-export function checkSourceSize({ length }: string | Uint8Array, maxBytes: number): void {
+export function checkSourceSize({ length }: string | Uint8Array): void {
+  const maxBytes = LIMITS.maxScriptBytes;
   if (length > maxBytes) throw new CommandError(`ERR the script has ${length} bytes, at most ${maxBytes} are allowed`);
 }

@@ -71,12 +71,8 @@ export class FunctionLibraries implements Libraries {
     return (this.pending ??= inSlices(this.refresh()).finally(() => (this.pending = undefined)));
   }
 
-  async load(
-    codes: readonly string[],
-    policy: LoadPolicy,
-    maxBytes = LIMITS.maxRegistryBytes,
-  ): Promise<readonly string[]> {
-    const added = await inSlices(parseAll(codes, maxBytes));
+  async load(codes: readonly string[], policy: LoadPolicy): Promise<readonly string[]> {
+    const added = await inSlices(parseAll(codes));
     const names = added.map(({ name }) => name);
     await this.registry.update(() => {
       const others = this.all.filter(({ name }) => !names.includes(name));
@@ -144,7 +140,8 @@ export class FunctionLibraries implements Libraries {
   }
 }
 
-function* parseAll(codes: readonly string[], maxBytes: number): Paced<readonly Library[]> {
+function* parseAll(codes: readonly string[]): Paced<readonly Library[]> {
+  const maxBytes = LIMITS.maxRegistryBytes;
   const libraries: Library[] = [];
   for (const code of codes) {
     if (code.length > maxBytes)

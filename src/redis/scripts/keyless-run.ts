@@ -27,12 +27,12 @@ const NO_KEYS: RemoteKeys = {
 };
 
 /** Runs the script in one step. Returns undefined if it needs `runKeylessSliced`. */
-export function tryRunKeyless(engine: ScriptEngine, script: Script, maySlice: boolean): KeylessOutcome | undefined {
-  if (maySlice && script.program.length > LIMITS.maxTransactionBytes) return undefined;
+export function tryRunKeyless(engine: ScriptEngine, script: Script): KeylessOutcome | undefined {
+  if (script.program.length > LIMITS.maxTransactionBytes) return undefined;
   engine.begin(READ_NOTHING, Date.now(), NONE_LOCAL, true);
   try {
     const answer = engine.run(script, []);
-    return maySlice && isTooLargeResult(answer.encodedReply) ? undefined : answer;
+    return isTooLargeResult(answer.encodedReply) ? undefined : answer;
   } catch (error) {
     return keyOf(error);
   }

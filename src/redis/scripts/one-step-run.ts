@@ -144,9 +144,7 @@ export class OneStepRun {
       runScript: (script, declared) => {
         const program = decodeProgram(script.program);
         if ('commands' in program) throw new MalformedBytes('a list of commands contains another');
-        const reply = this.runScript(program, textOf(program.text), script.readsOnly, declared);
-        this.run.endListedScript();
-        return reply;
+        return this.runScript(program, textOf(program.text), script.readsOnly, declared);
       },
     };
   }
@@ -175,24 +173,18 @@ export class OneStepRun {
     keys: readonly Uint8Array[],
     published: PublishedMessage[],
   ): { readonly entry: EntryPoint; readonly host: ScriptHost } {
-    if (source.length > LIMITS.maxOneStepScriptBytes) this.onLongSource(source);
+    if (source.length > LIMITS.maxOneStepScriptBytes && !this.lua.compiled.has(source)) needsStaging();
     const declared = new DeclaredKeys(
       keys.length === program.scope?.declared ? keys : keys.slice(0, program.scope?.declared),
     );
     const names = withUnstorable(declared.all.map(keyText), program);
     const entry = this.lua.enter(source, names, program.args.map(textOf), this.bounds);
     this.stepsLeft -= entry.loadSteps;
-    const deps = this.run.scriptDeps(
-      program,
-      entry.flags,
-      { declared, readsOnly },
-      this.scriptMeter(program),
-      published,
-    );
+    const deps = this.run.scriptDeps(program, entry.flags, { declared, readsOnly }, this.scriptMeter(), published);
     return { entry, host: (this.lua.host = this.hostFor(new Executor(deps))) };
   }
 
-  // The remaining members define the budget. unstaged-run.ts overrides them for older clusters.
+  // The remaining members define the budget. unstaged-run.ts overrides them for long scripts.
 
   protected get maxLuaBytes(): number {
     return this.bounds.bytes;
@@ -200,10 +192,6 @@ export class OneStepRun {
 
   protected get maxReplyBytes(): number {
     return LIMITS.maxTransactionBytes;
-  }
-
-  protected onLongSource(source: string): void {
-    if (!this.lua.compiled.has(source)) needsStaging();
   }
 
   protected hostFor(executor: Executor): ScriptHost {
@@ -222,7 +210,7 @@ export class OneStepRun {
     });
   }
 
-  protected scriptMeter(_program: Program): Meter {
+  protected scriptMeter(): Meter {
     const { machine } = this.lua.interpreter;
     return this.meterOf((bytes, fields) => machine.step(workSteps(bytes, fields)));
   }

@@ -4,8 +4,6 @@
  */
 import { NO_ITEMS } from '../../base/short-lists.js';
 import { MalformedBytes } from '../../base/byte-reader.js';
-import { EMPTY_BYTES } from '../../base/bytes.js';
-import type { Features } from '../../base/features.js';
 import { internalFailure } from '../../base/errors.js';
 import type { Paced } from '../../base/paced.js';
 import { UndecodableValue } from '../../core/compression/undecodable-value.js';
@@ -39,7 +37,6 @@ export interface EngineDeps {
   /** The subscribers to key changes on this node. */
   readonly watch: KeyWatch | undefined;
   readonly subscribers: KnownSubscribers | undefined;
-  readonly features: Features;
   /** Returns the ID from which the stores derive their hash. A wrong one only makes large writes slower. */
   readonly clusterId: () => string;
   readonly isExpiryPaused: () => boolean;
@@ -66,7 +63,6 @@ export class ProgramRun {
   /** Undefined while there are no subscribers. */
   private readonly events: KeyEvent[] | undefined;
   private readonly engine: EngineDeps;
-  private readonly features: Features;
   private readonly isHere: BuiltKeys;
   private readonly claim = new MemoryClaim();
   private readonly lookups = new ProgramLookups();
@@ -83,15 +79,10 @@ export class ProgramRun {
     this.waitedMs = waitedMs;
     this.lastPriorProgram = overlay.script;
     this.engine = engine;
-    this.features = engine.features;
     this.overlay = overlay;
     this.isHere = isHere;
     this.events = engine.watch?.wantsEvents === true ? [] : undefined;
-    overlay.allowsCompactTrees = this.features.compactTrees;
-    overlay.allowsLargeElements = this.features.largeElements;
-    overlay.allowsLongStrings = this.features.longStrings;
-    overlay.allowsSplices = this.features.splices;
-    overlay.onPushed = this.features.reservations ? (key) => this.onPushed(key) : undefined;
+    overlay.onPushed = (key) => this.onPushed(key);
     overlay.beginRequest();
   }
 
@@ -123,13 +114,9 @@ export class ProgramRun {
       table: this.engine.table,
       overlay: this.overlay,
       quota: this.quota,
-      indexesGroups: this.features.consumerIndexes,
-      canBeStaged: this.features.stagedBatches,
       declared,
       scope: undefined,
       isReadOnly: readsOnly,
-      refusesNewCommands: false,
-      features: this.features,
       published: undefined,
       subscribers: undefined,
       events: this.events,
@@ -154,8 +141,6 @@ export class ProgramRun {
       table: this.engine.table,
       overlay: this.overlay,
       quota: this.quota,
-      indexesGroups: this.features.consumerIndexes,
-      canBeStaged: this.features.stagedBatches,
       declared,
       scope: scope && {
         database: scope.database,
@@ -165,8 +150,6 @@ export class ProgramRun {
         lists: () => (this.lists ??= new KeyLists(scope, this.overlay)),
       },
       isReadOnly: readsOnly || flags?.includes('no-writes') === true,
-      refusesNewCommands: true,
-      features: this.features,
       published: mayPublish === true ? published : undefined,
       subscribers: this.engine.subscribers,
       events: this.events,
@@ -175,13 +158,6 @@ export class ProgramRun {
       onKeyUsed: (command, key) => this.checkReservation(command, key, false),
       meter,
     };
-  }
-
-  /** @throws CommandError if a script within a command list has called KEYS before cluster version 10. */
-  endListedScript(): void {
-    if (this.lists === undefined || this.features.stagedBatches) return;
-    this.lists = undefined;
-    throw new CommandError('after WATCH a script cannot call KEYS');
   }
 
   /** Discards the result of a script that used key lists which were not available. */
@@ -193,7 +169,7 @@ export class ProgramRun {
 
   /** Returns the report of the lookups so far, for a result that `finishReply` would take too long to copy. */
   lookupsHeader(): Uint8Array {
-    return this.features.lookupReports ? lookupsHeader(this.lookups) : EMPTY_BYTES;
+    return lookupsHeader(this.lookups);
   }
 
   /**
@@ -208,10 +184,10 @@ export class ProgramRun {
       isLimitUnused ? { encodedReply: encodeLimitUnused(largest), isStopped: true } : answer,
     );
     const { events, woken } = this;
-    const needsHeader = this.features.lookupReports && !hasHeader && !isStopped;
+    const needsHeader = !hasHeader && !isStopped;
     const counted = needsHeader ? withLookups(result, this.lookups) : result;
     const encodedReply = woken === undefined || isStopped ? counted : withWokenKeys(counted, woken);
-    if (!this.claim.mayUseReserve || !this.features.deliveryLimits) return { encodedReply, isStopped, events };
+    if (!this.claim.mayUseReserve) return { encodedReply, isStopped, events };
     return { encodedReply, isStopped, events, mayUseReserve: true };
   }
 

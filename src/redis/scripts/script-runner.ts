@@ -3,7 +3,6 @@
  * requests that apply the program's effects; nothing is changed here. A script that raises an error keeps its earlier
  * effects, and one that is stopped has none.
  */
-import { type Features, featuresOf } from '../../base/features.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Paced } from '../../base/paced.js';
 import type { Usage } from '../../base/retained-memory.js';
@@ -28,7 +27,7 @@ import type { ScriptLimits } from '../lua/machine.js';
 import { programName, replacementsOf } from '../program/program-name.js';
 import { textOf } from '../program/program.js';
 import type { KnownSubscribers } from '../program/published.js';
-import { checkSourceSize, MAX_COMPILED_BYTES, maxSourceBytes } from './compiled-scripts.js';
+import { checkSourceSize, MAX_COMPILED_BYTES } from './compiled-scripts.js';
 import { compileErrorText, LuaRuntime } from './lua-runtime.js';
 import { OneStepRun } from './one-step-run.js';
 import { type EngineDeps, ProgramRun } from './program-run.js';
@@ -49,10 +48,8 @@ export class ScriptRunner implements ScriptEngine, EngineDeps {
   stagedLimits: StagedLimits = STAGED_LIMITS;
   readonly table: ReadonlyMap<string, Command>;
   readonly log: ScriptLog;
-  /** Returns the cluster version as this node knows it, which decides the stored forms that are written. */
   /** The node sets it. */
   errors = new InternalErrors();
-  private readonly clusterVersion: () => number;
   private readonly bounds: ScriptLimits;
   /** One-step runs share these. */
   private readonly lua = new LuaRuntime(false);
@@ -65,21 +62,15 @@ export class ScriptRunner implements ScriptEngine, EngineDeps {
   constructor(
     table: ReadonlyMap<string, Command>,
     log: ScriptLog,
-    clusterVersion: () => number,
     bounds: ScriptLimits = { steps: LIMITS.maxScriptSteps, bytes: LIMITS.maxScriptMemoryBytes },
   ) {
     this.table = table;
     this.log = log;
-    this.clusterVersion = clusterVersion;
     this.bounds = bounds;
   }
 
   get compiledUsage(): Usage {
     return this.lua.compiled.usage;
-  }
-
-  get features(): Features {
-    return featuresOf(this.clusterVersion());
   }
 
   begin(
@@ -95,16 +86,14 @@ export class ScriptRunner implements ScriptEngine, EngineDeps {
   }
 
   run(script: Script, keys: readonly KeyRequest[], waitedMs?: number): ScriptReply {
-    const Run = this.features.stagedBatches ? OneStepRun : UnstagedRun;
     const run = new ProgramRun(this, this.overlay, this.isLocal, waitedMs);
-    return new Run(this, run, this.lua, this.bounds).answer(script, keys);
+    return new OneStepRun(this, run, this.lua, this.bounds).answer(script, keys);
   }
 
   runSingle({ script, key }: ScriptedTransaction, read: ReadKey, nowMs: number): SingleCommandResult | undefined {
     return executeSingle(script, key, read, {
       table: this.table,
       nowMs,
-      features: this.features,
       wantsEvents: this.watch?.wantsEvents === true,
       watch: this.watch,
       branchCache: script.readsOnly && key.length <= MAX_CACHED_KEY_BYTES ? this.branchCache : undefined,
@@ -152,7 +141,7 @@ export class ScriptRunner implements ScriptEngine, EngineDeps {
 
   *compileErrorOf(text: Uint8Array): Paced<string | undefined> {
     try {
-      checkSourceSize(text, maxSourceBytes(this.features));
+      checkSourceSize(text);
       yield* (text.length <= MAX_COMPILED_BYTES ? this.lua : new LuaRuntime(false)).compiled.load(textOf(text));
       return undefined;
     } catch (error) {

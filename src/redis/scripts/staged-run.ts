@@ -175,7 +175,6 @@ export class StagedRunner {
       declared: new DeclaredKeys(keys),
       readsOnly: script.readsOnly,
     });
-    attempt.run.endListedScript();
     return { type: 'encoded', bytes: yield* output.join() };
   }
 
@@ -190,7 +189,7 @@ export class StagedRunner {
     lua.seed(remote.random);
     machine.onAllocation = (bytes) => budget.checkMemory(bytes);
     try {
-      checkSourceSize(source, LIMITS.maxScriptBytes);
+      checkSourceSize(source);
       yield* lua.compiled.load(source);
       if (source.length > LIMITS.maxOneStepScriptBytes) yield* this.engine.precompile(source);
       const declared = new DeclaredKeys(access.declared.all.slice(0, program.scope?.declared));

@@ -1,21 +1,17 @@
 /**
- * Runs programs in a cluster below version 10, which has no staged batches. A program that exceeds one step is refused,
- * unless it traverses many items or meets a large value. Then it runs again as a long script: in time slices, with
- * effects that must fit one log entry (docs/internals/replication.md, I27). In later versions only a full store
- * needs long scripts, and only ../fallback/ sends them.
+ * Runs a program as a long script: in time slices, with effects that must fit one log entry
+ * (docs/internals/replication.md, I27). Unlike a staged batch, this needs no memory for staging. Only a full store needs
+ * long scripts, and only ../fallback/ sends them.
  */
-import { EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
+import type { Paced } from '../../base/paced.js';
 import { atomicLimitOf, writesLargeElements } from '../../protocol/atomic-limit.js';
 import { transactionRefusal, withoutLastDeletes } from '../../core/store/operations/transaction.js';
 import { requestBytes } from '../../protocol/request-sizes.js';
 import type { Script } from '../../protocol/requests.js';
 import type { LongScript, ScriptReply } from '../../core/store/scripts.js';
 import type { ScriptedTransaction } from '../../protocol/programs.js';
-import { ONE_PAGE_BYTES } from '../../core/types/counted-btree.js';
-import { type Command, isTimeSliced, usesScatterGather } from '../definition/command.js';
 import { answerOf, isOutdated, scriptReply, tooLarge } from '../executor/command-list.js';
 import type { Executor, Meter } from '../executor/executor.js';
 import { ScriptAborted } from '../lua/machine.js';
@@ -24,7 +20,6 @@ import {
   decodeProgram,
   encodeReplies,
   isCommandList,
-  NEEDS_SLICING,
   type Program,
   textOf,
 } from '../program/program.js';
@@ -33,20 +28,13 @@ import { toEncodedReply } from '../resp/encode-reply.js';
 import { encodeReplyPaced } from '../resp/large-replies.js';
 import { isLarge, type Reply, replyBytes } from '../resp/replies.js';
 import { DeliveryTooLarge } from '../spec/delivery-quota.js';
-import { checkSourceSize } from './compiled-scripts.js';
-import { ReplyTooLarge, luaReply } from './lua-replies.js';
+import { luaReply } from './lua-replies.js';
 import { OneStepRun } from './one-step-run.js';
 import { abortedResult, TOO_LARGE } from './program-run.js';
 import { type ScriptHost, workSteps } from './redis-library.js';
 
 /** The overhead charged for a field in a transaction, in addition to its bytes. */
 const FIELD_BYTES = 96;
-/** The factor by which a command list that has another way to run gives up sooner. */
-const EARLY_ABORT_FACTOR = 6;
-/** The most bytes that one command of a script processes without time slicing: about 30,000 short elements. */
-const MAX_COMMAND_BYTES = 256 * 1024;
-/** A script that is stopped after touching this many keys or elements may be retried in time slices. */
-const LONG_SCRIPT_ITEMS = 200;
 /** The budget per item of a long script: several times what BullMQ needs to remove a job. */
 const ITEM_STEPS = 5_000;
 const ITEM_BYTES = 2_048;
@@ -56,28 +44,20 @@ const DELIVERY_COPIES = 4;
 const STEPS_PER_SLICE = 100_000;
 const COMMANDS_PER_SLICE = 64;
 
-/** Signals that a program has met a large element. A script cannot catch this. */
-class NeedsSlicing extends Error {}
-
 type Effects = ReturnType<LongScript['effects']>;
 
 export class UnstagedRun extends OneStepRun {
   protected override stepsLeft = this.bounds.steps;
-  private isLong = false;
   private effects: Effects = { unchanged: [], requests: [] };
   /** The largest number of items in a reply to a command of the running script. */
   private maxReplyItems = 0;
   /** The total size of the large strings and elements that a long script has carried or read. */
   private largeBytes = 0;
-  /** The name of the script's running command, and the bytes that it has processed. */
-  private commandName: Uint8Array = EMPTY_BYTES;
-  private commandBytes = 0;
 
   /** The run must have its own overlay and Lua state. */
   beginLong({ script, requests }: ScriptedTransaction): LongScript {
     const { watch } = this.engine;
     const { overlay } = this.run;
-    this.isLong = true;
     overlay.minimizeState();
     const slices = this.runLong(
       script,
@@ -107,12 +87,8 @@ export class UnstagedRun extends OneStepRun {
     // The store would refuse the writes only after it has logged or planned them, which takes one long iteration.
     // Only the store knows the cost of a patch.
     const writes = isPlainList ? withoutLastDeletes(changes).filter(({ type }) => type !== 'overwrite') : [];
-    if (transactionRefusal(writes, () => undefined, this.engine.features.largeElements) !== undefined)
-      return tooLarge();
-    if (fitsLogEntry(this.effects)) return { ...answer, events: answer.events ?? [] };
-    return quota.largest > 1 || this.engine.features.stagedBatches
-      ? TOO_LARGE
-      : abortedResult('the script changes too many keys or bytes');
+    if (transactionRefusal(writes, () => undefined, true) !== undefined) return tooLarge();
+    return fitsLogEntry(this.effects) ? { ...answer, events: answer.events ?? [] } : TOO_LARGE;
   }
 
   private *sliceProgram({ program, readsOnly }: Script, keys: readonly Uint8Array[]): Paced<ScriptReply> {
@@ -174,19 +150,6 @@ export class UnstagedRun extends OneStepRun {
     }
   }
 
-  protected override abortResult(error: unknown): ScriptReply {
-    if (error instanceof NeedsSlicing) return { encodedReply: NEEDS_SLICING, isStopped: true };
-    if (this.engine.features.stagedBatches) return super.abortResult(error);
-    const isOversized = error instanceof ReplyTooLarge || error instanceof ScriptAborted;
-    if (error instanceof DeliveryTooLarge || (isOversized && this.run.quota.largest > 0)) return TOO_LARGE;
-    if (error instanceof ReplyTooLarge)
-      return abortedResult(`the reply of the script exceeds ${LIMITS.maxTransactionBytes} bytes`);
-    if (!(error instanceof ScriptAborted)) return this.run.failure(error);
-    return this.items >= LONG_SCRIPT_ITEMS
-      ? TOO_LARGE
-      : abortedResult(`the script takes too much ${error.reason} and was stopped`);
-  }
-
   /** The number of stored items that the script traverses, as far as known. */
   private get items(): number {
     const { overlay, quota } = this.run;
@@ -201,11 +164,6 @@ export class UnstagedRun extends OneStepRun {
     return LIMITS.maxTransactionBytes + this.largeBytes;
   }
 
-  protected override onLongSource(source: string): void {
-    if (this.engine.features.stagedBatches) super.onLongSource(source);
-    else checkSourceSize(source, LIMITS.maxOneStepScriptBytes);
-  }
-
   protected override hostFor(executor: Executor): ScriptHost {
     const materialize = (answer: Reply): Reply => {
       const reply = isLarge(answer) ? answer.whole() : answer;
@@ -216,61 +174,39 @@ export class UnstagedRun extends OneStepRun {
     return {
       protocol: 2,
       log: this.engine.log,
-      command: (words) => {
-        this.commandName = words[0] ?? EMPTY_BYTES;
-        this.commandBytes = 0;
-        return materialize(executor.execute(words));
-      },
+      command: (words) => materialize(executor.execute(words)),
       *commandTimeSliced(words) {
         return materialize(yield* executor.executePaced(words));
       },
     };
   }
 
-  protected override listMeter({ commands, watched }: CommandList): Meter {
-    const only =
-      !this.isLong && commands.length === 1 && watched.length === 0 ? this.commandOf(commands[0]?.[0]) : undefined;
-    const weight = usesScatterGather(only) || isTimeSliced(only) ? EARLY_ABORT_FACTOR : 1;
-    const onBytes = (bytes: number, fields: number): void => {
-      this.bytesLeft -= weight * (bytes + fields * FIELD_BYTES);
-      if (this.bytesLeft < 0) throw new DcacheError('VALUE_TOO_LARGE', 'the commands process too much data at a time');
-    };
+  protected override listMeter(): Meter {
     return {
       refusesLarge: true,
-      onBytes,
+      onBytes: (bytes, fields) => {
+        this.bytesLeft -= bytes + fields * FIELD_BYTES;
+        if (this.bytesLeft < 0)
+          throw new DcacheError('VALUE_TOO_LARGE', 'the commands process too much data at a time');
+      },
       admitsWholeRead: () => false,
       onLargeElements: this.onLargeElements,
-      onPause: weight > 1 ? (): void => onBytes(0, ITEMS_PER_SLICE) : undefined,
     };
   }
 
-  protected override scriptMeter({ scope }: Program): Meter {
+  protected override scriptMeter(): Meter {
     return {
-      // At a full store this route stands in for a staged run, so a script must not see its limits as errors.
-      refusesLarge: this.engine.features.stagedBatches,
-      onBytes: (bytes, fields) => {
-        this.lua.interpreter.machine.step(workSteps(bytes, fields));
-        // One large element cannot be divided.
-        this.commandBytes += Math.min(bytes, fields * ONE_PAGE_BYTES);
-        if (this.commandBytes <= MAX_COMMAND_BYTES || scope === undefined || this.isLong) return;
-        if (isTimeSliced(this.commandOf(this.commandName))) this.restartTimeSliced();
-      },
-      admitsWholeRead: (bytes, isString) => isString && scope !== undefined && this.admitsLargeString(bytes),
+      // This route stands in for a staged run, so a script must not see its limits as errors.
+      refusesLarge: true,
+      onBytes: (bytes, fields) => this.lua.interpreter.machine.step(workSteps(bytes, fields)),
+      admitsWholeRead: (bytes, isString) => isString && this.admitsLargeString(bytes),
       onLargeElements: this.onLargeElements,
     };
   }
 
-  private commandOf(name = EMPTY_BYTES): Command | undefined {
-    return this.engine.table.get(textOf(name).toLowerCase());
-  }
-
-  /**
-   * Only a long script reads a large string: one runs at a time, and its reply may be large.
-   * @throws Stopped
-   */
+  /** A long script may read large strings, because one runs at a time, and its reply may be large. */
   private admitsLargeString(bytes: number): boolean {
     if (this.largeBytes + bytes > LIMITS.maxScriptLargeStringBytes) return false;
-    if (!this.isLong) this.restartTimeSliced();
     this.largeBytes += bytes;
     this.lua.interpreter.machine.allow(DELIVERY_COPIES * bytes);
     return true;
@@ -278,17 +214,11 @@ export class UnstagedRun extends OneStepRun {
 
   /** Works like `admitsLargeString`, for any program. One that reads too much is stopped without any effect. */
   private readonly onLargeElements = (bytes: number): void => {
-    if (!this.isLong) throw new NeedsSlicing();
     this.largeBytes += bytes;
     if (this.largeBytes > LIMITS.maxProgramElementBytes) throw new DeliveryTooLarge();
     this.bytesLeft += DELIVERY_COPIES * bytes;
     this.lua.interpreter.machine.allow(DELIVERY_COPIES * bytes);
   };
-
-  private restartTimeSliced(): never {
-    this.maxReplyItems = Math.max(this.maxReplyItems, LONG_SCRIPT_ITEMS);
-    throw new ScriptAborted('time');
-  }
 }
 
 function lengthOf(reply: Reply): number {

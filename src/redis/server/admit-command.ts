@@ -8,11 +8,11 @@ import { declaresNoWrites } from '../commands/scripting/script-commands.js';
 import { enqueue } from '../commands/transactions/transaction-commands.js';
 import { type Command, mustBeBarrier, word } from '../definition/command.js';
 import { commandFailure } from '../exec/command-request.js';
-import { runQueued, startCommand } from '../exec/run-command.js';
+import { startCommand } from '../exec/run-command.js';
 import type { Reply } from '../resp/replies.js';
 import { inDatabase, inDatabasePaced } from '../spec/key-arguments.js';
 import { Tracking } from '../tracking/tracking.js';
-import { awaitCatchUp, awaitFeature, lacksFeature, mustAwaitCatchUp } from './early-commands.js';
+import { awaitCatchUp, mustAwaitCatchUp } from './early-commands.js';
 import { authorize } from './find-command.js';
 import type { ReplySlot } from './reply-slot.js';
 
@@ -31,7 +31,7 @@ export function admitCommand(slot: ReplySlot, command: Command, words: readonly 
     isPaused(client, command, words) ||
     (command.isBarrier === true && isBlockingPop(client, command, words) && client.connection.isBehind);
   const { database } = client.transaction ?? client;
-  slot.isBarrier = mustWait || mustBeBarrier(command, words) || lacksFeature(client, command);
+  slot.isBarrier = mustWait || mustBeBarrier(command, words);
   slot.precedesPause = client.node.pause.mode === undefined;
   slot.words = words;
   slot.database = database;
@@ -87,15 +87,9 @@ function queueOrStart(slot: ReplySlot, command: Command, args: readonly Buffer[]
     slot.words = copyBuffers(slot.words);
     args = slot.database === 0 ? slot.words.slice(1) : copyBuffers(args);
   }
-  if (lacksFeature(client, command)) return runWithFeature(client, command, args);
   try {
     return startCommand(command, args, slot);
   } catch (error) {
     return commandFailure(client, command, error);
   }
-}
-
-async function runWithFeature(client: RedisClient, command: Command, args: readonly Buffer[]): Promise<Reply> {
-  await awaitFeature(client, command);
-  return runQueued(client, { command, args });
 }

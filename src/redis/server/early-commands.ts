@@ -1,8 +1,7 @@
 /**
- * Holds back the commands that arrive before the node has caught up with its cluster (I65), or before an upgraded
- * cluster has their feature. Every command waits unless it is listed here, so a new one is safe by default.
+ * Holds back the commands that arrive before the node has caught up with its cluster (I65). Every command waits unless
+ * it is listed here, so a new one is safe by default.
  */
-import { missingCommandError } from '../../service/version-gate.js';
 import type { RedisClient } from '../client/redis-client.js';
 import type { Command } from '../definition/command.js';
 import { authorize } from './find-command.js';
@@ -45,19 +44,4 @@ export async function awaitCatchUp(client: RedisClient, command: Command): Promi
     throw error;
   }
   authorize(client, command);
-}
-
-/** Returns whether some node cannot run the command. The RPC server cannot see which commands a program contains. */
-export function lacksFeature({ node }: RedisClient, { needs }: Command): boolean {
-  return needs !== undefined && node.service.knownFeatures?.[needs] === false;
-}
-
-/** Waits briefly for the command's feature, which the end of an upgrade enables. Rejects if it stays disabled. */
-export async function awaitFeature(client: RedisClient, command: Command): Promise<void> {
-  const { service } = client.node;
-  const { name, needs } = command;
-  if (needs === undefined) return;
-  await service.untilFeature(needs);
-  authorize(client, command);
-  if (!service.features[needs]) throw missingCommandError(needs, name);
 }

@@ -29,7 +29,7 @@ export interface GatheredSets {
 /** Returns whether the client's sets need nothing that is done for each command on its own. */
 export function mayGatherSets(client: RedisClient): boolean {
   const { node, authContext } = client;
-  if (node.mode !== 'ecc' || node.service.knownFeatures?.sharedReplies !== true) return false;
+  if (node.mode !== 'ecc' || !node.service.isCaughtUp) return false;
   if (node.isLoading || node.alwaysStages || node.pause.mode !== undefined || client.stats.monitors.size > 0)
     return false;
   if ((client.transaction ?? client.tracking) !== undefined || client.isSubscribed || client.suppressedReplies > 0)

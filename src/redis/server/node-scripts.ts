@@ -28,8 +28,8 @@ export class NodeScripts {
   /** Stops the scripts that run on the other nodes, and resolves with whether there were any. */
   killRemote: (kind: ScriptKind) => Promise<boolean> = () => Promise.resolve(false);
 
-  constructor(log: ScriptLog, clusterVersion: () => number, watch?: KeyWatch) {
-    this.engine = new ScriptRunner(ALL_COMMANDS, log, clusterVersion);
+  constructor(log: ScriptLog, watch?: KeyWatch) {
+    this.engine = new ScriptRunner(ALL_COMMANDS, log);
     this.engine.watch = watch;
   }
 }

@@ -2,7 +2,6 @@
  * Describes a Redis command independently of any client: enough to queue it in a transaction and to execute it on the
  * node that owns its keys.
  */
-import type { Feature } from '../../base/features.js';
 import type { DataType } from '../../protocol/data-types.js';
 import type { Handler } from './handler.js';
 
@@ -62,8 +61,6 @@ export interface CommandSpec {
   readonly group: CommandGroup;
   /** The Redis version that introduced the command. */
   readonly since: string;
-  /** The feature that all nodes must support, which names a cluster version. By default it is that of the data type. */
-  readonly needs?: Feature | undefined;
   /** The syntax of the arguments after the name. */
   readonly usage: string;
   readonly summary: string;

@@ -12,10 +12,6 @@ import type { DeliveryQuota } from './delivery-quota.js';
 
 export interface CommandContext extends StreamWriter {
   readonly keyspace: Keyspace;
-  /** See `CollectionFields`. */
-  readonly allowsCompactTrees: boolean;
-  /** See `Fields`. */
-  readonly allowsLargeElements: boolean;
   /** The wall-clock time in ms since 1970. It stands still during a script or transaction. */
   readonly nowMs: number;
   /** Expiry times up to this one have passed. It is `nowMs`, except on an overlay while expiry is paused. */
@@ -23,10 +19,8 @@ export interface CommandContext extends StreamWriter {
   readonly quota: Pick<DeliveryQuota, 'allow'>;
   /** Whether the command is part of a staged program, where the limits of one step do not apply. */
   readonly isStaged?: boolean;
-  /** Whether the command runs on an overlay in a cluster that stages it if it is large. */
+  /** Whether the command runs on an overlay and is staged if it is large. */
   readonly canBeStaged: boolean;
-  /** Whether a generic command may create a JSON document. */
-  readonly allowsJson: boolean;
   /** Whether the requests since the last pause have handled so much that the handler should pause. */
   readonly isPauseDue?: boolean;
   /**
@@ -98,9 +92,6 @@ export function remoteContext(keyspace: Keyspace): CommandContext {
     },
     quota: { allow: (wanted) => wanted },
     indexesGroups: false,
-    allowsCompactTrees: false,
-    allowsLargeElements: false,
-    allowsJson: false,
     canBeStaged: false,
     random: Math.random,
     notify: () => undefined,

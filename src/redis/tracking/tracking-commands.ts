@@ -4,7 +4,6 @@
  */
 import { fromLatin1 } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
-import { releaseOnAllNodes } from '../../core/cluster/cluster-version.js';
 import { retainedLimitError } from '../client/connection-memory.js';
 import type { RedisClient } from '../client/redis-client.js';
 import { arg, CommandError, integer, syntaxError, word } from '../definition/command.js';
@@ -18,12 +17,7 @@ const PREFIX_BYTES = 128;
 export async function enableTracking(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
   const { service, pubSub } = client.node;
   const options = mergeOptions(trackingOf(client)?.options, parseOptions(client, args));
-  await service.untilFeature('keyTracking');
-  if (!service.features.keyTracking) {
-    throw new CommandError(
-      `ERR tracking needs ${releaseOnAllNodes('keyTracking')}: dcache cluster status lists the older nodes`,
-    );
-  }
+  await service.untilCaughtUp();
   // The client has disconnected meanwhile.
   if (!client.others.has(client)) return OK;
   const bytes = options.prefixes.reduce((sum, { length }) => sum + PREFIX_BYTES + 2 * length, 0);

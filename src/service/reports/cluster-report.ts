@@ -19,12 +19,9 @@ export interface NodeReport {
   readonly httpAddress: string;
   /** The address for Redis clients, or empty if the port is closed. */
   readonly redisAddress: string;
-  /**
-   * The Sentinel port. Undefined if the port is closed, if the node is down, or if it or the queried node runs an
-   * earlier release.
-   */
+  /** The Sentinel port. Undefined if the port is closed, or if the node is down. */
   readonly sentinel?: { readonly address: string; readonly masterName: string } | undefined;
-  /** Undefined if the node is down, or if it or the queried node runs an earlier release. */
+  /** Undefined if the node is down, or has not caught up. */
   readonly settings?: SettingsReport | undefined;
   readonly role: string;
   readonly term: number;
@@ -44,10 +41,7 @@ export interface NodeReport {
   readonly reachable: number;
   /** The breakdown of `bytes` by purpose. */
   readonly bytesFor: Readonly<Record<string, number>>;
-  /**
-   * The resident memory of the process, including `bytes`. Undefined if the node is down, or if it or the queried node
-   * runs an earlier release.
-   */
+  /** The resident memory of the process, including `bytes`. Undefined if the node is down. */
   readonly residentBytes?: number | undefined;
   /**
    * The node's memory limit, the memory still free for writes and, in ecc mode, the reserve that writes cannot use. All
@@ -56,7 +50,7 @@ export interface NodeReport {
   readonly capBytes: number;
   readonly freeBytes: number;
   readonly reserveBytes: number;
-  /** See `WritableMemory`. Undefined without a limit, and if the node or the queried node is older than release 0.9.0. */
+  /** See `WritableMemory`. Undefined without a limit. */
   readonly writableBytes?: number | undefined;
   readonly capacityBytes?: number | undefined;
   /** Undefined in raft mode, and for a node that is down. */
@@ -69,9 +63,9 @@ export interface NodeReport {
   readonly packedRawBytes: number;
   readonly packedStoredBytes: number;
   readonly packingMs: number;
-  /** Undefined for a node that is down, or of a release before 0.6.0. */
+  /** Undefined for a node that is down. */
   readonly compression?: CompressionReport | undefined;
-  /** Present only while the node is saturated, and if it and the queried node run release 0.7.0 or later. */
+  /** Present only while the node is saturated. */
   readonly saturation?: SaturationReport | undefined;
   /** The leader's measurements and verdict, even for a node that is down. Only a cluster report has them. */
   readonly latency?: LatencyReport | undefined;
@@ -84,21 +78,18 @@ export interface NodeReport {
   readonly leastAnswerMs: number;
   /**
    * The command that restarts the node from any directory on its machine. For a node that is down, it is the last one
-   * reported. Empty if it is unknown, and for a node of release 0.2.0.
+   * reported. Empty if it is unknown.
    */
   readonly startCommand: string;
   /** The machine of an additional worker, even if that is down. Undefined for every other node. */
   readonly workerOf?: string | undefined;
   /** The snapshots that the node is sending to followers. */
   readonly snapshots: readonly SnapshotReport[];
-  /** The unfinished background jobs. There are none if the node or the queried node is older than release 0.9.0. */
+  /** The unfinished background jobs. */
   readonly jobs?: readonly JobReport[];
-  /**
-   * One clause for each file that the next start needs and may not find. There are none if the node or the queried node
-   * is older than release 0.11.0.
-   */
+  /** One clause for each file that the next start needs and may not find. */
   readonly fileProblems?: readonly string[];
-  /** Most recent first. There are none if the node or the queried node is older than release 0.11.0. */
+  /** Most recent first. */
   readonly internalErrors?: readonly ErrorSummary[];
 }
 
@@ -160,18 +151,14 @@ export interface EccNodeReport {
   readonly candidateBytes: number;
   /** If the node's share did not fit under its memory limit, the time in ms until it retries. Otherwise 0. */
   readonly refillPauseMs: number;
-  /**
-   * The number of shard positions that fit under the node's memory limit, including those that it holds. 0 from a node
-   * of release 0.1.0.
-   */
+  /** The number of shard positions that fit under the node's memory limit, including those that it holds. */
   readonly mostPlaces: number;
   /** See `DataReport.roomBytes`. */
   readonly roomBytes?: number | undefined;
-  /** The node's `--replace-after`, where 0 means never. Undefined from a node of a release up to 0.9.0. */
+  /** The node's `--replace-after`, where 0 means never. */
   readonly replaceAfterMs?: number | undefined;
-  /** The node's failure domain: its `--zone`, or its machine. Empty from a node of release 0.1.0. */
+  /** The node's failure domain: its `--zone`, or its machine. */
   readonly zone: string;
-  /** Undefined from a node of a release before 0.3.0, which persists nothing. */
   readonly persistence?: PersistenceReport | undefined;
   /** The node's part in the running migration of a reshape, if there is one: one of MIGRATION_STATES. */
   readonly migration?: string | undefined;
@@ -206,17 +193,13 @@ export interface ClusterReport {
   readonly needed: number;
   readonly up: number;
   readonly nodes: readonly NodeReport[];
-  /**
-   * The cluster version, which determines the formats that the nodes write, and the members that keep it from rising. 0
-   * from a node of release 0.1.0.
-   */
+  /** The cluster version, which determines the formats that the nodes write, and the members that keep it from rising. */
   readonly clusterVersion: number;
   /** Set if the reporting node has not caught up (I65), so that the version may be higher. */
   readonly catchingUp?: boolean;
   readonly heldBackBy: readonly string[];
   /** The newest map that any running node has applied, or undefined in raft mode. */
   readonly map: MapReport | undefined;
-  /** Undefined if the queried node is older than release 0.11.0. */
   readonly containment?: ContainmentReport | undefined;
 }
 

@@ -1,5 +1,5 @@
 /**
- * Handles resident memory in reports. Nodes of earlier releases do not report it, and an unknown figure is never
+ * Handles resident memory in reports. A node that is down does not report it, and an unknown figure is never
  * counted as 0. Pure.
  */
 import { formatBytes } from '../../base/amounts.js';

@@ -16,10 +16,7 @@ import { afterSilence, type Probe } from '../peer-timeout.js';
 import { WAKE_UP } from './shared-reads.js';
 import type { Ticket, Position, WakeReason, WaitQueueOwner } from '../../protocol/key-signals.js';
 
-/**
- * The kind of a ticket that joins no queue. It is answered once the clients that pop from its key have been served. From
- * cluster version 10 on.
- */
+/** The kind of a ticket that joins no queue. It is answered once the clients that pop from its key have been served. */
 export const PUSHER = 'pusher';
 
 /**

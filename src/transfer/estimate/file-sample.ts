@@ -7,14 +7,12 @@
 import { amount, formatBytes } from '../../base/amounts.js';
 import { concatBytes } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
-import { featuresOf } from '../../base/features.js';
 import { groupsOf } from '../../base/groups.js';
 import { LIMITS } from '../../base/limits.js';
 import { counted, OmissionReport } from '../../base/omission-report.js';
 import { finished } from '../../base/paced.js';
 import { SLOT_COUNT, slotOf } from '../../base/slots.js';
 import type { Progress } from '../../base/progress-bar.js';
-import { NEWEST_CLUSTER_VERSION } from '../../core/cluster/cluster-version.js';
 import { encodeFields, fieldBytes } from '../../protocol/fields.js';
 import type { DataType } from '../../protocol/data-types.js';
 import { type RdbKey, RdbReader } from '../../redis/rdb/read-rdb.js';
@@ -28,7 +26,6 @@ import { type Input, sizeOf, visitFiles } from '../restore/redis-files.js';
 import { PrioritySample } from './priority-sample.js';
 import { type DataSample, KEY_COST_BYTES, partOf, partOfString, SAMPLE_BYTES, type SampledKey } from './sample.js';
 
-const FEATURES = featuresOf(NEWEST_CLUSTER_VERSION);
 /** About what a record's header and index entry add to a key. It only affects the probability of being sampled. */
 const RECORD_BYTES = 32;
 /** Parts of this size take about as much memory together as their whole value. */
@@ -88,7 +85,7 @@ async function readShard(
   let [commands, commandBytes] = [0, 0];
   await visitFiles(input.files, {
     onRdb: async (chunks, position) => {
-      const reader = new RdbReader(FEATURES.consumerIndexes, scratch, FEATURES.largeElements);
+      const reader = new RdbReader(scratch);
       let savedAtMs: number | undefined;
       for await (const entry of reader.read(chunks)) {
         if (entry.type === 'metadata') keys.leftOut.add('metadata', entry.name, entry.description);
@@ -157,10 +154,10 @@ function numberIn({ aux }: RdbReader, field: string): number | undefined {
 export function* allPartsOf(entry: RdbKey, maxSetBytes: number): Generator<SampledKey, void> {
   const { name, expiresAtMs = Infinity } = entry;
   const leftOut = new OmissionReport();
-  const storable = storableOf(entry, FEATURES, { leftOut });
+  const storable = storableOf(entry, { leftOut });
   if (storable === undefined || expiresAtMs <= Date.now()) return;
   const { key, value } = storable;
-  if (mayExceedLimit(value, key) && !finished(contentOf(value, { key, name, features: FEATURES, leftOut }))) return;
+  if (mayExceedLimit(value, key) && !finished(contentOf(value, { key, name, leftOut }))) return;
   const part = { key, type: value.dataType, hasExpiry: expiresAtMs < Infinity, scale: 1 } as const;
   if (value.of !== undefined) {
     for (const fields of groupsOf(value.fields(), Infinity, MEASURED_BYTES, (field) => (field ? fieldBytes(field) : 0)))
@@ -190,10 +187,10 @@ export class FileKeys {
     const { name, expiresAtMs = Infinity } = entry;
     this.seen++;
     if (expiresAtMs <= savedAtMs) return void expired.before++;
-    const storable = storableOf(entry, FEATURES, this);
+    const storable = storableOf(entry, this);
     if (storable === undefined) return;
     const { key, value } = storable;
-    if (mayExceedLimit(value, key) && !finished(contentOf(value, { key, name, features: FEATURES, leftOut }))) return;
+    if (mayExceedLimit(value, key) && !finished(contentOf(value, { key, name, leftOut }))) return;
     if (expiresAtMs <= this.nowMs) expired.since++;
     const type = value.dataType;
     counts.set(type, (counts.get(type) ?? 0) + 1);

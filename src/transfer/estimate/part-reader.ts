@@ -49,7 +49,7 @@ export class PartReader {
 
   private decode(dump: Buffer, { type }: SupportedKey): ValuePart | undefined {
     try {
-      const options = { maxStringBytes: Infinity, indexesGroups: true, shortensSeparators: true, scratch: IN_MEMORY };
+      const options = { maxStringBytes: Infinity, scratch: IN_MEMORY };
       return partOf(new EncodedValue({ ...finished(openDump(dump)), ...options, explain: (error) => error }));
     } catch (error) {
       if (!(error instanceof DumpError)) throw error;

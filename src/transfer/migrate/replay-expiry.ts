@@ -4,7 +4,6 @@
  */
 import type { Connection } from '../../admin/connection.js';
 import { DcacheError } from '../../base/errors.js';
-import { featuresOf } from '../../base/features.js';
 import type { OmissionReport } from '../../base/omission-report.js';
 import { RESUME_EXPIRY } from '../../service/reports/status/settings.js';
 import { fetchReport } from '../../admin/report-source.js';
@@ -21,7 +20,7 @@ const SETTING = 'pause-expiry';
 const MAX_WAIT_MS = 60_000;
 
 export interface ReplayExpiry {
-  /** Is set if the cluster cannot pause expiry. All times must then be converted with it. */
+  /** Is set if the user may not pause expiry. All times must then be converted with it. */
   readonly shift?: MapExpiry;
   /** Rejects with ExpiryResumed if something may have expired. */
   check(): Promise<void>;
@@ -49,20 +48,15 @@ export interface ReplayExpiryDeps {
 
 export async function suspendExpiry({ connection, target, leftOut, host }: ReplayExpiryDeps): Promise<ReplayExpiry> {
   const cluster = await retrying(() => fetchReport(connection));
-  let obstacle = 'cluster version 10';
-  if (featuresOf(cluster.clusterVersion).expiryPause) {
-    try {
-      const pause = await PausedExpiry.begin(connection, host, new SettingLease(SETTING, connection, cluster));
-      host.note('No key in the cluster expires until this command ends.');
-      return pause;
-    } catch (error) {
-      // Release 0.4.0 let any user who may write load an AOF.
-      if (!(error instanceof DcacheError && error.code === 'NOT_ALLOWED')) throw error;
-      obstacle = 'the admin role';
-    }
+  try {
+    const pause = await PausedExpiry.begin(connection, host, new SettingLease(SETTING, connection, cluster));
+    host.note('No key in the cluster expires until this command ends.');
+    return pause;
+  } catch (error) {
+    if (!(error instanceof DcacheError && error.code === 'NOT_ALLOWED')) throw error;
   }
   host.note(
-    `Pausing expiry needs ${obstacle}, so expiry times are shifted far ahead, and a scan of all keys restores them at ` +
+    'Pausing expiry needs the admin role, so expiry times are shifted far ahead, and a scan of all keys restores them at ' +
       'the end. If this command does not finish, its keys never expire: repeat it.',
   );
   return new ShiftedExpiry(target, leftOut);

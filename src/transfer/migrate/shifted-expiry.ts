@@ -1,5 +1,5 @@
 /**
- * Stands in for the pause of expiry where the cluster cannot pause it, as before cluster version 10. All times are
+ * Stands in for the pause of expiry for a user who lacks the admin role, and so may not pause it. All times are
  * shifted alike into a distant window, which keeps their order, and are shifted back when the replay has ended. The
  * times of hash fields within the payload of RESTORE are not shifted.
  */

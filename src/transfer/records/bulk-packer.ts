@@ -11,10 +11,8 @@ import type { Lifetime, PackedBulkSet, SetRequest } from '../../protocol/request
 import { type KvRecord, writtenLifetimeOf } from './record.js';
 
 export interface BulkOptions {
-  /** The size of a bulk set, or 0 if some node does not support them. */
+  /** The size of a bulk set. */
   readonly maxBulkBytes: number;
-  /** Whether all nodes know `sharesReply`. */
-  readonly sharesReplies: boolean;
 }
 
 class OpenBulk {
@@ -86,9 +84,10 @@ export class BulkPacker {
       unchanged: NO_ITEMS,
       requests: NO_ITEMS,
       isBulk: true,
+      sharesReply: true,
       packed,
     } as const;
-    this.closed.push(this.options.sharesReplies ? { sharesReply: true, ...request } : request);
+    this.closed.push(request);
     bulk.count = bulk.bytes = 0;
   }
 }

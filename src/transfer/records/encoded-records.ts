@@ -1,11 +1,9 @@
 /** Converts a value in Redis's encoding into the content of a record, or reports why the cluster cannot take it. */
-import type { Features } from '../../base/features.js';
 import { LIMITS } from '../../base/limits.js';
 import type { OmissionReport } from '../../base/omission-report.js';
 import { ITEMS_PER_SLICE, type Paced } from '../../base/paced.js';
 import { maxFieldBytes } from '../../client/hashes.js';
-import { releaseOnAllNodes } from '../../core/cluster/cluster-version.js';
-import { type Field, fieldBytes, hasExpiry } from '../../protocol/fields.js';
+import { type Field, fieldBytes } from '../../protocol/fields.js';
 import { STANDARD_LAYOUT } from '../../core/store/segments/layout.js';
 import { longestPatchedKey } from '../../core/store/segments/patches.js';
 import type { PacedFields } from '../../core/types/fields.js';
@@ -23,7 +21,6 @@ export interface ContentOptions {
   /** The key in the store's form, and as it is reported. */
   readonly key: Buffer;
   readonly name: Buffer;
-  readonly features: Pick<Features, 'longStrings' | 'valkey9Commands' | 'json'>;
   readonly leftOut: OmissionReport;
   readonly mapFieldExpiry?: ((atMs: number) => number) | undefined;
 }
@@ -36,20 +33,19 @@ export function mayExceedLimit(value: EncodedValue, key: Uint8Array): boolean {
 }
 
 export function* contentOf(value: EncodedValue, options: ContentOptions): Paced<Content | undefined> {
-  const { key, name, features, leftOut } = options;
+  const { key, name, leftOut } = options;
   const refuse = (what: string, bytes: number, max: number): undefined =>
     void leftOut.addRefused(name, `${what} has ${bytes} bytes, at most ${max} are allowed`);
   if (key.length > LIMITS.maxKeyBytes) return refuse('the key', key.length, LIMITS.maxKeyBytes);
   if (value.dataType === 'string') {
     const { length } = value;
-    const mayBeLong = features.longStrings && key.length <= longestPatchedKey(STANDARD_LAYOUT);
+    const mayBeLong = key.length <= longestPatchedKey(STANDARD_LAYOUT);
     const max = mayBeLong ? LIMITS.maxStringBytes : LIMITS.maxValueBytes;
     if (length > max) return refuse('the value', length, max);
     if (length > EAGER_DECODE_BYTES) return { value: NO_VALUE, large: { length, parts: () => value.parts() } };
     return { value: value.bytes() };
   }
   if (value.dataType === 'json') {
-    if (!features.json) return void leftOut.add('type', name, `JSON documents need ${releaseOnAllNodes('json')}`);
     if (value.length > LIMITS.maxValueBytes) return refuse('the document', value.length, LIMITS.maxValueBytes);
     const text = yield* importJson(value.bytes());
     if (typeof text === 'string') return void leftOut.addRefused(name, `the document is invalid: ${text}`);
@@ -58,21 +54,14 @@ export function* contentOf(value: EncodedValue, options: ContentOptions): Paced<
 
   const of: Pick<Content, 'of'> | undefined = value.dataType === 'hash' ? undefined : { of: value.dataType };
   const max = maxFieldBytes(key);
-  const refusesExpiry = value.dataType === 'hash' && !features.valkey9Commands;
   const decoded: Field[] | undefined = value.encodedBytes <= EAGER_DECODE_BYTES ? [] : undefined;
   // A large value takes this extra pass only if it may be refused, which must leave an existing key as it is.
-  if (decoded !== undefined || refusesExpiry || mayExceedLimit(value, key)) {
+  if (decoded !== undefined || mayExceedLimit(value, key)) {
     let count = 0;
     for (const field of fieldsOf(value, options)) {
       if (++count % ITEMS_PER_SLICE === 0) yield;
       if (field === undefined) yield;
       else if (fieldBytes(field) > max) return refuse('an element', fieldBytes(field), max);
-      else if (refusesExpiry && hasExpiry(field))
-        return void leftOut.add(
-          'field-expiry',
-          name,
-          `hashes with expiring fields need ${releaseOnAllNodes('valkey9Commands')}`,
-        );
       else decoded?.push(field);
     }
   }

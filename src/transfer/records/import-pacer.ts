@@ -6,7 +6,6 @@
 import { DICTIONARY_TIMINGS } from '../../actors/compression/dictionary-trainer.js';
 import type { Connection } from '../../admin/connection.js';
 import { DcacheError } from '../../base/errors.js';
-import { featuresOf } from '../../base/features.js';
 import { LIMITS } from '../../base/limits.js';
 import { looksCompressible } from '../../core/compression/compressibility.js';
 import { maxBulkBytes } from '../../protocol/bulk-sets.js';
@@ -46,13 +45,11 @@ const MIN_WINDOW_BYTES = 512 * 1024;
 const MAX_WAIT_MS = 30_000;
 
 function compresses({ nodes }: ClusterReport): boolean {
-  // Earlier releases do not report the setting.
   return nodes.some(({ up, settings }) => up && settings?.values.compression !== 'off');
 }
 
 export class ImportPacer implements BulkOptions {
   readonly maxBulkBytes: number;
-  readonly sharesReplies: boolean;
   private readonly connection: Connection;
   /** The smallest memory limit, or Infinity if the import need not or cannot be paced. */
   private limitBytes: number;
@@ -68,13 +65,11 @@ export class ImportPacer implements BulkOptions {
     // The given nodes may fail during the import.
     const endpoints = [connection.endpoints, ...running.map(({ clientAddress }) => clientAddress)].join(',');
     this.connection = { ...connection, endpoints };
-    const { clusterTraining, bulkSets, sharedReplies } = featuresOf(cluster.clusterVersion);
     const limitBytes = Math.min(...running.map(({ capBytes }) => capBytes || Infinity));
-    const mayTrain = clusterTraining && compresses(cluster);
+    const mayTrain = compresses(cluster);
     this.limitBytes = mayTrain ? limitBytes : Infinity;
     this.trainAtBytes = !mayTrain ? Infinity : this.isActive ? minStoredBytes : MIN_UNPACED_TRAINING_BYTES;
-    this.maxBulkBytes = bulkSets ? maxBulkBytes(limitBytes) : 0;
-    this.sharesReplies = sharedReplies;
+    this.maxBulkBytes = maxBulkBytes(limitBytes);
   }
 
   static async open(connection: Connection, host: TransferHost): Promise<ImportPacer> {

@@ -73,7 +73,7 @@ export class RecordWriter {
     { host, ttlMs, keepsExpired = false, pacer, maxSetBytes = Infinity, isKnownToFit = false }: WriterOptions = {},
   ) {
     const { ask, timeoutMs } = (this.requests = requestsOf(client));
-    if (pacer !== undefined && pacer.maxBulkBytes > 0) this.packer = new BulkPacker(pacer, this.requests.logOfSlot);
+    if (pacer !== undefined) this.packer = new BulkPacker(pacer, this.requests.logOfSlot);
     const paced = pacer?.paced(ask) ?? ask;
     const whileFull = new Retries(2 * timeoutMs, (error) => asDcacheError(error).code === 'STORE_FULL');
     this.ask = isKnownToFit ? (request) => whileFull.run(() => paced(request)) : paced;

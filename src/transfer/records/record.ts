@@ -77,8 +77,7 @@ export type Fields = Partial<Record<FieldName, unknown>>;
 
 /**
  * Formats one line for `kv load`, as text if the bytes are UTF-8 and otherwise as base64. U+2028 and U+2029 are escaped
- * because some programs treat them as line breaks. Earlier releases read `ttlMs` and skip `endsAtMs`; they would refuse
- * a field whose name contains "expir".
+ * because some programs treat them as line breaks.
  * @param nowMs The time from which `ttlMs` counts.
  * @param marks Further fields (trailer.ts).
  */
@@ -124,13 +123,6 @@ export function recordOfJson(json: Readonly<Record<string, unknown>>, unknown: S
   return { ...withFields(record, found ?? []), ...(type !== 'hash' && { of: type }) };
 }
 
-/** Converts an expiry time in the future to a TTL, for nodes of release 0.1.0, which ignore absolute times. */
-export function withRelativeExpiry(record: KvRecord): KvRecord {
-  const { endsAtMs = 0, ...rest } = record;
-  const ttlMs = Math.min(endsAtMs - Date.now(), LIMITS.maxTtlMs);
-  return ttlMs < 1 ? record : { ...rest, ttlMs };
-}
-
 /** Returns the record as a hash with these fields. Throws RecordError. */
 export function withFields(record: KvRecord, fields: readonly Field[]): KvRecord {
   checkValueBytes(fields.reduce((sum, field) => sum + fieldBytes(field), 0));
@@ -146,7 +138,7 @@ export function recordOf(fields: Fields): KvRecord {
     throw new RecordError(`the key has ${key.length} bytes; a key has at most ${LIMITS.maxKeyBytes}`);
   checkValueBytes(value.length);
   const record = { key: Buffer.from(keyIn(databaseIn(fields), key)), value, ttlMs: lifetimeOf(fields) };
-  // `dumpedMs` is a copy of the dumped TTL. Scripts for earlier releases edit or remove only `ttlMs`.
+  // `dumpedMs` is a copy of the dumped TTL. A user's script may edit or remove only `ttlMs`.
   const isEdited = !isNoExpiry(fields.dumpedMs) && numberOf(fields.dumpedMs) !== record.ttlMs;
   return isEdited || isNoExpiry(fields.endsAtMs) ? record : { ...record, endsAtMs: expiryTimeOf(fields.endsAtMs) };
 }

@@ -207,16 +207,12 @@ async function readDump(
     const value = new EncodedValue({
       ...encoded,
       maxStringBytes: Infinity,
-      // The entries may be loaded into a cluster of any version.
-      indexesGroups: false,
-      shortensSeparators: false,
       scratch,
       explain,
     });
     // The key may have changed its type.
     if (value.dataType === 'string' || value.dataType === 'hash') return undefined;
-    const features = { longStrings: false, valkey9Commands: false, json: true };
-    return await inSlices(contentOf(value, { key, name: key, features, leftOut }));
+    return await inSlices(contentOf(value, { key, name: key, leftOut }));
   } catch (error) {
     if (!(error instanceof DumpError)) throw error;
     leftOut.add('type', key, error.message);

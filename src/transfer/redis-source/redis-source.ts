@@ -78,7 +78,7 @@ export class RedisSource {
     await this.primaries.checkSlots();
   }
 
-  /** Adds what the user was not allowed to list to the omissions. Release 0.3.0 did not need those permissions. */
+  /** Adds what the user was not allowed to list to the omissions. Reading the keys does not need those permissions. */
   reportHidden(): void {
     for (const [kind, reason] of this.primaries.hidden) this.leftOut.addTolerated(kind, Buffer.from('unknown'), reason);
   }

@@ -44,8 +44,6 @@ export function mayEvict({ capBytes, settings }: NodeReport): boolean {
 
 async function evictionsAt(nodes: readonly NodeReport[], connection: Connection): Promise<Map<string, EvictionReport>> {
   const running = nodes.filter(({ up }) => up);
-  // Earlier releases report neither settings nor evictions, and may not know the request.
-  if (running.some(({ settings }) => settings === undefined)) return new Map();
   // The given nodes may have failed during the import.
   const endpoints = [connection.endpoints, ...running.map(({ clientAddress }) => clientAddress)].join(',');
   const activity = await callCluster({ ...connection, endpoints }, (address, timeoutMs, dialer) =>

@@ -3,7 +3,6 @@ import type { Connection } from '../../admin/connection.js';
 import { withClient } from '../../admin/with-client.js';
 import { asBuffer } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
-import { type Features, featuresOf } from '../../base/features.js';
 import { counted, type OmissionReport } from '../../base/omission-report.js';
 import type { Paced } from '../../base/paced.js';
 import { inSlices } from '../../base/scheduling/slices.js';
@@ -14,12 +13,11 @@ import { ALL_DATABASES, DATABASES, keyIn } from '../../protocol/databases.js';
 import type { EncodedValue } from '../../redis/rdb/encoded-value.js';
 import { isBorrowed, type RdbKey, RdbReader } from '../../redis/rdb/read-rdb.js';
 import type { ScratchSpace } from '../../redis/scratch/scratch.js';
-import { fetchCaughtUpReport } from '../../admin/report-source.js';
 import { Replayer } from '../migrate/replayer.js';
 import { contentOf } from '../records/encoded-records.js';
 import type { ImportPacer } from '../records/import-pacer.js';
 import { BATCH_BYTES, BATCH_RECORDS } from '../records/read-records.js';
-import { type KvRecord, type RecordBatch, withRelativeExpiry } from '../records/record.js';
+import type { KvRecord, RecordBatch } from '../records/record.js';
 import type { WriterOptions } from '../records/record-writer.js';
 import { setRecords } from '../records/set-records.js';
 import type { TransferHost } from '../host.js';
@@ -69,8 +67,7 @@ export async function prepareTarget(connection: Connection, mode: TargetMode): P
 /** Loads keys and function libraries. Stops after the checksum, and leaves `input` open. */
 export async function loadRdb(input: AsyncIterator<Buffer>, options: LoadOptions): Promise<Loaded> {
   const { connection, leftOut, onProgress } = options;
-  const features = featuresOf((await fetchCaughtUpReport(connection)).clusterVersion);
-  const reader = new RdbReader(features.consumerIndexes, options.scratch, features.largeElements);
+  const reader = new RdbReader(options.scratch);
   const libraries: Buffer[] = [];
   async function* batches(strings: StringPacker): AsyncGenerator<RecordBatch> {
     let records: KvRecord[] = [];
@@ -82,7 +79,7 @@ export async function loadRdb(input: AsyncIterator<Buffer>, options: LoadOptions
         if (entry.type === 'library') libraries.push(entry.code);
         if (entry.type === 'metadata') leftOut.add('metadata', entry.name, entry.description);
         if (entry.type !== 'key') continue;
-        const decoding = recordOf(entry, features, options);
+        const decoding = recordOf(entry, options);
         const first = decoding.next();
         // Most keys are decoded in one step, which is not worth a promise.
         const record = first.done === true ? first.value : await inSlices(decoding);
@@ -90,7 +87,7 @@ export async function loadRdb(input: AsyncIterator<Buffer>, options: LoadOptions
         const { key, value, fields, large } = record;
         bytes += key.length + value.length + (fields?.reduce((sum, field) => sum + fieldBytes(field), 0) ?? 0);
         if (large !== undefined) bytes += 'length' in large ? large.length : entry.value.encodedBytes;
-        records.push(features.extendedRequests ? record : withRelativeExpiry(record));
+        records.push(record);
         const isLent = large !== undefined && isBorrowed(entry);
         if (records.length < BATCH_RECORDS && bytes < BATCH_BYTES && !isLent) continue;
         yield { records, bulks: strings.take(), position, isBorrowed: isLent };
@@ -130,7 +127,7 @@ export async function loadLibraries(
     await replayer.apply(codes.map((code) => ({ args: [...command, code], endOffset: 0 })));
   } catch (error) {
     if (!(error instanceof DcacheError && (error.code === 'UNREACHABLE' || error.code === 'NOT_ALLOWED'))) throw error;
-    // The `kv load` of release 0.3.0 needed neither the Redis port nor this permission.
+    // The keys of `kv load` need neither the Redis port nor this permission.
     for (const code of codes)
       leftOut.addTolerated('function', Buffer.from(/name=(\S+)/.exec(String(code))?.[1] ?? ''), error.message);
   } finally {
@@ -144,14 +141,12 @@ export async function loadLibraries(
  */
 export function storableOf(
   entry: RdbKey,
-  features: Features,
   { leftOut, onlyDatabase }: Pick<LoadOptions, 'leftOut' | 'onlyDatabase'>,
 ): { readonly key: Buffer; readonly value: EncodedValue } | undefined {
   const { name, value } = entry;
   if (onlyDatabase !== undefined && entry.database !== onlyDatabase) return undefined;
   const database = onlyDatabase === undefined ? entry.database : 0;
-  if (database >= (features.databases ? DATABASES : 1))
-    return void leftOut.add('database', name, `the cluster has no database ${database}`);
+  if (database >= DATABASES) return void leftOut.add('database', name, `the cluster has no database ${database}`);
   if (value === 'array') return void leftOut.add('type', name, 'dcache has no arrays');
   if (value === 'ReJSON-RL') return void leftOut.add('type', name, 'dcache reads documents only in encodings 2 to 4');
   if (typeof value === 'string') return void leftOut.addTolerated('type', name, `it has the module type ${value}`);
@@ -162,16 +157,15 @@ export function storableOf(
 /** Returns undefined for a key that is not loaded, and reports it unless `onlyDatabase` excludes it. */
 export function* recordOf(
   entry: RdbKey,
-  features: Features,
   options: Pick<LoadOptions, 'leftOut' | 'mapExpiry' | 'onlyDatabase'>,
 ): Paced<KvRecord | undefined> {
   const { leftOut, mapExpiry } = options;
   const { name, expiresAtMs } = entry;
-  const storable = storableOf(entry, features, options);
+  const storable = storableOf(entry, options);
   if (storable === undefined) return undefined;
   const { key, value } = storable;
   const mapFieldExpiry = mapExpiry && ((atMs: number): number => mapExpiry(atMs, true));
-  const content = yield* contentOf(value, { key, name, features, leftOut, mapFieldExpiry });
+  const content = yield* contentOf(value, { key, name, leftOut, mapFieldExpiry });
   if (content === undefined) return undefined;
   if (entry.hasModuleMetadata) leftOut.add('metadata', name, "a module's metadata is dropped");
 

@@ -1,5 +1,4 @@
 /** Finds out what an import would leave out or change, before `--replace` deletes the cluster's keys. */
-import type { Features } from '../../base/features.js';
 import { type Omission, OmissionReport } from '../../base/omission-report.js';
 import { finished } from '../../base/paced.js';
 import { DATABASES } from '../../protocol/databases.js';
@@ -15,23 +14,14 @@ import type { TransferHost } from '../host.js';
 export class OmissionForecast {
   readonly leftOut = new OmissionReport();
   readonly rules = new WriterRules(this.leftOut);
-  private readonly features: Features;
   private database = 0;
-
-  constructor(features: Features) {
-    this.features = features;
-  }
-
-  get hasDatabases(): boolean {
-    return this.features.databases;
-  }
 
   /** Throws if the entry would be loaded, and is corrupt. */
   onEntry(entry: RdbEntry): void {
     const { leftOut } = this;
     if (entry.type === 'metadata') leftOut.add('metadata', entry.name, entry.description);
     if (entry.type !== 'key') return;
-    const isDecoded = finished(recordOf(entry, this.features, { leftOut }))?.large === undefined;
+    const isDecoded = finished(recordOf(entry, { leftOut }))?.large === undefined;
     if (isDecoded || typeof entry.value === 'string') return;
     entry.value.validate();
     for (const change of entry.value.changes) leftOut.add('metadata', entry.name, change);

@@ -44,7 +44,7 @@ export class StringPacker {
 
   /** The strings of one chunk may expand a lot, so this bounds a batch too. */
   private get isOpen(): boolean {
-    return this.options.pacer.maxBulkBytes > 0 && this.requests.knowsLogs() && this.packer.bytes < 2 * BATCH_BYTES;
+    return this.requests.knowsLogs() && this.packer.bytes < 2 * BATCH_BYTES;
   }
 
   /** Returns false for a key that must become a record, be it only to be counted as expired or left out. */

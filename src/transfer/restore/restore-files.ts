@@ -8,7 +8,6 @@
 import type { Connection } from '../../admin/connection.js';
 import { withClient } from '../../admin/with-client.js';
 import { DcacheError } from '../../base/errors.js';
-import { featuresOf } from '../../base/features.js';
 import { LIMITS } from '../../base/limits.js';
 import { OmissionReport, type Omission } from '../../base/omission-report.js';
 import { forEachKey } from '../../client/multi-key.js';
@@ -85,7 +84,7 @@ async function restoreInto(
     throw new DcacheError('INVALID_ARGUMENT', `${input.name} is an AOF, to which --ttl cannot be applied`);
   if (mode === 'empty') await prepareTarget(connection, mode);
   const fileKeys = limitedNodes(cluster, []).length > 0 ? new FileKeys() : undefined;
-  const forecast = deletesKeys ? new OmissionForecast(featuresOf(cluster.clusterVersion)) : undefined;
+  const forecast = deletesKeys ? new OmissionForecast() : undefined;
   const { databaseCommand, commandBytes = 0 } = isSeekable ? await validate(input, options, fileKeys, forecast) : {};
   if (forecast !== undefined) refuseOmissions(forecast.leftOut, allowed, host);
   const sample = fileKeys?.sample.weighted() ?? [];
@@ -140,7 +139,7 @@ const readRdb =
     rules?: WriterRules,
   ): Visitor['onRdb'] =>
   async (chunks, position) => {
-    const reader = new RdbReader(true, scratch, true);
+    const reader = new RdbReader(scratch);
     for await (const entries of reader.readBatches(chunks, onShortString)) {
       for (const entry of entries) onEntry(entry);
       onPosition(position + reader.offset);
@@ -170,8 +169,6 @@ async function validate(
         },
         (position) => progress.update(position, 'validating'),
         (string) => {
-          // An old cluster may lack the other databases.
-          if (string.database > 0 && forecast?.hasDatabases === false) return false;
           keys?.addString(string);
           return true;
         },

@@ -36,8 +36,6 @@ export const SORTED_SET: CollectionTransfer = {
     const members = scanned.map(({ name, value }) => [name, parseDouble(String(value)) ?? 0] as const);
     // An import builds this form, which is smaller than the portable one of `fieldsOfNew`.
     const fields = sortedSetFields(members, {
-      indexesGroups: true,
-      shortensSeparators: true,
       scratch: IN_MEMORY,
       onChange: () => undefined,
     });

@@ -14,7 +14,7 @@ const LAST_SEQUENCE = 2n ** 64n - 1n;
 
 export const STREAM: CollectionTransfer = {
   format: (fields) => ({ streamBase64: toBase64Json(fields) }),
-  // Earlier releases need the stored form, and would misread a member named `stream`.
+  // A dump has the readable form beside the stored one, which shows whether the groups are indexed.
   formatDump: (fields) => ({ streamJson: formatStream(fields), ...STREAM.format(fields) }),
   parse: (json) => ('stream' in json || 'streamJson' in json || 'streamBase64' in json ? streamIn(json) : undefined),
   digest: readStream,

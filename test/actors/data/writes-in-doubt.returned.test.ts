@@ -15,7 +15,6 @@ test('a write does not overtake one of its stream that was returned as not appli
     metrics: NULL_METRICS,
     scheduler: eventLoopScheduler,
     wallMs: Date.now,
-    isSupported: () => true,
     isDraining: () => false,
     lacksNodes: () => false,
     keyOf: () => key,

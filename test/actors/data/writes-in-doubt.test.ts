@@ -32,7 +32,6 @@ async function outcomesOf(answer: Answer, isIsolated: boolean): Promise<string[]
     metrics: NULL_METRICS,
     scheduler,
     wallMs: () => Date.now(),
-    isSupported: () => true,
     isDraining: () => false,
     isIsolated: () => isIsolated,
     lacksNodes: () => false,

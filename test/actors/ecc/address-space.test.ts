@@ -7,7 +7,6 @@ import { fromLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { type Logger, NULL_LOGGER } from '../../../src/base/log.js';
 import { Prng } from '../../../src/base/prng.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import { newGroupReplica } from '../../../src/core/replication/replica.js';
 import type { EvictionPolicy } from '../../../src/core/store/reclaim/eviction-policy.js';
 import { ALWAYS, type KvRequest, type Lifetime, NO_EXPIRY } from '../../../src/protocol/requests.js';
@@ -66,7 +65,7 @@ async function start(maxBytes: number, policy: EvictionPolicy): Promise<void> {
     () => ({ maxBytes, policy }),
     (number) => {
       const watch = new KeyWatch();
-      const { engine } = new NodeScripts(NULL_LOGGER, () => NEWEST_CLUSTER_VERSION, watch);
+      const { engine } = new NodeScripts(NULL_LOGGER, watch);
       return {
         watch,
         logger,

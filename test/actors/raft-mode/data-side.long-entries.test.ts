@@ -81,7 +81,7 @@ beforeEach(async () => {
     workingMemory: new WorkingMemory({ scheduler }),
     wallMs: () => 1_000_000,
     memoryRules: NO_LIMIT,
-    scripts: new NodeScripts(NULL_LOGGER, () => NEWEST_CLUSTER_VERSION, watch).engine,
+    scripts: new NodeScripts(NULL_LOGGER, watch).engine,
     logger: NULL_LOGGER,
     submit(requests, onHandled) {
       submitted.push(requests);

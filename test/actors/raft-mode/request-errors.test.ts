@@ -55,7 +55,7 @@ beforeEach(() => {
   scheduler = new VirtualScheduler();
   containment = localContainment(scheduler);
   store = new SegmentKvStore();
-  engine = new NodeScripts(NULL_LOGGER, () => NEWEST_CLUSTER_VERSION, new KeyWatch()).engine;
+  engine = new NodeScripts(NULL_LOGGER, new KeyWatch()).engine;
   submitted = [];
   router = new Router({
     containment,

@@ -76,7 +76,7 @@ beforeEach(() => {
     workingMemory: new WorkingMemory({ scheduler }),
     wallMs: () => 1_000_000 + clockAheadMs + scheduler.nowMs(),
     memoryRules: NO_LIMIT,
-    scripts: new NodeScripts(NULL_LOGGER, () => NEWEST_CLUSTER_VERSION, watch).engine,
+    scripts: new NodeScripts(NULL_LOGGER, watch).engine,
     logger: NULL_LOGGER,
     submit: (requests) => {
       submitted.push(requests);

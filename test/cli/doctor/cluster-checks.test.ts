@@ -236,7 +236,7 @@ test('a missing limit, differing settings and a port that admits no client are w
     needed: 2,
     up: 3,
     nodes,
-    clusterVersion: 9,
+    clusterVersion: NEWEST_CLUSTER_VERSION,
     heldBackBy: [],
     map: undefined,
   });
@@ -260,7 +260,7 @@ test.each([
     needed: 1,
     up: 1,
     nodes,
-    clusterVersion: 13,
+    clusterVersion: NEWEST_CLUSTER_VERSION,
     heldBackBy: [],
     map: undefined,
   });

@@ -1,10 +1,10 @@
-/** Stands in for `node start`. With `--earlier-release` it sends no heartbeats, and with `--hangs-on-stop` it never stops. */
+/** Stands in for `node start`. With `--hangs-on-stop` it never stops. */
 import { writeSync } from 'node:fs';
 
 const has = (flag) => process.argv.includes(flag);
 if (has('--hangs-on-start')) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);
 // One heartbeat suffices, because the test's clock is virtual.
-if (!has('--earlier-release')) writeSync(Number(process.env.SUPERVISOR_HEARTBEAT_FD), '.');
+writeSync(Number(process.env.SUPERVISOR_HEARTBEAT_FD), '.');
 process.on('disconnect', () => has('--hangs-on-stop') || process.exit(0));
 process.on('message', () => process.send({ type: 'readiness', problem: '' }));
 setInterval(() => undefined, 1_000);

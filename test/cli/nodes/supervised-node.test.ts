@@ -78,21 +78,6 @@ describe('a frozen node', NEEDS_LINUX, () => {
     expect(await node.exited).toMatchObject({ code: 0 });
   });
 
-  test('is not confused with a worker of an earlier release', async () => {
-    const { scheduler, responds } = supervise(['--earlier-release'], { frozenAfterMs: 15_000 });
-    await responds();
-    await scheduler.advance(120_000);
-    expect(await responds()).toBe(true);
-  });
-
-  test('is killed if it is of an earlier release and does not stop', async () => {
-    const { node, scheduler, responds } = supervise(['--earlier-release', '--hangs-on-stop']);
-    await responds();
-    node.stop();
-    await scheduler.advance(600_000);
-    expect(await node.exited).toEqual(KILLED);
-  });
-
   test('is not confused with a slow one that sends heartbeats', async () => {
     const scheduler = new VirtualScheduler();
     let reports = 0;

@@ -250,7 +250,6 @@ describe('the working memory of a node', () => {
       queued,
       address: 'client',
       check: () => undefined,
-      mayReturn: () => true,
       onGrant: (id) => granted.push(id),
       onComplete: (upload) => completed.push(upload),
       onRefused: (_id, _type, error) => refusals.push(error),

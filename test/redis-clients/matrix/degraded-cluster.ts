@@ -51,7 +51,7 @@ export class DegradedCluster {
   private constructor() {
     this.nodes = new VirtualNodes(3, undefined, () => {
       const watch = new KeyWatch();
-      const { engine } = new NodeScripts(NULL_LOGGER, () => NEWEST_CLUSTER_VERSION, watch);
+      const { engine } = new NodeScripts(NULL_LOGGER, watch);
       engine.clusterId = () => this.nodes.view().clusterId ?? '';
       const rules = { isOn: true, exceptPrefixes: [] };
       const compression = {

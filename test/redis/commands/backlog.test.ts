@@ -1,9 +1,7 @@
 /** Tests that consumers make progress with any backlog: standalone, in transactions and in scripts. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import type { KvRequest } from '../../../src/protocol/requests.js';
-import { UNSTAGED_VERSION } from '../../support/fake-cache.js';
 import { FakeRedisPort } from '../../support/fake-redis-port.js';
 import { type Decoded, lastReply, pipeline, scalarsOf } from '../../support/redis-replies.js';
 import type { RedisSocket } from '../../support/redis-socket.js';
@@ -27,10 +25,6 @@ beforeEach(async () => {
   await client.ask('SELECT', '9');
 });
 afterEach(() => port.close());
-
-function useVersion(version: number): void {
-  cache.clusterVersion = port.cache.clusterVersion = version;
-}
 
 type Type = 'list' | 'set' | 'zset' | 'stream';
 const numbers = (count: number): number[] => Array.from({ length: count }, (_, i) => i);
@@ -73,69 +67,95 @@ async function drain(next: (taken: number) => Promise<Decoded>): Promise<number[
 
 const ascending = (a: number, b: number): number => a - b;
 
-describe.each([UNSTAGED_VERSION, NEWEST_CLUSTER_VERSION])('at cluster version %i', (version) => {
-  beforeEach(() => useVersion(version));
-
-  describe.each(Object.entries(CONTEXTS))('%s', (_, run) => {
-    test.each([
-      ['list', 'LPOP q 100'],
-      ['list', 'BLMPOP 1 2 none q LEFT COUNT 100'],
-      ['set', 'SPOP q 100'],
-      ['zset', 'ZPOPMIN q 100'],
-      ['stream', 'XREADGROUP GROUP g c STREAMS q >'],
-    ] as const)('2 MB of a %s are returned in one reply: %s', async (type, line) => {
-      await fill(type, 100, 20_000);
-      expect(elementsOf(await run(line)).sort(ascending)).toEqual(numbers(100));
-    });
-
-    test('2 MB of pending entries are reread and claimed in one command', async () => {
-      await fill('stream', 100, 20_000);
-      await client.ask('XREADGROUP', 'GROUP', 'g', 'c', 'STREAMS', 'q', '>');
-      const ids = numbers(100).map((i) => `${i + 1}-1`);
-      for (const line of [
-        'XREADGROUP GROUP g c STREAMS q 0',
-        'XAUTOCLAIM q g d 0 0',
-        `XCLAIM q g e 0 ${ids.join(' ')}`,
-      ]) {
-        expect(elementsOf(await run(line))).toEqual(numbers(100));
-      }
-    });
+describe.each(Object.entries(CONTEXTS))('%s', (_, run) => {
+  test.each([
+    ['list', 'LPOP q 100'],
+    ['list', 'BLMPOP 1 2 none q LEFT COUNT 100'],
+    ['set', 'SPOP q 100'],
+    ['zset', 'ZPOPMIN q 100'],
+    ['stream', 'XREADGROUP GROUP g c STREAMS q >'],
+  ] as const)('2 MB of a %s are returned in one reply: %s', async (type, line) => {
+    await fill(type, 100, 20_000);
+    expect(elementsOf(await run(line)).sort(ascending)).toEqual(numbers(100));
   });
 
-  test.each(['after WATCH', 'in a script'] as const)(
-    '%s a list with more elements than one step pops is drained in order',
-    async (context) => {
-      await fill('list', 201_000, 1);
-      expect(await drain(() => CONTEXTS[context]('LPOP q 1000000'))).toEqual(numbers(201_000));
-    },
-  );
-
-  test.each([
-    ['list', 'RPOP q', '2', 201_000, 1],
-    ['list', 'BLMPOP 1 2 none q RIGHT COUNT', '3', 201_000, 1],
-    ['set', 'SPOP q', '3', 1_500, 6_000],
-    ['zset', 'ZPOPMAX q', '2', 1_500, 6_000],
-    ['zset', 'ZMPOP 2 none q MAX COUNT', '3', 1_500, 6_000],
-  ] as const)(
-    'a pop of a %s that exceeds one step returns its whole count: %s, RESP%s',
-    async (type, line, protocol, count, bytes) => {
-      await fill(type, count, bytes);
-      await client.ask('HELLO', protocol);
-      let requests = 0;
-      onRequest = () => void requests++;
-      const popped = elementsOf(await lastReply(client, `${line} ${count - 10}`));
-      if (version === UNSTAGED_VERSION) expect(requests).toBeGreaterThan(3);
-      else expect(requests).toBe(2);
-      if (type === 'set') expect(new Set(popped).size).toBe(count - 10);
-      else expect(popped).toEqual(numbers(count).slice(10).reverse());
-      expect(await lastReply(client, `${{ list: 'LLEN', set: 'SCARD', zset: 'ZCARD' }[type]} q`)).toBe(10);
-    },
-  );
+  test('2 MB of pending entries are reread and claimed in one command', async () => {
+    await fill('stream', 100, 20_000);
+    await client.ask('XREADGROUP', 'GROUP', 'g', 'c', 'STREAMS', 'q', '>');
+    const ids = numbers(100).map((i) => `${i + 1}-1`);
+    for (const line of [
+      'XREADGROUP GROUP g c STREAMS q 0',
+      'XAUTOCLAIM q g d 0 0',
+      `XCLAIM q g e 0 ${ids.join(' ')}`,
+    ]) {
+      expect(elementsOf(await run(line))).toEqual(numbers(100));
+    }
+  });
 });
 
+test.each(['after WATCH', 'in a script'] as const)(
+  '%s a list with more elements than one step pops is drained in order',
+  async (context) => {
+    await fill('list', 201_000, 1);
+    expect(await drain(() => CONTEXTS[context]('LPOP q 1000000'))).toEqual(numbers(201_000));
+  },
+);
+
+test.each([
+  ['list', 'RPOP q', '2', 201_000, 1],
+  ['list', 'BLMPOP 1 2 none q RIGHT COUNT', '3', 201_000, 1],
+  ['set', 'SPOP q', '3', 1_500, 6_000],
+  ['zset', 'ZPOPMAX q', '2', 1_500, 6_000],
+  ['zset', 'ZMPOP 2 none q MAX COUNT', '3', 1_500, 6_000],
+] as const)(
+  'a pop of a %s that exceeds one step returns its whole count: %s, RESP%s',
+  async (type, line, protocol, count, bytes) => {
+    await fill(type, count, bytes);
+    await client.ask('HELLO', protocol);
+    let requests = 0;
+    onRequest = () => void requests++;
+    const popped = elementsOf(await lastReply(client, `${line} ${count - 10}`));
+    expect(requests).toBe(2);
+    if (type === 'set') expect(new Set(popped).size).toBe(count - 10);
+    else expect(popped).toEqual(numbers(count).slice(10).reverse());
+    expect(await lastReply(client, `${{ list: 'LLEN', set: 'SCARD', zset: 'ZCARD' }[type]} q`)).toBe(10);
+  },
+);
+
+test.each([
+  ['list', 'RPOP q', '2', 201_000, 1],
+  ['list', 'BLMPOP 1 2 none q RIGHT COUNT', '3', 201_000, 1],
+  ['set', 'SPOP q', '3', 1_500, 6_000],
+  ['zset', 'ZPOPMAX q', '2', 1_500, 6_000],
+  ['zset', 'ZMPOP 2 none q MAX COUNT', '3', 1_500, 6_000],
+] as const)(
+  'at a full store, a large pop of a %s takes several steps: %s, RESP%s',
+  async (type, line, protocol, count, bytes) => {
+    await fill(type, count, bytes);
+    await client.ask('HELLO', protocol);
+    cache.lacksMemoryToStage = true;
+    let requests = 0;
+    onRequest = () => void requests++;
+    const popped = elementsOf(await lastReply(client, `${line} ${count - 10}`));
+    expect(requests).toBeGreaterThan(5);
+    if (type === 'set') expect(new Set(popped).size).toBe(count - 10);
+    else expect(popped).toEqual(numbers(count).slice(10).reverse());
+    expect(await lastReply(client, `${{ list: 'LLEN', set: 'SCARD', zset: 'ZCARD' }[type]} q`)).toBe(10);
+  },
+);
+
+test.each(['after WATCH', 'in a script'] as const)(
+  'at a full store, %s a long list is drained in order',
+  async (context) => {
+    await fill('list', 201_000, 1);
+    cache.lacksMemoryToStage = true;
+    expect(await drain(() => CONTEXTS[context]('LPOP q 1000000'))).toEqual(numbers(201_000));
+  },
+);
+
 test('a stepwise pop returns the elements popped so far when a later step is refused', async () => {
-  useVersion(UNSTAGED_VERSION);
   await fill('set', 1_500, 6_000);
+  cache.lacksMemoryToStage = true;
   onRequest = (request) => {
     // Only the client's own command names the whole count.
     const isFollowUp = request.type === 'transaction' && !Buffer.from(request.script?.program ?? []).includes('1500');

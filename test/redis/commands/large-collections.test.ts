@@ -5,12 +5,11 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
 import { slotOf } from '../../../src/base/slots.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
+import type { KvReply } from '../../../src/protocol/replies.js';
 import { requestBytes } from '../../../src/protocol/request-sizes.js';
 import type { KvRequest } from '../../../src/protocol/requests.js';
 import { tempKeyInSlot } from '../../../src/redis/requests/temporary-key.js';
 import { STAGED_LIMITS } from '../../../src/redis/scripts/staged-budget.js';
-import { UNSTAGED_VERSION } from '../../support/fake-cache.js';
 import { FakeRedisPort } from '../../support/fake-redis-port.js';
 import { type RedisSocket, request } from '../../support/redis-socket.js';
 import { EmptyCache } from '../scripts/empty-cache.js';
@@ -24,20 +23,25 @@ let beforeRequest: () => void;
 
 beforeEach(async () => {
   [cache, requests, beforeRequest] = [new EmptyCache(), [], () => undefined];
-  port = await FakeRedisPort.open(async (each) => {
-    await Promise.resolve();
-    requests.push(each);
-    beforeRequest();
-    const reply = cache.answer(each);
-    if (reply.type === 'rejected') throw new DcacheError(reply.code, reply.message);
-    return reply;
-  });
+  port = await FakeRedisPort.open(execute);
   client = await port.connect();
 });
 afterEach(() => port.close());
 
-function useVersion(version: number): void {
-  cache.clusterVersion = port.cache.clusterVersion = version;
+async function execute(each: KvRequest): Promise<KvReply> {
+  await Promise.resolve();
+  requests.push(each);
+  beforeRequest();
+  const reply = cache.answer(each);
+  if (reply.type === 'rejected') throw new DcacheError(reply.code, reply.message);
+  return reply;
+}
+
+/** Commands on keys of several hash slots then run in steps. */
+async function useClusterPort(): Promise<void> {
+  await port.close();
+  port = await FakeRedisPort.openClusterPort(execute);
+  client = await port.connect();
 }
 
 /** Sends all commands at once, and returns the replies with spaces for line endings. */
@@ -64,29 +68,25 @@ async function dumpOf(key: string): Promise<Buffer> {
   return Buffer.from(reply.slice(reply.indexOf('\n') + 1, -2), 'latin1');
 }
 
-describe.each([UNSTAGED_VERSION, NEWEST_CLUSTER_VERSION])('at cluster version %i', (version) => {
-  beforeEach(() => useVersion(version));
-
-  describe.each([
-    ['hash', 'HSET {k}a #', 'HLEN'],
-    ['set', 'SADD {k}a', 'SCARD'],
-    ['list', 'RPUSH {k}a', 'LLEN'],
-    ['sorted set', 'ZADD {k}a #', 'ZCARD'],
-    ['stream', 'XADD {k}a # field', 'XLEN'],
-  ])('a large %s', (_, adding, length) => {
-    test('is renamed by one request, and copied and restored with its time to live', async () => {
-      await fill(adding);
-      expect(await lines('RENAME {k}a {k}b')).toEqual(['+OK']);
-      expect(requests).toHaveLength(1);
-      expect(await lines('EXPIRE {k}b 500', 'COPY {k}b c', 'COPY {k}b c', 'TTL c')).toEqual([':1', ':1', ':0', ':500']);
-      expect(await client.ask('RESTORE', 'd', '0', await dumpOf('c'))).toBe('+OK\r\n');
-      expect(await lines(`${length} d`, 'TTL d', 'DBSIZE')).toEqual([':1500', ':-1', ':3']);
-    });
+describe.each([
+  ['hash', 'HSET {k}a #', 'HLEN'],
+  ['set', 'SADD {k}a', 'SCARD'],
+  ['list', 'RPUSH {k}a', 'LLEN'],
+  ['sorted set', 'ZADD {k}a #', 'ZCARD'],
+  ['stream', 'XADD {k}a # field', 'XLEN'],
+])('a large %s', (_, adding, length) => {
+  test('is renamed by one request, and copied and restored with its time to live', async () => {
+    await fill(adding);
+    expect(await lines('RENAME {k}a {k}b')).toEqual(['+OK']);
+    expect(requests).toHaveLength(1);
+    expect(await lines('EXPIRE {k}b 500', 'COPY {k}b c', 'COPY {k}b c', 'TTL c')).toEqual([':1', ':1', ':0', ':500']);
+    expect(await client.ask('RESTORE', 'd', '0', await dumpOf('c'))).toBe('+OK\r\n');
+    expect(await lines(`${length} d`, 'TTL d', 'DBSIZE')).toEqual([':1500', ':-1', ':3']);
   });
 });
 
 test('a copy that is evicted while being built does not overwrite the destination', async () => {
-  useVersion(UNSTAGED_VERSION);
+  await useClusterPort();
   await fill('RPUSH a');
   await lines('SET b old');
   beforeRequest = () => {
@@ -96,12 +96,12 @@ test('a copy that is evicted while being built does not overwrite the destinatio
 });
 
 test('a transaction does not delete a source that it could not merge', async () => {
-  useVersion(UNSTAGED_VERSION);
-  await fill('SADD {k}all');
-  await lines('SADD {k}batch new');
+  await useClusterPort();
+  cache.isHere = () => false;
+  await lines('RPUSH all 1 2', 'SET batch new');
   beforeRequest = () =>
-    cache.run("redis.call('SADD', KEYS[1], ARGV[1])", { keys: ['{k}all'], args: [`${requests.length}`] });
-  const replies = await lines('MULTI', 'SUNIONSTORE {k}all {k}all {k}batch', 'DEL {k}batch', 'SCARD {k}batch', 'EXEC');
+    cache.run("redis.call('RPUSH', KEYS[1], ARGV[1])", { keys: ['all'], args: [`${requests.length}`] });
+  const replies = await lines('MULTI', 'SORT all BY weight* STORE all', 'DEL batch', 'EXISTS batch', 'EXEC');
   expect(replies.at(-1)).toMatch(/^\*3 -ERR .* keeps changing.* -ERR not executed.* :1$/);
 });
 
@@ -111,14 +111,10 @@ test('its temporary key is in the same hash slot as its own key', () => {
   }
 });
 
-describe.each([UNSTAGED_VERSION, NEWEST_CLUSTER_VERSION])('at cluster version %i', (version) => {
-  beforeEach(() => useVersion(version));
-
-  test('large results are stored, and later pipelined commands do not overtake the command', async () => {
-    await fill('SADD {k}a');
-    const replies = await lines('SUNIONSTORE {k}b {k}a', 'ZUNIONSTORE {k}b 1 {k}b', 'ZRANGE {k}b 0 -1', 'DEL {k}b');
-    expect(replies.map((reply) => reply.slice(0, 5))).toEqual([':1500', ':1500', '*1500', ':1']);
-  });
+test('large results are stored, and later pipelined commands do not overtake the command', async () => {
+  await fill('SADD {k}a');
+  const replies = await lines('SUNIONSTORE {k}b {k}a', 'ZUNIONSTORE {k}b 1 {k}b', 'ZRANGE {k}b 0 -1', 'DEL {k}b');
+  expect(replies.map((reply) => reply.slice(0, 5))).toEqual([':1500', ':1500', '*1500', ':1']);
 });
 
 test.each([
@@ -127,13 +123,13 @@ test.each([
   ['XADD k # f', 'XTRIM k MAXLEN 10', ':1490', 'XRANGE k - + COUNT 1', ' 1490.'],
   ['ZADD k #', 'ZREMRANGEBYRANK k 1 -11', ':1489', 'ZRANGE k 1 1', ' 1490.'],
 ])(
-  'after %s, %s gives the same result in steps if it is too large for one',
+  'after %s, %s gives the same result in steps if a full store refuses it',
   async (adding, removal, encodedReply, read, found) => {
-    useVersion(UNSTAGED_VERSION);
     await fill(adding);
     beforeRequest = () => {
-      // The first request is the batch of both commands, and the second is the removal by itself.
-      if (requests.length <= 2) throw new DcacheError('VALUE_TOO_LARGE', 'too many buckets');
+      // The first request is the batch of both commands, and the second is the removal by itself, which is then
+      // tried once more without staging.
+      if (requests.length <= 3) throw new DcacheError('STORE_FULL', 'no memory is free for the pages');
     };
     expect(await lines(removal, read)).toEqual([encodedReply, expect.stringContaining(found)]);
     expect(requests.length).toBeGreaterThan(7);
@@ -215,49 +211,46 @@ describe('pipelined commands', () => {
   });
 });
 
-describe.each([UNSTAGED_VERSION, NEWEST_CLUSTER_VERSION])('at cluster version %i', (version) => {
-  beforeEach(() => useVersion(version));
+describe.each([false, true])('of a list of 100,000 elements (full store: %s)', (isFull) => {
+  beforeEach(async () => {
+    const elements = Array.from({ length: 100_000 }, (_, i) => (i % 10_000 === 7 ? 'twin' : `element:${i}`));
+    for (let at = 0; at < elements.length; at += 1_000)
+      await client.ask('RPUSH', 'l', ...elements.slice(at, at + 1_000));
+    [cache.pauses, cache.lacksMemoryToStage] = [0, isFull];
+  });
 
-  describe('of a list of 100,000 elements', () => {
-    beforeEach(async () => {
-      const elements = Array.from({ length: 100_000 }, (_, i) => (i % 10_000 === 7 ? 'twin' : `element:${i}`));
-      for (let at = 0; at < elements.length; at += 1_000)
-        await client.ask('RPUSH', 'l', ...elements.slice(at, at + 1_000));
-      cache.pauses = 0;
-    });
+  test.each<readonly [string, string, string, string]>([
+    ['LREM l 0 twin', ':10', 'LINDEX l 7', '$9 element:8'],
+    ['LREM l -9 twin', ':9', 'LPOS l twin COUNT 0', '*1 :7'],
+    // Only a removal does without staging.
+    ...(isFull ? [] : [['LINSERT l BEFORE element:99999 new', ':100001', 'LINDEX l -2', '$3 new'] as const]),
+  ])('%s is time-sliced', async (command, reply, question, answer) => {
+    expect(await lines(command)).toEqual([reply]);
+    expect(cache.pauses).toBeGreaterThan(10);
+    expect(await lines(question)).toEqual([answer]);
+  });
 
-    test.each([
-      ['LREM l 0 twin', ':10', 'LINDEX l 7', '$9 element:8'],
-      ['LREM l -9 twin', ':9', 'LPOS l twin COUNT 0', '*1 :7'],
-      ['LINSERT l BEFORE element:99999 new', ':100001', 'LINDEX l -2', '$3 new'],
-    ])('%s is time-sliced', async (command, reply, question, answer) => {
-      expect(await lines(command)).toEqual([reply]);
-      expect(cache.pauses).toBeGreaterThan(10);
-      expect(await lines(question)).toEqual([answer]);
-    });
+  test('a command that finds its element early takes one step', async () => {
+    expect(await lines('LREM l 1 twin')).toEqual([':1']);
+    expect(cache.pauses).toBe(0);
+  });
 
-    test('a command that finds its element early takes one step', async () => {
-      expect(await lines('LREM l 1 twin')).toEqual([':1']);
-      expect(cache.pauses).toBe(0);
-    });
+  test.each([
+    [
+      "local all = redis.call('LRANGE', KEYS[1], 0, -1) return {#all, all[100000]}",
+      '*2\r\n:100000\r\n$13\r\nelement:99999\r\n',
+    ],
+    ["local function remove() return redis.pcall('LREM', KEYS[1], 0, 'twin') end return remove()", ':10\r\n'],
+  ])('a script pauses within a command: %s', async (script, reply) => {
+    expect(await client.ask('EVAL', script, '1', 'l')).toBe(reply);
+    expect(cache.pauses).toBeGreaterThan(10);
+  });
 
-    test.each([
-      [
-        "local all = redis.call('LRANGE', KEYS[1], 0, -1) return {#all, all[100000]}",
-        '*2\r\n:100000\r\n$13\r\nelement:99999\r\n',
-      ],
-      ["local function remove() return redis.pcall('LREM', KEYS[1], 0, 'twin') end return remove()", ':10\r\n'],
-    ])('a script pauses within a command: %s', async (script, reply) => {
-      expect(await client.ask('EVAL', script, '1', 'l')).toBe(reply);
-      expect(cache.pauses).toBeGreaterThan(10);
-    });
-
-    test('a command that fails in a time-sliced script fails as in any other', async () => {
-      const script =
-        "redis.call('LREM', KEYS[1], 0, 'twin') local e = redis.pcall('SCARD', KEYS[1]) redis.call('ZPOPMIN', KEYS[1])";
-      expect(await client.ask('EVAL', script, '1', 'l')).toMatch(/^-WRONGTYPE .* on @user_script:1/);
-      expect(await lines('LLEN l')).toEqual([':99990']);
-    });
+  test('a command that fails in a time-sliced script fails as in any other', async () => {
+    const script =
+      "redis.call('LREM', KEYS[1], 0, 'twin') local e = redis.pcall('SCARD', KEYS[1]) redis.call('ZPOPMIN', KEYS[1])";
+    expect(await client.ask('EVAL', script, '1', 'l')).toMatch(/^-WRONGTYPE .* on @user_script:1/);
+    expect(await lines('LLEN l')).toEqual([':99990']);
   });
 });
 
@@ -274,14 +267,13 @@ describe.each([0, 3])('commands for 5,000 keys of database %i', (database) => {
     expect(await client.ask('MGET', ...keys)).toBe(values);
     expect(await client.ask('DEL', ...keys, 'none')).toBe(':5000\r\n');
   });
+});
 
-  test('above the transaction limit, report a partial write if a later one is refused', async () => {
-    useVersion(UNSTAGED_VERSION);
-    beforeRequest = () => {
-      if (requests.length > 2_048) throw new DcacheError('STORE_FULL', 'full');
-    };
-    expect(await client.ask('MSET', ...pairs, ...pairs, ...pairs)).toContain(
-      '12952 of 15000 keys may not have been written',
-    );
-  });
+test('at the Redis Cluster port, an MSET of many slots reports a partial write if a later key is refused', async () => {
+  await useClusterPort();
+  beforeRequest = () => {
+    if (requests.length > 2_048) throw new DcacheError('STORE_FULL', 'full');
+  };
+  const pairs = Array.from({ length: 15_000 }, (_, i) => [`k${i}`, 'v']).flat();
+  expect(await client.ask('MSET', ...pairs)).toContain('12952 of 15000 keys may not have been written');
 });

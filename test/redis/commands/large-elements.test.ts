@@ -1,8 +1,6 @@
 /** Tests elements above the size of a transaction, through the Redis port on a store that the test owns. */
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
-import { UNSTAGED_VERSION } from '../../support/fake-cache.js';
 import { FakeRedisPort } from '../../support/fake-redis-port.js';
 import { findLeaks } from '../../support/leftovers.js';
 import { decodeReply } from '../../support/redis-replies.js';
@@ -23,10 +21,6 @@ beforeEach(async () => {
   client = await port.connect();
 });
 afterEach(() => port.close());
-
-function useVersion(version: number): void {
-  cache.clusterVersion = port.cache.clusterVersion = version;
-}
 
 async function ask(words: readonly string[]): Promise<unknown> {
   client.send(
@@ -53,25 +47,21 @@ const CONTEXTS: Readonly<Record<string, (line: string) => Promise<string>>> = {
     run('WATCH k', 'MULTI', `EVAL return(redis.call(unpack(ARGV))) 1 k ${line}`, 'EXEC'),
 };
 
-describe.each([UNSTAGED_VERSION, NEWEST_CLUSTER_VERSION])('at cluster version %i', (version) => {
-  beforeEach(() => useVersion(version));
-
-  describe.each(Object.entries(CONTEXTS))('%s', (_, execute) => {
-    test.each([
-      'HMSET k a ~a = OK; HSETNX k ~b b = 1; HGET k a = ~a; HGET k ~b = b; HDEL k ~b = 1; HGETALL k = a ~a; HDEL k a = 1',
-      'SADD k ~a = 1; SADD k ~a ~b = 1; SISMEMBER k ~c = 0; SMOVE k {k}2 ~b = 1; SMEMBERS k = ~a; SPOP k = ~a',
-      'RPUSH k ~a = 1; LPUSH k ~b x = 3; LSET k 0 ~c = OK; RPOPLPUSH k {k}2 = ~a; LREM k 0 ~b = 1; BLPOP k 0 = k ~c',
-      'ZADD k 1 ~b = 1; ZADD k 2 ~a = 1; ZINCRBY k 2 ~b = 3; ZRANGE k 0 -1 = ~a ~b; ZREM k ~a = 1; ZPOPMIN k = ~b 3',
-      'XADD k 1 f ~a = 1-0; XADD k 2 f ~b = 2-0; XDEL k 1 = 1; XGROUP CREATE k g 0 = OK; XREADGROUP GROUP g c STREAMS k > = k 2-0 f ~b; DEL k = 1',
-    ])('%s', async (steps) => {
-      for (const step of steps.split('; ')) {
-        const [line = ''] = step.split(' = ');
-        expect(`${line} = ${await execute(line)}`).toBe(step);
-      }
-      expect(await run('EXISTS k')).toBe('0');
-      cache.store.segmentStore.values.lazyFree.step(Infinity);
-      expect(findLeaks(cache.store.segmentStore)).toBeUndefined();
-    });
+describe.each(Object.entries(CONTEXTS))('%s', (_, execute) => {
+  test.each([
+    'HMSET k a ~a = OK; HSETNX k ~b b = 1; HGET k a = ~a; HGET k ~b = b; HDEL k ~b = 1; HGETALL k = a ~a; HDEL k a = 1',
+    'SADD k ~a = 1; SADD k ~a ~b = 1; SISMEMBER k ~c = 0; SMOVE k {k}2 ~b = 1; SMEMBERS k = ~a; SPOP k = ~a',
+    'RPUSH k ~a = 1; LPUSH k ~b x = 3; LSET k 0 ~c = OK; RPOPLPUSH k {k}2 = ~a; LREM k 0 ~b = 1; BLPOP k 0 = k ~c',
+    'ZADD k 1 ~b = 1; ZADD k 2 ~a = 1; ZINCRBY k 2 ~b = 3; ZRANGE k 0 -1 = ~a ~b; ZREM k ~a = 1; ZPOPMIN k = ~b 3',
+    'XADD k 1 f ~a = 1-0; XADD k 2 f ~b = 2-0; XDEL k 1 = 1; XGROUP CREATE k g 0 = OK; XREADGROUP GROUP g c STREAMS k > = k 2-0 f ~b; DEL k = 1',
+  ])('%s', async (steps) => {
+    for (const step of steps.split('; ')) {
+      const [line = ''] = step.split(' = ');
+      expect(`${line} = ${await execute(line)}`).toBe(step);
+    }
+    expect(await run('EXISTS k')).toBe('0');
+    cache.store.segmentStore.values.lazyFree.step(Infinity);
+    expect(findLeaks(cache.store.segmentStore)).toBeUndefined();
   });
 });
 

@@ -1,6 +1,8 @@
 /** Tests how many bytes collections take, and how many a command writes. */
 import { expect, test, vi } from 'vitest';
+import { finished } from '../../../src/base/paced.js';
 import { NO_LIMIT } from '../../../src/core/store/reclaim/memory-limiter.js';
+import { fieldsOfNew } from '../../../src/core/types/elements.js';
 import { CommandFixture } from './commands-on-a-store.js';
 
 const element = (number: number): string => `${number}`.padStart(16, 'e');
@@ -30,17 +32,20 @@ test('a sorted set of ten members is one record that holds each once, also when 
   expect(redis.line(`zscan two 0 match *e1`)).toBe(`*2 $1 0 *2 $16 ${element(1)} $4 ${score(1)}`);
 });
 
-test('a full store lets commands remove from collections of an earlier cluster version', () => {
+test('a full store lets commands remove from collections in the forms of early releases', () => {
   const redis = new CommandFixture();
   const { store } = redis.cache;
   const { limiter, partition } = store.segmentStore;
-  [redis.cache.clusterVersion, limiter.formats.hasSmallRecords] = [7, false];
-  for (let i = 0; i < 2_000; i += 100) {
-    const pairs = Array.from({ length: 100 }, (_, j) => `${i + j} ${element(i + j)}`).join(' ');
-    for (const command of ['hset hash', 'zadd zset', 'rpush list']) redis.line(`${command} ${pairs}`);
+  limiter.formats.hasSmallRecords = false;
+  const elements = Array.from({ length: 2_000 }, (_, i) => ({ bytes: Buffer.from(element(i)), score: i }));
+  for (const of of ['hash', 'zset', 'list'] as const) {
+    const fields =
+      of === 'hash'
+        ? elements.map(({ bytes, score }) => ({ name: Buffer.from(`${score}`), value: bytes }))
+        : finished(fieldsOfNew(of, elements));
+    store.apply({ type: 'change-hash', key: Buffer.from(of), change: { type: 'set', fields, of } });
   }
   store.setMemoryRules({ ...NO_LIMIT, maxBytes: 1_500_000, supportsCollections: true, hasSmallRecords: true });
-  redis.cache.clusterVersion = 8;
   for (let i = 0; partition.table.liveBytes + 600 < limiter.liveLimitBytes; i++)
     redis.line(`set ${i} ${'v'.repeat(500)}`);
   const { liveBytes } = partition.table;

@@ -3,7 +3,6 @@ import { setImmediate as nextIteration } from 'node:timers/promises';
 import { ByteWriter } from '../../../src/base/byte-writer.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import { partitionOfSlot, slotOf } from '../../../src/base/slots.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import { writeAnswer } from '../../../src/protocol/codecs/answer-codec.js';
 import { LazyFree } from '../../../src/core/store/collections/lazy-free.js';
 import { Cleaner } from '../../../src/core/store/reclaim/cleaner.js';
@@ -111,7 +110,7 @@ export class CountedCluster {
       () => rules,
       () => {
         const watch = new KeyWatch();
-        const { engine } = new NodeScripts(NULL_LOGGER, () => NEWEST_CLUSTER_VERSION, watch);
+        const { engine } = new NodeScripts(NULL_LOGGER, watch);
         engine.clusterId = () => nodes.node(1).side.currentView?.clusterId ?? '';
         return { watch, scripts: engine, wallMs: () => startMs };
       },

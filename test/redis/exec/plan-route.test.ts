@@ -1,13 +1,10 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { featuresOf } from '../../../src/base/features.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
 import { type Origin, planRoute, type Route } from '../../../src/redis/exec/plan-route.js';
 
 interface Setting {
   readonly origin?: Origin;
-  readonly version?: number;
   readonly owners?: object;
   readonly isNoTouch?: boolean;
 }
@@ -22,21 +19,19 @@ const CASES: Record<Route['type'], readonly (readonly [line: string, setting?: S
   single: [['rpush a x'], ['zrange a 0 1']],
   'one-step': [['del a b'], ['rpush a x', { origin: 'queued' }], ['blpop a 0', { origin: 'handler' }]],
   staged: [[`hset a f ${LARGE}`], [`del${' a'.repeat(2_001)}`]],
-  unstaged: [['smove a b x', { version: 9 }]],
   'no-touch': [['get a', { isNoTouch: true }]],
   'per-key': [
     ['get a', { origin: 'queued' }],
     ['del a b', CLUSTER_PORT],
-    [`mset a 1 b ${LARGE}`, { version: 9 }],
   ],
   gather: [['sunion a b', CLUSTER_PORT]],
   'cross-slot': [['smove a b x', CLUSTER_PORT]],
 };
 
 function routeOf(line: string, setting: Setting = {}): string {
-  const { origin = 'lone', version = NEWEST_CLUSTER_VERSION, owners, isNoTouch = false } = setting;
+  const { origin = 'lone', owners, isNoTouch = false } = setting;
   const [name = '', ...words] = line.split(' ');
-  const service = { features: featuresOf(version), areColocated: (keys: readonly unknown[]) => keys.length < 2 };
+  const service = { areColocated: (keys: readonly unknown[]) => keys.length < 2 };
   const args = words.map((word) => Buffer.from(word));
   return planRoute({ isNoTouch, node: { alwaysStages: false, owners, service } }, COMMANDS.get(name)!, args, origin)
     .type;

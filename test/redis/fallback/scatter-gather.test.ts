@@ -8,7 +8,6 @@ import { scatterGather } from '../../../src/redis/fallback/scatter-gather.js';
 import { toEncodedReply } from '../../../src/redis/resp/encode-reply.js';
 import { CommandLookups } from '../../../src/redis/spec/command-lookups.js';
 import type { Ask } from '../../../src/service/ask.js';
-import { UNSTAGED_VERSION } from '../../support/fake-cache.js';
 import { CommandFixture } from '../commands/commands-on-a-store.js';
 
 let store: CommandFixture;
@@ -16,7 +15,6 @@ let requests: KvRequest[];
 
 beforeEach(() => {
   [store, requests] = [new CommandFixture(), []];
-  store.cache.clusterVersion = UNSTAGED_VERSION;
   store.cache.store.advanceTime(store.cache.nowMs);
   for (const line of [
     'rpush ids 1 2 3',
@@ -158,7 +156,7 @@ test.each([
   [-2_000, undefined],
 ])('SRANDMEMBER with a count of %i samples a large set', async (count, distinct) => {
   const members = Array.from({ length: 10_000 }, (_, i) => `member${i}`);
-  store.run(['sadd', 'large', ...members]);
+  for (let at = 0; at < members.length; at += 1_000) store.run(['sadd', 'large', ...members.slice(at, at + 1_000)]);
   const sample = valuesIn(await gathered(`srandmember large ${count}`));
   expect(sample).toHaveLength(Math.abs(count));
   const known = new Set(members);

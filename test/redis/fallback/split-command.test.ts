@@ -9,7 +9,7 @@ const WRONG_TYPE: Reply = { type: 'encoded', bytes: Buffer.from('-WRONGTYPE no\r
 const FULL = new DcacheError('STORE_FULL', 'no memory');
 
 const split = (tryStep: TryStep): Promise<Reply | undefined> =>
-  runSplit(COUNTED_ELEMENTS, [Buffer.from('key'), ...ELEMENTS], tryStep, true);
+  runSplit(COUNTED_ELEMENTS, [Buffer.from('key'), ...ELEMENTS], tryStep);
 
 /** Returns steps that succeed `count` times, and then end as `last` does. */
 function failingAfter(count: number, last: TryStep): TryStep {

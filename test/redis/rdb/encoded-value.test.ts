@@ -107,16 +107,10 @@ class RetainedMemory {
   }
 }
 
-async function withValue(
-  file: Uint8Array,
-  indexesGroups: boolean,
-  use: (value: EncodedValue, held: RetainedMemory) => void,
-): Promise<void> {
+async function withValue(file: Uint8Array, use: (value: EncodedValue, held: RetainedMemory) => void): Promise<void> {
   expect.hasAssertions();
   const held = new RetainedMemory();
-  for await (const entry of new RdbReader(indexesGroups, SCRATCH, true).read(
-    inChunks(file, 50_000)[Symbol.asyncIterator](),
-  ))
+  for await (const entry of new RdbReader(SCRATCH).read(inChunks(file, 50_000)[Symbol.asyncIterator]()))
     if (entry.type === 'key' && typeof entry.value !== 'string') use(entry.value, held);
 }
 
@@ -131,7 +125,7 @@ test.each([
   const encode = (fields: readonly Field[]): Uint8Array => fileWith({ of, fields: () => fields });
   const file = encode(FIELDS[of](indexesGroups));
   expect(file.length).toBeGreaterThan(2 * MAX_RETAINED_BYTES);
-  await withValue(file, indexesGroups, (value, held) => {
+  await withValue(file, (value, held) => {
     held.sampleDuring(value.fields());
     expect(held.peakBytes).toBeLessThan(MAX_RETAINED_BYTES);
     const fields = [...value.fields()].filter((field) => field !== undefined);
@@ -161,7 +155,7 @@ test('a member that is repeated far apart is refused', async () => {
     out.begin(TYPE['zset with doubles'], fromLatin1('k')).count(5_001);
     for (let i = 0; i <= 5_000; i++) out.string(textOf(i % 5_000)).float64(i);
   });
-  await withValue(file, true, (value) => {
+  await withValue(file, (value) => {
     expect(() => value.validate()).toThrow('is damaged (Bad data format) at byte 9, in the key k');
     expect(() => [...value.fields()]).toThrow('is damaged');
   });
@@ -179,7 +173,7 @@ test.each(['plain', 'compressed'])('a long %s string is decoded in bounded memor
   if (form === 'plain') body.string(expanded);
   else body.uint8(0xc3).count(packed.length).count(expanded.length).raw(packed.written());
   const file = fileOf((out) => out.begin(TYPE.string, fromLatin1('k')).raw(body.written()));
-  await withValue(file, true, (value, held) => {
+  await withValue(file, (value, held) => {
     held.sampleDuring(value.parts());
     expect(held.peakBytes).toBeLessThan(MAX_RETAINED_BYTES);
     expect([value.length, Buffer.concat([...value.parts()]).equals(expanded)]).toEqual([expanded.length, true]);

@@ -43,7 +43,7 @@ export function inChunks(input: Uint8Array, bytes: number): AsyncIterable<Buffer
 /** Returns the entries with their values decoded. */
 export async function entriesOf(file: Uint8Array, chunkBytes = 1 << 20, scratch = IN_MEMORY): Promise<object[]> {
   const entries: object[] = [];
-  for await (const entry of new RdbReader(true, scratch, true).read(inChunks(file, chunkBytes)[Symbol.asyncIterator]()))
+  for await (const entry of new RdbReader(scratch).read(inChunks(file, chunkBytes)[Symbol.asyncIterator]()))
     entries.push(
       entry.type === 'key' && typeof entry.value !== 'string' ? { ...entry, value: decoded(entry.value) } : entry,
     );

@@ -65,7 +65,7 @@ async function keysOf(file: Uint8Array, chunkBytes: number, accepts?: () => bool
   };
   const chunks = inChunks(file, chunkBytes)[Symbol.asyncIterator]();
   try {
-    for await (const entries of new RdbReader(true, IN_MEMORY, true).readBatches(chunks, accepts && onShortString)) {
+    for await (const entries of new RdbReader(IN_MEMORY).readBatches(chunks, accepts && onShortString)) {
       for (const entry of entries) {
         if (entry.type !== 'key') continue;
         const { database, name, expiresAtMs = Infinity, value } = entry;

@@ -3,7 +3,6 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { DcacheError, type ErrorCode } from '../../../src/base/errors.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { finished } from '../../../src/base/paced.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import { DEFAULT_USER, type Role } from '../../../src/core/cluster/users/users.js';
 import { isLongScript, isStaged } from '../../../src/protocol/programs.js';
 import { asStagedProgram, splitStagedProgram } from '../../../src/protocol/staged-program.js';
@@ -184,12 +183,11 @@ test('an unauthenticated client cannot send a request of the maximum size', asyn
   expect(await client.reply()).toMatch(/^-ERR Protocol error: too big request before authentication/);
 });
 
-test('a node that does not know the cluster version waits for it', async () => {
-  [access.isKnown, access.isOpen, port.cache.clusterVersion] = [false, false, 0];
+test('a node that has not caught up waits for that', async () => {
+  [access.isKnown, access.isOpen] = [false, false];
   const waiting = vi.spyOn(access, 'onceKnown');
   const reply = run('MSET *');
   await expect.poll(() => waiting).toHaveBeenCalled();
-  port.cache.clusterVersion = NEWEST_CLUSTER_VERSION;
   access.setUsers([]);
   expect([await reply, routes]).toEqual(['OK', ['staged']]);
 });

@@ -2,7 +2,6 @@
 import { DcacheError } from '../../../src/base/errors.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import { finished } from '../../../src/base/paced.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import type { RemoteKeys } from '../../../src/core/store/overlay/overlay-key.js';
 import type { ReadKey } from '../../../src/core/store/overlay/transaction-overlay.js';
 import type { KvReply } from '../../../src/protocol/replies.js';
@@ -80,7 +79,8 @@ export class EmptyCache {
   readonly store: SegmentKvStore;
   readonly engine: ScriptRunner;
   nowMs = 1_000_000;
-  clusterVersion = NEWEST_CLUSTER_VERSION;
+  /** Whether it refuses staged batches that write, as a full store does. */
+  lacksMemoryToStage = false;
   /** The number of pauses that time-sliced scripts have made. */
   pauses = 0;
   /** Whether keys that a script builds are in the partition of its declared keys. */
@@ -88,11 +88,10 @@ export class EmptyCache {
 
   constructor(bounds?: ScriptLimits, watch = new KeyWatch()) {
     this.store = newestStore({ keyEvents: new KeyEventBuffer(watch) });
-    const clusterVersion = (): number => this.clusterVersion;
     this.engine =
       bounds === undefined
-        ? new NodeScripts(NULL_LOGGER, clusterVersion, watch).engine
-        : new ScriptRunner(COMMANDS, NULL_LOGGER, clusterVersion, bounds);
+        ? new NodeScripts(NULL_LOGGER, watch).engine
+        : new ScriptRunner(COMMANDS, NULL_LOGGER, bounds);
   }
 
   /** Runs a script, applies its effects, and returns its reply. */
@@ -141,6 +140,7 @@ export class EmptyCache {
   /** Runs, stages and applies a batch as a Raft leader does, but at once and so without locks. */
   private runStaged({ program: bytes, readsOnly }: Script): ScriptReply {
     const { store, nowMs } = this;
+    if (this.lacksMemoryToStage && !readsOnly) throw new DcacheError('STORE_FULL', 'no memory is free for the batch');
     const { keys, program } = finished(splitStagedProgram(bytes));
     const staged = this.engine.openStaged({ program, readsOnly }, keys);
     const slices = staged.run((part) => store.read(part, nowMs), nowMs, LOCAL_KEYS, this.isHere);

@@ -1,29 +1,36 @@
 /** Tests scripts from the client's side: their replies and their lasting effects. */
 import { describe, expect, test } from 'vitest';
-import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
-import { ALWAYS, NO_EXPIRY, type SeenKey } from '../../../src/protocol/requests.js';
+import { ALWAYS, NO_EXPIRY } from '../../../src/protocol/requests.js';
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
-import type { ScriptLimits } from '../../../src/redis/lua/machine.js';
-import { type CommandReplies, decodeReplies, encodeCommands } from '../../../src/redis/program/program.js';
+import {
+  type CommandReplies,
+  decodeReplies,
+  encodeCommands,
+  TOO_LARGE_FOR_STEP,
+} from '../../../src/redis/program/program.js';
 import { withoutReports } from '../../../src/redis/requests/program-request.js';
 import { ScriptRunner } from '../../../src/redis/scripts/script-runner.js';
 import { EmptyCache, scripted } from './empty-cache.js';
 import { RECORDED, SOME_SCRIPTS } from './some-scripts.js';
 import { PlantedBug } from '../../support/planted-bug.js';
 import { internalFailure } from '../../../src/base/errors.js';
+import { LIMITS } from '../../../src/base/limits.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 
 const ONE = { keys: ['k'] };
 const latin1 = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1');
 
-/** Below cluster version 10 the limits of one step are final. staged-run.test.ts covers the later ones. */
-const unstagedCache = (bounds?: ScriptLimits): EmptyCache =>
-  Object.assign(new EmptyCache(bounds), { clusterVersion: 9 });
+/** These tests cover the limits of one step. The sender then stages the script, which staged-run.test.ts covers. */
+const TOO_LARGE = latin1(TOO_LARGE_FOR_STEP);
+
+/** A script gives up one step at half of its limit, so this cache runs the scripts that need all of it. */
+const patientCache = (): EmptyCache =>
+  new EmptyCache({ steps: 2 * LIMITS.maxScriptSteps, bytes: LIMITS.maxScriptMemoryBytes });
 
 test('scripts get the replies of Redis, in both versions of the protocol', () => {
   const call = { keys: ['a', 'b'], args: ['x', '10', '\xff'] };
   const answers = SOME_SCRIPTS.map((text) => {
-    const [older, newer] = ([2, 3] as const).map((protocol) => unstagedCache().run(text, { ...call, protocol }));
+    const [older, newer] = ([2, 3] as const).map((protocol) => patientCache().run(text, { ...call, protocol }));
     return [text, older === newer ? older : [older, newer]];
   });
   expect(Object.fromEntries(answers)).toEqual(RECORDED);
@@ -52,16 +59,16 @@ describe('a script', () => {
   });
 
   test('that runs for too long writes nothing', () => {
-    const cache = unstagedCache({ steps: 10_000, bytes: 1_000_000 });
+    const cache = new EmptyCache({ steps: 10_000, bytes: 1_000_000 });
     cache.set('k', 'before');
     const encodedReply = cache.run("redis.call('SET', KEYS[1], 'after') while true do pcall(error) end", ONE);
-    expect(encodedReply).toBe('-ERR the script takes too much time and was stopped; nothing was changed\r\n');
+    expect(encodedReply).toBe(TOO_LARGE);
     expect(cache.get('k')).toBe('before');
     expect(cache.run("return redis.call('GET', KEYS[1])", ONE)).toBe('$6\r\nbefore\r\n');
   });
 
   test('that runs for too long in a single loop writes nothing', () => {
-    const cache = unstagedCache({ steps: 10_000, bytes: 1_000_000 });
+    const cache = new EmptyCache({ steps: 10_000, bytes: 1_000_000 });
     const loop = (body: string): string => cache.run(`local x, t = 1, {a = 1} for i = 1, 1000 do ${body} end return x`);
     expect(loop('x = x + 1')).toBe(':1001\r\n');
     for (const part of ['x = x + 1 ', 'x = t.a ', 'x = x ^ 1 ', 'if x == 2 then x = 1 end ', 'while x == 2 do end ']) {
@@ -81,7 +88,7 @@ describe('a script', () => {
     "redis.call('COPY', KEYS[2], KEYS[4], 'REPLACE')",
     'local a = text < other',
   ])('that runs bulk operations for too long writes nothing: %s', (work) => {
-    const cache = unstagedCache({ steps: 1_000_000, bytes: 1e9 });
+    const cache = new EmptyCache({ steps: 1_000_000, bytes: 1e9 });
     const call = { keys: ['a', 'hash', 'text', 'other'] };
     cache.run("for i = 1, 2000 do redis.call('HSET', KEYS[2], i, i) end", call);
     cache.run("redis.call('SET', KEYS[3], ('x'):rep(100000))", call);
@@ -95,13 +102,13 @@ describe('a script', () => {
 
   test('may convert a hundred thousand numbers to strings', () => {
     const text = "local s = '' for i = 1, 50000 do s = tostring(i) .. i end return s";
-    expect(unstagedCache().run(text)).toBe('$10\r\n5000050000\r\n');
+    expect(patientCache().run(text)).toBe('$10\r\n5000050000\r\n');
   });
 
   test('that uses too much memory writes nothing', () => {
-    const cache = unstagedCache({ steps: Infinity, bytes: 1_000_000 });
+    const cache = new EmptyCache({ steps: Infinity, bytes: 1_000_000 });
     const encodedReply = cache.run("redis.call('SET', KEYS[1], 1) local s = 'x' while true do s = s .. s end", ONE);
-    expect(encodedReply).toBe('-ERR the script takes too much memory and was stopped; nothing was changed\r\n');
+    expect(encodedReply).toBe(TOO_LARGE);
     expect(cache.get('k')).toBeNull();
   });
 
@@ -115,7 +122,7 @@ describe('a script', () => {
     "return redis.sha1hex(string.rep('x', 16000000))",
     "return string.format('%s', string.rep('x', 9000000)) .. string.rep('y', 9000000)",
   ])('that would need unbounded time or memory writes nothing: %s', (text) => {
-    expect(unstagedCache().run(text)).toMatch(/^-ERR the script takes too much (time|memory)/);
+    expect(new EmptyCache().run(text)).toBe(TOO_LARGE);
   });
 
   test.each([
@@ -123,9 +130,9 @@ describe('a script', () => {
     'local t = {} for i = 1, 60 do t = {t, t} end return t',
     "local t = string.rep('x', 100000) for i = 1, 9 do t = {t, t, t, t} end return t",
   ])('whose reply is too large writes nothing: %s', (text) => {
-    const cache = unstagedCache();
+    const cache = new EmptyCache();
     const encodedReply = cache.run(`redis.call('SET', KEYS[1], 1) ${text}`, ONE);
-    expect(encodedReply).toBe('-ERR the reply of the script exceeds 1048576 bytes; nothing was changed\r\n');
+    expect(encodedReply).toBe(TOO_LARGE);
     expect(cache.get('k')).toBeNull();
   });
 });
@@ -162,7 +169,7 @@ describe('a key that a script builds', () => {
   });
 });
 
-test('while nodes of earlier releases may have to run it, a script may use only its declared keys', () => {
+test('without a scope, a script may use only its declared keys', () => {
   const cache = new EmptyCache();
   expect(cache.run("return redis.call('GET', 'other')", ONE)).toMatch(
     /^-ERR the script uses the undeclared key 'other'/,
@@ -192,8 +199,8 @@ test('an expired key does not exist', () => {
   expect(cache.run("return redis.call('INCR', KEYS[1])", ONE)).toBe(':1\r\n');
 });
 
-test('a value that would take long to copy is refused', () => {
-  const cache = unstagedCache();
+test('a value that would take long to copy is not read in one step', () => {
+  const cache = new EmptyCache();
   const value = Buffer.alloc(1024 * 1024 + 1);
   const set = {
     type: 'set',
@@ -205,16 +212,12 @@ test('a value that would take long to copy is refused', () => {
   } as const;
   cache.store.apply(set);
   expect(cache.run("return redis.call('STRLEN', KEYS[1])", ONE)).toBe(':1048577\r\n');
-  expect(cache.run("return redis.call('GET', KEYS[1])", ONE)).toMatch(
-    /^-ERR the value of k has 1048577 bytes, and scripts are limited/,
-  );
+  expect(cache.run("return redis.call('GET', KEYS[1])", ONE)).toBe(TOO_LARGE);
 });
 
-test('a script that would take long to compile is refused', () => {
-  const cache = unstagedCache();
-  expect(cache.run(`return 1 --${' '.repeat(64 * 1024)}`)).toMatch(
-    /^-ERR the script has \d+ bytes, at most 65536 are allowed/,
-  );
+test('a script that would take long to compile does not run in one step', () => {
+  const cache = new EmptyCache();
+  expect(cache.run(`return 1 --${' '.repeat(64 * 1024)}`)).toBe(TOO_LARGE);
   // Other cached scripts are evicted for the next one.
   for (let i = 0; i < 20; i++) expect(cache.run(`return ${i} --${' '.repeat(60_000)}`)).toBe(`:${i}\r\n`);
 });
@@ -225,11 +228,7 @@ test('an internal error in a command aborts the script and is recorded', () => {
   const handler = (): never => {
     throw new PlantedBug();
   };
-  const engine = new ScriptRunner(
-    new Map([...COMMANDS, ['get', { ...get, handler }]]),
-    NULL_LOGGER,
-    () => NEWEST_CLUSTER_VERSION,
-  );
+  const engine = new ScriptRunner(new Map([...COMMANDS, ['get', { ...get, handler }]]), NULL_LOGGER);
   const { script, requests } = scripted("return redis.pcall('GET', KEYS[1])", ONE);
   engine.begin(() => ({ type: 'get', value: null, version: 0 }), 0, undefined, true);
   const { encodedReply, isStopped } = engine.run(script ?? { program: new Uint8Array(), readsOnly: true }, requests);
@@ -246,14 +245,6 @@ test('scripts share no state', () => {
   expect(cache.run('return {KEYS.extra or 0, #ARGV}')).toBe('*2\r\n:0\r\n:0\r\n');
 });
 
-test('older nodes do not run the commands of a transaction as a script, and report a remedy', () => {
-  const program = encodeCommands({ watched: [], commands: [[Buffer.from('PING')]], protocol: 2 });
-  // This is how they parse it.
-  program[0] = 2;
-  const { encodedReply } = new EmptyCache().engine.run({ program, readsOnly: false }, []);
-  expect(Buffer.from(encodedReply).toString()).toContain('#!upgrade-all-nodes-first');
-});
-
 test('commands that copy a large value repeatedly are not run in one step', () => {
   const cache = new EmptyCache();
   cache.set('a', 'x'.repeat(1_000_000));
@@ -266,25 +257,4 @@ test('commands that copy a large value repeatedly are not run in one step', () =
   };
   expect(outcomeOf(3)).toHaveLength(3);
   expect(outcomeOf(100)).toBe('tooLarge');
-});
-
-test.each([
-  ['ltrim a 0 9', 'RPUSH', 1, 40_000],
-  ['zremrangebyscore a 5 +inf', 'ZADD', 2, 2_000],
-])('%s with many elements is deferred to run in steps, except in an atomic transaction', (line, add, words, size) => {
-  const cache = unstagedCache();
-  const fill = `local words = {}
-    for i = 0, 499 do for _ = 1, ${words} do words[#words + 1] = ARGV[1] + i end end
-    return redis.call('${add}', KEYS[1], unpack(words))`;
-  for (let from = 0; from < size; from += 500) cache.run(fill, { keys: ['a'], args: [`${from}`] });
-  const outcomeOf = (lines: readonly string[], watched: readonly SeenKey[] = []): CommandReplies => {
-    const commands = lines.map((each) => each.split(' ').map((word) => Buffer.from(word)));
-    const program = encodeCommands({ watched, commands, protocol: 2 });
-    cache.engine.begin((read) => cache.store.read(read, cache.nowMs), cache.nowMs, undefined, true);
-    const keys = ['a', 'b'].map((key) => ({ type: 'get', key: Buffer.from(key) }) as const);
-    return decodeReplies(withoutReports(cache.engine.run({ program, readsOnly: false }, keys).encodedReply));
-  };
-  expect(outcomeOf([line])).toBe('tooLarge');
-  expect(outcomeOf([line, 'PING'])).toHaveLength(2);
-  expect(outcomeOf([line], [{ key: Buffer.from('b'), version: 0, expiresAtMs: null }])).toHaveLength(1);
 });

@@ -1,7 +1,6 @@
-/** Tests that no command mistakes a node that has not caught up for a node of an old cluster (I65). */
+/** Tests that no command acts on the incomplete state of a node that has not caught up (I65). */
 import { afterEach, expect, test, vi } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
-import { FIRST_CLUSTER_VERSION, NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
 import { Access, NODE_AUTH_CONTEXT } from '../../../src/service/access.js';
 import { FakeRedisPort } from '../../support/fake-redis-port.js';
@@ -23,7 +22,7 @@ interface Scenario {
   readonly catchUp: () => void;
 }
 
-/** Opens a port whose node is replaying its log, and has got as far as the first cluster version. */
+/** Opens a port whose node is replaying its log. */
 async function startingNode(): Promise<Scenario> {
   const access = new Access(undefined, false);
   const requests: string[] = [];
@@ -32,7 +31,6 @@ async function startingNode(): Promise<Scenario> {
     return Promise.reject(new DcacheError('INVALID_ARGUMENT', 'the request reached the store'));
   }, access);
   ports.push(port);
-  port.cache.clusterVersion = FIRST_CLUSTER_VERSION;
   const onceKnown = access.onceKnown.bind(access);
   const waiting = new Promise<'waits'>((resolve) => {
     vi.spyOn(access, 'onceKnown').mockImplementation((then) => {
@@ -40,10 +38,7 @@ async function startingNode(): Promise<Scenario> {
       return onceKnown(then);
     });
   });
-  const catchUp = (): void => {
-    port.cache.clusterVersion = NEWEST_CLUSTER_VERSION;
-    access.setUsers([]);
-  };
+  const catchUp = (): void => access.setUsers([]);
   return { port, client: await port.connect(), requests, waiting, catchUp };
 }
 
@@ -89,7 +84,6 @@ test('a transaction is aborted if one of its commands cannot wait any longer', a
 test('the features of a starting node are unknown, and a forwarded request is refused without effect', async () => {
   const { port, requests } = await startingNode();
   const { service } = port.cache;
-  expect(service.knownFeatures).toBeUndefined();
   expect(() => service.features).toThrow('has not caught up');
   const forwarded = service.execute(NODE_AUTH_CONTEXT, { type: 'count' }, 0, true);
   await expect(forwarded).rejects.toMatchObject({ code: 'NO_LEADER', outcome: 'not-done' });

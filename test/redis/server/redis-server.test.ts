@@ -5,10 +5,9 @@ import { eventLoopScheduler } from '../../../src/base/scheduling/scheduler.js';
 import type { KeyReply, KvReply } from '../../../src/protocol/replies.js';
 import type { KvRequest } from '../../../src/protocol/requests.js';
 import type { SlotOwners } from '../../../src/redis/client/slot-owners.js';
-import { encodeDump } from '../../../src/redis/rdb/dump-format.js';
 import { SLOW_MS } from '../../../src/service/reports/activity/slow-requests.js';
+import type { Execute } from '../../support/callers.js';
 import { DirectRouter } from '../../support/direct-router.js';
-import { UNSTAGED_VERSION } from '../../support/fake-cache.js';
 import { FakeRedisPort } from '../../support/fake-redis-port.js';
 import { type RedisSocket, request } from '../../support/redis-socket.js';
 import { waitFor } from '../../support/wait-for.js';
@@ -20,8 +19,6 @@ interface ReceivedRequest {
   readonly fail: (error: unknown) => void;
 }
 
-/** The last cluster version in which multi-key commands are not atomic. */
-const NON_ATOMIC_VERSION = 8;
 const DONE: KeyReply = { type: 'set', applied: true, version: 1, old: null };
 const valueOf = (text: string): KeyReply => ({ type: 'get', value: Buffer.from(text), version: 1 });
 
@@ -29,17 +26,24 @@ let received: ReceivedRequest[];
 let port: FakeRedisPort;
 let client: RedisSocket;
 
+const execute: Execute = (wanted, _, __, onPlaced) =>
+  new Promise((answer, fail) => {
+    received.push({ request: wanted, place: () => onPlaced?.(), answer, fail });
+  });
+
 beforeEach(async () => {
   received = [];
-  port = await FakeRedisPort.open(
-    (wanted, _, __, onPlaced) =>
-      new Promise((answer, fail) => {
-        received.push({ request: wanted, place: () => onPlaced?.(), answer, fail });
-      }),
-  );
+  port = await FakeRedisPort.open(execute);
   client = await port.connect();
 });
 afterEach(() => port.close());
+
+/** Commands on keys of several hash slots then send a request for each key. */
+async function useClusterPort(): Promise<void> {
+  await port.close();
+  port = await FakeRedisPort.openClusterPort(execute);
+  client = await port.connect();
+}
 
 const send = (...lines: string[]): void => client.send(Buffer.concat(lines.map((line) => request(...line.split(' ')))));
 const arrived = (count: number): Promise<void> =>
@@ -115,17 +119,6 @@ describe('a pipeline', () => {
     }
   });
 
-  test('delays commands on a key while a large dump for it is decoded', async () => {
-    port.cache.clusterVersion = UNSTAGED_VERSION;
-    const dump = encodeDump(Buffer.alloc(9_000_000, 'v'));
-    client.send(Buffer.concat([request('RESTORE', 'a', '0', dump), request('GET', 'a'), request('GET', 'b')]));
-    await arrived(2);
-    expect(requestedKeys()).toEqual(['get b', 'set a']);
-    received[1]?.answer(DONE);
-    await arrived(3);
-    expect(requestedKeys()).toEqual(['get b', 'set a', 'get a']);
-  });
-
   test('continues after a write is ordered, and not before', async () => {
     send('SET a 1', 'GET a', 'GET b', 'SET a 2');
     await arrived(2);
@@ -153,14 +146,13 @@ describe('a pipeline', () => {
 
 test('an oversized MGET is refused before all of its values have been read', async () => {
   const value = new Uint8Array(1024 * 1024);
-  const large = await FakeRedisPort.open((one) => {
+  const large = await FakeRedisPort.openClusterPort((one) => {
     received.push({ request: one, place: () => undefined, answer: () => undefined, fail: () => undefined });
     return Promise.resolve({ type: 'get', value, version: 1 });
   });
   try {
-    large.cache.clusterVersion = UNSTAGED_VERSION;
     const other = await large.connect();
-    const reply = await other.ask('MGET', ...Array.from({ length: 12_000 }, () => 'a'));
+    const reply = await other.ask('MGET', ...Array.from({ length: 12_000 }, (_, i) => `k${i}`));
     expect(reply).toBe('-ERR the values exceed 268435456 bytes; request fewer keys at a time\r\n');
     expect(received.length).toBeLessThan(5_000);
   } finally {
@@ -204,7 +196,7 @@ describe('the error reply to a failure', () => {
   });
 
   test.each(['MSET a 1 b 2', 'DEL a b'])('%s where one of the keys is written and the other is not', async (line) => {
-    port.cache.clusterVersion = NON_ATOMIC_VERSION;
+    await useClusterPort();
     send(line);
     await arrived(2);
     received[0]?.fail(new DcacheError('STORE_FULL', 'why'));
@@ -213,7 +205,7 @@ describe('the error reply to a failure', () => {
   });
 
   test('MSET where no key is written', async () => {
-    port.cache.clusterVersion = NON_ATOMIC_VERSION;
+    await useClusterPort();
     send('MSET a 1 b 2');
     await arrived(2);
     for (const { fail } of received) fail(new DcacheError('STORE_FULL', 'why'));

@@ -1,7 +1,6 @@
 /** Tests how a connection sends the consecutive sets of a pipeline (I157), in front of a fake cache with one partition. */
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
-import { FEATURE_VERSIONS } from '../../../src/base/features.js';
 import { keyIn } from '../../../src/protocol/databases.js';
 import type { KvReply } from '../../../src/protocol/replies.js';
 import { type BulkSet, isBulkSet, type KvRequest } from '../../../src/protocol/requests.js';
@@ -88,13 +87,6 @@ test.each([
 ])('%s are sent one by one', async (_, lines) => {
   send(...lines);
   await arrived(lines.filter((line) => line.startsWith('SET')).length);
-  expect(Math.max(...sizes())).toBe(0);
-});
-
-test('an older cluster gets no bulk sets', async () => {
-  port.cache.clusterVersion = FEATURE_VERSIONS.sharedReplies - 1;
-  send(...sets(30));
-  await arrived(30);
   expect(Math.max(...sizes())).toBe(0);
 });
 

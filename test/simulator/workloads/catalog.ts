@@ -22,7 +22,6 @@ import { LARGE_ELEMENTS } from './large-elements.workload.js';
 import { MANUAL_FAILOVERS } from './manual-failovers.workload.js';
 import { MULTI_KEY } from './multi-key.workload.js';
 import { NEAR_CACHES } from './near-caches.workload.js';
-import { OLD_REQUESTS } from './old-requests.workload.js';
 import { PERMISSIONS } from './permissions.workload.js';
 import { PIPELINES } from './pipelines.workload.js';
 import { QUEUE } from './queue.workload.js';
@@ -62,7 +61,6 @@ export const WORKLOADS: readonly Workload[] = [
   MANUAL_FAILOVERS,
   MULTI_KEY,
   NEAR_CACHES,
-  OLD_REQUESTS,
   PERMISSIONS,
   PIPELINES,
   QUEUE,

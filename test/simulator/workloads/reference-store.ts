@@ -4,14 +4,13 @@
  */
 import { assert } from '../../../src/base/assert.js';
 import { fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
-import { FEATURE_VERSIONS } from '../../../src/base/features.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
-import type { ScriptEngine } from '../../../src/core/store/scripts.js';
 import type { KvStore } from '../../../src/core/store/store.js';
 import { KeyWatch } from '../../../src/core/store/watch/key-watch.js';
 import { decodeReplies, encodeCommands } from '../../../src/redis/program/program.js';
 import { withoutReports } from '../../../src/redis/requests/program-request.js';
+import { type KeyRequest, replacement } from '../../../src/protocol/requests.js';
+import type { ScriptRunner } from '../../../src/redis/scripts/script-runner.js';
 import { NodeScripts } from '../../../src/redis/server/node-scripts.js';
 import { MapStore } from '../../oracle/map-store.js';
 import type { Words } from '../../redis-clients/differential/workload.js';
@@ -26,13 +25,12 @@ export const TOO_LARGE = '-TOOLARGE\r\n';
 
 export class ReferenceStore {
   private readonly store: KvStore;
-  private readonly engine: ScriptEngine;
+  private readonly engine: ScriptRunner;
 
-  /** @param needsSegments Takes a segment store instead, which writes each document whole. */
+  /** @param needsSegments Takes a segment store instead. */
   constructor(needsSegments: boolean) {
-    const version = needsSegments ? FEATURE_VERSIONS.json : NEWEST_CLUSTER_VERSION;
     this.store = needsSegments ? newestStore() : new MapStore();
-    this.engine = new NodeScripts(NULL_LOGGER, () => version, new KeyWatch()).engine;
+    this.engine = new NodeScripts(NULL_LOGGER, new KeyWatch()).engine;
   }
 
   /** Returns the reply in Latin-1, or TOO_LARGE. */
@@ -50,9 +48,19 @@ export class ReferenceStore {
       type: 'transaction',
       key: fromLatin1('any'),
       unchanged: [],
-      requests: asInProduction(() => engine.changes()),
+      requests: asInProduction(() => engine.changes()).map((change) => this.withoutSplice(change)),
     });
     assert(typeof replies === 'object' && !('refused' in replies), `the reference executes ${name}`);
     return replies.map(toLatin1).join('');
+  }
+
+  /** Writes a changed document whole, so that the reference does not share the faults of splices. */
+  private withoutSplice(change: KeyRequest): KeyRequest {
+    if (change.type !== 'overwrite') return change;
+    const { key } = change;
+    const reply = this.engine['overlay'].execute({ type: 'get', key, as: 'json' });
+    return reply.type === 'get' && reply.value !== null
+      ? replacement(key, reply.value, { type: 'keep' }, 'json')
+      : change;
   }
 }

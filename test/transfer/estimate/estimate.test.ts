@@ -62,9 +62,7 @@ test.each([
   const entries = [collection(code, 'key', times(12_000, element))];
   const sample = await sampleOf(entries);
   expect(sample.keys[0]?.item.scale).toBeGreaterThan(3);
-  for await (const entry of new RdbReader(true, IN_MEMORY, true).read(
-    inChunks(rdbOf(entries), 1 << 20)[Symbol.asyncIterator](),
-  )) {
+  for await (const entry of new RdbReader(IN_MEMORY).read(inChunks(rdbOf(entries), 1 << 20)[Symbol.asyncIterator]())) {
     if (entry.type !== 'key' || typeof entry.value === 'string') expect.unreachable();
     const bytes = encodeFields([...entry.value.fields()].filter((field) => field !== undefined));
     const item = { key: entry.name, type, bytes, scale: 1, hasExpiry: false };

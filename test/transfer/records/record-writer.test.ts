@@ -24,7 +24,6 @@ const recordOf = (key: string, more?: Partial<KvRecord>): KvRecord => ({
 async function write(
   records: readonly KvRecord[],
   onRequest: (keys: string, count: number) => KvReply | void = () => undefined,
-  maxBulkBytes = 4_000,
 ): Promise<object> {
   const requests: string[] = [];
   const execute = async (request: KvRequest): Promise<KvReply> => {
@@ -37,7 +36,7 @@ async function write(
   const connections = { canBatch: true, logOfSlot: (slot: number) => (B_SLOTS.includes(slot) ? 1 : 0) };
   const client = { requester: { execute, connections, timeoutMs: 10_000 } } as unknown as DcacheClient<Buffer>;
   const counts = { loaded: 0, expired: 0 };
-  const writer = new RecordWriter(client, { pacer: { paced: (ask) => ask, maxBulkBytes, sharesReplies: true } });
+  const writer = new RecordWriter(client, { pacer: { paced: (ask) => ask, maxBulkBytes: 4_000 } });
   const error = await writer.writeAll(records, counts).catch((failure: DcacheError) => failure.message);
   return { requests, ...counts, ...(error !== undefined && { error }) };
 }
@@ -52,10 +51,6 @@ test('short strings are grouped by partition up to the limit, and other records 
     recordOf('a8', { endsAtMs: 1 }),
   ];
   expect(await write(records)).toEqual({ requests: ['a1 a2 a3', 'a4 a5', 'b1 b2', 'a6', 'a7'], loaded: 9, expired: 1 });
-});
-
-test('an older cluster gets no bulk sets', async () => {
-  expect(await write(PAIR, undefined, 0)).toMatchObject({ requests: ['a1', 'a2'], loaded: 2 });
 });
 
 test('a bulk set is repeated after an unknown outcome', async () => {

@@ -233,7 +233,7 @@ const OVERDUE = [
 
 test.each([
   ['paused', () => expectExit(0, ['restore', fileOf(aofOf(...OVERDUE))])],
-  ['shifted, as for an older cluster', () => replayShifted(OVERDUE)],
+  ['shifted, as without the admin role', () => replayShifted(OVERDUE)],
 ])('overdue keys can be read, and times keep their order, if expiry is %s', async (_, replay) => {
   await replay();
   expect((await target.keys('*')).sort()).toEqual(['h', 'kept', 'never']);

@@ -43,7 +43,7 @@ export default class ClusterConfig extends BaseCommand {
       (each) => each.name === (name ?? each.name),
     );
     if (shown.length === 0)
-      throw new DcacheError('INVALID_ARGUMENT', 'the node runs a release without live settings: upgrade the cluster');
+      throw new DcacheError('INVALID_ARGUMENT', 'no running node reports the setting; see `dcache cluster status`');
     for (const each of shown)
       this.log(
         `${each.name.padEnd(NAME_WIDTH)}  ${each.text}${each.source === 'cluster' ? ' (set for the cluster)' : ''}`,

@@ -6,7 +6,6 @@ import { DcacheError } from '../../../base/errors.js';
 import { keyIn } from '../../../protocol/databases.js';
 import type { RequestOf, ResponseOf } from '../../../net/grpc/cluster-calls.js';
 import { callNode } from '../../../net/grpc/cluster-client.js';
-import { isUnknownRequest } from '../../../net/grpc/status.js';
 import { BaseCommand, timeoutFlag } from '../../base-command.js';
 import { databaseFlags } from '../../flags/kv-flags.js';
 import { describeTrigger, quarantineJson, quarantineTable } from '../../tables/quarantine-table.js';
@@ -73,15 +72,10 @@ function checkUsage(action: string, targets: number, all: boolean): void {
     throw new DcacheError('INVALID_ARGUMENT', 'remove deletes one key, and needs either KEY or --id');
 }
 
-async function call<Name extends 'listQuarantines' | 'liftQuarantines'>(
+function call<Name extends 'listQuarantines' | 'liftQuarantines'>(
   flags: Connection,
   name: Name,
   request: RequestOf<Name>,
 ): Promise<ResponseOf<Name>> {
-  try {
-    return await callCluster(flags, (address, ...rest) => callNode(address, name, request, ...rest));
-  } catch (error) {
-    if (!isUnknownRequest(error)) throw error;
-    throw new DcacheError('INVALID_ARGUMENT', 'the node runs a release without quarantines: upgrade the cluster');
-  }
+  return callCluster(flags, (address, ...rest) => callNode(address, name, request, ...rest));
 }

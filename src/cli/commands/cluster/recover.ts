@@ -100,7 +100,7 @@ export default class ClusterRecover extends BaseCommand {
     const requested = argv.map(String);
     const waitMs = flags.explain ? 0 : parseDuration('wait', flags.wait);
     const startedAtMs = performance.now();
-    if (flags.readmit !== undefined) await this.endExclusion(flags, flags.readmit, await source.fetch());
+    if (flags.readmit !== undefined) await this.endExclusion(flags, flags.readmit);
     if (!flags.explain) await this.readmitRemoved(flags, requested, await source.fetch());
     const watch = await this.watch(source, requested, waitMs, (event) => {
       // The verdict on a readmitted node reaches the status a second later.
@@ -170,11 +170,8 @@ export default class ClusterRecover extends BaseCommand {
     }
   }
 
-  private async endExclusion(flags: Connection, node: string, { nodes }: ClusterReport): Promise<void> {
-    // During an upgrade, other nodes may be unable to forward the request.
-    const leaders = nodes.filter(({ role }) => role === 'leader').map(({ clientAddress }) => clientAddress);
-    const endpoints = [...leaders, flags.endpoints].join();
-    const { readmitted } = await callCluster({ ...flags, endpoints }, (address, ...rest) =>
+  private async endExclusion(flags: Connection, node: string): Promise<void> {
+    const { readmitted } = await callCluster(flags, (address, ...rest) =>
       callNode(address, 'readmitNode', { nodeId: node }, ...rest),
     );
     this.printEvent({ event: readmitted ? 'exclusion-ended' : 'not-suspect', node });

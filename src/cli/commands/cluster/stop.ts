@@ -4,7 +4,7 @@ import { parseDuration } from '../../../admin/connection.js';
 import { fetchReport } from '../../../admin/report-source.js';
 import { DcacheError } from '../../../base/errors.js';
 import { checkSave, stopCluster } from '../../../net/grpc/cluster-client.js';
-import { MAX_STOP_WAIT_MS, requireSavable, saveCheckFromReport, unsavedError } from '../../../service/stop-safety.js';
+import { MAX_STOP_WAIT_MS, requireSavable, unsavedError } from '../../../service/stop-safety.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { defaultWaitMs } from '../../nodes/rolling-restart.js';
 
@@ -36,7 +36,7 @@ export default class ClusterStop extends BaseCommand {
       const checks = await callCluster(flags, (address, timeoutMs, dialer) =>
         checkSave(address, false, timeoutMs, dialer),
       );
-      requireSavable(checks ?? running.map(saveCheckFromReport));
+      requireSavable(checks);
     }
 
     const writes = running.some(({ ecc }) => (ecc?.persistence?.persist ?? 'off') !== 'off');
@@ -54,7 +54,7 @@ export default class ClusterStop extends BaseCommand {
     if (saved.length > 0) this.log(`${writes ? 'saved and stopped' : 'stopped'}: ${saved.join(', ')}`);
     if (writes && unconfirmed.length > 0) {
       this.log(
-        `not confirmed, because nodes up to release 0.9.0 do not report their saving: ${unconfirmed.join(', ')}; ` +
+        `not confirmed, because the command did not wait: ${unconfirmed.join(', ')}; ` +
           'each exits with code 0 if it has saved',
       );
     }

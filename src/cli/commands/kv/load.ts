@@ -2,9 +2,7 @@ import { Args, Flags } from '@oclif/core';
 import { parseDuration, type Connection } from '../../../admin/connection.js';
 import { withClient } from '../../../admin/with-client.js';
 import { DcacheError } from '../../../base/errors.js';
-import { type Features, featuresOf } from '../../../base/features.js';
 import { counted, OmissionReport } from '../../../base/omission-report.js';
-import { releaseOnAllNodes } from '../../../core/cluster/cluster-version.js';
 import { databaseOf, keyIn, nameOf } from '../../../protocol/databases.js';
 import { encodingNamed } from '../../../node/config/text-encoding.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
@@ -12,11 +10,11 @@ import { allowFlag } from '../../flags/allow-flag.js';
 import { DB_RANGE, ttlFlag, ttlOf } from '../../flags/kv-flags.js';
 import { scratchOf, tempDirFlag } from '../../flags/temp-dir-flag.js';
 import type { ProgressUnit } from '../../../base/progress-bar.js';
-import { fetchCaughtUpReport, fetchReport } from '../../../admin/report-source.js';
+import { fetchReport } from '../../../admin/report-source.js';
 import { FORMATS, type RecordFormat, type OnNote } from '../../../transfer/records/fields.js';
 import { ImportPacer } from '../../../transfer/records/import-pacer.js';
 import { formatByName, readBatches } from '../../../transfer/records/read-records.js';
-import { type RecordBatch, withRelativeExpiry } from '../../../transfer/records/record.js';
+import type { RecordBatch } from '../../../transfer/records/record.js';
 import { setRecords } from '../../../transfer/records/set-records.js';
 import { isUrl, parseRedisAddress, type RedisAddress } from '../../../transfer/redis-source/address.js';
 import { RedisSource } from '../../../transfer/redis-source/redis-source.js';
@@ -24,7 +22,6 @@ import { watchEvictions } from '../../../transfer/restore/evictions.js';
 import { loadLibraries } from '../../../transfer/restore/load-rdb.js';
 import { type Input, type InputFile, isPipe, openInput, sizeOf } from '../../../transfer/restore/redis-files.js';
 import { type Restored, restoreFiles } from '../../../transfer/restore/restore-files.js';
-import { missingFeatureError } from '../../../service/version-gate.js';
 import { inputSourceOf, terminalHost } from '../../output/terminal-host.js';
 
 export default class KvLoad extends BaseCommand {
@@ -104,11 +101,7 @@ export default class KvLoad extends BaseCommand {
       const pacer = await ImportPacer.open(flags, host);
       const progress = await host.startProgress(total, unit);
       const moved = flags.db === undefined ? batches : intoDatabase(flags.db, batches);
-      add(
-        await withClient(flags, (client) =>
-          setRecords(client, supported(moved, flags), progress, { host, ttlMs, pacer }),
-        ),
-      );
+      add(await withClient(flags, (client) => setRecords(client, moved, progress, { host, ttlMs, pacer })));
     };
     const reportEvictions = flags.strict ? await watchEvictions(flags) : undefined;
     const finish = async (omissions: OmissionReport, isRedisSource: boolean): Promise<object> => {
@@ -234,28 +227,6 @@ async function* intoDatabase(database: number, batches: AsyncIterable<RecordBatc
     yield { records: moved, position };
   }
 }
-
-/**
- * Adapts batches to the cluster version. Rejects with INVALID_ARGUMENT before any key is set in a database, or with a
- * type, that some nodes do not support.
- */
-async function* supported(batches: AsyncIterable<RecordBatch>, flags: Connection): AsyncGenerator<RecordBatch> {
-  let features: Features | undefined;
-  for await (const { records, position } of batches) {
-    const hasDatabases = records.some(({ key }) => databaseOf(key) > 0);
-    const hasDocuments = records.some(({ as }) => as !== undefined);
-    if (hasDatabases || hasDocuments || records.some(({ endsAtMs }) => endsAtMs !== undefined))
-      features ??= featuresOf((await fetchCaughtUpReport(flags)).clusterVersion);
-    if (hasDatabases && features?.databases === false)
-      throw new DcacheError('INVALID_ARGUMENT', `there are keys in databases other than 0: ${UNSUPPORTED_MESSAGE}`);
-    if (hasDocuments && features?.json === false) throw missingFeatureError('json');
-    yield { records: features?.extendedRequests === false ? records.map(withRelativeExpiry) : records, position };
-  }
-}
-
-const UNSUPPORTED_MESSAGE =
-  `these need ${releaseOnAllNodes('databases')}. \`dcache cluster status\` lists the older nodes; to load only ` +
-  'database 0 of a Redis, append /0 to its address';
 
 /**
  * Opens the source Redis. Throws INVALID_ARGUMENT if it is the target cluster itself, since the copy would undo

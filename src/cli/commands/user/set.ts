@@ -1,10 +1,9 @@
 import { Args, Flags } from '@oclif/core';
 import { parseKeyArgument } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
-import { releaseOnAllNodes } from '../../../core/cluster/cluster-version.js';
 import { ROLES } from '../../../core/cluster/users/users.js';
 import { listUsers, setUser } from '../../../net/grpc/cluster-client.js';
-import type { UserReport, UserSetting } from '../../../service/cluster-admin.js';
+import type { UserSetting } from '../../../service/cluster-admin.js';
 import { BaseCommand } from '../../base-command.js';
 import { callCluster } from '../../../admin/call-cluster.js';
 import { userChangeFlags } from '../../users/change-flags.js';
@@ -95,7 +94,6 @@ export default class UserSet extends BaseCommand {
     await callCluster(flags, (address, timeoutMs, dialer) =>
       setUser(address, { ...setting, ...password }, timeoutMs, dialer),
     );
-    if (flags.channel !== undefined) requireChannels(name, await callCluster(flags, listUsers));
     const user = after.find((one) => one.name === name);
     if (user !== undefined) this.printNotice(describePermissions(user));
     return {
@@ -115,16 +113,4 @@ export default class UserSet extends BaseCommand {
     const text = file === undefined ? await promptPassword(name) : await readPasswordFile(file);
     return { password: { type, text } };
   }
-}
-
-/**
- * Verifies that the channels were stored, because a node of an earlier release ignores unknown fields and reports
- * success.
- */
-function requireChannels(name: string, users: readonly UserReport[]): void {
-  if (users.find((user) => user.name === name)?.channels !== undefined) return;
-  throw new DcacheError(
-    'INVALID_ARGUMENT',
-    `${name} was set without channel patterns: they need ${releaseOnAllNodes('channelPermissions')}`,
-  );
 }

@@ -4,8 +4,6 @@ import type { KnownField, OverlayFields } from './overlay-fields.js';
 import type { OverlayKey, RemoteKeys } from './overlay-key.js';
 
 export interface CollectionHost {
-  readonly allowsCompactTrees: boolean;
-  readonly allowsLargeElements: boolean;
   readonly remote: RemoteKeys | undefined;
   /** Charges the running command for one field. */
   onField(bytes: number): void;
@@ -16,6 +14,8 @@ export interface CollectionHost {
 
 export class OverlayCollection implements CollectionFields {
   readonly key: Uint8Array;
+  readonly allowsCompactTrees = true;
+  readonly allowsLargeElements = true;
   private readonly host: CollectionHost;
   private readonly owner: OverlayKey;
   private readonly fields: OverlayFields;
@@ -27,14 +27,6 @@ export class OverlayCollection implements CollectionFields {
     this.host = host;
     this.owner = owner;
     this.fields = fields;
-  }
-
-  get allowsCompactTrees(): boolean {
-    return this.host.allowsCompactTrees;
-  }
-
-  get allowsLargeElements(): boolean {
-    return this.host.allowsLargeElements;
   }
 
   get readAhead(): CollectionFields['readAhead'] {

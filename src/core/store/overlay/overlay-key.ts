@@ -153,9 +153,6 @@ export class OverlayKey implements ValueKeys {
   private readonly overlay: {
     readonly listener: KeyListener | undefined;
     readonly remote: RemoteKeys | undefined;
-    readonly allowsLargeElements: boolean;
-    readonly allowsLongStrings: boolean;
-    readonly allowsSplices: boolean;
     readonly usage: Usage;
   };
 
@@ -239,7 +236,7 @@ export class OverlayKey implements ValueKeys {
       this.checkSize();
       if (this.patched !== undefined) return this.patched.string.read(0, this.content);
       this.content = this.ask({ type: 'get', key: this.seen.key }) ?? EMPTY_BYTES;
-      if (this.as !== undefined && this.overlay.allowsSplices) this.storedText = this.content;
+      if (this.as !== undefined) this.storedText = this.content;
     }
     assert(this.content instanceof Uint8Array, 'a string has been found');
     return this.content;
@@ -274,14 +271,13 @@ export class OverlayKey implements ValueKeys {
   }
 
   tryPatch(request: RequestOf<'append' | 'overwrite'>): WriteReply | undefined {
-    const { remote, allowsLargeElements, allowsLongStrings } = this.overlay;
+    const { remote } = this.overlay;
     const { type, key, value } = request;
     if (type === 'append' && !this.isWorthPatching(value)) return undefined;
     const offset = type === 'append' ? this.valueBytes : request.offset;
     const valueBytes = Math.max(this.valueBytes, offset + value.length);
     if (valueBytes <= (remote === undefined ? CHUNK_BYTES : THRESHOLDS.remoteFullReadBytes)) return undefined;
-    if (!allowsLargeElements || key.length > longestPatchedKey(STANDARD_LAYOUT)) return undefined;
-    if (valueBytes > LIMITS.maxValueBytes && !allowsLongStrings) return undefined;
+    if (key.length > longestPatchedKey(STANDARD_LAYOUT)) return undefined;
     checkKey(key);
     this.onlyWrite = this.appendedTo = undefined;
     const patched = this.patched ?? {
@@ -289,7 +285,7 @@ export class OverlayKey implements ValueKeys {
       first: this.isReplaced ? this.ownWrites(false) : [],
     };
     patched.string.write(offset, value);
-    if (allowsLongStrings && patched.string.hasLargeGrowth) this.overlay.listener?.onLargeElements(0);
+    if (patched.string.hasLargeGrowth) this.overlay.listener?.onLargeElements(0);
     if (this.content === undefined) this.overlay.listener?.onCreated(this.seen.key);
     this.patched = patched;
     this.content = valueBytes;
@@ -495,12 +491,7 @@ export class OverlayKey implements ValueKeys {
       const before: readonly KeyRequest[] = suspendsTtl ? [{ type: 'expire', key, lifetime: NO_EXPIRY }] : first;
       const after: KeyRequest[] =
         before.length > 0 ? [{ type: 'expire', key, lifetime }] : expiry(seen.expiresAtMs ?? Infinity);
-      return [
-        ...before,
-        ...(this.overlay.allowsLongStrings ? string.extensions(key) : []),
-        ...string.writes(key),
-        ...after,
-      ];
+      return [...before, ...string.extensions(key), ...string.writes(key), ...after];
     }
     if (fields === undefined) {
       if (!this.isReplaced) return expiry(seen.expiresAtMs ?? Infinity);

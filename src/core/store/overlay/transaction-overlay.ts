@@ -36,11 +36,6 @@ export class TransactionOverlay implements CollectionHost {
   listener: KeyListener | undefined;
   /** Called after a write that leaves a list or sorted set larger than it is in the store. */
   onPushed: ((key: Uint8Array) => void) | undefined;
-  /** See `CollectionFields`. */
-  allowsCompactTrees = false;
-  allowsLargeElements = false;
-  allowsLongStrings = false;
-  allowsSplices = false;
   /** Whether the keys that the running request opens do not count as used. */
   isNoTouch = false;
   /** Like `isNoTouch`, for the running command. */

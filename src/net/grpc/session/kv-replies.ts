@@ -112,8 +112,7 @@ export function readReply(wire: WireReply | undefined): InlineReply {
     }
     case 'inspect': {
       const { found, version, valueBytes, expires, ttlMs, endsAtMs, fieldCount } = wire.value;
-      // Release 0.1.0 sends only the remaining TTL.
-      const times = { ttlMs: expires ? ttlMs : null, expiresAtMs: expires ? endsAtMs || Date.now() + ttlMs : null };
+      const times = { ttlMs: expires ? ttlMs : null, expiresAtMs: expires ? endsAtMs : null };
       const fields = fieldCount === undefined ? {} : { fieldCount, ...ofCollection(wire.value.collection) };
       return { type: 'inspect', found, version, valueBytes, ...times, ...fields, ...ofDocument(wire.value.document) };
     }

@@ -237,7 +237,7 @@ function readCondition(wire: WireCondition | undefined): Condition {
 export function writeRequest(request: KvRequest): WireRequest {
   const wire = writeFields(request);
   if ((wire.$case === 'get' || wire.$case === 'set') && 'as' in request && request.as !== undefined) {
-    // An older node refuses this form, whereas it would ignore a new field and store a string.
+    // The protocol has a form of its own for documents, so that no receiver takes one for a string.
     const value = { kind: documentNumber(request.as), keepsType: 'keepsType' in request, request: wire };
     return { $case: 'newer', value: { request: { $case: 'document', value } } };
   }

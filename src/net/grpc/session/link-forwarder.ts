@@ -3,9 +3,8 @@
  * a Session, which costs several times the CPU time.
  *
  * A node announces on its Session that it accepts links, at its data port in ecc mode and at its client port in raft
- * mode. An older node does not, and so is never sent a handshake that it would not understand. The first requests to a
- * node therefore use the Session, as do all requests while there is no link. Only requests on the same link stay in
- * order; those on the other path may overtake them.
+ * mode. The first requests to a node therefore use the Session, as do all requests while there is no link. Only
+ * requests on the same link stay in order; those on the other path may overtake them.
  */
 import type { Forwarder } from '../../../actors/data/request-router.js';
 import type { WorkingMemory } from '../../../service/working-memory.js';
@@ -149,7 +148,6 @@ export class LinkForwarder implements Forwarder {
     this.closeIdleLinks(0);
     return new RpcClient({
       introduction,
-      usesTransfers: this.sessions.acceptsTransfers(clientAddress),
       memory: this.memory,
       scheduler: this.scheduler,
       timings: this.timings,

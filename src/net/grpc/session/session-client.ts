@@ -94,8 +94,6 @@ export class SessionClient {
   onSlowHandshake: (() => void) | undefined;
   /** The shortest time in which the node has answered anything on this connection. Callers only read it. */
   roundTripMs = 0;
-  /** Whether the node has last announced that its links carry large values. Callers only read it. */
-  acceptsTransfers = false;
   private readonly calls = new RpcChannel<PendingCall>({
     scheduler: realScheduler,
     sweepMs: 20,
@@ -334,7 +332,7 @@ export class SessionClient {
       if (this.freeSlots === 0 || (batch.length > 0 && bytes + size > LIMITS.maxSessionBatchBytes)) break;
       taken++;
       if (!this.calls.isPending(next)) continue;
-      const value = this.pieceBytes === 0 ? undefined : streamedValueOf(next.request);
+      const value = streamedValueOf(next.request);
       bytes += size - (value?.length ?? 0);
       this.sentRequests++;
       batch.push(value === undefined ? this.expose(next) : this.announce(next, value));
@@ -528,10 +526,9 @@ export class SessionClient {
     this.client = undefined;
   }
 
-  private onFirstResponse({ pieceBytes, forwardingPort, linkVersion, linkTransfers }: SessionResponse): void {
+  private onFirstResponse({ pieceBytes, forwardingPort, linkVersion }: SessionResponse): void {
     this.pieceBytes = pieceBytes;
     this.linkVersion = linkVersion;
-    this.acceptsTransfers = linkTransfers === true;
     this.onConnectionChange?.(true);
     const { nodeId = '', address: dataAddress = '' } = forwardingPort ?? {};
     if (isNodeId(nodeId)) this.peer = { nodeId, dataAddress };

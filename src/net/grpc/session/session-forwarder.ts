@@ -91,11 +91,6 @@ export class SessionForwarder implements Forwarder {
     return this.sessions.get(clientAddress)?.session.acceptsLinks === true;
   }
 
-  /** Returns whether that node has announced that its links carry large values. */
-  acceptsTransfers(clientAddress: string): boolean {
-    return this.sessions.get(clientAddress)?.session.acceptsTransfers === true;
-  }
-
   close(): void {
     for (const { session } of this.sessions.values()) session.close();
   }

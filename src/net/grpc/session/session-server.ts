@@ -102,7 +102,6 @@ export class SessionServer {
       queued,
       address: authContext.address,
       check: (request, valueBytes) => service.check(authContext, request, valueBytes),
-      mayReturn: () => service.knownFeatures?.stagedBatches === true,
       onGrant: (id) => this.replies.addGrant(id),
       onComplete: ({ id, request, forwarded, timeLeftMs, release }) => {
         const work = { id, request, forwarded, timeoutMs: timeLeftMs, release };
@@ -263,7 +262,7 @@ export class SessionServer {
   }
 
   private answer({ id, request, startedAtMs, timeoutMs }: Work, reply: KvAnswer): void {
-    // An older node cannot receive the result of a program in pieces, and sends no staged batch.
+    // Among the results of programs, only that of a staged batch is sent in pieces.
     const inPieces = this.acceptsPieces && (reply.type !== 'transaction' || isStaged(request));
     if (this.closed) releaseReply(reply);
     else this.replies.add(id, reply, inPieces, Math.max(0, startedAtMs + timeoutMs - performance.now()));

@@ -9,7 +9,7 @@ import { warnOfInternalError } from '../../link/client-warning.js';
 
 const TIMINGS: LinkTimings = { keepaliveMs: 1_000, handshakeMs: 2_000 };
 
-export interface ClientLinkDeps extends Pick<RpcClientDeps, 'askBySession' | 'onOver' | 'usesTransfers'> {
+export interface ClientLinkDeps extends Pick<RpcClientDeps, 'askBySession' | 'onOver'> {
   /** The id of the cluster that the client expects. */
   readonly clusterId: string;
   readonly dialer: Dialer;

@@ -64,7 +64,6 @@ export class ResponderTransfers {
       queued: { bytes: 0 },
       address: authContext.address,
       check: (request, valueBytes) => service.check(authContext, request, valueBytes),
-      mayReturn: () => service.knownFeatures?.stagedBatches === true,
       onGrant: (id) => this.stream.send({ type: 'grant', id }),
       onComplete: deps.onUploaded,
       onRefused: (id, type, error) => this.refuse(id, type, error),

@@ -30,8 +30,6 @@ const REQUEST_OVERHEAD_BYTES = 32;
 export interface RpcClientDeps extends DialOptions {
   /** The memory of a forwarding node. The client library has none, since its caller keeps the values. */
   readonly memory?: WorkingMemory | undefined;
-  /** Whether the node has announced that its links carry large values. */
-  readonly usesTransfers?: boolean;
   /** Sends a request that the other end has redirected to the session. */
   readonly askBySession: (request: KvRequest, timeoutMs: number, caller: Caller) => void;
   readonly onInternalError: (error: unknown) => void;
@@ -129,7 +127,6 @@ export class RpcClient implements LinkProtocol {
 
   /** Returns whether the link would now carry the large value of this request or its reply. Later requests overtake it. */
   canTransfer(request: KvRequest): boolean {
-    if (this.deps.usesTransfers !== true) return false;
     if (request.type === 'get') return request.hash === undefined && request.claim === undefined;
     const value = largeValueOf(request);
     return (
@@ -178,7 +175,7 @@ export class RpcClient implements LinkProtocol {
   }
 
   onEstablished(): void {
-    if (this.deps.usesTransfers === true) this.stream.send({ type: 'enable', id: 0 });
+    this.stream.send({ type: 'enable', id: 0 });
   }
 
   onFrames(frames: readonly Frame[]): boolean {

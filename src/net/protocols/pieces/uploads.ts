@@ -34,8 +34,6 @@ export interface UploadsDeps {
   readonly address: string;
   /** Throws a DcacheError if the request would be invalid with a value of this size. */
   check(request: KvRequest, valueBytes: number): void;
-  /** Returns whether other nodes resend a request that is refused with KEY_LOCKED. */
-  mayReturn(): boolean;
   /** Called when the value of that request may be sent. */
   onGrant(id: number): void;
   onComplete(upload: CompleteUpload): void;
@@ -180,7 +178,7 @@ export class Uploads {
     this.uploads.set(id, upload);
     // The deadline of another node cannot be extended from here, so its request is returned in time, and is sent again.
     upload.claim.onWaiting = () => {
-      if (!forwarded || deadlineMs - performance.now() > timeoutMs / 2 || !this.deps.mayReturn()) return;
+      if (!forwarded || deadlineMs - performance.now() > timeoutMs / 2) return;
       this.drop(id);
       this.deps.onRefused(id, request.type, keyLocked());
     };

@@ -91,7 +91,7 @@ export function blockingCommand(group: CommandGroup, row: BlockingRow): Command 
         const reply = await tryAll(false);
         return reply === undefined || isWrongType(reply) ? runHandler(client, command, argsForKey(args, key)) : reply;
       };
-      const reserves = client.node.service.features.reservations ? (sourceKeys ? 'move' : 'pop') : undefined;
+      const reserves = sourceKeys ? 'move' : 'pop';
       const words = [command.name, ...argsForKey(args, NO_KEY)];
       return popOrBlock(client, keys, { waitMs, group, kind: group, reserves, attempt, take, words });
     },
@@ -157,7 +157,7 @@ function sharingOf(client: RedisClient, keys: readonly Buffer[], waiting: Waitin
   const { words, waitMs, consumer = '' } = waiting;
   const { node, authContext } = client;
   if (words === undefined || waitMs > MAX_MS || keys.length > MAX_SHARED_KEYS) return undefined;
-  if (authContext.mustWait || !node.service.features.sharedWaits) return undefined;
+  if (authContext.mustWait) return undefined;
   const texts = words.map((word) => word.toString('latin1'));
   const names = keys.map((key) => key.toString('latin1')).sort();
   const user = [authContext.isUnrestricted(), authContext.user?.name];
@@ -229,8 +229,8 @@ async function popIfAvailable(client: RedisClient, key: Buffer, waiting: Waiting
   return client.wait?.isStopping === true ? 'unsure' : attemptOutcome(client, take(key), waiting);
 }
 
-async function hasType({ requests, node }: RedisClient, key: Buffer, group: CommandGroup): Promise<boolean> {
-  const mayBeReserved = node.service.features.reservations && (group === 'list' || group === 'zset');
+async function hasType({ requests }: RedisClient, key: Buffer, group: CommandGroup): Promise<boolean> {
+  const mayBeReserved = group === 'list' || group === 'zset';
   try {
     const found = await requests.execute(mayBeReserved ? probeOf(key, group) : { type: 'inspect', key });
     return found.type === 'get' ? found.value !== null : found.type === 'inspect' && found.of === group;

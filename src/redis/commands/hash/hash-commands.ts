@@ -1,7 +1,7 @@
 /** Implements the hash commands. Each has a single key, so all of them can be part of a transaction. */
 import { EMPTY_BYTES, toLatin1 } from '../../../base/bytes.js';
-import { finished, type Paced } from '../../../base/paced.js';
-import { type Field, fieldsIn as decodeFields } from '../../../protocol/fields.js';
+import type { Paced } from '../../../base/paced.js';
+import type { Field } from '../../../protocol/fields.js';
 import type { AnswerTo, Keyspace } from '../../../core/store/keyspace.js';
 import { hexToDecimal, parseDecimal } from '../../../protocol/number-values.js';
 import type { HashChange } from '../../../protocol/requests.js';
@@ -17,13 +17,11 @@ import {
   type RepeatedElements,
   toCommand,
 } from '../../definition/command.js';
-import { runHandler } from '../../exec/run-command.js';
-import { runDirect } from '../../requests/direct-command.js';
 import { OK, type Reply } from '../../resp/replies.js';
 import type { CommandContext, Handler } from '../../spec/handler.js';
 import { arithmeticError } from '../string/string-commands.js';
 import { fieldCountHandler, fieldValues, listAllHandler } from './field-reads.js';
-import { sampleFields, randomFields } from './random-fields.js';
+import { randomFields } from './random-fields.js';
 import { scanHandler } from './scan-fields.js';
 
 const READ: readonly CommandFlag[] = ['readonly', 'fast'];
@@ -85,12 +83,6 @@ function* random(context: CommandContext, args: readonly Buffer[]): Paced<Reply>
   const [count, toReply] = randomQuery(args);
   return toReply(yield* randomFields(context, arg(args, 0), 'hash', count));
 }
-
-const randomFieldHandler: Handler = (context, args) => {
-  const [count, toReply] = randomQuery(args);
-  const { value } = context.keyspace.ask({ type: 'get', key: arg(args, 0), hash: { type: 'all' } });
-  return toReply(finished(sampleFields(context, decodeFields(value ?? EMPTY_BYTES), count)));
-};
 
 const ROWS: readonly CommandRow[] = [
   {
@@ -250,26 +242,15 @@ const ROWS: readonly CommandRow[] = [
     isDirect: true,
     handler: incrByFloat,
   },
+  {
+    name: 'hrandfield',
+    arity: -2,
+    flags: ['readonly'],
+    since: '6.2.0',
+    usage: 'key [count [WITHVALUES]]',
+    summary: 'Returns random fields; a negative count allows repetitions',
+    handler: random,
+  },
 ];
 
-const RANDOM_FIELD: Command = toCommand('hash', {
-  name: 'hrandfield',
-  arity: -2,
-  flags: ['readonly'],
-  since: '6.2.0',
-  usage: 'key [count [WITHVALUES]]',
-  summary: 'Returns random fields; a negative count allows repetitions',
-  handler: random,
-  // Nodes of release 0.2.0 cannot sample, but can return all fields.
-  run: (client, args) =>
-    client.node.service.features.collections
-      ? runHandler(client, RANDOM_FIELD, args)
-      : runDirect(
-          client.requests,
-          { ...RANDOM_FIELD, handler: randomFieldHandler },
-          args,
-          client.node.service.activity,
-        ),
-});
-
-export const HASH_COMMANDS: readonly Command[] = [...ROWS.map((row) => toCommand('hash', row)), RANDOM_FIELD];
+export const HASH_COMMANDS: readonly Command[] = ROWS.map((row) => toCommand('hash', row));

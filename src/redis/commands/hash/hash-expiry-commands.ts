@@ -269,6 +269,4 @@ const ROWS: readonly CommandRow[] = [
   },
 ];
 
-export const HASH_EXPIRY_COMMANDS: readonly Command[] = ROWS.map((row) =>
-  toCommand('hash', { ...row, needs: 'valkey9Commands' }),
-);
+export const HASH_EXPIRY_COMMANDS: readonly Command[] = ROWS.map((row) => toCommand('hash', row));

@@ -8,10 +8,9 @@ import { decodeAny } from '../../../protocol/codecs/any-value.js';
 import { type DocumentKind, isCollection } from '../../../protocol/data-types.js';
 import { bytesOf, type PinnedValue } from '../../../protocol/replies.js';
 import type { Ask } from '../../../service/ask.js';
-import { ALWAYS, NO_EXPIRY, type Lifetime, type SeenKey, replacement } from '../../../protocol/requests.js';
+import { ALWAYS, NO_EXPIRY, type Lifetime, replacement } from '../../../protocol/requests.js';
 import { compacted } from '../../../core/types/elements.js';
 import { countLookup } from '../../../service/reports/activity/lookups.js';
-import { missingFeatureError } from '../../../service/version-gate.js';
 import type { RedisClient } from '../../client/redis-client.js';
 import {
   arg,
@@ -25,7 +24,6 @@ import {
   word,
 } from '../../definition/command.js';
 import { runHandler } from '../../exec/run-command.js';
-import { putCollection } from '../../fallback/index.js';
 import {
   decodeDumpPaced,
   type DumpedValue,
@@ -41,9 +39,6 @@ import type { CommandContext, Handler } from '../../spec/handler.js';
 
 /** The size above which processing takes more than about a millisecond. */
 const LARGE_BYTES = 256 * 1024;
-
-/** A dump of this size expands at most a hundredfold, so its value fits in one transaction. */
-const SMALL_DUMP_BYTES = 4 * 1024;
 
 const dump: Handler = ({ keyspace }, args) => {
   const answer = keyspace.ask({ type: 'get', key: arg(args, 0), hash: { type: 'any' } }).value;
@@ -109,35 +104,22 @@ function pinnedDump(value: PinnedValue): Reply {
   return { type: 'large', whole: () => finished(inPieces()), inPieces };
 }
 
-function* decodePayload(
-  payload: Buffer,
-  {
-    indexesGroups,
-    allowsLargeElements,
-    allowsJson,
-  }: Pick<CommandContext, 'indexesGroups' | 'allowsLargeElements' | 'allowsJson'>,
-): Paced<DumpedValue> {
+function* decodePayload(payload: Buffer): Paced<DumpedValue> {
   try {
-    const dumped = yield* decodeDumpPaced(payload, LIMITS.maxValueBytes, {
-      indexesGroups,
-      shortensSeparators: allowsLargeElements,
-    });
-    if ('as' in dumped && !allowsJson) throw missingFeatureError('json');
-    return dumped;
+    return yield* decodeDumpPaced(payload, LIMITS.maxValueBytes);
   } catch (error) {
     throw error instanceof DumpError ? new CommandError(error.message, { cause: error }) : error;
   }
 }
 
-function* restore(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
-  const { keyspace, allowsCompactTrees, notify } = context;
+function* restore({ keyspace, notify }: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const { key, lifetime, replaces } = parseTarget(args);
   if (!replaces && keyspace.ask({ type: 'inspect', key }).found) keyExists();
-  const dumped = yield* decodePayload(arg(args, 2), context);
+  const dumped = yield* decodePayload(arg(args, 2));
   const { deleted } = keyspace.ask({ type: 'delete', key, condition: ALWAYS });
   if (dumped.of === undefined) keyspace.ask(replacement(key, dumped.value, lifetime, dumped.as));
   else {
-    const fields = dumped.of === 'zset' && allowsCompactTrees ? compacted(dumped.fields) : dumped.fields;
+    const fields = dumped.of === 'zset' ? compacted(dumped.fields) : dumped.fields;
     for (let at = 0; at < fields.length; at += ITEMS_PER_SLICE) {
       if (at > 0) yield;
       keyspace.ask({
@@ -155,28 +137,6 @@ function* restore(context: CommandContext, args: readonly Buffer[]): Paced<Reply
   if (found) notify('g', 'restore', key);
   else if (deleted) notify('g', 'del', key);
   return OK;
-}
-
-/**
- * Runs a lone RESTORE before cluster version 10. The payload is decoded here in pieces, and the connection's other requests for
- * the key wait meanwhile.
- */
-function restoreIncrementally(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
-  const target = parseTarget(args);
-  return client.requests.change(arg(args, 0), 'data', async (askNow) => {
-    const { consumerIndexes, largeElements, json } = client.node.service.features;
-    const formats = { indexesGroups: consumerIndexes, allowsLargeElements: largeElements, allowsJson: json };
-    const dumped = await inSlices(decodePayload(arg(args, 2), formats));
-    const { key, lifetime, replaces } = target;
-    if (dumped.of === undefined) {
-      const condition = replaces ? ALWAYS : ({ type: 'absent' } as const);
-      const answer = await askNow({ type: 'set', key, value: dumped.value, lifetime, condition, returnOld: false });
-      return answer.type === 'set' && answer.applied ? OK : keyExists();
-    }
-    return (await putCollection(askNow, key, { ...dumped, lifetime }, watchedKeysFor(target))) === undefined
-      ? keyExists()
-      : OK;
-  });
 }
 
 interface Target {
@@ -212,9 +172,6 @@ function parseTarget(args: readonly Buffer[]): Target {
   return { key, lifetime, replaces };
 }
 
-const watchedKeysFor = ({ key, replaces }: Target): readonly SeenKey[] =>
-  replaces ? [] : [{ key, version: 0, expiresAtMs: null }];
-
 function keyExists(): never {
   throw new CommandError('BUSYKEY Target key name already exists.');
 }
@@ -239,11 +196,6 @@ const RESTORE: Command = toCommand('generic', {
   usage: 'key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]',
   summary: 'Creates a key from the output of DUMP, from this or another server',
   handler: restore,
-  run(client, args) {
-    const { stagedBatches, collections } = client.node.service.features;
-    const isAtomic = stagedBatches || (collections && arg(args, 2).length <= SMALL_DUMP_BYTES);
-    return isAtomic ? runHandler(client, RESTORE, args) : restoreIncrementally(client, args);
-  },
 });
 
 export const DUMP_COMMANDS: readonly Command[] = [DUMP, RESTORE];

@@ -172,8 +172,7 @@ function flush(databaseOf: (client: RedisClient) => number) {
   return async (client: RedisClient, args: readonly Buffer[]): Promise<Reply> => {
     const isKnown = args.length === 0 || (args.length === 1 && ['async', 'sync'].includes(word(args, 0)));
     if (!isKnown) throw syntaxError();
-    // Earlier releases have one database, and accept no database number.
-    const database = client.node.service.features.databases ? databaseOf(client) : 0;
+    const database = databaseOf(client);
     await client.requests.execute({ type: 'flush', ...(database === 0 ? {} : { database }) });
     return OK;
   };
@@ -191,7 +190,7 @@ const TYPE_ROW: CommandRow = {
   isDirect: true,
   handler: typeOf,
 };
-export const TYPE: Command = toCommand('generic', TYPE_ROW);
+const TYPE: Command = toCommand('generic', TYPE_ROW);
 /** A TYPE that no client has sent, and that is neither a hit nor a miss. Only nodes send this command. */
 export const TYPE_PROBE: Command = { ...TYPE, name: 'type|probe', lookups: 'none' };
 

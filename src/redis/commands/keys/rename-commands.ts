@@ -4,7 +4,6 @@ import { eachFieldIn } from '../../../protocol/fields.js';
 import { decodeAny, type AnyValue } from '../../../protocol/codecs/any-value.js';
 import { databaseOf, keyIn, nameOf } from '../../../protocol/databases.js';
 import { ALWAYS, type KeyRequest, type Lifetime, replacement } from '../../../protocol/requests.js';
-import { UPGRADE_REQUIRED } from '../../../service/legacy/old-request-emulation.js';
 import { countLookup } from '../../../service/reports/activity/lookups.js';
 import type { RedisClient } from '../../client/redis-client.js';
 import {
@@ -20,8 +19,9 @@ import {
 } from '../../definition/command.js';
 import { databaseNumber, requireDatabase } from '../../definition/database-number.js';
 import { executeAtomically } from '../../exec/atomic-program.js';
-import { canBeAtomic, spansPartitions } from '../../exec/plan-route.js';
+import { canBeAtomic } from '../../exec/plan-route.js';
 import { countFallback, type KeyTransfer, transferInSteps, type TransferOutcome } from '../../fallback/index.js';
+import { extractReply } from '../../requests/command-reply.js';
 import { OK, type Reply } from '../../resp/replies.js';
 import type { CommandContext } from '../../spec/handler.js';
 
@@ -140,7 +140,6 @@ function run(client: RedisClient, command: string, args: readonly Buffer[], tran
     const refusal = command === 'move' ? 'MOVE is not allowed' : 'Copying to another database is not allowed';
     requireDatabase(client.node, databaseOf(to), refusal);
   }
-  if (!service.features.transactions) throw new CommandError(`ERR ${UPGRADE_REQUIRED}`);
   const keys = [from, to];
   return client.requests.runAsBarrier(async (ask) => {
     if (canBeAtomic(client, keys)) {
@@ -150,12 +149,10 @@ function run(client: RedisClient, command: string, args: readonly Buffer[], tran
         protocol: client.protocol,
         readsOnly: false,
       };
-      const answer = await executeAtomically(client, ask, keys, list);
-      if (typeof answer === 'object')
-        return { type: 'encoded', bytes: 'refused' in answer ? answer.refused : answer[0]! };
+      return extractReply(await executeAtomically(client, ask, keys, list));
     }
     countFallback(client, 'rename');
-    const outcome = await transferInSteps(ask, transfer, spansPartitions(client));
+    const outcome = await transferInSteps(ask, transfer);
     if (!transfer.moves) countLookup(service.activity, outcome !== 'missing');
     return transfer.toReply(outcome);
   });

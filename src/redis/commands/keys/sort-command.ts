@@ -26,7 +26,7 @@ import {
   wrongType,
 } from '../../definition/command.js';
 import { executeAtomically } from '../../exec/atomic-program.js';
-import { canBeAtomic, spansPartitions } from '../../exec/plan-route.js';
+import { canBeAtomic } from '../../exec/plan-route.js';
 import { runHandler } from '../../exec/run-command.js';
 import { countFallback, scatterGather } from '../../fallback/index.js';
 import { extractReply } from '../../requests/command-reply.js';
@@ -220,14 +220,11 @@ function sortCommand(
 function sortByExternalKeys(client: RedisClient, command: Command, args: readonly Buffer[]): Promise<Reply> {
   return client.requests.runAsBarrier(async (ask) => {
     const { keys, words, readsOnly } = listedKeyBuilder(client, { command, args });
-    const { stagedBatches } = client.node.service.features;
-    if ((stagedBatches ? canBeAtomic(client, keys) : spansPartitions(client)) && keys.length > 0) {
+    if (canBeAtomic(client, keys) && keys.length > 0) {
       const list = { watched: [], commands: [words], protocol: client.protocol, readsOnly };
-      const replies = await executeAtomically(client, ask, keys, list);
-      const reply = replies === 'tooLarge' ? undefined : extractReply(replies);
-      // A failed SORT has no effect. In an older cluster, the cause may be a limit that only scripts have.
-      if (reply !== undefined && (!isError(reply) || (stagedBatches && errorPrefix(reply) !== 'CROSSSLOT')))
-        return reply;
+      const reply = extractReply(await executeAtomically(client, ask, keys, list));
+      // A failed SORT has no effect.
+      if (!isError(reply) || errorPrefix(reply) !== 'CROSSSLOT') return reply;
     }
     const reply = await scatterGather(ask, command, args, client.protocol, client.node.service.activity);
     countFallback(client, 'gather');

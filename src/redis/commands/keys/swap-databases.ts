@@ -141,7 +141,6 @@ export const SWAPDB_COMMAND: Command = toCommand('generic', {
   flags: ['write'],
   keys: NO_KEYS,
   since: '4.0.0',
-  needs: 'valkey9Commands',
   usage: 'index1 index2',
   summary: 'Exchanges the keys of two databases; atomic up to 1,000 names and 256 MiB, and otherwise for each name',
   isBarrier: true,

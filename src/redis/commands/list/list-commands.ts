@@ -47,7 +47,7 @@ const POP_EVENTS = { left: 'lpop', right: 'rpop' } as const;
  * A push that splits a page also rewrites the element before it. LPUSHX and RPUSHX are not split, because a consumer
  * could empty the list between two steps.
  */
-const PUSH_ELEMENTS: RepeatedElements = { start: () => 1, width: 1, copies: 2, reply: 'last' };
+const PUSH_ELEMENTS: RepeatedElements = { start: () => 1, width: 1, reply: 'last' };
 
 /** Pushes and pops of one element, which are what queues send, do without a generator. */
 const pushHandler =

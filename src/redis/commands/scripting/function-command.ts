@@ -1,7 +1,6 @@
 /** Implements FUNCTION. FCALL is a variant of EVAL (scripting/script-commands.ts). */
 import { fromLatin1 } from '../../../base/bytes.js';
 import { matchesGlob } from '../../../base/glob.js';
-import { LIMITS } from '../../../base/limits.js';
 import type { RedisClient } from '../../client/redis-client.js';
 import { arg, type Command, CommandError, NO_KEYS, word } from '../../definition/command.js';
 import type { Libraries, Library } from '../../program/library.js';
@@ -23,18 +22,12 @@ function requireWritable({ authContext, node }: RedisClient): Libraries {
   return node.functions;
 }
 
-/** Nodes of older releases refuse to parse a longer library. */
-function maxLibraryBytes({ node }: RedisClient): number {
-  return node.service.features.stagedBatches ? LIMITS.maxRegistryBytes : LIMITS.maxOneStepScriptBytes;
-}
-
 const load: Subcommand = async (client, args) => {
   const unknown = args.slice(0, -1).find((_, i) => word(args, i) !== 'replace');
   if (unknown !== undefined) throw new CommandError(`ERR Unknown option given: ${unknown.toString()}`);
   const [name = null] = await requireWritable(client).load(
     [textOf(arg(args, args.length - 1))],
     args.length > 1 ? 'replace' : 'append',
-    maxLibraryBytes(client),
   );
   return name;
 };
@@ -44,7 +37,7 @@ const restore: Subcommand = async (client, args) => {
   if (policy !== 'append' && policy !== 'replace' && policy !== 'flush')
     throw new CommandError('ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.');
   try {
-    await requireWritable(client).load(decodeLibraries(arg(args, 0)), policy, maxLibraryBytes(client));
+    await requireWritable(client).load(decodeLibraries(arg(args, 0)), policy);
   } catch (error) {
     throw error instanceof DumpError ? new CommandError(error.message, { cause: error }) : error;
   }
@@ -54,7 +47,7 @@ const restore: Subcommand = async (client, args) => {
 const flush: Subcommand = async (client, args) => {
   if (args.length > 0 && !['sync', 'async'].includes(word(args, 0)))
     throw new CommandError('ERR FUNCTION FLUSH only supports SYNC|ASYNC option');
-  // Earlier releases accept it from every user, and at every cluster version.
+  // Without libraries it changes nothing, so it is accepted from every user.
   if (client.node.functions.all.length > 0) await requireWritable(client).load([], 'flush');
   else client.node.functions.onFlushed();
   return OK;

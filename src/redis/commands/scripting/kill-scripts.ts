@@ -5,14 +5,11 @@ import { CommandError } from '../../definition/command.js';
 import { OK, type Reply } from '../../resp/replies.js';
 
 export async function killScripts({ node, authContext }: RedisClient, kind: ScriptKind): Promise<Reply> {
-  // In an older cluster, scripts are stopped too early to be killed.
-  if (node.service.features.stagedBatches) {
-    // The scripts may be those of any user.
-    authContext.requireRole('write');
-    if ((authContext.user?.prefixes.length ?? 0) > 0)
-      throw new CommandError('NOPERM a user that is restricted to key prefixes may not kill scripts');
-    const isKilledLocally = node.scripts.engine.kill(kind);
-    if ((await node.scripts.killRemote(kind)) || isKilledLocally) return OK;
-  }
+  // The scripts may be those of any user.
+  authContext.requireRole('write');
+  if ((authContext.user?.prefixes.length ?? 0) > 0)
+    throw new CommandError('NOPERM a user that is restricted to key prefixes may not kill scripts');
+  const isKilledLocally = node.scripts.engine.kill(kind);
+  if ((await node.scripts.killRemote(kind)) || isKilledLocally) return OK;
   throw new CommandError('NOTBUSY No scripts in execution right now.');
 }

@@ -42,12 +42,12 @@ function scriptToList(call: Call, text: Buffer): Script {
 /** @throws DcacheError if a script without keys is killed or exceeds a limit, which discards the whole transaction. */
 async function listedCall(call: Call, text: Buffer): Promise<ListedCall> {
   const { client, keys, readsOnly } = call;
-  const { scripts, service } = client.node;
+  const { scripts } = client.node;
   const script = scriptToList(call, text);
   const words = listedScript(script, keys);
   const mayWriteOtherKeys = !readsOnly && !scripts.plain.has(text);
   if (keys.length > 0) return { words, keys, readsOnly, mayWriteOtherKeys };
-  let first = tryRunKeyless(scripts.engine, script, service.features.stagedBatches);
+  let first = tryRunKeyless(scripts.engine, script);
   if (first === undefined) {
     first = await runKeylessSliced(scripts.engine, script);
     if (!(first instanceof Uint8Array) && first.isStopped && requestedLists(first.encodedReply) === undefined)

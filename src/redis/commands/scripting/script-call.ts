@@ -69,7 +69,7 @@ export interface ListedKeys {
 
 export function callOf(client: RedisClient, args: readonly Buffer[], isReadOnly: boolean): Call {
   const keys = declaredKeysOf(args);
-  const splitsKeys = !keys.every(isStorableKey) && client.node.service.features.unstorableKeys;
+  const splitsKeys = !keys.every(isStorableKey);
   return {
     client,
     database: client.database,

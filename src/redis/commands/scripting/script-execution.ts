@@ -1,7 +1,7 @@
 /** Sends the call of a script to the node that owns its keys, and publishes its messages. */
 import { sendStaged } from '../../requests/staged-request.js';
 import { tryOneStep, withoutReports } from '../../requests/program-request.js';
-import { possibleRetries, retryAtFullStore, sendWithRetries } from '../../fallback/index.js';
+import { ALL_RETRIES, retryAtFullStore } from '../../fallback/index.js';
 import { LazyScript } from '../../program/program.js';
 import { escalate, type Tiers } from '../../exec/atomic-program.js';
 import { EMPTY_BYTES } from '../../../base/bytes.js';
@@ -65,25 +65,22 @@ function execute(call: Call, text: Buffer, ask?: Ask, keys: readonly Uint8Array[
 
 /** Runs a script without declared keys on this node, until it uses a key. */
 async function executeKeyless(call: Call, text: Buffer, ask?: Ask): Promise<Reply> {
-  const { service, scripts } = call.client.node;
-  const script = scriptOf(call, text, text);
+  const { scripts } = call.client.node;
+  const script = scriptOf(call, text);
   const proceed = (outcome: KeylessOutcome, askNow?: Ask): Reply | Promise<Reply> =>
     outcome instanceof Uint8Array
       ? execute(call, text, askNow, [outcome])
       : finishRun(call, text, withoutReports(outcome.encodedReply), askNow);
-  const outcome = tryRunKeyless(scripts.engine, script, service.features.stagedBatches);
+  const outcome = tryRunKeyless(scripts.engine, script);
   if (outcome !== undefined) return proceed(outcome, ask);
   const sliced = async (askNow: Ask): Promise<Reply> => proceed(await runKeylessSliced(scripts.engine, script), askNow);
   return ask === undefined ? call.client.requests.runAsBarrier(sliced) : sliced(ask);
 }
 
-/** @param sent The text, or nothing if the script is named by its digest. */
-function scriptOf(call: Call, text: Buffer, sent: Uint8Array): LazyScript {
+/** @param text The text, or nothing if the script is named by its digest. */
+function scriptOf(call: Call, text: Uint8Array): LazyScript {
   const { client, args, readsOnly } = call;
-  const scope = client.node.service.features.scriptScopes ? scopeOf(call) : undefined;
-  // Releases without scopes cannot decode a program with this flag.
-  const mayPublish = scope !== undefined || scriptInfoOf(text).namesPublish;
-  return new LazyScript({ text: sent, args, protocol: client.protocol, mayPublish, scope }, readsOnly);
+  return new LazyScript({ text, args, protocol: client.protocol, mayPublish: true, scope: scopeOf(call) }, readsOnly);
 }
 
 /** A script on its way to the node that owns its keys. */
@@ -105,9 +102,8 @@ class RoutedCall implements BatchedCall, Tiers<Uint8Array> {
     this.text = text;
     this.keys = keys;
     this.digest = scriptInfoOf(text).digest;
-    this.sent = scriptOf(call, text, this.digest === '' ? text : EMPTY_BYTES);
-    this.usesOneKey =
-      call.keys.length === 1 && (this.sent.decoded.scope === undefined || call.client.node.scripts.plain.has(text));
+    this.sent = scriptOf(call, this.digest === '' ? text : EMPTY_BYTES);
+    this.usesOneKey = call.keys.length === 1 && call.client.node.scripts.plain.has(text);
     this.kind = call.readsOnly ? 'read' : 'data';
     this.words = call.args.length;
     this.bytes = this.sent.bytes;
@@ -137,11 +133,8 @@ class RoutedCall implements BatchedCall, Tiers<Uint8Array> {
     return sendStaged(this.call.client, ask, this.keys, this.sent.program, this.sent.readsOnly);
   }
 
-  async unstaged(ask: Ask, refusal: DcacheError | undefined): Promise<Uint8Array> {
-    const { client } = this.call;
-    const retries = possibleRetries(client.node.service);
-    if (refusal !== undefined) return retryAtFullStore(client, ask, this.keys, this.sent, retries, refusal);
-    return (await sendWithRetries(ask, this.keys, this.sent, retries)).encodedReply;
+  unstaged(ask: Ask, refusal: DcacheError): Promise<Uint8Array> {
+    return retryAtFullStore(this.call.client, ask, this.keys, this.sent, ALL_RETRIES, refusal);
   }
 }
 
@@ -169,9 +162,8 @@ export async function listKeys(
 ): Promise<ListedKeys> {
   if (runs === MAX_RUNS)
     throw new CommandError('ERR the script keeps calling KEYS with new patterns; nothing was changed');
-  const { features } = client.node.service;
   return {
-    lists: await buildLists(lists, wanted, (database, prefix) => client.keys(database, prefix), features),
+    lists: await buildLists(lists, wanted, (database, prefix) => client.keys(database, prefix)),
     runs: runs + 1,
   };
 }

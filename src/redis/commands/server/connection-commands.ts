@@ -91,17 +91,11 @@ async function hello(client: RedisClient, args: readonly Buffer[]): Promise<Repl
   return { type: 'map', entries };
 }
 
-function select(client: RedisClient, args: readonly Buffer[]): Reply | Promise<Reply> {
-  const { node } = client;
+function select(client: RedisClient, args: readonly Buffer[]): Reply {
   const database = databaseNumber(arg(args, 0));
-  const choose = (): Reply => {
-    requireDatabase(node, database, 'SELECT is not allowed');
-    client.database = database;
-    return OK;
-  };
-  if (database === 0 || node.owners !== undefined || node.service.features.databases) return choose();
-  // A new cluster reaches the required version in a moment.
-  return node.service.untilFeature('databases').then(choose);
+  requireDatabase(client.node, database, 'SELECT is not allowed');
+  client.database = database;
+  return OK;
 }
 
 type Row = Omit<Command, 'group' | 'keys'>;

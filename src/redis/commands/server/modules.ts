@@ -6,8 +6,7 @@ export const JSON_MODULE = 'ReJSON';
 /** Stands for RedisJSON 2.8.0. */
 const VERSION = 20_800;
 
-const hasJson = ({ node }: RedisClient): boolean =>
-  node.serverMode !== 'sentinel' && node.service.knownFeatures?.json !== false;
+const hasJson = ({ node }: RedisClient): boolean => node.serverMode !== 'sentinel';
 
 /** Returns the list of MODULE LIST and HELLO. */
 export function moduleList(client: RedisClient): Reply {

@@ -275,10 +275,8 @@ function cpu(): Section {
  */
 async function keyspace(client: RedisClient): Promise<Section> {
   const timeout = setTimeout(COUNT_TIMEOUT_MS, [], { ref: false });
-  const features = client.node.service.knownFeatures;
-  if (features === undefined) return {};
-  const countsExpiring = features.expiringCounts;
-  const counted = Promise.all([client.countKeys(), countsExpiring ? client.countKeys(true) : []]).catch(() => []);
+  if (!client.node.service.isCaughtUp) return {};
+  const counted = Promise.all([client.countKeys(), client.countKeys(true)]).catch(() => []);
   const [counts = [], expiring = []] = await Promise.race([counted, timeout]);
   const lines = counts.flatMap((keys, database) =>
     keys === 0 ? [] : [[`db${database}`, `keys=${keys},expires=${Math.min(keys, expiring[database] ?? 0)},avg_ttl=0`]],

@@ -62,7 +62,7 @@ export async function changeSetting({ node, authContext }: RedisClient, args: re
 
 /** Changes the live settings and the tunings, unless one of the values is refused. */
 async function changeAll(
-  { settings, tunings, service }: RedisNode,
+  { settings, tunings }: RedisNode,
   changes: readonly (readonly [name: string, text: string])[],
 ): Promise<Refusal | undefined> {
   const live: Record<string, string> = {};
@@ -71,24 +71,20 @@ async function changeAll(
     // Redis has its own units: 1m is a million bytes.
     const text = name === 'maxmemory' ? String(parseNumber(given)) : given;
     const problem = settings.problemOf(name, text);
-    // Earlier releases grant the current value. It is still committed if possible, as other nodes' flags may differ.
-    const mayCommit = problem === undefined && service.features.liveSettings;
-    if (text === settings.values[name] && !mayCommit) continue;
+    // The current value is always granted. It is still committed if possible, as other nodes' flags may differ.
+    if (text === settings.values[name] && problem !== undefined) continue;
     if (problem !== undefined) return { name, problem };
     live[name] = text;
   }
   const tuned = changes.filter(([name]) => isTuning(name));
   const refusal = validateTunings(tuned);
   if (refusal !== undefined) return refusal;
-  if (Object.keys(live).length > 0) {
-    await service.untilFeature('liveSettings');
-    await settings.change(live);
-  }
+  if (Object.keys(live).length > 0) await settings.change(live);
   tunings.change(tuned);
   return undefined;
 }
 
-/** A client that needs no AOF is served just as well with one, and earlier releases granted this in every mode. */
+/** A client that needs no AOF is served just as well with one, so this is granted in every mode. */
 function waivesDurability(name: string, text: string): boolean {
   return name === 'appendonly' && text === 'no';
 }
@@ -98,8 +94,6 @@ async function changeKeyEvents(node: RedisNode, text: Buffer): Promise<Refusal |
   const letters = settingOf(text.toString('latin1'));
   if (letters === undefined)
     return { name: KEY_EVENTS, problem: `Invalid event class character. Use '${EVENT_LETTERS}'.` };
-  // A new cluster reaches the required version in a moment.
-  await node.service.untilFeature('keyspaceEvents');
   await node.pubSub.setKeyEvents(letters);
   return undefined;
 }

@@ -85,6 +85,4 @@ const ROWS: readonly CommandRow[] = [
   },
 ];
 
-export const STREAM_DELETION_COMMANDS: readonly Command[] = ROWS.map((row) =>
-  toCommand('stream', { ...row, needs: 'valkey9Commands' }),
-);
+export const STREAM_DELETION_COMMANDS: readonly Command[] = ROWS.map((row) => toCommand('stream', row));

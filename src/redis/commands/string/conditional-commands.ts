@@ -40,7 +40,7 @@ function* conditionHolds(
   const length = lengthOf(keyspace, key);
   const expectsEqual = option.endsWith('eq');
   if (length === undefined) return !expectsEqual;
-  if (!comparesDigest(args, at)) {
+  if (!option.startsWith('ifd')) {
     const value = length === expected.length ? keyspace.ask({ type: 'get', key }).value : null;
     return (value !== null && bytesEqual(value, expected)) === expectsEqual;
   }
@@ -48,10 +48,6 @@ function* conditionHolds(
     return ((yield* digestOf(context, key, length)) === word(args, at + 1)) === expectsEqual;
   if (isLenient) return false;
   throw new CommandError(`ERR must be exactly ${DIGEST_LENGTH} hexadecimal characters`);
-}
-
-export function comparesDigest(words: readonly Buffer[], at: number): boolean {
-  return word(words, at).startsWith('ifd');
 }
 
 /** Executes a write, and emits the events that it has as a command of its own. */
@@ -121,17 +117,6 @@ const setAll: Handler = (context, args) => {
 
 const IF_EQUAL = Buffer.from('ifeq');
 
-const DELEX: CommandRow = {
-  name: 'delex',
-  arity: -2,
-  flags: ['write', 'fast'],
-  since: '8.4.0',
-  usage: 'key [IFEQ value | IFNE value | IFDEQ digest | IFDNE digest]',
-  summary: 'Deletes a key, optionally depending on its value',
-  handler: delex,
-};
-const DELEX_BY_DIGEST = toCommand('string', { ...DELEX, needs: 'digests' });
-
 const ROWS: readonly CommandRow[] = [
   {
     name: 'delifeq',
@@ -143,8 +128,13 @@ const ROWS: readonly CommandRow[] = [
     handler: (context, args) => compareAndDelete(context, args.toSpliced(1, 0, IF_EQUAL)),
   },
   {
-    ...DELEX,
-    variantFor: (words) => (words.length === 4 && comparesDigest(words, 2) ? DELEX_BY_DIGEST : undefined),
+    name: 'delex',
+    arity: -2,
+    flags: ['write', 'fast'],
+    since: '8.4.0',
+    usage: 'key [IFEQ value | IFNE value | IFDEQ digest | IFDNE digest]',
+    summary: 'Deletes a key, optionally depending on its value',
+    handler: delex,
   },
   {
     name: 'digest',
@@ -153,7 +143,6 @@ const ROWS: readonly CommandRow[] = [
     since: '8.4.0',
     usage: 'key',
     summary: 'Returns the XXH3 hash of a string, for IFDEQ and IFDNE',
-    needs: 'digests',
     handler: digest,
   },
   {
@@ -173,6 +162,4 @@ const ROWS: readonly CommandRow[] = [
   },
 ];
 
-export const CONDITIONAL_COMMANDS: readonly Command[] = ROWS.map((row) =>
-  toCommand('string', { needs: 'valkey9Commands', ...row }),
-);
+export const CONDITIONAL_COMMANDS: readonly Command[] = ROWS.map((row) => toCommand('string', row));

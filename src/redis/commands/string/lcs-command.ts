@@ -107,7 +107,6 @@ export const LCS_COMMAND: Command = toCommand('string', {
   flags: ['readonly'],
   keys: [1, 2, 1],
   since: '7.0.0',
-  needs: 'valkey9Commands',
   usage: 'key1 key2 [LEN] [IDX] [MINMATCHLEN length] [WITHMATCHLEN]',
   summary: 'Returns the longest common subsequence of two strings',
   handler: lcs,

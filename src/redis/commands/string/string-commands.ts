@@ -19,7 +19,6 @@ import {
   CommandError,
   type CommandFlag,
   type CommandRow,
-  crossSlot,
   type FastPath,
   int64,
   integer,
@@ -36,7 +35,7 @@ import { forEachKey } from '../../requests/multi-key.js';
 import { mustCopy, joined, stringReply } from '../../resp/large-replies.js';
 import { isList, isPinned, OK, type PinnedReply, releaseRedisReply, type Reply } from '../../resp/replies.js';
 import { type CommandContext, type Handler, mapRequests } from '../../spec/handler.js';
-import { compareAndSet, comparesDigest, comparisonIndex, optionsBesideComparison } from './conditional-commands.js';
+import { compareAndSet, comparisonIndex, optionsBesideComparison } from './conditional-commands.js';
 import { lifetimeOf, NO_OPTIONS, setOptions, TIME_OPTIONS } from './set-options.js';
 import { maxStringBytes } from './string-access.js';
 
@@ -232,18 +231,6 @@ function* setAllWhereMissing({ keyspace, notify }: CommandContext, args: readonl
   return 1;
 }
 
-/** Runs MSETNX during an upgrade, by a request that older nodes know. Its keys must be in the same hash slot. */
-async function setAllIfAbsent(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
-  const requests = setsOf('msetnx', args);
-  const keys = requests.map(({ key }) => key);
-  if (!client.node.service.areColocated(keys)) throw crossSlot(client.node.owners);
-  const unchanged = keys.map((key) => ({ key, version: 0, expiresAtMs: null }));
-  const transaction = { type: 'transaction', key: arg(args, 0), unchanged, requests } as const;
-  // Later commands of the connection may read any of the keys.
-  const answer = await client.requests.runAsBarrier((askNow) => askNow(transaction));
-  return answer.type === 'transaction' && answer.replies !== null ? 1 : 0;
-}
-
 const MGET: Command = toCommand('string', {
   name: 'mget',
   arity: -2,
@@ -265,8 +252,6 @@ const MSETNX: Command = toCommand('string', {
   since: '1.0.1',
   usage: 'key value [key value ...]',
   summary: 'Sets several keys if none of them exists',
-  run: (client, args) =>
-    client.node.service.features.crossPartition ? runHandler(client, MSETNX, args) : setAllIfAbsent(client, args),
   handler: setAllWhereMissing,
 });
 
@@ -282,16 +267,12 @@ const SET_SPEC: CommandRow = {
 
 const COMPARE_AND_SET = toCommand('string', {
   ...SET_SPEC,
-  needs: 'valkey9Commands',
   lookups: (args) => (optionsBesideComparison(args).returnOld ? 'first' : 'none'),
   handler: compareAndSet,
 });
-const COMPARE_DIGEST_AND_SET: Command = { ...COMPARE_AND_SET, needs: 'digests' };
 
 function variantOfSet(words: readonly Buffer[]): Command | undefined {
-  const at = comparisonIndex(words, 3);
-  if (at < 0) return undefined;
-  return comparesDigest(words, at) ? COMPARE_DIGEST_AND_SET : COMPARE_AND_SET;
+  return comparisonIndex(words, 3) < 0 ? undefined : COMPARE_AND_SET;
 }
 
 const SETRANGE_SPEC: CommandRow = {

@@ -9,7 +9,7 @@ import type { QueuedCommand, RedisClient } from '../../client/redis-client.js';
 import { failureReply } from '../../definition/error-replies.js';
 import { isBlockingPop, usesKeys, writes } from '../../definition/queued-commands.js';
 import { executeAtomically } from '../../exec/atomic-program.js';
-import { firstTier, isFieldCommand, type Tier, canBeAtomic, spansPartitions } from '../../exec/plan-route.js';
+import { firstTier, type Tier, canBeAtomic, spansPartitions } from '../../exec/plan-route.js';
 import { isNoTouchTransaction, NO_TOUCH } from '../../exec/untouched-read.js';
 import { requestedLists } from '../../executor/key-lists.js';
 import { type Retries, retriesFor } from '../../fallback/index.js';
@@ -25,7 +25,7 @@ import { listKeys } from '../scripting/script-execution.js';
 import { repliesOf, type Step, stepsOf } from './transaction-steps.js';
 
 /** The replies of the commands, or the reason why nothing was done. */
-type Outcome = readonly Reply[] | 'changed' | 'tooLarge' | { readonly refusal: Reply; readonly isSizeLimit: boolean };
+type Outcome = readonly Reply[] | 'changed' | { readonly refusal: Reply; readonly isSizeLimit: boolean };
 
 interface Unit {
   /** The steps that have keys. */
@@ -37,20 +37,15 @@ interface Unit {
   readonly tier: Tier;
 }
 
-/**
- * Returns undefined, without any effect, if the commands have no keys, or if the port or the cluster version does not
- * let them run atomically. Only a cluster without staged batches returns `tooLarge`.
- */
+/** Returns undefined, without any effect, if the commands have no keys, or if the port does not let them run atomically. */
 export async function tryAtomically(
   client: RedisClient,
   queued: readonly QueuedCommand[],
   watched: readonly WatchedKey[],
   keyLists?: ListedKeys,
 ): Promise<Outcome | undefined> {
-  const { features } = client.node.service;
-  if (!features.transactions || !queued.some(usesKeys)) return undefined;
+  if (!queued.some(usesKeys)) return undefined;
   const steps = await stepsOf(client, queued, keyLists, watched.length > 0);
-  if (steps === undefined) return undefined;
   const unit = await inSlices(unitOf(client, steps, watched));
   if (unit.keys.length === 0 || !canBeAtomic(client, unit.keys)) return undefined;
   let outcome: Outcome;
@@ -58,7 +53,7 @@ export async function tryAtomically(
     outcome = await client.requests.runAsBarrier((ask) => send(client, ask, unit));
   } catch (error) {
     if (!(error instanceof DcacheError)) throw error;
-    const isSizeLimit = features.stagedBatches && (isTooLarge(error) || error instanceof NoMemoryToStage);
+    const isSizeLimit = isTooLarge(error) || error instanceof NoMemoryToStage;
     return { refusal: failureReply(error, !unit.readsOnly), isSizeLimit };
   }
   if (typeof outcome === 'string') return outcome;
@@ -83,7 +78,7 @@ function* unitOf(client: RedisClient, steps: readonly Step[], watched: readonly 
     readsOnly &&= !writes(queued) && listed?.readsOnly !== false;
   });
   // Scripts that declare no keys may still find some with KEYS.
-  if (keys.length === 0 && client.node.service.features.stagedBatches && spansPartitions(client)) keys.push(ANY_KEY);
+  if (keys.length === 0 && spansPartitions(client)) keys.push(ANY_KEY);
   const tier = firstTier(client, { items: Math.max(keys.length, sent.length), elements, bytes });
   return {
     sent,
@@ -111,11 +106,11 @@ async function send(client: RedisClient, ask: Ask, unit: Unit): Promise<Outcome>
   const prefix = isNoTouchTransaction(client, sent) ? [[Buffer.from(NO_TOUCH.name)]] : [];
   const direct = tier === 'staged' || prefix.length > 0 ? undefined : await tryDirect(client, ask, unit);
   if (direct !== undefined) return direct;
-  const commands = withGuard(client, sent, await inSlices(mapPaced(sent, wordsOf)));
+  const commands = withGuard(sent, await inSlices(mapPaced(sent, wordsOf)));
   const mayRetry =
     tier !== 'staged' ||
     (Math.max(sent.length, keys.length) <= LIMITS.maxTransactionRequests && unit.bytes <= LIMITS.maxTransactionBytes);
-  const retries = (): Retries => retriesFor(client, sent, watched.length > 0, service.areColocated(keys));
+  const retries = (): Retries => retriesFor(sent, service.areColocated(keys));
   const list = {
     watched,
     commands: prefix.length === 0 ? commands : [...prefix, ...commands],
@@ -138,10 +133,10 @@ type CommandWords = readonly (readonly Uint8Array[])[];
  * A primary takes a program of one blocking command for that of a woken client, which may pop reserved elements (I56 c).
  * A second command, whose reply is dropped, makes such a transaction wait like any other.
  */
-function withGuard({ node }: RedisClient, sent: readonly Step[], commands: CommandWords): CommandWords {
+function withGuard(sent: readonly Step[], commands: CommandWords): CommandWords {
   const [only] = sent;
   const isLonePop = sent.length === 1 && only !== undefined && isBlockingPop(only.queued);
-  return isLonePop && node.service.features.reservations ? [...commands, [Buffer.from('ping')]] : commands;
+  return isLonePop ? [...commands, [Buffer.from('ping')]] : commands;
 }
 
 const ENCODED_NAMES = new Map<string, readonly Uint8Array[]>();
@@ -155,7 +150,6 @@ function wordsOf({ queued: { command, args }, listed }: Step): readonly Uint8Arr
 
 /** Runs the unit as a transaction of the store. Returns undefined, without any effect, if it needs a program. */
 async function tryDirect({ node }: RedisClient, ask: Ask, { sent, watched, keys }: Unit): Promise<Outcome | undefined> {
-  const { stagedBatches, largeElements } = node.service.features;
   const calls = sent.map((step) => step.queued);
   if (
     !calls.every(isDirectCall) ||
@@ -164,14 +158,7 @@ async function tryDirect({ node }: RedisClient, ask: Ask, { sent, watched, keys 
   )
     return undefined;
   // Only a program checks the size of a large element, and can return one.
-  const mayBeLarge = stagedBatches || (largeElements && calls.some(({ command }) => isFieldCommand(command)));
-  if (mayBeLarge && calls.some(({ args }) => exceeds(args, LIMITS.maxTransactionBytes))) return undefined;
-  const outcome = await runDirectTransaction(
-    ask,
-    calls,
-    watched,
-    node.service.activity,
-    mayBeLarge || watched.length === 0,
-  );
-  return outcome === 'tooLarge' && mayBeLarge ? undefined : outcome;
+  if (calls.some(({ args }) => exceeds(args, LIMITS.maxTransactionBytes))) return undefined;
+  const outcome = await runDirectTransaction(ask, calls, watched, node.service.activity);
+  return outcome === 'tooLarge' ? undefined : outcome;
 }

@@ -1,13 +1,11 @@
 /** Implements MULTI and its related commands. transaction.ts executes what they have queued. */
 import { getHeapStatistics } from 'node:v8';
 import { copyBuffers, copyBytes } from '../../../base/bytes.js';
-import { FEATURE_VERSIONS, type Features } from '../../../base/features.js';
 import { LargeMap } from '../../../base/large-map.js';
 import { LIMITS } from '../../../base/limits.js';
 import { filterPaced, forEachPaced } from '../../../base/paced.js';
 import { inSlices } from '../../../base/scheduling/slices.js';
 import { isStorableKey } from '../../../protocol/request-checks.js';
-import { missingCommandError, isUnknownCommand } from '../../../service/version-gate.js';
 import { retainedLimitError, UNCLAIMED_BYTES } from '../../client/connection-memory.js';
 import type { QueuedCommand, RedisClient, Transaction } from '../../client/redis-client.js';
 import { ALL_KEYS, type Command, CommandError, type CommandFlag, NO_KEYS } from '../../definition/command.js';
@@ -80,29 +78,10 @@ function endTransaction(
   return { ...transaction, watched: watched?.keys ?? [] };
 }
 
-/** Returns the command that needs the latest release among those that older nodes lack, so that one upgrade suffices. */
-function newestUnknown(queued: readonly QueuedCommand[], features: Features): Command | undefined {
-  let [newest, version]: [Command | undefined, number] = [undefined, 0];
-  for (const { command } of queued) {
-    const { needs } = command;
-    if (isUnknownCommand(needs, features) && FEATURE_VERSIONS[needs] > version)
-      [newest, version] = [command, FEATURE_VERSIONS[needs]];
-  }
-  return newest;
-}
-
 function execute(client: RedisClient): Promise<Reply> {
   const { queued, isBroken, watched } = endTransaction(client, 'EXEC');
   if (isBroken) throw new CommandError('EXECABORT Transaction discarded because of previous errors.');
-  const { service } = client.node;
-  // An older node would execute the other commands, and answer this one as unknown.
-  const awaited = newestUnknown(queued, service.features)?.needs;
-  if (awaited === undefined) return runTransaction(client, queued, watched);
-  return service.untilFeature(awaited).then(() => {
-    const unknown = newestUnknown(queued, service.features);
-    if (unknown?.needs !== undefined) throw missingCommandError(unknown.needs, unknown.name);
-    return runTransaction(client, queued, watched);
-  });
+  return runTransaction(client, queued, watched);
 }
 
 async function watch(client: RedisClient, keys: readonly Buffer[]): Promise<Reply> {

@@ -4,7 +4,7 @@ import { inSlices, yieldIfDue } from '../../../base/scheduling/slices.js';
 import { isStorableKey } from '../../../protocol/request-checks.js';
 import { EarlierKeyspace } from '../../client/earlier-keyspace.js';
 import type { QueuedCommand, RedisClient } from '../../client/redis-client.js';
-import { type Command, CommandError } from '../../definition/command.js';
+import { CommandError } from '../../definition/command.js';
 import { databaseAfter } from '../../definition/database-number.js';
 import { failureReply } from '../../definition/error-replies.js';
 import { isEval, readsAllKeys, usesKeys, writes } from '../../definition/queued-commands.js';
@@ -14,7 +14,7 @@ import { textOf } from '../../program/program.js';
 import { toEncodedReply } from '../../resp/encode-reply.js';
 import { isEncoded, type Reply } from '../../resp/replies.js';
 import { extractKeys } from '../../spec/key-arguments.js';
-import { TYPE, TYPE_PROBE } from '../keys/key-commands.js';
+import { TYPE_PROBE } from '../keys/key-commands.js';
 import { type ListedCall, listedEval, listedKeyBuilder, listedKeyspaceRead } from '../scripting/listed-scripts.js';
 import type { ListedKeys } from '../scripting/script-call.js';
 import { publishAndReply } from '../scripting/script-execution.js';
@@ -37,27 +37,24 @@ export interface Step {
   readonly probedKey?: Uint8Array;
 }
 
-/** Returns undefined if the commands include a script that some node of the cluster cannot run within a transaction. */
 export async function stepsOf(
   client: RedisClient,
   all: readonly QueuedCommand[],
   keyLists: ListedKeys | undefined,
   isWatched: boolean,
-): Promise<readonly Step[] | undefined> {
-  const listsScripts = client.node.service.features.scriptsInTransactions;
+): Promise<readonly Step[]> {
   const steps: Step[] = [];
   let { database } = client;
   let unsentLists = keyLists;
   /** The KEYS and DBSIZE commands that would run after the unit. */
   const listings: { readonly queued: QueuedCommand; readonly at: number; readonly database: number }[] = [];
   // Libraries are outside the atomic unit, so a change that a later FCALL needs cannot wait for a check of watched keys.
-  const runsLibrariesFirst = !isWatched && client.node.service.features.stagedBatches && spansPartitions(client);
+  const runsLibrariesFirst = !isWatched && spansPartitions(client);
   const lastCall = runsLibrariesFirst ? all.findLastIndex(({ command }) => command.name.startsWith('fcall')) : -1;
   for (const queued of all) {
     const { command, args } = queued;
     if (steps.length % ITEMS_PER_SLICE === ITEMS_PER_SLICE - 1) await yieldIfDue();
     if (command.name === 'select') database = databaseAfter(client.node, database, args);
-    if (isEval(queued) && !listsScripts) return undefined;
     // A later EVALSHA needs the script now. Loading it again for the reply has no further effect.
     if (loadsScript(queued)) await runQueued(client, queued);
     if (command.name === 'function' && steps.length < lastCall) {
@@ -68,13 +65,13 @@ export async function stepsOf(
     }
     if (command.name === 'keys' || command.name === 'dbsize') listings.push({ queued, at: steps.length, database });
     try {
-      let listed = listsScripts && command.buildsKeys?.(args) === true ? listedKeyBuilder(client, queued) : undefined;
+      let listed = command.buildsKeys?.(args) === true ? listedKeyBuilder(client, queued) : undefined;
       if (isEval(queued)) {
         listed = await listedEval(client, queued, database, unsentLists);
         unsentLists = undefined;
       }
       // The writes of such a script cannot be undone in their replies, so they move into the unit.
-      if (listed?.mayWriteOtherKeys === true && client.node.service.features.stagedBatches) {
+      if (listed?.mayWriteOtherKeys === true) {
         for (const [i, listing] of listings.splice(0).entries()) {
           const script = listedKeyspaceRead(client, listing.queued, listing.database, i === 0 ? keyLists : undefined);
           steps[listing.at] = { queued: listing.queued, keys: [], listed: script };
@@ -91,11 +88,11 @@ export async function stepsOf(
     }
   }
   if (!all.some(readsAllKeys)) return steps;
-  return inSlices(withProbes(steps, client.node.service.features.lookupReports ? TYPE_PROBE : TYPE));
+  return inSlices(withProbes(steps));
 }
 
 /** Reads the type of each key before its first write behind a keyspace-wide read, and again at the end. */
-function* withProbes(steps: readonly Step[], command: Command): Paced<readonly Step[]> {
+function* withProbes(steps: readonly Step[]): Paced<readonly Step[]> {
   const all: Step[] = [];
   const probes = new Map<string, Step>();
   let probedSinceRead: Set<string> | undefined;
@@ -105,7 +102,7 @@ function* withProbes(steps: readonly Step[], command: Command): Paced<readonly S
     for (const key of keys !== undefined && (writes(queued) || listed?.readsOnly === false) ? keys : []) {
       const name = textOf(key);
       if (probedSinceRead === undefined || probedSinceRead.has(name) || !isStorableKey(key)) continue;
-      const probe = { queued: { command, args: [Buffer.from(key)] }, keys: [key], probedKey: key };
+      const probe = { queued: { command: TYPE_PROBE, args: [Buffer.from(key)] }, keys: [key], probedKey: key };
       probedSinceRead.add(name);
       probes.set(name, probe);
       all.push(probe);

@@ -2,12 +2,10 @@
  * Executes what MULTI has queued. The commands and scripts that use keys form one atomic unit, and the others run before
  * or after it. Only a flush or SWAPDB divides a transaction into several units.
  */
-import { LIMITS } from '../../../base/limits.js';
 import { forEachPaced } from '../../../base/paced.js';
 import { inSlices, yieldIfDue } from '../../../base/scheduling/slices.js';
-import { missingFeatureError } from '../../../service/version-gate.js';
 import type { QueuedCommand, RedisClient } from '../../client/redis-client.js';
-import { CommandError, crossSlot } from '../../definition/command.js';
+import { crossSlot } from '../../definition/command.js';
 import { failureReply } from '../../definition/error-replies.js';
 import {
   isBlockingPop,
@@ -20,7 +18,7 @@ import {
 } from '../../definition/queued-commands.js';
 import { isMultiKey } from '../../exec/plan-route.js';
 import { runQueued } from '../../exec/run-command.js';
-import { countFallback, isAtomicWithoutStaging, runAsPipeline, tryBulkLoad } from '../../fallback/index.js';
+import { countFallback, runAsPipeline, tryBulkLoad } from '../../fallback/index.js';
 import type { WatchedKey } from '../../program/program.js';
 import { forEachKey } from '../../requests/multi-key.js';
 import { argumentBytes, limitRefusal } from '../../requests/unit-size.js';
@@ -36,16 +34,13 @@ export async function runTransaction(
   queued: readonly QueuedCommand[],
   watched: readonly WatchedKey[],
 ): Promise<Reply> {
-  if (client.node.service.features.stagedBatches) {
-    let bytes = 0;
-    await inSlices(forEachPaced(queued, ({ args }) => (bytes += argumentBytes(args))));
-    const refusal = limitRefusal(queued.length, bytes);
-    if (refusal !== undefined)
-      return (
-        (watched.length === 0 ? await tryBulkLoad(client, queued, runQueued) : undefined) ??
-        failureReply(refusal, false)
-      );
-  }
+  let bytes = 0;
+  await inSlices(forEachPaced(queued, ({ args }) => (bytes += argumentBytes(args))));
+  const refusal = limitRefusal(queued.length, bytes);
+  if (refusal !== undefined)
+    return (
+      (watched.length === 0 ? await tryBulkLoad(client, queued, runQueued) : undefined) ?? failureReply(refusal, false)
+    );
   const replies: Reply[] = [];
   for (let from = 0; ;) {
     const end = indexOrEnd(queued, from, writesAllKeys);
@@ -94,15 +89,12 @@ function preambleLength(queued: readonly QueuedCommand[]): number {
 }
 
 async function runUnguarded(client: RedisClient, queued: readonly QueuedCommand[]): Promise<Reply> {
-  const { stagedBatches, reservations } = client.node.service.features;
-  if (!hasSeveralRequests(queued) && !(reservations && queued.some(isBlockingPop)))
-    return runSequentially(client, queued);
-  const mayBeAtomic = stagedBatches || isAtomicWithoutStaging(queued);
-  const outcome = mayBeAtomic ? await tryAtomically(client, queued, []) : undefined;
+  if (!hasSeveralRequests(queued) && !queued.some(isBlockingPop)) return runSequentially(client, queued);
+  const outcome = await tryAtomically(client, queued, []);
   if (typeof outcome === 'object') {
     if (!('refusal' in outcome)) return outcome;
     if (!outcome.isSizeLimit) return outcome.refusal;
-    if (stagedBatches) return (await tryBulkLoad(client, queued, runQueued)) ?? outcome.refusal;
+    return (await tryBulkLoad(client, queued, runQueued)) ?? outcome.refusal;
   }
   countFallback(client, 'transaction');
   return runAsPipeline(client, queued, runQueued);
@@ -127,18 +119,9 @@ async function runGuarded(
 ): Promise<Reply> {
   const outcome = await tryAtomically(client, queued, watched);
   if (outcome === 'changed') return ABORTED;
-  if (outcome === 'tooLarge') {
-    throw new CommandError(
-      `ERR the transaction touches more than ${LIMITS.maxTransactionBytes} bytes of values, or too many keys; nothing was changed`,
-    );
-  }
   if (outcome !== undefined) return 'refusal' in outcome ? outcome.refusal : outcome;
   // A key that is unchanged now may change before the first write.
-  if (queued.some((each) => writes(each) || isEval(each))) {
-    const needs = queued.some(isEval) ? 'scriptsInTransactions' : 'transactions';
-    if (client.node.service.features[needs]) throw crossSlot(client.node.owners);
-    throw missingFeatureError(needs, needs === 'transactions' ? needs : 'scripts in transactions with WATCH');
-  }
+  if (queued.some((each) => writes(each) || isEval(each))) throw crossSlot(client.node.owners);
   return (await areUnchanged(client, watched)) ? runAsPipeline(client, queued, runQueued) : ABORTED;
 }
 

@@ -88,7 +88,6 @@ const SCORED_MEMBERS: RepeatedElements = {
   start: (args) => parseAddOptions(args)[1],
   width: 2,
   check: (args, at) => scoreArg(arg(args, at)),
-  copies: 4,
   isSorted: true,
   reply: 'sum',
 };

@@ -19,12 +19,12 @@ export interface ActivitySample extends RequestTotals {
   readonly evictions: number;
   /** The longest sampled event-loop lag of the main thread. */
   readonly lateMs: number;
-  /** The keys and bytes held at the end of the sample, or 0 from a node of release 0.2.0. */
+  /** The keys and bytes held at the end of the sample. */
   readonly keys: number;
   readonly bytes: number;
-  /** The resident memory, or undefined from a node of an earlier release. */
+  /** The resident memory of the process. */
   readonly residentBytes?: number | undefined;
-  /** A lower bound on the number of nodes that were up, or undefined from a node of an earlier release. */
+  /** A lower bound on the number of nodes that were up. */
   readonly nodesUp?: number | undefined;
   /** Whether a partition had no serving primary, so that no node has counted its keys. */
   readonly isFailingOver?: boolean | undefined;
@@ -47,7 +47,6 @@ export interface NodeActivity {
   readonly clients: readonly ConnectedClients[];
   /** The cluster events, newest first. */
   readonly events: readonly ClusterEvent[];
-  /** Undefined if the node or the queried one runs an earlier release. */
   readonly evicted?: EvictionReport | undefined;
 }
 

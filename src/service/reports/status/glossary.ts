@@ -26,7 +26,7 @@ export const GLOSSARY = {
   saving:
     'How much more memory the values that the node serves would take without compression, estimated from a sample.',
   resident:
-    'The memory of the whole process as the operating system counts it: the data, the runtime and buffers. Size machines by this figure. Nodes of earlier releases do not report it.',
+    'The memory of the whole process as the operating system counts it: the data, the runtime and buffers. Size machines by this figure.',
   writable:
     'The share of the capacity under --max-memory that new data can still take, including what the policy would ' +
     'evict. Writes are refused at 0%. The total is that of the fullest node.',

@@ -1,6 +1,5 @@
 /** Advises a healthy ecc-mode cluster on its code and on memory that it cannot use (docs/operations/scaling.md). Pure. */
 import { formatBytes } from '../../../base/amounts.js';
-import { featuresOf } from '../../../base/features.js';
 import { type Code, defaultCode, MAX_WISE_WIDTH } from '../../../core/cluster/code-layout.js';
 import { GROUPS_PER_NODE } from '../../../core/cluster/default-layout.js';
 import type { PlannedLayout } from '../../../core/cluster/placement/forecast.js';
@@ -23,8 +22,8 @@ export interface ReshapeSuggestion {
 }
 
 export function suggestReshape(report: ClusterReport): ReshapeSuggestion | undefined {
-  const { map, clusterVersion } = report;
-  if (map === undefined || map.reshape !== undefined || !featuresOf(clusterVersion).reshapes) return undefined;
+  const { map } = report;
+  if (map === undefined || map.reshape !== undefined) return undefined;
   if (!isFullyRedundant(report)) return undefined;
   const layout = layoutOf(report, map);
   const zones = hasZones(layout) ? judgeLayout(layout, usableBytesOf(report)).ofShards.zones : 0;

@@ -1,5 +1,4 @@
 /** Derives from the cluster report a node's shard positions in ecc mode, and which nodes would take them over. Pure. */
-import { featuresOf } from '../../../base/features.js';
 import type { BalancedNode } from '../../../core/cluster/placement/balance.js';
 import { relativeSizes } from '../../../core/cluster/placement/layout.js';
 import {
@@ -75,7 +74,7 @@ export function successorsOf(report: ClusterReport, ...nodeIds: readonly string[
   const holders = holdersById(groups);
   const hasOutsideNode = ({ group }: { readonly group: number }): boolean =>
     others.some((other) => holders.get(group)?.includes(other.nodeId) === false);
-  const waiting = countsPositions(report) ? assigned.filter(({ by }) => by === undefined).filter(hasOutsideNode) : [];
+  const waiting = assigned.filter(({ by }) => by === undefined).filter(hasOutsideNode);
   return { nodes: [...new Set(assigned.flatMap(({ by }) => by ?? []))], withoutCapacity: waiting.length };
 }
 
@@ -92,29 +91,14 @@ function holdersById(groups: readonly GroupPositions<string>[]): ReadonlyMap<num
   return new Map(groups.map(({ id, holders }) => [id, holders]));
 }
 
-function countsPositions({ clusterVersion }: ClusterReport): boolean {
-  return featuresOf(clusterVersion).placementByCapacity;
-}
-
-/**
- * Returns the candidate nodes with the number of shard positions that each can hold. Before the cluster version that
- * counts positions, one node that has none takes them all.
- */
+/** Returns the candidate nodes with the number of shard positions that each can hold. */
 function eligibleRecipients(
   nodes: readonly NodeReport[],
   report: ClusterReport,
   replaced: string,
 ): ReadonlyMap<string, number> {
-  if (countsPositions(report)) {
-    const capacities = capacitiesOf(report, !report.nodes.some(({ nodeId }) => nodeId === replaced));
-    return new Map(nodes.map(({ nodeId }) => [nodeId, capacities.get(nodeId) ?? 0]));
-  }
-  const held = shardPositionsHeld(positionsOfGroups(report));
-  const [spare] = nodes
-    .map(({ nodeId }) => nodeId)
-    .filter((nodeId) => !held.has(nodeId))
-    .sort();
-  return new Map(spare === undefined ? [] : [[spare, Infinity]]);
+  const capacities = capacitiesOf(report, !report.nodes.some(({ nodeId }) => nodeId === replaced));
+  return new Map(nodes.map(({ nodeId }) => [nodeId, capacities.get(nodeId) ?? 0]));
 }
 
 /** Returns how many shard positions each running node can hold. Nodes evict only for a holder that was removed (I130). */

@@ -109,7 +109,7 @@ export interface NodeOverview {
   readonly leastAnswerMs: number;
   readonly latency?: NodeReport['latency'];
   readonly suspect?: NodeReport['suspect'];
-  /** The current figures, or undefined if the node is down or runs an earlier release that reports none. */
+  /** The current figures, or undefined if the node is down. */
   readonly now: DataPoint | undefined;
   readonly timeline: Timeline;
 }

@@ -1,5 +1,4 @@
 /** Describes a running reshape. Pure. */
-import { featuresOf } from '../../../base/features.js';
 import { SLOT_COUNT } from '../../../base/slots.js';
 import type { ClusterMap } from '../../../core/cluster/map/cluster-map.js';
 import { reportShape, type ReshapeReport, type ShapeReport } from '../../../core/cluster/map/map-report.js';
@@ -37,7 +36,7 @@ export function reshapePercent({ finishedSlots }: ReshapeReport): number {
 }
 
 /** Returns why the reshape is not advancing, or undefined if nothing holds it up. */
-export function reshapePause({ map, nodes, clusterVersion }: ClusterReport): string | undefined {
+export function reshapePause({ map, nodes }: ClusterReport): string | undefined {
   if (map?.reshape === undefined) return undefined;
   const down = nodes.filter(({ up }) => !up).map(({ nodeId }) => nodeId);
   if (down.length > 0) return `${down.join(', ')} ${down.length === 1 ? 'is' : 'are'} down`;
@@ -45,8 +44,7 @@ export function reshapePause({ map, nodes, clusterVersion }: ClusterReport): str
   const behind = new Set(positions.filter(({ state }) => state !== 'in-sync').map(({ holder }) => holder));
   const removed = [...behind].filter((holder) => !nodes.some(({ nodeId }) => nodeId === holder)).sort();
   const { to, aborts } = map.reshape;
-  const needsReplacement = !featuresOf(clusterVersion).degradedMigrations || nodes.length < to.k + to.m;
-  if (removed.length > 0 && needsReplacement)
+  if (removed.length > 0 && nodes.length < to.k + to.m)
     return `no node has replaced ${removed.join(', ')}; add one: dcache cluster add NAME`;
   for (const holder of removed) behind.delete(holder);
   if (behind.size > 0) return `waiting for ${[...behind].sort().join(', ')} to be in sync`;

@@ -12,7 +12,7 @@ export interface SettingSummary {
   readonly values: Readonly<Record<string, string>>;
 }
 
-/** Nodes that are down, have not caught up or run an earlier release are left out. */
+/** Nodes that are down or have not caught up are left out. */
 export function summarizeSettings({ nodes }: ClusterReport): SettingSummary[] {
   const names = new Set(nodes.flatMap(({ settings }) => Object.keys(settings?.values ?? {})));
   return [...names].map((name) => {

@@ -7,30 +7,22 @@ import { workerCountOf } from '../../../core/cluster/membership/machines.js';
 import type { ClusterReport, NodeReport } from '../cluster-report.js';
 import { machineOf } from './machines.js';
 
-/** The details that are known only on the machine where the command is shown. */
-export interface LocalInvocation {
-  /** How this program is invoked. */
-  readonly program: string;
-  /** Either ` --data-dir FOLDER` or an empty string. */
-  readonly folderFlag: string;
-}
-
-const DEFAULT_INVOCATION: LocalInvocation = { program: 'dcache', folderFlag: '' };
+/** How this program is invoked, unless the machine on which the command is shown knows better. */
+const DEFAULT_PROGRAM = 'dcache';
 
 /** Returns the command that restarts a node on its machine. */
 export function startCommand(
   node: NodeReport,
   { nodes }: Pick<ClusterReport, 'nodes'>,
-  { program, folderFlag } = DEFAULT_INVOCATION,
+  program = DEFAULT_PROGRAM,
 ): string {
   if (node.startCommand !== '') return node.startCommand;
   const machine = machineOf(node);
   const sibling = nodes.find((other) => machineOf(other) === machine && other.startCommand !== '');
   if (sibling !== undefined) return sibling.startCommand;
-  if (!hasDefaultLayout(node))
-    return commandLine(machine, '... (as it was started before)', DEFAULT_INVOCATION.program);
+  if (!hasDefaultLayout(node)) return commandLine(machine, '... (as it was started before)', DEFAULT_PROGRAM);
   const workers = workerCountOf(nodes, machine);
-  return commandLine(machine, `${flagsOf(nodes)}${folderFlag}${workers > 1 ? ` --workers ${workers}` : ''}`, program);
+  return commandLine(machine, `${flagsOf(nodes)}${workers > 1 ? ` --workers ${workers}` : ''}`, program);
 }
 
 /** The placeholder for the address of a machine that is unknown here. */
@@ -40,16 +32,14 @@ const HOST = 'HOST';
 export function joinCommand(
   nodeId: string,
   { nodes }: Pick<ClusterReport, 'nodes'>,
-  { program }: Pick<LocalInvocation, 'program'> = DEFAULT_INVOCATION,
+  program = DEFAULT_PROGRAM,
 ): string {
   const isDefault = nodeNumberOf(nodeId) !== undefined && nodes.every(hasDefaultLayout);
   // A configuration file may be specific to its node.
   const model = nodes.find((node) => node.startCommand !== '' && !node.startCommand.includes(' --config '));
   if (model !== undefined && (isDefault || !hasDefaultLayout(model))) return commandModeledOn(model, nodeId, nodes);
   const others = '... (--peers, --k and --m as on the other nodes, and its own addresses)';
-  return isDefault
-    ? commandLine(nodeId, flagsOf(nodes), program)
-    : commandLine(nodeId, others, DEFAULT_INVOCATION.program);
+  return isDefault ? commandLine(nodeId, flagsOf(nodes), program) : commandLine(nodeId, others, DEFAULT_PROGRAM);
 }
 
 /** Returns the command that replaces a node with another machine, or undefined if no specific command can be given. */

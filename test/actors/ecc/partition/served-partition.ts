@@ -107,7 +107,7 @@ export class ServedPartition {
       transactions: ONLY_PARTITION,
       recompression: recompressionFor(this.compressor),
       compress: (write) => write,
-      scripts: new NodeScripts(NULL_LOGGER, () => this.clusterVersion, this.watch).engine,
+      scripts: new NodeScripts(NULL_LOGGER, this.watch).engine,
       watch: this.watch,
       holds: new NearHolds({
         partition: 0,

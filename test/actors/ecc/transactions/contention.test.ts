@@ -4,7 +4,6 @@ import { fromLatin1 } from '../../../../src/base/bytes.js';
 import { DcacheError } from '../../../../src/base/errors.js';
 import { NULL_LOGGER } from '../../../../src/base/log.js';
 import { Prng } from '../../../../src/base/prng.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../../src/core/cluster/cluster-version.js';
 import type { KvRequest } from '../../../../src/protocol/requests.js';
 import { KeyWatch } from '../../../../src/core/store/watch/key-watch.js';
 import { encodeProgram } from '../../../../src/redis/program/program.js';
@@ -23,7 +22,7 @@ let nodes: VirtualNodes;
 beforeEach(async () => {
   nodes = new VirtualNodes(3, undefined, () => {
     const watch = new KeyWatch();
-    const { engine } = new NodeScripts(NULL_LOGGER, () => NEWEST_CLUSTER_VERSION, watch);
+    const { engine } = new NodeScripts(NULL_LOGGER, watch);
     return { watch, scripts: engine };
   });
   await nodes.updateMap(1, newMap(2, 1, 4));

@@ -2,7 +2,6 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { NULL_LOGGER } from '../../../../src/base/log.js';
 import { finished } from '../../../../src/base/paced.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../../src/core/cluster/cluster-version.js';
 import { SortedSet } from '../../../../src/core/types/sorted-set.js';
 import { COMMANDS as TABLE } from '../../../../src/redis/commands/command-table.js';
 import { arg, CommandError } from '../../../../src/redis/definition/command.js';
@@ -78,7 +77,7 @@ test.each([
   const outcome = (handler: Handler): unknown => {
     const table = new Map([...TABLE].map(([name, each]) => [name, name === 'zincrby' ? { ...each, handler } : each]));
     const cache = Object.assign(new EmptyCache(), {
-      engine: new ScriptRunner(table, NULL_LOGGER, () => NEWEST_CLUSTER_VERSION),
+      engine: new ScriptRunner(table, NULL_LOGGER),
     });
     cache.run(CALLS, { keys: KEYS, args: stored });
     const replies = cache.run(CALLS, { keys: KEYS, args: [...before, 'ZINCRBY a 1 x', ...after] });

@@ -144,7 +144,6 @@ test('a string that takes the place of a deleted document is no splice of it', (
   const text = bytes(JSON.stringify('x'.repeat(100_000)));
   const store = newStore([replacement(KEY, text, NO_EXPIRY, 'json')]);
   const overlay = new TransactionOverlay();
-  overlay.allowsSplices = true;
   overlay.begin((request) => store.read(request, NOW_MS), NOW_MS, true);
   overlay.execute({ type: 'get', key: KEY, as: 'json' });
   overlay.execute({ type: 'delete', key: KEY, condition: ALWAYS });

@@ -54,7 +54,6 @@ async function dial(credentials: ClientCredentials = {}, clusterId = CLUSTER): P
   let end: LinkEnd | undefined;
   const link = dialClientLink(address, {
     clusterId,
-    usesTransfers: true,
     dialer: clientDialer(credentials),
     askBySession: () => expect.unreachable(),
     onOver: (how) => (end = how),

@@ -7,7 +7,6 @@ import { LIMITS } from '../../../../src/base/limits.js';
 import { UndecodableValue } from '../../../../src/core/compression/undecodable-value.js';
 import type { KvReply, ValuePart } from '../../../../src/protocol/replies.js';
 import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../../src/protocol/requests.js';
-import { SessionForwarder } from '../../../../src/net/grpc/session/session-forwarder.js';
 import { handshakeFrame } from '../../../../src/net/link/handshake.js';
 import { RpcClient } from '../../../../src/net/protocols/forwarding/rpc-client.js';
 import { forward, pendingRequest } from '../../../support/callers.js';
@@ -156,32 +155,12 @@ describe('a forwarding link', () => {
     expect(node.cache.refusals).toEqual(['append KEY_TOO_LARGE', 'overwrite OVERLOADED']);
   });
 
-  test('is not used for large values with an older node, nor for old ones that may be large', async () => {
-    vi.spyOn(SessionForwarder.prototype, 'acceptsTransfers').mockReturnValueOnce(false);
+  test('is not used for a write that returns an old value, which may be large', async () => {
     const { sender, node, ask } = await linked();
-    node.answer = ({ type }) => (type === 'get' ? { type, value: large, version: 1 } : DONE);
+    node.answer = () => DONE;
     const before = sender.by('link');
-    expect(await ask({ ...SET, value: large })).toEqual(DONE);
     expect(await ask({ ...SET, returnOld: true })).toEqual(DONE);
     expect(sender.by('link')).toBe(before);
-    const bySession = sender.by('session');
-    const reply = await ask(GET);
-    expect(reply.type === 'get' && reply.value !== null && Buffer.compare(reply.value, large)).toBe(0);
-    expect([sender.by('link'), sender.by('session')]).toEqual([before + 1, bySession + 1]);
-  });
-
-  test('releases a pinned large value, so that an older node requests it over the session', async () => {
-    vi.spyOn(SessionForwarder.prototype, 'acceptsTransfers').mockReturnValueOnce(false);
-    const { node, ask } = await linked();
-    let pinned = 0;
-    node.answer = () => {
-      pinned++;
-      const release = (): void => void pinned--;
-      return { type: 'pinned', value: { parts: [large], bytes: large.length, release }, version: 1 };
-    };
-    const reply = await ask(GET);
-    expect(reply.type === 'get' && reply.value?.length).toBe(large.length);
-    await waitFor('nothing is pinned', () => pinned === 0);
   });
 });
 

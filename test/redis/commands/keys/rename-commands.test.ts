@@ -1,10 +1,6 @@
-/**
- * Tests RENAME, RENAMENX and COPY where they take several steps: for keys in different hash slots, and for large
- * values.
- */
+/** Tests RENAME, RENAMENX and COPY where they take several steps: for keys of different slots at the Redis Cluster port. */
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { DcacheError } from '../../../../src/base/errors.js';
-import { FEATURE_VERSIONS } from '../../../../src/base/features.js';
 import type { User } from '../../../../src/core/cluster/users/users.js';
 import type { KvReply } from '../../../../src/protocol/replies.js';
 import { isWrite, type KvRequest, type WriteRequest } from '../../../../src/protocol/requests.js';
@@ -12,7 +8,6 @@ import { isScripted } from '../../../../src/protocol/programs.js';
 import type { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
 import { encodeReplies } from '../../../../src/redis/program/program.js';
 import { Access } from '../../../../src/service/access.js';
-import { UNSTAGED_VERSION } from '../../../support/fake-cache.js';
 import { FakeRedisPort } from '../../../support/fake-redis-port.js';
 import { newestStore } from '../../../support/newest-formats.js';
 import { type RedisSocket, request } from '../../../support/redis-socket.js';
@@ -37,7 +32,7 @@ function deletesSource(request: KvRequest): boolean {
   return request.type === 'transaction' && request.requests.length === 1 && request.requests[0]?.type === 'delete';
 }
 
-/** Whether the cache refuses every atomic step. */
+/** The cache refuses every program. */
 function answer(request: KvRequest): KvReply {
   if (isScripted(request)) return { type: 'transaction', replies: [], encodedReply: encodeReplies('tooLarge') };
   if (deletesSource(request)) {
@@ -53,8 +48,7 @@ beforeEach(async () => {
   store = newestStore();
   access = new Access();
   store.advanceTime(1_000);
-  port = await FakeRedisPort.open((request) => Promise.resolve().then(() => answer(request)), access);
-  port.cache.clusterVersion = UNSTAGED_VERSION;
+  port = await FakeRedisPort.openClusterPort((request) => Promise.resolve().then(() => answer(request)), access);
   client = await port.connect();
 });
 afterEach(() => port.close());
@@ -90,8 +84,6 @@ test('RENAMENX does not overwrite a key that another client has set', async () =
 });
 
 test('a hash moves with its TTL, whatever the type of the destination', async () => {
-  // Later versions swap the keys in a transaction (test/redis-clients/cross-partition.test.ts).
-  port.cache.clusterVersion = FEATURE_VERSIONS.crossPartition - 1;
   await client.ask('HSET', 'a', 'f', '1');
   await client.ask('PEXPIREAT', 'a', '5000000');
   await client.ask('SET', 'b', 'text');
@@ -104,13 +96,13 @@ test('a hash moves with its TTL, whatever the type of the destination', async ()
   expect(await client.ask('EXISTS', 'a')).toBe(':0\r\n');
 });
 
-test('large strings are copied, and large hashes are refused where nodes cannot rename them in one step', async () => {
+test('large strings are copied, and large hashes are refused if their copy cannot be renamed', async () => {
   const large = 'v'.repeat(3_000_000);
   await client.ask('SET', 'a', large);
   expect(await client.ask('COPY', 'a', 'b')).toBe(':1\r\n');
   expect(await client.ask('GET', 'b')).toBe(`$${large.length}\r\n${large}\r\n`);
   for (const field of ['f', 'g']) await client.ask('HSET', 'h', field, large.slice(0, 700_000));
-  expect(await client.ask('RENAME', 'h', 'b')).toMatch(/^-ERR a collection of this size needs release 0\.3\.0/);
+  expect(await client.ask('RENAME', 'h', 'b')).toMatch(/^-ERR the collection is too large to replace its key/);
   expect(await client.ask('STRLEN', 'b')).toBe(':3000000\r\n');
   expect(await client.ask('DBSIZE')).toBe(':3\r\n');
 });

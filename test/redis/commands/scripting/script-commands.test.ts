@@ -131,12 +131,10 @@ describe('a script that exceeds one step', () => {
     expect(await client.ask('EVAL', `${text} `, '0')).toContain('at most 1048576 are allowed');
   });
 
-  test('may be a long library, from cluster version 10 on', async () => {
+  test('may be a long library', async () => {
     const code = `#!lua name=a\n${LONG} redis.register_function('f', function() return n end)`;
     await client.ask('FUNCTION', 'LOAD', code);
     expect(await client.ask('FCALL', 'f', '0')).toBe(':3000\r\n');
-    port.cache.clusterVersion = 9;
-    expect(await client.ask('FUNCTION', 'LOAD', 'REPLACE', code)).toContain('at most 65536 are allowed');
   });
 });
 
@@ -186,18 +184,15 @@ describe('a user', () => {
   });
 });
 
-test('a node that has just started runs no script under the initial cluster version of its log', async () => {
+test('a node that has just started runs a script once it has caught up', async () => {
   const [unknown, cache] = [new Access(undefined, false), new EmptyCache()];
   const starting = await FakeRedisPort.open((wanted) => Promise.resolve(cache.answer(wanted)), unknown);
   try {
-    const { clusterVersion } = starting.cache;
-    starting.cache.clusterVersion = 1;
     const early = await starting.connect();
     early.send(
       Buffer.concat([request('PING'), request('EVAL', "return redis.call('INCR', KEYS[1] .. 1)", '1', 'job')]),
     );
     await early.reply();
-    starting.cache.clusterVersion = clusterVersion;
     unknown.setUsers([]);
     expect(await early.reply()).toBe(':1\r\n');
   } finally {
@@ -208,14 +203,12 @@ test('a node that has just started runs no script under the initial cluster vers
 const ADMIN = { name: 'admin', role: 'admin', prefixes: [], passwords: [], needsNoPassword: false } as const;
 
 test.each([
-  ['HSETEX h EX 100 FIELDS 1 f v', [], /^-.*hsetex/i],
   ['FUNCTION DUMP', [ADMIN], /^-NOAUTH/],
   ['SCRIPT SHOW 0', [ADMIN], /^-NOAUTH/],
-])('a node that has just started refuses %s once it knows the version and the users', async (line, users, refusal) => {
+])('a node that has just started refuses %s once it knows the users', async (line, users, refusal) => {
   const [unknown, cache] = [new Access(undefined, false), new EmptyCache()];
   const starting = await FakeRedisPort.open((wanted) => Promise.resolve(cache.answer(wanted)), unknown);
   try {
-    starting.cache.clusterVersion = 8;
     const early = await starting.connect();
     early.send(Buffer.concat([request('PING'), request(...line.split(' '))]));
     await early.reply();

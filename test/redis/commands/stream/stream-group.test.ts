@@ -4,17 +4,34 @@
  */
 import fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
-import { FEATURE_VERSIONS } from '../../../../src/base/features.js';
+import { Stream, type StreamWriter } from '../../../../src/core/types/stream.js';
 import { fieldsIn } from '../../../../src/protocol/fields.js';
 import { requestBytes } from '../../../../src/protocol/request-sizes.js';
+import type { Protocol } from '../../../../src/redis/resp/replies.js';
 import { runs } from '../../../support/effort.js';
 import { CommandFixture } from '../commands-on-a-store.js';
 
-const OLD_VERSION = FEATURE_VERSIONS.consumerIndexes - 1;
+/** Can write consumer groups without indexes, as the data of early releases has them. */
+class StreamStore extends CommandFixture {
+  isIndexing = true;
 
-function storeAt(clusterVersion: number): CommandFixture {
-  const store = new CommandFixture();
-  store.cache.clusterVersion = clusterVersion;
+  override run(words: readonly string[], protocol?: Protocol): string {
+    return this.inItsFormat(() => super.run(words, protocol));
+  }
+
+  inItsFormat<Result>(work: () => Result): Result {
+    const streams = Stream.prototype as unknown as StreamWriter;
+    const getter = this.isIndexing ? undefined : vi.spyOn(streams, 'indexesGroups', 'get').mockReturnValue(false);
+    try {
+      return work();
+    } finally {
+      getter?.mockRestore();
+    }
+  }
+}
+
+function newStore(isIndexing: boolean): StreamStore {
+  const store = Object.assign(new StreamStore(), { isIndexing });
   store.cache.nowMs = 1_700_000_000_000;
   return store;
 }
@@ -28,8 +45,8 @@ function storedFields({ cache }: CommandFixture): readonly string[] {
     .sort();
 }
 
-test('an older cluster stores exactly what release 0.3.0 does, and keeps using it after the upgrade', () => {
-  const store = storeAt(OLD_VERSION);
+test('a group that is stored exactly as by release 0.3.0 stays in use', () => {
+  const store = newStore(false);
   for (const line of ['xadd s 1-1 f a', 'xadd s 2-1 f b', 'xadd s 3-1 f c', 'xgroup create s g 0']) store.line(line);
   store.line('xreadgroup group g ann count 2 streams s >');
   store.line('xreadgroup group g ben streams s >');
@@ -43,7 +60,7 @@ test('an older cluster stores exactly what release 0.3.0 does, and keeps using i
     '72=030001140000000000000001000000000000000101660161140000000000000002000000000000000101660162140000000000000003000000000000000101660163',
     '73=000000000000000300000000000000010000000000000000000000000000000003',
   ]);
-  store.cache.clusterVersion = FEATURE_VERSIONS.consumerIndexes;
+  store.isIndexing = true;
   expect(store.line('xreadgroup group g ann streams s 0')).toContain('2-1');
   expect(store.line('xpending s g - + 9').replaceAll(/[*$]\d+ /g, '')).toBe('2-1 ann :0 :2 3-1 ben :0 :1');
 });
@@ -71,12 +88,12 @@ const someCommand = fc.tuple(someConsumer, someId, fc.integer({ min: 1, max: 120
 test('replies do not depend on when the cluster was upgraded, and a destroyed group leaves no field behind', () => {
   fc.assert(
     fc.property(fc.array(someCommand, { minLength: 10, maxLength: 30 }), fc.nat(15), (commands, upgradeAt) => {
-      const [old, upgraded] = [storeAt(OLD_VERSION), storeAt(OLD_VERSION)];
+      const [old, upgraded] = [newStore(false), newStore(false)];
       const compare = (line: string): void => expect(upgraded.line(line), line).toBe(old.line(line));
       for (let i = 1; i <= ENTRIES; i++) compare(`xadd s ${i}-1 f v`);
       compare('xgroup create s g 0');
       for (const [i, line] of commands.entries()) {
-        if (i === upgradeAt) upgraded.cache.clusterVersion = FEATURE_VERSIONS.consumerIndexes;
+        if (i === upgradeAt) upgraded.isIndexing = true;
         compare(line);
       }
       compare('xinfo stream s full count 0');
@@ -90,18 +107,18 @@ test('replies do not depend on when the cluster was upgraded, and a destroyed gr
 });
 
 describe.each([
-  ['that was created indexed', FEATURE_VERSIONS.consumerIndexes],
-  ['that an earlier release has filled', OLD_VERSION],
-])('in a group with 5,000 pending entries and 1,000 consumers %s', (_, version) => {
+  ['that was created indexed', true],
+  ['that an earlier release has filled', false],
+])('in a group with 5,000 pending entries and 1,000 consumers %s', (_, isIndexing) => {
   test('the commands of another consumer read and write a few pages', () => {
-    const store = storeAt(version);
+    const store = newStore(isIndexing);
     store.line('xgroup create s g 0 mkstream');
     const fill = `for i = ARGV[1], ARGV[1] + 9 do
       for j = 1, 5 do redis.call('XADD', KEYS[1], i .. '-' .. j, 'f', 'v') end
       redis.call('XREADGROUP', 'GROUP', 'g', string.rep('.', 60) .. i, 'STREAMS', KEYS[1], '>') end`;
     for (let i = 1; i <= 1_000; i += 10)
-      expect(store.cache.run(fill, { keys: ['s'], args: [String(i)] })).toBe('$-1\r\n');
-    store.cache.clusterVersion = FEATURE_VERSIONS.consumerIndexes;
+      expect(store.inItsFormat(() => store.cache.run(fill, { keys: ['s'], args: [String(i)] }))).toBe('$-1\r\n');
+    store.isIndexing = true;
     // Each of these moves some inline consumers to their own fields.
     for (let i = 0; i < 10; i++) store.line('xreadgroup group g new streams s >');
     store.line('xadd s 2000-1 f v');
@@ -130,7 +147,7 @@ describe.each([
 });
 
 test('an entry that was delivered while the clock was ahead can be listed and claimed after the correction', () => {
-  const store = storeAt(FEATURE_VERSIONS.consumerIndexes);
+  const store = newStore(true);
   for (const line of ['xadd s 1-1 f a', 'xadd s 2-1 f b', 'xgroup create s g 0']) store.line(line);
   store.line('xreadgroup group g ann streams s >');
   vi.spyOn(Date, 'now').mockReturnValue(Date.now() - 3_600_000);

@@ -57,14 +57,11 @@ test('every full read is refused with a hint, and changes nothing', () => {
   expect(staged(cache, 'STRLEN k')).toBe(`:${BOUNDARY + 1}`);
 });
 
-test('neither an older cluster nor a single patch creates a long string', () => {
+test('a single patch does not create a long string', () => {
   const cache = new StagedCache();
   expect(cache.answer({ type: 'overwrite', key, offset: BOUNDARY, value: key })).toMatchObject({
     code: 'VALUE_TOO_LARGE',
   });
-  cache.clusterVersion = 9;
-  expect(inOneStep(cache, `SETBIT k ${8 * BOUNDARY} 1`)).toContain('out of range');
-  expect(inOneStep(cache, `SETRANGE k ${BOUNDARY} x`)).toContain('exceeds maximum');
 });
 
 test('an import writes a long string with its TTL, and notices its eviction', async () => {

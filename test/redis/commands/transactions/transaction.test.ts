@@ -1,7 +1,6 @@
 /** Tests what a transaction may contain, and how many requests it takes. */
 import { createHash } from 'node:crypto';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { FEATURE_VERSIONS } from '../../../../src/base/features.js';
 import { LargeMap } from '../../../../src/base/large-map.js';
 import type { KvRequest } from '../../../../src/protocol/requests.js';
 import { FakeRedisPort } from '../../../support/fake-redis-port.js';
@@ -163,33 +162,3 @@ test.each(['watched_keys', 'queued_commands'] as const)(
     expect([await run(), retained.usageOf(item).bytes]).toEqual(['*1 :1', 0]);
   },
 );
-
-describe('a refusal names the release that is enough for', () => {
-  test.each([1, FEATURE_VERSIONS.scriptsInTransactions - 1])(
-    'WATCH with EVAL at cluster version %i',
-    async (version) => {
-      port.cache.clusterVersion = version;
-      await ask('WATCH a');
-      expect(await exec(`EVAL ${INCR} 1 a`)).toMatch(
-        /^-ERR scripts in transactions with WATCH need release 0.4.0 on all/,
-      );
-    },
-  );
-
-  test('WATCH without a script', async () => {
-    port.cache.clusterVersion = 1;
-    await ask('WATCH a');
-    expect(await exec('SET a 1')).toMatch(/^-ERR transactions need release 0.2.0 on all nodes/);
-  });
-
-  test('a copy to another database', async () => {
-    port.cache.clusterVersion = 1;
-    expect(await ask('COPY a b DB 1')).toContain('need release 0.3.0 on all nodes');
-  });
-
-  test('all commands of a transaction', async () => {
-    port.cache.clusterVersion = FEATURE_VERSIONS.valkey9Commands - 1;
-    vi.spyOn(port.cache.service, 'untilFeature').mockResolvedValue();
-    expect(await exec('SETBIT a 0 1', 'JSON.SET b $ 1')).toContain('JSON documents need release 0.7.0 on all nodes');
-  });
-});

@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest';
-import { FEATURE_VERSIONS } from '../../../../src/base/features.js';
 import type { NodeReport } from '../../../../src/service/reports/cluster-report.js';
 import { successorsOf, assignmentOf } from '../../../../src/service/reports/status/node-positions.js';
 import { clusterOf, DOWN, eccOf, reportOf } from '../../../cli/some-reports.js';
@@ -19,17 +18,11 @@ test('partitions with an acting primary are not its own, and a node that is down
   expect(assignmentOf(clusterOf(undefined), 'n2')).toEqual({ primaryCount: 0, held: 0 });
 });
 
-test('before positions are counted, the first node that is up and holds none gets all of them', () => {
-  const report = { ...clusterOf(MAP), clusterVersion: FEATURE_VERSIONS.placementByCapacity - 1 };
-  const spares = [reportOf(5, 'ecc'), reportOf(4, 'ecc', DOWN), reportOf(6, 'ecc')];
-  const more = { ...report, nodes: [...report.nodes, ...spares] };
-  expect(successorsOf(report, 'n2')).toEqual({ nodes: [], withoutCapacity: 0 });
-  expect(successorsOf(more, 'n2')).toEqual({ nodes: ['n5'], withoutCapacity: 0 });
-  expect(successorsOf(more, 'n5')).toEqual({ nodes: [], withoutCapacity: 0 });
+test('a cluster without groups has no successors', () => {
   expect(successorsOf(clusterOf(undefined), 'n2')).toEqual({ nodes: [], withoutCapacity: 0 });
 });
 
-test('afterwards, nodes with capacity get some, and the rest wait', () => {
+test('nodes with capacity get some, and the rest wait', () => {
   const withCapacity = (number: number, mostPlaces: number) =>
     reportOf(number, 'ecc', { ecc: eccOf(number, { mostPlaces }) });
   const successors = (...others: NodeReport[]) => {

@@ -50,7 +50,6 @@ describe('during a reshape', () => {
     expect(reshapePause(report)).toBe('no node has replaced n5; add one: dcache cluster add NAME');
     const back = statusOf(afterCancel({ ...HALFWAY, groups }), 4);
     expect(reshapePause(back)).toBeUndefined();
-    expect(reshapePause({ ...back, clusterVersion: 10 })).toBe(reshapePause(report));
   });
 });
 
@@ -86,11 +85,10 @@ describe('a suggestion', () => {
     expect(suggestReshape(statusOf(newMap(8, 2), 40))?.command).toBe('dcache cluster reshape');
   });
 
-  test('is not made to a cluster that has not grown, is degraded, is too old or is being reshaped', () => {
+  test('is not made to a cluster that has not grown, is degraded or is being reshaped', () => {
     const reports = [
       statusOf(SMALL, 3),
       statusOf(SMALL, 5, (number) => (number === 5 ? DOWN : {})),
-      { ...statusOf(SMALL, 5), clusterVersion: 9 },
       statusOf(HALFWAY, 10),
     ];
     expect(reports.map(suggestReshape)).toEqual(reports.map(() => undefined));
