@@ -7,22 +7,16 @@
  * After that, a broken stream leaves a write's outcome unknown, unless the node announced beforehand that it would
  * process nothing more.
  *
- * Large values are sent and received in pieces (value-pieces.ts), one piece at a time between batches, so that they
- * block nothing. A request with a large value waits until the node's first message confirms that it accepts pieces.
- *
- * A node accepts a limited number of requests per session at a time (maxRequestsPerSession, maxAnnouncedBytes). Further
- * requests wait here in order until they time out.
+ * Requests wait in session-queue.ts until the node has room for them, and session-writer.ts writes the messages.
  */
-import type { Client, ClientDuplexStream, ClientUnaryCall } from '@grpc/grpc-js';
+import type { Client, ClientUnaryCall } from '@grpc/grpc-js';
 import type { WorkingMemory } from '../../../service/working-memory.js';
 import type { DataPeer } from '../../../core/cluster/view.js';
-import { EMPTY_BYTES } from '../../../base/bytes.js';
 import { asDcacheError, DcacheError, internalFailure, type ErrorCode } from '../../../base/errors.js';
 import { isNodeId } from '../../../base/ids.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { WriteId } from '../../../protocol/write-ids.js';
 import type { KvReply } from '../../../protocol/replies.js';
-import { requestBytes } from '../../../protocol/request-sizes.js';
 import type { KvRequest } from '../../../protocol/requests.js';
 import { isStaged } from '../../../protocol/programs.js';
 import { onAbort } from '../../../platform/system/abort-listeners.js';
@@ -30,11 +24,10 @@ import { nowMs, realScheduler, setImmediate } from '../../../platform/system/rea
 import type { Topology } from '../../../service/topology.js';
 import { deferredFlush } from '../../link/deferred-flush.js';
 import { abortError, brokenError, timeoutError } from '../../link/request-outcomes.js';
-import { GRACE_MS, type RpcCall, RpcChannel, leftMs } from '../../link/rpc-channel.js';
+import { GRACE_MS, RpcChannel, leftMs } from '../../link/rpc-channel.js';
 import { CLIENT_LINK_VERSION } from '../../protocols/forwarding/kv-frames.js';
 import { Downloads } from '../../protocols/pieces/downloads.js';
 import { stripValue, streamedValueOf } from '../../protocols/pieces/large-requests.js';
-import { OutgoingValues } from '../../protocols/pieces/value-pieces.js';
 import { type Dialer, PLAIN } from '../../security/dialer.js';
 import { awaitsHandshake, openChannel, UnresponsiveAddress, waitUntilReady } from '../channel.js';
 import { type ClusterPin, FirstClusterPin, ForeignAddress } from '../cluster-pin.js';
@@ -51,6 +44,8 @@ import { BatchPacer } from './batch-pacer.js';
 import { IdleProbe, sendProbe, type Health } from './idle-probe.js';
 import { readReply } from './kv-replies.js';
 import { writeRequest, encodedWriteId } from './kv-requests.js';
+import { type PendingCall, SessionQueue } from './session-queue.js';
+import { SessionWriter, type Stream } from './session-writer.js';
 import { warnOfInternalError } from '../../link/client-warning.js';
 import { encodeEach } from '../../link/encode-each.js';
 
@@ -60,27 +55,6 @@ export const CONNECT_TIMEOUT_MS = 1_000;
 
 /** The errors with which a node refuses a session: the password is wrong, or cannot be checked right now. */
 const HANDSHAKE_REFUSALS: ReadonlySet<ErrorCode> = new Set(['NOT_AUTHENTICATED', 'OVERLOADED', 'NO_LEADER']);
-
-type Stream = ClientDuplexStream<SessionRequest, SessionResponse>;
-
-interface PendingCall extends RpcCall {
-  readonly request: KvRequest;
-  readonly timeoutMs: number;
-  /** The start time on the clock of real-timers.ts, which all times in this file use. */
-  readonly startedAtMs: number;
-  readonly forwarded: boolean;
-  /** Whether the entire request has been written to a connected stream, so that the node may execute it. */
-  mayHaveApplied: boolean;
-  /** The pacer batch in which the request was sent in full, or 0 if none. */
-  batch: number;
-  /** Whether the request has been announced on the stream and its large value is still to be sent. */
-  announced: boolean;
-  /** The size of the request's large value, counted from when it leaves `largeQueue` until `releaseLarge`. */
-  largeBytes: number;
-  readonly resolve: (reply: KvReply) => void;
-  readonly reject: (error: DcacheError) => void;
-  readonly removeAbortListener: (() => void) | undefined;
-}
 
 export class SessionClient {
   readonly address: string;
@@ -100,45 +74,28 @@ export class SessionClient {
     reusesIds: false,
     onTimeout: (open) => this.fail(open, this.timeoutOf(open)),
   });
-  private queue: PendingCall[] = [];
-  /**
-   * Requests with large values. They wait until the node has said whether it accepts pieces, and then until they fit
-   * the budget.
-   */
-  private largeQueue: PendingCall[] = [];
-  /** The number of requests in `calls` that the node may know of; at most maxRequestsPerSession. */
-  private sentRequests = 0;
-  /** The sum of `largeBytes` over all requests; at most maxAnnouncedBytes, unless it is a single value. */
-  private largeBytes = 0;
+  private readonly queue = new SessionQueue((open) => this.calls.isPending(open));
   /** The time of the last message from the node. */
   private receivedAtMs = -Infinity;
-  private readonly outgoing = new OutgoingValues();
   private readonly downloads: Downloads;
-  /** The ids of values that the node may send, and of requests that it should discard. */
-  private grants: number[] = [];
-  private givenUp: number[] = [];
-  /** The piece size that the node accepts, or 0 if it accepts no pieces. Undefined until the node has reported it. */
-  private pieceBytes: number | undefined;
-  private sendingPiece = false;
+  /** Whether the node has sent its first message on the latest stream. */
+  private hasFirstResponse = false;
   private peer: DataPeer | undefined;
   private linkVersion = 0;
   private client: Client | undefined;
+  /** These two are set together. */
   private stream: Stream | undefined;
+  private writer: SessionWriter | undefined;
   /** The idle-connection check of the current stream. */
   private idleProbe: IdleProbe | undefined;
   private probeCall: ClientUnaryCall | undefined;
   private connecting: Promise<void> | undefined;
-  private blocked = false;
   private readonly flushLater = deferredFlush(setImmediate, () => this.flush());
-  private readonly pacer = new BatchPacer(() => {
-    if (this.stream !== undefined) this.writeQueue(this.stream);
-  });
+  private readonly pacer = new BatchPacer(() => this.writeQueue());
   private closed = false;
   private readonly onTopology: (topology: Topology) => void;
   private readonly pin: ClusterPin;
   private readonly dialer: Dialer;
-  /** The cluster id to send, which only the first message of a stream carries. */
-  private clusterIdToSend = '';
 
   /** A node replaces it. */
   onInternalError = warnOfInternalError;
@@ -161,7 +118,7 @@ export class SessionClient {
     this.onTopology = onTopology;
     this.pin = pin;
     this.downloads = new Downloads(memory, (id) => {
-      this.grants.push(id);
+      this.writer?.grant(id);
       this.flushLater();
     });
   }
@@ -212,8 +169,7 @@ export class SessionClient {
       removeAbortListener: signal && onAbort(signal, () => this.fail(open, abortError(open))),
     };
     this.calls.add(open);
-    if (streamedValueOf(request) === undefined) this.queue.push(open);
-    else this.largeQueue.push(open);
+    this.queue.add(open);
     this.flushLater();
   }
 
@@ -228,7 +184,7 @@ export class SessionClient {
 
   /** Whether the node has sent its first message on this stream. */
   get hasResponded(): boolean {
-    return this.stream !== undefined && this.pieceBytes !== undefined;
+    return this.stream !== undefined && this.hasFirstResponse;
   }
 
   /** Checks whether the node responds. Returns false if there is no connection to check. */
@@ -262,9 +218,8 @@ export class SessionClient {
     const { client, stream, hasResponded } = this;
     if (hasResponded) this.onConnectionChange?.(false);
     this.client = undefined;
-    this.stream = undefined;
-    this.queue = [];
-    this.largeQueue = [];
+    this.forgetStream();
+    this.queue.takeAll();
     for (const open of this.calls.select()) this.fail(open, brokenError(open, 'the client was closed'));
     // A silent node would never end its calls, which keep the process alive.
     if (this.probeCall === undefined && hasResponded) stream?.end();
@@ -274,41 +229,19 @@ export class SessionClient {
   }
 
   private flush(): void {
-    if (this.stream === undefined) {
-      if (this.queue.length + this.largeQueue.length > 0) this.connecting ??= this.connect();
+    const { queue, writer } = this;
+    if (writer === undefined) {
+      if (queue.length > 0 || queue.hasLarge) this.connecting ??= this.connect();
       return;
     }
-    if (this.sentRequests === 0 && this.idleProbe?.isSuspect() === true) return;
-    if (this.pieceBytes !== undefined && this.largeQueue.length > 0) this.admitLarge();
-    if (this.queue.length > 0 && this.pacer.maySend(Math.min(this.queue.length, this.freeSlots)))
-      this.writeQueue(this.stream);
-    if (this.grants.length + this.givenUp.length > 0) this.write(this.stream, []);
-    this.writePieces(this.stream);
-  }
-
-  /** The number of further requests that may be sent to the node. */
-  private get freeSlots(): number {
-    return LIMITS.maxRequestsPerSession - this.sentRequests;
-  }
-
-  /** Moves as many requests with large values to the main queue as the budget allows. */
-  private admitLarge(): void {
-    let taken = 0;
-    for (const next of this.largeQueue) {
-      const bytes = streamedValueOf(next.request)?.length ?? 0;
-      if (this.largeBytes > 0 && this.largeBytes + bytes > LIMITS.maxAnnouncedBytes) break;
-      taken++;
-      if (!this.calls.isPending(next)) continue;
-      next.largeBytes = bytes;
-      this.largeBytes += bytes;
-      this.queue.push(next);
-    }
-    this.largeQueue.splice(0, taken);
+    if (queue.sentRequests === 0 && this.idleProbe?.isSuspect() === true) return;
+    if (this.hasFirstResponse && queue.hasLarge) queue.admitLarge();
+    if (queue.length > 0 && this.pacer.maySend(queue.sendable)) this.writeQueue();
+    writer.flush();
   }
 
   private get isNegotiating(): boolean {
-    if (this.pieceBytes !== undefined || this.negotiateId === undefined) return false;
-    return this.queue.some(({ request }) => request.writeId !== undefined);
+    return !this.hasFirstResponse && this.negotiateId !== undefined && this.queue.hasWriteIds;
   }
 
   private idOf(request: KvRequest): Uint8Array | undefined {
@@ -317,35 +250,19 @@ export class SessionClient {
       : undefined;
   }
 
-  private writeQueue(stream: Stream): void {
-    if (this.isNegotiating) return;
-    while (this.queue.length > 0 && !this.blocked && this.freeSlots > 0) this.writeBatch(stream);
+  private writeQueue(): void {
+    const { queue, writer } = this;
+    if (writer === undefined || this.isNegotiating) return;
+    while (queue.sendable > 0 && !writer.isBlocked) {
+      this.pacer.beginBatch();
+      writer.writeBatch(queue.takeBatch(this.encode));
+    }
   }
 
-  private writeBatch(stream: Stream): void {
-    const batch: WireKvRequest[] = [];
-    let bytes = 0;
-    let taken = 0;
-    this.pacer.beginBatch();
-    for (const next of this.queue) {
-      const size = requestBytes(next.request);
-      if (this.freeSlots === 0 || (batch.length > 0 && bytes + size > LIMITS.maxSessionBatchBytes)) break;
-      taken++;
-      if (!this.calls.isPending(next)) continue;
-      const value = streamedValueOf(next.request);
-      bytes += size - (value?.length ?? 0);
-      this.sentRequests++;
-      batch.push(value === undefined ? this.expose(next) : this.announce(next, value));
-    }
-    if (taken === this.queue.length) this.queue = [];
-    else this.queue.splice(0, taken);
-    if (batch.length === 0 || this.write(stream, batch)) return;
-    this.blocked = true;
-    stream.once('drain', () => {
-      this.blocked = false;
-      this.flush();
-    });
-  }
+  private readonly encode = (open: PendingCall): WireKvRequest => {
+    const value = streamedValueOf(open.request);
+    return value === undefined ? this.expose(open) : this.announce(open, value);
+  };
 
   private expose(open: PendingCall): WireKvRequest {
     open.mayHaveApplied = true;
@@ -364,7 +281,7 @@ export class SessionClient {
   private announce(open: PendingCall, value: Uint8Array): WireKvRequest {
     open.announced = true;
     const { id, timeoutMs, forwarded, request } = open;
-    this.outgoing.announce(id, { parts: [value], bytes: value.length, release: () => undefined });
+    this.writer?.outgoing.announce(id, { parts: [value], bytes: value.length, release: () => undefined });
     return {
       id,
       timeoutMs,
@@ -375,36 +292,12 @@ export class SessionClient {
     };
   }
 
-  /** Writes the requests together with pending grants and cancellations. Returns false on backpressure. */
-  private write(stream: Stream, requests: WireKvRequest[]): boolean {
-    const pieces = this.givenUp.splice(0).map((id) => ({ id, data: EMPTY_BYTES, givenUp: true }));
-    const clusterId = this.clusterIdToSend;
-    this.clusterIdToSend = '';
-    return stream.write({ requests, pieces, grants: this.grants.splice(0), takesPieces: true, clusterId });
-  }
-
-  /**
-   * Writes one piece at a time. The next piece follows once the stream has accepted this one, after anything written
-   * meanwhile.
-   */
-  private writePieces(stream: Stream): void {
-    if (this.sendingPiece || this.stream !== stream) return;
-    const piece = this.outgoing.next();
-    if (piece === undefined) return;
-    const open = this.calls.get(piece.id);
-    if (piece.isLast && open !== undefined) {
-      open.mayHaveApplied = true;
-      // A staged batch may run for minutes, and other large values must pass meanwhile.
-      if (isStaged(open.request)) this.releaseLarge(open);
-    }
-    const { id, data } = piece;
-    this.sendingPiece = true;
-    const pieces = [{ id, data, givenUp: false }];
-    stream.write({ requests: [], pieces, grants: [], takesPieces: true, clusterId: '' }, () => {
-      if (this.stream !== stream) return;
-      this.sendingPiece = false;
-      this.writePieces(stream);
-    });
+  private onLastPiece(id: number): void {
+    const open = this.calls.get(id);
+    if (open === undefined) return;
+    open.mayHaveApplied = true;
+    // A staged batch may run for minutes, and other large values must pass meanwhile.
+    if (isStaged(open.request) && this.queue.releaseLarge(open)) this.flushLater();
   }
 
   /** Connects and opens the stream. Never rejects. */
@@ -457,10 +350,14 @@ export class SessionClient {
     const { path, responseDeserialize } = METHODS.session;
     const stream = client.makeBidiStreamRequest(path, this.serialize, responseDeserialize);
     this.stream = stream;
-    this.clusterIdToSend = this.pin.id;
-    this.blocked = false;
-    this.sendingPiece = false;
-    this.pieceBytes = undefined;
+    const writer = new SessionWriter({
+      stream,
+      clusterId: this.pin.id,
+      onDrain: () => this.flush(),
+      onLastPiece: (id) => this.onLastPiece(id),
+    });
+    this.writer = writer;
+    this.hasFirstResponse = false;
     this.peer = undefined;
     this.linkVersion = 0;
     const idleProbe = new IdleProbe(client, (stands) => {
@@ -483,8 +380,8 @@ export class SessionClient {
       for (const reply of batch.replies) this.onReply(reply);
       if (this.queue.length > 0) this.flushLater();
       for (const { id, data } of batch.pieces) this.onPiece(id, data);
-      for (const id of batch.grants) this.outgoing.grant(id);
-      if (batch.grants.length > 0 && this.stream === stream) this.writePieces(stream);
+      for (const id of batch.grants) writer.outgoing.grant(id);
+      if (batch.grants.length > 0) writer.writePieces();
       if (batch.closing) this.onClosing(stream);
     });
     stream.on('error', (error) => {
@@ -526,13 +423,13 @@ export class SessionClient {
     this.client = undefined;
   }
 
-  private onFirstResponse({ pieceBytes, forwardingPort, linkVersion }: SessionResponse): void {
-    this.pieceBytes = pieceBytes;
+  private onFirstResponse({ forwardingPort, linkVersion }: SessionResponse): void {
+    this.hasFirstResponse = true;
     this.linkVersion = linkVersion;
     this.onConnectionChange?.(true);
     const { nodeId = '', address: dataAddress = '' } = forwardingPort ?? {};
     if (isNodeId(nodeId)) this.peer = { nodeId, dataAddress };
-    if (this.largeQueue.length > 0) this.flushLater();
+    if (this.queue.hasLarge) this.flushLater();
   }
 
   private onReply({ id, reply, valueBytes }: WireKvReply): void {
@@ -574,20 +471,23 @@ export class SessionClient {
   private dropStream(stream: Stream, errorFor: (open: PendingCall) => DcacheError): void {
     if (this.stream !== stream) return;
     if (this.hasResponded) this.onConnectionChange?.(false);
-    this.stream = undefined;
-    this.grants = [];
-    this.givenUp = [];
+    this.forgetStream();
     for (const open of this.calls.select()) {
       if (open.mayHaveApplied || open.announced) this.fail(open, errorFor(open));
     }
     // They would otherwise reconnect until their timeout to a node that ends every stream.
-    if (this.isNegotiating) for (const open of this.queue.splice(0)) this.fail(open, errorFor(open));
+    if (this.isNegotiating) for (const open of this.queue.takeAdmitted()) this.fail(open, errorFor(open));
     this.flushLater();
+  }
+
+  private forgetStream(): void {
+    this.writer?.close();
+    this.stream = this.writer = undefined;
   }
 
   /** Fails the queued requests, none of which has been sent. */
   failWaiting(error: DcacheError): void {
-    for (const open of [...this.queue.splice(0), ...this.largeQueue.splice(0)]) this.fail(open, error);
+    for (const open of this.queue.takeAll()) this.fail(open, error);
   }
 
   private fail(open: PendingCall, error: DcacheError): void {
@@ -599,32 +499,26 @@ export class SessionClient {
 
   private settle(open: PendingCall): boolean {
     open.removeAbortListener?.();
-    if (open.announced) this.outgoing.drop(open.id);
+    if (open.announced) this.writer?.outgoing.drop(open.id);
     this.downloads.drop(open.id);
     if (!this.calls.finish(open)) return false;
     this.pacer.onSettled(open.batch);
-    if (open.mayHaveApplied || open.announced) this.sentRequests--;
-    this.releaseLarge(open);
+    this.queue.onSettled(open);
+    if (this.queue.releaseLarge(open)) this.flushLater();
     return true;
-  }
-
-  private releaseLarge(open: PendingCall): void {
-    this.largeBytes -= open.largeBytes;
-    if (this.largeQueue.length > 0 && open.largeBytes > 0) this.flushLater();
-    open.largeBytes = 0;
   }
 
   /** Tells the node to discard a request that no caller waits for any more. */
   private cancel(id: number): void {
-    if (this.stream === undefined) return;
-    this.givenUp.push(id);
+    if (this.writer === undefined) return;
+    this.writer.cancel(id);
     this.flushLater();
   }
 
   private timeoutOf(open: PendingCall): DcacheError {
     const hasWaited = !open.mayHaveApplied && !open.announced && this.stream !== undefined;
     if (!hasWaited || this.receivedAtMs < open.startedAtMs) return timeoutError(open, this.address, open.timeoutMs);
-    const others = `${this.sentRequests} requests to ${this.address} are in flight and ${this.queue.length} are queued`;
+    const others = `${this.queue.sentRequests} requests to ${this.address} are in flight and ${this.queue.length} are queued`;
     return new DcacheError('OVERLOADED', `not sent within ${open.timeoutMs} ms: ${others}; reduce the concurrency`);
   }
 }
