@@ -10,7 +10,6 @@
  * repairs that store in place, since a copy would double the memory.
  */
 import type { DcacheError } from '../base/errors.js';
-import { featuresOf } from '../base/features.js';
 import type { NodeId } from '../base/ids.js';
 import { type Logger, errorFields } from '../base/log.js';
 import type { Metrics } from '../base/metrics.js';
@@ -47,7 +46,6 @@ export interface RecoveryDeps {
   /** After a holder has been down this long, its segments are rebuilt proactively. 0 means never. */
   readonly rebuildDelayMs: number;
   restartGraceMs(nodeId: NodeId | undefined): number;
-  clusterVersion(): number;
   /** Scrubs this stripe soon. */
   suspect(group: number, stripe: number): void;
   /** Lets the streams of that group cut segments now. */
@@ -130,7 +128,6 @@ export class Recovery implements Rebuilder {
       replica,
       scheduler,
       send: (to, message) => deps.links.send(to, message),
-      isSupported: () => featuresOf(deps.clusterVersion()).rangeReads,
       onReceived: (bytes) => rangeBytes.add(bytes),
     }));
     const cache = (this.recordCache = new RecordCache(memory));

@@ -12,7 +12,6 @@
 import { assert } from '../base/assert.js';
 import { ByteSlab } from '../base/bytes.js';
 import { asDcacheError, DcacheError } from '../base/errors.js';
-import { appliedVersion, featuresOf } from '../base/features.js';
 import {
   type ClusterMap,
   codeOf,
@@ -471,8 +470,8 @@ export class ShardStore implements DataPlane, DataLinkHandler, StoreParts {
     };
   }
 
-  get dictionariesToSave(): ImageHistory['dictionaries'] {
-    return featuresOf(appliedVersion(this.currentView)).savedDictionaries ? this.compression.logged : undefined;
+  get dictionariesToSave(): NonNullable<ImageHistory['dictionaries']> {
+    return this.compression.logged;
   }
 
   /** Sets the stale files aside and exits. The next process rejoins as a learner. */

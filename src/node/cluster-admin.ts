@@ -7,16 +7,14 @@ import { noLeaderError } from '../actors/data/request-router.js';
 import type { RpcServer } from '../actors/rpc-server.js';
 import type { ActorRef } from '../actors/runtime/actor.js';
 import { DcacheError } from '../base/errors.js';
-import { type Feature } from '../base/features.js';
 import { LIMITS } from '../base/limits.js';
-import { releaseOnAllNodes } from '../core/cluster/cluster-version.js';
 import { reportLoss, type GroupLossReport } from '../core/cluster/loss/loss-report.js';
 import type { MapReport } from '../core/cluster/map/map-report.js';
 import type { AcceptedLoss } from '../core/cluster/map/observations.js';
 import { isPersist, type Member, PERSIST_CHOICE } from '../core/cluster/membership/members.js';
 import type { RegistryChange } from '../core/cluster/membership/registry.js';
-import { describeOldVersion, type ReshapePlan, type ReshapeRequest } from '../core/cluster/reshape/shape-plan.js';
-import { requireUsers, type UserChange, type Users } from '../core/cluster/users/users.js';
+import { type ReshapePlan, type ReshapeRequest } from '../core/cluster/reshape/shape-plan.js';
+import { type UserChange, type Users } from '../core/cluster/users/users.js';
 import type { ScriptKind } from '../core/store/scripts.js';
 import type { CallName, RequestOf } from '../net/grpc/cluster-calls.js';
 import {
@@ -83,7 +81,6 @@ export class NodeAdmin implements ClusterAdmin {
       registry: this.registry,
       service,
       wallMs: Date.now,
-      requireSupport: () => this.requireFeature('containment', 'quarantines'),
     });
     this.compression = new ClusterCompression({
       plane,
@@ -152,8 +149,6 @@ export class NodeAdmin implements ClusterAdmin {
   }
 
   async stopCluster(request: StopRequest): Promise<StopResult> {
-    const hasJoined = this.deps.plane.currentView?.clusterId !== undefined;
-    if (hasJoined && request.clusterId === '') this.requireFeature('resume', 'whole-cluster stops');
     if (request.waitMs > MAX_STOP_WAIT_MS) throw new DcacheError('INVALID_ARGUMENT', 'the wait must be a week or less');
     return this.stops.stop(request);
   }
@@ -166,7 +161,6 @@ export class NodeAdmin implements ClusterAdmin {
       );
     }
     if (!isPersist(persist)) throw new DcacheError('INVALID_ARGUMENT', `the setting must be ${PERSIST_CHOICE}`);
-    this.requireFeature('resume', 'persistence settings');
     await this.atLeader((control) => control.setPersist(persist), this.forwarded('setPersist', { persist }));
   }
 
@@ -177,11 +171,6 @@ export class NodeAdmin implements ClusterAdmin {
   /** @param plan Returns validated settings, given the registry's current entries. */
   async proposeSettings(plan: SettingsPlan): Promise<void> {
     const entries = plan(this.registry.entries);
-    this.requireFeature('liveSettings', 'live settings');
-    if (entries.some(([name, value]) => name === 'config:min-replicas-to-write' && Number(value) > 0))
-      this.requireFeature('minReplicas', 'limits on writes without redundancy');
-    if (entries.some(([name, value]) => name === 'config:pause-expiry' && value !== ''))
-      this.requireFeature('expiryPause', 'pauses of expiry');
     checkLimitSuffices(entries, this.deps.plane.map, this.deps.plane.currentView?.members);
     await this.registry.update(() => plan(this.registry.entries));
   }
@@ -205,18 +194,14 @@ export class NodeAdmin implements ClusterAdmin {
   }
 
   async reshape(request: ReshapeRequest): Promise<ReshapePlan> {
-    const { config, plane, service, settings, dialer } = this.deps;
+    const { config, settings, dialer } = this.deps;
     if (config.ecc === undefined)
       throw new DcacheError(
         'INVALID_ARGUMENT',
         'raft mode has no erasure code to change: every node holds every value',
       );
-    // A leader of an earlier release could only report an unknown request.
-    const { heldBackBy = [] } = plane.currentView ?? {};
-    if (service.isCaughtUp && !service.features.reshapes && heldBackBy.length > 0)
-      throw new DcacheError('INVALID_ARGUMENT', describeOldVersion(service.appliedVersion, heldBackBy));
     return this.atLeader(
-      (control) => control.reshape({ ...request, minReplicas: settings.minReplicas, heldBackBy }),
+      (control) => control.reshape({ ...request, minReplicas: settings.minReplicas }),
       (address) => reshape(address, request, CHANGE_TIMEOUT_MS, dialer),
     );
   }
@@ -228,8 +213,7 @@ export class NodeAdmin implements ClusterAdmin {
       const remedy = 'start all nodes with --cluster-secret-file, or with certificates';
       throw new DcacheError('INVALID_ARGUMENT', `${reason}: ${remedy}`);
     }
-    if (setting.channels !== undefined) this.requireFeature('channelPermissions', 'channel permissions');
-    await this.atLeaderWithUsers(
+    await this.atLeader(
       async (control) => control.changeUser(await withHash(setting, await control.users())),
       (address) => setUser(address, setting, USER_CHANGE_TIMEOUT_MS, this.deps.dialer),
     );
@@ -237,7 +221,7 @@ export class NodeAdmin implements ClusterAdmin {
   }
 
   async removeUser(name: string): Promise<void> {
-    await this.atLeaderWithUsers(
+    await this.atLeader(
       (control) => control.removeUser(name),
       this.forwarded('removeUser', { name }, USER_CHANGE_TIMEOUT_MS),
     );
@@ -246,7 +230,6 @@ export class NodeAdmin implements ClusterAdmin {
 
   /** Waits until no node runs a write with a user's former permissions. */
   private async cutOffUser(): Promise<void> {
-    if (!this.deps.service.features.valkey9Commands) return;
     await this.registry.cutOff().catch((cause: unknown) => {
       const message = "the user list was changed, but it is unknown whether the user's running writes have ended";
       throw new DcacheError('OUTCOME_UNKNOWN', message, { cause });
@@ -254,7 +237,7 @@ export class NodeAdmin implements ClusterAdmin {
   }
 
   async listUsers(): Promise<readonly UserReport[]> {
-    return this.atLeaderWithUsers(
+    return this.atLeader(
       async (control) => (await control.users()).map(reportUser),
       (address) => listUsers(address, CHANGE_TIMEOUT_MS, this.deps.dialer),
     );
@@ -262,7 +245,6 @@ export class NodeAdmin implements ClusterAdmin {
 
   /** @param forwardToLeader Sends the request to the leader, if that is another node. Without it, only a leader succeeds. */
   async setKeyEvents(letters: string, forwardToLeader?: (clientAddress: string) => Promise<void>): Promise<void> {
-    this.requireFeature('keyspaceEvents', 'keyspace notifications');
     const runLocally = (control: ActorRef<ControlActor>): Promise<void> => control.setKeyEvents(letters);
     const deposed = new DcacheError('NO_LEADER', 'the leader has changed; try again');
     if (forwardToLeader === undefined) return this.tryAtLeader(runLocally, () => Promise.reject(deposed));
@@ -280,7 +262,6 @@ export class NodeAdmin implements ClusterAdmin {
   }
 
   async changeRegistry(change: RegistryChange): Promise<boolean> {
-    this.requireFeature('valkey9Commands', 'functions and client pauses');
     return this.atLeader(
       (control) => control.changeRegistry(change),
       (address) => this.forwardRegistryChange(address, change),
@@ -346,12 +327,6 @@ export class NodeAdmin implements ClusterAdmin {
     throw new DcacheError('NOT_A_MEMBER', `the cluster has no node named ${nodeId}; see \`dcache cluster status\``);
   }
 
-  private requireFeature(feature: Feature, what: string): void {
-    if (this.deps.service.features[feature]) return;
-    const needed = `${what} need ${releaseOnAllNodes(feature)}`;
-    throw new DcacheError('INVALID_ARGUMENT', `${needed}: dcache cluster status lists the older nodes`);
-  }
-
   /** Returns how to pass on a change whose response has no fields. */
   private forwarded<Name extends CallName>(
     name: Name,
@@ -359,16 +334,6 @@ export class NodeAdmin implements ClusterAdmin {
     timeoutMs = CHANGE_TIMEOUT_MS,
   ): (address: string) => Promise<void> {
     return async (address) => void (await callNode(address, name, request, timeoutMs, this.deps.dialer));
-  }
-
-  /** Checks the cluster version first, because a leader of an earlier release could only report an unknown request. */
-  private atLeaderWithUsers<T>(
-    runLocally: (control: ActorRef<ControlActor>) => Promise<T>,
-    forwardToLeader: (clientAddress: string) => Promise<T>,
-  ): Promise<T> {
-    const { service } = this.deps;
-    if (service.isCaughtUp) requireUsers(service.appliedVersion);
-    return this.atLeader(runLocally, forwardToLeader);
   }
 
   /**

@@ -1,7 +1,6 @@
 /** Connects this node's dictionary trainer with those of the other nodes (I81), and with imports (I78). */
 import type { TrainingPeers } from '../actors/compression/dictionary-trainer.js';
 import type { DataPlane } from '../actors/data/data-plane.js';
-import { appliedVersion, featuresOf } from '../base/features.js';
 import { LIMITS } from '../base/limits.js';
 import type { NodeSample } from '../core/store/compression/sample-values.js';
 import { callNode, trainDictionary } from '../net/grpc/cluster-client.js';
@@ -32,13 +31,13 @@ export class ClusterCompression implements CompressionAdmin, TrainingPeers {
   }
 
   samplers(): ReturnType<TrainingPeers['samplers']> {
-    return this.peers.map(
-      (address) => (maxBytes) => callNode(address, 'sampleValues', { maxBytes }, TIMEOUT_MS, this.deps.dialer),
-    );
+    return this.deps
+      .peerAddresses()
+      .map((address) => (maxBytes) => callNode(address, 'sampleValues', { maxBytes }, TIMEOUT_MS, this.deps.dialer));
   }
 
   async requestTrial(): Promise<void> {
-    if (this.peers.length > 0) await this.trainDictionary({ isImport: false, values: [] });
+    if (this.deps.peerAddresses().length > 0) await this.trainDictionary({ isImport: false, values: [] });
   }
 
   sampleValues(maxBytes: number): NodeSample {
@@ -63,15 +62,13 @@ export class ClusterCompression implements CompressionAdmin, TrainingPeers {
     const others = Promise.allSettled(
       isLocal
         ? []
-        : this.peers.map((address) => callNode(address, 'awaitCompression', { isLocal: true }, TIMEOUT_MS, dialer)),
+        : this.deps
+            .peerAddresses()
+            .map((address) => callNode(address, 'awaitCompression', { isLocal: true }, TIMEOUT_MS, dialer)),
     );
     const deadlineMs = performance.now() + MAX_WAIT_MS;
     const isBehind = (): boolean => plane.stores.some(({ values }) => values.compression?.isUrgent === true);
     while (isBehind() && performance.now() < deadlineMs) await pause(POLL_MS);
     await others;
-  }
-
-  private get peers(): readonly string[] {
-    return featuresOf(appliedVersion(this.deps.plane.currentView)).clusterTraining ? this.deps.peerAddresses() : [];
   }
 }

@@ -11,7 +11,6 @@ import { DivergedLog } from '../actors/raft-state-machine.js';
 import type { ActorContext } from '../actors/runtime/actor.js';
 import { runActorThread } from '../actors/runtime/thread-host.js';
 import { DcacheError } from '../base/errors.js';
-import { appliedVersion } from '../base/features.js';
 import type { LogLevel } from '../base/log.js';
 import type { Liveness } from '../base/progress.js';
 import { eventLoopScheduler } from '../base/scheduling/scheduler.js';
@@ -61,11 +60,9 @@ async function createControlActor(
     fields: { node: nodeId },
   });
   const logger = root.child('control');
-  const started: { actor?: ControlActor } = {};
   const security = createSecurity(options.security, {
     logger,
     onRefused: (reason) => context.emit({ type: 'connection-refused', reason }),
-    clusterVersion: () => appliedVersion(started.actor?.nodeIdentity()),
   });
   const {
     log,
@@ -136,7 +133,6 @@ async function createControlActor(
       fail: (error) => context.fail(mode === 'ecc' && error instanceof DivergedLog ? giveUpLog(dataFolder) : error),
     },
   );
-  started.actor = actor;
   transport.serve(actor);
   server.serve(actor);
   actor.start();

@@ -183,7 +183,6 @@ export class EccPlane implements NodePlane {
     this.links = await openDataLinks({
       listen: this.settings.dataListen,
       self: this.linkSelf,
-      clusterVersion: () => appliedVersion(this.store.currentView),
       handler: this.store,
       onInternalError: service.errors.onRequestError,
       buffers: this.deps.memory.buffers,

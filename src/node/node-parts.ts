@@ -10,7 +10,6 @@ import { FieldSweeper } from '../actors/data/field-sweeper.js';
 import { WorkingMemory } from '../service/working-memory.js';
 import { RpcServer } from '../actors/rpc-server.js';
 import type { ThreadActor } from '../actors/runtime/thread-actor.js';
-import { appliedVersion, featuresOf } from '../base/features.js';
 import type { Logger } from '../base/log.js';
 import { whileTrue } from '../base/scheduling/polling.js';
 import { eventLoopScheduler } from '../base/scheduling/scheduler.js';
@@ -135,7 +134,6 @@ export class NodeParts implements ControlEventsDeps {
     this.security = createSecurity(config.security, {
       logger: logger.child('security'),
       onRefused: (reason) => this.metrics.counter('refusedConnections', { reason }).add(),
-      clusterVersion: () => appliedVersion(this.dataPlane.currentView),
     });
     this.memory = openProcessMemory(logger.child('memory'));
     const watch = new KeyWatch();
@@ -279,7 +277,7 @@ export class NodeParts implements ControlEventsDeps {
       });
     rpcServer.retireDictionaries = async () => {
       const mayHaveAny = settings.compression.isOn || dataPlane.compression.compressor.known.length > 0;
-      if (mayHaveAny && rpcServer.features.zstandard) await countFlush(this.admin.registry);
+      if (mayHaveAny) await countFlush(this.admin.registry);
     };
     this.overviews = new Overviews(this.admin, invocation.connectionArguments, (nodeId) => {
       const replaceAfterMs = config.ecc?.replaceAfterMs ?? 0;
@@ -293,7 +291,6 @@ export class NodeParts implements ControlEventsDeps {
       logger: logger.child('pubsub'),
       onInternalError: rpcServer.errors.onRequestError,
       watch,
-      features: () => featuresOf(rpcServer.appliedVersion),
       setKeyEvents: (letters, forwardToLeader) => this.admin.setKeyEvents(letters, forwardToLeader),
     });
     this.scripts.engine.subscribers = this.pubSub;

@@ -13,7 +13,7 @@ export interface CaptureRequest {
   readonly step: CaptureStep;
   /** How long writes may be paused. */
   readonly pauseMs: number;
-  /** False for release 0.4.0, which gets its records uncompressed, and without moved keys (I82). */
+  /** Always set, because nodes of release 0.11.0 otherwise decompress the records. */
   readonly readsZstandard: boolean;
   /** Whether `resume` waits until the captured writes are durable (I32 a). */
   readonly awaitsDisks: boolean;

@@ -3,7 +3,6 @@ import { MapTable } from '../../src/actors/control/cluster-state.js';
 import { encodeContactContext } from '../../src/actors/control/raft/read-context.js';
 import { HeartbeatMonitor } from '../../src/actors/heartbeat-monitor.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
-import { NEWEST_CLUSTER_VERSION } from '../../src/core/cluster/cluster-version.js';
 import { NO_DICTIONARIES } from '../../src/core/cluster/dictionaries/dictionaries.js';
 import { DEFAULT_ECC_TIMINGS } from '../../src/core/cluster/leases/ecc-timings.js';
 import { EMPTY_REPORT, type Heartbeat, type HeartbeatReply } from '../../src/core/cluster/leases/heartbeat.js';
@@ -47,7 +46,6 @@ class Fixture {
       map: () => this.table.current,
       dictionaries: () => NO_DICTIONARIES,
       members: () => [],
-      clusterVersion: () => NEWEST_CLUSTER_VERSION,
       isCaughtUp: () => this.isCaughtUp,
     });
   }

@@ -1,10 +1,8 @@
 import { expect, test } from 'vitest';
 import { fromLatin1 } from '../../src/base/bytes.js';
 import { OmissionReport } from '../../src/base/omission-report.js';
-import { slotOf } from '../../src/base/slots.js';
 import { recordsUnder } from '../../src/core/store/collections/bucket-records.js';
 import type { CaptureStep } from '../../src/service/capture-messages.js';
-import { openDictionary } from '../support/compression.js';
 import { stringsIn } from '../support/memory-spool.js';
 import { NOW_MS, OneNode } from '../support/one-node-capture.js';
 
@@ -97,30 +95,4 @@ test('late steps of an earlier attempt do not affect the next one', async () => 
   expect(captures.gate.isClosed).toBe(true);
   await expect(send('new', 'read')).rejects.toThrow('out of order');
   expect(captures.gate.isClosed).toBe(false);
-});
-
-test('a collector of release 0.4.0 gets the records of the cut uncompressed, and without moved keys', async () => {
-  const node = new OneNode();
-  const { store, compressor, captures } = node;
-  const step = captures.step.bind(captures);
-  captures.step = async (request) => {
-    const reply = await step({ ...request, readsZstandard: false });
-    expect(reply.cut?.dictionaries ?? []).toEqual([]);
-    expect(reply.segments.length).toBeLessThan(2 ** 20);
-    return {
-      ...reply,
-      cut: reply.cut && { ...reply.cut, partitions: reply.cut.partitions.map((cut) => ({ ...cut, movedBelow: 0 })) },
-    };
-  };
-  openDictionary(compressor, 1, 'common');
-  const entries = Array.from({ length: 600 }, (_, i) => [`k${i}`, `${i} `.repeat(4_000)] as const);
-  for (const [key, text] of entries)
-    store.set(fromLatin1(key), compressor.compress(fromLatin1(text), 1_000)!, node.version++, 0, 0, undefined, true);
-  store.onSlotsMoved(4_000);
-  const capture = await node.capture((next) => {
-    if (next !== 'resume') return;
-    for (const [key] of entries.slice(0, 400)) store.delete(fromLatin1(key), 0);
-    compressor.retainOnly(new Set());
-  });
-  expect(stringsIn(capture)).toEqual(Object.fromEntries(entries.filter(([key]) => slotOf(fromLatin1(key)) >= 4_000)));
 });

@@ -5,7 +5,6 @@
 import { assert } from '../../src/base/assert.js';
 import type { NodeId } from '../../src/base/ids.js';
 import type { Prng } from '../../src/base/prng.js';
-import { FIRST_CLUSTER_VERSION } from '../../src/core/cluster/cluster-version.js';
 import { foundersDigest, PEER_PROTOCOL, type Founder } from '../../src/core/cluster/membership/node-identity.js';
 import type { MemoryRules } from '../../src/core/store/reclaim/memory-limiter.js';
 import { WallClock } from './clock.js';
@@ -14,6 +13,7 @@ import { locationOf } from './ecc/sim-locations.js';
 import type { Machine } from './machines.js';
 import { newestVersionOf } from './mixed-releases.js';
 import { SimProcess, type ProcessWorld } from './sim-process.js';
+import { MIN_CLUSTER_VERSION } from '../../src/base/features.js';
 
 /** How long a stopping process may keep serving. */
 const MAX_DRAIN_MS = 1_000;
@@ -91,7 +91,7 @@ export class SimNode {
         protocol: PEER_PROTOCOL,
         newestVersion: newestVersionOf(this.world.parameters.mixedReleases, this.host, this.world.time.nowMs),
         // As in own-identity.ts, a node assumes the first version until it has read its log.
-        clusterVersion: FIRST_CLUSTER_VERSION,
+        clusterVersion: MIN_CLUSTER_VERSION,
         redisClusterAddress: '',
         isPersistOff: false,
         controlAddress: this.controlAddress,

@@ -1,4 +1,6 @@
 /** Provides the Zstandard library and compressors for tests. */
+import { CompressedWrites } from '../../src/actors/compression/compressed-writes.js';
+import { NULL_METRICS } from '../../src/base/metrics.js';
 import { createRequire } from 'node:module';
 import { ValueCompressor } from '../../src/core/compression/value-compressor.js';
 import { Recompression, type RecompressionDeps } from '../../src/core/store/compression/recompression.js';
@@ -31,6 +33,12 @@ export function recompressionFor(compressor: ValueCompressor, changed: Partial<R
   return new Recompression({
     compressor,
     isImmediate: true,
+    blocks: new CompressedWrites({
+      compressor,
+      rules: { isOn: true, exceptPrefixes: [] },
+      maxBytes: 16_384,
+      metrics: NULL_METRICS,
+    }),
     isWantedFor: () => compressor.number !== 0,
     compress: (value) => compressor.compress(value, 16_384),
     obsoleteBelow: () => compressor.number,

@@ -1,7 +1,5 @@
 /** Provides Pub/Sub and blocking waits for a fake node. A change of its key event setting takes effect immediately. */
-import { featuresOf } from '../../src/base/features.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
-import { NEWEST_CLUSTER_VERSION } from '../../src/core/cluster/cluster-version.js';
 import { KeyWatch } from '../../src/core/store/watch/key-watch.js';
 import { PubSub, type PubSubDeps } from '../../src/net/protocols/pubsub/pubsub.js';
 import { PLAIN } from '../../src/net/security/dialer.js';
@@ -14,7 +12,6 @@ export function newPubSub(topology: PubSubDeps['topology'], ownAddress = '', wat
     ownAddress,
     watch,
     setKeyEvents,
-    features: () => featuresOf(NEWEST_CLUSTER_VERSION),
     dialer: PLAIN,
     onInternalError: new InternalErrors().onRequestError,
     logger: NULL_LOGGER,

@@ -11,9 +11,7 @@ export const NEWEST_RULES: MemoryRules = { ...NO_LIMIT, ...NEWEST_FORMATS };
 
 export function withNewestFormats(store: SegmentStore): SegmentStore {
   Object.assign(store.partition.formats, NEWEST_FORMATS);
-  const { formats } = store.partition;
-  formats.logsRenewals = formats.logsSparseReleases = formats.logsOverrides = formats.logsPlugs = true;
-  formats.logsDueTimes = true;
+  store.partition.formats.adoptPrimaryFormats();
   store.evictor.adoptRules();
   return store;
 }

@@ -37,8 +37,6 @@ export interface CompressedWritesDeps {
   readonly rules: CompressionRules;
   /** The largest value that fits in one record. */
   readonly maxBytes: number;
-  /** Returns whether the cluster has the feature `compressedBlocks`. */
-  readonly usesBlocks: () => boolean;
   readonly metrics: Metrics;
 }
 
@@ -102,10 +100,6 @@ export class CompressedWrites implements BlockCompression {
     return compressed;
   }
 
-  get usesBlocks(): boolean {
-    return this.deps.usesBlocks();
-  }
-
   blocksOf(key: Uint8Array, content: Uint8Array): readonly StoredForm[] | undefined {
     if (!this.mayHaveBlocks(key) || !this.isWantedFor(key)) return undefined;
     const blockBytes = blockBytesOf(this.deps.maxBytes);
@@ -132,7 +126,7 @@ export class CompressedWrites implements BlockCompression {
   }
 
   private mayHaveBlocks(key: Uint8Array): boolean {
-    return this.usesBlocks && key.length <= longestPatchedKey({ fragmentAboveBytes: this.deps.maxBytes });
+    return key.length <= longestPatchedKey({ fragmentAboveBytes: this.deps.maxBytes });
   }
 
   private get isActive(): boolean {

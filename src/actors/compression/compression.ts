@@ -2,7 +2,6 @@
  * Wires up value compression on a node, in both modes: the cluster's dictionaries, the compressor that uses them, and the
  * maker of new dictionaries.
  */
-import { appliedVersion, featuresOf } from '../../base/features.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
@@ -80,7 +79,6 @@ export class Compression {
       rules,
       maxBytes: maxBytes ?? LIMITS.maxCompressedBytes,
       metrics,
-      usesBlocks: () => featuresOf(appliedVersion(view())).compressedBlocks,
     });
     metrics.gauge('compressionDictionaries', {}, () => compressor.known.length);
     const codec = options?.zstandard.name ?? 'native';
@@ -114,7 +112,7 @@ export class Compression {
         const now = view();
         return now !== undefined && now.leader === now.raftId;
       },
-      mayTrain: () => featuresOf(appliedVersion(view())).zstandard && awaitsCopies?.() !== true,
+      mayTrain: () => awaitsCopies?.() !== true,
       flushCount: () => Number(view()?.registry?.entries.find(([name]) => name === FLUSH_COUNT)?.[1] ?? 0),
       dictionaries: () => registry.current,
       propose,

@@ -104,7 +104,7 @@ export class Participant {
     });
     const { raft } = this;
     const { members, users } = state;
-    this.userAdmin = new UserAdmin({ raft, members, users, scheduler });
+    this.userAdmin = new UserAdmin({ raft, users, scheduler });
     const { incarnation } = options.nodeIdentity;
     const emit = (published: Users): void => {
       // The main thread must have the version and the settings when it learns that it has caught up.

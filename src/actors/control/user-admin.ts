@@ -8,19 +8,16 @@ import { encodeUserCommand } from '../../core/cluster/users/user-codec.js';
 import {
   planUserChange,
   planUserRemoval,
-  requireUsers,
   type UserChange,
   type UserCommand,
   type Users,
 } from '../../core/cluster/users/users.js';
 import type { RaftStateMachine } from '../raft-state-machine.js';
 import type { UserTable } from './cluster-state.js';
-import type { MemberTable } from './membership/member-table.js';
 import { AppliedWaiters } from './raft/applied-waiters.js';
 
 export interface UserAdminDeps {
   readonly raft: Pick<RaftStateMachine, 'propose'>;
-  readonly members: Pick<MemberTable, 'version'>;
   readonly users: UserTable;
   readonly scheduler: Scheduler;
 }
@@ -60,8 +57,7 @@ export class UserAdmin {
   }
 
   private async command(plan: (users: Users) => UserCommand): Promise<void> {
-    const { raft, members, users } = this.deps;
-    requireUsers(members.version);
+    const { raft, users } = this.deps;
     // Another caller may have proposed a change while this one waited.
     while (users.lastIndex < this.proposedIndex) await this.isApplied(this.proposedIndex).catch(notProposed);
     const proposal = raft.propose(encodeUserCommand(plan(users.current)));

@@ -7,7 +7,6 @@
  * nodes are up.
  */
 import { asDcacheError, DcacheError, type ErrorCode } from '../../base/errors.js';
-import { appliedVersion, featuresOf } from '../../base/features.js';
 import type { NodeId } from '../../base/ids.js';
 import { SLOT_COUNT, slotOf, keyInSlot } from '../../base/slots.js';
 import { lossCountOf } from '../../core/cluster/loss/losses.js';
@@ -325,7 +324,6 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
     pending.homeKey = undefined;
     if (request.requests.length === 1 || pending.forwarded || this.isImpaired || reads === undefined) return false;
     if (pending.hasTriedHere || isMessage(request) || isStaged(request) || isLongScript(request)) return false;
-    if (!featuresOf(appliedVersion(this.view)).localCoordination) return false;
     if (request.requests.every(({ key }) => this.numberOf(key) === first.number)) return false;
     pending.hasTriedHere = true;
     if (request.script.readsOnly) {

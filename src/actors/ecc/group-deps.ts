@@ -28,8 +28,6 @@ export interface NodeDeps extends Pick<ShardStoreDeps, Services | Settings>, Pic
   readonly compress: (write: KeyWrite) => KeyWrite;
   /** Creates the recompression state for a partition of which this node has just become primary. */
   newRecompression(): Recompression;
-  /** Returns the current cluster version (cluster/cluster-version.ts). */
-  clusterVersion(): number;
   /** Returns the setting `min-replicas-to-write`. */
   minReplicas(): number;
   /** Returns whether `shortage`, `unavailableGroups` or `diskProblem` may report a problem. */
@@ -47,8 +45,6 @@ export interface NodeDeps extends Pick<ShardStoreDeps, Services | Settings>, Pic
   isDiskStuck(): boolean;
   /** Called when the data that this node restored for that group from disk is less than it had acknowledged. */
   onStaleDisk(group: number): void;
-  /** Ends the node after an internal error. */
-  onUncontained(error: unknown): void;
 }
 
 /** The dependencies that LocalGroups adds for each of its groups. */

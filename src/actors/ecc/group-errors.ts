@@ -20,8 +20,6 @@ export interface GroupErrorsDeps {
   nowMs(): number;
   /** Schedules a step of the group. */
   onReported(): void;
-  /** Ends the node. */
-  onUncontained(error: unknown): void;
 }
 
 export class GroupErrors {
@@ -63,10 +61,6 @@ export class GroupErrors {
     const replica = this.deps.replica();
     const reports = this.reports.splice(0);
     for (const { position, error, scope, index, culprit } of reports) {
-      if (scope === 'copy' && !containment.isSupported) {
-        this.deps.onUncontained(error);
-        return false;
-      }
       const summary = containment.errors.record(error, scope, { group, position });
       const partition = partitionLabel({ group, position });
       const id =

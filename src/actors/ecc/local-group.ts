@@ -3,7 +3,6 @@
  * recovery actor. It feeds the pure core and implements the core's port. LocalGroups opens and closes it; requests and
  * messages come to it directly.
  */
-import { featuresOf } from '../../base/features.js';
 import type { NodeId } from '../../base/ids.js';
 import type { JobHandle, JobState } from '../../base/scheduling/jobs.js';
 import { appended, NO_ITEMS } from '../../base/short-lists.js';
@@ -19,7 +18,6 @@ import {
 import { ownedSlots, shareOfSlots } from '../../core/cluster/map/slot-table.js';
 import { positionReserveBytes } from '../../core/replication/memory/memory-reserve.js';
 import {
-  type DataShard,
   type DataMessage,
   type ErrorReport,
   type GroupPort,
@@ -121,7 +119,7 @@ export class LocalGroup implements GroupPort {
       send: asking.send,
       tableOf: (position) => {
         const primary = replica.primary(position);
-        const isWanted = tracksReads(spec.memory.rules.policy) && featuresOf(deps.clusterVersion()).keyUse;
+        const isWanted = tracksReads(spec.memory.rules.policy);
         return isWanted && primary?.serving === true ? primary.store.partition.table : undefined;
       },
     });
@@ -219,9 +217,7 @@ export class LocalGroup implements GroupPort {
       metrics.counter('transferBytes', { as: 'bytes' }).add(message.image.bytes.length);
     } else if (message.type === 'transfer-facts') {
       metrics.counter('transferBytes', { as: 'kept' }).add(message.length);
-      if (!featuresOf(this.deps.clusterVersion()).rangeReads)
-        return links.send(to, { ...message, lineSums: undefined });
-    } else if (message.type === 'transfer-begin' && featuresOf(this.deps.clusterVersion()).retainedCopies) {
+    } else if (message.type === 'transfer-begin') {
       for (const released of this.replica.releasedSegments(message.position)) links.send(to, released);
     }
     links.send(to, message);
@@ -464,15 +460,12 @@ export class LocalGroup implements GroupPort {
   private serveShards(from: GroupMember, { requestId, stripe }: ShardRequest): void {
     const { id: group, replica } = this;
     const { data, parity } = replica.shardsOf(stripe);
-    const isFirstOfPosition = (shard: DataShard): boolean =>
-      data.find(({ position }) => position === shard.position) === shard;
     this.deps.links.send(from.nodeId, {
       type: 'shard-reply',
       group,
       requestId,
       epoch: replica.epoch,
-      // Earlier releases refuse a second segment of a position.
-      data: featuresOf(this.deps.clusterVersion()).plugs ? data : data.filter(isFirstOfPosition),
+      data,
       parity,
     });
   }

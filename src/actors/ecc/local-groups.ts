@@ -2,7 +2,6 @@
  * Manages the groups that this node participates in (local-group.ts). It opens and closes them as the map changes, and
  * handles their shared concerns: ticks, memory, scrubbing and transfers. It is not on the request path.
  */
-import { featuresOf } from '../../base/features.js';
 import type { NodeId } from '../../base/ids.js';
 import type { Code } from '../../core/cluster/code-layout.js';
 import type { GroupEpoch } from '../../core/cluster/leases/heartbeat.js';
@@ -27,7 +26,6 @@ import { RebuildScheduler } from '../recovery/rebuild-scheduler.js';
 import { Scrubber, type ScrubbedGroup } from '../recovery/scrubber.js';
 import { ShardBuffers } from '../recovery/shard-buffers.js';
 import type { Checkpoints } from './disk/checkpoints.js';
-import type { PersistedGroup } from './disk/persisted-group.js';
 import type { GroupDeps, NodeDeps } from './group-deps.js';
 import { GroupSteps } from './group-steps.js';
 import { HeldNotices } from './held-notices.js';
@@ -269,8 +267,7 @@ export class LocalGroups {
           pool,
         });
         local.onSlots(map, group);
-        if (journal !== undefined)
-          journal.isIncomplete = (inherited?.damaged ?? 0) > 0 || this.mustReplaceAdopted(journal);
+        if (journal !== undefined) journal.isIncomplete = (inherited?.damaged ?? 0) > 0;
         if (inherited !== undefined) this.scrubber.repairMissing();
         this.groups.set(group.id, local);
         if (inherited !== undefined) this.retainedImages.set(group.id, inherited.history);
@@ -303,13 +300,6 @@ export class LocalGroups {
       { group: id, reason },
       'the copy that this node read from disk cannot be used for a rollback',
     );
-  }
-
-  /**
-   * Without the list of former members (I36), the group falls back to writing a regular image, as earlier releases do.
-   */
-  private mustReplaceAdopted({ hasAdopted }: PersistedGroup): boolean {
-    return hasAdopted && !featuresOf(this.groupDeps.clusterVersion()).formerMembers;
   }
 
   /**
@@ -399,10 +389,9 @@ export class LocalGroups {
 
   private maybeReportMemory(): void {
     const { memory } = this.deps.spec;
-    const features = featuresOf(this.groupDeps.clusterVersion());
-    memory.adjustDeferral(features);
-    const lacksHeadroom = !memory.hasHeadroom && features.headroomReports;
-    const mayHaveSurplus = memory.adjustGrants(features.grantReturns);
+    memory.maybeReleaseHoles();
+    const lacksHeadroom = !memory.hasHeadroom;
+    const mayHaveSurplus = memory.adjustGrants();
     if (lacksHeadroom === memory.reportsNoHeadroom && !mayHaveSurplus) return;
     memory.reportsNoHeadroom = lacksHeadroom;
     for (const { replica } of this.groups.values()) replica.maybeReportPressure();

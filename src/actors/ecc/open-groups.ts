@@ -35,7 +35,7 @@ export interface StoreParts
   readonly groups: LocalGroups | undefined;
   readonly memory: NodeMemory | undefined;
   readonly checkpoints: Checkpoints | undefined;
-  readonly dictionariesToSave: ImageHistory['dictionaries'];
+  readonly dictionariesToSave: NonNullable<ImageHistory['dictionaries']>;
   readonly captures: Captures;
   readonly lease: LeaseReader;
   readonly leaving: Leave;
@@ -65,8 +65,6 @@ export function openGroups(deps: ShardStoreDeps, parts: StoreParts, clusterId: C
   const pace = new TransferPace({ bytesPerSecond: deps.recoveryRate, unsentBytes });
   const near = nearRules(deps.driftPercent ?? DEFAULT_ECC_TIMINGS.driftPercent, memoryRules);
   const scheduler = guardedScheduler(deps.scheduler, (task) => parts.guarded(task));
-  const supportsReplay = (): boolean => featuresOf(appliedVersion(router.currentView)).backlogReplay;
-  const supportsNotices = (): boolean => featuresOf(appliedVersion(router.currentView)).commitNotices;
   const groups = new LocalGroups({
     ...deps,
     restoredImages,
@@ -79,9 +77,8 @@ export function openGroups(deps: ShardStoreDeps, parts: StoreParts, clusterId: C
     scheduler,
     historyOf: (group) => parts.historyOf(group),
     onStaleDisk: (group) => parts.onStaleDisk(group),
-    onUncontained: (error) => parts.fail(error),
     onReportDue: () => parts.report(),
-    spec: { self, clusterId, memory, compressor: compression.compressor, pace, supportsReplay, supportsNotices },
+    spec: { self, clusterId, memory, compressor: compression.compressor, pace },
     compress: (write) => compression.writes.of(write),
     newRecompression: () => compression.newRecompression(true),
     diskProblem: () => checkpoints?.refusal,
@@ -101,7 +98,6 @@ export function openGroups(deps: ShardStoreDeps, parts: StoreParts, clusterId: C
     nearRules: near,
     minReplicas: deps.minReplicas ?? (() => 0),
     confirmsReads: deps.confirmsReads ?? false,
-    clusterVersion: () => appliedVersion(router.currentView),
     restartGraceMs: (nodeId) => restartGraceMs(parts.map, nodeId),
     isImpaired: () => router.isImpaired || checkpoints?.failure !== undefined,
     shortage: () => router.shortage,

@@ -1,6 +1,5 @@
 /** Builds the service of a partition each time that this node becomes its primary, from the parts of its group. */
 import { assert } from '../../base/assert.js';
-import { featuresOf } from '../../base/features.js';
 import { LIMITS } from '../../base/limits.js';
 import type { SlotRange } from '../../base/slots.js';
 import type { Group } from '../../core/cluster/map/cluster-map.js';
@@ -68,7 +67,6 @@ export class ServiceFactory {
       wallMs,
       pausedSinceMs: this.deps.pausedSinceMs,
       monotonicMs: () => scheduler.nowMs(),
-      mayLogOffset: () => featuresOf(this.deps.clusterVersion()).clockOffset,
     });
     return new PartitionService({
       position,
@@ -82,8 +80,6 @@ export class ServiceFactory {
       pieceSizes,
       logger,
       clock,
-      deletesKeysAtomically: () => featuresOf(this.deps.clusterVersion()).atomicFlush,
-      features: () => featuresOf(this.deps.clusterVersion()),
       recompression: this.deps.newRecompression(),
       compress: this.deps.compress,
       scripts: this.deps.scripts,

@@ -81,7 +81,7 @@ export class DataSide {
 
   /** Returns false if an entry has failed, and further events may be waiting. */
   private tryWork(): boolean {
-    const { router, containment } = this.deps;
+    const { router } = this.deps;
     try {
       if (router.isWithinEntry && !this.stopped) this.resumeEntry();
       while (!this.restoring && !this.stopped) {
@@ -97,7 +97,6 @@ export class DataSide {
       return true;
     } catch (error) {
       if (!(error instanceof InterruptedEntry)) throw error;
-      if (!containment.isSupported) throw error.cause;
       this.page = undefined;
       this.recovery.onInterrupted(error);
       return false;

@@ -19,8 +19,6 @@ const BARRIER: KvRequest = { type: 'transaction', key, unchanged: [], requests: 
 
 export interface ExpiryBarrierDeps {
   readonly store: KvStore;
-  /** Returns whether the cluster version has transactions. */
-  isSupported(): boolean;
   submit(request: KvRequest, caller: Caller): void;
   route(read: PendingRequest): void;
   /** Routes the read after a backoff. */
@@ -64,7 +62,7 @@ export class ExpiryBarrier {
   }
 
   private maybeHold(read: PendingRequest): boolean {
-    if (this.passed.has(read) || !this.deps.isSupported()) return false;
+    if (this.passed.has(read)) return false;
     this.waiting.push(read);
     this.maybeSubmit();
     return true;

@@ -2,10 +2,9 @@
  * Logs what only the leader knows: its clock, which decides expiry (docs/internals/replication.md, I2), and its memory
  * rules. They go into the header of each batch, or into a maintenance entry if no client writes.
  */
-import { appliedVersion, featuresOf } from '../../base/features.js';
 import { LIMITS } from '../../base/limits.js';
 import type { ClusterView } from '../../core/cluster/view.js';
-import { formatRulesFor } from '../../core/store/formats.js';
+import { NEWEST_FORMATS } from '../../core/store/formats.js';
 import type { LogTime } from '../../core/store/log/log-clock.js';
 import type { LoggedWrite } from '../../core/store/log/logged-writes.js';
 import { limitWithSlack, type MemoryRules, sameRules } from '../../core/store/reclaim/memory-limiter.js';
@@ -108,13 +107,12 @@ export class LogMaintenance {
     // The end of `use-memory-slack` lowers the logged limit too.
     if (loggedBytes > limitWithSlack(this.deps.memoryRules().maxBytes)) this.deps.beforeLowering?.(loggedBytes);
     const { maxBytes, policy, usesSlack, evictsCollections } = this.deps.memoryRules();
-    const features = featuresOf(appliedVersion(this.deps.view()));
     return {
       maxBytes: usesSlack === true ? limitWithSlack(maxBytes) : maxBytes,
-      policy: policy === 'volatile-lru' && !features.liveSettings ? 'ttl' : policy,
-      ...(features.largeValueRetention && policy === 'lru' && { keepsLarge: true }),
-      ...formatRulesFor(features),
-      ...(features.keyUse && policy === 'lru' && evictsCollections === true && { evictsCollections }),
+      policy,
+      ...(policy === 'lru' && { keepsLarge: true }),
+      ...NEWEST_FORMATS,
+      ...(policy === 'lru' && evictsCollections === true && { evictsCollections }),
     };
   }
 }

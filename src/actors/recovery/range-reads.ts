@@ -30,8 +30,6 @@ export interface RangeReadsDeps {
   readonly replica: Pick<Replica, 'state' | 'parity'>;
   readonly scheduler: Scheduler;
   send(to: GroupMember['nodeId'], message: DataMessage): void;
-  /** Returns whether all nodes know the messages. */
-  isSupported(): boolean;
   onReceived(bytes: number): void;
 }
 
@@ -107,9 +105,7 @@ export class RangeReads {
   /** Returns whether ranges of the segment can be decoded and verified here. */
   canRead(position: number, { number, checksum, lineSums }: Segment): boolean {
     const { deps } = this;
-    return (
-      lineSums !== undefined && deps.isSupported() && deps.replica.parity?.has(position, number, checksum) === true
-    );
+    return lineSums !== undefined && deps.replica.parity?.has(position, number, checksum) === true;
   }
 
   /** Decodes `bytes` from `offset`, both multiples of 4. `done` is called once, possibly before this returns. */

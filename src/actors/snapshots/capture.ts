@@ -13,7 +13,6 @@ import { EMPTY_REGISTRY, type Registry, writeRegistry } from '../../core/cluster
 import type { NumberedDictionary, ValueCompressor } from '../../core/compression/value-compressor.js';
 import type { SegmentStore } from '../../core/store/segments/segment-store.js';
 import { CutSegments, type CutSegment } from '../../core/store/snapshot/cut-segments.js';
-import { PlainSegments } from '../../core/store/legacy/plain-segments.js';
 import type { PartitionCut } from '../../core/store/snapshot/spooled-partition.js';
 import {
   CAPTURE_STEPS,
@@ -112,7 +111,6 @@ export class Captures {
 class NodeCapture {
   readonly id: string;
   private readonly pauseMs: number;
-  private readonly readsZstandard: boolean;
   private readonly awaitsDisks: boolean;
   private readonly deps: CapturesDeps;
   private readonly gate: TransactionGate;
@@ -121,8 +119,6 @@ class NodeCapture {
   private readonly cuts: PartitionCut[] = [];
   private readonly cutIndexes: (number | undefined)[] = [];
   private readonly dictionaries = new Map<number, NumberedDictionary>();
-  /** The partitions that the collector could not read as they are stored (I82). */
-  private readonly conversions = new Map<number, PlainSegments>();
   private partitions: readonly PartitionToCut[] = [];
   private numbering: CutNumbering | undefined;
   private batch = new ByteWriter();
@@ -135,10 +131,9 @@ class NodeCapture {
   /** Set while writes are paused. */
   private cancelPause: (() => void) | undefined;
 
-  constructor({ id, pauseMs, readsZstandard, awaitsDisks }: CaptureRequest, deps: CapturesDeps, gate: TransactionGate) {
+  constructor({ id, pauseMs, awaitsDisks }: CaptureRequest, deps: CapturesDeps, gate: TransactionGate) {
     this.id = id;
     this.pauseMs = Math.min(pauseMs, LIMITS.maxCapturePauseMs);
-    this.readsZstandard = readsZstandard;
     this.awaitsDisks = awaitsDisks;
     this.deps = deps;
     this.gate = gate;
@@ -174,7 +169,6 @@ class NodeCapture {
     this.unpause();
     this.gate.open();
     this.partitions = [];
-    this.conversions.clear();
     this.batch = new ByteWriter();
   }
 
@@ -216,9 +210,7 @@ class NodeCapture {
         movedBelow,
       });
       this.cutIndexes.push(partition.primary?.lastIndex());
-      if (!this.readsZstandard && (movedBelow > 0 || compressor.known.some(({ isZstandard }) => isZstandard)))
-        this.conversions.set(partition.number, new PlainSegments({ liveFrom, movedBelow }, compressor.reader()));
-      else for (const dictionary of compressor.known) this.dictionaries.set(dictionary.number, dictionary);
+      for (const dictionary of compressor.known) this.dictionaries.set(dictionary.number, dictionary);
       await new Promise<void>((resolve) => scheduler.nextIteration(resolve));
     }
   }
@@ -235,29 +227,13 @@ class NodeCapture {
     this.unpause();
     await Promise.all(this.partitions.flatMap(({ primary }) => primary?.confirm() ?? []));
     while (this.awaitsDisks && !this.tryFlush()) await this.wait();
-    const { conversions, numbering } = this;
-    if (conversions.size > 0) await this.measureConversions();
-    const partitions = this.cuts.map((cut) => ({
-      ...cut,
-      sizeBytes: (conversions.get(cut.partition) ?? cut).sizeBytes,
-    }));
+    const { cuts: partitions, numbering } = this;
     this.job.progress = { done: 0, total: partitions.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0) };
     return { partitions, wasStill, dictionaries: [...this.dictionaries.values()], registry, numbering };
   }
 
   private tryFlush(): boolean {
     return !this.partitions.map(({ primary }, i) => primary?.tryFlush(this.cutIndexes[i] ?? 0)).includes(false);
-  }
-
-  private async measureConversions(): Promise<void> {
-    for (const segment of this.segments.preview()) {
-      if ('bytes' in segment) {
-        this.conversions.get(segment.partition)?.measure(segment);
-        await this.job.turn();
-      } else await this.rebuild(segment);
-      this.check();
-      this.expectCollector();
-    }
   }
 
   private rebuild(cut: Pick<CutSegment, 'partition' | 'number'>): Promise<void> | undefined {
@@ -272,11 +248,7 @@ class NodeCapture {
     const rebuilds = segments.missing(MAX_CONCURRENT_REBUILDS).flatMap((cut) => this.rebuild(cut) ?? []);
     await Promise.all(rebuilds);
     batch.clear();
-    segments.moveTo(
-      batch.skip(HEADROOM_BYTES),
-      THRESHOLDS.backupBatchBytes * (rebuilds.length > 0 ? 2 : 1),
-      this.conversions,
-    );
+    segments.moveTo(batch.skip(HEADROOM_BYTES), THRESHOLDS.backupBatchBytes * (rebuilds.length > 0 ? 2 : 1));
     const bytes = batch.written().subarray(HEADROOM_BYTES);
     if (bytes.length === 0 && segments.missing(1).length > 0) throw interrupted('a segment can no longer be rebuilt');
     return bytes;

@@ -66,14 +66,6 @@ export class ValueCompressor {
     this.open = dictionary?.isZstandard === true ? dictionary : undefined;
   }
 
-  /** Returns a compressor that only reads, and keeps the present dictionaries when this one drops them. */
-  reader(): ValueCompressor {
-    const reader = new ValueCompressor(this.zstandard);
-    reader.take(this.known, 0);
-    reader.onUndecodable = this.onUndecodable;
-    return reader;
-  }
-
   /**
    * Drops all other dictionaries. The caller guarantees that nothing that will be read here is compressed with them.
    */

@@ -30,10 +30,6 @@ export interface GroupRolesDeps {
   readonly compressor?: ValueCompressor;
   /** The transfer rate limiter shared by all groups of this node. Unlimited by default. */
   readonly pace?: TransferPace;
-  /** Returns whether the cluster version has the feature `backlogReplay`. */
-  readonly supportsReplay: () => boolean;
-  /** Returns whether the cluster version has the feature `commitNotices`. By default it does not. */
-  readonly supportsNotices?: () => boolean;
   /** Tests lower it, so that passes over few segments take several steps. */
   readonly segmentsPerStep?: number | undefined;
   /** The data that an earlier incarnation left for this shard position. Ownership of its memory is taken over. */

@@ -210,7 +210,7 @@ export class GroupRoles {
     if (isObsolete) this.retained.dropAll();
     // The group continues without these states. Checksums still tell which shards are of use (I61 c).
     if (hasLost) this.retained.dropStates();
-    if (joinIndex > 0 && joinIndex !== this.joinIndex && (orphans.length > 0 || !this.mayReplay)) {
+    if (joinIndex > 0 && joinIndex !== this.joinIndex && (orphans.length > 0 || !this.retained.mayReplay)) {
       this.giveUpReplay();
       this.retained.reusableShards?.begin();
     }
@@ -270,10 +270,6 @@ export class GroupRoles {
     return this.holdings.flatMap((holding) => stateOf(holding)?.log.backlog ?? []);
   }
 
-  private get mayReplay(): boolean {
-    return this.deps.supportsReplay() && this.retained.mayReplay;
-  }
-
   private giveUpReplay(): void {
     this.retained.giveUpReplay();
     this.parity?.clearMissing();
@@ -317,7 +313,7 @@ export class GroupRoles {
   exportImages(): GroupHoldings {
     if (this.suspects.size > 0 || [...this.receivers()].some(({ isComplete }) => !isComplete)) this.releaseRoles();
     const held = this.holdings.flatMap((_, position) => this.detach(position) ?? []);
-    if (held.length === 0 && !this.mayReplay) this.giveUpReplay();
+    if (held.length === 0 && !this.retained.mayReplay) this.giveUpReplay();
     this.passes.finish();
     const partitions = held.length > 0 ? held : this.retained.detachStates();
     this.primaries = [];
@@ -419,8 +415,6 @@ export class GroupRoles {
         sums: this.sums,
         pace: this.deps.pace ?? new TransferPace(),
         passes: this.passes,
-        supportsReplay: this.deps.supportsReplay,
-        supportsNotices: this.deps.supportsNotices,
         journal: this.deps.journal,
         port: this.deps.port,
       },

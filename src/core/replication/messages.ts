@@ -224,7 +224,7 @@ export interface TransferVerify extends PartitionName {
   readonly type: 'transfer-verify';
   readonly joinIndex: number;
   readonly index: number;
-  /** The primary's running digest, from cluster version 14 on. Without it, the reply has `digestOfListings`. */
+  /** The primary's running digest. Release 0.11.0 omits it while it replays an old log. */
   readonly digest?: number | undefined;
 }
 

@@ -10,7 +10,6 @@ import type { SegmentImage } from '../store/segments/segment-image.js';
 import type { Segment } from '../store/segments/segment.js';
 import { visitEntry } from './codecs/entry-codec.js';
 import type { LoggedPlug } from './codecs/plug-codec.js';
-import type { SegmentListing } from './messages.js';
 import type { ParityShards } from './parity-shards.js';
 
 export class ParityFolds {
@@ -138,11 +137,6 @@ export class ParityFolds {
   /** Returns whether this holder has dropped the shard that had the segment (I147). */
   isDiscarded(number: number): boolean {
     return this.shards.discarded.checksumOf(this.position, number) !== undefined;
-  }
-
-  /** Returns this position's folded segments, excluding owed ones. */
-  listings(): readonly SegmentListing[] {
-    return this.shards.listings(this.position);
   }
 
   /** The running digest of those segments and the discarded ones. */

@@ -23,8 +23,6 @@ export interface LogJournal {
   readonly isLagging: boolean;
   /** Flushes the entries without waiting for the interval. Returns false if every entry is flushed at once anyway. */
   tryRequestFlush(): boolean;
-  /** Whether all nodes support the messages that report flush progress. */
-  readonly reportsFlushes: boolean;
 }
 
 export class PartitionLog {

@@ -39,7 +39,5 @@ export interface PrimaryDeps extends LearnersDeps, Pick<DiscardsDeps, 'discardOw
   readonly memory: NodeMemory;
   /** The group's cached memory sums. */
   readonly sums: MemorySumsCache;
-  /** Returns whether the cluster version has the feature `commitNotices`. */
-  readonly supportsNotices?: (() => boolean) | undefined;
   readonly journal?: Pick<GroupJournal, 'quiescingSinceMs' | 'room' | 'abandonImage'> | undefined;
 }

@@ -74,7 +74,6 @@ export class Primary {
   private isFenced = false;
   /** The last entry for whose application on the replicas something may wait (I155 a). */
   private awaitedIndex = 0;
-  private sendsNotices = false;
   /**
    * I164: after an internal error, it waits for `resume` and then for its log to commit. Until then `newest` serves only
    * to roll that log back.
@@ -331,25 +330,20 @@ export class Primary {
 
   /**
    * Deletes all keys with a separate entry (I23). The reply must wait for `index`.
-   * @param mayClear Whether all members know the command that removes the records too. Otherwise the entry is only a
-   *   header, which covers the keys whose value has a lower version than that of its index.
    */
-  removeAllKeys(mayClear: boolean, id?: WriteId): { readonly removed: number; readonly index: number } {
+  removeAllKeys(id?: WriteId): { readonly removed: number; readonly index: number } {
     assert(this.serving && this.newest !== undefined, 'only a primary that serves changes its partition');
     const { newest } = this;
-    return this.logDirectly(() => this.flushKeys(newest, mayClear, id));
+    return this.logDirectly(() => this.flushKeys(newest, id));
   }
 
-  private flushKeys(
-    newest: RecordedStore,
-    mayClear: boolean,
-    id: WriteId | undefined,
-  ): ReturnType<Primary['removeAllKeys']> {
+  private flushKeys(newest: RecordedStore, id: WriteId | undefined): ReturnType<Primary['removeAllKeys']> {
     this.append(newest.recorder.takeEntry());
     const index = this.deps.state.log.lastIndex + 1;
     newest.recorder.observer?.onAllChanged('the keys were flushed');
-    // The buckets that a staged batch has written for another database have no head yet.
-    const clears = mayClear && newest.notes.batchBytes === 0;
+    // The buckets that a staged batch has written for another database have no head yet. They survive an
+    // entry that is only a header, which covers the keys whose value has a lower version than that of its index.
+    const clears = newest.notes.batchBytes === 0;
     // Only its entry could roll a flush back.
     this.isTorn = true;
     const removed = clears ? newest.clear(index) : newest.segments.flush(this.versions.versionAt(index));
@@ -626,11 +620,9 @@ export class Primary {
   /** Returns the index up to which commits are worth an Append of their own to this replica (I155 a). */
   private awaitedIndexOf({ pressure }: PeerProgress): number {
     const isAllAwaited = pressure !== 'none' || !this.learners.isEmpty || this.releasedEpoch >= this.epoch;
-    // Cluster versions never decrease.
-    this.sendsNotices ||= this.deps.supportsNotices?.() === true;
     // Near the limit, cleaning and eviction are paced by the applied indexes that replies report.
     const isPaced = this.deps.memory.isLimited && !(this.memory.mayClean && this.memory.hasHeadroom);
-    return isAllAwaited || isPaced || !this.sendsNotices ? Infinity : this.awaitedIndex;
+    return isAllAwaited || isPaced ? Infinity : this.awaitedIndex;
   }
 
   private flushLearners(nowMs: number): void {

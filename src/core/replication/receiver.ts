@@ -146,8 +146,7 @@ export class Receiver {
     if (append.grantReturn !== undefined) this.grant.onReturn(state.log, matched, append.grantReturn);
     stream.onCommitted(state, Math.min(append.commitIndex, matched));
     const { log } = state;
-    // In cluster versions without durable indexes, members with a journal flush before they acknowledge.
-    const durableIndex = append.durableIndex ?? (log.journal?.reportsFlushes === false ? append.commitIndex : 0);
+    const durableIndex = append.durableIndex ?? 0;
     log.durableIndex = Math.max(log.durableIndex, Math.min(durableIndex, matched));
     this.matched = matched;
     this.reportedFlushed = -1;
@@ -248,8 +247,8 @@ export class Receiver {
       pressure,
       lacksHeadroom: lacksHeadroom || undefined,
       hasRoomForDead: (this.deps.memory.isLimited && this.deps.memory.hasRoomForDead) || undefined,
-      hasDeferredBytes: (pressure !== 'none' && this.deps.memory.reportsDeferredBytes) || undefined,
-      flushedIndex: isGranted && journal?.reportsFlushes === true ? Math.min(index, journal.flushedIndex) : undefined,
+      hasDeferredBytes: (pressure !== 'none' && this.deps.memory.deferredBytes > 0) || undefined,
+      flushedIndex: isGranted && journal !== undefined ? Math.min(index, journal.flushedIndex) : undefined,
       returnSerial: this.grant.returnSerial || undefined,
       surplusBytes: surplusBytes || undefined,
       diskRoom: room === 'ample' ? undefined : room,

@@ -68,6 +68,7 @@ export class RecordedStore {
       state: { ...header, clockMs: header.timeMs },
       intercept: () => this.recorder,
     });
+    store.formats.adoptPrimaryFormats();
   }
 
   /** Returns the header from which a new primary would continue after the newest entry. */
@@ -337,7 +338,7 @@ export class EntryRecorder implements LocationCommands {
 
   move(to: Location, from: Location, tag: number, sizeBytes: number, isRenewed = false): void {
     this.begin(sizeBytes, false);
-    this.writer.move(to, from, tag, this.bytesAt(to, sizeBytes), isRenewed && this.store.formats.logsRenewals);
+    this.writer.move(to, from, tag, this.bytesAt(to, sizeBytes), isRenewed);
     this.isTorn = true;
     this.store.move(to, from, tag, sizeBytes, isRenewed);
     // I150 b: a learner may lack the source's segment, and no entry may end between the two commands.
@@ -389,7 +390,7 @@ export class EntryRecorder implements LocationCommands {
   setDue(number: number, dueMs: number): void {
     const { state, soonestExpiryMs } = this.store.table.get(number);
     // The other members free a segment as soon as they apply its release.
-    if (this.store.formats.logsDueTimes && dueMs > soonestExpiryMs && state !== 'releasing') {
+    if (dueMs > soonestExpiryMs && state !== 'releasing') {
       this.begin(0);
       this.writer.setDue(number, dueMs);
       this.end();
@@ -421,12 +422,7 @@ export class EntryRecorder implements LocationCommands {
   release(number: number): void {
     const segment = this.store.table.get(number);
     this.begin(segment.length, false);
-    this.writer.release(
-      number,
-      segment.checksum,
-      segment.bytes.subarray(0, segment.length),
-      this.store.formats.logsSparseReleases,
-    );
+    this.writer.release(number, segment.checksum, segment.bytes.subarray(0, segment.length));
     this.isTorn = true;
     this.store.beginRelease(number);
     this.releasedNumbers = appended(this.releasedNumbers, number);

@@ -58,9 +58,8 @@ export interface PrimaryPartition
   /**
    * Deletes all keys with a single entry, however many there are. The reply must wait for `index`. Call it only while
    * serving.
-   * @param mayClear Whether the cluster version has the feature `clearedRecords`.
    */
-  removeAllKeys(mayClear: boolean, id?: WriteId): { readonly removed: number; readonly index: number };
+  removeAllKeys(id?: WriteId): { readonly removed: number; readonly index: number };
   /** Logs only the store's time and clock offset. Call it only while serving. */
   logTime(): void;
   readonly versions: Pick<
@@ -153,10 +152,6 @@ export interface ReplicaSpec {
   readonly compressor: ValueCompressor;
   /** The rate limiter for transfers to learners. */
   readonly pace: TransferPace;
-  /** Returns whether the cluster version has the feature `backlogReplay`. */
-  readonly supportsReplay: () => boolean;
-  /** Returns whether the cluster version has the feature `commitNotices`. */
-  readonly supportsNotices: () => boolean;
   /** Specific to one replica: the data that an earlier incarnation left for its shard position. */
   readonly inherited?: GroupHoldings | undefined;
   /** Specific to one replica: its group's journal. */

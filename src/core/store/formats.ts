@@ -1,11 +1,11 @@
 /**
  * This module lists the formats that a store may write and the rules by which it decides, beyond those of the first
- * release. Each is off until the cluster's version has its feature (base/features.ts).
+ * release.
  *
- * Raft replicas must decide alike, so they take the *rules* from the log. In ecc mode only a primary decides, and it
- * takes them from the cluster's version (`adoptFormats`), together with the forms of its log entries.
+ * Raft replicas must decide alike, so they take the *rules* from the log. Every leader logs all of them, but the
+ * entries of earlier releases are replayed by the rules of their time. In ecc mode only a primary decides, and it always
+ * has the newest formats (`adoptPrimaryFormats`).
  */
-import type { Feature, Features } from '../../base/features.js';
 
 export class Formats {
   /** Collections may have any size, are deleted by removing their heads, and are evicted last. */
@@ -39,46 +39,44 @@ export class Formats {
 
   // The remaining fields apply only in ecc mode.
 
-  /** The other members can be told that a moved record is renewed. */
-  logsRenewals = false;
   /** A release may omit the records that its entry has moved (I146). */
   logsSparseReleases = false;
   /** A TTL change may be an override (I150). */
   logsOverrides = false;
   /** Records may be plugged into holes (I156). */
   logsPlugs = false;
-  /** Raised due times are replicated (I160). */
-  logsDueTimes = false;
-  /** The primary has adopted the newest version that this release knows, so no further format can follow. */
-  isNewest = false;
 
   /** Returns to the rules of the first release. */
   clearRules(): void {
     for (const rule of FORMAT_RULES) this[rule] = false;
-    this.isNewest = false;
+  }
+
+  /** Enables what a primary in ecc mode writes. */
+  adoptPrimaryFormats(): void {
+    this.logsSparseReleases = this.logsOverrides = this.logsPlugs = true;
+    this.supportsCollections = this.hasSmallRecords = this.hasLargeElements = true;
+    this.patchesAppends = this.summarizesHeads = this.appendsTails = true;
   }
 }
 
-/** The feature that enables each rule. Each requires those before it, so logs and snapshots store their number. */
-const RULE_FEATURES = {
-  supportsCollections: 'collections',
-  hasSmallRecords: 'smallRecords',
-  hasLargeElements: 'largeElements',
-  patchesAppends: 'patchedAppends',
-  protectsKeys: 'protectedKeys',
-  addsToHex: 'hexAdditions',
-  followsUse: 'keyUse',
-  samplesKeys: 'keySamples',
-  comparesStored: 'storedGrowth',
-  summarizesHeads: 'headSummaries',
-  appendsTails: 'stringTails',
-} as const satisfies { readonly [Rule in keyof Formats]?: Feature };
+/** Each rule requires those before it, so logs and snapshots store their number. New rules go at the end. */
+export const FORMAT_RULES = [
+  'supportsCollections',
+  'hasSmallRecords',
+  'hasLargeElements',
+  'patchesAppends',
+  'protectsKeys',
+  'addsToHex',
+  'followsUse',
+  'samplesKeys',
+  'comparesStored',
+  'summarizesHeads',
+  'appendsTails',
+] as const satisfies readonly (keyof Formats)[];
 
-type FormatRule = keyof typeof RULE_FEATURES;
+type FormatRule = (typeof FORMAT_RULES)[number];
 /** The rules as the Raft log carries them. A rule stays in force once set. */
 export type FormatRules = { readonly [Rule in FormatRule]?: true };
-
-export const FORMAT_RULES = Object.keys(RULE_FEATURES) as readonly FormatRule[];
 
 export function formatLevelOf(rules: Readonly<Partial<Record<FormatRule, boolean>>>): number {
   return FORMAT_RULES.findLastIndex((rule) => rules[rule] === true) + 1;
@@ -90,12 +88,5 @@ export function formatRulesOf(level: number): FormatRules {
   return rules;
 }
 
-/** Returns the rules that a Raft leader logs for these features. */
-export function formatRulesFor(features: Features): FormatRules {
-  const rules: Partial<Record<FormatRule, true>> = {};
-  for (const rule of FORMAT_RULES) if (features[RULE_FEATURES[rule]]) rules[rule] = true;
-  return rules;
-}
-
-/** The rules of a new cluster. */
+/** The rules that a Raft leader logs. */
 export const NEWEST_FORMATS = formatRulesOf(FORMAT_RULES.length);

@@ -44,7 +44,6 @@ export const PLAIN: Dialer = {
 export class TlsDialer implements Dialer {
   private readonly options: () => ConnectionOptions;
   private readonly mayTryPlain: boolean;
-  private readonly triesTlsFirst: () => boolean;
   /**
    * The transport that is known to work, or is to be tried next, by host:port. Used only while plain connections are
    * also allowed.
@@ -53,13 +52,11 @@ export class TlsDialer implements Dialer {
 
   /**
    * @param options Called for each connection, because certificates change.
-   * @param triesTlsFirst If it is omitted, TLS is required. Otherwise the peer may speak either plain text or TLS, and
-   *   this returns whether to try TLS first.
+   * @param mayTryPlain Whether the peer may speak plain text instead of TLS, which is tried first.
    */
-  constructor(options: () => ConnectionOptions, triesTlsFirst?: () => boolean) {
+  constructor(options: () => ConnectionOptions, mayTryPlain = false) {
     this.options = options;
-    this.mayTryPlain = triesTlsFirst !== undefined;
-    this.triesTlsFirst = triesTlsFirst ?? (() => true);
+    this.mayTryPlain = mayTryPlain;
   }
 
   get certificateProblem(): string | undefined {
@@ -100,7 +97,7 @@ export class TlsDialer implements Dialer {
   }
 
   private usesTls(address: string): boolean {
-    return !this.mayTryPlain || (this.found.get(address) ?? (this.triesTlsFirst() ? 'tls' : 'plain')) === 'tls';
+    return !this.mayTryPlain || this.found.get(address) !== 'plain';
   }
 
   private watchHandshake(socket: Socket, address: string, isAlive: () => boolean): void {

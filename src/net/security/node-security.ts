@@ -7,7 +7,6 @@
  */
 import type { ConnectionOptions, DetailedPeerCertificate, PeerCertificate, SecureContextOptions } from 'node:tls';
 import { DcacheError } from '../../base/errors.js';
-import { featuresOf } from '../../base/features.js';
 import type { Logger } from '../../base/log.js';
 import { UNRESTRICTED_IDENTITY, UNAUTHENTICATED_IDENTITY, type Identity } from '../../service/access.js';
 import { Certificates, certificatesIn, readCertificates, type CertificateFiles } from './certificates.js';
@@ -59,8 +58,6 @@ export interface SecurityDeps {
   readonly logger: Logger;
   /** Called for each refused connection, so that it can be counted. */
   readonly onRefused: (reason: RefusalReason) => void;
-  /** Returns the cluster version as far as this node knows it, initially 0. */
-  readonly clusterVersion: () => number;
 }
 
 /**
@@ -90,7 +87,7 @@ export class NodeSecurity {
   private readonly nodeCertificates: Certificates | undefined;
 
   /** Throws CONFIG_INVALID if a file cannot be used. */
-  constructor(options: SecurityOptions, { logger, onRefused, clusterVersion }: SecurityDeps) {
+  constructor(options: SecurityOptions, { logger, onRefused }: SecurityDeps) {
     const { nodes, clients, takesPlain } = options;
     this.options = options;
     this.logger = logger;
@@ -99,7 +96,7 @@ export class NodeSecurity {
     if (nodes.by === 'certificate' && !nodes.hasOwnAuthority) checkUnit(nodes.files);
     this.nodeCertificates = nodes.by === 'certificate' ? new Certificates(nodes.files, logger) : undefined;
     this.clientCertificates = clients && new Certificates(clients, logger);
-    this.dialer = new TlsDialer(() => this.dialing, takesPlain ? () => featuresOf(clusterVersion()).tls : undefined);
+    this.dialer = new TlsDialer(() => this.dialing, takesPlain);
   }
 
   /** Returns the guard for a port that only nodes connect to. */

@@ -1,8 +1,6 @@
 /** Assembles the collector of a capture, for the command line and for a node that is asked for an RDB file. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DcacheError } from '../../base/errors.js';
-import { featuresOf } from '../../base/features.js';
-import { releaseOnAllNodes } from '../../core/cluster/cluster-version.js';
 import { openCaptureLink } from '../../net/grpc/capture-client.js';
 import type { Dialer } from '../../net/security/dialer.js';
 import { SpoolFile } from '../../platform/disk/spool-file.js';
@@ -13,8 +11,6 @@ import type { ClusterReport } from '../../service/reports/cluster-report.js';
 
 /** How long a backup waits for a failover. */
 const PRIMARIES_TIMEOUT_MS = 30_000;
-/** A new cluster reaches its version within this time. */
-const VERSION_TIMEOUT_MS = 3_000;
 const POLL_MS = 250;
 
 export interface TakeCaptureDeps {
@@ -61,11 +57,7 @@ async function untilPlanned(fetchReport: () => Promise<ClusterReport>): Promise<
     const report = await fetchReport();
     const plan = report.catchingUp === true ? undefined : planCapture(report);
     const waitedMs = performance.now() - startedAtMs;
-    if (plan !== undefined && featuresOf(report.clusterVersion).capture) return plan;
-    if (plan !== undefined && waitedMs > VERSION_TIMEOUT_MS) {
-      const needed = `backups need ${releaseOnAllNodes('capture')}`;
-      throw new DcacheError('INVALID_ARGUMENT', `${needed}; until then, use \`dcache kv dump\``);
-    }
+    if (plan !== undefined) return plan;
     if (waitedMs > PRIMARIES_TIMEOUT_MS)
       throw new DcacheError('NOT_ENOUGH_NODES', 'a backup needs all keys to be available; see `dcache cluster status`');
   }

@@ -4,8 +4,6 @@
  */
 import type { CompressionRules } from '../../actors/compression/compressed-writes.js';
 import { DcacheError } from '../../base/errors.js';
-import { featuresOf } from '../../base/features.js';
-import { releaseOnAllNodes } from '../../core/cluster/cluster-version.js';
 import type { Code } from '../../core/cluster/code-layout.js';
 import { hasDefault } from '../../core/cluster/founding-defaults.js';
 import type { ClusterMap } from '../../core/cluster/map/cluster-map.js';
@@ -16,7 +14,6 @@ import {
   nearestPolicyHint,
   policyNamed,
   REDIS_POLICIES,
-  REDIS_POLICY_NAMES,
   redisNameOf,
 } from '../../core/store/reclaim/eviction-policy.js';
 import type { MemoryRules } from '../../core/store/reclaim/memory-limiter.js';
@@ -38,7 +35,6 @@ import { planLeases } from './setting-leases.js';
 const PREFIX = 'config:';
 /** This entry outlives a reset of `maxmemory`, as data that exceeds the nodes' own limits may. */
 const LIMIT_WAS_SET = 'config:maxmemory-was-set';
-const NEEDS_UPGRADE = `needs ${releaseOnAllNodes('keyUse')}`;
 const DEFAULT_KEEPALIVE_SECONDS = 300;
 /** Linux rejects more. */
 const MAX_KEEPALIVE_SECONDS = 32_767;
@@ -46,7 +42,7 @@ const KIB = 1024;
 const MIB = 1024 ** 2;
 
 type OwnSettings = Pick<NodeConfig, 'memoryRules' | 'policyName' | 'compression' | 'cgroup' | 'ecc' | 'machine'>;
-type SettingsView = Pick<ClusterView, 'registry' | 'clusterVersion' | 'foundingVersion' | 'persist' | 'members'>;
+type SettingsView = Pick<ClusterView, 'registry' | 'foundingVersion' | 'persist' | 'members'>;
 /** Returns the entries to change, given the current ones. It is called again after a conflict. */
 export type SettingsPlan = (current: ReadonlyMap<string, string>) => readonly RegistryEntry[];
 type Propose = (plan: SettingsPlan) => Promise<void>;
@@ -91,7 +87,6 @@ export class NodeSettings implements LiveSettings {
   private areLocalEventsDefault = false;
   private evictsCollectionsByDefault = false;
   /** Whether some node would ignore the values that came with the feature `keyUse`. */
-  private lacksKeyUse = false;
   private readonly own: OwnSettings;
   private readonly propose: Propose;
   private readonly map: () => ClusterMap | undefined;
@@ -164,7 +159,6 @@ export class NodeSettings implements LiveSettings {
     this.areLocalEventsDefault = this.own.ecc !== undefined && hasDefault('localEvents', view.foundingVersion);
     this.isCompressionDefault = compressesByDefault(view, this.own.ecc?.persist === 'off');
     this.compressionRules.isOn = this.isCompressing;
-    this.lacksKeyUse = !featuresOf(view.clusterVersion).keyUse;
     this.evictsCollectionsByDefault = hasDefault('evictsCollections', view.foundingVersion);
     this.onRegistry(view.registry?.entries);
   }
@@ -293,8 +287,6 @@ export class NodeSettings implements LiveSettings {
         if (text === 'no') return '';
         return text === 'yes' ? text : { problem: 'argument must be yes or no' };
       case 'protect-collections':
-        if (text === 'no' && this.lacksKeyUse) return { problem: `ending the protection ${NEEDS_UPGRADE}` };
-        return parseYesOrNo(text);
       case 'remove-slow-nodes':
       case 'reuse-holes':
         return parseYesOrNo(text);
@@ -310,8 +302,7 @@ export class NodeSettings implements LiveSettings {
     const [name, policy] = [redisNameOf(text), policyNamed(text)];
     if (policy === undefined)
       return { problem: `argument must be one of ${[...REDIS_POLICIES.keys()].join(', ')}${nearestPolicyHint(text)}` };
-    const equivalent = REDIS_POLICY_NAMES[policy];
-    return this.lacksKeyUse && name !== equivalent ? { problem: `${name} ${NEEDS_UPGRADE}; use ${equivalent}` } : name;
+    return name;
   }
 
   /** A pause keeps its start, because a later one would let the stores' clocks catch up. */

@@ -53,8 +53,6 @@ export interface QuarantineAdminDeps {
     scanFrom(authContext: AuthContext, from: number, prefix: Uint8Array, limit: number): Promise<NumberedPage>;
   };
   readonly wallMs: () => number;
-  /** Throws if the cluster version has no quarantines. */
-  readonly requireSupport: () => void;
 }
 
 const SCAN_PAGE_KEYS = 1_000;
@@ -73,7 +71,6 @@ export class QuarantineAdmin {
   }
 
   async lift(request: LiftRequest, authContext: AuthContext): Promise<LiftResult> {
-    this.deps.requireSupport();
     const triggers = this.select(request, authContext);
     const lifted = triggers.map((trigger) => this.reportOf(trigger));
     const [first] = triggers;

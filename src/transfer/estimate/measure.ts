@@ -136,7 +136,6 @@ class SampleStore {
       compressor,
       rules,
       maxBytes: LIMITS.maxCompressedBytes,
-      usesBlocks: () => true,
       metrics: NULL_METRICS,
     });
     this.writes = writes;

@@ -13,7 +13,7 @@ compressor.take([{ number: 1, bytes: VALUE, isZstandard: true }], 1);
 
 function writes(isOn = true): CompressedWrites {
   const rules = { isOn, exceptPrefixes: [bytes('csrf:'), bytes('tokens:')] };
-  return new CompressedWrites({ compressor, rules, maxBytes: 1_000, usesBlocks: () => true, metrics: NULL_METRICS });
+  return new CompressedWrites({ compressor, rules, maxBytes: 1_000, metrics: NULL_METRICS });
 }
 
 const set = (key: string): Extract<KeyWrite, { type: 'set' }> => ({

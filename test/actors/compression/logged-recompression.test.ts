@@ -36,7 +36,7 @@ beforeEach(() => {
   compressor = newCompressor();
   store = newestStore({ compressor });
   const rules = { isOn: true, exceptPrefixes: [bytes('csrf:')] };
-  writes = new CompressedWrites({ compressor, rules, maxBytes: 1_000, usesBlocks: () => true, metrics: NULL_METRICS });
+  writes = new CompressedWrites({ compressor, rules, maxBytes: 1_000, metrics: NULL_METRICS });
   dictionaries = NO_DICTIONARIES;
   proposed = [];
   recompression = new LoggedRecompression({

@@ -1,14 +1,12 @@
 import { beforeEach, expect, test } from 'vitest';
 import { UserTable } from '../../../src/actors/control/cluster-state.js';
 import { UserAdmin } from '../../../src/actors/control/user-admin.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import type { UserChange } from '../../../src/core/cluster/users/users.js';
 import { somePassword } from '../../core/cluster/some-users.js';
 import { SingleNodeLeader } from './single-node-leader.js';
 
 let node: SingleNodeLeader;
 let users: UserTable;
-let version: number;
 let userAdmin: UserAdmin;
 
 /** The test decides when committed commands are applied. */
@@ -38,13 +36,7 @@ beforeEach(async () => {
   node = new SingleNodeLeader();
   await node.lead();
   users = new UserTable();
-  version = NEWEST_CLUSTER_VERSION;
-  const members = {
-    get version() {
-      return version;
-    },
-  };
-  userAdmin = new UserAdmin({ raft: node.raft, members, users, scheduler: node.scheduler });
+  userAdmin = new UserAdmin({ raft: node.raft, users, scheduler: node.scheduler });
 });
 
 test('a change is answered once it is applied', async () => {
@@ -57,16 +49,6 @@ test('a change is answered once it is applied', async () => {
   expect(names()).toEqual(['ann']);
   await settled(userAdmin.remove('ann'));
   expect(names()).toEqual([]);
-});
-
-test('a cluster with a node of 0.1.0 refuses with the required upgrade, and its log stays readable for that node', async () => {
-  version = 1;
-  node.committed.length = 0;
-  expect(await settled(userAdmin.change(admin('ann')))).toMatchObject({
-    code: 'NOT_ENOUGH_NODES',
-    message: expect.stringContaining('require release 0.2.0 or later on every node') as string,
-  });
-  expect(node.committed).toEqual([]);
 });
 
 test('concurrent changes are planned in sequence', async () => {

@@ -4,8 +4,6 @@
  */
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
-import { FEATURE_VERSIONS } from '../../../src/base/features.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import type { ClusterMap } from '../../../src/core/cluster/map/cluster-map.js';
 import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/protocol/requests.js';
 import { applyAll, incarnationOf } from '../../core/cluster/some-maps.js';
@@ -65,41 +63,37 @@ async function corruptOne(map: ClusterMap): Promise<number> {
   return segment.number;
 }
 
-// Range reads fail only for the record at the flipped bit. Before them, a read needed the whole segment.
-test.each([NEWEST_CLUSTER_VERSION, FEATURE_VERSIONS.rangeReads - 1])(
-  'at version %i it is reported as a loss, and its keys become writable misses only once that is declared',
-  async (version) => {
-    cluster.clusterVersion = version;
-    const number = await corruptOne(MAP);
-    const first = await readAll();
-    const failed = KEYS.filter((_, i) => isUndecodable(first[i]));
-    for (const [i, key] of KEYS.entries())
-      if (!failed.includes(key)) expect(first[i]).toMatchObject({ value: valueOf(key) });
-    await cluster.scheduler.advance(4_000);
-    expect(damaged()).toEqual([{ group: 1, epoch: 2 }]);
-    expect(cluster.node(ACTING).side.ecc.lostGroups).toEqual([1]);
-    await cluster.scheduler.advance(10_000);
-    expect(tableOf(cluster, ACTING).maybe(number)?.state).toBe('sealed');
+// Range reads fail only for the record at the flipped bit.
+test('it is reported as a loss, and its keys become writable misses only once that is declared', async () => {
+  const number = await corruptOne(MAP);
+  const first = await readAll();
+  const failed = KEYS.filter((_, i) => isUndecodable(first[i]));
+  for (const [i, key] of KEYS.entries())
+    if (!failed.includes(key)) expect(first[i]).toMatchObject({ value: valueOf(key) });
+  await cluster.scheduler.advance(4_000);
+  expect(damaged()).toEqual([{ group: 1, epoch: 2 }]);
+  expect(cluster.node(ACTING).side.ecc.lostGroups).toEqual([1]);
+  await cluster.scheduler.advance(10_000);
+  expect(tableOf(cluster, ACTING).maybe(number)?.state).toBe('sealed');
 
-    const survivors = [incarnationOf(1), incarnationOf(3)];
-    const declared = applyAll(without(MAP), [{ type: 'accept-loss', group: 1, epoch: 2, survivors, emptyMembers: [] }]);
-    await cluster.updateMap(8, declared);
-    await cluster.scheduler.advance(5_000);
-    const second = await readAll();
-    const lost = KEYS.filter((_, i) => isMiss(second[i]));
-    // The declaration discards the whole segment.
-    expect(lost.length).toBeGreaterThan(3);
-    expect(lost.length).toBeLessThan(KEYS.length / 2);
-    expect(lost).toEqual(expect.arrayContaining(failed));
-    expect(failed).toHaveLength(version === NEWEST_CLUSTER_VERSION ? 1 : lost.length);
-    for (const [i, key] of KEYS.entries())
-      if (!lost.includes(key)) expect(second[i]).toMatchObject({ value: valueOf(key) });
-    expect(damaged()).toEqual([]);
-    await cluster.executeAll(lost.map(set), 1_000, () => undefined);
-    for (const [i, outcome] of (await readAll()).entries())
-      expect(outcome).toMatchObject({ value: valueOf(KEYS[i] ?? '') });
-  },
-);
+  const survivors = [incarnationOf(1), incarnationOf(3)];
+  const declared = applyAll(without(MAP), [{ type: 'accept-loss', group: 1, epoch: 2, survivors, emptyMembers: [] }]);
+  await cluster.updateMap(8, declared);
+  await cluster.scheduler.advance(5_000);
+  const second = await readAll();
+  const lost = KEYS.filter((_, i) => isMiss(second[i]));
+  // The declaration discards the whole segment.
+  expect(lost.length).toBeGreaterThan(3);
+  expect(lost.length).toBeLessThan(KEYS.length / 2);
+  expect(lost).toEqual(expect.arrayContaining(failed));
+  expect(failed).toHaveLength(1);
+  for (const [i, key] of KEYS.entries())
+    if (!lost.includes(key)) expect(second[i]).toMatchObject({ value: valueOf(key) });
+  expect(damaged()).toEqual([]);
+  await cluster.executeAll(lost.map(set), 1_000, () => undefined);
+  for (const [i, outcome] of (await readAll()).entries())
+    expect(outcome).toMatchObject({ value: valueOf(KEYS[i] ?? '') });
+});
 
 test('an earlier declaration does not cover a new loss', async () => {
   const survivors = [1, 2, 3].map((number) => incarnationOf(number));

@@ -7,7 +7,6 @@ import { WorkingMemory } from '../../../src/service/working-memory.js';
 import { Router } from '../../../src/actors/raft-mode/raft-router.js';
 import { StateMachine } from '../../../src/actors/raft-mode/state-machine.js';
 import { DcacheError } from '../../../src/base/errors.js';
-import { FEATURE_VERSIONS } from '../../../src/base/features.js';
 import type { NodeId } from '../../../src/base/ids.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import { NULL_METRICS } from '../../../src/base/metrics.js';
@@ -28,6 +27,7 @@ import { NEWEST_RULES } from '../../support/newest-formats.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 import { firstEntryOf } from './first-entry.js';
 import { localContainment } from '../../support/containment.js';
+import { NEWEST_FORMATS } from '../../support/newest-formats.js';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const set = (value: string, changed: object = {}): KvRequest => {
@@ -94,7 +94,6 @@ beforeEach(() => {
     compressor,
     rules,
     maxBytes: 1_000,
-    usesBlocks: () => true,
     metrics: NULL_METRICS,
   });
   const recompression = new LoggedRecompression({
@@ -198,11 +197,8 @@ describe('a leader', () => {
       const [proposal] = (await iteration()).proposals;
       return decodeWriteBatch(proposal?.data ?? new Uint8Array()).clockOffsetMs;
     };
-    router.onEvent({ type: 'view', view: { ...LEADING, clusterVersion: FEATURE_VERSIONS.clockOffset - 1 } });
     expect(await offsetOfNextBatch()).toBeUndefined();
     wallMs -= 60_000;
-    expect(await offsetOfNextBatch()).toBeUndefined();
-    router.onEvent({ type: 'view', view: { ...LEADING, clusterVersion: FEATURE_VERSIONS.clockOffset } });
     expect(await offsetOfNextBatch()).toBe(60_000);
   });
 
@@ -315,13 +311,13 @@ describe('a leader', () => {
     expect((await iteration()).proposals).toHaveLength(1);
   });
 
-  test('protects large values that are in use as soon as every replica supports that', async () => {
+  test('protects large values that are in use', async () => {
     memoryRules = { maxBytes: 1_000_000, policy: 'lru' };
-    router.onEvent({ type: 'view', view: { ...LEADING, clusterVersion: FEATURE_VERSIONS.largeValueRetention } });
     await scheduler.advance(200);
     const [proposal] = (await iteration()).proposals;
     expect(decodeWriteBatch(proposal?.data ?? new Uint8Array()).memoryRules).toEqual({
       ...memoryRules,
+      ...NEWEST_FORMATS,
       keepsLarge: true,
     });
     if (proposal !== undefined) await commit(proposal);

@@ -3,7 +3,6 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { EMPTY_BYTES, fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import type { MetricName } from '../../../src/base/metrics.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import type { KvReply } from '../../../src/protocol/replies.js';
 import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/protocol/requests.js';
 import { offsetOf, segmentOf } from '../../../src/core/store/segments/layout.js';
@@ -30,9 +29,8 @@ async function write(keys: readonly string[], bytes: number): Promise<void> {
   await all(keys.map((key) => ({ ...options, key: fromLatin1(key), value: valueOf(key, bytes) })));
 }
 
-async function start(clusterVersion: number): Promise<void> {
+async function start(): Promise<void> {
   cluster = new VirtualNodes(3);
-  cluster.clusterVersion = clusterVersion;
   await cluster.updateMap(5, MAP);
   // The other data position of the group fills the same stripes.
   await write(
@@ -65,7 +63,7 @@ function countsOf(name: MetricName): Record<string, number> {
   return Object.fromEntries(series.map(({ labels, value }) => [Object.values(labels).join(), value.total]));
 }
 
-beforeEach(() => start(NEWEST_CLUSTER_VERSION));
+beforeEach(start);
 afterEach(() => expect(cluster.nodes.flatMap(({ failures }) => failures)).toEqual([]));
 
 /** Returns keys of the partition whose stripes have both data segments. */
@@ -86,14 +84,6 @@ test('metrics count the decoded records and the bytes received for them', async 
   await all(keys.map(get));
   expect(countsOf('degradedReads')).toEqual({ range: keys.length, segment: 0 });
   expect((countsOf('degradedBytes')['range'] ?? 0) / (keys.length * 3_000)).toBeCloseTo(1, 1);
-});
-
-test('a cluster with an older node rebuilds segments instead', async () => {
-  await start(9);
-  const healthy = await scan(true);
-  await loseN2(cluster);
-  expect(await scan(true)).toEqual(healthy);
-  expect(cluster.sent.has('range-request')).toBe(false);
 });
 
 test('a scan decodes only headers, also of long keys, and each value once', async () => {

@@ -4,7 +4,6 @@
  * of the leader's work is measured.
  */
 import type { Incarnation, NodeId } from '../../../src/base/ids.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import type { Code } from '../../../src/core/cluster/code-layout.js';
 import { DEFAULT_ECC_TIMINGS as TIMINGS } from '../../../src/core/cluster/leases/ecc-timings.js';
 import { EMPTY_REPORT, type GroupEpoch, type Heartbeat } from '../../../src/core/cluster/leases/heartbeat.js';
@@ -72,7 +71,6 @@ export class SimulatedCluster {
       usableBytes: usableBytesWith(),
       replaceAfterMs: 0,
       members: () => this.nodes.map(({ nodeId }) => nodeId),
-      clusterVersion: () => NEWEST_CLUSTER_VERSION,
     });
     this.apply({ type: 'create-groups', ...code, groups, members: this.nodes.map(memberOf) });
   }

@@ -9,7 +9,6 @@
  */
 import { assert } from '../../../src/base/assert.js';
 import { Prng } from '../../../src/base/prng.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import type { Code } from '../../../src/core/cluster/code-layout.js';
 import { DEFAULT_ECC_TIMINGS as TIMINGS } from '../../../src/core/cluster/leases/ecc-timings.js';
 import type { DataReport, Heartbeat, HeartbeatReply } from '../../../src/core/cluster/leases/heartbeat.js';
@@ -225,7 +224,6 @@ export class LeaseSimulation {
       timeoutFactor: 1,
       term: ++this.terms,
       members: () => [],
-      clusterVersion: () => NEWEST_CLUSTER_VERSION,
     });
     monitor.onMap(this.map, this.nowMs, 0);
     this.leaders.push({ monitor, deposed: false, quorumContactMs: this.nowMs, proposals: [] });

@@ -3,7 +3,6 @@
  * capacity.
  */
 import type { NodeId } from '../../../src/base/ids.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import { DEFAULT_ECC_TIMINGS, withDrift } from '../../../src/core/cluster/leases/ecc-timings.js';
 import { EMPTY_REPORT, type DataReport, type Heartbeat } from '../../../src/core/cluster/leases/heartbeat.js';
 import type { ClusterMap, GroupMember } from '../../../src/core/cluster/map/cluster-map.js';
@@ -89,7 +88,6 @@ export function observe(
     timings: TIMINGS,
     code: { k: 3, m: 2 },
     members: [],
-    clusterVersion: NEWEST_CLUSTER_VERSION,
     groupsPerNode: 1,
     usableBytes: usableBytesWith(),
     replaceAfterMs: 0,

@@ -55,7 +55,6 @@ export function runDelayedAck(): void {
       sums: new MemorySumsCache(() => ({ heldBytes: 0, reservedBytes: 0 })),
       pace: new TransferPace(),
       passes: new SegmentPasses(),
-      supportsReplay: () => true,
       port: recordingPort([]),
     },
     { epoch: EPOCH, replicas: [REPLICA], learners: [], versionFloor: 1_000_000 },

@@ -59,7 +59,6 @@ test('the opening Append of an epoch is refused until the map has reached that e
       hash: new SipKeyHash(seedOfCluster('0'.repeat(32))),
       codec: new ErasureCodec(erasureCode(2, 1), loopKernel),
       memory: unlimitedMemory(),
-      supportsReplay: () => true,
     },
     groupOf(map),
   );

@@ -23,6 +23,7 @@ import { MapLeader } from './group-world/map-leader.js';
 import { MessageDuplicator } from './group-world/message-duplicator.js';
 import { SegmentCounts } from './group-world/segment-counts.js';
 import { SegmentRebuilds } from './group-world/segment-rebuilds.js';
+import { flushWithoutClear } from '../../support/header-flush.js';
 
 const STEPS_PER_WRITE = 12;
 const KEYS = 20;
@@ -244,7 +245,7 @@ export class GroupSimulation {
     const node = this.members.serving(position);
     const primary = node?.replica?.primary(position);
     if (node === undefined || primary?.serving !== true || primary.isFull) return;
-    const { index } = primary.removeAllKeys(this.flushes % 7 > 0);
+    const { index } = this.flushes % 7 > 0 ? primary.removeAllKeys() : flushWithoutClear(primary);
     this.flushes++;
     for (const [key] of [...this.acknowledged.of(position)]) {
       this.acknowledged.onWritten({ position, index, key, value: undefined, by: primary });

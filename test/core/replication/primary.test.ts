@@ -56,7 +56,6 @@ beforeEach(() => {
       sums: new MemorySumsCache(() => ({ heldBytes: 0, reservedBytes: 0 })),
       pace: new TransferPace(),
       passes: new SegmentPasses(),
-      supportsReplay: () => true,
       port: recordingPort(effects),
     },
     { epoch: 2, replicas: [b, c], learners: [], versionFloor: 1_000_000 },

@@ -1,9 +1,5 @@
 /** Fuzz targets for the messages between control threads, and for the cluster state in the Raft log and snapshots. */
 import fc from 'fast-check';
-import {
-  decodeControlMessage,
-  encodeControlMessage,
-} from '../../../src/actors/control/legacy/control-message-codec.js';
 import { decodeDescription, encodeDescription } from '../../../src/actors/control/snapshots/snapshot-description.js';
 import { snapshotName } from '../../../src/actors/snapshots/snapshot-files.js';
 import type { DictionaryCommand } from '../../../src/core/cluster/dictionaries/dictionaries.js';
@@ -29,7 +25,7 @@ import {
 import { decodeConfChange, encodeConfChange } from '../../../src/core/raft/conf-change.js';
 import { decodePeerMessage, encodePeerMessage } from '../../../src/core/raft/message-codec.js';
 import type { PeerMessage } from '../../../src/core/raft/messages.js';
-import { someHeartbeat, someHeartbeatReply, someMap, someMapCommand } from '../../core/cluster/some-maps.js';
+import { someMap, someMapCommand } from '../../core/cluster/some-maps.js';
 import { someCommand, someMember, someMembers } from '../../core/cluster/some-members.js';
 import { someUserCommand, someUsers } from '../../core/cluster/some-users.js';
 import { PEER_MESSAGES } from '../../support/peer-message-arbitraries.js';
@@ -134,16 +130,6 @@ export const CLUSTER_TARGETS: readonly Target[] = [
     some: someChange,
     encode: encodeConfChange,
     decode: decodeConfChange,
-  }),
-  formatTarget({
-    name: 'control message',
-    group: 'frames',
-    some: fc.oneof(
-      someHeartbeat.map((heartbeat) => ({ type: 'heartbeat' as const, heartbeat })),
-      someHeartbeatReply.map((reply) => ({ type: 'heartbeat-reply' as const, reply })),
-    ),
-    encode: encodeControlMessage,
-    decode: decodeControlMessage,
   }),
   formatTarget<PeerMessage>({
     name: 'Raft message',

@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { crc32 } from 'node:zlib';
 import fc from 'fast-check';
-import { withoutRecycling } from '../../../src/base/buffer-pool.js';
 import { MalformedBytes } from '../../../src/base/byte-reader.js';
 import { ByteWriter } from '../../../src/base/byte-writer.js';
 import { concatBytes } from '../../../src/base/bytes.js';
@@ -59,11 +58,7 @@ const payloadOf = (frame: Uint8Array): Uint8Array => frame.slice(FRAME_HEADER_BY
 
 const someFrame = fc
   .array(ANY_DATA_MESSAGE, { minLength: 1, maxLength: 4 })
-  .chain((messages) =>
-    fc
-      .boolean()
-      .map((joinsPartitions) => concatBytes([...framesOf(messages, { buffers: withoutRecycling(), joinsPartitions })])),
-  );
+  .map((messages) => concatBytes([...framesOf(messages)]));
 const someHandshake = fc
   .record({ self: fc.integer({ min: 1, max: 9 }), founded: fc.boolean(), k: fc.nat(20), m: fc.nat(10) })
   .map(({ self, founded, k, m }) =>

@@ -139,7 +139,7 @@ const someEntry = fc
       if (kind === 11) writer.setDue(segment, segment % 2 === 0 ? Infinity : segment);
       if (kind === 9) {
         writer.move(word, locationAt(segment + 1, 4), word, bytes);
-        writer.release(segment + 1, word, Uint8Array.of(1, 2, 3, 4, ...bytes, 5), true);
+        writer.release(segment + 1, word, Uint8Array.of(1, 2, 3, 4, ...bytes, 5));
       }
     }
     return writer.finish({

@@ -1,7 +1,6 @@
 /** Tests certificates that peers reject: which side reports the reason, and to whom. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { NULL_LOGGER } from '../../../src/base/log.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import { PeerServer } from '../../../src/net/grpc/peer/peer-server.js';
 import { GrpcPeerTransport } from '../../../src/net/grpc/peer/peer-transport.js';
 import { certificateProblemOf } from '../../../src/net/security/certificate-flaws.js';
@@ -52,7 +51,6 @@ describe('between two nodes, one of which has an expired certificate', () => {
       {
         logger: { ...NULL_LOGGER, warn: (_, line) => void lines.push(line) },
         onRefused: () => undefined,
-        clusterVersion: () => NEWEST_CLUSTER_VERSION,
       },
     );
   };

@@ -7,7 +7,6 @@ import { PassThrough } from 'node:stream';
 import { connect as connectTls } from 'node:tls';
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
 import { NULL_LOGGER } from '../../../src/base/log.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import { clientDialer, type TlsOptions } from '../../../src/net/security/client-dialer.js';
 import { PLAIN, type Dialer } from '../../../src/net/security/dialer.js';
 import {
@@ -52,11 +51,10 @@ function secretFile(name: string, text: string): string {
   return path;
 }
 
-function security(options: SecurityOptions, clusterVersion = NEWEST_CLUSTER_VERSION): Security {
+function security(options: SecurityOptions): Security {
   const made = createSecurity(options, {
     logger: NULL_LOGGER,
     onRefused: (reason) => refused.push(reason),
-    clusterVersion: () => clusterVersion,
   });
   guarded.push(made);
   return made;
@@ -111,7 +109,6 @@ describe('a port for nodes that share a secret', () => {
     const made = createSecurity(options('s1', SECRET), {
       logger,
       onRefused: () => undefined,
-      clusterVersion: () => NEWEST_CLUSTER_VERSION,
     });
     guarded.push(made);
     const accept = made.guardNodes(PROTOCOL).watch(() => undefined);
@@ -264,18 +261,10 @@ describe('while a cluster migrates to TLS', () => {
     await expect.poll(() => ask(changing.dialer, old)).toBe('believed -');
   });
 
-  test('a node of a release without TLS is never sent a handshake', async () => {
-    const changing = security(await withCertificates('n1', true), 1);
-    const port = await open({
-      watch: (onConnection) => (socket) => onConnection(socket, { node: 'believed', certificateName: undefined }),
-    });
-    expect(await ask(changing.dialer, port)).toBe('believed -');
-  });
-
   test('a fully migrated node is contacted over TLS', async () => {
     const changed = security(await withCertificates('n1'));
     const port = await open(changed.guardNodes({ ...PROTOCOL, refusal: '' }));
-    const changing = security(await withCertificates('n2', true), 1);
+    const changing = security(await withCertificates('n2', true));
     await expect.poll(() => ask(changing.dialer, port)).toBe('proven n2');
   });
 });

@@ -17,8 +17,8 @@ test('a value of the cluster overrides the flag until it is reset', async () => 
   expect([memoryRules.maxBytes, memoryRules.policy, compression.isOn]).toEqual([64 * MIB, 'lru', false]);
 });
 
-const NEW = { clusterVersion: NEWEST_CLUSTER_VERSION, foundingVersion: NEWEST_CLUSTER_VERSION, members: [member(1)] };
-const UPGRADED = { clusterVersion: NEWEST_CLUSTER_VERSION, members: [member(1)] };
+const NEW = { foundingVersion: NEWEST_CLUSTER_VERSION, members: [member(1)] };
+const UPGRADED = { members: [member(1)] };
 const WITH_PERSIST_OFF = { ...NEW, members: [member(1), { ...member(2), isPersistOff: true }] } as const;
 
 test.each([
@@ -124,14 +124,11 @@ test.each([
     expect([values['maxmemory-policy'], memoryRules.policy]).toEqual([name, policy]);
 });
 
-test('only an upgraded cluster protects collections, until that is ended once all nodes can', async () => {
+test('only an upgraded cluster protects collections, until that is ended', async () => {
   const settings = fakeSettings(resolveConfig({}, 1));
   const state = (): unknown => [settings.values['protect-collections'], settings.memoryRules.evictsCollections];
   settings.onView(NEW);
   expect(state()).toEqual(['no', true]);
-  settings.onView({ ...NEW, clusterVersion: 12, foundingVersion: 12 });
-  await expect(settings.change({ 'protect-collections': 'no' })).rejects.toThrow('needs release 0.8.0');
-  await expect(settings.change({ 'maxmemory-policy': 'allkeys-lfu' })).rejects.toThrow('use allkeys-lru');
   settings.onView({ ...NEW, foundingVersion: 12 });
   expect(state()).toEqual(['yes', false]);
   await settings.change({ 'protect-collections': 'no' });

@@ -14,6 +14,7 @@ import { faultFreeEcc, withJournals } from './calm-parameters.js';
 import { type Director, type Scenario, setOf } from './director.js';
 import { crash, keysOf, primaryAt, TAGS } from './plug-steps.js';
 import { get, holder, P, pauseUntilRemoved, Q, replicaAt } from './retained-steps.js';
+import { flushWithoutClear } from '../../support/header-flush.js';
 
 const KEYS = TAGS.flatMap((tag) => keysOf(tag, 50));
 const POSITIONS = [0, 1, 2, P, Q];
@@ -76,7 +77,8 @@ class Churn {
     const positions = this.prng.pick([[0, 1, 2], [0, 1, 2], [0], [1, 2]]);
     const flushed = KEYS.filter((key) => positions.some((position) => key.startsWith(TAGS[position]!)));
     for (const position of positions) {
-      primaryAt(this.sim, position).removeAllKeys(mayClear);
+      if (mayClear) primaryAt(this.sim, position).removeAllKeys();
+      else flushWithoutClear(primaryAt(this.sim, position));
       replicaAt(this.sim, position).flush(this.sim.world.time.nowMs);
     }
     for (const key of flushed) this.possible.set(key, new Set([null]));

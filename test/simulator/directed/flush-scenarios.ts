@@ -7,6 +7,7 @@ import { A, B, C, type Director, FILLER, fillerKeys, type Scenario, type Steps }
 import { countReceived, drop, expectSurvival, isOfType, KEYS, parityAt, primaryAt } from './discard-steps.js';
 import { setReuse } from './plug-steps.js';
 import { fillAll, get, groupOf, holder, intercept, P, pauseUntilRemoved, Q, replicaAt, set } from './retained-steps.js';
+import { flushWithoutClear } from '../../support/header-flush.js';
 
 /** Longer than a primary waits for discards. */
 const PATIENCE_MS = 6_000;
@@ -15,7 +16,7 @@ const PATIENCE_MS = 6_000;
 async function clear(sim: Director, ...positions: readonly number[]): Promise<void> {
   for (const position of positions) {
     const primary = primaryAt(sim, position);
-    primary.removeAllKeys(true);
+    primary.removeAllKeys();
     primary.flush(sim.world.time.nowMs);
   }
   await sim.pass();
@@ -318,7 +319,7 @@ export const FLUSH_SCENARIOS: Record<string, Scenario> = {
     await fillUnevenly(sim);
     await sim.failOver(A);
     const primary = primaryAt(sim, 0);
-    primary.removeAllKeys(false);
+    flushWithoutClear(primary);
     primary.flush(sim.world.time.nowMs);
     await sim.until('the flush ends', () => primary.store.partition.liveFrom === 0);
     for (const key of fillerKeys(A)) sim.expect('I23 b: folded records stay flushed', await get(sim, key), null);

@@ -147,7 +147,7 @@ export const MAP_SCENARIOS: Record<string, Scenario> = {
 
   'an operator plans a reshape': async (sim) => {
     await fillAll(sim);
-    const request = { k: 2, m: 1, cancel: false, dryRun: false, minReplicas: 0, heldBackBy: [] };
+    const request = { k: 2, m: 1, cancel: false, dryRun: false, minReplicas: 0 };
     const reshape = (): Promise<string> => outcomeOf(sim, async (control) => void (await control.reshape(request)));
     aFollower(sim).crash();
     await sim.pass(1_000);

@@ -88,7 +88,7 @@ export const NOTICE_SCENARIOS: Record<string, Scenario> = {
     }
     // The discards after a flush are releases whose entries seal nothing.
     const resume = drop(sim, 0, isOfType('discard-reply'));
-    replicaAt(sim, 0).primary(0)?.removeAllKeys(true);
+    replicaAt(sim, 0).primary(0)?.removeAllKeys();
     replicaAt(sim, 0).flush(sim.world.time.nowMs);
     // The Append that announces the flush must not announce the discards too.
     await sim.pass(2 * PROMPT_MS);

@@ -67,7 +67,7 @@ export const PLUG_SCENARIOS: Record<string, Scenario> = {
     await load(sim);
     const resume = delay(sim, 0, ({ type }) => type === 'discard-reply');
     for (const position of TAGS.keys()) {
-      primaryAt(sim, position).removeAllKeys(true);
+      primaryAt(sim, position).removeAllKeys();
       replicaAt(sim, position).flush(sim.world.time.nowMs);
     }
     await sim.until('the shards are dropped', () => [P, Q].every((each) => replicaAt(sim, each).parity?.count === 0));

@@ -2,7 +2,6 @@ import { describe, expect, test } from 'vitest';
 import { BufferPool } from '../../../src/base/buffer-pool.js';
 import type { Incarnation, NodeId } from '../../../src/base/ids.js';
 import { Prng } from '../../../src/base/prng.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import type { GroupMember } from '../../../src/core/cluster/map/cluster-map.js';
 import type { DataMessage } from '../../../src/core/replication/messages.js';
 import { FaultCounts } from '../fault-counts.js';
@@ -48,7 +47,6 @@ function twoNodes() {
       cluster: 'the cluster',
       address: `${host === A ? 'a' : 'b'}:1`,
       self: { nodeId: host, incarnation: incarnation as Incarnation, clusterId: () => 'c', k: 2, m: 1 },
-      clusterVersion: () => NEWEST_CLUSTER_VERSION,
       prng: new Prng(3),
       buffers: new BufferPool(),
       handler: {

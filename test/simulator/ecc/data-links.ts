@@ -12,7 +12,6 @@ import type { DataPeer } from '../../../src/core/cluster/view.js';
 import type { BufferPool } from '../../../src/base/buffer-pool.js';
 import { ByteReader } from '../../../src/base/byte-reader.js';
 import { ByteWriter } from '../../../src/base/byte-writer.js';
-import { featuresOf } from '../../../src/base/features.js';
 import type { Incarnation, NodeId } from '../../../src/base/ids.js';
 import type { Prng } from '../../../src/base/prng.js';
 import { sameMember, type GroupMember } from '../../../src/core/cluster/map/cluster-map.js';
@@ -38,7 +37,6 @@ export interface DataLinksDeps {
   readonly address: string;
   readonly thread: SimThread;
   readonly self: LinkSelf;
-  readonly clusterVersion: () => number;
   readonly handler: DataLinkHandler;
   readonly prng: Prng;
   readonly buffers: BufferPool;
@@ -234,15 +232,12 @@ export class SimDataLinks implements DataLinks {
     const { waiting, connection } = link;
     link.waiting = [];
     if (waiting.length === 0 || connection === undefined || link.remote === undefined) return;
-    connection.send(
-      framed(waiting, featuresOf(this.deps.clusterVersion()).batchedAppends),
-      waiting.map(withOwnEntries),
-    );
+    connection.send(framed(waiting), waiting.map(withOwnEntries));
   }
 }
 
-function framed(messages: readonly DataMessage[], joinsPartitions = false): Uint8Array {
+function framed(messages: readonly DataMessage[]): Uint8Array {
   const writer = new ByteWriter();
-  encodeMessageBatch(writer, messages, joinsPartitions);
+  encodeMessageBatch(writer, messages);
   return writer.finish();
 }

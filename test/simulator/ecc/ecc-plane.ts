@@ -14,7 +14,6 @@ import { ShardStore } from '../../../src/actors/shard-store.js';
 import { assert } from '../../../src/base/assert.js';
 import { bytesEqual } from '../../../src/base/bytes.js';
 import { asDcacheError } from '../../../src/base/errors.js';
-import { appliedVersion } from '../../../src/base/features.js';
 import { isIncarnation } from '../../../src/base/ids.js';
 import { NULL_METRICS } from '../../../src/base/metrics.js';
 import type { Prng } from '../../../src/base/prng.js';
@@ -191,11 +190,9 @@ export class EccSimPlane implements SimPlane {
       newReplica: (group, { clusterId, ...spec }, port) => {
         const hash = new SipKeyHash(seedOfCluster(clusterId));
         const { layout, maxKeyBytes, segmentsPerStep } = ecc;
-        const supportsReplay = (): boolean => ecc.comparesSegments !== true && spec.supportsReplay();
-        const replica = new GroupReplica(
-          { ...spec, port, hash, layout, maxKeyBytes, segmentsPerStep, supportsReplay },
-          group,
-        );
+        const replica = new GroupReplica({ ...spec, port, hash, layout, maxKeyBytes, segmentsPerStep }, group);
+        if (ecc.comparesSegments === true)
+          Object.defineProperty(replica['roles']['retained'], 'mayReplay', { value: false });
         this.proc.replicas.set(group.id, replica);
         for (const image of spec.inherited?.partitions ?? []) {
           const state = replica.state(image.position);
@@ -222,7 +219,6 @@ export class EccSimPlane implements SimPlane {
       cluster: world.name,
       address: nodeIdentity.dataAddress,
       self: { ...self, ...ecc.code, clusterId: deps.clusterId },
-      clusterVersion: () => appliedVersion(this.side.currentView),
       handler: this.side,
       buffers,
       prng: prng.fork(),

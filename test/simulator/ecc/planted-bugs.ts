@@ -131,7 +131,7 @@ export class PlantedBugs {
       [...replicas.values()].some((each) => (primary ? each.primary(primary.position) === primary : each === entry)),
     );
     const node = this.world.nodes.find(({ host }) => host === proc?.host);
-    if (node?.proc?.containment.isSupported !== true) return undefined;
+    if (node?.proc === undefined) return undefined;
     return this.ignoresTolerance || (primary && canRestart(primary)) || oracle.mayLose([node]) ? proc : undefined;
   }
 

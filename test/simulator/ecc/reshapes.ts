@@ -1,6 +1,5 @@
 /** Acts as an operator who reshapes the cluster. It proposes the map commands itself, and so skips the admission checks. */
 import { decodeMessage } from '../../../src/actors/ecc/transactions/messages.js';
-import { featuresOf } from '../../../src/base/features.js';
 import type { NodeId } from '../../../src/base/ids.js';
 import type { Code } from '../../../src/core/cluster/code-layout.js';
 import { defaultGroups } from '../../../src/core/cluster/default-layout.js';
@@ -62,11 +61,7 @@ export class Reshapes {
     const { world } = this;
     while (!isApplied() && world.time.nowMs < world.healedAtMs) {
       const proc = world.leader()?.proc;
-      if (
-        proc?.view !== undefined &&
-        featuresOf(proc.view.clusterVersion).reshapes &&
-        this.cluster.map.groups.length > 0
-      )
+      if (proc?.view !== undefined && this.cluster.map.groups.length > 0)
         proc.controlThread.post(() => void proc.control['participant']?.['raft'].propose(encodeMapCommand(command)));
       await pause(world, RETRY_MS);
     }

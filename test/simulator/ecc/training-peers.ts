@@ -1,7 +1,6 @@
 /** Carries the calls between dictionary trainers (I81) over the simulated network, as node/cluster-compression.ts does. */
 import type { DictionaryTrainer, TrainingPeers } from '../../../src/actors/compression/dictionary-trainer.js';
 import { DcacheError } from '../../../src/base/errors.js';
-import { appliedVersion, featuresOf } from '../../../src/base/features.js';
 import type { ClusterView } from '../../../src/core/cluster/view.js';
 import { call, type CallEndpoint } from '../call.js';
 import type { World } from '../world.js';
@@ -36,7 +35,7 @@ export class SimTrainingPeers implements TrainingPeers {
 
   private get peers(): ClusterView['members'] {
     const view = this.view();
-    if (view === undefined || !featuresOf(appliedVersion(view)).clusterTraining) return [];
+    if (view === undefined) return [];
     return view.members.filter(
       ({ nodeId, clientAddress }) =>
         nodeId !== this.self.host && clientAddress !== '' && !view.missing.includes(nodeId),

@@ -437,8 +437,8 @@ export const ECC_MUTATIONS = [
     name: 'groups-over-the-first-nodes-only',
     breaks: 'every founder has its share of a new cluster',
     file: 'src/core/cluster/placement/new-groups.ts',
-    find: 'if (!featuresOf(observed.clusterVersion).placementByCapacity) return groups;',
-    put: 'if (groups.length > 0) return groups.map(() => groups[0] ?? []);',
+    find: 'const { usableBytes } = observed;',
+    put: 'const { usableBytes } = observed; if (groups.length > 0) return groups.map(() => groups[0] ?? []);',
   },
   {
     name: 'old-holder-dropped-early',

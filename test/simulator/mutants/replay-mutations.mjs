@@ -35,14 +35,6 @@ export const REPLAY_MUTATIONS = [
     put: 'backlog.startSerial > (oldest?.backlog.startSerial ?? 0)',
   },
   {
-    name: 'replay-before-its-version',
-    breaks: 'a release without backlogs is offered no replay',
-    world: 'mixed',
-    file: 'src/actors/ecc/open-groups.ts',
-    find: 'featuresOf(appliedVersion(router.currentView)).backlogReplay',
-    put: 'true',
-  },
-  {
     name: 'sparse-release-before-its-version',
     breaks: 'a release without sparse releases is sent none',
     world: 'mixed',

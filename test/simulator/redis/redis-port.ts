@@ -4,7 +4,6 @@
  */
 import type { Socket } from 'node:net';
 import type { RpcServer } from '../../../src/actors/rpc-server.js';
-import { featuresOf } from '../../../src/base/features.js';
 import { ClientLinks } from '../../../src/net/protocols/forwarding/client-links.js';
 import { PubSub } from '../../../src/net/protocols/pubsub/pubsub.js';
 import type { PortGuard } from '../../../src/net/security/port-guard.js';
@@ -42,7 +41,6 @@ export class SimRedisPort {
       watch: proc.watch,
       logger,
       onInternalError: service.errors.onRequestError,
-      features: () => featuresOf(service.appliedVersion),
       setKeyEvents: (letters) => atLeader(world, (control) => control.setKeyEvents(letters)),
       dialer: {
         connect: ({ host, port, onread }) => {

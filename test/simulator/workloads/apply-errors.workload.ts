@@ -4,7 +4,6 @@
  */
 import { fromLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
-import { appliedVersion, featuresOf } from '../../../src/base/features.js';
 import { ALWAYS, NO_EXPIRY } from '../../../src/protocol/requests.js';
 import { ApplyBugs } from '../apply-bugs.js';
 import { SIM_PIECES } from '../piece-sizes.js';
@@ -39,7 +38,6 @@ export const APPLY_ERRORS: Workload = {
       });
     };
     run.loop(async () => {
-      if (!featuresOf(appliedVersion(world.leader()?.proc?.view)).containment) return;
       if (prng.chance(1, 2)) failOnce();
       else await writePoisoned(run, bugs, client, `${PREFIX}${keyCount++}`);
     }, MAX_PAUSE_MS);

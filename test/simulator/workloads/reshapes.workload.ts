@@ -29,7 +29,7 @@ export const RESHAPES: Workload = {
       // The leader's own plan reserves memory for segments of the real sizes, and never has few groups.
       if (prng.chance(2, 3))
         return cancel ? ecc.reshapes.cancel() : ecc.reshapes.begin(code, prng.pick([1, 2, members, members]));
-      const request = { ...(!cancel && code), cancel, dryRun: false, minReplicas: 0, heldBackBy: [] };
+      const request = { ...(!cancel && code), cancel, dryRun: false, minReplicas: 0 };
       await atLeader(world, async (control) => void (await control.reshape(request))).catch((error: unknown) =>
         reportDefect(world, error),
       );

@@ -212,7 +212,6 @@ export class EccControl {
       workers: this.deps.workers,
       suspects: () => suspectsOfRegistry(state.members.registry),
       health: this.deps.health,
-      clusterVersion: () => state.members.version,
       isCaughtUp: () => {
         const { index } = this.applied;
         const isFounded = state.members.clusterId !== undefined;

@@ -5,6 +5,7 @@
  */
 import { assert } from '../../../base/assert.js';
 import { DcacheError } from '../../../base/errors.js';
+import { MIN_CLUSTER_VERSION } from '../../../base/features.js';
 import { type ClusterId, isNodeId, type NodeId, type RaftId } from '../../../base/ids.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
@@ -217,6 +218,8 @@ export class Membership {
   /** Called after entries have been applied. */
   onApplied(): void {
     this.waiters.onApplied();
+    // I173: the rise precedes what this leader plans in the formats of the minimum version.
+    if (this.deps.members.loggedVersion < MIN_CLUSTER_VERSION) this.maybeRaiseVersion();
   }
 
   onLeadershipLost(): void {

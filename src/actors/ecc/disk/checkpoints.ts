@@ -57,8 +57,8 @@ export interface CheckpointsDeps extends DiskDeps {
   /** Returns the node's cluster and applied map index, or undefined until it knows its cluster. */
   enrollment(): { readonly clusterId: ClusterId; readonly mapIndex: number } | undefined;
   historyOf(group: number): ImageHistory;
-  /** Returns the same list until it changes, or undefined if the cluster version allows no `dictionaries` records. */
-  dictionaries(): ImageHistory['dictionaries'];
+  /** Returns the same list until it changes. */
+  dictionaries(): NonNullable<ImageHistory['dictionaries']>;
   features(): Features;
   /** Returns whether `persist` is the current setting, and not an old one from log replay. */
   isUpToDate(): boolean;
@@ -287,7 +287,7 @@ export class Checkpoints {
   /** I77 a: call it when the dictionaries change, before a value is compressed with a new one. */
   recordDictionaries(): void {
     const dictionaries = this.deps.dictionaries();
-    if (dictionaries === undefined || this.state === 'ending' || this.state === 'stopped') return;
+    if (this.state === 'ending' || this.state === 'stopped') return;
     const due = [...this.groups.values()].filter(
       (group) => group.logs.length > 0 && group.dictionaries !== dictionaries,
     );
@@ -309,8 +309,7 @@ export class Checkpoints {
         this.removeImage(group.id);
       }
       if (group.next?.state === 'written') this.maybeCommitImage(journal, group, group.next);
-      if (deps.features().retainedCopies && deps.replica(group.id)?.isInSync === true)
-        group.recordHistory(deps.historyOf(group.id));
+      if (deps.replica(group.id)?.isInSync === true) group.recordHistory(deps.historyOf(group.id));
     }
     const enrollment = deps.isUpToDate() ? deps.enrollment() : undefined;
     if (enrollment !== undefined) journal.dropEarlierIncarnations(enrollment.mapIndex);
@@ -375,7 +374,6 @@ export class Checkpoints {
     const parts = {
       ...deps,
       incarnation: deps.self.incarnation,
-      reportsFlushes: () => deps.features().resume,
       reportsLag: () => deps.features().writtenJournals,
       onGrown: () => this.updateRoom(),
       onFlushed,

@@ -54,9 +54,7 @@ export interface JournalDeps {
   readonly rules: DiskRules;
   readonly scheduler: Scheduler;
   readonly buffers: BufferPool;
-  /** Returns whether all nodes support the messages that report flush progress. */
-  reportsFlushes(): boolean;
-  /** Returns whether they also understand the replies of a member whose journal lags. */
+  /** Returns whether all nodes understand the replies of a member whose journal lags. */
   reportsLag(): boolean;
   /** Called when more of the group's entries are written or flushed. */
   onProgress(group: number): void;
@@ -147,10 +145,6 @@ export class Journal {
     });
     this.writer.skip(FRAME_HEAD_BYTES);
     this.beginFile(firstFile);
-  }
-
-  get reportsFlushes(): boolean {
-    return this.deps.reportsFlushes();
   }
 
   /** Whether the disk has failed, and no flush has succeeded since. */

@@ -6,7 +6,6 @@ import type { LogJournal, PartitionLog } from '../../../core/replication/partiti
 interface LogOwner {
   readonly awaitsFlushes: boolean;
   readonly isLagging: boolean;
-  readonly reportsFlushes: boolean;
   onEntry(log: JournaledLog, entry: LogEntry): void;
   /** Called before `onEntry` if the entry replaces others. */
   onTruncated(log: JournaledLog, lastIndex: number): void;
@@ -39,10 +38,6 @@ export class JournaledLog implements LogJournal {
 
   get isLagging(): boolean {
     return this.journal.isLagging;
-  }
-
-  get reportsFlushes(): boolean {
-    return this.journal.reportsFlushes;
   }
 
   tryRequestFlush(): boolean {

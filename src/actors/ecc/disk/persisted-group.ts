@@ -78,10 +78,6 @@ export class PersistedGroup implements GroupJournal {
     return this.discardedAt <= (this.deps.journal()?.flushed ?? Infinity);
   }
 
-  get hasAdopted(): boolean {
-    return this.adopted !== undefined;
-  }
-
   /**
    * I36: makes a shutdown image the base of the journal, so that the disk covers the group without writing it again.
    * @param mapIndex The index of a map in which this incarnation is in sync.

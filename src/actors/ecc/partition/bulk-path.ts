@@ -9,7 +9,7 @@ import { RECORD_VALUE, recordBytes } from '../../../core/store/segments/record.j
 import { NO_INVALIDATIONS } from '../../../core/store/watch/invalidations.js';
 import { costOfRecords } from '../../../core/store/write-cost.js';
 import type { PendingRequest } from '../../data/pending-request.js';
-import { adoptFormats, type PartitionServiceDeps, type Serving } from './partition-deps.js';
+import { type PartitionServiceDeps, type Serving } from './partition-deps.js';
 import type { SlowPath } from './slow-path.js';
 
 export class BulkPath {
@@ -43,7 +43,6 @@ export class BulkPath {
       recordsBytes += recordBytes(RECORD_VALUE, key.length, value.length, true);
     }
     if (!slowPath.tryAdmitFast(costOfRecords(store, sets.length, recordsBytes))) return false;
-    adoptFormats(deps);
     store.values.keyEvents = service.keyEvents;
     const write = (): WriteReply => store.allocator.withReservation(() => this.writeAll(sets, request.sharesReply));
     const { result, index } = primary.change(

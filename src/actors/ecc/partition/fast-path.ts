@@ -25,7 +25,7 @@ import { PIECE_SIZES } from '../../data/piece-sizes.js';
 import { type KeySnapshot, snapshotOf, trySnapshotOfString } from '../../locked-keys/key-snapshots.js';
 import type { Stamp, StampedReader } from '../transactions/optimistic-reads.js';
 import { BulkPath } from './bulk-path.js';
-import { adoptFormats, type PartitionServiceDeps, type Serving, isFenced } from './partition-deps.js';
+import { type PartitionServiceDeps, type Serving, isFenced } from './partition-deps.js';
 import type { SlowPath } from './slow-path.js';
 
 type SetRequest = Extract<KeyWrite, { readonly type: 'set' }>;
@@ -225,7 +225,6 @@ export class FastPath implements StampedReader {
   ): { readonly result: WriteReply; readonly index: number } | undefined {
     const { deps, opened: before } = this;
     const { store } = this.primary;
-    adoptFormats(deps);
     if (before !== undefined) before.verifies = true;
     const prepared = prepareChange(store, request, before);
     if (prepared === undefined) return undefined;
@@ -270,7 +269,6 @@ export class FastPath implements StampedReader {
     const keptExpiry = keepsTtl && store.entry.location !== 0 ? store.entry.expiresAtMs : 0;
     const { value: stored, isCompressed = false } = deps.compress(request) as SetRequest;
     deps.decisions.misses.invalidate(key);
-    adoptFormats(deps);
     store.values.keyEvents = this.service.keyEvents;
     const write = (): WriteReply => {
       const timeMs = store.advanceClock(nowMs);

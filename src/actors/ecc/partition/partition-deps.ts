@@ -3,7 +3,6 @@
  * (partition-service.ts).
  */
 import type { DcacheError } from '../../../base/errors.js';
-import { type Features, hasAllFeatures } from '../../../base/features.js';
 import type { Logger } from '../../../base/log.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
 import type { PrimaryPartition } from '../../../core/replication/replica.js';
@@ -50,10 +49,6 @@ export interface PartitionServiceDeps {
   quarantines(): Pick<Quarantines, 'ofKey'>;
   /** Returns whether that job of this partition is quarantined. */
   isPaused(job: PausableJob): boolean;
-  /** Returns whether all members support the log entry that deletes all keys. */
-  deletesKeysAtomically(): boolean;
-  /** Returns the features that all members support. */
-  features(): Features;
   /** How large values are split. Defaults to the values in LIMITS. */
   readonly pieceSizes?: PieceSizes | undefined;
   readonly logger: Logger;
@@ -115,25 +110,6 @@ export interface Serving {
   /** Gives up a request that this primary can no longer answer. */
   returnToRouter(pending: PendingRequest): void;
   onProgress(): void;
-}
-
-/** Lets the partition's store write the formats that all members support by now. */
-export function adoptFormats(deps: PartitionServiceDeps): void {
-  const { formats } = deps.primary.store.partition;
-  if (formats.isNewest) return;
-  const features = deps.features();
-  formats.logsRenewals = features.keyUse;
-  formats.logsSparseReleases = features.sparseReleases;
-  formats.logsOverrides = features.expiryOverrides;
-  formats.logsPlugs = features.plugs;
-  formats.logsDueTimes = features.dueTimes;
-  formats.supportsCollections ||= features.collections;
-  formats.hasSmallRecords ||= features.smallRecords;
-  formats.hasLargeElements ||= features.largeElements;
-  formats.patchesAppends ||= features.patchedAppends;
-  formats.summarizesHeads ||= features.headSummaries;
-  formats.appendsTails ||= features.stringTails;
-  formats.isNewest = hasAllFeatures(features);
 }
 
 /** Returns whether the write has been resolved, and so must not take effect any more (I84). */

@@ -61,10 +61,10 @@ export class PartitionFlush {
     if (this.locks.maybeDefer(pending, pending.request)) return;
     if (isFenced(this.deps, pending)) return pending.done(FENCED);
     const fromTag = pending.request.type === 'flush' ? pending.request.fromTag : undefined;
-    if (fromTag !== undefined || !this.deps.deletesKeysAtomically() || isPartialFlush(primary, pending))
+    if (fromTag !== undefined || isPartialFlush(primary, pending))
       return this.flushFrom(pending, fromTag ?? FIRST_TAG, 0, 0);
     decisions.misses.invalidateDatabase(databaseIn(pending));
-    const { removed, index } = primary.removeAllKeys(this.deps.features().clearedRecords, pending.writeId);
+    const { removed, index } = primary.removeAllKeys(pending.writeId);
     this.service.keyEvents.onAllChanged();
     this.deps.onChanged();
     pending.enter('applying');

@@ -4,7 +4,6 @@
  * (core/replication/memory/reclaim-planner.ts). PartitionService owns this class, and makes all its changes.
  */
 import { assertNever } from '../../../base/assert.js';
-import type { Features } from '../../../base/features.js';
 import { errorFields, type Logger } from '../../../base/log.js';
 import { type JobHandle, type JobState, MAX_REMOTE_MS } from '../../../base/scheduling/jobs.js';
 import type { Scheduler } from '../../../base/scheduling/scheduler.js';
@@ -45,7 +44,6 @@ export interface PartitionMaintenanceDeps extends Omit<
   'mayChange' | 'isDeferred' | 'needsRoom'
 > {
   readonly recompression: Recompression;
-  features(): Features;
   isPaused(job: PausableJob): boolean;
   /** See `PrimaryRecompressionDeps`. */
   isLocked(key: Uint8Array): boolean;
@@ -104,9 +102,7 @@ export class PartitionMaintenance {
     const { deps, primary } = this;
     if (deps.isPaused('maintenance')) return 'idle';
     const isDeferred = this.group.defersMaintenance;
-    const mayDiscard = this.mayChange && deps.features().clearedRecords;
-    if (mayDiscard && primary.discards.step(deps.scheduler.nowMs(), isDeferred, deps.features().deadStripes))
-      deps.onChanged();
+    if (this.mayChange && primary.discards.step(deps.scheduler.nowMs(), isDeferred)) deps.onChanged();
     return !isDeferred && this.step() ? 'busy' : 'idle';
   }
 

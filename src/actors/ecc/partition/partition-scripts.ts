@@ -143,8 +143,7 @@ export class PartitionScripts {
     const needed = this.keysNeeded.get(pending);
     if (needed !== undefined) this.removeLost(needed, nowMs);
     const slot = slotOf(request.key);
-    const isHere: BuiltKeys = (key, isCluster) =>
-      (!isCluster && this.deps.features().crossPartition) || slotOf(key) === slot;
+    const isHere: BuiltKeys = (key, isCluster) => !isCluster || slotOf(key) === slot;
     const read: ReadKey = (part) => {
       if (!this.isOwn(part.key) || this.steps.locks.blocks(part.key, request.script.readsOnly))
         throw new KeyNeeded(part.key);
@@ -162,7 +161,7 @@ export class PartitionScripts {
           scripts.beginLong(request, read, wallMs, isHere),
         );
       else {
-        scripts.begin(read, wallMs, isHere, this.deps.features().collections);
+        scripts.begin(read, wallMs, isHere, true);
         answer = scripts.run(request.script, request.requests, waitedMsOf(pending, this.deps.scheduler));
       }
     } catch (error) {

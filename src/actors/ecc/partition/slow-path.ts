@@ -34,7 +34,7 @@ import { CollectionChecks } from './collection-checks.js';
 import type { KeyedRequest } from './decisions.js';
 import { LargeWrites } from './large-writes.js';
 import { OldValues } from './old-values.js';
-import { adoptFormats, type PartitionServiceDeps, type Serving, isFenced } from './partition-deps.js';
+import { type PartitionServiceDeps, type Serving, isFenced } from './partition-deps.js';
 import { PartitionFlush } from './partition-flush.js';
 import { PartitionMaintenance } from './partition-maintenance.js';
 import { PartitionScripts } from './partition-scripts.js';
@@ -239,7 +239,6 @@ export class SlowPath {
   private decide(pending: PendingRequest, request: KeyedRequest): void {
     const { primary, decisions, clock } = this.deps;
     if (isWrite(request) && this.uploads.mustWait(pending, request)) return this.parkForRetry(pending);
-    adoptFormats(this.deps);
     const check = this.checks.of(pending, request);
     if (check === 'in progress') return;
     // The time comes first, because a value that has expired by then needs all its records.

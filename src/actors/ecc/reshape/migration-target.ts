@@ -5,7 +5,6 @@ import { writeTotals } from '../../../core/store/migration/key-totals.js';
 import { RecordImport } from '../../../core/store/migration/record-import.js';
 import { costOfImport } from '../../../core/store/write-cost.js';
 import type { PendingRequest } from '../../data/pending-request.js';
-import { adoptFormats } from '../partition/partition-deps.js';
 import { beginResponse, type MessageOf } from '../transactions/messages.js';
 import { asWrite, NO_NOTE, type ParticipantDeps, refuse, respondAfter } from '../transactions/participation.js';
 
@@ -37,7 +36,6 @@ export class MigrationTarget {
     if (partition.isImporting !== true || primary.restarts > 0 || serial > applied.serial + 1) return refuse(pending);
     if (serial > applied.serial) {
       if (!steps.tryAdmit(pending, asWrite(key, NO_EFFECTS), 0, 0, costOfImport(store, batch.length))) return;
-      adoptFormats(partition);
       // `Serving.change` would notify watchers, although no key changes for a client.
       const { index } = primary.change(() => {
         records.apply(source, batch, (name, bytes) =>

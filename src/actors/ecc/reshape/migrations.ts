@@ -1,5 +1,4 @@
 /** Follows the migration in the map: it runs this node's sources, and reports their progress (docs/internals/reshaping.md). */
-import { featuresOf } from '../../../base/features.js';
 import { overlap } from '../../../base/slots.js';
 import { MIGRATION_STATES, type MigrationReport, type MigrationState } from '../../../core/cluster/leases/heartbeat.js';
 import { type ClusterMap, EMPTY_MAP, type Group, groupOf, kOf, roleIn } from '../../../core/cluster/map/cluster-map.js';
@@ -116,7 +115,6 @@ export class Migrations {
       targets: parts.map(({ name }) => name),
       source: all.indexOf(owned),
       sources: all.length,
-      sendsUse: featuresOf(deps.clusterVersion()).keyUse,
       roundBytes: totalBytes * Math.min(MAX_SOURCE_SHARE, Math.max(MIN_SOURCE_SHARE, 1 / all.length)),
       largeValueBytes,
       bytesPerSecond: deps.recoveryRate / all.length,

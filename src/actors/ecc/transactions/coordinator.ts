@@ -234,11 +234,7 @@ export class Coordinator {
       ageMs,
       mode,
       homeKey: home.homeKey,
-      isBlind:
-        mode === 'write' &&
-        claim === undefined &&
-        this.deps.features().localCoordination &&
-        batch.every(({ command }) => BLIND_WRITES.has(command)),
+      isBlind: mode === 'write' && claim === undefined && batch.every(({ command }) => BLIND_WRITES.has(command)),
       seed: (ageMs + (partition % SLOT_COUNT) * 2 ** 24) * 1024 + (this.lastSerial % 1024),
       lockTimeoutMs: backoffDelayMs(LOCK_TIMEOUTS, timeouts),
       waitedMs: waitedMsOf(first.pending, scheduler),
@@ -250,7 +246,7 @@ export class Coordinator {
       wallMs: this.wallMs,
       isWanted,
       nextTurn: () => this.nextTurn(batch),
-      mayEscalate: this.deps.features().stagedBatches && !isLongScript(request),
+      mayEscalate: !isLongScript(request),
     };
     const blind = deps.isBlind && home.isFirstTry ? this.tryBlindAttempt(deps, batch) : undefined;
     const attempt = claim === undefined ? (blind ?? new Attempt(deps)) : this.stagedAttempt(deps, claim, horizonMs);
@@ -326,7 +322,7 @@ export class Coordinator {
   /** Returns undefined unless the programs may lock and prepare in one round (I158). */
   private tryBlindAttempt(deps: AttemptDeps, batch: readonly QueuedProgram[]): BlindAttempt | undefined {
     // Events depend on what the keys hold.
-    if (!this.deps.features().blindPrepares || this.deps.watch?.wantsEvents === true) return undefined;
+    if (this.deps.watch?.wantsEvents === true) return undefined;
     const kinds = batch.map(({ request }) => deps.engine.replacementsOf(request.script));
     const findsKeys = kinds.includes('deletes');
     if (kinds.includes(undefined) || (findsKeys && !batch.every(mayKeepReply))) return undefined;
@@ -335,7 +331,7 @@ export class Coordinator {
   }
 
   private stagedAttempt(deps: AttemptDeps, claim: ExecutionClaim, horizonMs: number): Attempt {
-    const isLimited = this.deps.features().compressedPieces && this.deps.transactions.capacityBytes() < Infinity;
+    const isLimited = this.deps.transactions.capacityBytes() < Infinity;
     return new StagedAttempt({
       ...deps,
       limitedStore: isLimited ? this.deps.primary.store : undefined,

@@ -159,12 +159,11 @@ export class Participant {
       const snapshot =
         trySnapshotOfString(store, key, maxBytes, consumers) ??
         snapshotOf(decisions, key, { nowMs, maxBytes, consumers, reservedMs: watch?.reservedMs(key) });
-      writeSnapshot(response, snapshot, consumers > 0 && this.deps.partition.features().reservations);
+      writeSnapshot(response, snapshot, consumers > 0);
       const { version = 0, expiresAtMs = null } = snapshot ?? {};
       locks.table.add(lockset, { key, version, expiresAtMs, changeIndex: this.lastChangeOf(key) });
       if (lockset.mode === 'write') holds?.onChanged(key);
     }
-    // Earlier releases ignore this byte.
     if (locks.contended.has(pending)) response.uint8(1);
     // The reply waits only for near caches. The vote covers the lease and the commit of what was read.
     this.respond(pending, response, 0, true);

@@ -135,7 +135,7 @@ export class PartitionLocks {
   private waitersThatMayRetry(lockset: Lockset, nowMs: number): readonly Waiter[] {
     if (lockset.batch !== undefined) return this.isAdvancing(lockset) ? lockset.waiters : [];
     lockset.contendedAtMs ??= nowMs;
-    if (nowMs - lockset.contendedAtMs >= STALLED_MS || !this.deps.features().stagedBatches) return [];
+    if (nowMs - lockset.contendedAtMs >= STALLED_MS) return [];
     return lockset.waiters.filter(({ ageMs }) => ageMs > 0);
   }
 

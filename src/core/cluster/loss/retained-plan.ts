@@ -2,7 +2,6 @@
  * This module decides what the copies that removed nodes have retained can do for a group with too few members
  * (docs/internals/recovery.md, I61 and I62). It is pure.
  */
-import { featuresOf } from '../../../base/features.js';
 import type { RetainedPartition, RetainedReport, UnavailableGroup } from '../leases/heartbeat.js';
 import { type Group, type GroupMember, inSyncMember, membersOf, shardPositionOf } from '../map/cluster-map.js';
 import { type CompleteLearner, declaredLearners } from '../map/complete-learners.js';
@@ -96,7 +95,6 @@ function orphansOf(group: Group, k: number, observed: Observations): readonly nu
 }
 
 function retainersOf(group: Group, observed: Observations): readonly Retainer[] {
-  if (!featuresOf(observed.clusterVersion).retainedCopies) return [];
   return group.holders.flatMap((nodeId) => {
     const node = observed.nodes.get(nodeId);
     const copy = node?.heartbeat.retained.find((retained) => retained.group === group.id);

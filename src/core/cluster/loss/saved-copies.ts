@@ -3,7 +3,6 @@
  * (docs/internals/persistence.md, I29, I32, I36, I37 and I77). Nodes describe their copies in heartbeats; resume-plan.ts and
  * loss-plan.ts decide on them. It is pure.
  */
-import { featuresOf } from '../../../base/features.js';
 import type { Incarnation } from '../../../base/ids.js';
 import type { DictionaryCommand } from '../dictionaries/dictionaries.js';
 import { idOf, matchIn } from '../dictionaries/dictionary-id.js';
@@ -96,8 +95,7 @@ export function reportedCopyOf(
   { id }: Group,
   member: GroupMember,
 ): SavedIncarnation | undefined {
-  const { nodes, clusterVersion } = observed;
-  const resumes = featuresOf(clusterVersion).resume ? (nodes.get(member.nodeId)?.heartbeat.resumes ?? []) : [];
+  const resumes = observed.nodes.get(member.nodeId)?.heartbeat.resumes ?? [];
   return resumes.find((reporter) => reporter.group === id && reporter.incarnation === member.incarnation);
 }
 
@@ -127,7 +125,6 @@ function dictionaryMatches(
   observed: Observations,
   { dictionaries = [] }: SavedIncarnation,
 ): readonly ReturnType<typeof matchIn>[] {
-  if (!featuresOf(observed.clusterVersion).savedDictionaries) return [];
   return dictionaries.map((id) => matchIn(observed.dictionaries ?? [], id));
 }
 

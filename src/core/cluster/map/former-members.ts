@@ -6,7 +6,6 @@
  * is written to. The list records this: primaries commit nothing new while it is not empty, so the first write has to
  * clear it through Raft.
  */
-import { featuresOf } from '../../../base/features.js';
 import type { Heartbeat } from '../leases/heartbeat.js';
 import { isOnDisk, reportedCopyOf } from '../loss/saved-copies.js';
 import {
@@ -22,11 +21,8 @@ import { isSucceededBy, isRemoved, isMemberAlive, type Observations } from './ob
 
 /** Returns the command that removes a live member that has asked to leave. */
 export function planDeparture({ id, epoch }: Group, observed: Observations, member: GroupMember): MapCommand {
-  const { nodes, removing, clusterVersion } = observed;
-  const keepsCopy =
-    featuresOf(clusterVersion).formerMembers &&
-    nodes.get(member.nodeId)?.heartbeat.keepsCopy === true &&
-    !removing.has(member.nodeId);
+  const { nodes, removing } = observed;
+  const keepsCopy = nodes.get(member.nodeId)?.heartbeat.keepsCopy === true && !removing.has(member.nodeId);
   return { type: 'remove', group: id, epoch, member, ...(keepsCopy && { keepsCopy }) };
 }
 
@@ -39,7 +35,6 @@ export function formerAfter(
   observed: Observations,
   successions: readonly Succession[],
 ): readonly GroupMember[] {
-  if (!featuresOf(observed.clusterVersion).formerMembers) return [];
   return group.holders.flatMap((nodeId) => {
     const listed = formerMember(group, nodeId) ?? [];
     const member = successions.find((succession) => succession.member.nodeId === nodeId)?.member;

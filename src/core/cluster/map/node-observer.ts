@@ -95,7 +95,6 @@ export interface NodeObserverDeps {
   /** Returns the nodes that belong to the cluster. An empty list means that they are not known. */
   readonly members: () => readonly NodeId[];
   readonly workers?: (() => WorkerLocations) | undefined;
-  readonly clusterVersion: () => number;
   readonly dictionaries?: () => Observations['dictionaries'];
   readonly suspects?: (() => Observations['suspects']) | undefined;
 }
@@ -110,7 +109,6 @@ export class NodeObserver {
   private readonly replaceAfterMs: number;
   private readonly workers: NodeObserverDeps['workers'];
   private readonly members: () => readonly NodeId[];
-  private readonly clusterVersion: () => number;
   private readonly dictionaries: NodeObserverDeps['dictionaries'];
   private readonly suspects: NodeObserverDeps['suspects'];
   private readonly moves = new MoveAttempts();
@@ -158,7 +156,6 @@ export class NodeObserver {
     this.replaceAfterMs = deps.replaceAfterMs;
     this.members = deps.members;
     this.workers = deps.workers;
-    this.clusterVersion = deps.clusterVersion;
     this.dictionaries = deps.dictionaries;
     this.suspects = deps.suspects;
     this.leaderSinceMs = deps.leaderSinceMs;
@@ -434,7 +431,6 @@ export class NodeObserver {
       // A node that has lost its disk is listed under two Raft IDs until the new one replaces the old.
       members: [...new Set(this.members())],
       workers: this.workers?.(),
-      clusterVersion: this.clusterVersion(),
       dictionaries: this.dictionaries?.(),
       replaceAfterMs: this.replaceAfterMs,
       restarts: this.map.restarts,

@@ -91,8 +91,6 @@ export interface Observations {
   readonly members: readonly NodeId[];
   /** The members that are workers, as far as this node has seen their handshakes. */
   readonly workers?: WorkerLocations | undefined;
-  /** The version of the formats and rules that all nodes support (cluster-version.ts). */
-  readonly clusterVersion: number;
   /** The compression dictionaries in the Raft log. By default there are none. */
   readonly dictionaries?: readonly Dictionary[] | undefined;
   /** How long a node may be silent before its shard positions are reassigned; 0 means forever. */

@@ -4,7 +4,6 @@
  * Such a node is as silent as a lost machine, for a time that grows with its data. The list is in the map, so that
  * acting primaries and later leaders know of it, also after all nodes have stopped.
  */
-import { featuresOf } from '../../../base/features.js';
 import type { NodeId } from '../../../base/ids.js';
 import { machinesOf } from '../membership/machines.js';
 import { type ClusterMap, type GroupMember, inSyncMember, restartGraceMs, sameMember } from './cluster-map.js';
@@ -20,7 +19,6 @@ export function graceMsFor(bytes: number): number {
 }
 
 export function planRestartBegin(map: ClusterMap, observed: Observations): RestartCommand | undefined {
-  if (!featuresOf(observed.clusterVersion).plannedRestarts) return undefined;
   for (const [nodeId, { incarnation, heartbeat }] of observed.nodes) {
     if (!heartbeat.keepsCopy) continue;
     const member = { nodeId, incarnation };

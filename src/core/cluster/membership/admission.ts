@@ -14,7 +14,6 @@
  * (docs/internals/raft.md).
  */
 import { DcacheError } from '../../../base/errors.js';
-import { featuresOf } from '../../../base/features.js';
 import type { RaftId } from '../../../base/ids.js';
 import { isNodeId } from '../../../base/ids.js';
 import { majorityOf } from '../view.js';
@@ -59,12 +58,6 @@ export function decideAdmission(
     if (refusal !== undefined) return { type: 'refused', refusal };
   }
   const members = others.filter(({ nodeIdentity }) => nodeIdentity.clusterId !== '');
-  // A leader of an earlier release would give this worker a vote (I49 b).
-  const supportsWorkers = members.some(({ nodeIdentity }) => featuresOf(nodeIdentity.clusterVersion).workers);
-  if (isAdditionalWorker(self.nodeId, self) && members.length > 0 && !supportsWorkers) {
-    const message = `${self.nodeId} joins once every member runs release 0.4.0 or later`;
-    return { type: 'refused', refusal: { code: 'CONFIG_INVALID', message } };
-  }
   if (members.length > 0) return { type: 'join', via: members.map(({ address }) => address) };
 
   const names = founders.map((founder) => founder.nodeId as string).sort();

@@ -7,7 +7,6 @@
  * Invariants: each Raft id is assigned once and is below `nextRaftId`. The cluster id never changes once it is set. Two
  * members may share a node id only while one replaces the other, and the larger Raft id is the newer one.
  */
-import { featuresOf } from '../../../base/features.js';
 import type { ClusterId, NodeId, RaftId } from '../../../base/ids.js';
 import { NEWEST_CLUSTER_VERSION } from '../cluster-version.js';
 import { sortedFounders, type Founder, type NodeIdentity } from './node-identity.js';
@@ -68,7 +67,7 @@ export interface Members {
   readonly version: number;
   /**
    * The version at which the cluster was founded, which selects the defaults that an upgrade must not change. It is
-   * omitted if a founder had a release before version 10; such a cluster started at the first version.
+   * omitted in clusters that were founded before version 10, and started at the first version.
    */
   readonly foundingVersion?: number;
   /**
@@ -160,8 +159,7 @@ function without(names: readonly string[], gone: string): readonly string[] {
 }
 
 /**
- * Returns the first entry of a cluster. The cluster starts at the newest version that the known founders support, unless
- * one of them could not read such an entry.
+ * Returns the first entry of a cluster. The cluster starts at the newest version that the known founders support.
  * @param identityOf Returns what a founder has reported, by Raft id. Of the others only the control address is known.
  */
 export function planFounding(
@@ -171,15 +169,14 @@ export function planFounding(
 ): MemberCommand {
   const sorted = sortedFounders(founders);
   const identities = sorted.map((_, index) => identityOf(index + 1));
-  const newest = Math.min(...identities.map((identity) => identity?.newestVersion ?? NEWEST_CLUSTER_VERSION));
-  const version = featuresOf(newest).foundingVersion ? newest : undefined;
+  const version = Math.min(...identities.map((identity) => identity?.newestVersion ?? NEWEST_CLUSTER_VERSION));
   const list = sorted.map(({ nodeId, controlAddress }, index): Member => {
     const identity = identities[index];
     const unknown = { controlAddress, clientAddress: '', httpAddress: '', dataAddress: '' };
     const reported = identity?.nodeId === nodeId ? { ...reportedBy(identity, version), controlAddress } : unknown;
     return { raftId: (index + 1) as RaftId, nodeId, ...reported, admittedIncarnation: 0 };
   });
-  return { type: 'found', clusterId, founders: list, ...(version !== undefined && { version }) };
+  return { type: 'found', clusterId, founders: list, version };
 }
 
 /** Returns the fields of a member that follow what the node reports about itself. */

@@ -6,15 +6,14 @@
  * (actors/control/membership/cluster-identity.ts). Until then it may be founding a cluster, and talks to the other
  * nodes that were started with the same list of founders.
  */
-import { featuresOf } from '../../../base/features.js';
 import { Fnv32 } from '../../../base/fnv.js';
 import type { Mode, NodeId } from '../../../base/ids.js';
 import { releaseOf } from '../cluster-version.js';
 import type { Location } from './machines.js';
 
 /**
- * The peer protocol number, which must not change: a node of release 0.1.0 refuses any other, which would prevent a
- * rolling upgrade. New features between nodes are gated by the cluster version.
+ * The peer protocol number, which must not change: every release refuses any other, which would prevent a rolling
+ * upgrade and the greeting (greeting.ts). New features between nodes are gated by the cluster version.
  */
 export const PEER_PROTOCOL = 2;
 
@@ -39,7 +38,7 @@ export interface NodeIdentity extends Location {
   readonly m: number;
   /** The newest cluster version that the node's release supports; see cluster-version.ts. */
   readonly newestVersion: number;
-  /** The version of the node's cluster, as far as the node has applied the log. */
+  /** The version of the node's cluster, as far as the node has applied the log, and at least the node's minimum. */
   readonly clusterVersion: number;
   /** The address for Redis Cluster clients, or empty if they cannot reach the node. */
   readonly redisClusterAddress: string;
@@ -94,10 +93,8 @@ export function refusePeer(self: NodeIdentity, other: NodeIdentity, hasGroups = 
       message: `${self.nodeId} runs in ${self.mode} mode, ${other.nodeId} in ${other.mode} mode: start all nodes of a cluster with the same --mode`,
     };
   }
-  // The flags decide only the code of a new cluster, except in releases that cannot reshape one.
-  const needsSameCode =
-    (other.clusterId === '' && !hasGroups) ||
-    [self, other].some(({ newestVersion }) => !featuresOf(newestVersion).reshapes);
+  // The flags decide only the code of a new cluster.
+  const needsSameCode = other.clusterId === '' && !hasGroups;
   if (needsSameCode && (other.k !== self.k || other.m !== self.m)) {
     return {
       code: 'CONFIG_INVALID',

@@ -3,7 +3,6 @@
  * (docs/internals/placement.md, I17 to I19). It is pure, and is consulted last: missing nodes recover first, and a move
  * is never urgent. It tells balance.ts what the leader has observed.
  */
-import { featuresOf } from '../../../base/features.js';
 import type { NodeId } from '../../../base/ids.js';
 import { type ClusterMap, groupOf } from '../map/cluster-map.js';
 import type { MapCommand } from '../map/map-commands.js';
@@ -19,7 +18,7 @@ import { countInZone, zonesOf } from './zones.js';
  * Plans the next move, or returns undefined if nothing should move now. Call it only while no group is about to change.
  */
 export function planMove(map: ClusterMap, observed: Observations): MapCommand | undefined {
-  if (!featuresOf(observed.clusterVersion).placementByCapacity || isInGracePeriod(observed)) return undefined;
+  if (isInGracePeriod(observed)) return undefined;
   const busy = busyNodes(map);
   const placement = {
     k: map.k,
@@ -80,11 +79,11 @@ export interface DrainPlan {
 
 /**
  * Returns what draining the node requires. Returns undefined if its positions cannot move, because some group already
- * includes all other nodes, or some member runs release 0.1.0. Nodes that are silent or stopping count, since they may
+ * includes all other nodes. Nodes that are silent or stopping count, since they may
  * return.
  */
 export function planDrain(map: ClusterMap, observed: Observations, nodeId: NodeId): DrainPlan | undefined {
-  if (!featuresOf(observed.clusterVersion).placementByCapacity || isSilent(observed, nodeId)) return undefined;
+  if (isSilent(observed, nodeId)) return undefined;
   const groups = map.groups.filter(({ holders }) => holders.includes(nodeId));
   const others = observed.members.filter(
     (other) => other !== nodeId && !observed.draining.has(other) && !isPresumedDead(observed, other),

@@ -1,5 +1,4 @@
 /** This module places the groups of a new cluster, or of a new shape. It is pure. */
-import { featuresOf } from '../../../base/features.js';
 import type { NodeId } from '../../../base/ids.js';
 import type { Code } from '../code-layout.js';
 import { defaultGroups, GROUPS_PER_NODE } from '../default-layout.js';
@@ -46,7 +45,6 @@ export function placeGroups(
   const maxPerNode = Math.min(observed.groupsPerNode, Math.floor(maxGroups / nodeIds.length));
   const count = groupCount(nodeIds.length, { k, m }, capacity, maxPerNode);
   const groups = defaultGroups(inZoneOrder(nodeIds, observed), k, m, count);
-  if (!featuresOf(observed.clusterVersion).placementByCapacity) return groups;
   // The groups are empty, and the memory of an earlier shape is not theirs to count.
   const nodes = new Map([...observedNodes(observed)].map(([id, node]) => [id, { ...node, roomBytes: Infinity }]));
   const { usableBytes } = observed;

@@ -8,9 +8,7 @@
  * worth. A holder that returns later holds nothing, and gets its share like an added node (move-plan.ts). The module is
  * pure.
  */
-import { featuresOf } from '../../../base/features.js';
 import type { NodeId } from '../../../base/ids.js';
-import { replacementByLayout } from '../legacy/seat-replacement.js';
 import type { GroupEpoch } from '../leases/heartbeat.js';
 import { type ClusterMap, type Group, groupOf, kOf } from '../map/cluster-map.js';
 import type { MapCommand } from '../map/map-commands.js';
@@ -31,10 +29,8 @@ const SMALL_POSITION_SHARE = 0.9;
  * Plans a replacement, or returns undefined unless a position of the group is permanently free and a node can take it.
  */
 export function planReplacement(map: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
-  const free = group.holders.filter((holder) => isFree(group, holder, observed));
-  if (free.length === 0) return undefined;
-  const found = featuresOf(observed.clusterVersion).placementByCapacity ? byCapacity : replacementByLayout;
-  const change = found(map, group, observed, free);
+  if (!group.holders.some((holder) => isFree(group, holder, observed))) return undefined;
+  const change = byCapacity(map, group, observed);
   return change && { type: 'replace-holder', group: group.id, epoch: group.epoch, ...change };
 }
 

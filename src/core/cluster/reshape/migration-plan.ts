@@ -3,7 +3,6 @@
  * step concerns several groups, so it is proposed alone.
  */
 import { backoffDelayMs } from '../../../base/backoff.js';
-import { featuresOf } from '../../../base/features.js';
 import type { NodeId } from '../../../base/ids.js';
 import type { MigrationState } from '../leases/heartbeat.js';
 import type { ClusterMap, GroupMember, Migration, Reshape } from '../map/cluster-map.js';
@@ -70,7 +69,6 @@ function planMigration(map: ClusterMap, { to }: Reshape, observed: Observations)
 
 /** I73: if no node can replace those that are gone, only a migration can restore the redundancy. */
 function mayContinueWithout(absent: readonly NodeId[], map: ClusterMap, observed: Observations): boolean {
-  if (!featuresOf(observed.clusterVersion).degradedMigrations) return false;
   if (!absent.every((nodeId) => isPermanentlyGone(observed, nodeId))) return false;
   const isVacant = (_group: unknown, holder: NodeId): boolean => absent.includes(holder);
   return assignReplacements(map, observed, isVacant).every(({ by }) => by === undefined);

@@ -4,10 +4,8 @@
  */
 import { formatBytes } from '../../../base/amounts.js';
 import { DcacheError, type ErrorCode, isErrorCode } from '../../../base/errors.js';
-import { featuresOf } from '../../../base/features.js';
 import type { NodeId } from '../../../base/ids.js';
 import { SLOT_COUNT } from '../../../base/slots.js';
-import { releaseOnAllNodes } from '../cluster-version.js';
 import { checkCode, type Code } from '../code-layout.js';
 import { sortedNodeIds } from '../default-layout.js';
 import type { ClusterMap, Reshape, Shape } from '../map/cluster-map.js';
@@ -35,8 +33,6 @@ export interface ReshapeRequest {
 export interface ReshapeContext {
   /** The value of `min-replicas-to-write`. */
   readonly minReplicas: number;
-  /** The members that keep the cluster version from rising. */
-  readonly heldBackBy: readonly string[];
 }
 
 export interface PlannedShape extends ShapeReport {
@@ -110,7 +106,7 @@ export function planReshape(
   const from = shapeOf(map);
   const unchanged = outline('none', from, from, observed);
   if (request.cancel) return { plan: unchanged };
-  const obstacle = refuseRequest(map, observed, code, request) ?? refuseNodes(map, observed, code);
+  const obstacle = refuseRequest(map, code, request) ?? refuseNodes(map, observed, code);
   if (obstacle !== undefined) return { plan: { ...unchanged, refusal: obstacle } };
   const to = newShape(map, observed, code, memory);
   if (to.k === from.k && to.m === from.m && to.holders.length === from.holders.length) return { plan: unchanged };
@@ -209,29 +205,16 @@ function withSufficientLimit(
   );
 }
 
-function refuseRequest(
-  { groups }: ClusterMap,
-  { clusterVersion }: Observations,
-  { k, m }: Code,
-  { minReplicas, heldBackBy }: ReshapeContext,
-): Refusal | undefined {
+function refuseRequest({ groups }: ClusterMap, { k, m }: Code, { minReplicas }: ReshapeContext): Refusal | undefined {
   if (groups.length === 0)
     return notEnoughNodes('the groups have not been created yet: `dcache cluster status` shows what is missing');
   const problem = checkCode(k, m, k + m);
   if (problem !== undefined) return { code: 'INVALID_ARGUMENT', message: problem.message };
-  if (!featuresOf(clusterVersion).reshapes)
-    return { code: 'INVALID_ARGUMENT', message: describeOldVersion(clusterVersion, heldBackBy) };
   if (minReplicas <= m) return undefined;
   const message =
     `min-replicas-to-write is ${minReplicas}, so RS(${k},${m}) would refuse every write: lower it first with ` +
     `\`dcache cluster config min-replicas-to-write ${m}\``;
   return { code: 'INVALID_ARGUMENT', message };
-}
-
-export function describeOldVersion(clusterVersion: number, heldBackBy: readonly string[]): string {
-  const needed = `a reshape needs ${releaseOnAllNodes('reshapes')}`;
-  const remedy = heldBackBy.length > 0 ? `upgrade ${heldBackBy.join(', ')}` : 'try again in a moment';
-  return `${needed}, and the cluster is at version ${clusterVersion}: ${remedy}`;
 }
 
 function refuseNodes({ groups }: ClusterMap, observed: Observations, { k, m }: Code): Refusal | undefined {

@@ -8,9 +8,7 @@
  * changed again.
  */
 import { invalid, DcacheError } from '../../../base/errors.js';
-import { FEATURE_VERSIONS, featuresOf } from '../../../base/features.js';
 import { LIMITS } from '../../../base/limits.js';
-import { releaseOf } from '../cluster-version.js';
 
 /** The roles. Each includes the permissions of the ones before it. */
 export const ROLES = ['read', 'write', 'admin'] as const;
@@ -75,16 +73,6 @@ export interface UserChange {
    * `none`, see User.passwords and needsNoPassword.
    */
   readonly password?: { readonly type: 'replace' | 'add'; readonly hash: PasswordHash } | { readonly type: 'none' };
-}
-
-/** Throws NOT_ENOUGH_NODES while any member may be running a release that does not support users. */
-export function requireUsers(clusterVersion: number): void {
-  if (featuresOf(clusterVersion).users) return;
-  const release = releaseOf(FEATURE_VERSIONS.users);
-  throw new DcacheError(
-    'NOT_ENOUGH_NODES',
-    `users require release ${release} or later on every node; \`dcache cluster status\` lists the older nodes`,
-  );
 }
 
 /** Checks a user name. Spaces are not allowed, because neither Redis clients nor URLs could express them. */

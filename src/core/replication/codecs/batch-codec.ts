@@ -39,17 +39,12 @@ const DEFERRED_BYTES = 64;
 /** Marks an Append that wants a flush, and a reply that has a `diskRoom`. */
 const DISK_REQUEST = 128;
 
-/** @param joinsPartitions Whether every node of the cluster can read `appends` and `answers`. */
-export function encodeMessageBatch(
-  writer: ByteWriter,
-  messages: readonly DataMessage[],
-  joinsPartitions: boolean,
-): void {
+export function encodeMessageBatch(writer: ByteWriter, messages: readonly DataMessage[]): void {
   writer.varint(messages.length);
   let partsLeft = 0;
   for (let at = 0; at < messages.length; at++) {
     const message = messages[at] as DataMessage;
-    if (!joinsPartitions || (message.type !== 'append' && message.type !== 'append-reply')) {
+    if (message.type !== 'append' && message.type !== 'append-reply') {
       writeDataMessage(writer, message);
       continue;
     }

@@ -267,9 +267,9 @@ export class EntryWriter implements EntryVisitor {
     this.writer.uint8(SEAL).varint(segment).varint(length).int32(checksum).varint(serial);
   }
 
-  /** @param mayBeSparse Whether all members can read a release that refers to the moves before it. */
-  release(segment: number, checksum: number, bytes: Uint8Array, mayBeSparse = false): void {
-    const isSparse = mayBeSparse && this.moved.segment === segment;
+  /** A release refers to the moves out of its segment that precede it (I146). */
+  release(segment: number, checksum: number, bytes: Uint8Array): void {
+    const isSparse = this.moved.segment === segment;
     this.writer
       .uint8(isSparse ? SPARSE_RELEASE : RELEASE)
       .varint(segment)

@@ -8,7 +8,6 @@ import type { ByteWriter } from '../../../base/byte-writer.js';
 import { LIMITS } from '../../../base/limits.js';
 import { finished, forEachPaced, type Paced } from '../../../base/paced.js';
 import type { PartitionName } from '../../cluster/map/cluster-map.js';
-import { hashWords } from '../../store/segments/byte-hash.js';
 import { areValidOverrides } from '../../store/segments/expiry-overrides.js';
 import type { HeadlessFragment } from '../../store/segments/fragments.js';
 import { MAX_SEGMENTS, SPAN_BYTES, STANDARD_LAYOUT } from '../../store/segments/layout.js';
@@ -311,15 +310,4 @@ function readFragment(reader: ByteReader): HeadlessFragment {
   if (location === 0) throw new MalformedBytes('location 0');
   const sizeBytes = readBelow(reader, MAX_BLOCK_BYTES + 1, 'bytes of a fragment');
   return { tag, location, sizeBytes, version: reader.varint() };
-}
-
-/**
- * Returns a digest of a list of sealed segments, with which a learner proves that it holds what its primary has sent.
- * The digest is a non-negative 31-bit number and does not depend on the order of the list.
- */
-export function digestOfListings(listings: readonly SegmentListing[]): number {
-  const sorted = [...listings].sort((a, b) => a.number - b.number);
-  const words = new Int32Array(sorted.length * 2);
-  sorted.forEach(({ number, checksum }, i) => words.set([number, checksum], i * 2));
-  return hashWords(words, 0) >>> 1;
 }

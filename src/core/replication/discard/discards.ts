@@ -94,9 +94,8 @@ export class Discards {
    * Returns whether there is something to send.
    * @param isDeferred Whether releases would outdate the copy of a node that has left (I64 c). Only the segments whose
    *   shards this node has dropped are then released, because no learner could be sent those.
-   * @param isSupported Whether all holders drop dead stripes without a flush.
    */
-  step(nowMs: number, isDeferred = false, isSupported = true): boolean {
+  step(nowMs: number, isDeferred = false): boolean {
     this.observe(nowMs);
     const holders = this.deps.holders();
     const { round } = this;
@@ -104,12 +103,7 @@ export class Discards {
       this.round = undefined;
     if (this.round?.awaited.length === 0) this.finishRound(this.round, nowMs);
     if (holders !== undefined && this.round === undefined && nowMs >= this.askAtMs)
-      this.askNext(
-        holders,
-        !isDeferred && nowMs < this.asksUntilMs,
-        !isSupported || this.deps.hasUnsyncedNodes(),
-        nowMs,
-      );
+      this.askNext(holders, !isDeferred && nowMs < this.asksUntilMs, this.deps.hasUnsyncedNodes(), nowMs);
     this.isPending = nowMs < this.pendingUntilMs;
     return this.round !== round;
   }

@@ -39,8 +39,8 @@ export class MemoryGrant {
 
   /** Returns the part of that which this node wants back. */
   surplusBytes(log: CostScale): number {
-    const { isLimited, reportsSurplus, usualGrantBytes } = this.memory;
-    return isLimited && reportsSurplus ? Math.max(0, Math.floor(this.outstanding(log) - usualGrantBytes)) : 0;
+    const { isLimited, usualGrantBytes } = this.memory;
+    return isLimited ? Math.max(0, Math.floor(this.outstanding(log) - usualGrantBytes)) : 0;
   }
 
   onNewEpoch(): void {

@@ -21,7 +21,6 @@
  * A limit that is lowered below the usage is a target (I48 d). The node then descends: it reclaims memory continuously,
  * and the limit of the invariant follows the usage down.
  */
-import type { Features } from '../../../base/features.js';
 import { type BufferPool, withoutRecycling } from '../../../base/buffer-pool.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { Usage } from '../../../base/retained-memory.js';
@@ -132,17 +131,9 @@ export class NodeMemory {
   });
   /** The value for `AppendReply.lacksHeadroom`, which is updated at each tick. */
   reportsNoHeadroom = false;
-  /** Whether all primaries can return the surplus of a grant (I110). Read-only for other classes. */
-  reportsSurplus = false;
-  /** Whether all primaries understand `AppendReply.hasRoomForDead`. */
-  private defersCleaning = false;
-  /** Whether they also understand `AppendReply.hasDeferredBytes`. */
-  private reportsDeferral = false;
-  /** Whether all holders drop dead stripes without a flush. Read-only for other classes. */
-  discardsStripes = false;
   private grantsAmply = false;
   /** The usual grant at the last `adjustGrants`. */
-  private adjustedGrantBytes = 0;
+  private adjustedGrantBytes = Infinity;
   /** Set during a reshape. It returns about how much memory is held or reserved for slots that are stored twice. */
   duplicateBytes: (() => number) | undefined;
 
@@ -301,14 +292,13 @@ export class NodeMemory {
   }
 
   /** Adapts the usual grant to the free memory, at each tick. Returns whether there may be a new surplus to report. */
-  adjustGrants(reportsSurplus: boolean): boolean {
-    const before = this.reportsSurplus ? this.adjustedGrantBytes : Infinity;
+  adjustGrants(): boolean {
+    const before = this.adjustedGrantBytes;
     const totalBytes = partitionsHeld(this.shape) * this.share.ampleGrantBytes;
     // The thresholds are further apart than the grants themselves change the free memory.
     this.grantsAmply = !this.isDescending && this.hasSpareMemory((this.grantsAmply ? 1 : 2) * totalBytes);
-    this.reportsSurplus = reportsSurplus;
     this.adjustedGrantBytes = this.usualGrantBytes;
-    return reportsSurplus && this.adjustedGrantBytes < before;
+    return this.adjustedGrantBytes < before;
   }
 
   /** The usual grant while the node is nearly full. */
@@ -399,11 +389,8 @@ export class NodeMemory {
     return this.spareBytes + this.transientBytes - this.keptSlackBytes - (this.limitBytes - this.targetBytes);
   }
 
-  /** Call it at each tick, with the features of the cluster version. */
-  adjustDeferral({ deferredCleaning, deferralReports, deadStripes }: Features): void {
-    this.defersCleaning = deferredCleaning;
-    this.reportsDeferral = deferralReports;
-    this.discardsStripes = deadStripes;
+  /** Call it at each tick. */
+  maybeReleaseHoles(): void {
     // Small segments will be cleaned away, and the pages between the others must not count as used then.
     if (!this.hasSpareMemory(0) && this.deferredBytes > 0) this.pool.releaseHoles();
   }
@@ -411,14 +398,7 @@ export class NodeMemory {
   /** Whether the primaries of this node's groups may put off cleaning. */
   get hasRoomForDead(): boolean {
     // A limit that only the disk sets may exceed the machine's memory.
-    if (
-      !this.defersCleaning ||
-      !this.isLimited ||
-      this.rules.maxBytes === Infinity ||
-      this.isDescending ||
-      this.demandBytes > 0
-    )
-      return false;
+    if (!this.isLimited || this.rules.maxBytes === Infinity || this.isDescending || this.demandBytes > 0) return false;
     let freeBytes = this.spareBytes + this.transientBytes;
     for (const { resyncNeed } of this.users) freeBytes -= resyncNeed?.awaitedBytes ?? 0;
     const marginBytes = cleaningMarginBytes(freeBytes + this.cleanableBytes, this.backlogs.limitBytes);
@@ -430,10 +410,6 @@ export class NodeMemory {
     let bytes = 0;
     for (const user of this.users) bytes += this.deferredBytesOf(user);
     return bytes;
-  }
-
-  get reportsDeferredBytes(): boolean {
-    return this.reportsDeferral && this.deferredBytes > 0;
   }
 
   deferredBytesOf({ sums }: Pick<MemoryUser, 'sums'>): number {
@@ -450,7 +426,7 @@ export class NodeMemory {
 
   /** The part of the slack that dead records may take now. */
   private get borrowedBytes(): number {
-    if (!this.defersCleaning || this.isDescending) return 0;
+    if (this.isDescending) return 0;
     return Math.min(this.cleanableBytes, BORROWED_SLACK_SHARE * this.keptSlackBytes);
   }
 
@@ -586,7 +562,7 @@ export class NodeMemory {
 
   /** See `SharedMemory.waitingShare`. Such segments are fragmentation, and take no more than that may borrow. */
   get waitingShare(): number {
-    if (this.rules.policy !== 'lru' || !this.isLimited || this.isDescending || !this.discardsStripes) return 0;
+    if (this.rules.policy !== 'lru' || !this.isLimited || this.isDescending) return 0;
     // I59: a reshape borrows the same slack.
     if (this.duplicateBytes !== undefined) return 0;
     // The planner would count more as cleanable, and wait for that in vain.

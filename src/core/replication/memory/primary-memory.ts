@@ -288,7 +288,7 @@ export class PrimaryMemory implements SharedMemory {
   }
 
   get mayDiscard(): boolean {
-    return this.deps.memory.discardsStripes && !this.deps.hasUnsyncedNodes() && !this.addressSpace.isShort;
+    return !this.deps.hasUnsyncedNodes() && !this.addressSpace.isShort;
   }
 
   get waitingShare(): number {

@@ -4,7 +4,7 @@ import type { GroupRolesDeps } from '../group-roles-deps.js';
 import { type Holding, stateOf } from '../holdings.js';
 import { appliedPoint } from './replay.js';
 
-type AbsencesDeps = Pick<GroupRolesDeps, 'self' | 'k' | 'memory' | 'supportsReplay'>;
+type AbsencesDeps = Pick<GroupRolesDeps, 'self' | 'k' | 'memory'>;
 
 export class Absences {
   /** Whether a holder is out of sync, so that there may be backlogs. Read-only for other classes. */
@@ -22,11 +22,11 @@ export class Absences {
 
   /** Tells each partition's backlog which of its other holders are out of sync. */
   mark({ holders, inSync }: Group): void {
-    const { self, k, memory, supportsReplay } = this.deps;
+    const { self, k, memory } = this.deps;
     this.isAny = inSync.length < holders.length;
     const serial = memory.backlogs.nextSerial();
     const present = [self, ...inSync].map(({ nodeId }) => nodeId);
-    for (let position = 0; position < k && supportsReplay(); position++) {
+    for (let position = 0; position < k; position++) {
       const state = stateOf(this.holdings[position]);
       const absent = holders.filter((holder, at) => (at === position || at >= k) && !present.includes(holder));
       state?.log.backlog.setAbsent(absent, appliedPoint(state), serial);

@@ -18,7 +18,6 @@ import type { PartitionStore } from '../../store/segments/partition-store.js';
 import { beginTransfer, restoreSegment } from '../../store/segments/restore-segments.js';
 import { segmentCharge } from '../../store/segments/segment.js';
 import { decodeHeader } from '../codecs/entry-codec.js';
-import { digestOfListings } from '../codecs/transfer-codec.js';
 import type { GroupJournal } from '../group-journal.js';
 import type { NodeMemory } from '../memory/node-memory.js';
 import type {
@@ -239,7 +238,7 @@ export class IncomingStream {
     if (this.phase === 'replaying' && index > this.confirmedIndex) return this.abort();
     this.applyThrough(state, index);
     if (this.isBroken) return;
-    const digest = this.digest(state.store, verify);
+    const digest = runningDigest(state.store, this.deps.folds?.digest);
     if (this.phase === 'replaying') {
       if (digest !== verify.digest) return this.rejectReplay();
       // I140 d: the rest was never committed.
@@ -321,13 +320,6 @@ export class IncomingStream {
 
   private ackFor(fields: Pick<TransferAck, 'number' | 'index' | 'digest'>): TransferAck {
     return { type: 'transfer-taken', joinIndex: this.owner.joinIndex, ...this.deps.name, ...fields };
-  }
-
-  /** Returns the digest of the sealed segments, in the form that the request asks for. */
-  private digest(store: PartitionStore, verify: TransferVerify): number {
-    const { folds } = this.deps;
-    if (verify.digest !== undefined) return runningDigest(store, folds?.digest);
-    return this.isComplete ? digestOfListings(folds?.listings() ?? store.sealedListings()) : 0;
   }
 }
 

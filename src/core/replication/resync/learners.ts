@@ -39,8 +39,6 @@ export interface LearnersDeps {
   readonly state: PartitionState;
   readonly pace: TransferPace;
   readonly passes: SegmentPasses;
-  /** Returns whether the cluster version has the feature `backlogReplay`. */
-  readonly supportsReplay: () => boolean;
   readonly port: GroupPort;
 }
 
@@ -69,12 +67,7 @@ export class Learners {
       if (known === undefined) {
         this.learners.set(member.nodeId, {
           progress: new PeerProgress(member, member.joinIndex, 0),
-          stream: new TransferStream(
-            this.deps.name,
-            member.joinIndex,
-            this.deps.pace.flowTo(member.nodeId),
-            this.deps.supportsReplay(),
-          ),
+          stream: new TransferStream(this.deps.name, member.joinIndex, this.deps.pace.flowTo(member.nodeId)),
           counted: false,
           declaredEpoch: 0,
         });

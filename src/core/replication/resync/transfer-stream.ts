@@ -19,7 +19,6 @@ import { liveRecords } from '../../store/segments/restore-segments.js';
 import type { Segment } from '../../store/segments/segment.js';
 import { copyOfSegment, metadataOf, imageOf, type SegmentImage } from '../../store/segments/segment-image.js';
 import { encodeHeader, type EntryHeader } from '../codecs/entry-codec.js';
-import { digestOfListings } from '../codecs/transfer-codec.js';
 import type {
   LogPoint,
   TransferBegin,
@@ -70,8 +69,6 @@ export class TransferStream {
   /** The form of the segments that the learner already has. Nothing is cut before it has reported them. */
   private keptForm: TransferRetained['form'] | undefined;
   private replay: BacklogReplay | undefined;
-  /** Whether both ends compare running digests, as from cluster version 14 on. */
-  private hasRunningDigest: boolean;
   /** The segments that are cut but not yet confirmed by the learner, by number. Their bytes stay pinned until then. */
   private readonly unacknowledged = new Map<number, Cut>();
   private readonly flow: StreamFlow;
@@ -94,8 +91,7 @@ export class TransferStream {
   private activeAtMs = -Infinity;
 
   /** @param flow The stream's flow, which it releases when it breaks. */
-  constructor(name: PartitionName, joinIndex: number, flow: StreamFlow, hasRunningDigest: boolean) {
-    this.hasRunningDigest = hasRunningDigest;
+  constructor(name: PartitionName, joinIndex: number, flow: StreamFlow) {
     this.name = name;
     this.joinIndex = joinIndex;
     this.flow = flow;
@@ -223,7 +219,6 @@ export class TransferStream {
     this.hold({ type: 'transfer-resume', ...this.name, joinIndex: this.joinIndex, ...point });
     this.replay = new BacklogReplay(log, this.flow, point.index);
     this.keptBytes = Math.max(0, store.table.writtenBytes - this.replay.totalBytes);
-    this.hasRunningDigest = true;
     this.state = 'sending';
   }
 
@@ -398,9 +393,8 @@ export class TransferStream {
   private ask(store: PartitionStore, index: number, nowMs: number): void {
     this.activeAtMs = nowMs;
     this.asked++;
-    const digest = this.hasRunningDigest ? runningDigest(store) : undefined;
-    const isProbe = this.state !== 'verifying';
-    this.verification = { index, digest: digest ?? (isProbe ? 0 : digestOfListings(store.sealedListings())) };
+    const digest = runningDigest(store);
+    this.verification = { index, digest };
     this.hold({ type: 'transfer-verify', ...this.name, joinIndex: this.joinIndex, index, digest });
   }
 

@@ -4,7 +4,7 @@ import { THRESHOLDS } from '../../../base/thresholds.js';
 import { looksCompressible, MAX_RATIO } from '../../compression/compressibility.js';
 import { unlessUndecodable } from '../../compression/undecodable-value.js';
 import { findHead, KEY_POINTER } from '../collections/bucket-records.js';
-import { Extents, pageBytesOf } from '../segments/extents.js';
+import { Extents } from '../segments/extents.js';
 import type { Location, SegmentLayout } from '../segments/layout.js';
 import { mayHavePages } from '../segments/patches.js';
 import { isNumbered, RECORD_BUCKET, RECORD_FRAGMENT, recordBytes, RecordView } from '../segments/record.js';
@@ -96,7 +96,7 @@ export class RewritePlanner {
     if (content === undefined) return undefined;
     if (record.kind === RECORD_FRAGMENT && content.length > layout.fragmentAboveBytes) {
       // A block stays compressed even if it now gains little, since growing would need headroom.
-      const block = isWanted ? this.compression.blocks?.compress(content, content.length) : undefined;
+      const block = isWanted ? this.compression.blocks.compress(content, content.length) : undefined;
       return [{ bytes: block ?? content, isCompressed: block !== undefined }];
     }
     const form = this.formOf(content, isWanted);
@@ -105,25 +105,16 @@ export class RewritePlanner {
     return record.isCompressed ? [{ bytes: content, isCompressed: false }] : undefined;
   }
 
-  /** Returns the blocks or pages of a fragment, or undefined if they would not be much smaller with their overhead. */
+  /** Returns the blocks of a fragment, or undefined if they would not be much smaller with their overhead. */
   private divided(content: Uint8Array): readonly StoredForm[] | undefined {
     const { keyStart, keyEnd, sizeBytes } = this.record;
-    const { blocks } = this.compression;
-    const forms = blocks?.usesBlocks === true ? blocks.blocksOf(this.first.key(), content) : this.pagesOf(content);
+    const forms = this.compression.blocks.blocksOf(this.first.key(), content);
     if (forms === undefined) return undefined;
     let bytes = 0;
     for (const form of forms)
       bytes += recordBytes(RECORD_FRAGMENT, keyEnd - keyStart, form.bytes.length, false) + INDEX_ENTRY_BYTES;
     if (bytes > sizeBytes * MAX_RATIO) return undefined;
     return forms.map((form) => (form.isCompressed ? form : { bytes: form.bytes.slice(), isCompressed: false }));
-  }
-
-  private pagesOf(content: Uint8Array): readonly StoredForm[] {
-    const pageBytes = pageBytesOf(this.store.partition.table.layout);
-    const pages: StoredForm[] = [];
-    for (let at = 0; at < content.length; at += pageBytes)
-      pages.push(this.formOf(content.subarray(at, at + pageBytes), true));
-    return pages;
   }
 
   private formOf(content: Uint8Array, isWanted: boolean): StoredForm {

@@ -60,7 +60,7 @@ interface Pass {
 
 export class Recompression implements RecordCompression {
   readonly isImmediate: boolean;
-  readonly blocks: BlockCompression | undefined;
+  readonly blocks: BlockCompression;
   private readonly deps: RecompressionDeps;
   private readonly deferred = new DeferredRecords();
   private readonly record = new RecordView();

@@ -27,8 +27,6 @@ export interface Rewrite {
 
 /** The compression of large strings (blocks.ts). */
 export interface BlockCompression {
-  /** Whether all nodes can store blocks. Otherwise rewrites divide large strings into pages. */
-  readonly usesBlocks: boolean;
   /**
    * Returns the forms of a part of the key's value, or undefined if none was worth an attempt. Consecutive blocks that
    * stay uncompressed are one view of `content`.
@@ -39,7 +37,7 @@ export interface BlockCompression {
 }
 
 export interface RecordCompression {
-  readonly blocks?: BlockCompression | undefined;
+  readonly blocks: BlockCompression;
   /** Whether `compress` may be used while a request is executed. In raft mode every replica executes it, so it may not. */
   readonly isImmediate: boolean;
   /** Whether deferred records are due. */

@@ -28,8 +28,6 @@ export interface LogClockDeps {
   wallMs(): number;
   /** Milliseconds from an arbitrary zero. */
   monotonicMs(): number;
-  /** Whether the cluster version allows an offset in the log. */
-  mayLogOffset(): boolean;
   /** Returns the start of the pause of expiry, if there is one (expiry-pause.ts). */
   readonly pausedSinceMs?: (() => number | undefined) | undefined;
 }
@@ -63,7 +61,7 @@ export class LogClock {
     // The process may have been paused between the two readings, which is not a step of the clock.
     if (this.isStep(pacedMs - wallMs)) wallMs = this.deps.wallMs();
     const leadMs = pacedMs - wallMs;
-    if (this.isStep(leadMs) && this.deps.mayLogOffset()) {
+    if (this.isStep(leadMs)) {
       this.offsetMs = leadMs > CLOCK_TOLERANCE_MS ? Math.floor(leadMs) : 0;
     }
     this.lastMs = Math.max(pacedMs, wallMs + this.offsetMs);

@@ -37,8 +37,6 @@ export interface ExportOptions extends RoundSizes {
   /** This store's index among all sources, and their number, which keep their runs distinct in the target. */
   readonly source: number;
   readonly sources: number;
-  /** Whether the target takes the use of each record. */
-  readonly sendsUse: boolean;
 }
 
 function valueUnder(head: RecordView): ValueSize {
@@ -299,7 +297,7 @@ export class RecordExport implements RecordObserver {
 
   private put(stream: number, record: RecordView, location: Location, run: number): void {
     const { values, partition } = this.store;
-    const credit = this.options.sendsUse ? values.use.creditOf(location) : 0;
+    const credit = values.use.creditOf(location);
     if (credit > 0)
       this.batches[stream]?.use({ isProtected: partition.table.get(segmentOf(location)).isProtected, credit });
     const isOverridden = partition.table.overrideAt(location) !== undefined;

@@ -95,9 +95,9 @@ function formOf(
   wasCompressed: boolean,
 ): StoredForm | undefined {
   if (compression?.isImmediate !== true || !compression.isWantedFor(key)) return undefined;
-  const bytes = wasCompressed ? compression.blocks?.compress(part, part.length) : undefined;
+  const bytes = wasCompressed ? compression.blocks.compress(part, part.length) : undefined;
   if (bytes !== undefined) return { bytes, isCompressed: true };
-  const forms = compression.blocks?.blocksOf(key, part);
+  const forms = compression.blocks.blocksOf(key, part);
   return forms?.length === 1 ? forms[0] : undefined;
 }
 

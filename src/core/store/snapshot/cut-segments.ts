@@ -29,11 +29,6 @@ export interface CutSegment {
   readonly bytes: Uint8Array;
 }
 
-interface SegmentConversion {
-  /** Yields the segments to send instead of one. */
-  convert(segment: CutSegment): Generator<CutSegment, void>;
-}
-
 /** A segment as it is stored, whose overrides have yet to be written into its records. */
 type StoredSegment = CutSegment & { readonly overrides: Uint8Array | undefined };
 type Uncopied = Omit<StoredSegment, 'bytes'> & { readonly store: PartitionStore };
@@ -49,8 +44,6 @@ export class CutSegments {
   private readonly copies: StoredSegment[] = [];
   /** By how much the copies may still grow. */
   private spareBytes: number = LIMITS.captureCopyBytes;
-  /** The rest of the segment that is being converted. */
-  private converted: Generator<CutSegment, void> | undefined;
   private readonly onOverflow: () => void;
 
   /** @param onOverflow Called, within a change of a store, when the copies exceed their budget. All is released by then. */
@@ -90,39 +83,14 @@ export class CutSegments {
 
   /**
    * Moves segments into `batch` until it has `bytes` or the next one is not local. Copies go first.
-   * @param conversions By partition.
    * @throws DcacheError CHECKSUM_MISMATCH, after which the store repairs the segment.
    */
-  moveTo(batch: ByteWriter, bytes: number, conversions?: ReadonlyMap<number, SegmentConversion>): void {
+  moveTo(batch: ByteWriter, bytes: number): void {
     while (batch.length < bytes) {
-      const segment = this.converted?.next().value;
-      if (segment !== undefined) {
-        encodeSegment(batch, segment);
-        continue;
-      }
       const next = this.takeNext();
       if (next === undefined) return;
-      const conversion = conversions?.get(next.partition);
-      if (conversion === undefined) encodeSegment(batch, next);
-      else this.converted = conversion.convert({ ...next, bytes: next.bytes.slice() });
+      encodeSegment(batch, next);
     }
-  }
-
-  /**
-   * Yields each segment once without removing it, and its bytes are borrowed until the next change to its store. A
-   * segment that is not local is first yielded without bytes, for the caller to have it rebuilt.
-   * @throws DcacheError CHECKSUM_MISMATCH
-   */
-  *preview(): Generator<CutSegment | Omit<CutSegment, 'bytes'>, void> {
-    // A segment may become a copy meanwhile, and keeps its bitmap.
-    const seen = new Set<Uint8Array>();
-    for (const [segment, cut] of this.inStores) {
-      if (!segment.isRaw) yield cut;
-      if (!this.inStores.has(segment)) continue;
-      seen.add(cut.live);
-      yield withBytes(segment, cut);
-    }
-    for (const copy of this.copies.filter(({ live }) => !seen.has(live))) yield withOverrides(copy);
   }
 
   private takeNext(): CutSegment | undefined {
@@ -158,7 +126,6 @@ export class CutSegments {
   release(): void {
     for (const segment of this.inStores.keys()) this.remove(segment);
     this.copies.length = this.upcoming.length = 0;
-    this.converted = undefined;
   }
 
   private readonly copy = (segment: Segment): void => {

@@ -51,7 +51,7 @@ export class CompressedSize {
   /** A large string may end up in pages, which save less, or in blocks, which are compressed only if they save enough. */
   private *measureString(value: Uint8Array, overheadBytes: number): Paced<void> {
     const blockBytes = blockBytesOf(this.layout.fragmentAboveBytes);
-    const minShare = this.compression.blocks?.usesBlocks === true ? 1 - MAX_BLOCK_RATIO : 0;
+    const minShare = 1 - MAX_BLOCK_RATIO;
     for (let at = 0; at < value.length; at += blockBytes) {
       const { savedBytes } = this;
       const block = value.subarray(at, at + blockBytes);

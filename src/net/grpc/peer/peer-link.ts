@@ -1,17 +1,15 @@
 /**
  * Maintains this node's connection to one peer: a handshake that verifies the peer's identity, then two queues of
  * messages. Raft heartbeats, votes and node heartbeats have their own queue, so that they do not wait behind log
- * entries. They are control links (control-link.ts), or gRPC streams for earlier releases and where a middlebox passes
+ * entries. They are control links (control-link.ts), or gRPC streams where a middlebox passes
  * only gRPC. On any failure everything is closed and reopened after a growing backoff.
  */
 import type { Client, ClientWritableStream } from '@grpc/grpc-js';
-import { isHeartbeatMessage, type ControlMessage } from '../../../actors/control/control-message.js';
-import { encodeControlMessage } from '../../../actors/control/legacy/control-message-codec.js';
+import { type ControlMessage } from '../../../actors/control/control-message.js';
 import { HELLO_TIMEOUT_MS, type PeerAddress } from '../../../actors/control/ports.js';
 import { parseAddress } from '../../../base/address.js';
 import type { BackoffRange } from '../../../base/backoff.js';
 import { asDcacheError, DcacheError, UnsafeAddress, type ErrorCode } from '../../../base/errors.js';
-import { featuresOf } from '../../../base/features.js';
 import { LIMITS } from '../../../base/limits.js';
 import { eventLoopScheduler } from '../../../base/scheduling/scheduler.js';
 import type { NodeIdentity } from '../../../core/cluster/membership/node-identity.js';
@@ -118,8 +116,7 @@ export class PeerLink {
     try {
       const other = await sendHello(client, this.peer.controlAddress, this.listener.nodeIdentity(), HELLO_TIMEOUT_MS);
       this.checkIdentity(other);
-      const supportsLinks = featuresOf(other.newestVersion).controlLinks;
-      const links = supportsLinks && this.client === client ? await this.openLinks(client, other) : undefined;
+      const links = this.client === client ? await this.openLinks(client, other) : undefined;
       if (this.closed || this.client !== client) return;
       this.queues = links ?? this.openStreams(client);
       this.reconnector.reset();
@@ -147,7 +144,7 @@ export class PeerLink {
     const { controlAddress } = this.peer;
     if (parseAddress(controlAddress) === undefined) return undefined;
     // In raft mode a control thread blocks on its disk, so it needs the whole time to answer.
-    const mayRest = other.mode === 'ecc' && featuresOf(other.newestVersion).restingLinks;
+    const mayRest = other.mode === 'ecc';
     const open = (name: keyof PeerQueues): ControlSendQueue =>
       new ControlSendQueue(
         controlAddress,
@@ -172,7 +169,7 @@ export class PeerLink {
   }
 
   private openStreams(client: Client): PeerQueues {
-    const nodeIdentity = (): NodeIdentity => this.listener.nodeIdentity();
+    const nodeIdentity = this.listener.nodeIdentity();
     const open = (): PeerQueue => new StreamSendQueue(client, nodeIdentity, (error) => this.onBroken(client, error));
     const queues = { urgent: open(), ordinary: open() };
     this.opened = Object.values(queues);
@@ -217,18 +214,16 @@ export class PeerLink {
 class StreamSendQueue implements PeerQueue {
   unsentBytes = 0;
   private readonly stream: ClientWritableStream<RaftMessages>;
-  private readonly nodeIdentity: () => NodeIdentity;
   private readonly messages: Uint8Array[] = [];
   private readonly control: ControlMessage[] = [];
   private readonly flushLater = deferredFlush(queueMicrotask, () => this.flush());
 
-  constructor(client: Client, nodeIdentity: () => NodeIdentity, onBroken: (error: Error) => void) {
-    this.nodeIdentity = nodeIdentity;
+  constructor(client: Client, speaker: NodeIdentity, onBroken: (error: Error) => void) {
     this.stream = openMessageStream(client, (error: Error | null) => {
       onBroken(error ?? new DcacheError('UNREACHABLE', 'the peer closed the stream'));
     });
     this.stream.on('error', () => undefined); // The callback above gets the error too.
-    this.stream.write({ ...EMPTY_BATCH, speaker: nodeIdentity() });
+    this.stream.write({ ...EMPTY_BATCH, speaker });
   }
 
   send(message: PeerMessage): void {
@@ -250,16 +245,9 @@ class StreamSendQueue implements PeerQueue {
   private flush(): void {
     const frames = splitFrames(this.messages.splice(0));
     for (const messages of frames.length > 0 ? frames : [[]]) {
-      const batch = { ...EMPTY_BATCH, messages, ...this.encodeControl(this.control.splice(0)) };
+      const batch = { ...EMPTY_BATCH, messages, controlMessages: this.control.splice(0).map(writeControlMessage) };
       this.stream.write(batch, () => (this.unsentBytes -= bytesOf(messages)));
     }
-  }
-
-  /** Encodes the messages in a format that all nodes of the cluster can read. */
-  private encodeControl(control: readonly ControlMessage[]): Pick<RaftMessages, 'control' | 'controlMessages'> {
-    return featuresOf(this.nodeIdentity().clusterVersion).protobufHeartbeats
-      ? { control: [], controlMessages: control.map(writeControlMessage) }
-      : { control: control.filter(isHeartbeatMessage).map(encodeControlMessage), controlMessages: [] };
   }
 }
 

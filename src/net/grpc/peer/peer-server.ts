@@ -3,7 +3,6 @@
  */
 import type { Socket } from 'node:net';
 import type { sendUnaryData, Server, ServerReadableStream, ServerUnaryCall } from '@grpc/grpc-js';
-import { decodeControlMessage } from '../../../actors/control/legacy/control-message-codec.js';
 import type { PeerHandler } from '../../../actors/control/ports.js';
 import { MalformedBytes } from '../../../base/byte-reader.js';
 import { asDcacheError, DcacheError } from '../../../base/errors.js';
@@ -161,7 +160,7 @@ export class PeerServer {
         nodeIdentity ??= readNodeIdentity(batch.speaker);
         this.ready().admitPeer(nodeIdentity);
         if (batch.messages.length > 0) this.ready().onPeerMessages(batch.messages.map(decodePeerMessage));
-        const control = [...batch.control.map(decodeControlMessage), ...batch.controlMessages.map(readControlMessage)];
+        const control = batch.controlMessages.map(readControlMessage);
         for (const message of control) if (message) this.ready().onControl(senderOf(nodeIdentity), message);
       } catch (error) {
         end(

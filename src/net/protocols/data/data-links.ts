@@ -15,7 +15,6 @@ import { LIMITS } from '../../../base/limits.js';
 import { errorFields, type Logger } from '../../../base/log.js';
 import type { Metrics } from '../../../base/metrics.js';
 import { eventLoopScheduler, type Scheduler } from '../../../base/scheduling/scheduler.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../core/cluster/cluster-version.js';
 import type { GroupMember } from '../../../core/cluster/map/cluster-map.js';
 import type { DataMessage } from '../../../core/replication/messages.js';
 import { AcceptedSockets } from '../../link/accepted-sockets.js';
@@ -41,8 +40,6 @@ export interface DataLinksOptions {
   /** The host:port to listen on. The default is loopback with any free port. */
   readonly listen?: string;
   readonly self: LinkSelf;
-  /** Returns the cluster version that this node has applied. The default is the newest. */
-  readonly clusterVersion?: () => number;
   /** The handler, which is always called asynchronously, never from within a DataLinks method. */
   readonly handler: DataLinkHandler;
   /**
@@ -208,12 +205,11 @@ export async function openDataLinks(options: DataLinksOptions): Promise<SocketDa
   const { listen = DEFAULT_LISTEN, self, handler, scheduler = eventLoopScheduler, timings = DEFAULT_TIMINGS } = options;
   const record = new LinkDiagnostics(options.logger, options.metrics, () => scheduler.nowMs());
   const server = createServer();
-  const { onForwarding, security = UNPROTECTED, clusterVersion = () => NEWEST_CLUSTER_VERSION } = options;
+  const { onForwarding, security = UNPROTECTED } = options;
   const { dialer } = security;
   const { buffers = new BufferPool(), onInternalError } = options;
   const parts = {
     self,
-    clusterVersion,
     handler,
     scheduler,
     timings,

@@ -32,7 +32,6 @@ const INBOUND_LIMITS: LinkLimits = { maxPayloadBytes: MAX_PAYLOAD_BYTES, batchBy
 /** The dependencies that all links of a node share. */
 export interface LinkDeps {
   readonly self: LinkSelf;
-  readonly clusterVersion: () => number;
   readonly handler: DataLinkHandler;
   readonly scheduler: Scheduler;
   readonly timings: DataLinkTimings;

@@ -15,42 +15,34 @@ const FRAMING_BYTES = 16;
 /** The maximum payload of a message frame. */
 export const MAX_PAYLOAD_BYTES = LIMITS.maxDataMessageBytes + FRAMING_BYTES;
 
-/** The options for writing frames. */
-export interface Framing {
-  /** The pool that frames are allocated from and may be returned to. */
-  readonly buffers: BufferPool;
-  /** See `encodeMessageBatch`. */
-  readonly joinsPartitions: boolean;
-}
-
 /**
  * Yields frames with copies of the messages' contents. Each frame has at most maxDataFrameBytes, or a single message.
  */
 export function* framesOf(
   messages: readonly DataMessage[],
-  framing: Framing = { buffers: withoutRecycling(), joinsPartitions: true },
+  buffers: BufferPool = withoutRecycling(),
 ): IterableIterator<Uint8Array<ArrayBuffer>> {
   let first = 0;
   let bytes = 0;
   for (const [at, message] of messages.entries()) {
     const sizeBytes = dataMessageBytes(message);
     if (at > first && bytes + sizeBytes > LIMITS.maxDataFrameBytes) {
-      yield frameOf(messages.slice(first, at), bytes, framing);
+      yield frameOf(messages.slice(first, at), bytes, buffers);
       [first, bytes] = [at, 0];
     }
     bytes += sizeBytes;
   }
-  if (first < messages.length) yield frameOf(messages.slice(first), bytes, framing);
+  if (first < messages.length) yield frameOf(messages.slice(first), bytes, buffers);
 }
 
 /** @param sizeBytes The total size of the messages, at most maxDataFrameBytes unless there is only one. */
 export function frameOf(
   messages: readonly DataMessage[],
   sizeBytes: number,
-  { buffers, joinsPartitions }: Framing,
+  buffers: BufferPool,
 ): Uint8Array<ArrayBuffer> {
   const writer = new ByteWriter(buffers.take(FRAME_HEADER_BYTES + FRAMING_BYTES + sizeBytes));
-  encodeMessageBatch(writer.skip(FRAME_HEADER_BYTES), messages, joinsPartitions);
+  encodeMessageBatch(writer.skip(FRAME_HEADER_BYTES), messages);
   const frame = writer.align(PAYLOAD_UNIT_BYTES).finishView();
   sealFrame('messages', frame);
   return frame;

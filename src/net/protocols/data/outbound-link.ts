@@ -9,7 +9,6 @@
 import { appended, NO_ITEMS } from '../../../base/short-lists.js';
 import { assert } from '../../../base/assert.js';
 import { DEFAULT_BUFFER_LIMITS } from '../../../base/buffer-pool.js';
-import { featuresOf } from '../../../base/features.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { GroupMember } from '../../../core/cluster/map/cluster-map.js';
 import { dataMessageBytes } from '../../../core/replication/codecs/message-codec.js';
@@ -24,7 +23,7 @@ import { type Frame, FRAME_HEADER_BYTES, internalFault, LinkFault, payloadChecks
 import { MAX_HANDSHAKE_BYTES } from '../../link/handshake.js';
 import type { Link, LinkProtocol, LinkLimits, LinkEnd } from '../../link/link.js';
 import type { LinkDeps } from './inbound-link.js';
-import { decodeUnreadable, frameOf, framesOf, type Framing } from './message-frames.js';
+import { decodeUnreadable, frameOf, framesOf } from './message-frames.js';
 
 const OUTBOUND_LIMITS: LinkLimits = {
   maxPayloadBytes: MAX_HANDSHAKE_BYTES,
@@ -46,9 +45,6 @@ export class OutboundLink implements LinkProtocol {
   private readonly deps: LinkDeps;
   private outbox: readonly DataMessage[] = NO_ITEMS;
   private outboxBytes = 0;
-  /** The cluster version for which `framing` was looked up. Caching it keeps the lookup off the write path. */
-  private framedForVersion = 0;
-  private framing: Framing;
   /** The latest messages of a search, by the checksums of their frames. */
   private readonly sentAlone = new Map<number, Unsendable>();
 
@@ -56,7 +52,6 @@ export class OutboundLink implements LinkProtocol {
     this.link = link;
     this.to = to;
     this.deps = deps;
-    this.framing = { buffers: deps.buffers, joinsPartitions: false };
     this.onClosed = onClosed;
   }
 
@@ -103,18 +98,13 @@ export class OutboundLink implements LinkProtocol {
 
   private transmit(messages: readonly DataMessage[], sizeBytes: number): void {
     if (!this.link.isOpen) return;
-    const { buffers, record, clusterVersion } = this.deps;
-    const version = clusterVersion();
-    if (version !== this.framedForVersion) {
-      this.framedForVersion = version;
-      this.framing = { buffers, joinsPartitions: featuresOf(version).batchedAppends };
-    }
+    const { buffers, record } = this.deps;
     record.sent.messages.add(messages.length);
     if (this.deps.searches.size > 0 && this.isSearching) return messages.forEach((message) => this.sendAlone(message));
     let frames: readonly Uint8Array[];
     try {
       const isSmall = sizeBytes < DEFAULT_BUFFER_LIMITS.minBytes;
-      frames = isSmall ? [frameOf(messages, sizeBytes, this.framing)] : [...framesOf(messages, this.framing)];
+      frames = isSmall ? [frameOf(messages, sizeBytes, buffers)] : [...framesOf(messages, buffers)];
     } catch (error) {
       if (this.deps.onInternalError === undefined) throw error;
       this.deps.onInternalError(error);
@@ -141,7 +131,7 @@ export class OutboundLink implements LinkProtocol {
     if (!this.link.isOpen) return;
     let frame: Uint8Array;
     try {
-      frame = frameOf([message], dataMessageBytes(message), this.framing);
+      frame = frameOf([message], dataMessageBytes(message), this.deps.buffers);
     } catch (error) {
       this.report(asUnsendable(message), error);
       // The other messages rely on their order, and are sent again on a new link.

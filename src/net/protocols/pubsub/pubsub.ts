@@ -14,7 +14,6 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { DcacheError } from '../../../base/errors.js';
-import type { Features } from '../../../base/features.js';
 import type { Logger } from '../../../base/log.js';
 import { clientWork } from '../../../base/scheduling/scheduler.js';
 import { nowMs } from '../../../platform/system/real-timers.js';
@@ -47,7 +46,6 @@ export interface PubSubDeps extends KeySignalsDeps {
   readonly dialer: Dialer;
   readonly logger: Logger;
   readonly onInternalError: (error: unknown) => void;
-  readonly features: () => Features;
   /** Proposes the setting if this node is the Raft leader; otherwise calls `forwardToLeader` with the leader's client address, or fails. */
   readonly setKeyEvents: (letters: string, forwardToLeader?: (leader: string) => Promise<void>) => Promise<void>;
 }
@@ -153,13 +151,12 @@ export class PubSub {
   /** Resolves when all reachable nodes have the current counts of these names. */
   private async announce(subject: Subject, names: readonly Uint8Array[]): Promise<void> {
     for (const name of names) this.ownCounts.set(subject, name, this.local.count(subject, name));
-    if (!this.deps.features().subscriberCounts) return;
     for (const request of this.countRequests(subject, names)) await this.broadcast(request);
   }
 
   /** Sends all counts over each new link. Requests carry current totals, so they may interleave with announcements. */
   private syncCounts(): void {
-    if (this.local.isEmpty || !this.deps.features().subscriberCounts) return;
+    if (this.local.isEmpty) return;
     for (const link of this.others.flatMap((address) => this.links.to(address) ?? []))
       if (!this.syncedLinks.has(link)) void this.sendAllCounts(link);
   }

@@ -43,7 +43,6 @@ describe('the version of the cluster', () => {
   test('is raised to the minimum in the log even if a member has not been seen', async () => {
     node = new SingleNodeLeader();
     await node.lead([member(1), member(2)]);
-    expect([node.members.loggedVersion, node.members.version]).toEqual([1, MIN_CLUSTER_VERSION]);
     await runTicks();
     expect(node.members.loggedVersion).toBe(MIN_CLUSTER_VERSION);
   });
@@ -213,13 +212,15 @@ test('an address that a member announces is logged once', async () => {
 });
 
 test.each([
-  { cluster: 'a new cluster records', newestVersion: NEWEST_CLUSTER_VERSION, recorded: true },
-  { cluster: 'the cluster of an earlier release does not record', newestVersion: 9, recorded: undefined },
-])('$cluster which members run with --persist off', async ({ newestVersion, recorded }) => {
+  { cluster: 'a new cluster records', hasFoundingVersion: true, recorded: true },
+  { cluster: 'the cluster of an earlier release does not record', hasFoundingVersion: false, recorded: undefined },
+])('$cluster which members run with --persist off', async ({ hasFoundingVersion, recorded }) => {
   node = new SingleNodeLeader();
-  await node.elect();
-  node.membership.onPeerIdentity(nodeIdentity('n1', { raftId: 1, newestVersion }));
-  node.membership.proposeFounding(CLUSTER, founders('n1'));
+  if (hasFoundingVersion) {
+    await node.elect();
+    node.membership.onPeerIdentity(nodeIdentity('n1', { raftId: 1 }));
+    node.membership.proposeFounding(CLUSTER, founders('n1'));
+  } else await node.lead([member(1)]);
   await node.scheduler.settle();
   await settled(node.membership.expect('n4'));
   await settled(node.membership.admit({ ...joiner, isPersistOff: true }, false));

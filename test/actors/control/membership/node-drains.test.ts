@@ -1,6 +1,5 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { NodeDrains } from '../../../../src/actors/control/membership/node-drains.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../../src/core/cluster/cluster-version.js';
 import type { ClusterMap } from '../../../../src/core/cluster/map/cluster-map.js';
 import { NodeObserver, type NodeObserverDeps } from '../../../../src/core/cluster/map/node-observer.js';
 import { leavingMembers } from '../../../../src/core/cluster/placement/planned-hand-over.js';
@@ -40,7 +39,6 @@ beforeEach(() => {
     usableBytes: usableBytesWith(),
     replaceAfterMs: 0,
     members: () => [],
-    clusterVersion: () => NEWEST_CLUSTER_VERSION,
   };
   open(deps);
   removals = [];

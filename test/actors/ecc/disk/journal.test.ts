@@ -13,7 +13,6 @@ const DEPS: Omit<JournalDeps, 'disk' | 'scheduler'> = {
   m: 1,
   rules: DISK_RULES,
   buffers: new PoisoningBufferPool(),
-  reportsFlushes: () => true,
   reportsLag: () => true,
   onProgress: () => undefined,
   onFlushed: () => undefined,

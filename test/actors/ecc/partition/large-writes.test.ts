@@ -1,21 +1,22 @@
 /** Tests partial updates of a large value, which are written in pieces as a set of the whole value. */
 import { beforeEach, expect, test } from 'vitest';
-import { FEATURE_VERSIONS } from '../../../../src/base/features.js';
 import { LIMITS } from '../../../../src/base/limits.js';
+import { STANDARD_LAYOUT } from '../../../../src/core/store/segments/layout.js';
+import { longestPatchedKey } from '../../../../src/core/store/segments/patches.js';
 import type { KeyRequest, KvRequest } from '../../../../src/protocol/requests.js';
-import { bytes, GET, ServedPartition, set, type Tracked } from './served-partition.js';
+import { bytes, ServedPartition, set, type Tracked } from './served-partition.js';
 
+/** The value of a shorter key would be patched. */
+const key = bytes('k'.repeat(longestPatchedKey(STANDARD_LAYOUT) + 1));
 const LARGE = 'v'.repeat(3 * LIMITS.valuePieceBytes);
-const APPEND: KvRequest = { type: 'append', key: bytes('k'), value: bytes('end') };
-const OVERWRITE: KeyRequest = { type: 'overwrite', key: bytes('k'), offset: 5, value: bytes('new') };
+const APPEND: KvRequest = { type: 'append', key: key, value: bytes('end') };
+const OVERWRITE: KeyRequest = { type: 'overwrite', key: key, offset: 5, value: bytes('new') };
 
 let served: ServedPartition;
 
 beforeEach(async () => {
   served = new ServedPartition();
-  // Later versions patch the value, unless its key or the change is very long.
-  served.clusterVersion = FEATURE_VERSIONS.patchedAppends - 1;
-  await written(served.execute(set(LARGE)));
+  await written(served.execute(set(LARGE, { key })));
 });
 
 async function written(write: Tracked): Promise<void> {
@@ -25,7 +26,7 @@ async function written(write: Tracked): Promise<void> {
 }
 
 function value(): string {
-  const { outcome } = served.execute(GET);
+  const { outcome } = served.execute({ type: 'get', key });
   if (outcome === undefined || !('type' in outcome) || outcome.type !== 'get') throw new Error('no value');
   return Buffer.from(outcome.value ?? []).toString();
 }
@@ -44,7 +45,7 @@ test('they take several entries, and are answered as in one', async () => {
 
 test('concurrent writes to the key are kept', async () => {
   const append = served.execute(APPEND);
-  served.execute(set('small'));
+  served.execute(set('small', { key }));
   await written(append);
   expect(append.outcome).toMatchObject({ type: 'append', valueBytes: 8 });
   expect(value()).toBe('smallend');
@@ -56,7 +57,7 @@ test('an append does not starve beside a client that changes the value in every 
   const patch = (): void => {
     served.commit();
     if (append.outcome !== undefined || patches.length === 30) return;
-    patches.push(served.execute({ type: 'transaction', key: bytes('k'), unchanged: [], requests: [OVERWRITE] }));
+    patches.push(served.execute({ type: 'transaction', key: key, unchanged: [], requests: [OVERWRITE] }));
     served.scheduler.nextIteration(patch);
   };
   patch();
@@ -77,7 +78,7 @@ test('the range is written at its offset, across piece boundaries and the end of
   let expected = Buffer.from(LARGE);
   for (const [i, { offset, length }] of changes.entries()) {
     const part = Buffer.alloc(length, 97 + i);
-    await written(served.execute({ type: 'overwrite', key: bytes('k'), offset, value: part }));
+    await written(served.execute({ type: 'overwrite', key: key, offset, value: part }));
     expected = Buffer.concat([expected, Buffer.alloc(Math.max(0, offset + length - expected.length))]);
     part.copy(expected, offset);
     expect(value() === expected.toString()).toBe(true);

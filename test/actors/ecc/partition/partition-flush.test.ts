@@ -73,9 +73,10 @@ test('of one database keeps the others, which the next primary still counts', as
   ]);
 });
 
-describe('if other members do not support that entry, a flush', () => {
+describe('beside a key of another database, a flush', () => {
   beforeEach(() => {
-    served.deletesKeysAtomically = false;
+    served.execute(set('1', { key: keyIn(1, key(0)) }));
+    served.commit();
   });
 
   test('removes the keys in several entries and answers when the last is committed', async () => {
@@ -83,7 +84,7 @@ describe('if other members do not support that entry, a flush', () => {
     const flush = served.execute({ type: 'flush' });
     await served.scheduler.settle();
     expect(served.primary.lastIndex - before).toBe(5);
-    expect(served.primary.store.values.keyCount).toBe(0);
+    expect(served.primary.store.values.keyCount).toBe(1);
     served.commit(served.primary.lastIndex - 1);
     expect(flush.outcome).toBeUndefined();
     served.commit();

@@ -6,10 +6,8 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Decisions } from '../../../../src/actors/ecc/partition/decisions.js';
 import { PartitionService } from '../../../../src/actors/ecc/partition/partition-service.js';
-import { featuresOf } from '../../../../src/base/features.js';
 import type { Incarnation, NodeId } from '../../../../src/base/ids.js';
 import { NULL_LOGGER } from '../../../../src/base/log.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../../src/core/cluster/cluster-version.js';
 import { ValueCompressor } from '../../../../src/core/compression/value-compressor.js';
 import { EMPTY_HEADER } from '../../../../src/core/replication/codecs/entry-codec.js';
 import { Notes } from '../../../../src/core/replication/notes.js';
@@ -70,7 +68,6 @@ class Led {
         memory: unlimitedMemory(),
         pace: new TransferPace(),
         passes: new SegmentPasses(),
-        supportsReplay: () => true,
         port: recordingPort(this.effects),
         newStore: () => new RecordedStore(state, { compressor }),
         sums: new MemorySumsCache(() => ({ heldBytes: 0, reservedBytes: 0 })),
@@ -94,8 +91,6 @@ class Led {
       sendEvictionNotices: ignore,
       onChanged: ignore,
       release: ignore,
-      features: () => featuresOf(NEWEST_CLUSTER_VERSION),
-      deletesKeysAtomically: () => true,
       largestWriteBytes: () => Infinity,
       compress: (write) => write,
       rebuilder: {

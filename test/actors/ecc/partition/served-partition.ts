@@ -6,7 +6,6 @@ import { PartitionService } from '../../../../src/actors/ecc/partition/partition
 import { CoordinatorState, type TransactionDeps } from '../../../../src/actors/ecc/transactions/transaction-deps.js';
 import { TransactionGate } from '../../../../src/actors/snapshots/transaction-gate.js';
 import type { DcacheError } from '../../../../src/base/errors.js';
-import { featuresOf } from '../../../../src/base/features.js';
 import { NULL_LOGGER } from '../../../../src/base/log.js';
 import { NULL_METRICS } from '../../../../src/base/metrics.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../../src/core/cluster/cluster-version.js';
@@ -76,7 +75,6 @@ export class ServedPartition {
   needed: readonly number[] = [];
   wallMs = 1_000_000;
   /** Whether the other members support a flush as one entry. */
-  deletesKeysAtomically = true;
   /** The admission decision for every set. */
   takesSlowPath = false;
   /** The reason why waiting is futile. */
@@ -128,8 +126,6 @@ export class ServedPartition {
       },
       lease,
       scheduler,
-      features: () => featuresOf(this.clusterVersion),
-      deletesKeysAtomically: () => this.deletesKeysAtomically,
       clock: { timeMs: () => this.wallMs, maybeLogTime: () => false },
       largestWriteBytes: () => 10_000_000,
       onMemoryFreed: () => undefined,

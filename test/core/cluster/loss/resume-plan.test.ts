@@ -72,10 +72,9 @@ describe('successors', () => {
     expect(plan({ 1: EMPTY, 2: EMPTY, 4: EMPTY, ...successors([3]) }, { lossPolicy: 'reset' })).toEqual(resume(3));
   });
 
-  test('are ignored with the image of another incarnation, or before all nodes support them', () => {
+  test('are ignored with the image of another incarnation', () => {
     const old = { resumes: [{ group: 0, incarnation: incarnationOf(1, 7).incarnation, ...STOPPED }] };
     expect(plan({ 1: { ...EMPTY, report: old } })?.type).toBe('remove');
-    expect(plan(successors([1]), { clusterVersion: 4 })?.type).toBe('remove');
   });
 });
 

@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest';
-import { NEWEST_CLUSTER_VERSION } from '../../../../src/core/cluster/cluster-version.js';
 import { previewLosses } from '../../../../src/core/cluster/loss/loss-plan.js';
 import { applyMapCommand } from '../../../../src/core/cluster/map/apply-map-command.js';
 import type { ClusterMap } from '../../../../src/core/cluster/map/cluster-map.js';
@@ -29,15 +28,12 @@ const PREPARED = applyAll(OUT, [
 ]);
 const SALVAGE = { type: 'salvage', group: 0, epoch: 2, survivors: [incarnationOf(3)] } as const;
 
-test('a salvage needs a parity holder, enough copies, an expired lease and cluster version 10', () => {
-  const plan = (changes: Parameters<typeof observe>[2], clusterVersion = NEWEST_CLUSTER_VERSION) =>
-    planMapChange(OUT, observe(OUT, 3, changes, { clusterVersion }));
+test('a salvage needs a parity holder, enough copies and an expired lease', () => {
+  const plan = (changes: Parameters<typeof observe>[2]) => planMapChange(OUT, observe(OUT, 3, changes));
   expect(plan({ 1: retaining(5), 2: RESTARTED })).toEqual(SALVAGE);
-  expect(plan({ 1: retaining(5), 2: RESTARTED }, 9)?.type).toBe('join');
   expect(plan({ 1: retaining(5), 2: { incarnation: 2 } })?.type).toBe('join');
   expect(plan({ 2: RESTARTED })?.type).toBe('join');
   expect(plan({ 1: retaining(5), 3: RESTARTED })).toMatchObject({ type: 'join', orphans: [0] });
-  expect(plan({ 1: retaining(5), 3: RESTARTED }, 9)).not.toHaveProperty('orphans');
   expect(applyMapCommand(OUT, { ...SALVAGE, survivors: [incarnationOf(2)] }, 20)).toBe(OUT);
 });
 

@@ -2,7 +2,6 @@
  * Tests volume snapshots taken at different times. Group 0 of RS(2,1) has its data on n1 and n2, and its parity on n3.
  */
 import { expect, test } from 'vitest';
-import { NEWEST_CLUSTER_VERSION } from '../../../../src/core/cluster/cluster-version.js';
 import {
   applyDictionaryCommand,
   type Dictionary,
@@ -38,7 +37,7 @@ function restored(extents: readonly Extent[], isPartial = false, map = MAP): Obs
     ];
     return [i + 1, { incarnation: 2, leased: false, report: { resumes, offeredDictionary: needs } }] as const;
   });
-  return observe(map, 3, Object.fromEntries(changes), { members: nodes(3), clusterVersion: NEWEST_CLUSTER_VERSION });
+  return observe(map, 3, Object.fromEntries(changes), { members: nodes(3) });
 }
 
 function outcome(observed: Observations, map = MAP): readonly [string | undefined, readonly string[]] {

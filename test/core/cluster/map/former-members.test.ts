@@ -46,10 +46,9 @@ function applyPlan(map: ClusterMap, changes: Changes): ClusterMap {
 describe('a member that leaves', () => {
   const removal = { type: 'remove', group: 0, epoch: 1, member: incarnationOf(3) };
 
-  test('is listed if it will write its values, from cluster version 7 on', () => {
+  test('is listed if it will write its values', () => {
     const stops = { 3: { report: { leaving: true, keepsCopy: true } } };
     expect(plan(MAP, stops)).toEqual({ ...removal, keepsCopy: true });
-    expect(plan(MAP, stops, { clusterVersion: 6 })).toEqual(removal);
     expect(decodeMap(encodeMap(WITHOUT_N1))).toEqual(WITHOUT_N1);
   });
 

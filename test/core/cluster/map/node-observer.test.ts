@@ -1,7 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { NodeId } from '../../../../src/base/ids.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../../src/core/cluster/cluster-version.js';
 import type { DataReport } from '../../../../src/core/cluster/leases/heartbeat.js';
 import { unavailableGroupsOf } from '../../../../src/core/cluster/loss/loss-plan.js';
 import { EMPTY_MAP, sameMember, type GroupMember } from '../../../../src/core/cluster/map/cluster-map.js';
@@ -34,7 +33,6 @@ function monitor(map = MAP, members: readonly NodeId[] = []): NodeObserver {
     timeoutFactor: 1,
     term: TERM,
     members: () => members,
-    clusterVersion: () => NEWEST_CLUSTER_VERSION,
   });
   created.onMap(map, NOW, 0);
   return created;

@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest';
-import { FEATURE_VERSIONS } from '../../../../src/base/features.js';
 import { applyMapCommand } from '../../../../src/core/cluster/map/apply-map-command.js';
 import {
   decodeMap,
@@ -26,11 +25,9 @@ test('a stopping node is listed once, before it leaves its groups', () => {
   expect(planMapChange(LISTED, observe(LISTED, 5, STOPPING))).toMatchObject({ type: 'remove', member });
 });
 
-test('no node is listed that saves nothing, or while older nodes could not read the command', () => {
+test('no node is listed that saves nothing', () => {
   for (const report of [{ leaving: true, loads }, { keepsCopy: true }])
     expect(planRestartBegin(MAP, observe(MAP, 5, { 5: { report } }))).toBeUndefined();
-  const clusterVersion = FEATURE_VERSIONS.plannedRestarts - 1;
-  expect(planMapChange(MAP, observe(MAP, 5, STOPPING, { clusterVersion }))).toMatchObject({ type: 'remove' });
 });
 
 test('the grace period covers all workers of the machine', () => {

@@ -70,10 +70,9 @@ test('a peer that must be rejected ends the search', () => {
   expect(admission).toMatchObject({ type: 'refused', refusal: { code: 'WRONG_CLUSTER' } });
 });
 
-test('an additional worker never founds, and joins only a cluster whose leaders support workers', () => {
+test('an additional worker never founds, and only joins', () => {
   const worker = { ...nodeIdentity('n3'), machine: 'n1', workers: 2 };
-  const memberAt = (clusterVersion: number) => [answer({ ...nodeIdentity('n1'), clusterId: CLUSTER, clusterVersion })];
+  const members = [answer({ ...nodeIdentity('n1'), clusterId: CLUSTER })];
   expect(decideAdmission(worker, THREE, [answer(nodeIdentity('n1'))]).type).toBe('wait');
-  expect(decideAdmission(worker, THREE, memberAt(8)).type).toBe('refused');
-  expect(decideAdmission(worker, THREE, memberAt(9)).type).toBe('join');
+  expect(decideAdmission(worker, THREE, members).type).toBe('join');
 });

@@ -69,12 +69,11 @@ test('the initial members are ignored once either node belongs to a cluster', ()
   expect(refusePeer(joining, nodeIdentity('n1', { clusterId: CLUSTER }))).toBeUndefined();
 });
 
-test('the code of the flags no longer matters once the cluster has groups, except to an earlier release', () => {
-  const ecc = { mode: 'ecc', k: 2, m: 1, newestVersion: 10, clusterVersion: 9 } as const;
+test('the code of the flags no longer matters once the cluster has groups', () => {
+  const ecc = { mode: 'ecc', k: 2, m: 1 } as const;
   const member = nodeIdentity('n1', { ...ecc, clusterId: CLUSTER });
   const joiner = nodeIdentity('n4', { ...ecc, k: 3, m: 2 });
   expect(refusePeer(member, joiner, true)).toBeUndefined();
   expect(refusePeer(joiner, member)).toBeUndefined();
   expect(refusePeer(member, joiner, false)?.code).toBe('CONFIG_INVALID');
-  expect(refusePeer({ ...member, newestVersion: 9 }, joiner, true)?.code).toBe('CONFIG_INVALID');
 });

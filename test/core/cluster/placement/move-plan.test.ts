@@ -216,7 +216,6 @@ describe('nothing moves', () => {
   const missing = applyAll(MAP, [{ type: 'remove', group: 2, epoch: 1, member: incarnationOf(1) }]);
 
   test.each<[string, ClusterMap, Partial<Observations>]>([
-    ['while nodes of release 0.1.0 are members', MAP, { clusterVersion: 1 }],
     ['while the leader is new', MAP, { leaderSinceMs: NOW - 10 }],
     ['while a member is missing on the same nodes', missing, {}],
     ['while another position moves on the same nodes', moving, {}],

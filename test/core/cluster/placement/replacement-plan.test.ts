@@ -1,5 +1,4 @@
 import { describe, expect, test } from 'vitest';
-import { NEWEST_CLUSTER_VERSION } from '../../../../src/core/cluster/cluster-version.js';
 import { defaultGroups } from '../../../../src/core/cluster/default-layout.js';
 import { applyMapCommand } from '../../../../src/core/cluster/map/apply-map-command.js';
 import { EMPTY_MAP, type ClusterMap } from '../../../../src/core/cluster/map/cluster-map.js';
@@ -32,14 +31,13 @@ function plan(
   changes: Changes,
   removed: readonly number[],
   replaceAfterMs = 0,
-  clusterVersion = NEWEST_CLUSTER_VERSION,
 ) {
   const members = without(count, ...removed);
   const leaderSinceMs = NOW - MINUTES_10;
   return planReplacement(
     map,
     groupOf(map, id),
-    observe(map, count, changes, { members, replaceAfterMs, leaderSinceMs, clusterVersion }),
+    observe(map, count, changes, { members, replaceAfterMs, leaderSinceMs }),
   );
 }
 
@@ -189,52 +187,6 @@ describe('the positions of a node that is gone', () => {
     expect(map.groups.map(({ holders }) => holders)).toEqual(
       replaceAll(without3(WIDE), 7, DOWN, [3]).groups.map(({ holders }) => holders),
     );
-  });
-});
-
-describe('below the cluster version that counts positions', () => {
-  test('a spare that has begun to replace a node takes its other positions, and none of another node', () => {
-    const started = applyAll(OUT, [{ type: 'replace-holder', group: 0, epoch: 2, holder: node(3), by: node(7) }]);
-    expect(plan(started, 1, 7, DOWN, [3], 0, 1)).toEqual(replaced(1, 7));
-
-    const finished = applyAll(started, [{ type: 'replace-holder', group: 1, epoch: 2, holder: node(3), by: node(7) }]);
-    const isolated = applyAll(finished, [{ type: 'remove', group: 1, epoch: 2, member: incarnationOf(4) }]);
-    expect(plan(isolated, 1, 7, { ...DOWN, 4: { incarnation: 0 } }, [3, 4], 0, 1)).toEqual(replaced(1, 6, 4, 3));
-    expect(plan(isolated, 1, 5, { ...DOWN, 4: { incarnation: 0 } }, [3, 4], 0, 1)).toBeUndefined();
-  });
-
-  test('a spare replaces only one of two missing nodes, although all groups are planned together', () => {
-    let map = applyAll(
-      OUT,
-      OUT.groups.map(({ id }) => ({ type: 'remove', group: id, epoch: 2, member: incarnationOf(4) }) as const),
-    );
-    const removed = { 3: silentFor(MINUTES_10), 4: silentFor(MINUTES_10) };
-    for (let rounds = 0; rounds < 2; rounds++) {
-      map = applyAll(
-        map,
-        map.groups.flatMap(({ id }) => plan(map, id, 7, removed, [], MINUTES_10, 1) ?? []),
-      );
-    }
-    const takenBy = (number: number) =>
-      MAP.groups.map(({ id, holders }) => holders[groupOf(map, id).holders.indexOf(node(number))]);
-    expect(takenBy(6)).toEqual(MAP.groups.map(() => node(3)));
-  });
-
-  test('a spare that has replaced a node holds each of its positions once', () => {
-    let map = OUT;
-    for (const { id } of MAP.groups) {
-      const command = plan(map, id, 7, DOWN, [3], 0, 1);
-      if (command !== undefined) map = applyMapCommand(map, command, 40 + id);
-    }
-    const positionsOf = ({ groups }: ClusterMap, number: number): readonly number[] =>
-      groups.map(({ holders }) => holders.indexOf(node(number)));
-    expect(positionsOf(map, 6)).toEqual(positionsOf(MAP, 3));
-    expect(positionsOf(map, 6).toSorted()).toEqual([0, 1, 2, 3, 4]);
-    expect(positionsOf(map, 7)).toEqual([-1, -1, -1, -1, -1]);
-  });
-
-  test('a node that holds positions gets no more', () => {
-    expect(plan(without3(WIDE), 2, 7, DOWN, [3], 0, 1)).toBeUndefined();
   });
 });
 

@@ -79,7 +79,6 @@ describe('the way back from a group that has lost a holder', () => {
   test.each([
     ['the holder may return', 5, { members: nodes(5) }],
     ['another node can replace it', 6, { members: [1, 2, 3, 4, 6].map(node) }],
-    ['a node has an older release', 4, { members: nodes(4), clusterVersion: 10 }],
   ])('waits if %s', (_name, count, changes) => {
     expect(planReshapeStep(map, observe(map, count, {}, changes))).toBeUndefined();
   });

@@ -53,7 +53,7 @@ function plan(request: Partial<Parameters<typeof planReshape>[2]>, cluster: Clus
     groupsPerNode: 4,
     ...cluster.observed,
   });
-  const defaults = { cancel: false, dryRun: true, minReplicas: 0, heldBackBy: [] };
+  const defaults = { cancel: false, dryRun: true, minReplicas: 0 };
   return planReshape(map, observed, { ...defaults, ...request }, reshapeMemory(STANDARD_LAYOUT));
 }
 
@@ -172,7 +172,6 @@ test.each<[string, Parameters<typeof plan>, string]>([
   ['a node that is down', [{}, { down: 4 }], 'n4 is down'],
   ['a node that is being removed', [{}, { observed: { draining: new Set([node(2)]) } }], 'n2 is stopping or being'],
   ['a removed holder', [{}, { observed: { members: nodes(5).slice(1) } }], 'the shard positions of n1'],
-  ['an older release', [{ heldBackBy: ['n2', 'n3'] }, { observed: { clusterVersion: 9 } }], 'upgrade n2, n3'],
   ['min-replicas-to-write', [{ m: 0, minReplicas: 1 }], 'min-replicas-to-write 0'],
   [
     'a partition that is too large',

@@ -3,13 +3,13 @@ import { describe, expect, test } from 'vitest';
 import { ByteReader, MalformedBytes } from '../../../../src/base/byte-reader.js';
 import { ByteWriter } from '../../../../src/base/byte-writer.js';
 import { decodeMessageBatch, encodeMessageBatch } from '../../../../src/core/replication/codecs/batch-codec.js';
-import { dataMessageBytes, readDataMessage } from '../../../../src/core/replication/codecs/message-codec.js';
+import { dataMessageBytes, writeDataMessage } from '../../../../src/core/replication/codecs/message-codec.js';
 import type { Append, AppendReply, DataMessage } from '../../../../src/core/replication/messages.js';
 import { ANY_DATA_MESSAGE, DATA_MESSAGES } from '../../../support/data-message-arbitraries.js';
 
-function encode(messages: readonly DataMessage[], joinsPartitions = true): Uint8Array {
+function encode(messages: readonly DataMessage[]): Uint8Array {
   const writer = new ByteWriter();
-  encodeMessageBatch(writer, messages, joinsPartitions);
+  encodeMessageBatch(writer, messages);
   return writer.finish();
 }
 
@@ -68,21 +68,21 @@ const someBatch = fc.array(
   { maxLength: 12 },
 );
 
-describe.each([true, false])('partitions merged: %s', (joinsPartitions) => {
-  test('messages round-trip in order, within the estimated size', () => {
+describe('a batch', () => {
+  test('round-trips in order, within the estimated size', () => {
     fc.assert(
       fc.property(someBatch, (messages) => {
-        const bytes = encode(messages, joinsPartitions);
+        const bytes = encode(messages);
         expect(decode(bytes)).toEqual(messages);
         expect(bytes.length).toBeLessThanOrEqual(messages.reduce((sum, message) => sum + dataMessageBytes(message), 1));
       }),
     );
   });
 
-  test('a truncated batch is refused', () => {
+  test('is refused if it is truncated', () => {
     fc.assert(
       fc.property(someBatch, fc.nat(), (messages, draw) => {
-        const bytes = encode(messages, joinsPartitions);
+        const bytes = encode(messages);
         expect(() => decode(bytes.subarray(0, draw % bytes.length))).toThrow(MalformedBytes);
       }),
     );
@@ -96,11 +96,11 @@ test('the Appends of all partitions are one message, and the replies another; ea
   expect([...encode(iteration)]).toEqual([4, ...answers, ...appends]);
 });
 
-test('in a cluster of an earlier version, messages are sent singly, as earlier releases read them', () => {
+test('single Appends and replies are read, which release 0.11.0 sends until it has applied the log', () => {
   const iteration = [answer(3, 7, 20), append(5, 8, 30), append(6, 1, 40)];
-  const reader = new ByteReader(encode(iteration, false));
-  expect(Array.from({ length: reader.varint() }, () => readDataMessage(reader))).toEqual(iteration);
-  reader.end();
+  const writer = new ByteWriter().varint(iteration.length);
+  for (const message of iteration) writeDataMessage(writer, message);
+  expect(decode(writer.finish())).toEqual(iteration);
 });
 
 test.each([
@@ -122,5 +122,5 @@ test('a reply may report a surplus, and an Append may return it (I110)', () => {
     { ...append(5, 8, 30), grantReturn: { serial: 1, keptBytes: 400_000 } },
     { ...answer(3, 7, 20), returnSerial: 1 },
   ];
-  expect(decode(encode(messages, true))).toEqual(messages);
+  expect(decode(encode(messages))).toEqual(messages);
 });

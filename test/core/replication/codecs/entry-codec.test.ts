@@ -36,6 +36,6 @@ test('a release does not refer to a move whose hole the same entry has plugged',
   const records = [{ to: 0, sizeBytes: 16, hasRest: false, from: 0, tag: 2 }];
   const checksums = { checksum: 0, successorChecksum: 0, deltaChecksum: 0 };
   writer.plug({ source: 6, target: 5, dueMs: Infinity, records, words: new Int32Array(4), ...checksums });
-  writer.release(5, 0, successor, true);
+  writer.release(5, 0, successor);
   expect(releasedIn(writer.finish(EMPTY_HEADER))).toEqual([successor]);
 });

@@ -27,22 +27,19 @@ test('a release has the bytes of its segment, whatever was moved before it', () 
         if (kind === 'cut') writer.finish(EMPTY_HEADER);
         else move(writer, kind === 'move' ? SEGMENT : SEGMENT + 1, kind === 'move' ? bytes : other, record * 64, 64);
       }
-      writer.release(SEGMENT, 0, bytes, true);
+      writer.release(SEGMENT, 0, bytes);
       expect(releasedBy(writer.finish(EMPTY_HEADER))).toEqual(bytes);
     }),
   );
 });
 
-test.each([
-  [true, 1.02],
-  [false, 1.77],
-])('if releases may be sparse (%s), emptying a segment that is 3/4 live takes %d times its size', (isSparse, ratio) => {
+test('emptying a segment that is 3/4 live takes about its size', () => {
   const bytes = patterned(256 * 1024, 1);
   const writer = new EntryWriter();
   for (let i = 0; i < 256; i++) if (i % 4 > 0) move(writer, SEGMENT, bytes, i * 1024, 1024);
-  writer.release(SEGMENT, 0, bytes, isSparse);
+  writer.release(SEGMENT, 0, bytes);
   const entry = writer.finish(EMPTY_HEADER);
-  expect(entry.length / bytes.length).toBeCloseTo(ratio, 1);
+  expect(entry.length / bytes.length).toBeCloseTo(1.02, 1);
   expect(Buffer.compare(releasedBy(entry)!, bytes)).toBe(0);
 });
 
@@ -51,7 +48,7 @@ test('a release that refers to bytes before its entry is malformed', () => {
   const writer = new EntryWriter();
   move(writer, SEGMENT, bytes, 0, 64);
   const moveBytes = writer.length;
-  writer.release(SEGMENT, 0, bytes, true);
+  writer.release(SEGMENT, 0, bytes);
   const releaseBytes = writer.length - moveBytes;
   const entry = writer.finish(EMPTY_HEADER);
   const withoutMove = Uint8Array.of(...new EntryWriter().finish(EMPTY_HEADER), ...entry.subarray(-releaseBytes));

@@ -111,8 +111,6 @@ export class GroupNodes {
     const hash = new SipKeyHash({ low: 1, high: 2 });
     const parts = { self, k, m, hash, codec, memory: this.newMemory(), layout: LAYOUT, maxKeyBytes: MAX_KEY_BYTES };
     const resync = {
-      supportsReplay: () => true,
-      supportsNotices: () => true,
       segmentsPerStep: this.memoryPrng.pick([8, 512]),
     };
     return new GroupReplica({ ...parts, ...resync, port: recordingPort(effects) }, group);

@@ -13,20 +13,20 @@ const logFrom = (origin: number) => ({
   costAt: (index: number) => origin + index * ENTRY_BYTES,
 });
 
-function nodeMemory(reportsSurplus: boolean): NodeMemory {
+function nodeMemory(): NodeMemory {
   const memory = new NodeMemory(
     new SlabPool(),
     { maxBytes: 256 * MIB, policy: 'lru' },
     { k: 3, m: 2, layout: STANDARD_LAYOUT },
   );
-  memory.adjustGrants(reportsSurplus);
+  memory.adjustGrants();
   return memory;
 }
 
 test('I110 holds while messages are lost, repeated and reordered', () => {
   for (let seed = 1; seed <= 30; seed++) {
     const prng = new Prng(seed);
-    const memory = nodeMemory(true);
+    const memory = nodeMemory();
     const [held, kept, primaryLog, memberLog] = [new HeldGrant(), new MemoryGrant(memory), logFrom(0), logFrom(777)];
     const messages: (() => void)[] = [];
     const send = (askedBytes: number): void => {
@@ -57,12 +57,6 @@ test('I110 holds while messages are lost, repeated and reordered', () => {
     expect(kept.returnSerial).toBeGreaterThan(0);
     expect(Math.abs(kept.outstanding(memberLog) - memory.usualGrantBytes)).toBeLessThan(1);
   }
-});
-
-test('a member reports no surplus while a primary may be of an earlier release', () => {
-  const [grant, log] = [new MemoryGrant(nodeMemory(false)), logFrom(0)];
-  expect(grant.renew(log, 0, 8 * MIB)).toBe(8 * MIB);
-  expect(grant.surplusBytes(log)).toBe(0);
 });
 
 test('a primary keeps a surplus that a write has asked for', () => {

@@ -1,5 +1,3 @@
-import { FEATURE_VERSIONS, featuresOf } from '../../../../src/base/features.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../../src/core/cluster/cluster-version.js';
 import { expect, test, vi } from 'vitest';
 import { NodeMemory, type MemoryUser } from '../../../../src/core/replication/memory/node-memory.js';
 import { MemorySumsCache } from '../../../../src/core/replication/resync/memory-sums-cache.js';
@@ -120,10 +118,10 @@ test('a large node that evicts lets data take 95% of its limit, and shrinks its 
   const shape = { k: 3, m: 2, layout: STANDARD_LAYOUT, shardCounts: { data: 12, parity: 8 } };
   const memory = new NodeMemory(new SlabPool(), { maxBytes: 2_000 * MIB, policy: 'lru' }, shape);
   expect(memory.capacityBytes).toBeGreaterThan(1_900 * MIB);
-  memory.adjustGrants(true);
+  memory.adjustGrants();
   expect(memory.usualGrantBytes).toBe(4 * memory.defaultGrantBytes);
   memory.join(user(1_900 * MIB));
-  expect([memory.adjustGrants(true), memory.adjustGrants(true)]).toEqual([true, false]);
+  expect([memory.adjustGrants(), memory.adjustGrants()]).toEqual([true, false]);
   expect(memory).toMatchObject({ usualGrantBytes: memory.defaultGrantBytes, pressure: 'none' });
 });
 
@@ -137,7 +135,6 @@ function withRecords(liveMib: number, deadMib: number, policy: EvictionPolicy = 
   const [liveBytes, writtenBytes] = [liveMib * MIB, (liveMib + deadMib) * MIB];
   const sums = new MemorySumsCache(() => ({ heldBytes: writtenBytes, reservedBytes: 0, liveBytes, writtenBytes }));
   memory.join({ sums, parityBytes: 0 });
-  memory.adjustDeferral(featuresOf(NEWEST_CLUSTER_VERSION));
   return memory;
 }
 
@@ -161,12 +158,6 @@ test('I151: dead records leave headroom, and space for a backlog', () => {
   expect(memory.hasHeadroom).toBe(true);
   expect(memory.hasCacheSpace('backlog', memory.backlogs.limitBytes / 2)).toBe(true);
   expect(memory.mostPlaces(5)).toBe(withRecords(600, 80).mostPlaces(5));
-});
-
-test('a node has no room for dead records while a primary could not read that', () => {
-  const memory = withRecords(100, 0);
-  memory.adjustDeferral(featuresOf(FEATURE_VERSIONS.deferredCleaning - 1));
-  expect(memory.hasRoomForDead).toBe(false);
 });
 
 test('a reshape to a wider code frees none of the reserve that its cancellation needs again', () => {

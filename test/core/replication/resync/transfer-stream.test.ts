@@ -57,7 +57,7 @@ function startStream(): StartedStream {
     store.set(Buffer.from(`key ${i}`), Buffer.alloc(1_000, i), i + 1, 1);
   }
   const flow = new Flow();
-  const stream = new TransferStream({ group: 0, position: 0 }, JOIN_INDEX, flow, true);
+  const stream = new TransferStream({ group: 0, position: 0 }, JOIN_INDEX, flow);
   finished(stream.begin(partition, new PartitionLog(0, 0), 1, EMPTY_HEADER));
   expect(types(stream, NOW_MS)).toEqual(['transfer-begin']);
   stream.onRetained({ ...NAME, type: 'transfer-kept', joinIndex: JOIN_INDEX, form: 'raw', numbers: [] }, NOW_MS);

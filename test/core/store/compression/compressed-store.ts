@@ -17,11 +17,13 @@ import { type SegmentLayout, STANDARD_LAYOUT } from '../../../../src/core/store/
 import { RecordView } from '../../../../src/core/store/segments/record.js';
 import type { SegmentStore } from '../../../../src/core/store/segments/segment-store.js';
 import { newCompressor, openDictionary, recompressionFor } from '../../../support/compression.js';
+import type { StoredForm } from '../../../../src/core/store/compression/record-compression.js';
+import { pageBytesOf } from '../../../../src/core/store/segments/extents.js';
 import { NEWEST_FORMATS } from '../../../support/newest-formats.js';
 import { bytes } from '../store-fixture.js';
 
 export const COMMON = '{"cookie":{"originalMaxAge":86400000,"httpOnly":true,"path":"/","sameSite":"lax"},"user":';
-/** A test that turns `usesBlocks` off gets the formats of the first version with Zstandard. */
+/** A test that turns `usesBlocks` off stores what the first release with Zstandard did: large strings in pages. */
 const FORMATS_OF_VERSION_10 = formatRulesOf(FORMAT_RULES.indexOf('protectsKeys'));
 
 /** Returns compressible text that differs by seed and position. */
@@ -38,21 +40,24 @@ export class CompressedStore {
   readonly leader: SegmentKvStore;
   /** It is updated only in raft mode, where compression is not immediate. */
   readonly follower: SegmentKvStore;
+  private readonly usesBlocks: boolean;
   private nowMs = 0;
+  private isPlanning = false;
 
   constructor(
     options: Partial<RecompressionDeps> & { readonly layout?: SegmentLayout; readonly usesBlocks?: boolean } = {},
   ) {
     const { layout, usesBlocks = true, ...changed } = options;
     const { compressor } = this;
+    this.usesBlocks = usesBlocks;
     const compress = (value: Uint8Array): Uint8Array | undefined => compressor.compress(value, this.maxBytes);
     this.writes = new CompressedWrites({
       compressor,
       rules: { isOn: true, exceptPrefixes: [] },
       maxBytes: (layout ?? STANDARD_LAYOUT).fragmentAboveBytes,
       metrics: NULL_METRICS,
-      usesBlocks: () => usesBlocks,
     });
+    if (!usesBlocks) this.writes.blocksOf = (_key, content) => (this.isPlanning ? this.pagesOf(content) : undefined);
     this.recompression = recompressionFor(compressor, { compress, blocks: this.writes, ...changed });
     const newStore = (): SegmentKvStore =>
       new SegmentKvStore({ compressor, ...(layout && { layout, maxKeyBytes: 100 }) });
@@ -73,8 +78,17 @@ export class CompressedStore {
     return this.segments.partition.table.layout.fragmentAboveBytes;
   }
 
+  private pagesOf(content: Uint8Array): StoredForm[] {
+    const pageBytes = pageBytesOf(this.segments.partition.table.layout);
+    return Array.from({ length: Math.ceil(content.length / pageBytes) }, (_, i) => {
+      const page = content.subarray(i * pageBytes, (i + 1) * pageBytes);
+      const compressed = this.compressor.compress(page, this.maxBytes);
+      return { bytes: compressed ?? page, isCompressed: compressed !== undefined };
+    });
+  }
+
   limit(rules: MemoryRules): void {
-    const formats = this.writes.usesBlocks ? NEWEST_FORMATS : FORMATS_OF_VERSION_10;
+    const formats = this.usesBlocks ? NEWEST_FORMATS : FORMATS_OF_VERSION_10;
     for (const store of [this.leader, this.follower]) store.setMemoryRules({ ...rules, ...formats });
   }
 
@@ -112,7 +126,9 @@ export class CompressedStore {
 
   /** Returns the writes of the next step of recompression, which is two seconds after the previous one. */
   plan(): readonly LoggedWrite[] {
+    this.isPlanning = true;
     const rewrites = this.recompression.step(this.segments, (this.nowMs += 2_000));
+    this.isPlanning = false;
     return rewrites.map((rewrite) => ({ type: 'rewrite', ...rewrite }));
   }
 

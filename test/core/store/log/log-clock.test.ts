@@ -11,15 +11,14 @@ const START_MS = 1_800_000_000_000;
 
 let elapsedMs: number;
 let errorMs: number;
-let mayLogOffset: boolean;
 
 beforeEach(() => {
-  [elapsedMs, errorMs, mayLogOffset] = [0, 0, true];
+  [elapsedMs, errorMs] = [0, 0];
 });
 
 function takeOver(logged: LogTime = { timeMs: 0, clockOffsetMs: 0 }): LogClock {
   const wallMs = (): number => START_MS + elapsedMs + errorMs;
-  return new LogClock({ wallMs, monotonicMs: () => elapsedMs, mayLogOffset: () => mayLogOffset }, logged);
+  return new LogClock({ wallMs, monotonicMs: () => elapsedMs }, logged);
 }
 
 /** The log time relative to the true time, and the offset, one second later and with this error of the wall clock. */
@@ -48,11 +47,8 @@ describe('the log time', () => {
     expect(readWith(takeOver(), -1_000)).toEqual([0, 0]);
   });
 
-  test('gets its offset only when the cluster version allows it', () => {
-    mayLogOffset = false;
+  test('gets an offset if the log is ahead', () => {
     const clock = takeOver({ timeMs: START_MS + HOUR_MS, clockOffsetMs: 0 });
-    expect(readWith(clock, 0)).toEqual([HOUR_MS, 0]);
-    mayLogOffset = true;
     expect(readWith(clock, 0)).toEqual([HOUR_MS, HOUR_MS]);
   });
 

@@ -107,7 +107,7 @@ function newSource(prng: Prng, source: number): Source {
     keyIn(i % 5 === 0 ? 1 : 0, text(`${prng.below(1e6)}:${source}${i}`)),
   );
   for (let i = 0; i < 80; i++) partition.write(someWrite(prng, keys));
-  const records = new RecordExport(partition.store, { ranges: TARGETS, source, sources: 2, sendsUse: true, ...SIZES });
+  const records = new RecordExport(partition.store, { ranges: TARGETS, source, sources: 2, ...SIZES });
   partition.recorder.observer = records;
   return { partition, keys, records };
 }
@@ -178,7 +178,7 @@ describe('an export', () => {
     return { type: 'set', key: text(key), value: noise(1, bytes), lifetime, condition: ALWAYS, returnOld: false };
   };
   const exportOf = (partition: Partition): RecordExport => {
-    const options = { ranges: [ALL_SLOTS], source: 0, sources: 1, sendsUse: true, ...SIZES };
+    const options = { ranges: [ALL_SLOTS], source: 0, sources: 1, ...SIZES };
     return (partition.recorder.observer = new RecordExport(partition.store, options));
   };
 

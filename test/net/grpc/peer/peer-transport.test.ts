@@ -8,10 +8,10 @@ import type { BackoffRange } from '../../../../src/base/backoff.js';
 import { DcacheError } from '../../../../src/base/errors.js';
 import type { NodeId } from '../../../../src/base/ids.js';
 import { NULL_LOGGER } from '../../../../src/base/log.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../../src/core/cluster/cluster-version.js';
 import type { Heartbeat, HeartbeatReply } from '../../../../src/core/cluster/leases/heartbeat.js';
 import type { NodeIdentity } from '../../../../src/core/cluster/membership/node-identity.js';
 import type { PeerMessage } from '../../../../src/core/raft/messages.js';
+import { PeerLink } from '../../../../src/net/grpc/peer/peer-link.js';
 import { PeerServer } from '../../../../src/net/grpc/peer/peer-server.js';
 import { GrpcPeerTransport } from '../../../../src/net/grpc/peer/peer-transport.js';
 import { MAGIC } from '../../../../src/net/link/frame.js';
@@ -21,9 +21,6 @@ import { nodeIdentity } from '../../../core/cluster/some-members.js';
 import { directoryOf, reportOf } from '../../../support/directories.js';
 import { waitFor } from '../../../support/wait-for.js';
 
-/** The members that the nodes know. */
-let newestVersion: number;
-
 /** A node that has only the transport. */
 class Peer implements PeerHandler {
   readonly transport: GrpcPeerTransport;
@@ -32,7 +29,6 @@ class Peer implements PeerHandler {
   readonly refusals: string[] = [];
   readonly unreachable: number[] = [];
   connections = 0;
-  clusterVersion = newestVersion;
   mode: NodeIdentity['mode'] = 'raft';
   /** Its reason for refusing peers. */
   refuses: DcacheError | undefined;
@@ -70,8 +66,8 @@ class Peer implements PeerHandler {
   }
 
   nodeIdentity(): NodeIdentity {
-    const { raftId, clusterVersion, mode } = this;
-    return nodeIdentity(`n${raftId}`, { raftId, clusterVersion, mode, newestVersion, incarnation: raftId });
+    const { raftId, mode } = this;
+    return nodeIdentity(`n${raftId}`, { raftId, mode, incarnation: raftId });
   }
 
   admitPeer(): void {
@@ -135,11 +131,9 @@ async function connectedPair(): Promise<{ one: Peer; two: Peer; address: PeerAdd
 }
 
 test.each([
-  ['ecc', NEWEST_CLUSTER_VERSION, true],
-  ['ecc', 15, false],
-  ['raft', NEWEST_CLUSTER_VERSION, false],
-] as const)('in %s mode, whether links to a peer of version %i rest is %s (I168 e)', async (mode, version, rests) => {
-  newestVersion = version;
+  ['ecc', true],
+  ['raft', false],
+] as const)('in %s mode, whether links rest is %s (I168 e)', async (mode, rests) => {
   const dial = vi.spyOn(Link, 'dial');
   onTestFinished(() => void vi.restoreAllMocks());
   const [one, two] = [new Peer(1), new Peer(2)];
@@ -149,12 +143,12 @@ test.each([
   expect(dial.mock.calls.map(([{ timings }]) => timings.rest !== undefined)).toEqual([rests, rests]);
 });
 
-describe.each([
-  ['links', NEWEST_CLUSTER_VERSION],
-  ['the streams of earlier releases', 3],
-])('over %s', (_, version) => {
+describe.each(['links', 'streams'])('over %s', (over) => {
   beforeEach(() => {
-    newestVersion = version;
+    if (over === 'links') return;
+    const openLinks = vi.spyOn(PeerLink.prototype as unknown as { openLinks(): Promise<undefined> }, 'openLinks');
+    openLinks.mockResolvedValue(undefined);
+    return () => openLinks.mockRestore();
   });
 
   test('messages arrive, each stream in order', async () => {
@@ -232,40 +226,19 @@ describe.each([
     ],
   };
 
-  // Version 2 has changed the encoding of heartbeats.
-  test.each([1, version])(
-    'in cluster version %i heartbeats and replies arrive intact, with their sender',
-    async (version) => {
-      const { one, two } = await connectedPair();
-      one.clusterVersion = version;
-      const messages: ControlMessage[] = [
-        // Release 0.1.0 reports no positions, loads, zones or dictionaries.
-        {
-          type: 'heartbeat',
-          heartbeat: {
-            ...FULL_HEARTBEAT,
-            ...(version === 1 && { offeredDictionary: undefined }),
-            ...(version === 1
-              ? { mostPlaces: 0, loads: [], packedFrom: 0, zone: '', halting: false, resumes: [] }
-              : {}),
-            ...(version === 1
-              ? { keepsCopy: false, commitsWaiting: [], adopting: [], retained: [], disconnected: [] }
-              : {}),
-          },
-        },
-        {
-          type: 'heartbeat-reply',
-          reply: { ...FULL_REPLY, ...(version === 1 && { unreachable: [], awaitingRoom: [] }) },
-        },
-      ];
-      for (const message of messages) one.transport.sendControl(2, message);
-      one.transport.send([heartbeat(1)]);
-      for (const message of messages) one.transport.sendControl(9, message);
-      await waitFor('they have arrived', () => two.control.length === 2 && two.received.length === 1);
-      expect(two.control.map(({ message }) => message)).toEqual(messages);
-      expect(two.control[0]?.from).toMatchObject({ nodeId: 'n1', raftId: 1 });
-    },
-  );
+  test('heartbeats and replies arrive intact, with their sender', async () => {
+    const { one, two } = await connectedPair();
+    const messages: ControlMessage[] = [
+      { type: 'heartbeat', heartbeat: FULL_HEARTBEAT },
+      { type: 'heartbeat-reply', reply: FULL_REPLY },
+    ];
+    for (const message of messages) one.transport.sendControl(2, message);
+    one.transport.send([heartbeat(1)]);
+    for (const message of messages) one.transport.sendControl(9, message);
+    await waitFor('they have arrived', () => two.control.length === 2 && two.received.length === 1);
+    expect(two.control.map(({ message }) => message)).toEqual(messages);
+    expect(two.control[0]?.from).toMatchObject({ nodeId: 'n1', raftId: 1 });
+  });
 
   test('discovery messages arrive intact', async () => {
     const { one, two } = await connectedPair();
@@ -281,13 +254,12 @@ describe.each([
     expect(two.control.map(({ message }) => message)).toEqual(messages);
   });
 
-  test.each([1, version])('in cluster version %i a malformed heartbeat closes the connection', async (version) => {
+  test('a malformed heartbeat closes the connection', async () => {
     const { one, two } = await connectedPair();
-    one.clusterVersion = version;
     one.transport.sendControl(2, { type: 'heartbeat', heartbeat: { ...FULL_HEARTBEAT, nodeId: 'no id' as NodeId } });
     await waitFor('the connection has closed', () => one.unreachable.includes(2));
     // Only the receiving end of a link logs the reason.
-    expect(one.refusals).toEqual(newestVersion < 5 ? ['n2: unreadable message: not a node id'] : []);
+    expect(one.refusals).toEqual(over === 'streams' ? ['n2: unreadable message: not a node id'] : []);
     expect(two.control).toEqual([]);
   });
 
@@ -430,7 +402,6 @@ describe.each([
 });
 
 test.each([true, false])('links are used where they can connect (%s), otherwise streams', async (passesLinks) => {
-  newestVersion = NEWEST_CLUSTER_VERSION;
   const [one, two] = [new Peer(1, { initialDelayMs: 1, maxDelayMs: 4 }), new Peer(2)];
   const address = await two.listen();
   let linkBytes = 0;
