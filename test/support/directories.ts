@@ -23,5 +23,5 @@ export function directoryOf(names: string, down: readonly number[] = []): Direct
 }
 
 export function viewOf(directory: Directory | undefined, changed: Partial<DiscoveryView> = {}): DiscoveryView {
-  return { directory, nameCount: 3, hasLeader: true, leaderLacksDiscovery: false, disconnected: [], ...changed };
+  return { directory, nameCount: 3, hasLeader: true, disconnected: [], ...changed };
 }

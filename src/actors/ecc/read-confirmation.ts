@@ -8,7 +8,7 @@
  * epoch have promised that epoch, and at least one of them was a member of this one. No other primary had therefore
  * served when the value was read.
  *
- * The query is a shard request for a nonexistent stripe, which every release answers with its epoch. All reads of one
+ * The query is a shard request for a nonexistent stripe, which a holder answers with its epoch. All reads of one
  * event-loop iteration share one query. An unanswered query is repeated, and fails with the next change of the group.
  */
 import type { NodeId } from '../../base/ids.js';

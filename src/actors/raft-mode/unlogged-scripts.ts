@@ -125,7 +125,7 @@ export class UnloggedScripts {
     }
   }
 
-  /** Returns undefined if the script has changes after all. The flag comes from its sender, which may be any release. */
+  /** Returns undefined if the script has changes after all. The flag comes from its sender. */
   private runReadOnly(request: ScriptedTransaction): KvReply | undefined {
     const { engine, beginReads, store } = this.deps;
     // Only the log expires keys (I2), so the script's clock stops short of the earliest expiry that is not logged yet.

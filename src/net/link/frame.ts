@@ -27,7 +27,7 @@ export const PAYLOAD_UNIT_BYTES = 8;
 export const MAGIC = 0xdc;
 /**
  * The frame types, whose indexes are their numbers on the wire. Those from `forwarding` on belong to forwarding links
- * (links/forwarding/), and are sent only to nodes that have announced support, because older nodes know none of them.
+ * (links/forwarding/).
  * `client` opens a client link, `pubsub` a link on which a node relays published messages, `control` a link between
  * control threads, and `near` the link of a near cache. `transfer` carries large values. `unreadable` ends a data
  * link whose receiver has met an internal error.

@@ -27,7 +27,7 @@ const MAX_REASON_LENGTH = 500;
 export interface LinkSelf extends GroupMember {
   /** Returns the cluster id, or an empty string until this node permanently belongs to a cluster. */
   clusterId(): string;
-  /** The code of the node's flags. Only releases up to 0.4.0 compare it. */
+  /** The code of the node's flags. The handshake has fields for it, which no node compares. */
   readonly k: number;
   readonly m: number;
 }

@@ -11,7 +11,7 @@ import type { MetricsRecorder } from '../../platform/metrics/recorder.js';
 import type { NodeReport, SuspectReport } from '../../service/reports/cluster-report.js';
 import { describeSuspect, LATENCIES } from '../../service/reports/status/suspects.js';
 
-/** Verdicts expire, because a leader of an earlier release never revokes them. */
+/** Verdicts expire, because only a leader revokes them, and there may be none. */
 const EXPIRY_MS = 10 * ROUND_MS;
 
 export class KnownHealth {

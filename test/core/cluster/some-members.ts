@@ -34,6 +34,7 @@ export function membersOf(list: readonly Member[], changed: Partial<Members> = {
     list,
     founders: [1, 2, 3],
     nextRaftId,
+    keyEvents: '',
     expected: [],
     version: NEWEST_CLUSTER_VERSION,
     ...changed,
@@ -107,4 +108,5 @@ export const someMembers: fc.Arbitrary<Members> = fc.record({
   nextRaftId: fc.nat(),
   expected: fc.array(someNodeId, { maxLength: 3 }),
   version: fc.integer({ min: 1, max: 300 }),
+  keyEvents: fc.constantFrom('', 'xE'),
 });

@@ -111,8 +111,8 @@ export const FLUSH_MUTATIONS = [
     breaks: 'I147 f: an acting primary discards the segments that it cannot rebuild',
     scenario: 'a primary fails after its flush, and too few members are left for writes',
     file: 'src/actors/ecc/partition/partition-maintenance.ts',
-    find: 'if (mayDiscard &&',
-    put: 'if (mayDiscard && !isDeferred &&',
+    find: 'if (this.mayChange &&',
+    put: 'if (this.mayChange && !isDeferred &&',
   },
   {
     name: 'empty-segment-needs-an-operator',

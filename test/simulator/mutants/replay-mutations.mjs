@@ -35,14 +35,6 @@ export const REPLAY_MUTATIONS = [
     put: 'backlog.startSerial > (oldest?.backlog.startSerial ?? 0)',
   },
   {
-    name: 'sparse-release-before-its-version',
-    breaks: 'a release without sparse releases is sent none',
-    world: 'mixed',
-    file: 'src/actors/ecc/partition/partition-deps.ts',
-    find: 'formats.logsSparseReleases = features.sparseReleases;',
-    put: 'formats.logsSparseReleases = true;',
-  },
-  {
     name: 'image-without-retained-states',
     breaks: 'I140 a: a node that is out of sync saves its states',
     scenario: 'nodes restart from their images after writes',

@@ -29,7 +29,7 @@ import type { ControlDeps } from '../control-options.js';
 import type { ControlSender } from '../ports.js';
 import { Prober } from './prober.js';
 
-/** An evaluation outlasts an election, but not a leader of an earlier release. */
+/** An evaluation outlasts an election, but not a long time without a leader. */
 const EXPIRY_ROUNDS = 10;
 /** A slow leader keeps its groups for so long, because its successor could not reassign them at once (I4 d). */
 const TRANSFER_ROUNDS = 2;

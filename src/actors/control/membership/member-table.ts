@@ -48,7 +48,7 @@ export class MemberTable {
     return this.members.registry;
   }
 
-  get keyEvents(): string | undefined {
+  get keyEvents(): string {
     return this.members.keyEvents;
   }
 

@@ -4,8 +4,7 @@
  *
  *   description := format(1 byte) name bytes checksum members map users dictionaries      (all but the numbers are length-prefixed)
  *
- * Older formats are still read: format 3 has no dictionaries, format 2 also no users, and format 1 also no map. Formats
- * 2 and 3 are written whenever they can represent the state, because earlier releases can read them.
+ * Older formats are still read: format 3 has no dictionaries, format 2 also no users, and format 1 also no map.
  */
 import { ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
@@ -34,24 +33,18 @@ export interface SnapshotDescription {
   readonly dictionaries: Dictionaries;
 }
 
-function formatFor({ users, dictionaries }: SnapshotDescription): number {
-  if (dictionaries !== NO_DICTIONARIES) return FORMAT;
-  return users.length === 0 ? FORMAT_WITHOUT_USERS : FORMAT_WITHOUT_DICTIONARIES;
-}
-
 export function encodeDescription(description: SnapshotDescription): Uint8Array<ArrayBuffer> {
   const { file, members, map, users, dictionaries } = description;
-  const format = formatFor(description);
-  const writer = new ByteWriter()
-    .uint8(format)
+  return new ByteWriter()
+    .uint8(FORMAT)
     .lengthAndBytes(new TextEncoder().encode(file.name))
     .varint(file.bytes)
     .varint(file.checksum)
     .lengthAndBytes(encodeMembers(members))
-    .lengthAndBytes(encodeMap(map));
-  if (format > FORMAT_WITHOUT_USERS) writer.lengthAndBytes(encodeUsers(users));
-  if (format > FORMAT_WITHOUT_DICTIONARIES) writer.lengthAndBytes(encodeDictionaries(dictionaries));
-  return writer.finish();
+    .lengthAndBytes(encodeMap(map))
+    .lengthAndBytes(encodeUsers(users))
+    .lengthAndBytes(encodeDictionaries(dictionaries))
+    .finish();
 }
 
 /** @throws MalformedBytes */

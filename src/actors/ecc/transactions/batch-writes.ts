@@ -60,7 +60,7 @@ export class BatchWrites {
 
   /**
    * Answers whether a batch may begin staging, which would keep a resync, a scan or a backup waiting. The two sizes of
-   * `PartitionDemand` follow, which coordinators of release 0.5.0 do not read.
+   * `PartitionDemand` follow.
    */
   onAdmit(pending: PendingRequest, { batch }: Lockset): void {
     const { primary, transactions, scheduler } = this.deps.partition;

@@ -26,7 +26,7 @@ export const NO_TOKEN: Token = { epoch: 0, serial: 0 };
 export type Message = { readonly id: string; readonly token: Token } &
   /**
    * Locks the keys of the request's inspects and describes them, and answers its gets. The token of the first one has
-   * epoch 0, and as its serial the number of the partition that the sender expects, or 0 from earlier releases (I74 c).
+   * epoch 0, and as its serial the number of the partition that the sender expects (I74 c).
    */
   (
     | {

@@ -7,8 +7,6 @@ export interface DiscoveryView {
   readonly nameCount: number;
   /** Whether this node is the leader, or has heard from a leader within the failure timeout. */
   readonly hasLeader: boolean;
-  /** The leader sends no directory, because it runs an earlier release. */
-  readonly leaderLacksDiscovery: boolean;
   /**
    * The members whose connection has just broken, and which the leader is about to mark as down. A member that the leader still reaches
    * leaves the list again, because node-redis never connects to a master that is flagged as disconnected.
@@ -20,7 +18,6 @@ export const NO_DISCOVERY: DiscoveryView = {
   directory: undefined,
   nameCount: 1,
   hasLeader: false,
-  leaderLacksDiscovery: false,
   disconnected: [],
 };
 
@@ -35,10 +32,10 @@ export interface Master extends Omit<Assignment, 'nodeId'> {
  * @param self the node's own report, with the addresses that local clients use
  */
 export function resolveMasters(view: DiscoveryView, nodeId: string, self: NodeReport): readonly (Master | undefined)[] {
-  const { directory, nameCount, hasLeader, leaderLacksDiscovery } = view;
+  const { directory, nameCount, hasLeader } = view;
   const { isAccepting, runId, redisAddress, sentinelAddress } = self;
   const own: DirectoryNode = { nodeId, runId, redisAddress, sentinelAddress, isUp: isAccepting && hasLeader };
-  const fallsBack = isEligible(own) && (directory !== undefined || leaderLacksDiscovery);
+  const fallsBack = isEligible(own) && directory !== undefined;
   return Array.from({ length: directory?.names.length ?? nameCount }, (_, index) => {
     const name = directory?.names[index];
     const node = directory?.nodes.find((candidate) => candidate.nodeId === name?.nodeId);
@@ -54,7 +51,6 @@ export function sameDiscoveryView(a: DiscoveryView, b: DiscoveryView): boolean {
     a.directory === b.directory &&
     a.nameCount === b.nameCount &&
     a.hasLeader === b.hasLeader &&
-    a.leaderLacksDiscovery === b.leaderLacksDiscovery &&
     a.disconnected.join() === b.disconnected.join()
   );
 }

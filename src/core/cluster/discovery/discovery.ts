@@ -82,8 +82,8 @@ export class Discovery {
   private lastReported: { readonly report: NodeReport; readonly term: number; readonly tick: number } | undefined;
   /** The tick of the last Raft response of each follower, by Raft id. */
   private readonly responseTicks = new Map<number, number>();
-  /** The first and the last tick of the latest period in which this node was the leader or heard from one. */
-  private readonly contact = { first: 0, last: -Infinity };
+  /** The last tick at which this node was the leader or heard from one. */
+  private contactTick = -Infinity;
   /** The last tick at which this node was connected to each member, by node id. */
   private readonly connectedTicks = new Map<string, number>();
   private leadership: Leadership | undefined;
@@ -151,14 +151,12 @@ export class Discovery {
       directory: isExpired ? undefined : this.directory,
       nameCount: nameCountOf(members),
       hasLeader,
-      leaderLacksDiscovery:
-        hasLeader && isExpired && this.now - this.contact.first > EXPIRY_TIMEOUTS * this.timeoutTicks,
       disconnected: recent.map(([nodeId]) => nodeId).filter((nodeId) => !linked.has(nodeId)),
     };
   }
 
   private get hasLeader(): boolean {
-    return this.now - this.contact.last <= this.timeoutTicks;
+    return this.now - this.contactTick <= this.timeoutTicks;
   }
 
   private get isExpired(): boolean {
@@ -166,12 +164,9 @@ export class Discovery {
   }
 
   private recordLeaderContact(): void {
-    if (!this.hasLeader) {
-      this.contact.first = this.now;
-      // The last report was probably lost, so the next one need not wait.
-      this.lastReported = undefined;
-    }
-    this.contact.last = this.now;
+    // The last report was probably lost, so the next one need not wait.
+    if (!this.hasLeader) this.lastReported = undefined;
+    this.contactTick = this.now;
   }
 
   /** Returns false if the directory has been superseded by a newer one. */

@@ -100,7 +100,7 @@ export class HealthLedger {
 
   /** Records that the incarnation has lost its groups against its will. */
   onRemoved(nodeId: NodeId, incarnation: number, cause: 'flapping' | 'link'): void {
-    // A node of an earlier release could not pass a probation.
+    // A node that has never reported could not pass a probation.
     if (!this.nodes.has(nodeId)) return;
     const record = this.records.get(nodeId);
     if (record?.incarnation === incarnation && isSuspect(record)) this.update(record, { goodRounds: 0 });

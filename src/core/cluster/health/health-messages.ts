@@ -18,7 +18,7 @@ export interface RoundTrips {
   readonly nodeId: NodeId;
   readonly minMs: number;
   readonly maxMs: number;
-  /** Whether no padded probe was echoed. Earlier releases pad their probes too, but do not report this. */
+  /** Whether no padded probe was echoed. */
   readonly isUnpadded?: boolean;
 }
 

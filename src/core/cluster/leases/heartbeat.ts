@@ -28,7 +28,7 @@ export interface PositionLoad {
   readonly group: number;
   /** The memory that the position uses. */
   readonly bytes: number;
-  /** The memory of its indexes and segment tables, in addition. Releases up to 0.4.0 omit it. */
+  /** The memory of its indexes and segment tables, in addition. */
   readonly indexBytes?: number | undefined;
   /** The average CPU time of the partition whose primary is at this position, in millionths of a core. */
   readonly processor: number;
@@ -45,7 +45,7 @@ export interface SavedIncarnation {
    * group rolls back to its disks.
    */
   readonly isPartial: boolean;
-  /** The extent of each partition's log. Releases before 0.4.0 report none. */
+  /** The extent of each partition's log. */
   readonly logs: readonly SavedLog[];
   /** The dictionaries that its values may need. Files from before format 11 name none. */
   readonly dictionaries?: readonly DictionaryId[];
@@ -126,9 +126,9 @@ export interface DataReport {
    */
   readonly packedFrom: number;
   readonly freeBytes: number;
-  /** The node's memory limit. It is omitted if there is none, and by releases up to 0.4.0. */
+  /** The node's memory limit. It is omitted if there is none. */
   readonly limitBytes?: number | undefined;
-  /** The data that the node can add without evicting. It is omitted without a limit or a position, and up to 0.8.0. */
+  /** The data that the node can add without evicting. It is omitted without a limit or a position. */
   readonly roomBytes?: number | undefined;
   /** The number of shard positions that fit under the node's memory limit, including those that it holds. */
   readonly mostPlaces: number;
@@ -187,7 +187,7 @@ export const EMPTY_REPORT: DataReport = {
 export interface Heartbeat extends DataReport {
   readonly nodeId: NodeId;
   readonly incarnation: Incarnation;
-  /** The node's failure domain (zones.ts). It is empty for a node of release 0.1.0. */
+  /** The node's failure domain (zones.ts). */
   readonly zone: string;
   /**
    * The number of this heartbeat within the incarnation, from 1. The reply names it, and a lease counts from when that
@@ -232,7 +232,7 @@ export interface HeartbeatReply {
   readonly troubles: readonly UnavailableGroup[];
   /** The live primaries that the node cannot reach, so that it must send its clients elsewhere (I66). */
   readonly unreachable: readonly NodeId[];
-  /** The groups that only a lack of memory keeps from healing (I131). Releases up to 0.9.0 name none. */
+  /** The groups that only a lack of memory keeps from healing (I131). */
   readonly awaitingRoom: readonly GroupEpoch[];
 }
 

@@ -5,17 +5,14 @@
  *
  *   map     := format(1 byte) k m group*
  *   group   := holder* epoch member* (member joinIndex takes)* acting* lossGeneration loss(1 byte) logStart* versionFloor
- *   takes   := 0 (a holder learns) or position that a newcomer takes + 1; only in format 2
+ *   takes   := 0 (a holder learns) or position that a newcomer takes + 1
  *   acting  := 0 (none) or position of the acting node + 1
  *   loss    := index in LOSS_NOTICES
  *
- * A map is written in format 1 unless a shard position is moving, which is possible from cluster version 2 on; earlier
- * releases read no other format. Format 3, from version 5 on, is format 2 with `undone` after each group, and is
- * written once any group has it. Format 4, from version 7 on, is format 3 followed in each group by the list of former
- * members, and is written while there are any. Format 5, from version 10 on, adds to each group `isSalvaging` (1 byte)
- * and the orphans of each learner, and is written while a group has either. Format 6, also from version 10 on, is
- * format 5 followed by the state of reshapes (reshape-codec.ts), and is written from the first reshape on. Format 7, from
- * version 14 on, is written during planned restarts: `7 (member graceMs)*`, followed by the map in an earlier format.
+ * Format 5 is written, in which each group is followed by `undone`, its former members, `isSalvaging` (1 byte) and the
+ * orphans of each learner. Format 4 lacks the last two, format 3 also the former members, format 2 also `undone`, and
+ * format 1 also `takes`. From the first reshape on, format 6 adds the state of reshapes (reshape-codec.ts). During
+ * planned restarts, `7 (member graceMs)*` precedes the map.
  *
  *   command := ENTRY_KIND.map format(1 byte) kind(1 byte) fields in the order of map-commands.ts
  */
@@ -52,7 +49,6 @@ import {
 import type { AttributedDeclaration, MapCommand, Succession } from './map-commands.js';
 
 const FORMAT = 1;
-const FORMAT_WITH_MOVES = 2;
 const FORMAT_WITH_UNDONE = 3;
 const FORMAT_WITH_FORMER = 4;
 const FORMAT_WITH_RETAINED = 5;
@@ -86,28 +82,19 @@ const JOIN_WITH_ORPHANS = 34;
 const ACCEPT_LOSS_WITH_ROLL_BACK = 35;
 
 export function encodeMap(map: ClusterMap): Uint8Array<ArrayBuffer> {
-  const format = oldestFormatOf(map);
+  const format = map.history === undefined ? FORMAT_WITH_RETAINED : FORMAT_WITH_RESHAPES;
   const writer = new ByteWriter();
   if (map.restarts !== undefined)
     writeList(writer.uint8(FORMAT_WITH_RESTARTS), map.restarts, (restart) => writeRestart(writer, restart));
   writer.uint8(format).varint(map.k).varint(map.m);
   writeList(writer, map.groups, (group) => {
-    writeGroup(writer, group, format !== FORMAT);
-    if (format >= FORMAT_WITH_UNDONE) writer.varint(group.undone ?? 0);
-    if (format >= FORMAT_WITH_FORMER) writeMembers(writer, group.former ?? []);
-    if (format >= FORMAT_WITH_RETAINED) writeRetained(writer, group);
+    writeGroup(writer, group);
+    writer.varint(group.undone ?? 0);
+    writeMembers(writer, group.former ?? []);
+    writeRetained(writer, group);
   });
   if (map.history !== undefined) writeReshapes(writer, map, map.history);
   return writer.finish();
-}
-
-function oldestFormatOf({ groups, history }: ClusterMap): number {
-  if (history !== undefined) return FORMAT_WITH_RESHAPES;
-  if (groups.some(usesRetained)) return FORMAT_WITH_RETAINED;
-  if (groups.some(({ former }) => former !== undefined)) return FORMAT_WITH_FORMER;
-  if (groups.some(({ undone }) => undone !== undefined)) return FORMAT_WITH_UNDONE;
-  const hasMoves = groups.some(({ joining }) => joining.some(({ takes }) => takes !== undefined));
-  return hasMoves ? FORMAT_WITH_MOVES : FORMAT;
 }
 
 /** Decodes a cluster map. Throws MalformedBytes on invalid input. */
@@ -160,14 +147,14 @@ export function decodeMapCommand(bytes: Uint8Array): MapCommand {
   return command;
 }
 
-function writeGroup(writer: ByteWriter, group: Group, withMoves: boolean): void {
+function writeGroup(writer: ByteWriter, group: Group): void {
   writeTexts(writer, group.holders);
   writer.varint(group.epoch);
   writeMembers(writer, group.inSync);
   writeList(writer, group.joining, (learner) => {
     writeMember(writer, learner);
     writer.varint(learner.joinIndex);
-    if (withMoves) writer.varint((learner.takes ?? -1) + 1);
+    writer.varint((learner.takes ?? -1) + 1);
   });
   writeList(writer, group.acting, (nodeId) => {
     writer.varint(nodeId === null ? 0 : group.holders.indexOf(nodeId) + 1);
@@ -191,10 +178,6 @@ function readGroup(reader: ByteReader, id: number, withMoves: boolean): Group {
     logStarts: readList(reader, () => reader.varint()),
     versionFloor: reader.varint(),
   };
-}
-
-function usesRetained({ isSalvaging, joining }: Group): boolean {
-  return isSalvaging === true || joining.some(({ orphans }) => orphans !== undefined);
 }
 
 function writeRetained(writer: ByteWriter, { isSalvaging, joining }: Group): void {

@@ -172,10 +172,7 @@ function planCreation(observed: Observations): MapCommand | undefined {
   };
 }
 
-/**
- * Returns whether another founder or worker may still appear, or may still report its shard capacity, which nodes of release
- * 0.1.0 never do.
- */
+/** Returns whether another founder or worker may still appear, or may still report its shard capacity. */
 function mayMoreArrive(observed: Observations): boolean {
   const { nowMs, leaderSinceMs, awakeSinceMs, nodes, members, timings } = observed;
   const hasArrived = (nodeId: NodeId): boolean => {

@@ -15,7 +15,7 @@ export interface MapReport {
   readonly groups: readonly GroupReport[];
   /** The reshape in progress, if any. */
   readonly reshape?: ReshapeReport | undefined;
-  /** The planned restarts in progress, with their grace periods (I144). Releases up to 0.9.0 report none. */
+  /** The planned restarts in progress, with their grace periods (I144). */
   readonly restarts?: readonly { readonly nodeId: string; readonly graceMs: number }[];
 }
 

@@ -41,7 +41,7 @@ export class SlotTable {
     return this.ranges.slice(this.indexOf(first), this.indexOf(last) + 1);
   }
 
-  /** Returns the value of `partition` in a request for these slots. Earlier releases understand only the index. */
+  /** Returns the value of `partition` in a request for these slots. It is the index until the first reshape. */
   addressOf(range: OwnedRange): number {
     return this.version === 0 ? range.index : rangeCode(range);
   }

@@ -4,7 +4,7 @@
  */
 import type { NodeId } from '../../../base/ids.js';
 
-/** Where a node runs, as it states in its handshake. Releases before 0.4.0 state none of it. */
+/** Where a node runs, as it states in its handshake. */
 export interface Location {
   /** The id of the first worker of the node's machine, or empty if the node runs without workers. */
   readonly machine: string;

@@ -6,17 +6,13 @@
  *              isPersistOff(1 byte)                                        (numbers: varint; strings: length and UTF-8)
  *   command := ENTRY_KIND.members format(1 byte) kind(1 byte) fields
  *   members := format(1 byte) clusterId nextRaftId count expected* count founder* count member* version keyEvents persist
- *                                                                          (clusterId empty: none)
+ *              hasRegistry(1 byte) registry? foundingVersion               (clusterId empty, foundingVersion 0: none)
  *
- * Format 5 adds keyEvents to format 4, and is written once keyEvents has been set. Format 6 adds persist (its index in
- * PERSISTS, 1 byte), and is written once persist has been set. Format 7 adds the registry (registry.ts), once that has
- * been changed. Format 8 adds workerOf, and a byte that tells whether a registry follows. It is written only where a
- * member is an additional worker, which requires cluster version 9. Format 9 adds isPersistOff, and ends the founding
- * command and the members with the founding version (0: none). It is written only in a cluster that has one.
+ * `persist` is an index in PERSISTS (1 byte), and the founding command ends with the founding version too.
  *
- * Older formats are still read: format 3 has no version, format 2 also lacks admittedIncarnation, and format 1 also
- * lacks dataAddress. Format 3 is written until the cluster version rises above the first, and afterwards for commands
- * whose encoding has not changed.
+ * Format 9 is written. Each earlier format lacks what the next one added: 9 isPersistOff and the founding version, 8
+ * workerOf and hasRegistry, 7 the registry (registry.ts), 6 persist, 5 keyEvents, 4 the version, 3 admittedIncarnation,
+ * and 2 dataAddress.
  */
 import { ByteReader, MalformedBytes, readText } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
@@ -48,35 +44,17 @@ const KIND = {
   persist: 7,
   registry: 8,
 } as const;
-/** The formats of the commands that were added after format 3. */
-const FORMAT_OF: Readonly<Partial<Record<MemberCommand['type'], number>>> = {
-  'raise-version': WITHOUT_KEY_EVENTS,
-  'key-events': WITHOUT_PERSIST,
-  persist: WITHOUT_REGISTRY,
-  registry: WITHOUT_WORKERS,
-};
-
-function formatFor(members: readonly Member[], withoutWorkers = WITHOUT_VERSION): number {
-  if (members.some(({ isPersistOff }) => isPersistOff)) return FORMAT;
-  return members.some(({ workerOf }) => workerOf !== undefined) ? WITHOUT_FOUNDING_VERSION : withoutWorkers;
-}
-
-function formatOfCommand(command: MemberCommand): number {
-  if (command.type === 'found' && command.version !== undefined) return FORMAT;
-  return formatFor(command.type === 'update' ? [command.member] : [], FORMAT_OF[command.type]);
-}
 
 export function encodeMemberCommand(command: MemberCommand): Uint8Array<ArrayBuffer> {
-  const format = formatOfCommand(command);
-  const writer = new ByteWriter().uint8(ENTRY_KIND.members).uint8(format).uint8(KIND[command.type]);
+  const writer = new ByteWriter().uint8(ENTRY_KIND.members).uint8(FORMAT).uint8(KIND[command.type]);
   switch (command.type) {
     case 'found':
       writeText(writer, command.clusterId);
-      writeMembers(writer, command.founders, format);
-      if (command.version !== undefined) writer.varint(command.version);
+      writeMembers(writer, command.founders);
+      writer.varint(command.version ?? 0);
       return writer.finish();
     case 'update':
-      writeMember(writer, command.member, format);
+      writeMember(writer, command.member);
       return writer.finish();
     case 'expect':
     case 'unexpect':
@@ -134,9 +112,8 @@ function readCommand(reader: ByteReader, format: number): MemberCommand {
 
 /** Encodes the context of a membership change, which lists the members that it adds. */
 export function encodeAddedMembers(added: readonly Member[]): Uint8Array<ArrayBuffer> {
-  const format = formatFor(added);
-  const writer = new ByteWriter().uint8(format);
-  writeMembers(writer, added, format);
+  const writer = new ByteWriter().uint8(FORMAT);
+  writeMembers(writer, added);
   return writer.finish();
 }
 
@@ -153,23 +130,19 @@ export function decodeAddedMembers(context: Uint8Array): readonly Member[] {
 
 export function encodeMembers(members: Members): Uint8Array<ArrayBuffer> {
   const { version, foundingVersion, keyEvents, persist, registry } = members;
-  const earlier = version > FIRST_CLUSTER_VERSION ? WITHOUT_KEY_EVENTS : WITHOUT_VERSION;
-  const withSettings = persist !== undefined ? WITHOUT_REGISTRY : keyEvents !== undefined ? WITHOUT_PERSIST : earlier;
-  const withRegistry = registry === undefined ? withSettings : WITHOUT_WORKERS;
-  const format = foundingVersion === undefined ? formatFor(members.list, withRegistry) : FORMAT;
-  const writer = new ByteWriter().uint8(format);
+  const writer = new ByteWriter().uint8(FORMAT);
   writeText(writer, members.clusterId ?? '');
   writer.varint(members.nextRaftId).varint(members.expected.length);
   for (const nodeId of members.expected) writeText(writer, nodeId);
   writer.varint(members.founders.length);
   for (const raftId of members.founders) writer.varint(raftId);
-  writeMembers(writer, members.list, format);
-  if (format > WITHOUT_VERSION) writer.varint(version);
-  if (format > WITHOUT_KEY_EVENTS) writeText(writer, keyEvents ?? '');
-  if (format > WITHOUT_PERSIST) writer.uint8(persist === undefined ? NO_PERSIST : PERSISTS.indexOf(persist));
-  if (format > WITHOUT_WORKERS) writer.uint8(registry === undefined ? 0 : 1);
+  writeMembers(writer, members.list);
+  writer.varint(version);
+  writeText(writer, keyEvents);
+  writer.uint8(persist === undefined ? NO_PERSIST : PERSISTS.indexOf(persist));
+  writer.uint8(registry === undefined ? 0 : 1);
   if (registry !== undefined) writeRegistry(writer, registry);
-  if (format > WITHOUT_FOUNDING_VERSION) writer.varint(foundingVersion ?? 0);
+  writer.varint(foundingVersion ?? 0);
   return writer.finish();
 }
 
@@ -190,7 +163,7 @@ export function decodeMembers(bytes: Uint8Array): Members {
   const list = readMembers(reader, format);
   const version = format > WITHOUT_VERSION ? reader.varint() : FIRST_CLUSTER_VERSION;
   const settings = {
-    ...(format > WITHOUT_KEY_EVENTS && { keyEvents: readText(reader) }),
+    keyEvents: format > WITHOUT_KEY_EVENTS ? readText(reader) : '',
     ...(format > WITHOUT_PERSIST && readOptionalPersist(reader)),
     ...(readHasRegistry(reader, format) && { registry: readRegistry(reader) }),
   };
@@ -208,9 +181,9 @@ function readHasRegistry(reader: ByteReader, format: number): boolean {
   return format > WITHOUT_WORKERS ? reader.uint8() !== 0 : format > WITHOUT_REGISTRY;
 }
 
-function writeMembers(writer: ByteWriter, members: readonly Member[], format: number): void {
+function writeMembers(writer: ByteWriter, members: readonly Member[]): void {
   writer.varint(members.length);
-  for (const member of members) writeMember(writer, member, format);
+  for (const member of members) writeMember(writer, member);
 }
 
 function readMembers(reader: ByteReader, format: number): readonly Member[] {
@@ -220,13 +193,13 @@ function readMembers(reader: ByteReader, format: number): readonly Member[] {
   return members;
 }
 
-function writeMember(writer: ByteWriter, member: Member, format: number): void {
+function writeMember(writer: ByteWriter, member: Member): void {
   writer.varint(member.raftId);
   const { nodeId, controlAddress, clientAddress, httpAddress, dataAddress, admittedIncarnation } = member;
   for (const text of [nodeId, controlAddress, clientAddress, httpAddress, dataAddress]) writeText(writer, text);
   writer.varint(admittedIncarnation);
-  if (format > WITHOUT_WORKERS) writeText(writer, member.workerOf ?? '');
-  if (format > WITHOUT_FOUNDING_VERSION) writer.uint8(member.isPersistOff === true ? 1 : 0);
+  writeText(writer, member.workerOf ?? '');
+  writer.uint8(member.isPersistOff === true ? 1 : 0);
 }
 
 function readMember(reader: ByteReader, format: number): Member {

@@ -70,11 +70,8 @@ export interface Members {
    * omitted in clusters that were founded before version 10, and started at the first version.
    */
   readonly foundingVersion?: number;
-  /**
-   * The keyspace events that are published, as Redis flag letters. It is omitted if none ever were, and is used from
-   * version 5 on.
-   */
-  readonly keyEvents?: string;
+  /** The keyspace events that are published, as Redis flag letters. */
+  readonly keyEvents: string;
   /**
    * The cluster-wide persistence setting, from version 5 on. If it is omitted, each node follows its own `--persist`.
    */
@@ -90,6 +87,7 @@ export const NO_MEMBERS: Members = {
   nextRaftId: 1,
   expected: [],
   version: 1,
+  keyEvents: '',
 };
 
 export type MemberCommand =

@@ -72,8 +72,7 @@ function nodesShortOfMemory({ nodes }: Pick<Observations, 'nodes'>): ReadonlySet
   const short = new Set<NodeId>();
   for (const [nodeId, { heartbeat }] of nodes) {
     const heldBytes = heartbeat.loads.reduce((sum, { bytes, indexBytes = 0 }) => sum + bytes + indexBytes, 0);
-    // Releases up to 0.8.0 report no room.
-    const { limitBytes, freeBytes, roomBytes = limitBytes === undefined ? Infinity : freeBytes } = heartbeat;
+    const { roomBytes = Infinity } = heartbeat;
     if (roomBytes < LOW_ROOM_SHARE * (roomBytes + heldBytes)) short.add(nodeId);
   }
   return short;

@@ -4,18 +4,11 @@
  * as possible. The module is pure.
  */
 import type { NodeId } from '../../../base/ids.js';
-import { isAlive, type Observations } from '../map/observations.js';
+import { type Observations } from '../map/observations.js';
 import { machinesOf } from '../membership/machines.js';
 
-/**
- * Returns a lookup of each node's zone. All nodes count as one zone until every node that is up has reported its own;
- * nodes of release 0.1.0 report none.
- */
-export function zonesOf(observed: Observations): (nodeId: NodeId) => string {
-  const { nodes } = observed;
-  for (const [nodeId, { heartbeat }] of nodes) {
-    if (heartbeat.zone === '' && isAlive(observed, nodeId)) return () => '';
-  }
+/** Returns a lookup of each node's zone, which is empty until the node has reported it. */
+export function zonesOf({ nodes }: Observations): (nodeId: NodeId) => string {
   return (nodeId) => nodes.get(nodeId)?.heartbeat.zone ?? '';
 }
 

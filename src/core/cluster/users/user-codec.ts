@@ -7,7 +7,7 @@
  *   user     := name role(1 byte) count prefix* count password* needsNoPassword(1 byte) count channel*
  *   password := salt cost(1 byte) hash                      (numbers: varint; names, prefixes, salts, hashes: length and bytes)
  *
- * Format 1 has no channels, and is written while no user has any.
+ * Format 1 has no channels, and is only read.
  */
 import { readList, ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
@@ -21,9 +21,8 @@ const WITHOUT_CHANNELS = 1;
 const KIND = { 'set-user': 1, 'remove-user': 2 } as const;
 
 export function encodeUserCommand(command: UserCommand): Uint8Array<ArrayBuffer> {
-  const format = formatFor(command.type === 'set-user' ? [command.user] : []);
-  const writer = new ByteWriter().uint8(ENTRY_KIND.users).uint8(format).uint8(KIND[command.type]);
-  if (command.type === 'set-user') writeUser(writer, command.user, format);
+  const writer = new ByteWriter().uint8(ENTRY_KIND.users).uint8(FORMAT).uint8(KIND[command.type]);
+  if (command.type === 'set-user') writeUser(writer, command.user);
   else writeName(writer, command.name);
   return writer.finish();
 }
@@ -50,9 +49,8 @@ function readCommand(reader: ByteReader, format: number): UserCommand {
 }
 
 export function encodeUsers(users: Users): Uint8Array<ArrayBuffer> {
-  const format = formatFor(users);
-  const writer = new ByteWriter().uint8(format);
-  writeList(writer, users, (user) => writeUser(writer, user, format));
+  const writer = new ByteWriter().uint8(FORMAT);
+  writeList(writer, users, (user) => writeUser(writer, user));
   return writer.finish();
 }
 
@@ -65,18 +63,14 @@ export function decodeUsers(bytes: Uint8Array): Users {
   return users;
 }
 
-function formatFor(users: Users): number {
-  return users.some(({ channels }) => channels !== undefined) ? FORMAT : WITHOUT_CHANNELS;
-}
-
-function writeUser(writer: ByteWriter, user: User, format: number): void {
+function writeUser(writer: ByteWriter, user: User): void {
   const { name, role, prefixes, channels = [], passwords, needsNoPassword } = user;
   writeName(writer, name);
   writer.uint8(ROLES.indexOf(role));
   writeList(writer, prefixes, (prefix) => writer.lengthAndBytes(prefix));
   writeList(writer, passwords, ({ salt, cost, hash }) => writer.lengthAndBytes(salt).uint8(cost).lengthAndBytes(hash));
   writer.uint8(needsNoPassword ? 1 : 0);
-  if (format > WITHOUT_CHANNELS) writeList(writer, channels, (channel) => writer.lengthAndBytes(channel));
+  writeList(writer, channels, (channel) => writer.lengthAndBytes(channel));
 }
 
 function readUser(reader: ByteReader, format: number): User {

@@ -19,7 +19,6 @@ import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import { ENTRY_KIND } from '../../../base/entry-kind.js';
 import { type Completion, completionBytes, readCompletions, writeCompletions } from '../../../protocol/completions.js';
 import { decodeRewrite, encodeRewrite } from '../compression/rewrite-codec.js';
-import { isExtendedRequest } from '../../../protocol/extended-requests.js';
 import { decodeWrite, encodeWrite } from '../operations/commands.js';
 import type { EvictionPolicy } from '../reclaim/eviction-policy.js';
 import { formatLevelOf, formatRulesOf } from '../formats.js';
@@ -28,19 +27,13 @@ import { requestBytes } from '../../../protocol/request-sizes.js';
 import { readPlannedPiece, writePlannedPiece } from '../staged/pieces.js';
 import { loggedKeyAndValueBytes, type LoggedWrite } from './logged-writes.js';
 
-/** The newest format. It means that maintenance is quarantined, which needs cluster version 16. */
+/** A batch has the shortest format that holds its header. The newest means that maintenance is quarantined. */
 const FORMAT = 8;
-/** It is written only while expiry is paused, which needs cluster version 10. */
 const WITH_PAUSE = 7;
-/** It is written only with awaited keys, which need cluster version 10. */
 const WITH_AWAITED_KEYS = 6;
-/** It is written only with a clock offset, which needs cluster version 7. */
 const WITH_OFFSET = 5;
+/** Format 3 is the same, but had fewer kinds of writes. */
 const WITHOUT_OFFSET = 4;
-/**
- * Batches that format 3 can express are still written in it, because nodes of cluster version 1 read no later format.
- */
-const BEFORE_VERSION_2 = 3;
 /** The oldest readable format. Format 2 has no pieces of large values, and is otherwise the same. */
 const OLDEST_FORMAT = 2;
 
@@ -152,12 +145,11 @@ function decodePauses(reader: ByteReader, format: number): Pick<WriteBatch, 'pau
   return { pausesMaintenance: true, ...(reader.uint8() === 1 && { pausedSinceMs: reader.varint() }) };
 }
 
-function formatOf({ pausesMaintenance, pausedSinceMs, awaitedKeys, clockOffsetMs = 0, writes }: WriteBatch): number {
+function formatOf({ pausesMaintenance, pausedSinceMs, awaitedKeys, clockOffsetMs = 0 }: WriteBatch): number {
   if (pausesMaintenance === true) return FORMAT;
   if (pausedSinceMs !== undefined) return WITH_PAUSE;
   if (awaitedKeys !== undefined) return WITH_AWAITED_KEYS;
-  if (clockOffsetMs > 0) return WITH_OFFSET;
-  return writes.some(needsFormat4) ? WITHOUT_OFFSET : BEFORE_VERSION_2;
+  return clockOffsetMs > 0 ? WITH_OFFSET : WITHOUT_OFFSET;
 }
 
 function loggedBytes(write: LoggedWrite): number {
@@ -174,25 +166,6 @@ function loggedBytes(write: LoggedWrite): number {
       return loggedKeyAndValueBytes(write) + WRITE_OVERHEAD_BYTES;
     default:
       return requestBytes(write) + WRITE_OVERHEAD_BYTES;
-  }
-}
-
-function needsFormat4(write: LoggedWrite): boolean {
-  switch (write.type) {
-    case 'piece':
-    case 'drop':
-      return false;
-    case 'execute':
-    case 'repack':
-    case 'rewrite':
-    case 'stage':
-    case 'resolve':
-    case 'step':
-      return true;
-    case 'finish':
-      return isExtendedRequest(write.write);
-    default:
-      return isExtendedRequest(write);
   }
 }
 

@@ -1,5 +1,5 @@
 /**
- * This module writes the expiry overrides of a cut segment into its records, so that the collector of any release reads
+ * This module writes the expiry overrides of a cut segment into its records, so that the collector reads
  * the right times (docs/internals/backup.md). Records find each other by key and number, so they may move.
  */
 import { hashBytes } from '../segments/byte-hash.js';

@@ -3,10 +3,7 @@ import { decodeDescription, encodeDescription } from '../../../../src/actors/con
 import { snapshotName } from '../../../../src/actors/snapshots/snapshot-files.js';
 import { MalformedBytes } from '../../../../src/base/byte-reader.js';
 import { NO_DICTIONARIES } from '../../../../src/core/cluster/dictionaries/dictionaries.js';
-import { EMPTY_MAP } from '../../../../src/core/cluster/map/cluster-map.js';
-import { encodeMap } from '../../../../src/core/cluster/map/map-codec.js';
 import { NO_MEMBERS } from '../../../../src/core/cluster/membership/members.js';
-import { NO_USERS } from '../../../../src/core/cluster/users/users.js';
 import { newMap } from '../../../core/cluster/some-maps.js';
 import { user } from '../../../core/cluster/some-users.js';
 
@@ -22,13 +19,7 @@ test('a description round-trips', () => {
   expect(decodeDescription(encodeDescription(description))).toEqual(description);
 });
 
-test('without users a description uses the 0.1.0 format', () => {
-  const bytes = encodeDescription({ ...description, users: NO_USERS });
-  expect([bytes[0], encodeDescription(description)[0]]).toEqual([2, 3]);
-  expect(decodeDescription(bytes)).toEqual({ ...description, users: NO_USERS });
-});
-
-test('dictionaries select a format of their own', () => {
+test('dictionaries round-trip', () => {
   const dictionaries = {
     ...NO_DICTIONARIES,
     list: [{ number: 2, bytes: Uint8Array.of(1, 2, 3), isZstandard: false }],
@@ -36,19 +27,10 @@ test('dictionaries select a format of their own', () => {
     next: 3,
   };
   const bytes = encodeDescription({ ...description, dictionaries });
-  expect(bytes[0]).toBe(4);
   expect(decodeDescription(bytes)).toEqual({ ...description, dictionaries });
   // The IDs of removed members are never reused.
   const dropped = { ...description, dictionaries: { ...NO_DICTIONARIES, next: 3 } };
   expect(decodeDescription(encodeDescription(dropped))).toEqual(dropped);
-});
-
-test('a description that predates maps decodes with an empty map', () => {
-  // The bytes are the same, apart from the length and the empty map at the end.
-  const bytes = encodeDescription({ ...description, map: EMPTY_MAP, users: NO_USERS });
-  bytes[0] = 1;
-  const before = bytes.subarray(0, bytes.length - encodeMap(EMPTY_MAP).length - 1);
-  expect(decodeDescription(before)).toEqual({ ...description, map: EMPTY_MAP, users: NO_USERS });
 });
 
 test('every truncation of a description is refused', () => {

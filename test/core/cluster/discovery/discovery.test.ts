@@ -22,8 +22,6 @@ class Cluster {
   /** Nodes whose messages are lost in both directions while their connections stay open. */
   readonly silent = new Set<number>();
   readonly crashed = new Set<number>();
-  /** Nodes of a release that has no discovery. */
-  readonly old = new Set<number>();
   /** Earlier Raft ids of nodes that have joined again. */
   readonly replaced: Member[] = [];
   readonly transfers: number[] = [];
@@ -83,7 +81,7 @@ class Cluster {
   }
 
   private poll(id: number): void {
-    if (this.old.has(id) || this.crashed.has(id)) return;
+    if (this.crashed.has(id)) return;
     const { messages, transferTo } = this.core(id).poll(this.context(id));
     if (transferTo !== undefined) this.transfers.push(transferTo);
     for (const [to, message] of messages.filter(([peer]) => this.connects(id, peer))) {
@@ -207,14 +205,6 @@ describe('in ecc mode', () => {
     cluster.report(2, { ...reportOf(2), usedNames: [2] });
     cluster.run(2);
     expect(cluster.view(3).directory?.usedNames).toEqual([2]);
-  });
-
-  test('under a leader of an earlier release each node names itself', () => {
-    const cluster = new Cluster(false);
-    cluster.old.add(3);
-    cluster.elect(3);
-    cluster.run(4 * TIMEOUT_TICKS + 1);
-    expect([cluster.masters(1), cluster.masters(2)]).toEqual(['n1 n1 n1', 'n2 n2 n2']);
   });
 });
 

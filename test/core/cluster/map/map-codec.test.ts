@@ -20,17 +20,16 @@ test('the initial map round-trips', () => {
 test('an acting node without a position is rejected', () => {
   const bytes = encodeMap(newMap(2, 1));
   // These fields follow the `acting` of the last group: lossGeneration, loss, logStarts (1 + 2 bytes), versionFloor (4
-  // bytes).
-  const last = bytes.length - 9 - 1;
+  // bytes), undone, former members, isSalvaging.
+  const last = bytes.length - 12 - 1;
   expect(bytes[last]).toBe(0);
   bytes[last] = 4;
   expect(() => decodeMap(bytes)).toThrow(MalformedBytes);
 });
 
-test('only a map with a moving position needs a format that release 0.1.0 lacks', () => {
+test('a moving position round-trips, and a later format is refused', () => {
   const map = newMap(2, 1);
   const moving = applyAll(map, [{ type: 'begin-move', group: 0, epoch: 1, position: 1, member: incarnationOf(4) }]);
-  expect([encodeMap(map)[0], encodeMap(moving)[0]]).toEqual([1, 2]);
   expect(decodeMap(encodeMap(moving))).toEqual(moving);
   expect(() => decodeMap(encodeMap(map).with(0, 8))).toThrow(/format 8, this version reads 1 to 7/);
 });

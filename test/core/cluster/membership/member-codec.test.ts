@@ -70,37 +70,15 @@ test('invalid names, raft ids and cluster ids are rejected', () => {
   expect(() => decodeMemberCommand(withSpaceInName)).toThrow('not a node id');
 });
 
-test('the keyspace event setting survives log compaction, in a format used only when it is set', () => {
+test('the keyspace event setting survives log compaction', () => {
   const before = { ...NO_MEMBERS, version: 5 };
   const command = decodeMemberCommand(encodeMemberCommand({ type: 'key-events', letters: 'xE' }));
   const after = encodeMembers(applyMemberCommand(before, command));
   expect(decodeMembers(after)).toEqual({ ...before, keyEvents: 'xE' });
-  expect([encodeMembers(before)[0], after[0]]).toEqual([4, 5]);
 });
 
 test('a later format is refused by number', () => {
   expect(() => decodeMembers(Uint8Array.of(10))).toThrow('list of nodes of format 10, this version reads 1 to 9');
-});
-
-test('the list keeps the format of the first release until the cluster version is raised', () => {
-  const format = (version: number): number | undefined => encodeMembers({ ...NO_MEMBERS, version })[0];
-  expect([format(1), format(2)]).toEqual([3, 4]);
-});
-
-/** A member of an earlier format is shorter: each format has added a field, which is one zero byte for this member. */
-test.each([
-  ['incarnations', 2, 1],
-  ['data addresses', 1, 2],
-])('data that predates %s is still readable', (_, format, missing) => {
-  const command = encodeMemberCommand({ type: 'update', member: member(1) });
-  command[1] = format;
-  expect(decodeMemberCommand(command.subarray(0, -missing))).toEqual({ type: 'update', member: member(1) });
-  const added = encodeAddedMembers([member(4)]);
-  added[0] = format;
-  expect(decodeAddedMembers(added.subarray(0, -missing))).toEqual([member(4)]);
-  const list = encodeMembers({ ...NO_MEMBERS, list: [member(1)] });
-  list[0] = format;
-  expect(decodeMembers(list.subarray(0, -missing)).list).toEqual([member(1)]);
 });
 
 test.each(['off', 'stop'] as const)('persist %s is in the log and in snapshots', (persist) => {
@@ -109,7 +87,7 @@ test.each(['off', 'stop'] as const)('persist %s is in the log and in snapshots',
   expect(decodeMembers(encodeMembers(members))).toEqual(members);
 });
 
-test('the machine of a worker is kept, in a format that is written only for workers', () => {
+test('the machine of a worker is kept', () => {
   const worker = { ...member(2), workerOf: 'n1' };
   const list = [member(1), worker];
   expect(decodeAddedMembers(encodeAddedMembers(list))).toEqual(list);
@@ -120,9 +98,6 @@ test('the machine of a worker is kept, in a format that is written only for work
     const members = { ...NO_MEMBERS, list, version: 9, keyEvents: '', ...settings };
     expect(decodeMembers(encodeMembers(members))).toEqual(members);
   }
-  expect(encodeAddedMembers([member(1)])[0]).toBe(3);
-  expect(encodeAddedMembers(list)[0]).toBe(8);
-  expect(encodeMembers({ ...NO_MEMBERS, registry: EMPTY_REGISTRY })[0]).toBe(7);
 });
 
 test('the founding version and --persist off are in the log and in snapshots', () => {
@@ -136,8 +111,4 @@ test('the founding version and --persist off are in the log and in snapshots', (
     const members = { ...NO_MEMBERS, list, version: 11, foundingVersion: 10, keyEvents: '', ...settings };
     expect(decodeMembers(encodeMembers(members))).toEqual(members);
   }
-});
-
-test('a founding without a version keeps the format of the first release', () => {
-  expect(encodeMemberCommand({ type: 'found', clusterId: CLUSTER, founders: [member(1)] })[1]).toBe(3);
 });

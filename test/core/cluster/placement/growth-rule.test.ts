@@ -31,7 +31,6 @@ function machineSource(prng: Prng): () => Machine {
     zone: prng.pick(zones),
     limitBytes: prng.pick(limits),
     workers: prng.pick(workers),
-    isOld: prng.chance(1, 5),
   });
 }
 

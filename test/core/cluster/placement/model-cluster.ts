@@ -30,8 +30,6 @@ export interface Machine {
   /** The limit of each worker. */
   readonly limitBytes: number;
   readonly workers?: number;
-  /** A node of release 0.8.0 does not report its room. */
-  readonly isOld?: boolean;
 }
 
 interface ModelNode extends Machine {
@@ -341,7 +339,7 @@ export class ModelCluster {
   }
 
   private roomOf(node: ModelNode): { readonly roomBytes?: number } {
-    const isSilent = node.isOld === true || node.limitBytes === Infinity;
+    const isSilent = node.limitBytes === Infinity;
     return isSilent ? {} : { roomBytes: Math.max(0, this.freeBytesOf(node)) };
   }
 

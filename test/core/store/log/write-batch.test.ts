@@ -95,7 +95,7 @@ test('trailing bytes are refused', () => {
 test('only a batch with awaited keys has format 6', () => {
   const plain = { timeMs: 1, memoryRules: undefined, readMarks: [], writes: [] };
   const announcing = { ...plain, awaitedKeys: [Uint8Array.of(7)] };
-  expect([plain, announcing].map((each) => encodeWriteBatch(each)[1])).toEqual([3, 6]);
+  expect([plain, announcing].map((each) => encodeWriteBatch(each)[1])).toEqual([4, 6]);
   expect(decodeWriteBatch(encodeWriteBatch(announcing))).toEqual(announcing);
 });
 
