@@ -183,7 +183,7 @@ export class GroupReplica {
   /** Called when a connection to `peer` is established. Messages sent on an earlier one may be lost. */
   onConnected(peer: GroupMember): void {
     this.roles.sums.begin();
-    for (const primary of this.roles.primaries) primary.onConnected(peer);
+    for (const primary of this.roles.primaries) primary.peers.onConnected(peer);
     this.roles.sums.end();
   }
 
@@ -225,7 +225,7 @@ export class GroupReplica {
         if (holding.role === 'primary') holding.primary.onAppendReply(from, message, nowMs);
         return;
       case 'transfer-kept':
-        if (holding.role === 'primary') holding.primary.onTransferRetained(from, message, nowMs);
+        if (holding.role === 'primary') holding.primary.peers.learners.onRetained(from, message, nowMs);
         return;
       case 'transfer-taken':
         if (holding.role === 'primary') holding.primary.onTransferAck(from, message, nowMs);
@@ -241,7 +241,7 @@ export class GroupReplica {
         if (!this.isInSync) this.roles.retained.reusableShards?.onReleased(message);
         return;
       case 'transfer-offer':
-        if (holding.role === 'primary') holding.primary.onTransferOffer(from, message, nowMs);
+        if (holding.role === 'primary') holding.primary.peers.learners.onOffer(from, message, nowMs);
         return;
       case 'transfer-begin':
       case 'transfer-resume':
@@ -327,7 +327,7 @@ export class GroupReplica {
     const entries = log.slice(Math.max(firstIndex, log.firstIndex), Math.min(lastIndex, log.lastIndex), Infinity);
     const blocksCommits = joinIndex === 0 && entries.some(({ index }) => index > holding.primary.commitIndex);
     if (blocksCommits) this.roles.contain(position, error, false, blameEntries(entries));
-    else if (joinIndex > 0) holding.primary.onUnsendable(to, joinIndex);
+    else if (joinIndex > 0) holding.primary.peers.onUnsendable(to, joinIndex);
     return blocksCommits;
   }
 
@@ -353,11 +353,11 @@ export class GroupReplica {
   > {
     const { id: group, epoch } = this.group;
     const { primaries } = this.roles;
-    const broken = new Set(primaries.flatMap((primary) => primary.brokenJoins()));
+    const broken = new Set(primaries.flatMap((primary) => primary.peers.learners.brokenJoins()));
     if (this.isBroken) broken.add(this.roles.joinIndex);
     const ages = new Map<GroupMember['nodeId'], number>();
     for (const primary of primaries) {
-      for (const { peer, sinceMs } of primary.unacknowledged()) {
+      for (const { peer, sinceMs } of primary.peers.unacknowledged(primary.epoch)) {
         ages.set(peer.nodeId, Math.max(ages.get(peer.nodeId) ?? 0, nowMs - sinceMs));
       }
     }
@@ -365,7 +365,7 @@ export class GroupReplica {
       commitsWaiting: this.waitsToCommit ? [group] : [],
       retained: this.roles.retainedReport,
       letGo: this.releasedEpoch === epoch ? [{ group, epoch }] : [],
-      declarations: primaries.flatMap((primary) => primary.declarations()),
+      declarations: primaries.flatMap((primary) => primary.peers.declarations(primary.epoch)),
       brokenJoins: [...broken].map((joinIndex) => ({ group, joinIndex })),
       unacknowledged: [...ages].map(([nodeId, ageMs]) => ({ nodeId, ageMs })),
       lastIndexes: primaries.length === 0 ? [] : [{ group, index: Math.max(...primaries.map((p) => p.lastIndex)) }],
@@ -374,7 +374,7 @@ export class GroupReplica {
 
   /** Returns the progress of the learners of the partitions of which this node is primary. */
   transfers(): readonly LearnerProgress[] {
-    return this.roles.primaries.flatMap((primary) => [...primary.transfers()]);
+    return this.roles.primaries.flatMap((primary) => [...primary.peers.learners.progress()]);
   }
 
   /** Returns the messages that precede the start of a stream. Their bytes are borrowed. */

@@ -49,7 +49,7 @@ export function countMemory(
     liveBytes = Math.max(liveBytes, table.liveBytes);
     deadBytes = Math.max(deadBytes, table.writtenBytes - table.liveBytes);
     // A free number below the highest keeps its stripe until the partition is compacted.
-    const spread = parity === undefined ? 1 : Math.max(1, table.highest / Math.max(1, table.count));
+    const spread = parity === undefined ? 1 : Math.max(1, table.numbers.highest / Math.max(1, table.count));
     writtenBytes = Math.max(writtenBytes, Math.min(parity?.heldBytes ?? Infinity, spread * table.writtenBytes));
     if (holding.role === 'primary') {
       heldBytes += holding.primary.frameBytes;

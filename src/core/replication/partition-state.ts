@@ -7,6 +7,8 @@
  */
 import { assert } from '../../base/assert.js';
 import { copyBytes } from '../../base/bytes.js';
+import { LIMITS } from '../../base/limits.js';
+import { UNDONE_VERSIONS } from '../cluster/map/cluster-map.js';
 import { applyPlug } from '../store/holes/plug.js';
 import { hashWords } from '../store/segments/byte-hash.js';
 import { clearRecords } from '../store/segments/clear-records.js';
@@ -320,4 +322,13 @@ export class EntryApplier implements EntryVisitor {
     }
     return this.kept;
   }
+}
+
+/** Returns whether so much is uncommitted or not durable, or the log so near the end of its range, that writes must wait. */
+export function isLogFull({ log, appliedIndex }: PartitionState, versionFloor: number): boolean {
+  return (
+    log.bytesBetween(appliedIndex, log.lastIndex) >= LIMITS.maxPartitionUncommittedBytes ||
+    log.lastIndex + LIMITS.maxEntriesPerChange >= versionFloor ||
+    log.lastIndex - log.durableIndex >= UNDONE_VERSIONS / 2
+  );
 }

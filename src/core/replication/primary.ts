@@ -16,48 +16,39 @@
 import { assert } from '../../base/assert.js';
 import { LIMITS } from '../../base/limits.js';
 import { THRESHOLDS } from '../../base/thresholds.js';
-import { type GroupMember, sameMember, UNDONE_VERSIONS } from '../cluster/map/cluster-map.js';
-import type { Declaration } from '../cluster/map/map-commands.js';
+import { type GroupMember } from '../cluster/map/cluster-map.js';
 import { type CompletionTable, writeChange } from '../store/completions/completion-table.js';
-import { encodeRecordedReply, encodeReply, isApplied } from '../../protocol/completions.js';
+import { encodeReply } from '../../protocol/completions.js';
 import type { WriteAttempt, WriteId } from '../../protocol/write-ids.js';
 import type { KvReply } from '../../protocol/replies.js';
 import type { RecordObserver } from '../store/segments/location-commands.js';
 import type { SegmentStore } from '../store/segments/segment-store.js';
-import { decodeHeader, encodeHeader, type EntryHeader } from './codecs/entry-codec.js';
+import { encodeHeader, type EntryHeader } from './codecs/entry-codec.js';
 import { outrunsImage } from './discard/dead-stripes.js';
 import { Discards } from './discard/discards.js';
 import { PrimaryMemory } from './memory/primary-memory.js';
 import { ReleaseQueue } from './memory/release-queue.js';
-import type { AppendReply, DiskRoom, TransferOffer, TransferRetained, TransferAck } from './messages.js';
+import type { AppendReply, TransferAck } from './messages.js';
 import { KeyVersions } from './key-versions.js';
 import { forgetMovedKeys } from './moved-keys.js';
-import { type Note, type Notes, COMPLETIONS_NOTE, type NoteChange } from './notes.js';
-import { advance, applierTo, applyThrough, lastHeader, unappliedCost, withAllNotes } from './partition-state.js';
-import { AppendSender, PeerProgress } from './peers.js';
+import { type Note, type Notes } from './notes.js';
+import { applierTo, applyThrough, isLogFull, lastHeader, unappliedCost, withAllNotes } from './partition-state.js';
+import { PeerSet } from './peer-set.js';
+import type { PeerProgress } from './peers.js';
 import type { PartitionConfiguration, PrimaryDeps } from './primary-deps.js';
+import { recordReply, uncommittedCompletions } from './recorded-replies.js';
 import type { EntryRecorder, RecordedStore } from './recorded-store.js';
-import { Learners } from './resync/learners.js';
-import type { LearnerProgress } from './resync/transfer-stream.js';
 import { isInternalError } from '../../base/errors.js';
 
-/** I66 e: the first Append of a new group may have to wait for a link between processes that have just started. */
-const FIRST_CONNECTION_MS = 3_000;
-
-/** The retry delay for a peer whose map is behind. */
-const NOT_YET_PAUSE_MS = 10;
 /** I164 c: more than the writes that are retried after a restart. */
 const ISOLATED_CHANGES = 65_536;
-const NO_PEERS: readonly PeerProgress[] = [];
 
 export class Primary {
   /** The epoch of the configuration. Read-only for other classes. */
   epoch: number;
   private readonly deps: PrimaryDeps;
   private configuration: PartitionConfiguration;
-  private replicas: readonly PeerProgress[] = [];
-  private readonly learners: Learners;
-  private readonly sender: AppendSender;
+  readonly peers: PeerSet;
   private readonly releases: ReleaseQueue;
   readonly memory: PrimaryMemory;
   readonly discards: Discards;
@@ -89,22 +80,23 @@ export class Primary {
   restarts = 0;
 
   constructor(deps: PrimaryDeps, configuration: PartitionConfiguration) {
-    const { state, name, folds, isPrimaryOf, port } = deps;
+    const { state, folds, isPrimaryOf } = deps;
     this.deps = deps;
     this.configuration = configuration;
     this.epoch = configuration.epoch;
     this.inheritedIndex = state.log.lastIndex;
     this.versions = new KeyVersions(state);
     this.versions.undone = configuration.undone ?? 0;
-    this.learners = new Learners(deps);
-    this.sender = new AppendSender(name, state, this.learners, port);
+    this.peers = new PeerSet(deps);
     this.releases = new ReleaseQueue(state.store);
     const hasUnsyncedNodes = (): boolean => this.configuration.hasUnsyncedNodes === true;
     this.discards = new Discards({
       ...deps,
       store: state.store,
       holders: () =>
-        this.configuration.hasFormerMembers === true || this.learners.isAnyFinishing ? undefined : this.configuration,
+        this.configuration.hasFormerMembers === true || this.peers.learners.isAnyFinishing
+          ? undefined
+          : this.configuration,
       hasUnsyncedNodes,
       release: (segments) => {
         if (outrunsImage(segments)) deps.journal?.abandonImage();
@@ -117,15 +109,15 @@ export class Primary {
       memory: deps.memory,
       state,
       releases: this.releases,
-      peers: () => this.peers(),
-      pausedLearners: () => (this.learners.isEmpty ? NO_PEERS : [...this.learners.paused()]),
-      minAppliedIndex: () => this.minAppliedIndex(),
+      peers: () => this.peers.counted(),
+      pausedLearners: () => this.peers.paused(),
+      minAppliedIndex: () => this.peers.minAppliedIndex(),
       folds,
       isPrimaryOf,
       recorder: () => this.newest?.recorder,
       noteCostBytes: () => this.notes.costBytes,
     });
-    this.openEpoch([]);
+    this.openEpoch();
   }
 
   /** The newest state. It may be modified only inside `change`. */
@@ -166,13 +158,16 @@ export class Primary {
 
   /** Whether it has entries that cannot commit until the group's former members are forgotten (I35). */
   get waitsToCommit(): boolean {
-    return this.configuration.hasFormerMembers === true && this.lastIndex > this.knownCommitted();
+    return this.configuration.hasFormerMembers === true && this.lastIndex > this.peers.knownCommitted();
   }
 
   /** Whether `flush` has nothing to do until the next input. */
   get isIdle(): boolean {
-    const isSettled = this.newest !== undefined && !this.isAhead && this.learners.isEmpty && this.phase === 'running';
-    return isSettled && this.replicas.every((peer) => this.sender.isSettled(peer, this.awaitedIndexOf(peer)));
+    const isSettled =
+      this.newest !== undefined && !this.isAhead && this.peers.learners.isEmpty && this.phase === 'running';
+    return (
+      isSettled && this.peers.replicas.every((peer) => this.peers.sender.isSettled(peer, this.awaitedIndexOf(peer)))
+    );
   }
 
   /** Whether this node is at a parity position, and stands in for the data holder. */
@@ -182,44 +177,28 @@ export class Primary {
 
   /** Whether there is no other member, in which case even acknowledgements of writes need the lease (I6). */
   get isSoleMember(): boolean {
-    return this.replicas.length === 0;
+    return this.peers.replicas.length === 0;
   }
 
-  /**
-   * Whether writes must wait (backpressure), because so much is uncommitted or the log is near the end of its index
-   * range.
-   */
+  /** Whether writes must wait (backpressure). */
   get isFull(): boolean {
-    const { log } = this.deps.state;
     return (
-      log.bytesBetween(this.deps.state.appliedIndex, log.lastIndex) >= LIMITS.maxPartitionUncommittedBytes ||
-      log.lastIndex + LIMITS.maxEntriesPerChange >= this.configuration.versionFloor ||
-      log.lastIndex - log.durableIndex >= UNDONE_VERSIONS / 2 ||
+      isLogFull(this.deps.state, this.configuration.versionFloor) ||
       this.deps.journal?.quiescingSinceMs !== undefined ||
       this.memory.isBehind ||
-      this.hasDiskThatIs('behind') ||
+      this.peers.hasDiskThatIs('behind') ||
       this.newest?.recorder.observer?.isBehind === true
     );
   }
 
   /** Whether some member has no room on its disk, so that only removals are accepted (I171). */
   get isDiskFull(): boolean {
-    return this.hasDiskThatIs('full');
+    return this.peers.hasDiskThatIs('full');
   }
 
-  private hasDiskThatIs(room: DiskRoom): boolean {
-    // Every write asks, and an iterator would allocate.
-    for (let i = 0; i < this.replicas.length; i++) if (this.replicas[i]?.diskRoom === room) return true;
-    return this.deps.journal?.room === room;
-  }
-
-  /** Has all members flush the log up to `index`, which must be logged, without waiting for their intervals. */
+  /** See `PeerSet.requestFlush`. */
   requestFlush(index: number): void {
-    const { sender } = this;
-    if (index <= Math.max(sender.flushWantedIndex, this.durableIndex)) return;
-    if (this.deps.state.log.journal?.tryRequestFlush() !== true) return;
-    sender.flushWantedIndex = index;
-    for (const peer of this.peers()) peer.needsAppend = true;
+    this.peers.requestFlush(index);
   }
 
   /** The memory that may still be needed to apply the inherited entries, and that notes hold or reserve. */
@@ -229,7 +208,7 @@ export class Primary {
 
   /** The bytes of segments that have been cut for learners and not yet sent. */
   get frameBytes(): number {
-    return this.learners.heldBytes;
+    return this.peers.learners.heldBytes;
   }
 
   /**
@@ -280,7 +259,7 @@ export class Primary {
     if (isReleasing) this.releases.add(this.lastIndex, released, plugged);
     if (recorder.takeSealed() || isReleasing) this.awaitedIndex = this.lastIndex;
     const isIsolated = this.isolatedChanges > 0 && this.isolatedChanges-- > 0;
-    if (this.replicas.length === 0 || isIsolated || openBytes >= THRESHOLDS.fullEntryBytes) this.closeEntry();
+    if (this.peers.replicas.length === 0 || isIsolated || openBytes >= THRESHOLDS.fullEntryBytes) this.closeEntry();
     return this.lastIndex;
   }
 
@@ -296,19 +275,7 @@ export class Primary {
     attempt?: WriteAttempt,
   ): Reply {
     const recorder = this.newest?.recorder;
-    if (id === undefined || recorder === undefined) return write();
-    const { openBytes, pieceCount } = recorder;
-    recorder.recordedKey = key;
-    try {
-      const reply = write();
-      // A flush has no key. Its progress is recorded even if it has found nothing to remove.
-      const hasChanged = key === undefined || recorder.openBytes !== openBytes || recorder.pieceCount > pieceCount;
-      if (hasChanged && isApplied(reply))
-        writeChange(recorder.completions, id, attempt ? encodeRecordedReply(reply, attempt) : encodeReply(reply), 0);
-      return reply;
-    } finally {
-      recorder.recordedKey = undefined;
-    }
+    return id === undefined || recorder === undefined ? write() : recordReply(recorder, id, key, write, attempt);
   }
 
   /** The committed completion records. */
@@ -321,16 +288,7 @@ export class Primary {
     this.newest?.recorder.completions.raw(changes);
   }
 
-  private uncommittedCompletions(): readonly NoteChange[] {
-    const { log } = this.deps.state;
-    return log
-      .slice(this.commitIndex + 1, log.lastIndex, Infinity)
-      .flatMap(({ bytes }) => decodeHeader(bytes).notes?.filter(([name]) => name === COMPLETIONS_NOTE) ?? []);
-  }
-
-  /**
-   * Deletes all keys with a separate entry (I23). The reply must wait for `index`.
-   */
+  /** Deletes all keys with a separate entry (I23). The reply must wait for `index`. */
   removeAllKeys(id?: WriteId): { readonly removed: number; readonly index: number } {
     assert(this.serving && this.newest !== undefined, 'only a primary that serves changes its partition');
     const { newest } = this;
@@ -379,7 +337,7 @@ export class Primary {
 
   /** Whether a learner's stream cannot start before staged batches have ended. */
   get delaysResync(): boolean {
-    return this.notes.batchBytes > LIMITS.maxTransferredPieceBytes && this.learners.isAnyWaiting;
+    return this.notes.batchBytes > LIMITS.maxTransferredPieceBytes && this.peers.learners.isAnyWaiting;
   }
 
   /** Sets or removes a note, inside `change`. It is logged even if it changes nothing. */
@@ -447,7 +405,7 @@ export class Primary {
   /** Stops for good, without touching the store or the log. */
   freeze(): void {
     this.phase = 'interrupted';
-    this.learners.close();
+    this.peers.learners.close();
   }
 
   /**
@@ -458,22 +416,13 @@ export class Primary {
     this.phase = 'restarting';
     if (isCauseKnown) return;
     this.isolatedChanges = ISOLATED_CHANGES;
-    for (const peer of this.replicas) peer.rewind();
-    for (const peer of [...this.learners.open()]) this.learners.break(peer);
+    this.peers.resendAll();
   }
 
-  /** See `SegmentStore.pausesMaintenance`. */
+  /** See `Maintenance.isPaused`. */
   setMaintenancePaused(isPaused: boolean): void {
     this.pausesMaintenance = isPaused;
-    if (this.newest !== undefined) this.newest.segments.pausesMaintenance = isPaused;
-  }
-
-  /** Ends the attempt of a learner to which a message cannot be sent. The next one must not replay the same entries. */
-  onUnsendable(learner: GroupMember, joinIndex: number): void {
-    const progress = this.learners.progressOf(learner, joinIndex);
-    if (progress === undefined) return;
-    this.learners.break(progress);
-    this.deps.state.log.backlog.clear();
+    if (this.newest !== undefined) this.newest.segments.maintenance.isPaused = isPaused;
   }
 
   // ------------------------------------------------------------------ configuration
@@ -484,8 +433,8 @@ export class Primary {
     this.configuration = configuration;
     this.epoch = configuration.epoch;
     this.versions.undone = configuration.undone ?? 0;
-    if (isNewEpoch) this.openEpoch(this.replicas);
-    else this.learners.onJoining(configuration);
+    if (isNewEpoch) this.openEpoch();
+    else this.peers.learners.onJoining(configuration);
     this.maybeCommit();
     this.adoptSlots();
   }
@@ -515,21 +464,11 @@ export class Primary {
   letGo(epoch: number): void {
     this.releasedEpoch = Math.max(this.releasedEpoch, epoch);
     // A successor that did not know of a commit would have to give up the former members to repeat it (I35 b).
-    this.announceCommit();
-  }
-
-  /** Sends the commit index with the next flush, instead of waiting for an entry to carry it. */
-  private announceCommit(): void {
-    for (const peer of this.replicas) if (peer.reportedCommit < this.commitIndex) peer.needsAppend = true;
-  }
-
-  onConnected(peer: GroupMember): void {
-    this.replicaOf(peer)?.rewind();
-    this.learners.onConnected(peer);
+    this.peers.announceCommit();
   }
 
   onDisconnected(peer: GroupMember): void {
-    this.learners.onDisconnected(peer);
+    this.peers.learners.onDisconnected(peer);
     this.maybeCommit();
   }
 
@@ -538,7 +477,7 @@ export class Primary {
    */
   resign(): void {
     const { store } = this.deps.state;
-    this.learners.close();
+    this.peers.learners.close();
     if (this.newest !== undefined) this.append(this.newest.recorder.takeEntry());
     this.newest?.rollBack();
     this.newest = this.versions.recorder = undefined;
@@ -550,38 +489,7 @@ export class Primary {
   // ------------------------------------------------------------------ messages
 
   onAppendReply(from: GroupMember, reply: AppendReply, nowMs: number): void {
-    const peer = reply.joinIndex === 0 ? this.replicaOf(from) : this.learners.progressOf(from, reply.joinIndex);
-    if (peer === undefined || reply.epoch !== this.epoch) return;
-    switch (reply.status) {
-      case 'matched':
-        if (reply.appliedIndex > this.deps.state.log.lastIndex) return this.deps.port.onCommittedMissing();
-        // The reply belongs to a log that this one has replaced.
-        if (reply.index > this.deps.state.log.lastIndex) return;
-        peer.applied = Math.max(peer.applied, reply.appliedIndex);
-        peer.onMatched(reply.index, nowMs, reply.flushedIndex);
-        if (reply.joinIndex > 0) this.learners.streamOf(peer)?.onMatched(reply.index, nowMs);
-        peer.grant.onReply(this.deps.state.log, reply, this.memory.mayGrantsShrink);
-        peer.pressure = reply.pressure;
-        peer.hasHeadroom = reply.lacksHeadroom !== true;
-        peer.hasRoomForDead = reply.hasRoomForDead === true;
-        peer.hasDeferredBytes = reply.hasDeferredBytes === true;
-        peer.diskRoom = reply.diskRoom ?? 'ample';
-        peer.heardAtMs = nowMs;
-        this.maybeCommit();
-        return;
-      case 'gap':
-        if (reply.joinIndex > 0) this.learners.break(peer);
-        else if (peer.isFollowing) peer.rewind();
-        return;
-      case 'not-yet':
-        peer.pausedUntilMs = nowMs + NOT_YET_PAUSE_MS;
-        peer.rewind();
-        return;
-      case 'pending':
-        return peer.onPending(nowMs);
-      case 'stale':
-        return; // The map that deposes this primary will arrive.
-    }
+    if (reply.epoch === this.epoch && this.peers.onAppendReply(from, reply, nowMs, this.memory)) this.maybeCommit();
   }
 
   /** Called when the journal has written or flushed more of the log, or is no longer waited for. */
@@ -589,16 +497,8 @@ export class Primary {
     this.maybeCommit();
   }
 
-  onTransferOffer(from: GroupMember, offer: TransferOffer, nowMs: number): void {
-    this.learners.onOffer(from, offer, nowMs);
-  }
-
-  onTransferRetained(from: GroupMember, retained: TransferRetained, nowMs: number): void {
-    this.learners.onRetained(from, retained, nowMs);
-  }
-
   onTransferAck(from: GroupMember, ack: TransferAck, nowMs: number): void {
-    this.learners.onAcknowledged(from, ack, nowMs);
+    this.peers.learners.onAcknowledged(from, ack, nowMs);
     this.maybeCommit();
   }
 
@@ -606,30 +506,32 @@ export class Primary {
 
   /** Sends all pending output. */
   flush(nowMs: number): void {
-    const { newest, learners, sender } = this;
+    const { newest } = this;
+    const { learners, sender } = this.peers;
     const { state } = this.deps;
     if (newest !== undefined && newest.recorder.openBytes > 0) this.closeEntry();
     if (this.phase === 'restarting') this.maybeCommit();
     // Writes wait for an image, and that for its entries to be durable.
-    if (this.hasDiskThatIs('behind')) this.requestFlush(state.log.lastIndex);
-    for (const peer of this.replicas) sender.sendTo(peer, this.epoch, nowMs, this.awaitedIndexOf(peer));
+    if (this.peers.hasDiskThatIs('behind')) this.requestFlush(state.log.lastIndex);
+    for (const peer of this.peers.replicas) sender.sendTo(peer, this.epoch, nowMs, this.awaitedIndexOf(peer));
     if (learners.isEmpty) state.log.dropThrough(state.appliedIndex);
     else this.flushLearners(nowMs);
   }
 
   /** Returns the index up to which commits are worth an Append of their own to this replica (I155 a). */
   private awaitedIndexOf({ pressure }: PeerProgress): number {
-    const isAllAwaited = pressure !== 'none' || !this.learners.isEmpty || this.releasedEpoch >= this.epoch;
+    const isAllAwaited = pressure !== 'none' || !this.peers.learners.isEmpty || this.releasedEpoch >= this.epoch;
     // Near the limit, cleaning and eviction are paced by the applied indexes that replies report.
     const isPaced = this.deps.memory.isLimited && !(this.memory.mayClean && this.memory.hasHeadroom);
     return isAllAwaited || isPaced ? Infinity : this.awaitedIndex;
   }
 
   private flushLearners(nowMs: number): void {
-    const { newest, learners, sender } = this;
+    const { newest } = this;
+    const { learners, sender } = this.peers;
     const { memory, state } = this.deps;
     if (newest !== undefined && this.phase === 'running') {
-      const header = (): EntryHeader => withAllNotes(lastHeader(state), newest.notes, this.uncommittedCompletions());
+      const header = (): EntryHeader => withAllNotes(lastHeader(state), newest.notes, uncommittedCompletions(state));
       // The check adds up the memory of all groups.
       const rebuildsAhead = learners.hasUnsentSegments && memory.hasCacheSpace('ahead');
       learners.cut(this.delaysResync ? undefined : header, rebuildsAhead, nowMs);
@@ -639,84 +541,34 @@ export class Primary {
     state.log.dropThrough(Math.min(this.commitIndex, learners.neededFrom(memory.learnerLogBytes) - 1));
   }
 
-  // ------------------------------------------------------------------ reports to the Raft leader
-
-  declarations(): readonly Declaration[] {
-    const { name } = this.deps;
-    return this.learners
-      .declared()
-      .map(({ member, joinIndex }) => ({ ...name, epoch: this.epoch, learner: member, joinIndex }));
-  }
-
-  /** Returns the join indexes of the broken streams. */
-  brokenJoins(): readonly number[] {
-    return this.learners.brokenJoins();
-  }
-
-  transfers(): Iterable<LearnerProgress> {
-    return this.learners.progress();
-  }
-
-  /** Yields, for each peer, the time since which its oldest Append has been unacknowledged, or the end of its grace. */
-  *unacknowledged(): IterableIterator<{ readonly peer: GroupMember; readonly sinceMs: number }> {
-    for (const progress of [...this.replicas, ...this.learners.open()]) {
-      const { member: peer, unacknowledgedSinceMs: sinceMs } = progress;
-      if (sinceMs === undefined) continue;
-      const isConnecting = this.configuration.epoch === 1 && progress.joinIndex === 0 && !progress.hasPromised;
-      const graceUntilMs = isConnecting ? sinceMs + FIRST_CONNECTION_MS : this.learners.graceUntilMs(progress);
-      yield { peer, sinceMs: Math.max(sinceMs, graceUntilMs) };
-    }
-  }
-
   // ------------------------------------------------------------------ inside
 
-  private openEpoch(before: readonly PeerProgress[]): void {
+  private openEpoch(): void {
     this.awaitedIndex = this.lastIndex;
-    this.replicas = this.configuration.replicas.map((member) => {
-      // Every member has all that is committed.
-      const peer = new PeerProgress(member, 0, this.commitIndex);
-      const known = before.find((other) => sameMember(other.member, member));
-      if (known !== undefined) peer.applied = known.applied;
-      return peer;
-    });
-    this.learners.onJoining(this.configuration);
+    this.peers.openEpoch(this.configuration.replicas);
+    this.peers.learners.onJoining(this.configuration);
     this.maybeCommit();
   }
 
-  private replicaOf(peer: GroupMember): PeerProgress | undefined {
-    for (const replica of this.replicas) if (sameMember(replica.member, peer)) return replica;
-    return undefined;
-  }
-
-  private get allPromised(): boolean {
-    for (const peer of this.replicas) if (!peer.hasPromised) return false;
-    return true;
-  }
-
   private maybeCommit(): void {
-    if (!this.allPromised || this.phase === 'interrupted') return;
-    const { learners } = this;
+    if (!this.peers.allPromised || this.phase === 'interrupted') return;
+    const { learners, replicas } = this.peers;
     const { log } = this.deps.state;
     const hasLearners = !learners.isEmpty;
     let index = Math.min(log.ackableIndex, hasLearners ? learners.countedIndex() : Infinity);
     let flushed = Math.min(log.journal?.flushedIndex ?? Infinity, hasLearners ? learners.flushedIndex() : Infinity);
-    for (const peer of this.replicas) {
+    for (const peer of replicas) {
       index = Math.min(index, peer.matched);
       flushed = Math.min(flushed, peer.flushed);
     }
-    if (this.configuration.hasFormerMembers === true) index = Math.min(index, this.knownCommitted());
+    if (this.configuration.hasFormerMembers === true) index = Math.min(index, this.peers.knownCommitted());
     if (index > this.deps.state.appliedIndex) this.commitThrough(index);
     log.durableIndex = Math.max(log.durableIndex, Math.min(flushed, this.deps.state.appliedIndex));
     if (hasLearners) learners.maybeCount(this.commitIndex);
     if (this.newest === undefined || this.phase !== 'running') this.maybeTakeOver();
     this.isTorn = true;
-    this.releases.free(this.minAppliedIndex());
+    this.releases.free(this.peers.minAppliedIndex());
     this.isTorn = false;
-  }
-
-  /** A replica may know of more committed entries than a primary does just after a failover. */
-  private knownCommitted(): number {
-    return Math.max(this.commitIndex, ...this.replicas.map(({ applied }) => applied));
   }
 
   private commitThrough(index: number): void {
@@ -724,17 +576,10 @@ export class Primary {
     const commitsAwaited = state.appliedIndex < this.awaitedIndex && index >= this.awaitedIndex;
     this.isTorn = true;
     if (this.newest === undefined) applyThrough(state, index, applierTo(state.store, folds, new Set()));
-    else {
-      while (state.appliedIndex < index) {
-        const { bytes } = state.log.get(state.appliedIndex + 1);
-        folds?.onCommitted(state.store, bytes);
-        advance(state, decodeHeader(bytes));
-        if (state.store.table.clears.count > 0) this.newest.clears.delete(state.appliedIndex);
-      }
-    }
+    else this.newest.onCommitted(index, folds);
     this.isTorn = false;
     // Cleaning for that member waits for these releases, and would add the next entry only after them.
-    if (commitsAwaited && this.memory.isMemberShort && this.memory.isReleasing) this.announceCommit();
+    if (commitsAwaited && this.memory.isMemberShort && this.memory.isReleasing) this.peers.announceCommit();
     port.onCommitted(name.position, index);
   }
 
@@ -743,7 +588,7 @@ export class Primary {
     if (this.commitIndex < this.inheritedIndex) return;
     this.newest = newStore();
     this.phase = 'running';
-    this.newest.segments.pausesMaintenance = this.pausesMaintenance;
+    this.newest.segments.maintenance.isPaused = this.pausesMaintenance;
     this.versions.recorder = this.newest.recorder;
     this.newest.segments.limiter.share(this.memory);
     // The previous primary may have left incomplete large values.
@@ -751,16 +596,5 @@ export class Primary {
     this.deps.state.store.movedBelow = 0;
     this.adoptSlots();
     port.onRolesChanged();
-  }
-
-  private peers(): readonly PeerProgress[] {
-    return this.learners.isEmpty ? this.replicas : [...this.replicas, ...this.learners.counted()];
-  }
-
-  /** Returns the index up to which every member, including this one, has applied. */
-  private minAppliedIndex(): number {
-    let index = this.deps.state.appliedIndex;
-    for (const peer of this.replicas) index = Math.min(index, peer.applied);
-    return index;
   }
 }

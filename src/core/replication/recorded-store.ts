@@ -19,6 +19,7 @@ import { isNumbered, RECORD_HEAD, RecordRefs, RecordView } from '../store/segmen
 import { type Head, HEADS, segmentCharge } from '../store/segments/segment.js';
 import { SegmentStore } from '../store/segments/segment-store.js';
 import {
+  decodeHeader,
   encodeHeader,
   type EntryHeader,
   EntryWriter,
@@ -29,7 +30,8 @@ import {
 } from './codecs/entry-codec.js';
 import { PLUGGED_RECORD_BYTES } from './codecs/plug-codec.js';
 import { changeBytes, changeCost, type NoteChange, type Notes, completionsChange } from './notes.js';
-import type { PartitionState } from './partition-state.js';
+import type { ParityFolds } from './parity-folds.js';
+import { advance, type PartitionState } from './partition-state.js';
 import { undoCommands, undoEntry } from './undo-entry.js';
 
 interface RecordedStoreOptions {
@@ -76,18 +78,29 @@ export class RecordedStore {
     return headerOf(this.segments);
   }
 
+  /** Advances the committed state to `index`. The store has these changes already. */
+  onCommitted(index: number, folds: ParityFolds | undefined): void {
+    const { state } = this;
+    while (state.appliedIndex < index) {
+      const { bytes } = state.log.get(state.appliedIndex + 1);
+      folds?.onCommitted(state.store, bytes);
+      advance(state, decodeHeader(bytes));
+      if (state.store.table.clears.count > 0) this.clears.delete(state.appliedIndex);
+    }
+  }
+
   /**
    * Records the changes of `work` as one entry, which members receive atomically. Cleaning, which would make the entry
    * large, is deferred to the next change.
    */
   inOneEntry<Result>(work: () => Result): Result {
     this.recorder.isWhole = true;
-    this.segments.defersCleaning = true;
+    this.segments.maintenance.defersCleaning = true;
     try {
       return work();
     } finally {
       this.recorder.isWhole = false;
-      this.segments.defersCleaning = false;
+      this.segments.maintenance.defersCleaning = false;
     }
   }
 

@@ -114,15 +114,15 @@ export class SegmentKvStore implements KvStore {
   }
 
   get pausesMaintenance(): boolean {
-    return this.segments.pausesMaintenance;
+    return this.segments.maintenance.isPaused;
   }
 
   set pausesMaintenance(isPaused: boolean) {
-    this.segments.pausesMaintenance = isPaused;
+    this.segments.maintenance.isPaused = isPaused;
   }
 
   get isMaintaining(): boolean {
-    return this.segments.isMaintaining;
+    return this.segments.maintenance.isRunning;
   }
 
   get lastKey(): Uint8Array {
@@ -403,7 +403,7 @@ export class SegmentKvStore implements KvStore {
     this.segments = this.newStore(this.seed);
     // Nothing else could free its memory if a later step threw.
     before.dispose();
-    this.pausesMaintenance = before.pausesMaintenance;
+    this.pausesMaintenance = before.maintenance.isPaused;
     this.segments.setLimit(before.limiter.maxBytes, before.limiter.policy);
     for (const rule of FORMAT_RULES) this.segments.limiter.formats[rule] = before.limiter.formats[rule];
     this.segments.limiter.evictsCollections = before.limiter.evictsCollections;

@@ -80,7 +80,7 @@ function costOfLifetime(store: SegmentStore, key: Uint8Array, valueBytes: number
   const { found, table } = store.partition;
   const isLarge = found.kind === RECORD_HEAD || valueBytes > table.layout.fragmentAboveBytes;
   return {
-    bytes: placed(store, key.length, store.rewrittenBytes(isLarge ? store.entry.storedBytes : valueBytes)),
+    bytes: placed(store, key.length, store.expiries.rewrittenBytes(isLarge ? store.entry.storedBytes : valueBytes)),
     grows: false,
   };
 }
@@ -145,7 +145,7 @@ function costOfTransaction(
     if (written === undefined) continue;
     if (request.type === 'change-hash') continue;
     bytes += FIXED_BYTES;
-    const valueBytes = request.type === 'expire' ? store.rewrittenBytes(written) : written;
+    const valueBytes = request.type === 'expire' ? store.expiries.rewrittenBytes(written) : written;
     recordsBytes += recordBytes(RECORD_VALUE, request.key.length, valueBytes, true);
   }
   const keyBytes = requests.reduce((max, { key }) => Math.max(max, key.length), 0);
@@ -185,6 +185,6 @@ function placed(store: SegmentStore, keyBytes: number, valueBytes: number, maxLo
 function opening(store: SegmentStore, sizeBytes: number): number {
   if (store.placement.availableBytes('write') >= sizeBytes) return 0;
   const { table } = store.partition;
-  const number = table.lowestFree(sizeBytes);
+  const number = table.numbers.lowestFree(sizeBytes);
   return number === 0 ? 0 : segmentCharge(table.layout.sizeBytes(number));
 }

@@ -83,7 +83,10 @@ async function start(maxBytes: number, policy: EvictionPolicy): Promise<void> {
 async function all(requests: readonly KvRequest[]): Promise<Outcome[]> {
   const outcomes: Outcome[] = [];
   const observe = (): void => {
-    leastFreeBytes = Math.min(leastFreeBytes, tableOf(cluster, cluster.node(2).isUp ? 2 : ACTING).freeAddressBytes);
+    leastFreeBytes = Math.min(
+      leastFreeBytes,
+      tableOf(cluster, cluster.node(2).isUp ? 2 : ACTING).numbers.freeAddressBytes,
+    );
   };
   for (let at = 0; at < requests.length; at += WRITERS)
     outcomes.push(...(await cluster.executeAll(requests.slice(at, at + WRITERS), 5_000, observe)));

@@ -32,7 +32,7 @@ test('cleaning moves no record in which a bit has flipped since it started on th
   partition.formats.logsSparseReleases = false;
   const keys = Array.from({ length: 600 }, (_, i) => bytes(`key ${i}`));
   for (const [i, key] of keys.entries()) store.set(key, bytes('v'.repeat(40)), 1 + i, 1_000);
-  store.defersCleaning = true;
+  store.maintenance.defersCleaning = true;
   for (const [i, key] of keys.entries()) if (i % 3 > 0) store.delete(key, 1_000);
   const left = keys.filter((_, i) => i % 3 === 0);
   cleaner.reclaim(200, 0);

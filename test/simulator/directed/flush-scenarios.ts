@@ -258,7 +258,7 @@ export const FLUSH_SCENARIOS: Record<string, Scenario> = {
     // The learner is not promoted while the partition of B lacks its verification.
     const finish = drop(sim, 1, isOfType('transfer-offer'));
     resume();
-    await sim.until('the learner is declared', () => primaryAt(sim, 0).declarations().length > 0);
+    await sim.until('the learner is declared', () => primaryAt(sim, 0).peers.learners.declared().length > 0);
     const received = countReceived(sim, Q);
     const resumeOthers = [1, 2].map((position) => drop(sim, position, isOfType('discard-reply')));
     await clear(sim, 0, 1, 2);

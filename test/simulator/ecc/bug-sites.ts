@@ -44,6 +44,8 @@ import { SpaceAllocator } from '../../../src/core/store/reclaim/space-allocator.
 import { PartitionStore } from '../../../src/core/store/segments/partition-store.js';
 import { Placement } from '../../../src/core/store/segments/placement.js';
 import { RecordLookup } from '../../../src/core/store/segments/record-lookup.js';
+import { Maintenance } from '../../../src/core/store/reclaim/maintenance.js';
+import { ExpiryChanges } from '../../../src/core/store/segments/expiry-changes.js';
 import { SegmentStore } from '../../../src/core/store/segments/segment-store.js';
 import { SegmentTable } from '../../../src/core/store/segments/segment-table.js';
 import { Values } from '../../../src/core/store/segments/values.js';
@@ -94,6 +96,8 @@ export const BUG_SITES: readonly { readonly name: string; readonly prototype: ob
   ReleaseQueue,
   RequestRecords,
   SegmentStore,
+  ExpiryChanges,
+  Maintenance,
   SegmentTable,
   SlowPath,
   SpaceAllocator,

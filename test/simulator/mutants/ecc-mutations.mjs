@@ -49,8 +49,8 @@ export const ECC_MUTATIONS = [
     world: 'group',
     breaks: 'I5: an acknowledgement counts in its epoch only',
     file: 'src/core/replication/primary.ts',
-    find: 'if (peer === undefined || reply.epoch !== this.epoch) return;',
-    put: 'if (peer === undefined) return;',
+    find: 'reply.epoch === this.epoch && this.peers.onAppendReply',
+    put: 'this.peers.onAppendReply',
   },
   {
     name: 'ack-of-all-that-is-there',
@@ -163,7 +163,7 @@ export const ECC_MUTATIONS = [
     breaks: 'I6: committed is what all members have',
     file: 'src/core/replication/primary.ts',
     find: 'index = Math.min(index, peer.matched);',
-    put: 'index = Math.min(index, Math.max(...this.replicas.map(({ matched }) => matched)));',
+    put: 'index = Math.min(index, Math.max(...replicas.map(({ matched }) => matched)));',
   },
   {
     name: 'declared-learner-not-waited-for',
@@ -340,7 +340,7 @@ export const ECC_MUTATIONS = [
   {
     name: 'freed-before-all-have-applied-it',
     breaks: 'I9: bytes are freed when every member has applied the release',
-    file: 'src/core/replication/primary.ts',
+    file: 'src/core/replication/peer-set.ts',
     find: 'for (const peer of this.replicas) index = Math.min(index, peer.applied);',
     put: '',
   },

@@ -6,7 +6,7 @@ export const EXACTLY_ONCE_MUTATIONS = [
     name: 'primary-records-nothing',
     breaks: 'I83: an applied write has a record',
     scenario: 'a primary dies under the clients of another node in ecc mode',
-    file: 'src/core/replication/primary.ts',
+    file: 'src/core/replication/recorded-replies.ts',
     find: 'if (hasChanged && isApplied(reply))',
     put: 'if (false)',
   },

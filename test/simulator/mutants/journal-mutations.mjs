@@ -57,9 +57,9 @@ export const JOURNAL_MUTATIONS = [
     name: 'slow-disk-taken-for-a-broken-link',
     scenario: 'a disk is slower than the link timeout',
     breaks: 'I172: a member whose journal lags shows that its link works',
-    file: 'src/core/replication/primary.ts',
-    find: 'return peer.onPending(nowMs);',
-    put: 'return;',
+    file: 'src/core/replication/peer-set.ts',
+    find: 'peer.onPending(nowMs);',
+    put: '',
   },
   {
     name: 'journal-whole-without-its-mark',
@@ -120,7 +120,7 @@ export const JOURNAL_MUTATIONS = [
     name: 'committed-despite-former-members',
     breaks: 'I35: nothing new is committed while former members are listed',
     file: 'src/core/replication/primary.ts',
-    find: 'if (this.configuration.hasFormerMembers === true) index = Math.min(index, this.knownCommitted());',
+    find: 'if (this.configuration.hasFormerMembers === true) index = Math.min(index, this.peers.knownCommitted());',
     put: '',
   },
   {

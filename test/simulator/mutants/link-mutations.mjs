@@ -16,7 +16,7 @@ export const LINK_MUTATIONS = [
     name: 'first-connection-counts-as-late',
     breaks: 'I66 e: the first Append of a new group waits for its link',
     scenario: 'the links of a new cluster connect slowly',
-    file: 'src/core/replication/primary.ts',
+    file: 'src/core/replication/peer-set.ts',
     find: 'sinceMs + FIRST_CONNECTION_MS',
     put: 'sinceMs',
   },

@@ -350,7 +350,7 @@ export const MUTATIONS = [
     name: 'rewrites-fill-a-parity-holder',
     scenario: 'retired values exceed the limit of a parity holder',
     breaks: 'I79: a rewrite that grows needs headroom on every member',
-    file: 'src/core/replication/primary.ts',
+    file: 'src/core/replication/peer-set.ts',
     find: 'peer.hasHeadroom = reply.lacksHeadroom !== true;',
     put: '',
   },

@@ -309,7 +309,7 @@ export const TRANSACTION_MUTATIONS = [
     breaks: 'I43: a transfer has the intents',
     scenario: 'a learner takes over an intent',
     file: 'src/core/replication/primary.ts',
-    find: 'withAllNotes(lastHeader(state), newest.notes, this.uncommittedCompletions())',
+    find: 'withAllNotes(lastHeader(state), newest.notes, uncommittedCompletions(state))',
     put: 'newest.header()',
   },
   {

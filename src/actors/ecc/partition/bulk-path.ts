@@ -50,7 +50,7 @@ export class BulkPath {
       true,
       sharesEntry,
     );
-    service.change(() => store.maintainAfter(sets.length, recordsBytes));
+    service.change(() => store.maintenance.afterStep(sets.length, recordsBytes));
     deps.onChanged();
     if (index > 0) pending.enter('applying');
     pending.recalls = deps.holds?.recallsFor(request) ?? NO_INVALIDATIONS;

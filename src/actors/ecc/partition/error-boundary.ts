@@ -48,7 +48,7 @@ export class ErrorBoundary {
     try {
       return work();
     } catch (error) {
-      this.contain(error, this.store?.isMaintaining === true ? 'maintenance' : job);
+      this.contain(error, this.store?.maintenance.isRunning === true ? 'maintenance' : job);
       return undefined;
     }
   }
@@ -86,7 +86,7 @@ export class ErrorBoundary {
 
   private culpritOf(request: KvRequest): Culprit {
     const { store } = this;
-    if (store?.isMaintaining === true) return 'maintenance';
+    if (store?.maintenance.isRunning === true) return 'maintenance';
     if (!('key' in request)) return request.type === 'flush' ? 'flush' : 'maintenance';
     const keys = [...this.keysOfMessage(request), ...keysOfRequest(request)];
     return [keys.find((key) => store !== undefined && bytesEqual(key, store.partition.lastKey)) ?? keys[0]!];

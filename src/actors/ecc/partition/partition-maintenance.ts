@@ -130,9 +130,10 @@ export class PartitionMaintenance {
     const isRecompressing = this.recompression.step();
     this.stepUpkeep();
     const { store } = this.primary;
-    if (store.hasCleaningDebt) this.deps.change(() => store.catchUp(THRESHOLDS.maintenanceStepBytes));
+    if (store.maintenance.hasCleaningDebt)
+      this.deps.change(() => store.maintenance.catchUp(THRESHOLDS.maintenanceStepBytes));
     const isEvicting = this.stepEarlyEviction();
-    return this.stepExpiry() || isRecompressing || isEvicting || store.hasCleaningDebt;
+    return this.stepExpiry() || isRecompressing || isEvicting || store.maintenance.hasCleaningDebt;
   }
 
   /** Evicts a segment for which the rest of its stripe waits, if it may (I147 h). Returns whether others remain. */
@@ -170,7 +171,7 @@ export class PartitionMaintenance {
     const nowMs = this.deps.scheduler.nowMs();
     const { store } = this.primary;
     const decay = 1 + Math.max(0, nowMs - this.steppedAtMs) / RECENT_MS;
-    store.recentBytes /= decay;
+    store.maintenance.recentBytes /= decay;
     store.expirer.recentBytes /= decay;
     this.steppedAtMs = nowMs;
     if (!this.primary.discards.isPending)
@@ -184,7 +185,7 @@ export class PartitionMaintenance {
     switch (action.type) {
       case 'renew-dead-allowance':
         // Cleaning costs little where little is written, so such a partition stays dense.
-        cleaner.toleratedDeadBytes = Math.min(store.recentBytes, memory.claimDeadBytes(nowMs));
+        cleaner.toleratedDeadBytes = Math.min(store.maintenance.recentBytes, memory.claimDeadBytes(nowMs));
         return false;
       case 'shrink':
         return (

@@ -201,7 +201,8 @@ export class BatchWrites {
     if (staged.state === 'committed') partition.transactions.metrics.counter('stagedEntries', { phase: 'apply' }).add();
     service.keyEvents.onCommitted(primary.commitIndex);
     applying.maxWrites = applying.step === undefined ? Infinity : 2 * count;
-    if (primary.store.hasCleaningDebt) service.change(() => primary.store.catchUp(CLEANING_BYTES));
+    if (primary.store.maintenance.hasCleaningDebt)
+      service.change(() => primary.store.maintenance.catchUp(CLEANING_BYTES));
     if (staged.pieces.size > 0) return this.scheduleApply(applying);
     // Growth was charged to the consumers' reserve during staging. What a batch such as a large XACK frees returns to it.
     if (applying.growthBytes < 0) this.deps.steps.onConsumerWrite(applying.growthBytes);

@@ -21,7 +21,7 @@ const AMPLE_SHARE = 1 / 2;
 export class AddressSpace {
   /** The bytes above the reserve that growing writes leave free. */
   readonly slackBytes: number;
-  private readonly table: Pick<SegmentTable, 'layout' | 'freeAddressBytes'>;
+  private readonly table: Pick<SegmentTable, 'layout' | 'numbers'>;
   private readonly promisedBytes: () => number;
   private readonly reserveBytes: number;
   private readonly ampleBytes: number;
@@ -39,7 +39,7 @@ export class AddressSpace {
 
   /** The maximum cost of a change now, or Infinity while the end of the address space is far. */
   get allowanceBytes(): number {
-    const spareBytes = this.table.freeAddressBytes - this.reserveBytes - this.promisedBytes();
+    const spareBytes = this.table.numbers.freeAddressBytes - this.reserveBytes - this.promisedBytes();
     return spareBytes > this.ampleBytes ? Infinity : Math.max(0, spareBytes);
   }
 

@@ -30,11 +30,11 @@ import { TARGET_LIVE_SHARE } from '../../store/reclaim/cleaner.js';
 import { HEADROOM_SHARE, type MemoryRules } from '../../store/reclaim/memory-limiter.js';
 import { PLUGGED_DEAD_SHARE, toleratedDeadShare } from '../../store/reclaim/reclaim.js';
 import type { SlabPool } from '../../store/segments/slab-pool.js';
-import { BacklogBudget, type BacklogOwner } from '../resync/backlog-budget.js';
-import type { MemorySumsCache } from '../resync/memory-sums-cache.js';
-import { type ResyncNeed, ResyncSpace } from '../resync/resync-space.js';
+import { BacklogBudget } from '../resync/backlog-budget.js';
+import { ResyncSpace } from '../resync/resync-space.js';
 import { DeadByteBudget } from './dead-byte-budget.js';
 import { BORROWED_SLACK_SHARE, cleanableBytesOf, cleaningMarginBytes } from './dead-bytes.js';
+import { HeldMemory, type MemoryUser } from './held-memory.js';
 import { budgetOf, type MemoryBudget } from './memory-budget.js';
 import {
   isFarBelow,
@@ -47,18 +47,6 @@ import {
   type NodeShape,
 } from './memory-reserve.js';
 import { HelpRequests, type Pressure } from './pressure.js';
-
-/** A part of the data side that holds memory outside the pool and has promised more. */
-export interface MemoryUser extends BacklogOwner {
-  /** The memory that it holds outside the pool, and the memory that it has promised. */
-  readonly sums: Pick<MemorySumsCache, 'cached' | 'now' | 'isAccurate' | 'invalidate'>;
-  /** The bytes of pool blocks that only remote primaries can free. */
-  readonly parityBytes: number;
-  /** The part of those bytes that they can free without evicting. */
-  readonly cleanableParityBytes?: number;
-  /** Set while segments of a resync are still to come. */
-  readonly resyncNeed?: ResyncNeed | undefined;
-}
 
 /** The largest fraction of the memory limit that the log retained for one learner may take. */
 const LEARNER_LOG_SHARE = 1 / 16;
@@ -78,8 +66,7 @@ const DESCENT_UNITS = 4;
  */
 const FREE_SLACK_SHARES = { new: 7 / 8, cached: 5 / 8, backlog: 4 / 8, ahead: 3 / 8, awaited: 1 / 8 } as const;
 
-export class NodeMemory {
-  readonly pool: SlabPool;
+export class NodeMemory extends HeldMemory {
   /** The buffer pool for log entries. */
   readonly entryBuffers: BufferPool;
   /** The rules may change in place. A new limit takes effect with `applyLimit`. */
@@ -113,12 +100,6 @@ export class NodeMemory {
   private shape: NodeShape;
   /** Derived from the memory limit and the node's shard positions. */
   private share: MemoryBudget;
-  private users: readonly MemoryUser[] = [];
-  private buffers = 0;
-  /** The pool memory of the segments that are only cached. */
-  private cached = 0;
-  /** The pool memory that deferred folds hold (I111 e). The fold queues maintain it. */
-  foldBytes = 0;
   /** The memory that was requested and could not be granted. Reclamation continues until that much is free. */
   private demandBytes = 0;
   /** Under an eviction policy, the most live data that has fitted beside the whole slack since the node had headroom. */
@@ -138,7 +119,7 @@ export class NodeMemory {
   duplicateBytes: (() => number) | undefined;
 
   constructor(pool: SlabPool, rules: MemoryRules, shape: NodeShape, entryBuffers = withoutRecycling()) {
-    this.pool = pool;
+    super(pool);
     this.entryBuffers = entryBuffers;
     this.rules = rules;
     this.isLimited = rules.maxBytes !== Infinity;
@@ -325,30 +306,6 @@ export class NodeMemory {
     return Math.min(max, filled + Math.floor(moreShare * filled));
   }
 
-  join(user: MemoryUser): void {
-    this.users = [...this.users, user];
-  }
-
-  /** Unregisters a user that holds no memory and never will again. */
-  leave(user: MemoryUser): void {
-    this.users = this.users.filter((other) => other !== user);
-  }
-
-  /** Whether the cached sums are accurate, for invariant checks. It costs as much as recounting everything. */
-  get areSumsAccurate(): boolean {
-    return this.users.every((user) => user.sums.isAccurate);
-  }
-
-  /** Records the allocation (positive) or release (negative) of a transfer or rebuild buffer. */
-  addBuffer(bytes: number): void {
-    this.buffers += bytes;
-  }
-
-  /** Records that pool memory has become (positive) or ceased to be (negative) that of a cached segment. */
-  addCached(bytes: number): void {
-    this.cached += bytes;
-  }
-
   get cacheUsage(): Usage {
     return { bytes: this.cached, limitBytes: this.isLimited ? this.limitBytes : 0 };
   }
@@ -358,25 +315,6 @@ export class NodeMemory {
     if (this.isDescending && kind !== 'awaited') return false;
     const slackBytes = this.slackBytes - Math.max(this.borrowedBytes, this.fragmentationBytes);
     return this.spareBytes - bytes >= Math.max(slackBytes * FREE_SLACK_SHARES[kind], this.demandBytes);
-  }
-
-  /** The memory of all parity shards. */
-  get parityBytes(): number {
-    return this.users.reduce((bytes, user) => bytes + user.parityBytes, 0);
-  }
-
-  /** The part of that memory which other nodes can free by cleaning. */
-  get cleanableParityBytes(): number {
-    return this.users.reduce((bytes, user) => bytes + (user.cleanableParityBytes ?? 0), 0);
-  }
-
-  get bufferBytes(): number {
-    return this.buffers;
-  }
-
-  /** All held memory, excluding what the pool keeps idle for reuse. It is at most the memory limit. */
-  get heldBytes(): number {
-    return this.pool.regionBytes + this.nonPoolBytes;
   }
 
   /** The memory still available to writes across all partitions, clamped at 0. Infinity without a memory limit. */
@@ -581,12 +519,6 @@ export class NodeMemory {
     return Math.max(0, deficitBytes - Math.max(0, this.lessFragmentation(deficitBytes)));
   }
 
-  private sumOf(name: 'deadBytes' | 'liveBytes'): number {
-    let bytes = 0;
-    for (const { sums } of this.users) bytes += (sums.cached ?? sums.now)[name] ?? 0;
-    return bytes;
-  }
-
   private get transientBytes(): number {
     let bytes =
       this.cached +
@@ -597,24 +529,8 @@ export class NodeMemory {
     return bytes;
   }
 
-  private get nonPoolBytes(): number {
-    let bytes = this.buffers;
-    for (const { sums } of this.users) bytes += (sums.cached ?? sums.now).heldBytes;
-    return bytes;
-  }
-
   private get spareBytes(): number {
     if (!this.isLimited) return Infinity;
     return this.limitBytes - this.reserveBytes - this.usedBytes;
-  }
-
-  /** The memory that is held or promised. */
-  private get usedBytes(): number {
-    let bytes = this.pool.regionBytes + this.buffers;
-    for (const { sums } of this.users) {
-      const { heldBytes, reservedBytes } = sums.cached ?? sums.now;
-      bytes += heldBytes + reservedBytes;
-    }
-    return bytes;
   }
 }

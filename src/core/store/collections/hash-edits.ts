@@ -79,7 +79,7 @@ export function prepareEdit<Result>(
 /** Writes an edit for whose plan there is space. */
 export function writeEdit(store: SegmentStore, edit: PreparedEdit<unknown>, plan: HashPlan, version: number): void {
   store.hashes.write(edit.key, edit.before, edit.draft, plan, version, edit.of);
-  store.maintain(plan.bytes);
+  store.maintenance.afterChange(plan.bytes);
 }
 
 /**
@@ -97,7 +97,7 @@ export function renameHash(store: SegmentStore, from: Uint8Array, to: Uint8Array
     return false;
   }
   store.hashes.rename(store.entry.location, to, version, bytes);
-  store.maintain(bytes);
+  store.maintenance.afterChange(bytes);
   return true;
 }
 

@@ -61,7 +61,7 @@ export function applyRewrite(store: SegmentStore, rewrite: Rewrite): void {
   if (prepared === undefined) return;
   if (needsFragments(store, prepared)) return storeInFragments(store, prepared);
   store.commands.atomically(prepared.bytes, () => write(store, prepared, head));
-  store.maintain(prepared.bytes);
+  store.maintenance.afterChange(prepared.bytes);
 }
 
 /** The valid part of a rewrite. It holds until the next change to the store's records. */

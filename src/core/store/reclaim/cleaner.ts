@@ -182,7 +182,7 @@ export class Cleaner {
     const highest = this.highestSealed;
     if (highest === undefined) return false;
     const fullSegments = table.writtenBytes / highest.sizeBytes;
-    return table.gapsBelow(highest) > fullSegments * GAP_SHARE + toleratedGaps;
+    return table.numbers.gapsBelow(highest) > fullSegments * GAP_SHARE + toleratedGaps;
   }
 
   /**
@@ -215,7 +215,7 @@ export class Cleaner {
     const current = this.currentVictim(Infinity);
     if (current !== undefined) return this.clean(current, budgetBytes) >= 0;
     const { table } = this.store;
-    for (let number = table.highest; number > 0; number--) {
+    for (let number = table.numbers.highest; number > 0; number--) {
       const segment = table.maybe(number);
       if (segment?.isCleanable !== true) continue;
       // The moved records may need a segment of that size, which must have a lower number.
@@ -233,7 +233,7 @@ export class Cleaner {
   get remoteCompactionVictim(): number {
     const { table } = this.store;
     if (table.droppedCount === 0) return 0;
-    for (let number = table.highest; number > 0; number--) {
+    for (let number = table.numbers.highest; number > 0; number--) {
       const segment = table.maybe(number);
       if (segment?.state !== 'sealed' || !this.limiter.frees(number)) continue;
       return !segment.isRaw && this.fitsBelow(segment) ? number : 0;
@@ -263,7 +263,7 @@ export class Cleaner {
       const number = this.placement.headOf(head);
       if (number === 0) continue;
       const segment = table.get(number);
-      const smaller = table.lowestFree(segment.liveBytes);
+      const smaller = table.numbers.lowestFree(segment.liveBytes);
       const sizeBytes = smaller === 0 ? Infinity : table.layout.sizeBytes(smaller);
       if (sizeBytes * 2 > segment.sizeBytes || (segment.liveBytes > 0 && !this.limiter.mayOpen(sizeBytes, true)))
         continue;
@@ -278,7 +278,7 @@ export class Cleaner {
   private fitsBelow({ number, liveBytes, sizeBytes }: Segment): boolean {
     if (this.placement.headOf('move') < number && this.placement.availableBytes('move') >= liveBytes) return true;
     const { table } = this.store;
-    const lowest = table.lowestFree(sizeBytes);
+    const lowest = table.numbers.lowestFree(sizeBytes);
     // If no segment may be opened, moves would go to the open write segment, whatever its number.
     return lowest !== 0 && lowest < number && this.limiter.mayOpen(table.layout.sizeBytes(lowest), true);
   }
@@ -383,7 +383,7 @@ export class Cleaner {
   /** The sealed segment with the highest number. */
   private get highestSealed(): Segment | undefined {
     const { table } = this.store;
-    for (let number = table.highest; number > 0; number--) {
+    for (let number = table.numbers.highest; number > 0; number--) {
       const segment = table.maybe(number);
       if (segment?.state === 'sealed') return segment;
     }

@@ -31,7 +31,7 @@ const MAX_POSTPONEMENT_MS = 60_000;
 const MAX_POSTPONED = 64;
 
 export class Expirer {
-  /** The bytes that it has removed. They decay like `SegmentStore.recentBytes`. */
+  /** The bytes that it has removed. They decay like `Maintenance.recentBytes`. */
   recentBytes = 0;
   private readonly store: PartitionStore;
   private readonly commands: LocationCommands;

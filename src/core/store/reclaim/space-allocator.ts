@@ -194,7 +194,7 @@ export class SpaceAllocator {
     let freed = 0;
     while (!this.deps.placement.canPlace('write', sizeBytes)) {
       if (cleanings++ < MAX_CLEANINGS && this.deps.cleaner.cleanOne()) continue;
-      if (this.isReserved && this.deps.partition.table.lowestFree(sizeBytes) !== 0) return;
+      if (this.isReserved && this.deps.partition.table.numbers.lowestFree(sizeBytes) !== 0) return;
       const bytes = this.evict();
       if (bytes === 0) throw this.fullError(sizeBytes);
       freed += bytes;
@@ -220,7 +220,9 @@ export class SpaceAllocator {
     const segments = Math.ceil(bytes / (segmentBytes - largestBytes)) + 1;
     // Raft mode ignores the free numbers below the highest one, because its replicas must agree with earlier releases.
     const hasNumbers = (): boolean =>
-      limiter.usesNodeLimit ? segments * segmentBytes <= table.freeAddressBytes : table.limit + segments <= maxSegments;
+      limiter.usesNodeLimit
+        ? segments * segmentBytes <= table.numbers.freeAddressBytes
+        : table.limit + segments <= maxSegments;
     const canPlaceAll = (): boolean => hasNumbers() && limiter.mayOpen(segments * segmentBytes, false);
     let [cleanings, freed] = [0, 0];
     while (!canPlaceAll()) {

@@ -53,7 +53,7 @@ export class VictimSegments {
 
   /** Returns whether releasing this segment helps, by freeing memory or by sparing the next segment a new shard. */
   readonly mayEmpty: SegmentFilter = ({ number }) =>
-    this.limiter.frees(number) || !this.limiter.isShared(this.store.table.lowestFree(0));
+    this.limiter.frees(number) || !this.limiter.isShared(this.store.table.numbers.lowestFree(0));
 
   private among(order: SegmentOrder, isLastResort: boolean, isCandidate: SegmentFilter): Segment | undefined {
     const first = this.first(order, isCandidate);

@@ -138,7 +138,7 @@ export function applyPatch(store: SegmentStore, patch: Patch, version: number): 
     store.allocator.makeSpaceForAll(bytes, largestBytes);
     if (versionOf(store, key) !== plan.baseVersion) continue;
     store.commands.atomically(bytes, () => write(store, key, plan, version));
-    store.maintain(bytes);
+    store.maintenance.afterChange(bytes);
     return plan.extents.valueBytes;
   }
 }

@@ -62,7 +62,7 @@ export class Placement {
   /** Returns whether `place` would succeed. */
   canPlace(head: Head, sizeBytes: number): boolean {
     if (this.availableBytes(head) >= sizeBytes || this.sharesHead(head, sizeBytes)) return true;
-    const number = this.store.table.lowestFree(sizeBytes);
+    const number = this.store.table.numbers.lowestFree(sizeBytes);
     return number !== 0 && this.limiter.mayOpen(this.store.table.layout.sizeBytes(number), head === 'move');
   }
 
@@ -73,7 +73,7 @@ export class Placement {
   place(head: Head, sizeBytes: number): number {
     if (this.availableBytes(head) >= sizeBytes) return this.heads[head];
     if (this.sharesHead(head, sizeBytes)) return this.heads.write;
-    const lowest = this.store.table.lowestFree(sizeBytes);
+    const lowest = this.store.table.numbers.lowestFree(sizeBytes);
     assert(lowest !== 0, 'the caller has checked that the record can be placed');
     const number = head === 'write' ? this.firstUnreserved(lowest) : lowest;
     this.seal(head);
@@ -99,7 +99,7 @@ export class Placement {
     const { layout, sealed } = store.table;
     const end = layout.firstOfSize(layout.largestBytes) + sealed.countOf('move') + reservedCount;
     let number = lowest;
-    for (let left = reservedCount; left > 0 && number < end; left--) number = store.table.nextFree(number);
+    for (let left = reservedCount; left > 0 && number < end; left--) number = store.table.numbers.nextFree(number);
     return number;
   }
 
@@ -109,7 +109,7 @@ export class Placement {
    */
   private sharesHead(head: Head, sizeBytes: number): boolean {
     if (this.limiter.isLimited || head === 'write' || this.availableBytes('write') < sizeBytes) return false;
-    const number = this.store.table.lowestFree(sizeBytes);
+    const number = this.store.table.numbers.lowestFree(sizeBytes);
     return number === 0 || !this.limiter.mayOpen(this.store.table.layout.sizeBytes(number), true);
   }
 

@@ -1,7 +1,9 @@
-/** Captures segments for another replica, in snapshots of raft mode and transfers of ecc mode. */
+/** Captures segments for another replica and recreates them there, in snapshots of raft mode and transfers of ecc mode. */
 import { assert } from '../../../base/assert.js';
-import { SPAN_BYTES } from './layout.js';
-import type { Segment } from './segment.js';
+import { ExpiryOverrides } from './expiry-overrides.js';
+import { PAGE_BYTES, type SegmentLayout, SPAN_BYTES } from './layout.js';
+import { Segment, type SegmentClock } from './segment.js';
+import type { SlabPool } from './slab-pool.js';
 
 /** A segment's metadata, without its bytes. */
 export interface SegmentMetadata {
@@ -57,4 +59,43 @@ export function metadataOf(segment: Segment): SegmentMetadata {
 export function copyOfSegment(segment: Segment): SegmentImage {
   assert(segment.isRaw, 'a copied segment is local');
   return imageOf(segment, segment.bytes.slice(0, segment.length));
+}
+
+/** What a segment shares with the others of its table. */
+interface SegmentSpace {
+  readonly pool: SlabPool;
+  readonly layout: SegmentLayout;
+  readonly clock: SegmentClock;
+  readonly clears: { readonly count: number };
+}
+
+/**
+ * Returns a segment with this metadata, which is not yet in the table.
+ * @param reserve Allocates memory for `length` bytes of any content, or only for their bitmaps.
+ */
+export function segmentFrom(
+  table: SegmentSpace,
+  metadata: SegmentMetadata,
+  length: number,
+  reserve: (segment: Segment) => void,
+): Segment {
+  const segment = new Segment(
+    table.pool,
+    metadata.number,
+    metadata.serial,
+    table.layout.sizeBytes(metadata.number),
+    PAGE_BYTES,
+    table.clock,
+    table.clears,
+  );
+  reserve(segment);
+  segment.restoreBits(metadata.live, metadata.touched);
+  segment.overrides = metadata.overrides && new ExpiryOverrides(metadata.overrides);
+  segment.length = length;
+  segment.liveBytes = metadata.liveBytes;
+  segment.state = metadata.state;
+  segment.stripe = metadata.stripe;
+  segment.checksum = metadata.checksum;
+  segment.soonestExpiryMs = metadata.soonestExpiryMs;
+  return segment;
 }

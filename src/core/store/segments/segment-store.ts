@@ -21,38 +21,23 @@ import { Cleaner } from '../reclaim/cleaner.js';
 import type { EvictionPolicy } from '../reclaim/eviction-policy.js';
 import { Evictor } from '../reclaim/evictor.js';
 import { Expirer, PartialDeletes } from '../reclaim/expirer.js';
+import { Maintenance } from '../reclaim/maintenance.js';
 import { MemoryLimiter } from '../reclaim/memory-limiter.js';
 import { Reclaim, type ReclaimOptions, type NeededSegment } from '../reclaim/reclaim.js';
 import { SpaceAllocator } from '../reclaim/space-allocator.js';
-import { maybeMoveSurvivors, type SurvivorsDeps } from '../reclaim/survivors.js';
-import { MIN_OVERRIDDEN_BYTES } from './expiry-overrides.js';
+import type { SurvivorsDeps } from '../reclaim/survivors.js';
+import { ExpiryChanges } from './expiry-changes.js';
 import { type Location, segmentOf, STANDARD_LAYOUT } from './layout.js';
 import type { LocationCommands } from './location-commands.js';
 import { PartitionStore } from './partition-store.js';
 import { Placement } from './placement.js';
-import {
-  isKeyRecord,
-  type KeyRecordKind,
-  RECORD_HEAD,
-  RECORD_VALUE,
-  recordBytes,
-  RecordRefs,
-  RecordView,
-} from './record.js';
+import { type KeyRecordKind, RECORD_HEAD, RECORD_VALUE, recordBytes, RecordRefs, RecordView } from './record.js';
 import { MAX_48_BITS } from '../../../protocol/codecs/field-bytes.js';
 import { SlabPool } from './slab-pool.js';
 import type { Condition, LookUp, SegmentStoreOptions, StoreCounters } from './store-options.js';
 import { StoredEntry } from './stored-entry.js';
 import { type FragmentRun, Values } from './values.js';
 import { type DocumentKind, documentNumber } from '../../../protocol/data-types.js';
-
-/** The maximum bytes that cleaning moves per byte written, which is enough for victims that are 7/8 live. */
-const CLEANING_PER_BYTE = 8;
-const EXPIRY_PER_WRITE_BYTES = 128;
-/** The bytes counted for each change in addition to its record, so that deletes also drive cleaning. */
-const CHANGE_BYTES = 32;
-/** Expiry is uneven, so less than all of the recent writes must do. */
-const MOSTLY_EXPIRED_SHARE = 3 / 4;
 
 export class SegmentStore {
   readonly partition: PartitionStore;
@@ -71,7 +56,8 @@ export class SegmentStore {
   readonly entry: StoredEntry;
   readonly pool: SlabPool;
   readonly plugger: Plugger;
-  private readonly survivors: SurvivorsDeps;
+  readonly maintenance: Maintenance;
+  readonly expiries: ExpiryChanges = new ExpiryChanges(this);
   private readonly maxKeyBytes: number;
   readonly maxValueBytes: number;
   private readonly refs = new RecordRefs();
@@ -83,20 +69,6 @@ export class SegmentStore {
   clockOffsetMs = 0;
   /** The caller sets it before it passes in a new log time. It is not part of images or snapshots. */
   expiryPause: ExpiryPause | undefined;
-  /** The bytes that changes have written. In ecc mode, maintenance lets the sum decay. */
-  recentBytes = 0;
-  /**
-   * Set while a change must be one atomic step for replicas. Cleaning is then deferred to `catchUp`, which does it for
-   * `cleaningDebtBytes`.
-   */
-  defersCleaning = false;
-  /** Set while expiry, cleaning and eviction are quarantined. Only what a write needs for its own space continues. */
-  pausesMaintenance = false;
-  /** Whether they are running. It stays set if they throw, and so tells the trigger of an internal error (I167). */
-  isMaintaining = false;
-  private cleaningDebtBytes = 0;
-  /** The bytes still to be written before a merge is considered again. */
-  private untilMergeBytes = 0;
   /** The number of times that segments were abandoned as lost here. It is not part of the state. */
   losses = 0;
 
@@ -127,13 +99,13 @@ export class SegmentStore {
       placement: this.placement,
       use: this.values.use,
     };
-    this.survivors = {
+    const survivors: SurvivorsDeps = {
       ...parts,
       nowMs: () => this.clock,
-      mostlyExpires: () => this.expirer.recentBytes > MOSTLY_EXPIRED_SHARE * this.recentBytes,
+      mostlyExpires: () => this.maintenance.mostlyExpires,
       move: (...record) => this.cleaner.moveRecord(...record),
     };
-    this.plugger = new Plugger({ ...parts, ...this.survivors, partialDeletes });
+    this.plugger = new Plugger({ ...parts, ...survivors, partialDeletes });
     this.cleaner = new Cleaner({
       ...parts,
       plugger: this.plugger,
@@ -145,6 +117,7 @@ export class SegmentStore {
     const { partition, limiter, placement, cleaner, values } = this;
     this.evictor = new Evictor({ partition, commands, limiter, placement, cleaner, values, partialDeletes });
     this.allocator = new SpaceAllocator(this);
+    this.maintenance = new Maintenance(this, survivors);
     const wallMs = (): number => this.clock - this.clockOffsetMs;
     const earliestExpiryMs = (): number =>
       this.expiryPause === undefined ? 0 : earliestExpiry(this.expiryPause, this.clock) - this.clockOffsetMs;
@@ -242,7 +215,7 @@ export class SegmentStore {
     this.advanceClock(nowMs);
     const tag = partition.keyTag(key);
     if (condition !== undefined && !this.holds(condition, tag, key)) {
-      this.maintain(0);
+      this.maintenance.afterChange(0);
       return false;
     }
     const isLarge = blocks !== undefined || value.length > partition.table.layout.fragmentAboveBytes;
@@ -264,7 +237,7 @@ export class SegmentStore {
       this.allocator.makeSpace(size);
       this.putRecord(RECORD_VALUE, key, value, version, expiresAtMs, tag, size, size, as, isCompressed);
     }
-    this.maintain(size);
+    this.maintenance.afterChange(size);
     return true;
   }
 
@@ -307,7 +280,7 @@ export class SegmentStore {
     const number = documentNumber(as);
     const to = partition.append(segment, RECORD_VALUE, key, value, version, expiresAtMs, number, size, isCompressed);
     this.values.put(key, to, tag, refs, expiringBytes);
-    this.maintain(size);
+    this.maintenance.afterChange(size);
   }
 
   /**
@@ -345,7 +318,7 @@ export class SegmentStore {
     const immediate = compression?.isImmediate === true ? compression.blocks : undefined;
     const blocks = isCompressed ? unpackBlocks(bytes) : immediate?.blocksOf(run.key, bytes);
     this.values.addToRun(run, blocks ?? bytes, this.makeSpaceFor);
-    this.maintain(blocks === undefined ? bytes.length : storedBytesOf(blocks));
+    this.maintenance.afterChange(blocks === undefined ? bytes.length : storedBytesOf(blocks));
   }
 
   /**
@@ -354,7 +327,7 @@ export class SegmentStore {
    */
   setRun(run: FragmentRun, version: number, nowMs: number, expiresAtMs: number, as?: DocumentKind): void {
     this.advanceClock(nowMs);
-    this.maintain(this.putHead(run, version, expiresAtMs, as));
+    this.maintenance.afterChange(this.putHead(run, version, expiresAtMs, as));
   }
 
   /** Makes a run the value of its key, and returns the size of its head. */
@@ -371,7 +344,7 @@ export class SegmentStore {
   /** Discards what has been written of a run. */
   dropRun(run: FragmentRun): void {
     this.values.dropRun(run);
-    this.maintain(0);
+    this.maintenance.afterChange(0);
   }
 
   /** Deletes the value of `key`. Returns false and changes nothing if there is none or `condition` does not hold. */
@@ -390,65 +363,13 @@ export class SegmentStore {
         this.values.remove(tag, location, this.view, expired ? 'expire' : 'delete');
       }
     }
-    this.maintain(0);
+    this.maintenance.afterChange(0);
     return done;
   }
 
-  /**
-   * Changes the expiry time of `key`, where 0 means never. The version stays, and at most the first record is rewritten.
-   * Returns false if there is no value, or the value itself was evicted to free space.
-   * @throws DcacheError STORE_FULL
-   */
+  /** See `ExpiryChanges.set`. */
   setExpiry(key: Uint8Array, expiresAtMs: number, nowMs: number): boolean {
-    assert(expiresAtMs <= MAX_48_BITS, 'times have 48 bits');
-    this.advanceClock(nowMs);
-    const { partition } = this;
-    const tag = partition.keyTag(key);
-    if (!this.holds({ type: 'present' }, tag, key)) {
-      this.maintain(0);
-      return false;
-    }
-    if (partition.formats.logsOverrides && partition.found.sizeBytes >= MIN_OVERRIDDEN_BYTES) {
-      this.overrideExpiry(key, tag, expiresAtMs);
-      return true;
-    }
-    // Reclaiming memory may free the segment that holds the value.
-    const content = partition.found.value().slice();
-    const { kind, version, number, isCompressed } = partition.found;
-    assert(isKeyRecord(kind), 'a key was found by its first record');
-    const size = recordBytes(kind, key.length, content.length, expiresAtMs > 0);
-    this.allocator.makeSpace(size);
-    const old = partition.find(tag, key, 0, key.length);
-    if (old === 0) return false;
-    const oldSize = partition.found.sizeBytes;
-    const oldExpires = partition.found.expiresAtMs > 0;
-    // The other records count only if the key gains or loses its TTL.
-    const valueBytes = oldExpires === expiresAtMs > 0 ? oldSize : this.values.completeBytes(tag, old, partition.found);
-    this.refs.clear();
-    this.refs.add(tag, old, oldSize);
-    const expiringBytes = (expiresAtMs > 0 ? valueBytes - oldSize + size : 0) - (oldExpires ? valueBytes : 0);
-    const segment = this.placement.place('write', size);
-    const to = partition.append(segment, kind, key, content, version, expiresAtMs, number, size, isCompressed);
-    this.values.put(key, to, tag, this.refs, expiringBytes);
-    this.maintain(size);
-    return true;
-  }
-
-  private overrideExpiry(key: Uint8Array, tag: number, expiresAtMs: number): void {
-    const { partition, values } = this;
-    const location = partition.find(tag, key, 0, key.length);
-    const gainedTtls = Number(expiresAtMs > 0) - Number(partition.found.expiresAtMs > 0);
-    const expiringBytes = gainedTtls === 0 ? 0 : gainedTtls * values.completeBytes(tag, location, partition.found);
-    values.override(key, location, tag, expiresAtMs, expiringBytes);
-    const segment = partition.table.get(segmentOf(location));
-    if (expiresAtMs > 0) this.expirer.onOverride(segment, expiresAtMs);
-    if (gainedTtls > 0) this.evictor.onTtlAdded(segment);
-    this.maintain(0);
-  }
-
-  /** Returns the most bytes that a TTL change writes again, of a value of that length. */
-  rewrittenBytes(valueBytes: number): number {
-    return this.partition.formats.logsOverrides ? Math.min(valueBytes, MIN_OVERRIDDEN_BYTES) : valueBytes;
+    return this.expiries.set(key, expiresAtMs, nowMs);
   }
 
   /**
@@ -519,11 +440,7 @@ export class SegmentStore {
    */
   tick(nowMs: number, budgetBytes: number, mayClean = true): void {
     this.advanceClock(nowMs);
-    if (!this.tryBeginMaintenance()) return;
-    this.expirer.step(this.clock, budgetBytes);
-    if (this.mustEvict) this.allocator.evictTo(this.limiter.liveLimitBytes, budgetBytes);
-    if (mayClean) this.cleaner.step(budgetBytes);
-    this.endMaintenance();
+    this.maintenance.step(budgetBytes, mayClean);
   }
 
   /** Runs `Reclaim.step`, which changes the store. */
@@ -643,51 +560,5 @@ export class SegmentStore {
     const number = documentNumber(as);
     const to = this.partition.append(segment, kind, key, content, version, expiresAtMs, number, size, isCompressed);
     this.values.replace(key, to, tag, expiresAtMs > 0 ? totalBytes : 0, this.clock);
-  }
-
-  get hasCleaningDebt(): boolean {
-    return this.cleaningDebtBytes > 0;
-  }
-
-  /** Does some of the deferred cleaning, about `budgetBytes` of moves. */
-  catchUp(budgetBytes: number): void {
-    if (!this.tryBeginMaintenance()) return void (this.cleaningDebtBytes = 0);
-    if (this.untilMergeBytes < 0) this.avoidCleaning();
-    const bytes = Math.min(this.cleaningDebtBytes, budgetBytes / CLEANING_PER_BYTE);
-    this.cleaningDebtBytes = this.cleaner.step(bytes * CLEANING_PER_BYTE) ? this.cleaningDebtBytes - bytes : 0;
-    this.endMaintenance();
-  }
-
-  /** Does the cleaning and expiry that the writes of one atomic step have deferred. */
-  maintainAfter(writes: number, writtenBytes: number): void {
-    if (this.tryBeginMaintenance()) this.expirer.step(this.clock, writes * EXPIRY_PER_WRITE_BYTES);
-    this.catchUp((writtenBytes + writes * CHANGE_BYTES) * CLEANING_PER_BYTE);
-  }
-
-  /** Does the cleaning and expiry that accompany a change which has written this many bytes. */
-  maintain(writtenBytes: number): void {
-    this.recentBytes += writtenBytes;
-    this.untilMergeBytes -= writtenBytes;
-    if (this.defersCleaning) return void (this.cleaningDebtBytes += writtenBytes + CHANGE_BYTES);
-    if (!this.tryBeginMaintenance()) return;
-    if (this.untilMergeBytes < 0) this.avoidCleaning();
-    this.cleaner.step((writtenBytes + CHANGE_BYTES) * CLEANING_PER_BYTE);
-    this.expirer.step(this.clock, EXPIRY_PER_WRITE_BYTES);
-    this.endMaintenance();
-  }
-
-  private avoidCleaning(): void {
-    maybeMoveSurvivors(this.survivors);
-    this.untilMergeBytes = this.plugger.maybeMerge();
-  }
-
-  private tryBeginMaintenance(): boolean {
-    if (this.pausesMaintenance) this.limiter.settle();
-    return (this.isMaintaining = !this.pausesMaintenance);
-  }
-
-  private endMaintenance(): void {
-    this.limiter.settle();
-    this.isMaintaining = false;
   }
 }

@@ -6,11 +6,11 @@ import { assert } from '../../../base/assert.js';
 import type { LazyCopy } from '../../../base/lazy-copy.js';
 import { GhostQueue } from '../reclaim/ghost-queue.js';
 import { digestTerm, hashBytes } from './byte-hash.js';
-import { ExpiryOverrides } from './expiry-overrides.js';
 import { type Location, offsetOf, PAGE_BYTES, type SegmentLayout, segmentOf } from './layout.js';
 import { lineSumsOf } from './line-sums.js';
 import { SealedQueues } from './sealed-queues.js';
-import { metadataOf, type SegmentImage, type SegmentMetadata } from './segment-image.js';
+import { metadataOf, segmentFrom, type SegmentImage, type SegmentMetadata } from './segment-image.js';
+import { SegmentNumbers } from './segment-numbers.js';
 import { SegmentSearch } from './segment-search.js';
 import { type Head, NO_STRIPE, Segment, SEGMENT_OBJECT_BYTES, type SegmentClock } from './segment.js';
 import type { SlabPool } from './slab-pool.js';
@@ -36,6 +36,7 @@ export class SegmentTable {
   lazyCopy: LazyCopy | undefined = undefined;
   /** The segments by number. Entry 0 stays empty. */
   private readonly segments: (Segment | undefined)[] = [undefined];
+  readonly numbers: SegmentNumbers;
   /** The sealed segments by their dead share, and all segments by their negated soonest expiry. */
   readonly sparsest = new SegmentSearch(this.segments, (each) =>
     each.state === 'sealed' ? each.deadShare : -Infinity,
@@ -48,18 +49,12 @@ export class SegmentTable {
   /** The running digest of the sealed segments. Read-only for other classes. */
   sealedDigest = 0;
   private liveTotal = 0;
-  /** No number of the largest size is free below this one. */
-  private usedBelow = 1;
-  /** No number is in use above this one. */
-  private freeAbove = 0;
   private chargedTotal = 0;
   private writtenTotal = 0;
   private openCount = 0;
   private droppedTotal = 0;
   private bitTotal = 0;
   private segmentCount = 0;
-  /** The number of segments of the largest size. */
-  private largestCount = 0;
   private readonly openSegments = new Set<Segment>();
   private readonly releasingSegments = new Set<Segment>();
   /** The time at which the first segment from another replica arrived. */
@@ -70,6 +65,7 @@ export class SegmentTable {
     this.clock = clock;
     this.pool = pool;
     this.layout = layout;
+    this.numbers = new SegmentNumbers(layout, this.segments);
   }
 
   /** The bytes of all indexed records, including fragments without a head. */
@@ -121,11 +117,6 @@ export class SegmentTable {
   /** The number of segments in use. */
   get count(): number {
     return this.segmentCount;
-  }
-
-  /** The total size of the segments of the largest size whose numbers are free. */
-  get freeAddressBytes(): number {
-    return this.layout.addressBytes - this.largestCount * this.layout.largestBytes;
   }
 
   /** The number of segments ever opened or plugged, which is the largest serial. */
@@ -185,44 +176,6 @@ export class SegmentTable {
   /** One more than the largest number ever used. */
   get limit(): number {
     return this.segments.length;
-  }
-
-  /** The highest number in use, or 0. It passes each freed number once, and visits no segment. */
-  get highest(): number {
-    while (this.freeAbove > 0 && this.segments[this.freeAbove] === undefined) this.freeAbove--;
-    return this.freeAbove;
-  }
-
-  /** Returns the lowest free number for a segment of at least `sizeBytes`, or 0 if all are in use. */
-  lowestFree(sizeBytes: number): number {
-    const { layout, segments } = this;
-    const firstLargest = layout.firstOfSize(layout.largestBytes);
-    let number = layout.firstOfSize(sizeBytes);
-    while (number < firstLargest && segments[number] !== undefined) number++;
-    if (number >= firstLargest) {
-      const from = Math.max(number, this.usedBelow);
-      const gap = segments.indexOf(undefined, from);
-      number = this.usedBelow = gap < 0 ? Math.max(from, segments.length) : gap;
-    }
-    return number <= layout.maxSegments ? number : 0;
-  }
-
-  /** Returns the next free number after a free one, or that one itself if no other has the largest size. */
-  nextFree(number: number): number {
-    const { layout, segments } = this;
-    if (layout.sizeBytes(number) < layout.largestBytes) return number;
-    const gap = segments.indexOf(undefined, number + 1);
-    const next = gap < 0 ? Math.max(number + 1, segments.length) : gap;
-    return next <= layout.maxSegments ? next : number;
-  }
-
-  /** Returns how many numbers of the segment's size are free below its own, which should be one of the highest. */
-  gapsBelow({ number, sizeBytes }: Segment): number {
-    const first = this.layout.firstOfSize(sizeBytes);
-    const countUsed = (from: number, end?: number): number => this.segments.slice(from, end).filter(Boolean).length;
-    const used =
-      sizeBytes === this.layout.largestBytes ? this.largestCount - countUsed(number) : countUsed(first, number);
-    return number - first - used;
   }
 
   open(number: number, head: Head = 'write'): void {
@@ -373,7 +326,7 @@ export class SegmentTable {
   successorOf(segment: Segment): Segment {
     const { bytes, length, isRaw } = segment;
     const metadata = { ...metadataOf(segment), serial: this.openCount + 1, overrides: undefined };
-    const successor = this.newSegment(metadata, length, (copy) =>
+    const successor = segmentFrom(this, metadata, length, (copy) =>
       isRaw ? copy.fillWith(bytes.subarray(0, length)) : copy.reserveBits(length),
     );
     successor.overrides = segment.overrides?.filter((offset) => segment.isLive(offset));
@@ -493,13 +446,13 @@ export class SegmentTable {
       segment.dropBytes();
     }
     this.segments.length = 1;
-    this.usedBelow = 1;
+    this.numbers.onAllFreed();
     this.openSegments.clear();
     this.releasingSegments.clear();
     this.sealed = new SealedQueues();
     this.restoredAt = undefined;
     this.ghosts.fit(0, 0);
-    this.bitTotal = this.segmentCount = this.largestCount = this.sealedDigest = 0;
+    this.bitTotal = this.segmentCount = this.sealedDigest = 0;
     this.raw.heldBytes = this.raw.length = this.raw.liveBytes = 0;
     this.liveTotal = this.chargedTotal = this.writtenTotal = this.openCount = this.droppedTotal = 0;
   }
@@ -557,35 +510,12 @@ export class SegmentTable {
   }
 
   private restoreMetadata(metadata: SegmentMetadata, length: number, reserve: (segment: Segment) => void): Segment {
-    const segment = this.newSegment(metadata, length, reserve);
+    const segment = segmentFrom(this, metadata, length, reserve);
     // Until their ages are known, segments that are restored together are ordered by their serials.
     segment.usedAt = this.restoredAt ??= this.clock.openings;
     this.put(segment);
     this.liveTotal += metadata.liveBytes;
     this.writtenTotal += length;
-    return segment;
-  }
-
-  /** @param reserve Allocates memory for `length` bytes of any content, or only for their bitmaps. */
-  private newSegment(metadata: SegmentMetadata, length: number, reserve: (segment: Segment) => void): Segment {
-    const segment = new Segment(
-      this.pool,
-      metadata.number,
-      metadata.serial,
-      this.layout.sizeBytes(metadata.number),
-      PAGE_BYTES,
-      this.clock,
-      this.clears,
-    );
-    reserve(segment);
-    segment.restoreBits(metadata.live, metadata.touched);
-    segment.overrides = metadata.overrides && new ExpiryOverrides(metadata.overrides);
-    segment.length = length;
-    segment.liveBytes = metadata.liveBytes;
-    segment.state = metadata.state;
-    segment.stripe = metadata.stripe;
-    segment.checksum = metadata.checksum;
-    segment.soonestExpiryMs = metadata.soonestExpiryMs;
     return segment;
   }
 
@@ -595,10 +525,9 @@ export class SegmentTable {
     assert(this.segments[number] === undefined, 'an opened segment was free');
     while (this.segments.length <= number) this.segments.push(undefined);
     this.segments[number] = segment;
-    this.freeAbove = Math.max(this.freeAbove, number);
+    this.numbers.onUsed(segment);
     this.tally(segment, 1);
     this.segmentCount++;
-    if (segment.sizeBytes === this.layout.largestBytes) this.largestCount++;
     if (segment.state === 'open') this.openSegments.add(segment);
     else this.onSealed(segment);
     this.soonest.onChanged(segment);
@@ -614,11 +543,10 @@ export class SegmentTable {
     this.sealed.remove(segment);
     this.tally(segment, -1);
     this.segmentCount--;
-    if (segment.sizeBytes === this.layout.largestBytes) this.largestCount--;
     this.openSegments.delete(segment);
     segment.dropBytes();
     this.segments[segment.number] = undefined;
-    if (segment.sizeBytes === this.layout.largestBytes) this.usedBelow = Math.min(this.usedBelow, segment.number);
+    this.numbers.onFreed(segment);
   }
 
   /** Adds a segment's memory to the totals, or takes it out of them. */

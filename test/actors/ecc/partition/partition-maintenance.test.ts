@@ -106,13 +106,13 @@ test.each(['protectsRetained', 'defersMaintenance'])(
 function overwriteInTransactions(): void {
   const { store } = served.primary;
   // A real primary is in this state during each of them.
-  store.defersCleaning = true;
+  store.maintenance.defersCleaning = true;
   for (let i = 0; i < 1_500; i++) {
     const key = Buffer.from(`key-${i % 2 === 0 ? 'hot' : i % 600}`);
     const write = { key, value: Buffer.alloc(900), lifetime: NO_EXPIRY, condition: ALWAYS, returnOld: false };
     served.committed({ type: 'transaction', key, unchanged: [], requests: [{ type: 'set', ...write }] });
   }
-  store.defersCleaning = false;
+  store.maintenance.defersCleaning = false;
 }
 
 test('a count removes expired keys, but does not clean while the group defers that (I64 c)', () => {

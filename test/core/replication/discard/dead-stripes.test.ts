@@ -15,7 +15,7 @@ class Holder {
   readonly parity = new ParityShards(new ErasureCodec(erasureCode(2, 1), loopKernel), 0, SMALL_LAYOUT, new SlabPool());
   readonly states = [0, 1].map(() => {
     const segments = smallStore({});
-    segments.pausesMaintenance = true;
+    segments.maintenance.isPaused = true;
     return { segments, store: segments.partition, appliedIndex: 0, log: { journal: {}, durableIndex: 0 } };
   });
 

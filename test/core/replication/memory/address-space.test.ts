@@ -35,9 +35,9 @@ test('the largest write fits a partition that is not short, so none waits for a 
 test('a table counts every number of the largest size once, up to the highest', () => {
   const table = new SegmentTable(new SlabPool(), STANDARD_LAYOUT);
   table.open(1);
-  expect(table.freeAddressBytes).toBe((MAX_SEGMENTS - 64) * 256 * 1024);
+  expect(table.numbers.freeAddressBytes).toBe((MAX_SEGMENTS - 64) * 256 * 1024);
   table.open(MAX_SEGMENTS);
-  expect(table.freeAddressBytes).toBe((MAX_SEGMENTS - 65) * 256 * 1024);
+  expect(table.numbers.freeAddressBytes).toBe((MAX_SEGMENTS - 65) * 256 * 1024);
   table.undoOpen(MAX_SEGMENTS);
-  expect(table.freeAddressBytes).toBe(STANDARD_LAYOUT.addressBytes);
+  expect(table.numbers.freeAddressBytes).toBe(STANDARD_LAYOUT.addressBytes);
 });

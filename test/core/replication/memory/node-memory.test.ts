@@ -1,5 +1,6 @@
 import { expect, test, vi } from 'vitest';
-import { NodeMemory, type MemoryUser } from '../../../../src/core/replication/memory/node-memory.js';
+import type { MemoryUser } from '../../../../src/core/replication/memory/held-memory.js';
+import { NodeMemory } from '../../../../src/core/replication/memory/node-memory.js';
 import { MemorySumsCache } from '../../../../src/core/replication/resync/memory-sums-cache.js';
 import type { EvictionPolicy } from '../../../../src/core/store/reclaim/eviction-policy.js';
 import { MAX_SEGMENTS, SegmentLayout, STANDARD_LAYOUT } from '../../../../src/core/store/segments/layout.js';

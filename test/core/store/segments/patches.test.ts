@@ -44,11 +44,11 @@ test.each([1, 2, 3, 4])('random patches match an array, stay within their cost a
       patterned(random.chance(1, 2) ? 1 : random.between(2, 700), step),
     );
     const cost = costOfPatches(store, [request]);
-    const [written, live] = [store.recentBytes, store.partition.table.liveBytes];
+    const [written, live] = [store.maintenance.recentBytes, store.partition.table.liveBytes];
     model = overwritten(model, request.offset, request.value);
     expect(keys.write(request)).toMatchObject({ valueBytes: model.length });
     if (cost.others.length === 0) {
-      expect(store.recentBytes - written).toBeLessThanOrEqual(cost.bytes);
+      expect(store.maintenance.recentBytes - written).toBeLessThanOrEqual(cost.bytes);
       expect(store.partition.table.liveBytes - live).toBeLessThanOrEqual(cost.growth);
     }
     const first = random.below(model.length);
@@ -65,7 +65,7 @@ test.each([1, 2, 3])('the price of a patch is exactly what it then writes (seed 
   const random = new Prng(seed);
   const [store, keys] = setUp({});
   const { table } = store.partition;
-  store.defersCleaning = true;
+  store.maintenance.defersCleaning = true;
   let [length, pricedCount] = [0, 0];
   for (let step = 0; step < 300; step++) {
     if (step % 60 === 0) keys.put(key, patterned((length = random.below(step % 120 === 0 ? 600 : 40_000)), step), 9e9);
@@ -74,15 +74,15 @@ test.each([1, 2, 3])('the price of a patch is exactly what it then writes (seed 
       ? ({ type: 'append', key, value } as const)
       : patch(random.below(length + 900), value);
     const asPatch = patchOf(store, request);
-    const [written, live] = [store.recentBytes, table.liveBytes];
+    const [written, live] = [store.maintenance.recentBytes, table.liveBytes];
     const price = asPatch && priceOfPatch(store, asPatch);
     const cost = costOfWrite(store, request, 0);
-    expect([store.recentBytes, table.liveBytes]).toEqual([written, live]);
+    expect([store.maintenance.recentBytes, table.liveBytes]).toEqual([written, live]);
     keys.write(request);
     length = read(keys).length;
     if (price === undefined) continue;
     pricedCount++;
-    expect([price.bytes, price.growthBytes]).toEqual([store.recentBytes - written, table.liveBytes - live]);
+    expect([price.bytes, price.growthBytes]).toEqual([store.maintenance.recentBytes - written, table.liveBytes - live]);
     expect(cost.bytes).toBeGreaterThan(price.bytes);
     expect(cost.grows).toBe(table.liveBytes > live);
   }
@@ -123,9 +123,9 @@ test('a byte of a 16 MiB string rewrites one fragment at first, and then one pag
   const [store, keys] = setUp();
   keys.put(key, new Uint8Array(16 * MIB), Infinity);
   for (const maximum of [260 * 1024, 5 * 1024]) {
-    store.recentBytes = 0;
+    store.maintenance.recentBytes = 0;
     keys.write(patch(9 * MIB));
-    expect(store.recentBytes).toBeLessThan(maximum);
+    expect(store.maintenance.recentBytes).toBeLessThan(maximum);
   }
 });
 
@@ -133,7 +133,7 @@ test('before cluster version 9 the whole string is rewritten', () => {
   const [store, keys] = setUp();
   store.limiter.formats.hasLargeElements = false;
   keys.write(patch(MIB));
-  expect(store.recentBytes).toBeGreaterThan(MIB);
+  expect(store.maintenance.recentBytes).toBeGreaterThan(MIB);
 });
 
 test('an append rewrites the whole string before cluster version 10, and then one page', () => {
@@ -141,9 +141,9 @@ test('an append rewrites the whole string before cluster version 10, and then on
   keys.put(key, new Uint8Array(MIB), Infinity);
   const written = [false, true, true].map((patchesAppends) => {
     store.limiter.formats.patchesAppends = patchesAppends;
-    store.recentBytes = 0;
+    store.maintenance.recentBytes = 0;
     expect(keys.write({ type: 'append', key, value: bytes('x') }).type).toBe('append');
-    return store.recentBytes;
+    return store.maintenance.recentBytes;
   });
   expect(written[0]).toBeGreaterThan(MIB);
   expect(written[2]).toBeLessThan(5 * 1024);
@@ -168,12 +168,12 @@ test('appends stay within their cost, and start over when their string is evicte
   for (let step = 0; step < 600; step++) {
     const request = { type: 'append', key, value: patterned(900 + step, step) } as const;
     const cost = costOfPatches(store, [request]);
-    const written = store.recentBytes;
+    const written = store.maintenance.recentBytes;
     const reply = keys.write(request);
     if (reply.type !== 'append') continue;
     const isEvicted = model.length > 0 && reply.valueBytes === request.value.length;
     if (isEvicted) evictions++;
-    else if (cost.others.length === 0) expect(store.recentBytes - written).toBeLessThanOrEqual(cost.bytes);
+    else if (cost.others.length === 0) expect(store.maintenance.recentBytes - written).toBeLessThanOrEqual(cost.bytes);
     model = isEvicted ? request.value : overwritten(model, model.length, request.value);
     expect(bytesEqual(read(keys), model)).toBe(true);
   }

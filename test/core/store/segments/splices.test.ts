@@ -61,9 +61,9 @@ test.each([1, 2, 3])('random edits match an array, stay within their cost and le
     const splices = diff(before, text);
     if (splices === undefined) keys.put(key, text, 9e9, false, 'json');
     else {
-      const limit = store.recentBytes + costOfPatches(store, splices).bytes;
+      const limit = store.maintenance.recentBytes + costOfPatches(store, splices).bytes;
       for (const each of splices) keys.write(each);
-      expect(store.recentBytes).toBeLessThanOrEqual(limit);
+      expect(store.maintenance.recentBytes).toBeLessThanOrEqual(limit);
       spliceCount += splices.length;
     }
     expect(holds(keys, text)).toBe(true);
@@ -89,9 +89,9 @@ test('distant changes are separate splices, and changes everywhere are none', ()
 test('a growing number rewrites one fragment at first, and then 16 KiB', () => {
   const [store, keys] = storeWith(noise(1, 4096 * KIB));
   for (const maximum of [260 * KIB, 17 * KIB]) {
-    store.recentBytes = 0;
+    store.maintenance.recentBytes = 0;
     keys.write(splice(2000 * KIB, 1, bytes('10')));
-    expect(store.recentBytes).toBeLessThan(maximum);
+    expect(store.maintenance.recentBytes).toBeLessThan(maximum);
   }
 });
 

@@ -55,7 +55,7 @@ describe('short appends', () => {
     const parts = [patterned(kib * KIB, 1)];
     keys.put(key, parts[0]!, Infinity);
     const records = store.partition.index.size;
-    store.defersCleaning = true;
+    store.maintenance.defersCleaning = true;
     recorder.takeEntry();
     let loggedBytes = 0;
     for (let i = 1; i <= 2_000; i++) {
@@ -96,7 +96,7 @@ describe.each([1, 2, 3, 4, 5, 6])('random writes near the end (seed %i)', (seed)
     const { store, recorder } = recordedStore();
     const [keys, replica] = [decisionsOf(store), emptyPartition()];
     const { partition } = store;
-    store.defersCleaning = true;
+    store.maintenance.defersCleaning = true;
     const history: { readonly hash: unknown; readonly entries: readonly Uint8Array[] }[] = [];
     let model: Uint8Array = EMPTY_BYTES;
     for (let step = 0; step < 500; step++) {
@@ -105,11 +105,11 @@ describe.each([1, 2, 3, 4, 5, 6])('random writes near the end (seed %i)', (seed)
         keys.put(key, (model = patterned(random.below(step % 200 === 0 ? 500 : 20_000), step)), 9e9);
       const write = drawWrite(random, model.length);
       const cost = costOfPatches(store, [write]);
-      const [written, live] = [store.recentBytes, partition.table.liveBytes];
+      const [written, live] = [store.maintenance.recentBytes, partition.table.liveBytes];
       model = after(model, write);
       expect(keys.write(write)).toMatchObject({ valueBytes: model.length });
       if (cost.others.length === 0) {
-        expect(store.recentBytes - written).toBeLessThanOrEqual(cost.bytes);
+        expect(store.maintenance.recentBytes - written).toBeLessThanOrEqual(cost.bytes);
         expect(partition.table.liveBytes - live).toBeLessThanOrEqual(cost.growth);
       }
       expect(bytesEqual(valueIn(keys), model)).toBe(true);
@@ -133,7 +133,7 @@ describe.each([1, 2, 3, 4, 5, 6])('random writes near the end (seed %i)', (seed)
     const store = smallStore();
     const keys = decisionsOf(store);
     const { partition } = store;
-    partition.verifiesBytes = store.defersCleaning = true;
+    partition.verifiesBytes = store.maintenance.defersCleaning = true;
     let model: Uint8Array = EMPTY_BYTES;
     for (let step = 0; step < 200; step++) {
       if (step % 50 === 0) keys.put(key, (model = patterned(random.below(step % 100 === 0 ? 500 : 20_000), step)), 9e9);
