@@ -1,4 +1,4 @@
-/** Tests that `dcache backup` of the last release reads the compressed values of this build's nodes (I82). */
+/** Tests that `dcache backup` of the last release reads the compressed values of this build's nodes. */
 import { Redis } from 'ioredis';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { contentsOf, fillWithAllTypes } from '../process/backup-contents.js';

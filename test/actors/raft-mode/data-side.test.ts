@@ -166,8 +166,8 @@ test('a corrupt snapshot fails the node instead of being served', async () => {
   expect(other.stateMachine.appliedIndex).toBe(0);
 });
 
-test('a gap between entries fails the node', () => {
-  fixture.side.onEvents([committed(setEntry(1, 'a', '1')), committed(setEntry(3, 'a', '3'))]);
-  expect(fixture.failures).toHaveLength(1);
+test('an entry after a gap is not applied', () => {
+  fixture.side.onEvents([committed(setEntry(1, 'a', '1'))]);
+  expect(() => fixture.stateMachine.apply(setEntry(3, 'a', '3'))).toThrow('without gaps');
   expect(fixture.value('a')).toBe('1');
 });

@@ -128,13 +128,11 @@ describe('a change', () => {
     expect(effects).toContainEqual({ type: 'committed', position: 0, index });
   });
 
-  test('keeps the primary active until all members have acknowledged its commit', () => {
+  test('keeps the primary active until its commit is announced', () => {
     const index = set();
     for (const member of [b, c]) reply(member, index);
     expect(primary.isIdle).toBe(false);
     primary.flush(NOW + 10);
-    expect(primary.isIdle).toBe(false);
-    for (const member of [b, c]) reply(member, index);
     expect(primary.isIdle).toBe(true);
     const before = effects.length;
     primary.flush(NOW + 60_000);

@@ -7,6 +7,7 @@
  * every member has applied it. Writes therefore leave a reserve to cleaning, and those that grow the data also leave
  * the slack to those that do not. Only segments of the largest size count, because every record fits them.
  */
+import type { SegmentNumbers } from '../../store/segments/segment-numbers.js';
 import type { SegmentTable } from '../../store/segments/segment-table.js';
 import type { Pressure } from './pressure.js';
 
@@ -18,10 +19,12 @@ export const HEADROOM_SHARE = 1 / 16;
 /** While more than this share is free, writes are spared the computation of their cost. */
 const AMPLE_SHARE = 1 / 2;
 
+type NumberedTable = Pick<SegmentTable, 'layout'> & { readonly numbers: Pick<SegmentNumbers, 'freeAddressBytes'> };
+
 export class AddressSpace {
   /** The bytes above the reserve that growing writes leave free. */
   readonly slackBytes: number;
-  private readonly table: Pick<SegmentTable, 'layout' | 'numbers'>;
+  private readonly table: NumberedTable;
   private readonly promisedBytes: () => number;
   private readonly reserveBytes: number;
   private readonly ampleBytes: number;

@@ -9,8 +9,8 @@ import { bytes, ServedPartition, set, type Tracked } from './served-partition.js
 /** The value of a shorter key would be patched. */
 const key = bytes('k'.repeat(longestPatchedKey(STANDARD_LAYOUT) + 1));
 const LARGE = 'v'.repeat(3 * LIMITS.valuePieceBytes);
-const APPEND: KvRequest = { type: 'append', key: key, value: bytes('end') };
-const OVERWRITE: KeyRequest = { type: 'overwrite', key: key, offset: 5, value: bytes('new') };
+const APPEND: KvRequest = { type: 'append', key, value: bytes('end') };
+const OVERWRITE: KeyRequest = { type: 'overwrite', key, offset: 5, value: bytes('new') };
 
 let served: ServedPartition;
 
@@ -25,8 +25,8 @@ async function written(write: Tracked): Promise<void> {
   expect(write.outcome).toBeDefined();
 }
 
-function value(): string {
-  const { outcome } = served.execute({ type: 'get', key });
+function value(of = key): string {
+  const { outcome } = served.execute({ type: 'get', key: of });
   if (outcome === undefined || !('type' in outcome) || outcome.type !== 'get') throw new Error('no value');
   return Buffer.from(outcome.value ?? []).toString();
 }
@@ -52,19 +52,24 @@ test('concurrent writes to the key are kept', async () => {
 });
 
 test('an append does not starve beside a client that changes the value in every event-loop iteration', async () => {
-  const append = served.execute(APPEND);
+  // Only the value of a short key can be patched in a transaction. An append of this length is no patch.
+  const [short, end] = [bytes('k'), 'e'.repeat(LIMITS.largeValueBytes + 1)];
+  await written(served.execute(set(LARGE)));
+  const append = served.execute({ type: 'append', key: short, value: bytes(end) });
   const patches: Tracked[] = [];
   const patch = (): void => {
     served.commit();
     if (append.outcome !== undefined || patches.length === 30) return;
-    patches.push(served.execute({ type: 'transaction', key: key, unchanged: [], requests: [OVERWRITE] }));
+    patches.push(
+      served.execute({ type: 'transaction', key: short, unchanged: [], requests: [{ ...OVERWRITE, key: short }] }),
+    );
     served.scheduler.nextIteration(patch);
   };
   patch();
   await written(append);
   expect(patches.length).toBeLessThan(30);
   for (const { outcome } of patches) expect(outcome).toMatchObject({ replies: [{ type: 'overwrite' }] });
-  expect(value() === `vvvvvnew${LARGE.slice(8)}end`).toBe(true);
+  expect(value(short) === `vvvvvnew${LARGE.slice(8)}${end}`).toBe(true);
 });
 
 test('the range is written at its offset, across piece boundaries and the end of the value', async () => {
@@ -78,7 +83,7 @@ test('the range is written at its offset, across piece boundaries and the end of
   let expected = Buffer.from(LARGE);
   for (const [i, { offset, length }] of changes.entries()) {
     const part = Buffer.alloc(length, 97 + i);
-    await written(served.execute({ type: 'overwrite', key: key, offset, value: part }));
+    await written(served.execute({ type: 'overwrite', key, offset, value: part }));
     expected = Buffer.concat([expected, Buffer.alloc(Math.max(0, offset + length - expected.length))]);
     part.copy(expected, offset);
     expect(value() === expected.toString()).toBe(true);

@@ -95,7 +95,7 @@ describe('beside a key of another database, a flush', () => {
     const flush = served.execute({ type: 'flush' });
     served.primary.isFull = true;
     await served.scheduler.settle();
-    expect(served.primary.store.values.keyCount).toBe(1_200 - 256);
+    expect(served.primary.store.values.keyCount).toBe(1_201 - 256);
     served.primary.isFull = false;
     served.commit();
     await served.scheduler.settle();

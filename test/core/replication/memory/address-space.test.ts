@@ -8,7 +8,7 @@ import { SlabPool } from '../../../../src/core/store/segments/slab-pool.js';
 const GIB = 1024 ** 3;
 
 function withUsed(gib: number, promisedGib = 0): AddressSpace {
-  const table = { layout: STANDARD_LAYOUT, freeAddressBytes: STANDARD_LAYOUT.addressBytes - gib * GIB };
+  const table = { layout: STANDARD_LAYOUT, numbers: { freeAddressBytes: STANDARD_LAYOUT.addressBytes - gib * GIB } };
   return new AddressSpace(table, () => promisedGib * GIB);
 }
 
