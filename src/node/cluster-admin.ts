@@ -13,8 +13,8 @@ import type { MapReport } from '../core/cluster/map/map-report.js';
 import type { AcceptedLoss } from '../core/cluster/map/observations.js';
 import { isPersist, type Member, PERSIST_CHOICE } from '../core/cluster/membership/members.js';
 import type { RegistryChange } from '../core/cluster/membership/registry.js';
-import { type ReshapePlan, type ReshapeRequest } from '../core/cluster/reshape/shape-plan.js';
-import { type UserChange, type Users } from '../core/cluster/users/users.js';
+import type { ReshapePlan, ReshapeRequest } from '../core/cluster/reshape/shape-plan.js';
+import type { UserChange, Users } from '../core/cluster/users/users.js';
 import type { ScriptKind } from '../core/store/scripts.js';
 import type { CallName, RequestOf } from '../net/grpc/cluster-calls.js';
 import {

@@ -29,7 +29,7 @@ export interface KeySnapshot {
   readonly fieldCount: number;
   /** The number of clients that are blocked on the key. */
   readonly consumers: number;
-  /** The age of its reservation for them, if it has one. From cluster version 10 on. */
+  /** The age of its reservation for them, if it has one. */
   readonly reservedMs?: number | undefined;
   /** The value or all fields if `isWhole`, and otherwise some fields. */
   readonly content: Uint8Array;
@@ -129,7 +129,7 @@ function endPagesOf(reader: FieldReader, of: Collection | undefined, valueBytes:
   return fields;
 }
 
-/** Stands for a missing key on which clients are blocked. From cluster version 10 on. */
+/** Stands for a missing key on which clients are blocked. */
 const AWAITED_KIND = 255;
 /** The flags of a snapshot. */
 const FULL_VALUE = 1;

@@ -57,7 +57,7 @@ export interface Append extends PartitionName {
 export type DiskRoom = (typeof DISK_ROOMS)[number];
 export const DISK_ROOMS = ['ample', 'behind', 'full'] as const;
 
-/** Announces commits to a replica, and gets no reply. It may wait for another message (I155), and needs cluster version 15. */
+/** Announces commits to a replica, and gets no reply. It may wait for another message (I155). */
 export interface CommitNotice extends PartitionName {
   readonly type: 'commit-notice';
   readonly epoch: number;
@@ -93,20 +93,20 @@ export interface AppendReply extends PartitionName {
    * The memory granted to this partition: what the entries after `index` may cost the replying node (`MemoryGrant`).
    */
   readonly freeBytes: number;
-  /** The part of the grant that the node wants back, if any (I110). It is sent from cluster version 13 on. */
+  /** The part of the grant that the node wants back, if any (I110). */
   readonly surplusBytes?: number | undefined;
   /** The serial of the last `GrantReturn` that the node has accepted, if any. */
   readonly returnSerial?: number | undefined;
   /** The replying node's memory pressure. */
   readonly pressure: Pressure;
-  /** Set if the node has no headroom for background work (I79). It is sent from cluster version 11 on. */
+  /** Set if the node has no headroom for background work (I79). */
   readonly lacksHeadroom?: true | undefined;
-  /** Set if the node has room for more dead records under its limit (I151). It is sent from cluster version 15 on. */
+  /** Set if the node has room for more dead records under its limit (I151). */
   readonly hasRoomForDead?: true | undefined;
-  /** Set if the node is short of memory that cleaning can still free (I151 a). It is sent from cluster version 16 on. */
+  /** Set if the node is short of memory that cleaning can still free (I151 a). */
   readonly hasDeferredBytes?: true | undefined;
   /**
-   * The flushed index of a member that journals the partition, at most `index`. It is sent from cluster version 5 on.
+   * The flushed index of a member that journals the partition, at most `index`.
    */
   readonly flushedIndex?: number | undefined;
   /** Set unless the room is ample. It is sent from cluster version 17 on. */
@@ -122,7 +122,7 @@ export interface LogPoint {
 
 /**
  * I140: replaces the reply to the opening Append if the learner wants to continue from its retained state. It promises
- * the epoch like that reply, and needs cluster version 14.
+ * the epoch like that reply.
  */
 export interface TransferOffer extends PartitionName {
   readonly type: 'transfer-offer';
@@ -185,7 +185,7 @@ export interface TransferMetadata extends PartitionName {
    * For a learner that has the segment folded, the tag and location of each live record, in sequence. Otherwise empty.
    */
   readonly records: Int32Array;
-  /** The segment's line sums, for the same learners. They are sent from cluster version 10 on. */
+  /** The segment's line sums, for the same learners. */
   readonly lineSums?: Uint16Array | undefined;
 }
 
@@ -229,8 +229,8 @@ export interface TransferVerify extends PartitionName {
 }
 
 /**
- * A segment whose release was in flight when a parity holder was removed. It precedes the TransferBegin, from cluster
- * version 10 on, so that the learner can unfold it and keep the rest of its shard (I64 d).
+ * A segment whose release was in flight when a parity holder was removed. It precedes the TransferBegin, so
+ * that the learner can unfold it and keep the rest of its shard (I64 d).
  */
 export interface TransferReleased extends PartitionName, SegmentListing {
   readonly type: 'transfer-released';
@@ -318,13 +318,13 @@ export interface ShardSuspect {
   readonly stripe: number;
 }
 
-/** Tells a member how some segments of a partition are used (I100 c). It has no reply, and needs cluster version 13. */
+/** Tells a member how some segments of a partition are used (I100 c). It has no reply. */
 export interface UseReport extends PartitionName {
   readonly type: 'use-report';
   readonly segments: readonly SegmentUse[];
 }
 
-/** Asks a parity holder to drop the shards of the dead stripes in a range (I147). It needs cluster version 14. */
+/** Asks a parity holder to drop the shards of the dead stripes in a range (I147). */
 export interface DiscardRequest extends PartitionName {
   readonly type: 'discard-request';
   readonly epoch: number;
@@ -339,7 +339,7 @@ export interface DiscardReply extends Omit<DiscardRequest, 'type'> {
 
 /**
  * Tells a primary that another one has evicted its segment of a stripe (I147 h). `position` is the recipient's. It has
- * no reply, and needs cluster version 16.
+ * no reply.
  */
 export interface EvictionNotice extends PartitionName {
   readonly type: 'eviction-notice';

@@ -16,7 +16,7 @@
 import { assert } from '../../base/assert.js';
 import { LIMITS } from '../../base/limits.js';
 import { THRESHOLDS } from '../../base/thresholds.js';
-import { type GroupMember } from '../cluster/map/cluster-map.js';
+import type { GroupMember } from '../cluster/map/cluster-map.js';
 import { type CompletionTable, writeChange } from '../store/completions/completion-table.js';
 import { encodeReply } from '../../protocol/completions.js';
 import type { WriteAttempt, WriteId } from '../../protocol/write-ids.js';
@@ -31,7 +31,7 @@ import { ReleaseQueue } from './memory/release-queue.js';
 import type { AppendReply, TransferAck } from './messages.js';
 import { KeyVersions } from './key-versions.js';
 import { forgetMovedKeys } from './moved-keys.js';
-import { type Note, type Notes } from './notes.js';
+import type { Note, Notes } from './notes.js';
 import { applierTo, applyThrough, isLogFull, lastHeader, unappliedCost, withAllNotes } from './partition-state.js';
 import { PeerSet } from './peer-set.js';
 import type { PeerProgress } from './peers.js';

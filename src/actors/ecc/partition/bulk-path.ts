@@ -9,7 +9,7 @@ import { RECORD_VALUE, recordBytes } from '../../../core/store/segments/record.j
 import { NO_INVALIDATIONS } from '../../../core/store/watch/invalidations.js';
 import { costOfRecords } from '../../../core/store/write-cost.js';
 import type { PendingRequest } from '../../data/pending-request.js';
-import { type PartitionServiceDeps, type Serving } from './partition-deps.js';
+import type { PartitionServiceDeps, Serving } from './partition-deps.js';
 import type { SlowPath } from './slow-path.js';
 
 export class BulkPath {

@@ -34,7 +34,7 @@ export type Message = { readonly id: string; readonly token: Token } &
         readonly mode: LockMode;
         readonly ageMs: number;
         readonly homeKey: Uint8Array;
-        /** Whether the programs are not expected to read values. From cluster version 12 on. */
+        /** Whether the programs are not expected to read values. */
         readonly isBlind?: boolean;
         /** It is set only for a staged batch. See `copyHorizonMs`. */
         readonly horizonMs?: number;
@@ -43,7 +43,7 @@ export type Message = { readonly id: string; readonly token: Token } &
     | { readonly type: 'validate' }
     | { readonly type: 'prepare'; readonly effects: Effects }
     /**
-     * Locks and prepares effects that only replace keys, from cluster version 15 on (I158). Its token is that of a first
+     * Locks and prepares effects that only replace keys (I158). Its token is that of a first
      * lock. With `findsKeys`, the vote has a byte for each write, which says whether its key exists.
      */
     | {
@@ -59,7 +59,7 @@ export type Message = { readonly id: string; readonly token: Token } &
     | { readonly type: 'commit' }
     | { readonly type: 'abort' }
     | { readonly type: 'query' }
-    /** The rounds of an optimistic read, for keys of any of the node's partitions. From cluster version 12 on. */
+    /** The rounds of an optimistic read, for keys of any of the node's partitions. */
     | { readonly type: 'read' | 'confirm'; readonly keys: readonly Uint8Array[] }
     /** The next three belong to staged batches. This one asks for the next part of the last value that was read. */
     | { readonly type: 'rest'; readonly offset: number }

@@ -33,8 +33,7 @@ export interface Succession {
 }
 
 /**
- * In a cold start, this replaces the epoch of a group that does not restart empty because enough of it is on disk. It
- * is used from cluster version 5 on.
+ * In a cold start, this replaces the epoch of a group that does not restart empty because enough of it is on disk.
  */
 export const SKIPPED_EPOCH = 0;
 
@@ -44,7 +43,7 @@ export interface RollBack {
   readonly declarations: readonly AttributedDeclaration[];
 }
 
-/** The commands of a reshape (docs/internals/reshaping.md). They require cluster version 10. */
+/** The commands of a reshape (docs/internals/reshaping.md). */
 export type ReshapeCommand =
   /** Applies only to the map with that `ReshapeHistory.version`, and while no other reshape is in progress. */
   | {
@@ -63,7 +62,7 @@ export type ReshapeCommand =
       readonly target: number;
       readonly layout: number;
       readonly members: readonly GroupMember[];
-      /** The holders that groups may lack (I73). Requires cluster version 11. */
+      /** The holders that groups may lack (I73). */
       readonly absent?: readonly NodeId[];
     }
   | {
@@ -77,7 +76,7 @@ export type ReshapeCommand =
   /** Gives the target its slots. The primary of every source has reported the fence of that step. */
   | { readonly type: 'switch-slots'; readonly target: number; readonly step: number };
 
-/** The commands that list a planned restart (I144). They change no epoch, and require cluster version 14. */
+/** The commands that list a planned restart (I144). They change no epoch. */
 export type RestartCommand =
   /** Applies only while that incarnation is a member or learner of some group. */
   | { readonly type: 'begin-restart'; readonly member: GroupMember; readonly graceMs: number }
@@ -105,10 +104,10 @@ export type MapCommand =
       readonly group: number;
       readonly epoch: number;
       readonly member: GroupMember;
-      /** The member leaves to shut down, and is listed as a former member (I35). From cluster version 7 on. */
+      /** The member leaves to shut down, and is listed as a former member (I35). */
       readonly keepsCopy?: true;
     }
-  /** Removes these former members from the list (I35). The epoch is unchanged. Requires cluster version 7. */
+  /** Removes these former members from the list (I35). The epoch is unchanged. */
   | {
       readonly type: 'forget-former';
       readonly group: number;
@@ -125,7 +124,7 @@ export type MapCommand =
       readonly member: GroupMember;
       /** The joinIndex of the node's earlier attempt that this one replaces, or 0 if there is none. */
       readonly replaces: number;
-      /** See JoiningMember. Requires cluster version 10. */
+      /** See JoiningMember. */
       readonly orphans?: readonly number[];
     }
   /**
@@ -171,24 +170,23 @@ export type MapCommand =
       readonly members: readonly GroupMember[];
     }
   /**
-   * I29: successors replace members in the in-sync set, in the same roles and in a new epoch. Requires cluster version
-   * 5.
+   * I29: successors replace members in the in-sync set, in the same roles and in a new epoch.
    */
   | {
       readonly type: 'resume';
       readonly group: number;
       readonly epoch: number;
-      /** From cluster version 7 on, a departed member may be succeeded as well (I35). */
+      /** A departed member may be succeeded as well (I35). */
       readonly successions: readonly Succession[];
       /**
        * The former members afterwards, each of which was in sync or listed before. If it is omitted, the list is
-       * unchanged. It is used from cluster version 7 on.
+       * unchanged.
        */
       readonly former?: readonly GroupMember[];
     }
   /**
    * I32: successors whose journals lack the latest writes become the only in-sync members, with lossGeneration + 1. All
-   * other members are removed, even if alive. Requires cluster version 5.
+   * other members are removed, even if alive.
    */
   | {
       readonly type: 'undo';
@@ -211,12 +209,12 @@ export type MapCommand =
       readonly epoch: number;
       readonly survivors: readonly GroupMember[];
       readonly emptyMembers: readonly GroupMember[];
-      /** I62: these learners come in sync, and their orphans do not restart empty. Requires cluster version 10. */
+      /** I62: these learners come in sync, and their orphans do not restart empty. */
       readonly rollBack?: RollBack;
     }
   /**
    * I61: removes all members but the `survivors`, which are fewer than k and include a parity holder. It starts a new
-   * epoch, and declares no loss. Requires cluster version 10.
+   * epoch, and declares no loss.
    */
   | {
       readonly type: 'salvage';

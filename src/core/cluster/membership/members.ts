@@ -30,7 +30,7 @@ export interface Member {
    * is not updated for later incarnations.
    */
   readonly admittedIncarnation: number;
-  /** The machine of an additional worker (machines.ts), from version 9 on. It is omitted for every other node. */
+  /** The machine of an additional worker (machines.ts). It is omitted for every other node. */
   readonly workerOf?: string;
   /** Set if the node last ran with `--persist off`. It is recorded only in a cluster that has a `foundingVersion`. */
   readonly isPersistOff?: true;
@@ -73,7 +73,7 @@ export interface Members {
   /** The keyspace events that are published, as Redis flag letters. */
   readonly keyEvents: string;
   /**
-   * The cluster-wide persistence setting, from version 5 on. If it is omitted, each node follows its own `--persist`.
+   * The cluster-wide persistence setting. If it is omitted, each node follows its own `--persist`.
    */
   readonly persist?: Persist;
   /** It is omitted until its first change. */

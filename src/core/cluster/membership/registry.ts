@@ -1,6 +1,6 @@
 /**
  * The registry holds small named values that belong to the whole cluster, such as function libraries. It is replicated
- * with the member list, from cluster version 9 on. Every change is a compare-and-swap on its revision, so a node may
+ * with the member list. Every change is a compare-and-swap on its revision, so a node may
  * validate a change against its own copy.
  *
  *   registry, change := revision(varint) id count(varint) (name value)*          each string: length and bytes

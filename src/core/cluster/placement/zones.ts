@@ -4,7 +4,7 @@
  * as possible. The module is pure.
  */
 import type { NodeId } from '../../../base/ids.js';
-import { type Observations } from '../map/observations.js';
+import type { Observations } from '../map/observations.js';
 import { machinesOf } from '../membership/machines.js';
 
 /** Returns a lookup of each node's zone, which is empty until the node has reported it. */

@@ -34,7 +34,7 @@ export interface User {
   readonly prefixes: readonly Uint8Array[];
   /**
    * One or more patterns of the channels that the user may use. If it is omitted, the key prefixes also apply to
-   * channel names. It is used from cluster version 5 on.
+   * channel names.
    */
   readonly channels?: readonly Uint8Array[];
   /**

@@ -1,5 +1,5 @@
 /**
- * Encodes the messages that a node sends to a peer in one event-loop iteration. From cluster version 6 on, its Appends
+ * Encodes the messages that a node sends to a peer in one event-loop iteration. Its Appends
  * for all partitions form one message, and so do its replies (I33).
  *
  *   batch   := count (message | appends | answers)...      (count: the number of message-codec.ts messages plus parts)

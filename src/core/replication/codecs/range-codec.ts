@@ -1,5 +1,5 @@
 /**
- * Encodes the messages of range reads, which are sent from cluster version 10 on. The readers throw MalformedBytes.
+ * Encodes the messages of range reads. The readers throw MalformedBytes.
  *
  *   request := group id position count (stripe(varint) checksum(4 bytes) mask(1 byte) column words(varints))*
  *   reply   := group id block

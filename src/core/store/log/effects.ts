@@ -12,7 +12,7 @@ export interface Effects {
   readonly writes: readonly KeyRequest[];
   readonly events: readonly KeyEvent[];
   readonly mayUseReserve: boolean;
-  /** The records of the programs whose first key is in this store, from cluster version 11 on. */
+  /** The records of the programs whose first key is in this store. */
   readonly completions?: readonly Completion[] | undefined;
 }
 

@@ -5,7 +5,7 @@
  * only gRPC. On any failure everything is closed and reopened after a growing backoff.
  */
 import type { Client, ClientWritableStream } from '@grpc/grpc-js';
-import { type ControlMessage } from '../../../actors/control/control-message.js';
+import type { ControlMessage } from '../../../actors/control/control-message.js';
 import { HELLO_TIMEOUT_MS, type PeerAddress } from '../../../actors/control/ports.js';
 import { parseAddress } from '../../../base/address.js';
 import type { BackoffRange } from '../../../base/backoff.js';

@@ -19,7 +19,7 @@ export type PubSubRequest =
     }
   /** Asks for the number of subscribers of each name. */
   | { readonly type: 'count'; readonly subject: Subject; readonly names: readonly Uint8Array[] }
-  /** Sets the sender's number of subscribers of each name, for as long as this link is up. From cluster version 12 on. */
+  /** Sets the sender's number of subscribers of each name, for as long as this link is up. */
   | {
       readonly type: 'subscribed';
       readonly subject: Subject;
@@ -32,7 +32,7 @@ export type PubSubRequest =
   | { readonly type: 'hear'; readonly address: string }
   /** Waits as with a WaitQueueOwner. The reply is whether the client is woken and, optionally, whether the key exists. */
   | { readonly type: 'turn'; readonly ticket: Ticket }
-  /** Moves tickets within their queues. From cluster version 12 on. */
+  /** Moves tickets within their queues. */
   | { readonly type: 'reposition'; readonly positions: readonly Position[] }
   /** Leaves the queue. `number` is that of a ticket. */
   | { readonly type: 'leave'; readonly number: number }

@@ -1052,7 +1052,7 @@ export interface CaptureRequest {
   step: string;
   /** How long writes may be paused. */
   pauseMs: number;
-  /** Whether the caller reads records that are compressed with Zstandard. Otherwise a node that may have any refuses. */
+  /** It must be set, because nodes of release 0.11.0 otherwise decompress the records. */
   readsZstandard: boolean;
   /** Whether "resume" waits until the captured writes are flushed on all nodes that keep a journal of them. */
   awaitsDisks: boolean;

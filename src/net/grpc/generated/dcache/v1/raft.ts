@@ -83,12 +83,9 @@ export interface RaftMessages {
     | undefined;
   /** Raft messages, encoded by src/core/raft/message-codec.ts, which documents the format. */
   messages: Uint8Array[];
-  /**
-   * In ecc mode, node heartbeats and their replies, encoded by src/core/cluster/legacy/heartbeat-codec.ts. Used up to
-   * cluster version 1.
-   */
+  /** Ignored. It carried the heartbeats of cluster version 1. */
   control: Uint8Array[];
-  /** Replaces `control` from cluster version 2 on. */
+  /** Node heartbeats, health reports and discovery messages. */
   controlMessages: ControlMessage[];
 }
 
