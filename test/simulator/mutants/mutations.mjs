@@ -136,7 +136,7 @@ export const MUTATIONS = [
     breaks: 'a follower asks the leader how far it must have got',
     file: 'src/actors/raft-mode/raft-router.ts',
     find: 'this.reads.add(pending as PendingRead);',
-    put: "if (this.view.role === 'follower') { this.answer(pending as PendingRead); return; } this.reads.add(pending as PendingRead);",
+    put: "if (this.view.role === 'follower') { this.answers.answer(pending as PendingRead); return; } this.reads.add(pending as PendingRead);",
   },
   {
     name: 'raft-id-reused-after-disk-loss',

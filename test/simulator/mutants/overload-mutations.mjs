@@ -62,7 +62,7 @@ export const OVERLOAD_MUTATIONS = [
     name: 'confirmed-reads-ignore-the-budget',
     breaks: 'I87: other clients are served during a flood',
     scenario: 'a flood of reads is confirmed at once',
-    file: 'src/actors/raft-mode/raft-router.ts',
+    file: 'src/actors/raft-mode/read-answers.ts',
     find: '!this.turns.maybeDefer(read, this.onTurn)',
     put: 'true',
   },

@@ -126,8 +126,8 @@ export const STAGED_MUTATIONS = [
     name: 'follower-reads-locked-keys',
     breaks: 'I50: every replica holds back reads of locked keys',
     scenario: 'clients read while a batch is applied in raft mode',
-    file: 'src/actors/raft-mode/raft-router.ts',
-    find: 'read.settled || this.lockedReads.maybeDefer(read)',
+    file: 'src/actors/raft-mode/read-answers.ts',
+    find: 'read.settled || this.deps.lockedReads.maybeDefer(read)',
     put: 'read.settled',
   },
   {
