@@ -65,11 +65,15 @@ for (const [i, name] of modules.entries()) {
   if (later !== undefined) throw new Error(`${name} may not import ${later}, which is not listed before it`);
 }
 
+/** The files that exist only for old data are kept together, but each belongs to the module whose data it reads. */
+const oldFormats = { 'core/compression': 'lz4-block', 'core/store': 'eviction-orders' };
+
 /** Returns a pattern for the files of these modules. */
 function within(names) {
   const patterns = names.map((name) => {
     const nested = modules.filter((other) => other.startsWith(`${name}/`));
-    return `${nested.map((other) => `(?!${other}/)`).join('')}${name}/`;
+    const own = `${nested.map((other) => `(?!${other}/)`).join('')}${name}/`;
+    return name in oldFormats ? `${own}|core/old-formats/${oldFormats[name]}\\.ts` : own;
   });
   return `^src/(${patterns.join('|')})`;
 }

@@ -1,13 +1,17 @@
 import { expect, test } from 'vitest';
-import { FEATURE_VERSIONS, featuresOf } from '../../src/base/features.js';
-import {
-  CLUSTER_VERSIONS,
-  FIRST_CLUSTER_VERSION,
-  NEWEST_CLUSTER_VERSION,
-} from '../../src/core/cluster/cluster-version.js';
+import { listReleases } from '../../bin/tooling/releases.mjs';
+import { FEATURE_VERSIONS, featuresOf, MIN_CLUSTER_VERSION } from '../../src/base/features.js';
+import { CLUSTER_VERSIONS, NEWEST_CLUSTER_VERSION } from '../../src/core/cluster/cluster-version.js';
 
-test.each([0, FIRST_CLUSTER_VERSION])('cluster version %s enables nothing', (version) => {
-  expect(Object.values(featuresOf(version))).not.toContain(true);
+test('the minimum version is the newest one of the last release', () => {
+  const last = listReleases().at(-1)?.release ?? '';
+  const released = CLUSTER_VERSIONS.filter(({ release }) => release.localeCompare(last, 'en', { numeric: true }) <= 0);
+  expect(MIN_CLUSTER_VERSION).toBe(released.at(-1)?.version);
+});
+
+test('no feature remains at or below the minimum version', () => {
+  const outdated = Object.entries(FEATURE_VERSIONS).filter(([, version]) => version <= MIN_CLUSTER_VERSION);
+  expect(outdated, 'delete these features, with their checks and fallbacks').toEqual([]);
 });
 
 test.each([NEWEST_CLUSTER_VERSION, NEWEST_CLUSTER_VERSION + 1])('cluster version %i enables everything', (version) => {

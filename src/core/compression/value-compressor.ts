@@ -11,7 +11,7 @@ import { assert } from '../../base/assert.js';
 import { ByteSlab } from '../../base/bytes.js';
 import { skipVarint, writeVarint, varintBytes } from '../../base/varint.js';
 import { isWorthCompressing, MAX_RATIO } from './compressibility.js';
-import { readLz4Block } from './legacy/lz4-block.js';
+import { readLz4Block } from '../old-formats/lz4-block.js';
 import { UndecodableValue } from './undecodable-value.js';
 import { blockOf, frameOf, MAX_BLOCK_CONTENT_BYTES, type Zstandard } from './zstandard.js';
 

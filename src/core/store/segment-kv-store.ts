@@ -31,7 +31,7 @@ import { Uploads } from './log/uploads.js';
 import { tracksReads } from './reclaim/eviction-policy.js';
 import { FORMAT_RULES, formatLevelOf, formatRulesOf } from './formats.js';
 import { type MemoryRules, sameRules } from './reclaim/memory-limiter.js';
-import { resetAges } from './legacy/eviction-orders.js';
+import { resetAges } from '../old-formats/eviction-orders.js';
 import { ownKeysOf } from './reclaim/own-keys.js';
 import { type RemovedKeys, removeKeys } from './remove-keys.js';
 import type { ReadReply, WriteReply } from '../../protocol/replies.js';

@@ -16,7 +16,7 @@ import type * as Koffi from 'koffi';
 import { DcacheError, reasonOf } from '../../base/errors.js';
 import { makeDurableDir } from './durable-folder.js';
 import { hasCode } from './folders.js';
-import { findClaimant } from './legacy/claim-files.js';
+import { findClaimant } from './claim-files.js';
 import { diskError } from './lmdb/disk-errors.js';
 import { readProc } from './proc-files.js';
 

@@ -4,7 +4,6 @@
  */
 import { backoffDelayMs } from '../../base/backoff.js';
 import { DcacheError, reasonOf } from '../../base/errors.js';
-import { appliedVersion, featuresOf } from '../../base/features.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Logger } from '../../base/log.js';
 import type { Scheduler } from '../../base/scheduling/scheduler.js';
@@ -71,11 +70,6 @@ export class Containment {
     this.errors = deps.errors;
   }
 
-  /** Whether all nodes act on what this one reports. */
-  get isSupported(): boolean {
-    return featuresOf(appliedVersion(this.view)).containment;
-  }
-
   /** Calls `listener` after each change of the public fields. */
   subscribe(listener: () => void): void {
     this.listeners.push(listener);
@@ -84,8 +78,7 @@ export class Containment {
   onView(view: ClusterView): void {
     const before = this.view;
     this.view = view;
-    if (view.registry?.revision !== before?.registry?.revision || view.clusterVersion !== before?.clusterVersion)
-      this.update();
+    if (view.registry?.revision !== before?.registry?.revision) this.update();
   }
 
   onMap(map: ClusterMap): void {
@@ -186,7 +179,7 @@ export class Containment {
 
   /** The caller may be about to report more, which belongs in the same change. */
   private commitLater(tries: number): void {
-    if (this.isCommitting || !this.isSupported) return;
+    if (this.isCommitting) return;
     this.isCommitting = true;
     const delayMs = tries === 0 ? 0 : backoffDelayMs(RETRIES, tries - 1);
     this.deps.scheduler.after(delayMs, () => this.commit(tries));

@@ -6,7 +6,6 @@ import { setImmediate as nextIteration } from 'node:timers/promises';
 import { RecordCache } from '../../../src/actors/recovery/record-cache.js';
 import { fromLatin1 } from '../../../src/base/bytes.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import type { PrimaryPartition } from '../../../src/core/replication/replica.js';
 import { Expirer } from '../../../src/core/store/reclaim/expirer.js';
 import { RecordView } from '../../../src/core/store/segments/record.js';
@@ -64,22 +63,23 @@ export class DegradedCluster {
     });
   }
 
-  static async start(clusterVersion: number): Promise<DegradedCluster> {
+  /** Until `upgrade`, strings get the heads of releases up to 0.9.0. */
+  static async start(): Promise<DegradedCluster> {
     const cluster = new DegradedCluster();
     const { nodes } = cluster;
-    nodes.clusterVersion = clusterVersion;
     await nodes.updateMap(5, MAP);
+    await nodes.scheduler.settle();
+    Object.assign(cluster.primary.store.partition.formats, { summarizesHeads: false, appendsTails: false });
     cluster.port = await FakeRedisPort.open((request, timeoutMs) => execute(nodes.node(2).side, request, timeoutMs));
     cluster.port.cache.setTopology(topologyOf('ecc', nodes.node(2).side));
     cluster.socket = await cluster.port.connect();
     return cluster;
   }
 
-  /** Raises the cluster version to the newest, and begins to compress values that resemble `sample`. */
+  /** Writes the current formats from now on, and begins to compress values that resemble `sample`. */
   upgrade(sample: string): void {
     const { nodes } = this;
-    nodes.clusterVersion = NEWEST_CLUSTER_VERSION;
-    nodes.updateAll({ type: 'view', view: nodes.view() });
+    this.primary.store.partition.formats.adoptPrimaryFormats();
     for (const { side } of nodes.nodes) openDictionary(side.compression.compressor, 1, sample);
   }
 

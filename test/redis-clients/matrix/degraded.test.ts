@@ -4,7 +4,6 @@
  * every stored form. The seed selects a sample of each row's cases, and MATRIX_STRIDE=1 runs all of them.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { FEATURE_VERSIONS } from '../../../src/base/features.js';
 import { Prng } from '../../../src/base/prng.js';
 import { IS_EXHAUSTIVE } from '../../support/effort.js';
 import { seedsOf } from '../../support/seeds.js';
@@ -64,7 +63,7 @@ const CASES = STATES.flatMap((state) => Object.keys(CONTEXTS).map((context) => (
 
 /** Returns a line for each case, with its replies and the contents of its keys afterwards. */
 async function observeRow(row: Row, cases: typeof CASES, isDegraded: boolean): Promise<readonly string[]> {
-  const cluster = await DegradedCluster.start(FEATURE_VERSIONS.headSummaries - 1);
+  const cluster = await DegradedCluster.start();
   const given = row.text.split('; ').slice(0, -1);
   const expand = (lines: readonly string[], i: number): Words[] => lines.map((line) => wordsOf(line, `${TAG}${i}:`));
   const prepare = (isOld: boolean): Words[] =>

@@ -14,6 +14,14 @@ export const JOURNAL_MUTATIONS = [
     put: 'if (matched >= 0) this.acknowledge(from, matched);',
   },
   {
+    name: 'written-journal-before-its-version',
+    breaks: 'a release without written journals gets none of their messages',
+    world: 'mixed',
+    file: 'src/actors/ecc/open-groups.ts',
+    find: 'featuresOf(appliedVersion(parts.currentView))',
+    put: 'featuresOf(appliedVersion(parts.currentView) + 1)',
+  },
+  {
     name: 'committed-before-the-flush',
     scenario: 'power fails while a primary flushes',
     breaks: 'I31: a primary commits what is flushed',

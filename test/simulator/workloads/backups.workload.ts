@@ -3,7 +3,6 @@
  * moment if it says so (I47). To the history, it is a read of every key.
  */
 import { isInternalError } from '../../../src/base/errors.js';
-import { featuresOf } from '../../../src/base/features.js';
 import { THRESHOLDS } from '../../../src/base/thresholds.js';
 import { stringsIn } from '../../support/memory-spool.js';
 import { historyKeys } from '../history-operations.js';
@@ -31,7 +30,6 @@ export const BACKUPS: Workload = {
 async function backUp(run: WorkloadRun, client: SimRedisClient, prefix: string, maxStepMs: number): Promise<boolean> {
   const { world, prng, fail } = run;
   const { history, time } = world;
-  if (!featuresOf(world.leader()?.proc?.view?.clusterVersion ?? 0).capture) return false;
   const wasDisturbed = world.disturbances.fromNow();
   const names = ['first', 'second', 'left', 'right'].map((name) => prefix + name);
   const [first = '', second = '', left = '', right = ''] = names;

@@ -1,6 +1,5 @@
 /** Changes the memory limit, the eviction policy and other live settings. The checkers of memory watch the effects. */
 import type { Prng } from '../../../src/base/prng.js';
-import { featuresOf } from '../../../src/base/features.js';
 import type { RegistryEntry } from '../../../src/core/cluster/membership/registry.js';
 import { POLICIES } from '../../../src/core/store/reclaim/eviction-policy.js';
 import { changeSettings } from '../administrator.js';
@@ -25,13 +24,12 @@ export const SETTINGS: Workload = {
 };
 
 function drawEntries(world: World, prng: Prng): readonly RegistryEntry[] {
-  const features = featuresOf(world.leader()?.proc?.view?.clusterVersion ?? 0);
   const { minLimitBytes, maxMinReplicas } = world.mode;
   const choices: readonly (readonly [string, readonly (string | number)[]])[] = [
     ['maxmemory', ['', 0, minLimitBytes, minLimitBytes, minLimitBytes + 128 * 1024, 2 * minLimitBytes]],
     ['maxmemory-policy', POLICIES],
     ['min-replicas-to-write', [0, prng.between(0, maxMinReplicas)]],
-    ['protect-collections', features.keyUse ? ['yes', 'no', 'no'] : ['yes']],
+    ['protect-collections', ['yes', 'no', 'no']],
     ['use-memory-slack', ['', 'yes']],
     ['reuse-holes', ['yes', 'yes', 'no']],
   ];

@@ -16,7 +16,7 @@ import { withConnectionFlags } from '../../hints/connection-hints.js';
 import { joinCommand } from '../../hints/start-command.js';
 import { acceptDataLoss, type AcceptLossDeps, confirmWithOperator } from '../../recover/accept-loss.js';
 import { RecoveryScreen } from '../../recover/recovery-screen.js';
-import { type RecoveryWatch, type Verdict } from '../../recover/recovery-watch.js';
+import type { RecoveryWatch, Verdict } from '../../recover/recovery-watch.js';
 import { watchRecovery } from '../../recover/watch-recovery.js';
 import { reportSource, type ReportSource } from '../../../admin/report-source.js';
 

@@ -33,7 +33,7 @@ import type { Cleaner } from './cleaner.js';
 import { tracksReads } from './eviction-policy.js';
 import type { PartialDeletes } from './expirer.js';
 import type { MemoryLimiter } from './memory-limiter.js';
-import { ClockOrder, SAMPLED_RECENCY } from '../legacy/eviction-orders.js';
+import { ClockOrder, SAMPLED_RECENCY } from '../../old-formats/eviction-orders.js';
 import { S3FifoOrder } from './orders/s3-fifo.js';
 import type { SegmentOrder } from './orders/segment-order.js';
 import { SoonestExpiryOrder } from './orders/soonest-expiry.js';

@@ -55,8 +55,8 @@ export interface MemoryRules extends FormatRules {
   /** In ecc mode, whether records go into the holes of sealed segments (I156), as they do by default. It is not logged. */
   readonly reusesHoles?: boolean;
   /**
-   * With `lru`, multi-record values stay while they are in use (legacy/eviction-orders.ts). This is a flag because replicas must
-   * decide alike, and those of release 0.2.0 lack the behaviour.
+   * With `lru`, multi-record values stay while they are in use (old-formats/eviction-orders.ts). This is a flag because the logs of
+   * release 0.2.0 replay without it.
    */
   readonly keepsLarge?: true;
   /** With `lru`, collections without a TTL are evicted like other keys, instead of last. It requires `followsUse`. */

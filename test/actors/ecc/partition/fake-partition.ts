@@ -70,6 +70,7 @@ export class FakePartition implements PrimaryPartition {
       hash: new SipKeyHash(seedOfCluster('0'.repeat(32))),
       intercept: (partition) => this.watch(partition),
     });
+    this.store.partition.formats.adoptPrimaryFormats();
   }
 
   get durableIndex(): number {

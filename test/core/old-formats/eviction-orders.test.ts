@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { formatRulesOf } from '../../../../src/core/store/formats.js';
-import type { MemoryRules } from '../../../../src/core/store/reclaim/memory-limiter.js';
-import type { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
-import { applyHistory, HISTORY_LIMIT_BYTES as maxBytes, newReplica } from '../reclaim/mixed-history.js';
+import { formatRulesOf } from '../../../src/core/store/formats.js';
+import type { MemoryRules } from '../../../src/core/store/reclaim/memory-limiter.js';
+import type { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
+import { applyHistory, HISTORY_LIMIT_BYTES as maxBytes, newReplica } from '../store/reclaim/mixed-history.js';
 
 /** The hashes are those that release 0.7.0 computes. */
 test.each([

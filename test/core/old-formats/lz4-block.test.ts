@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { readLz4Block } from '../../../../src/core/compression/legacy/lz4-block.js';
+import { readLz4Block } from '../../../src/core/old-formats/lz4-block.js';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const NO_DICTIONARY = new Uint8Array();

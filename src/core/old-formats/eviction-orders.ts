@@ -1,17 +1,17 @@
 /**
  * This module holds the eviction orders of raft mode before cluster version 13. Old logs must replay to the same state,
- * and replicas of earlier releases must decide alike, so nothing here may change.
+ * so nothing here may change.
  */
-import { findHead } from '../collections/bucket-records.js';
-import { offsetOf, segmentOf } from '../segments/layout.js';
-import type { PartitionStore } from '../segments/partition-store.js';
-import { isNumbered, type RecordView } from '../segments/record.js';
-import type { SegmentFilter } from '../segments/sealed-queues.js';
-import type { Segment } from '../segments/segment.js';
-import type { SegmentTable } from '../segments/segment-table.js';
-import type { MemoryLimiter } from '../reclaim/memory-limiter.js';
-import type { SegmentOrder } from '../reclaim/orders/segment-order.js';
-import type { SampleRanking } from '../reclaim/orders/soonest-expiry.js';
+import { findHead } from '../store/collections/bucket-records.js';
+import { offsetOf, segmentOf } from '../store/segments/layout.js';
+import type { PartitionStore } from '../store/segments/partition-store.js';
+import { isNumbered, type RecordView } from '../store/segments/record.js';
+import type { SegmentFilter } from '../store/segments/sealed-queues.js';
+import type { Segment } from '../store/segments/segment.js';
+import type { SegmentTable } from '../store/segments/segment-table.js';
+import type { MemoryLimiter } from '../store/reclaim/memory-limiter.js';
+import type { SegmentOrder } from '../store/reclaim/orders/segment-order.js';
+import type { SampleRanking } from '../store/reclaim/orders/soonest-expiry.js';
 
 /** Ranks the records with a read mark after all others. */
 const READ_RANK = 2 ** 48;

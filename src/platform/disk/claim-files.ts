@@ -4,8 +4,8 @@
  */
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { hasCode } from '../folders.js';
-import { readProc } from '../proc-files.js';
+import { hasCode } from './folders.js';
+import { readProc } from './proc-files.js';
 
 const CLAIM_NAME = /^claim-(\d+)-(\d+)-(\w*)-[0-9a-f]+$/;
 
