@@ -181,7 +181,7 @@ function mayMoreArrive(observed: Observations): boolean {
   if (members.every(hasArrived) && !lacksWorkers(observed.workers)) return false;
   // Only a reshape changes the number of groups, so the planner waits for nodes whose main thread has not reported yet.
   const isAboutToReport = [...nodes].some(
-    ([nodeId, { heartbeat }]) => isAlive(observed, nodeId) && heartbeat.freeBytes === 0 && heartbeat.mostPlaces === 0,
+    ([nodeId, { heartbeat }]) => isAlive(observed, nodeId) && heartbeat.mostPlaces === 0,
   );
   if (isAboutToReport) return true;
   const lastArrivalMs = Math.max(leaderSinceMs, awakeSinceMs, ...[...nodes.values()].map(({ sinceMs }) => sinceMs));

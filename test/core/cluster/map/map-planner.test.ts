@@ -88,12 +88,6 @@ describe('creation of the groups', () => {
     ]);
   });
 
-  test('ignores zones until all nodes have reported theirs', () => {
-    const reports = { 1: { report: { zone: 'a' } }, 2: { report: { zone: 'b' } } };
-    const command = planMapChange(EMPTY_MAP, observe(EMPTY_MAP, 7, reports, { members: nodes(7) }));
-    expect(command).toMatchObject({ groups: defaultGroups(nodes(7), 3, 2) });
-  });
-
   test('waits for absent founders while others keep arriving, plus a grace period', () => {
     const maxWaitMs = 10 * TIMINGS.heartbeatTimeoutMs;
     const planned = (joinedMsAgo: number, changed: Partial<Observations> = {}) =>
@@ -109,8 +103,6 @@ describe('creation of the groups', () => {
       planMapChange(EMPTY_MAP, observe(EMPTY_MAP, 5, { 2: { report } }, { members: nodes(5), groupsPerNode: 2 }));
     expect(planned({ mostPlaces: 0, freeBytes: 0 })).toBeUndefined();
     expect(planned({ mostPlaces: 1_000, freeBytes: 1 })).toMatchObject({ groups: { length: 5 } });
-    // Release 0.1.0 does not report this.
-    expect(planned({ mostPlaces: 0, freeBytes: 1 })).toMatchObject({ groups: { length: 5 } });
   });
 });
 

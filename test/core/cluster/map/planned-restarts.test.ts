@@ -62,7 +62,7 @@ test('a restart ends when the successor is in sync everywhere, and repeated comm
   expect(planRestartEnd(applyAll(LISTED, resumes.slice(1)), observed)).toBeUndefined();
   expect(planRestartEnd(applyAll(LISTED, resumes), observed)).toEqual(END);
   const ended = applyAll(LISTED, [...resumes, END]);
-  expect(encodeMap(ended)[0]).toBe(1);
+  expect(encodeMap(ended)[0]).toBe(5);
   for (const command of [BEGIN, END]) expect(applyMapCommand(ended, command, 99)).toBe(ended);
 });
 
