@@ -152,7 +152,8 @@ function requireMinimumVersion({ clusterVersion, catchingUp }: ClusterReport): v
   throw new DcacheError(
     'INVALID_ARGUMENT',
     `the cluster has nodes older than release ${release}, which this program does not support. Use the program of ` +
-      `release ${release} to upgrade them node by node, or stop all nodes and start them with this release`,
+      `release ${release} to upgrade them node by node, or stop all nodes with \`dcache cluster stop\` of their ` +
+      'own release and start them with this one',
   );
 }
 

@@ -74,7 +74,7 @@ export const transaction = {
     }
     if (!unchanged.every((seen) => isUnchanged(seen, keys.find(seen.key), keys.clockOffsetMs)))
       return { type: 'transaction', replies: null };
-    // Replicas of release 0.2.0 may refuse a part for lack of memory, and all replicas must decide alike.
+    // Release 0.2.0 could refuse a part for lack of memory, and its logs must replay alike.
     const replies = limiter.formats.supportsCollections
       ? allocator.withReservation(() => executeAll(keys, all))
       : executeAll(keys, all);

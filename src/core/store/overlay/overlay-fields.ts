@@ -243,7 +243,7 @@ export class OverlayFields implements ChangedFields {
     }
     if (fields.length + names.length === 0) return [];
     if (this.stored !== undefined && (of !== 'hash' || isDeferred)) return [{ type: 'edit', fields, names, of }];
-    // Release 0.2.0 knows these forms. Additions come first, because an empty collection is deleted with its TTL.
+    // Additions come first, because an empty collection is deleted with its TTL.
     return [
       ...(fields.length > 0 ? [{ type: 'set', fields, of } as const] : []),
       ...(names.length > 0 ? [{ type: 'remove', names, of } as const] : []),

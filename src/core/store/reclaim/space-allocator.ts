@@ -218,7 +218,7 @@ export class SpaceAllocator {
     }
     // Each segment may waste almost one record at its end.
     const segments = Math.ceil(bytes / (segmentBytes - largestBytes)) + 1;
-    // Raft mode ignores the free numbers below the highest one, because its replicas must agree with earlier releases.
+    // Raft mode ignores the free numbers below the highest one, because the logs of earlier releases must replay alike.
     const hasNumbers = (): boolean =>
       limiter.usesNodeLimit
         ? segments * segmentBytes <= table.numbers.freeAddressBytes

@@ -52,7 +52,6 @@ export interface StatusResponse {
   heldBackBy: string[];
   /** Whether the node has not caught up with its cluster since its start. The version may then be higher. */
   catchingUp: boolean;
-  /** Absent if the queried node runs a release before 0.11.0. */
   containment?: ContainmentStatus | undefined;
 }
 
@@ -129,18 +128,15 @@ export interface NodeStatusResponse {
    * node has been measuring for a minute.
    */
   leastAnswerMs: number;
-  /**
-   * The resident memory of the node's process, including `bytes`. Absent if the node is down, or if it or the queried
-   * node runs an earlier release.
-   */
+  /** The resident memory of the node's process, including `bytes`. Absent if the node is down. */
   residentBytes?:
     | number
     | undefined;
-  /** Absent if the Sentinel port is disabled, if the node is down, or if it or the queried node runs an earlier release. */
+  /** Absent if the Sentinel port is disabled, or if the node is down. */
   sentinel?:
     | SentinelPort
     | undefined;
-  /** Absent if the node is down, or if it or the queried node runs an earlier release. */
+  /** Absent if the node is down. */
   settings?:
     | NodeSettings
     | undefined;
@@ -148,45 +144,36 @@ export interface NodeStatusResponse {
   workerOf?:
     | string
     | undefined;
-  /** Absent for a node that is down, or of a release before 0.6.0. */
+  /** Absent for a node that is down. */
   compression?:
     | CompressionReport
     | undefined;
-  /** Present only while the node is saturated, and if it and the queried node run release 0.7.0 or later. */
+  /** Present only while the node is saturated. */
   saturation?:
     | SaturationReport
     | undefined;
-  /**
-   * The leader's measurements and verdict, even for a node that is down. Set only within a StatusResponse, and if the
-   * leader and the queried node run release 0.7.0 or later.
-   */
+  /** The leader's measurements and verdict, even for a node that is down. Set only within a StatusResponse. */
   latency?: LatencyReport | undefined;
   suspect?:
     | SuspectReport
     | undefined;
-  /** How often the node has restarted without a gap of ten minutes. It is set like `suspect`, from release 0.8.0 on. */
+  /** How often the node has restarted without a gap of ten minutes. It is set like `suspect`. */
   recentRestarts?:
     | number
     | undefined;
   /**
    * The memory that new data can still take before writes are refused, including what the policy would evict, and the
-   * most that data can take. Absent without a limit, and if the node or the queried node runs a release before 0.9.0.
+   * most that data can take. Absent without a limit.
    */
   writableBytes?: number | undefined;
   capacityBytes?:
     | number
     | undefined;
-  /** The unfinished background jobs. Empty if the node or the queried node runs a release before 0.9.0. */
+  /** The unfinished background jobs. */
   jobs: JobReport[];
-  /**
-   * One clause for each file that the next start needs and may not find. Empty if the node or the queried node runs a
-   * release before 0.11.0.
-   */
+  /** One clause for each file that the next start needs and may not find. */
   fileProblems: string[];
-  /**
-   * The internal errors since the node started, most recent first. Empty if the node or the queried node runs a release
-   * before 0.11.0.
-   */
+  /** The internal errors since the node started, most recent first. */
   internalErrors: InternalError[];
 }
 
@@ -433,11 +420,10 @@ export interface EccStatus {
   lostGroups: number[];
   /** The time until the node retries a resync after its data did not fit its memory limit, or 0 if it is not waiting. */
   refillPauseMs: number;
-  /** The number of shard positions that fit the node's memory limit, including those it holds; 0 from release 0.1.0. */
+  /** The number of shard positions that fit the node's memory limit, including those it holds. */
   mostPlaces: number;
-  /** The node's failure domain: the value of --zone, or else its machine. Empty from release 0.1.0. */
+  /** The node's failure domain: the value of --zone, or else its machine. */
   zone: string;
-  /** Absent from releases before 0.3.0, which do not persist values. */
   persistence:
     | PersistenceStatus
     | undefined;
@@ -452,7 +438,7 @@ export interface EccStatus {
   roomBytes?:
     | number
     | undefined;
-  /** The node's --replace-after, where 0 means never. It is absent from releases up to 0.9.0. */
+  /** The node's --replace-after, where 0 means never. */
   replaceAfterMs?: number | undefined;
 }
 
@@ -529,7 +515,6 @@ export interface NodeActivityResponse {
   events: ClusterEvent[];
   /** The most frequent first keys of recent transactions that span hash slots. */
   spanning: BusyKey[];
-  /** Absent if the node or the queried one runs an earlier release. */
   evicted?: EvictedKeys | undefined;
 }
 
@@ -640,7 +625,7 @@ export interface MapResponse {
   reshape:
     | ReshapeStatus
     | undefined;
-  /** The nodes that were stopped cleanly and are not in sync again yet. Releases up to 0.9.0 report none. */
+  /** The nodes that were stopped cleanly and are not in sync again yet. */
   restarts: RestartStatus[];
 }
 
@@ -813,7 +798,7 @@ export interface StopClusterRequest {
 export interface StopClusterResponse {
   /** The nodes that did not accept the request. They are either down or still running. */
   unreached: string[];
-  /** Empty without a wait. Nodes of releases up to 0.9.0 are omitted. */
+  /** Empty without a wait. */
   outcomes: SaveOutcome[];
 }
 

@@ -364,13 +364,13 @@ export interface ScanRequest {
   withDocuments?:
     | boolean
     | undefined;
-  /** With with_values and with_hashes, leaves out collections. Nodes up to release 0.7.0 still return them. */
+  /** With with_values and with_hashes, leaves out collections. */
   skipsCollections?:
     | boolean
     | undefined;
   /**
    * Voids the miss tokens of all keys with the prefix. Set it on every page of a scan whose keys will be deleted, so that
-   * no value that is being computed is stored afterwards. It needs the write role. Nodes up to release 0.8.0 ignore it.
+   * no value that is being computed is stored afterwards. It needs the write role.
    */
   invalidates?: boolean | undefined;
 }
@@ -403,7 +403,7 @@ export interface CountRequest {
   partition?:
     | number
     | undefined;
-  /** Counts only the keys that have a TTL. All nodes must run release 0.4.0. */
+  /** Counts only the keys that have a TTL. */
   onlyExpiring?: boolean | undefined;
 }
 
