@@ -320,8 +320,6 @@ const minWaitMs = (timeoutMs: number): number => Math.min(250, timeoutMs / 4);
 export interface PendingRequestsDeps {
   /** It is called only for requests that have an `attempt`. */
   readonly doubts?: Pick<RequestSet, 'onSettled' | 'tryRecover'> | undefined;
-  /** See forward-order.ts. */
-  readonly order?: { onSettled(pending: PendingRequest, isAnswered: boolean): void };
   /** Returns the error for a request whose deadline has passed. */
   deadlineError(pending: PendingRequest): DcacheError;
   /** Returns whether that peer can be relied on to answer its requests, or to report their timeouts (I89 c). */
@@ -448,7 +446,6 @@ export class PendingRequests implements RequestSet {
 
   onSettled(settled: PendingRequest, reply?: KvReply): void {
     if (settled.attempt !== undefined) this.deps.doubts?.onSettled(settled, reply);
-    if (settled.hasDeadline) this.deps.order?.onSettled(settled, reply !== undefined);
     this.open.delete(settled);
     this.openBytes -= settled.bytes;
     if (settled.hasDeadline) this.withDeadline--;

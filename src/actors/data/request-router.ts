@@ -13,7 +13,6 @@ import { withWriteId, isRecordRequest } from '../../protocol/completions.js';
 import type { Caller, KvReply } from '../../protocol/replies.js';
 import type { KvRequest } from '../../protocol/requests.js';
 import { isMessage, mayHaveEffect } from '../../protocol/programs.js';
-import { ForwardOrder } from './legacy/forward-order.js';
 import { type PendingRequest, PendingRequests, onBehalfOf, pendingOf } from './pending-request.js';
 import { RequestRetries, retryWindowOf } from './request-retries.js';
 import { PEER_WINDOW_BYTES, RequestWindow } from './request-window.js';
@@ -29,8 +28,6 @@ export interface Forwarder {
   cannotConnect?(clientAddress: string): boolean;
   /** Returns whether the main thread of that node answers keepalives. */
   isResponsive?(clientAddress: string): boolean;
-  /** Returns whether the request fits in one frame of a link. Those that do not can overtake the others, and vice versa. */
-  fitsLink?(request: KvRequest): boolean;
 }
 
 export interface RequestRouterDeps {
@@ -45,8 +42,6 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
   protected readonly deps: Deps;
   protected readonly pending: PendingRequests;
   protected readonly doubts: WritesInDoubt | undefined;
-  /** It orders only requests with a deadline, so those of Redis clients skip it. */
-  protected readonly forwardOrder: ForwardOrder;
   protected view: ClusterView | undefined;
   /** The reason why this node cannot participate in the cluster, if any. */
   protected obstacle: string | undefined;
@@ -78,14 +73,8 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
         park: (pending) => this.park(pending),
         unpark: () => this.unpark(),
       });
-    this.forwardOrder = new ForwardOrder({
-      scheduler: deps.scheduler,
-      fitsLink: (request) => deps.forwarder.fitsLink?.(request) === true,
-      route: (pending) => this.route(pending),
-    });
     this.pending = new PendingRequests(deps.scheduler, {
       doubts: this.doubts,
-      order: this.forwardOrder,
       deadlineError: (pending) => this.withAdvice(this.deadlineError(pending)),
       isResponsive: (address) => deps.forwarder.isResponsive?.(address) === true,
       onForwardFailed: (pending, failure) => {
@@ -99,7 +88,7 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
       scheduler: deps.scheduler,
       resume: (pending) => {
         if (pending.stage === 'new') this.admit(pending, false);
-        else if (!this.forwardOrder.tryRequeue(pending)) this.route(pending);
+        else this.route(pending);
       },
     });
   }
@@ -228,7 +217,6 @@ export abstract class RequestRouter<Deps extends RequestRouterDeps> {
   /** Forwards the request to another node, whose reply settles it. */
   protected forward(pending: PendingRequest, nodeId: NodeId, address: string): void {
     const { request, writeId } = pending;
-    if (pending.hasDeadline && !this.forwardOrder.mayForward(pending, nodeId)) return;
     const skipsWindow = (request.type === 'transaction' && isMessage(request)) || isRecordRequest(request);
     if (!skipsWindow && !this.windowOf(address).tryAdmit(pending)) return;
     pending.forwardedTo = nodeId;

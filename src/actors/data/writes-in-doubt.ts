@@ -30,7 +30,6 @@ const ISOLATED_MS = 4_000;
 const AFTER_OUTAGE_MS = 15_000;
 /** A write that times out this often without effect fails. */
 const MAX_TIMEOUTS = 3;
-const MAX_RETURNED_STREAMS = 16_384;
 
 export interface IssuerDeps {
   /** A random number below `STREAM_NUMBERS`. */
@@ -71,8 +70,6 @@ export class WritesInDoubt {
   private readonly doubts = new Map<PendingRequest, Doubt>();
   /** For each log, the serials above which writes and reads wait. Only `releaseLater` raises them. */
   private readonly barriers = new Map<number, { writes: number; reads: number }>();
-  /** The streams of other issuers of which a write was returned as not applied, oldest first (I86). */
-  private readonly returnedStreams = new Set<number>();
   private readonly timeouts = new WeakMap<KvRequest, number>();
   private isReleaseDue = false;
   private outageAtMs = -Infinity;
@@ -82,15 +79,11 @@ export class WritesInDoubt {
     this.ids = new WriteIds(deps.firstStream);
   }
 
-  /** Call it before a request is executed or forwarded. Returns false if it has been parked or refused. */
+  /** Call it before a request is executed or forwarded. Returns false if it has been parked. */
   tryAdmit(pending: PendingRequest, log: number): boolean {
     const { request } = pending;
     const { deps, barriers } = this;
     if (pending.forwarded || isMessage(request) || isRecordRequest(request)) return true;
-    if (request.writeId !== undefined && this.returnedStreams.has(request.writeId.stream)) {
-      pending.failed(new DcacheError('NO_LEADER', 'an earlier write of this client was not applied, nor was this one'));
-      return false;
-    }
     const changes = mayChange(request);
     if (barriers.size > 0 && pending.serial > (barriers.get(log)?.[changes ? 'writes' : 'reads'] ?? Infinity)) {
       deps.park(pending);
@@ -201,7 +194,6 @@ export class WritesInDoubt {
     this.count('not_applied');
     const pending = this.detach(doubt);
     pending.enter('accepted');
-    if (!attempt.isOwn) this.onReturned(attempt.id.stream);
     const timeouts = (this.timeouts.get(pending.request) ?? 0) + Number(doubt.failure?.code === 'DEADLINE_EXCEEDED');
     this.timeouts.set(pending.request, timeouts);
     // Only its issuer can give a write a new ID. One that has used up its time might do so for ever.
@@ -212,11 +204,6 @@ export class WritesInDoubt {
     pending.extendDeadline(nowMs);
     this.onNotApplied(pending);
     deps.park(pending);
-  }
-
-  private onReturned(stream: number): void {
-    const [oldest = stream] = this.returnedStreams;
-    if (this.returnedStreams.add(stream).size > MAX_RETURNED_STREAMS) this.returnedStreams.delete(oldest);
   }
 
   private answer(doubt: Doubt, reply: KvReply): void {

@@ -303,7 +303,6 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
     const refusal = containment.isActive ? partitionRefusal(containment, this.map, name, pending.request) : undefined;
     if (refusal !== undefined) return pending.failed(refusal);
     if (primary === undefined) return this.park(pending);
-    if (pending.hasDeadline && !this.forwardOrder.tryAdmit(pending)) return;
     if (this.doubts?.tryAdmit(pending, route.number) === false) return;
     if (isScripted(pending.request) && this.tryRunHere(pending, pending.request, route)) return;
     if (primary === this.deps.self) {

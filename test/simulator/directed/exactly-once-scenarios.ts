@@ -252,28 +252,6 @@ export const EXACTLY_ONCE_SCENARIOS: Record<string, Scenario> = {
     return expectRecordsAfter(sim, () => sim.pass(), writes);
   },
 
-  ...inBothModes({
-    async 'a part of a forwarded pipeline is refused'(sim) {
-      sim.world.discovery.stopFailovers();
-      const entry = sim.node(sim.world.nodes.find((node) => node !== sim.primary(A))?.host);
-      const batches = new Map<number, number>();
-      let forwards = 0;
-      // The second run of refusals begins within a batch, and lasts into the retries.
-      const refused = [1, 2, 6, 7, 8, 9, 10];
-      sim.world.holdRequest = (_, { writeId }) => {
-        if (writeId?.stream !== idOf(0).stream) return Promise.resolve();
-        batches.set(sim.world.time.nowMs, (batches.get(sim.world.time.nowMs) ?? 0) + 1);
-        return refused.includes(++forwards)
-          ? Promise.reject(new DcacheError('NO_LEADER', 'not yet'))
-          : Promise.resolve();
-      };
-      const counts = [1, 2, 3, 4, 5, 6];
-      const replies = counts.map((i) => sim.ask(entry, { ...incrementOf(A), writeId: idOf(i) }));
-      sim.expect('I98: forwarded writes keep their order', (await Promise.all(replies)).map(countIn), counts);
-      sim.expect('writes are pipelined after a reply', [...batches.values()], [1, 1, 1, 5, 1, 1, 1, 2]);
-    },
-  }),
-
   'a pipeline continues at a deposed primary': async (sim) => {
     const node = sim.primary(A);
     const release = holdResolutions(sim);

@@ -186,20 +186,4 @@ export const EXACTLY_ONCE_MUTATIONS = [
     find: 'recorder.skip(count);',
     put: '',
   },
-  {
-    name: 'forwarded-writes-overtake',
-    breaks: 'I98: forwarded writes keep their order',
-    scenario: 'a part of a forwarded pipeline is refused in ecc mode',
-    file: 'src/actors/data/request-router.ts',
-    find: 'if (pending.hasDeadline && !this.forwardOrder.mayForward(pending, nodeId)) return;',
-    put: '',
-  },
-  {
-    name: 'refused-writes-are-pipelined',
-    breaks: 'I98: forwarded writes keep their order',
-    scenario: 'a part of a forwarded pipeline is refused in raft mode',
-    file: 'src/actors/data/legacy/forward-order.ts',
-    find: 'queue.hasFailure ||= !isAnswered;',
-    put: '',
-  },
 ];

@@ -189,7 +189,7 @@ export class SlowPath {
     }
   }
 
-  /** I98: parked writes resume slightly after their barrier is lifted, and a new one must not pass them meanwhile. */
+  /** I40: parked writes resume slightly after their barrier is lifted, and a new one must not pass them meanwhile. */
   followsParkedWrites({ writeId }: PendingRequest): boolean {
     return this.hasParkedWrites && writeId?.action === 'execute';
   }

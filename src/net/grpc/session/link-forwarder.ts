@@ -88,7 +88,7 @@ export class LinkForwarder implements Forwarder {
 
   forward(clientAddress: string, request: KvRequest, timeoutMs: number, caller: Caller): void {
     const link = this.links.to(clientAddress);
-    if (link?.isReady === true && (this.fitsLink(request) || link.canTransfer(request))) {
+    if (link?.isReady === true && (fitsLink(request) || link.canTransfer(request))) {
       this.byLink.add();
       return link.ask(request, timeoutMs, caller);
     }
@@ -100,11 +100,6 @@ export class LinkForwarder implements Forwarder {
       timeoutMs,
       caller,
     );
-  }
-
-  fitsLink(request: KvRequest): boolean {
-    // A read that is known to be large needs a transfer.
-    return isSmall(request) && (request.type !== 'get' || request.ifLarge !== 'claimed');
   }
 
   prepare(clientAddress: string): void {
@@ -186,4 +181,9 @@ export class LinkForwarder implements Forwarder {
       this.logger.warn(fields, 'a forwarding link was refused');
     }
   }
+}
+
+/** Returns whether the request and its reply fit in one frame. A read that is known to be large needs a transfer. */
+function fitsLink(request: KvRequest): boolean {
+  return isSmall(request) && (request.type !== 'get' || request.ifLarge !== 'claimed');
 }
