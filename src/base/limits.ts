@@ -12,7 +12,7 @@ export const LIMITS = {
   maxKeyBytes: 64 * KIB,
   /** The maximum value length. A value may be empty. */
   maxValueBytes: 64 * MIB,
-  /** From cluster version 10 on, patches may extend a string to this length. It is then accessed only in ranges. */
+  /** Patches may extend a string to this length. It is then accessed only in ranges. */
   maxStringBytes: 512 * MIB,
   /**
    * Limits the keys and values that one transaction names and, separately, the values that it writes and returns. A
@@ -51,7 +51,7 @@ export const LIMITS = {
   maxDeliveredElements: 200_000,
   maxDeliveredBytes: 48 * MIB,
   /**
-   * Limits the entries that one XREADGROUP or XAUTOCLAIM returns from a stream below cluster version 10, and the entry
+   * Limits the entries that one XREADGROUP or XAUTOCLAIM returns if it cannot be staged, and the entry
    * bytes after which these commands or XCLAIM stop.
    */
   maxGroupReadEntries: 10_000,

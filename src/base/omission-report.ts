@@ -124,7 +124,7 @@ export class OmissionReport {
 
   /**
    * Throws DATA_OMITTED if a kind has occurred that is not allowed. The caller prints `lines` first.
-   * @param isLenient Tolerates the omissions with which `kv load` of release 0.3.0 was documented to succeed, and
+   * @param isLenient Tolerates the omissions with which `kv load` succeeds unless it has --strict, and
    * those of an export that lose nothing that dcache could restore.
    * @param result The command's result, for --json.
    */

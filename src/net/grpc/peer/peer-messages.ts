@@ -31,7 +31,7 @@ export function readNodeIdentity(wire: WireIdentity | undefined): NodeIdentity {
   ]) {
     if (text.length > MAX_TEXT) throw malformed('an address or id is too long');
   }
-  // Release 0.1.0 omits the versions.
+  // Release 0.1.0 omits the versions, and must be recognized to be refused.
   const newestVersion = wire.newestVersion || FIRST_CLUSTER_VERSION;
   const clusterVersion = wire.clusterVersion || FIRST_CLUSTER_VERSION;
   return { ...wire, nodeId, mode, newestVersion, clusterVersion };
