@@ -268,8 +268,12 @@ export class DcacheError extends Error {
  * the other has presented.
  */
 export class UnsafeAddress extends DcacheError {
-  constructor(address: string, reason: string) {
+  /** Whether the peer sent no byte, as a proxy also does while nothing listens behind it. */
+  readonly isMute: boolean;
+
+  constructor(address: string, reason: string, isMute = false) {
     super('UNREACHABLE', `${address} cannot be used: ${reason}`);
+    this.isMute = isMute;
   }
 }
 

@@ -8,8 +8,8 @@ import { FIRST_CLUSTER_VERSION } from '../core/cluster/cluster-version.js';
 import {
   type Addressee,
   type GreetingAnswers,
+  judgeGreeting,
   planGreeting,
-  refuseUpgrade,
 } from '../core/cluster/membership/greeting.js';
 import type { Member } from '../core/cluster/membership/members.js';
 import type { NodeIdentity } from '../core/cluster/membership/node-identity.js';
@@ -18,8 +18,6 @@ import { helloOnce } from '../net/grpc/peer/peer-transport.js';
 import type { Dialer } from '../net/security/dialer.js';
 import type { OutdatedLog } from '../platform/disk/lmdb/read-log.js';
 
-/** A member that is starting or stopping may give a misleading answer once, so only repeated answers end the start. */
-const ROUNDS = 4;
 const ROUND_MS = 500;
 
 /** Rejects with CONFIG_INVALID if the cluster runs below the minimum version. */
@@ -32,10 +30,13 @@ export async function greetMembers(control: ControlOptions, log: OutdatedLog, di
     clusterVersion: FIRST_CLUSTER_VERSION,
   };
   const addressees = planGreeting(self.nodeId, membersIn(log), control.founders);
-  for (let round = 1; ; round++) {
-    const refusal = refuseUpgrade(await ask(addressees, self, dialer));
-    if (refusal === undefined) return;
-    if (round === ROUNDS) throw new DcacheError('CONFIG_INVALID', `${refusal}. The data directory is unchanged`);
+  const rounds: GreetingAnswers[] = [];
+  for (;;) {
+    rounds.push(await ask(addressees, self, dialer));
+    const verdict = judgeGreeting(rounds);
+    if (verdict.type === 'start') return;
+    if (verdict.type === 'exit')
+      throw new DcacheError('CONFIG_INVALID', `${verdict.reason}. The data directory is unchanged`);
     await setTimeout(ROUND_MS);
   }
 }
@@ -54,6 +55,7 @@ function membersIn({ snapshot, entries }: OutdatedLog): readonly Member[] {
 async function ask(addressees: readonly Addressee[], self: NodeIdentity, dialer: Dialer): Promise<GreetingAnswers> {
   const identities: NodeIdentity[] = [];
   const refusals: GreetingAnswers['refusals'][number][] = [];
+  const late: Addressee[] = [];
   await Promise.all(
     addressees.map(async (from) => {
       try {
@@ -61,10 +63,11 @@ async function ask(addressees: readonly Addressee[], self: NodeIdentity, dialer:
       } catch (error) {
         if (!(error instanceof DcacheError)) throw error;
         const { code, message } = error;
-        const isSilent = (code === 'UNREACHABLE' || code === 'DEADLINE_EXCEEDED') && !(error instanceof UnsafeAddress);
-        if (!isSilent) refusals.push({ from, code, message });
+        const isDown = error instanceof UnsafeAddress ? error.isMute : code === 'UNREACHABLE';
+        if (code === 'DEADLINE_EXCEEDED') late.push(from);
+        else if (!isDown) refusals.push({ from, code, message });
       }
     }),
   );
-  return { identities, refusals };
+  return { identities, refusals, late };
 }

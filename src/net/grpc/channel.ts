@@ -136,8 +136,8 @@ export class UnresponsiveAddress extends DcacheError {
 
 /** Returns why a channel has no connection, if more is known than that the peer does not respond. */
 export function unsafeErrorOf(client: Client, address: string): UnsafeAddress | undefined {
-  const reason = attempts.get(client)?.failure ?? '';
-  return reason === '' ? undefined : new UnsafeAddress(address, reason);
+  const { failure = '', socket } = attempts.get(client) ?? {};
+  return failure === '' ? undefined : new UnsafeAddress(address, failure, socket?.bytesRead === 0);
 }
 
 /** Returns whether the channel has a TCP connection on which the peer has yet to complete the handshake. */

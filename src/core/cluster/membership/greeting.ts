@@ -13,11 +13,20 @@ export interface Addressee extends Founder {
   readonly isMember: boolean;
 }
 
-/** An addressee that does not reply has no answer. */
+/** An address at which no node listens has no answer. */
 export interface GreetingAnswers {
   readonly identities: readonly NodeIdentity[];
   readonly refusals: readonly { readonly from: Addressee; readonly code: ErrorCode; readonly message: string }[];
+  /** Those that timed out, and so may be busy rather than down. */
+  readonly late: readonly Addressee[];
 }
+
+/** A member that is starting or stopping may give a misleading answer once, so only repeated answers end the start. */
+export const GREETING_ROUNDS = 4;
+
+export type GreetingVerdict =
+  | { readonly type: 'start' | 'repeat' }
+  | { readonly type: 'exit'; readonly reason: string };
 
 /**
  * @param members The members in the node's log.
@@ -35,16 +44,38 @@ export function planGreeting(self: string, members: readonly Founder[], founders
   }));
 }
 
+/** @param rounds The answers of each round so far. */
+export function judgeGreeting(rounds: readonly GreetingAnswers[]): GreetingVerdict {
+  // A timeout revokes nothing, so an earlier refusal holds until a round without one.
+  let reason: string | undefined;
+  let isConclusive = false;
+  for (const answers of rounds) {
+    const refusal = refuseUpgrade(answers);
+    isConclusive = answers.late.every(({ isMember }) => !isMember) || answers.identities.some(isAtMinimum);
+    if (refusal !== undefined || isConclusive) reason = refusal;
+  }
+  if (reason === undefined && isConclusive) return { type: 'start' };
+  if (rounds.length < GREETING_ROUNDS) return { type: 'repeat' };
+  return reason === undefined ? { type: 'start' } : { type: 'exit', reason };
+}
+
+function isAtMinimum({ clusterId, clusterVersion }: NodeIdentity): boolean {
+  return clusterId !== '' && clusterVersion >= MIN_CLUSTER_VERSION;
+}
+
 /** Returns why the node must not start, or undefined if it may. */
-export function refuseUpgrade({ identities, refusals }: GreetingAnswers): string | undefined {
+function refuseUpgrade({ identities, refusals }: GreetingAnswers): string | undefined {
   const members = identities.filter(({ clusterId }) => clusterId !== '');
-  const isAtMinimum = members.some(({ clusterVersion }) => clusterVersion >= MIN_CLUSTER_VERSION);
+  const older = members.find(({ newestVersion }) => newestVersion < MIN_CLUSTER_VERSION);
   // A member that is starting states an old version until it has applied its log, so one at the minimum outweighs it.
-  const outdated =
-    members.find(({ newestVersion }) => newestVersion < MIN_CLUSTER_VERSION) ?? (isAtMinimum ? undefined : members[0]);
+  if (members.some(isAtMinimum)) {
+    if (older === undefined) return undefined;
+    return `${older.nodeId} still runs an older release beside upgraded nodes: stop it, and start it with this release`;
+  }
+  const outdated = older ?? members[0];
   if (outdated !== undefined) return describeBelowMinimum(outdated);
   const refusal = refusals.find(({ from, code }) => from.isMember && code !== 'WRONG_CLUSTER');
-  if (refusal === undefined || isAtMinimum) return undefined;
+  if (refusal === undefined) return undefined;
   const { nodeId, controlAddress } = refusal.from;
   return (
     `${nodeId} at ${controlAddress} may run an older release, and refuses this node (${refusal.message}): ` +
