@@ -1,6 +1,5 @@
 /** Helpers for integration tests in ecc mode. The default is five nodes with RS(3,2). */
 import { test } from 'vitest';
-import { DcacheError } from '../../src/base/errors.js';
 import { partitionOfSlot, slotOf } from '../../src/base/slots.js';
 import type { DcacheClient } from '../../src/client/client.js';
 import type { PartitionName } from '../../src/core/cluster/map/cluster-map.js';
@@ -33,7 +32,8 @@ export async function untilWritten(scenario: Scenario, write: () => Promise<unkn
       await write();
       return true;
     } catch (error) {
-      if (error instanceof DcacheError) return false;
+      // The library of an earlier release has an error class of its own.
+      if (error instanceof Error && error.name === 'DcacheError') return false;
       throw error;
     }
   });

@@ -26,7 +26,7 @@ export interface CliResult {
 }
 
 export class Scenario extends ProcessCluster {
-  private readonly clients: DcacheClient[] = [];
+  protected readonly clients: DcacheClient[] = [];
 
   /**
    * Runs a command to completion, against the scenario's nodes unless `args` name endpoints or start something. Quick

@@ -78,7 +78,7 @@ export function expectKept(after: Dump, before: Dump): void {
 
 /** Writes entries of every kind, both in snapshots and in the log after them. */
 export async function fill(scenario: ReleaseScenario): Promise<void> {
-  const client = scenario.client();
+  const client = await scenario.oldClient();
   const names = Array.from({ length: 3_000 }, (_, i) => `key ${i}`);
   // A cold node of an earlier release can miss the deadline of these on a busy machine.
   await setAll(
@@ -101,7 +101,7 @@ export async function fill(scenario: ReleaseScenario): Promise<void> {
  * function that checks all of them.
  */
 export async function fillCompressed(scenario: ReleaseScenario): Promise<() => Promise<void>> {
-  const client = scenario.client();
+  const client = await scenario.oldClient();
   // Earlier releases leave the large values uncompressed, so any leader stores enough to train another dictionary.
   // They follow the small ones, because a release that finds only large values waits ten minutes for its next trial.
   const entries = Array.from(
@@ -123,7 +123,7 @@ export async function fillCompressed(scenario: ReleaseScenario): Promise<() => P
   await scenario.until('it has compressed 1,000 values', async () => (await compressedBytes()) >= 1_000 * 2_000);
   return async () => {
     const keys = entries.map(([key]) => key);
-    const values = await readAll(scenario, client, keys);
+    const values = await readAll(scenario, scenario.client(), keys);
     expect(keys.filter((_, i) => values[i] !== entries[i]?.[1])).toEqual([]);
   };
 }

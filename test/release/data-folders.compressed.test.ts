@@ -14,7 +14,6 @@ describe.each(WITH_LZ4)('of $release, with LZ4 values', NEEDS_RELEASES, (old) =>
       await scenario.startAll({ compression: 'on', 'snapshot-bytes': '1000000' });
       await scenario.untilReady(...scenario.founders);
       const expectIntact = await fillCompressed(scenario);
-      scenario.commandsOf = 'old release';
       if (shape.mode === 'raft') await scenario.killAll();
       else expect((await scenario.cli(['cluster', 'stop'])).exitCode).toBe(0);
       await Promise.all(scenario.founders.map((id) => scenario.node(id).exited));

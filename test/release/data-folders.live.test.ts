@@ -24,7 +24,6 @@ describe.each(RELEASES)('of $release', NEEDS_RELEASES, (old) => {
         }),
       );
 
-      scenario.commandsOf = 'this build';
       for (const id of scenario.founders) scenario.choose(id, 'this build');
       await Promise.all(scenario.founders.map((id) => scenario.start(id)));
       await scenario.untilServing();
@@ -69,7 +68,6 @@ describe.each(RELEASES.filter((release) => isAtLeast(release, '0.3.0')))(
         else for (const id of scenario.founders) scenario.node(id).signal(signal);
         await Promise.all(scenario.founders.map((id) => scenario.node(id).exited));
 
-        scenario.commandsOf = 'this build';
         for (const id of scenario.founders) scenario.choose(id, 'this build');
         await Promise.all(scenario.founders.map((id) => scenario.start(id, flags)));
         await scenario.untilReady(...scenario.founders);

@@ -23,7 +23,6 @@ describe.each(RELEASES)('of $release', NEEDS_RELEASES, (old) => {
       await stopAll();
 
       writeFileSync(join(scenario.folder, 'secret'), randomBytes(32).toString('hex'));
-      scenario.commandsOf = 'this build';
       for (const id of scenario.founders) scenario.choose(id, 'this build');
       await startAll();
       await scenario.until('the cluster supports users', async () => {

@@ -1,14 +1,16 @@
 /** Tests the upgrade of clusters below the minimum cluster version, which needs a stop of all nodes (I173). */
-import { createHash } from 'node:crypto';
-import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { createHash, randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:net';
 import { join } from 'node:path';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { prepareRelease } from '../../bin/tooling/releases.mjs';
 import { MIN_CLUSTER_VERSION } from '../../src/base/features.js';
 import { NEWEST_CLUSTER_VERSION } from '../../src/core/cluster/cluster-version.js';
 import { setAll } from '../process/ecc-scenario.js';
 import { readAll } from '../process/harness.js';
-import { DCACHE } from '../support/process-cluster.js';
+import { DCACHE, type NodeFlags } from '../support/process-cluster.js';
 import { ECC_OF_THREE, RAFT_OF_THREE, type ReleaseScenario, withRelease } from './release-scenario.js';
 import { needsReleases, RELEASES, SUPPORTED_RELEASES } from './releases.js';
 
@@ -23,7 +25,7 @@ async function startFilled(scenario: ReleaseScenario): Promise<void> {
   await scenario.untilReady(...scenario.founders);
   await setAll(
     scenario,
-    scenario.client(),
+    await scenario.oldClient(),
     KEYS.map((key) => [key, key]),
   );
 }
@@ -43,6 +45,11 @@ function digestsIn(folder: string): Record<string, string> {
       .update(readFileSync(join(folder, name)))
       .digest('hex');
   return Object.fromEntries(files.map((name) => [name, digestOf(name)]));
+}
+
+function newSecret({ folder }: ReleaseScenario): NodeFlags {
+  writeFileSync(join(folder, 'secret'), randomBytes(32).toString('hex'));
+  return { 'cluster-secret-file': 'secret' };
 }
 
 async function expectExit(scenario: ReleaseScenario, id: string, dataDir = `data-${id}`): Promise<void> {
@@ -88,10 +95,8 @@ describe.each([ECC_OF_THREE, RAFT_OF_THREE])('$mode mode', needsReleases([FIRST,
   test('a majority rises to the minimum without its last member, which follows later', () =>
     withRelease(TOO_OLD, shape, async (scenario) => {
       await startFilled(scenario);
-      scenario.commandsOf = 'old release';
       expect((await scenario.cli(['cluster', 'stop'])).exitCode).toBe(0);
       await Promise.all(scenario.founders.map((id) => scenario.node(id).exited));
-      scenario.commandsOf = 'this build';
       for (const id of scenario.founders) scenario.choose(id, 'this build');
       await Promise.all(['n1', 'n2'].map((id) => scenario.start(id)));
       expect(await scenario.untilServing('n1', 'n2')).toMatchObject({ clusterVersion: MIN_CLUSTER_VERSION });
@@ -132,3 +137,32 @@ describe.each([ECC_OF_THREE, RAFT_OF_THREE])('$mode mode', needsReleases([FIRST,
       expect(await scenario.client().mget(['new', ...KEYS])).toEqual(['value', ...kept]);
     }));
 });
+
+describe.each([{ withSecret: false }, { withSecret: true }])('with %o', needsReleases([TOO_OLD]), ({ withSecret }) => {
+  test('a proxy that accepts connections for a stopped member is not taken for an older node', () =>
+    withRelease(TOO_OLD, RAFT_OF_THREE, async (scenario) => {
+      await startFilled(scenario);
+      await scenario.killAll();
+      const proxy = createServer((socket) => socket.destroy());
+      onTestFinished(() => void proxy.close());
+      const { hostname, port } = new URL(`tcp://${scenario.planOf('n3').control}`);
+      await once(proxy.listen(Number(port), hostname), 'listening');
+      const flags = withSecret ? newSecret(scenario) : {};
+      for (const id of ['n1', 'n2']) {
+        scenario.choose(id, 'this build');
+        await scenario.start(id, flags);
+      }
+      expect(await scenario.untilServing('n1', 'n2')).toMatchObject({ clusterVersion: MIN_CLUSTER_VERSION });
+    }));
+});
+
+test('a node that has been given a secret exits beside older nodes without one', needsReleases([TOO_OLD]), () =>
+  withRelease(TOO_OLD, RAFT_OF_THREE, async (scenario) => {
+    await startFilled(scenario);
+    await stop(scenario, 'n3');
+    scenario.choose('n3', 'this build');
+    const node = scenario.spawn('n3', scenario.startCommand('n3', newSecret(scenario)));
+    await node.waitForOutput('may run an older release');
+    expect((await node.exited).exitCode).not.toBe(0);
+  }),
+);

@@ -1,11 +1,12 @@
 /** Runs clusters in which each node can be set to run an earlier release or this build. */
 import { join } from 'node:path';
 import { prepareRelease } from '../../bin/tooling/releases.mjs';
+import type { DcacheClient } from '../../src/client/client.js';
 import { NEWEST_CLUSTER_VERSION } from '../../src/core/cluster/cluster-version.js';
 import { Scenario } from '../process/harness.js';
 import type { Child, ChildOptions } from '../support/child.js';
 import { DCACHE, type ClusterShape, type NodeFlags } from '../support/process-cluster.js';
-import type { Release } from './releases.js';
+import { type Release, SUPPORTED_RELEASES } from './releases.js';
 
 export type Program = 'this build' | 'old release';
 
@@ -38,10 +39,21 @@ export class ReleaseScenario extends Scenario {
     return super.spawn(name, args, options, program);
   }
 
-  /** From its next start on the node runs this build, or the earlier release again. */
+  /** Creates a client with the library of the earlier release. It is closed at the end of the scenario. */
+  async oldClient(timeoutMs = 10_000): Promise<DcacheClient> {
+    const library = (await import(join(this.oldProgram, '../../dist/index.js'))) as {
+      DcacheClient: typeof DcacheClient;
+    };
+    const client = new library.DcacheClient({ endpoints: this.endpoints, timeoutMs });
+    this.clients.push(client);
+    return client;
+  }
+
+  /** From its next start on the node runs this build, as the commands then do, or the earlier release again. */
   choose(id: string, program: Program): void {
-    if (program === 'this build') this.upgraded.add(id);
-    else this.upgraded.delete(id);
+    if (program === 'old release') return void this.upgraded.delete(id);
+    this.upgraded.add(id);
+    this.commandsOf = program;
   }
 
   /** Waits for what an operator waits for before the next node is stopped: /readyz answers with 200. */
@@ -80,7 +92,6 @@ export class ReleaseScenario extends Scenario {
     const { exitCode, stderr } = await this.cli(['cluster', 'stop']);
     if (exitCode !== 0) throw new Error(`the cluster did not stop: ${stderr}`);
     await Promise.all(this.founders.map((id) => this.node(id).exited));
-    this.commandsOf = 'this build';
     await this.startAllUpgraded();
   }
 
@@ -106,7 +117,10 @@ type Play = (scenario: ReleaseScenario) => Promise<void>;
 /** Installs the release if necessary, runs a scenario, and stops all its processes whatever the outcome. */
 export async function withRelease(old: Release, shape: ClusterShape, play: Play): Promise<void> {
   await prepareRelease(old);
-  await run(new ReleaseScenario(join(old.folder, 'bin/dcache'), shape), play);
+  const scenario = new ReleaseScenario(join(old.folder, 'bin/dcache'), shape);
+  // The commands of this build refuse a cluster below the minimum version.
+  if (!SUPPORTED_RELEASES.includes(old)) scenario.commandsOf = 'old release';
+  await run(scenario, play);
 }
 
 /** Runs a scenario that starts no program of an earlier release. */

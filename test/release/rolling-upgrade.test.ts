@@ -1,8 +1,7 @@
 /** Tests that a rolling upgrade from the last release loses no data. replaced-package.test.ts upgrades five nodes. */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, onTestFinished, test } from 'vitest';
-import type { DcacheClient } from '../../src/client/client.js';
+import { describe, expect, test } from 'vitest';
 import { NEWEST_CLUSTER_VERSION } from '../../src/core/cluster/cluster-version.js';
 import { Contention } from '../process/load/contention.js';
 import { Load } from '../process/load/load.js';
@@ -54,14 +53,6 @@ async function expectRefusal(scenario: ReleaseScenario, id: string): Promise<voi
   await scenario.untilReady(id);
 }
 
-/** Loads the Node.js client of the earlier release. */
-async function clientOf({ folder }: Release, { endpoints }: ReleaseScenario): Promise<DcacheClient> {
-  const library = (await import(join(folder, 'dist/index.js'))) as { DcacheClient: typeof DcacheClient };
-  const client = new library.DcacheClient({ endpoints, timeoutMs: CLIENT_TIMEOUT_MS });
-  onTestFinished(() => client.close());
-  return client;
-}
-
 /** A node of the earlier release states the first cluster version until it has applied the log. */
 async function rejoinEmpty(scenario: ReleaseScenario, id: string): Promise<void> {
   const node = scenario.node(id);
@@ -81,7 +72,7 @@ async function upgrade(scenario: ReleaseScenario, old: Release, { mode }: Cluste
   const [beforeLast = '', last = ''] = founders.slice(-2);
   await scenario.startAll();
   await scenario.untilFullyRedundant();
-  const load = new Load(await clientOf(old, scenario), scenario.client(last));
+  const load = new Load(await scenario.oldClient(CLIENT_TIMEOUT_MS), scenario.client(last));
   await load.untilWritten(300);
   // Raft mode has only one partition.
   const transactions = mode === 'ecc' ? await Transactions.start(scenario) : undefined;
