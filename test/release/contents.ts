@@ -61,6 +61,12 @@ export function expectSame(after: Dump, before: Dump): void {
   }
 }
 
+/** Adds the readable form of the stream of `COLLECTIONS`, which the dumps of release 0.3.0 and of format 8 lack. */
+export function withReadableStream({ atMs, entries }: Dump): Dump {
+  const streamJson: unknown = expect.objectContaining({ entries: [{ id: '1-1', fields: ['a', 'b'] }] });
+  return { atMs, entries: new Map(entries).set('stream', { streamJson, ...entries.get('stream') }) };
+}
+
 /**
  * Works like `expectSame` for a dump that was taken long ago, on a machine whose clock may have been ahead of this one.
  * Later releases may add fields to an entry.

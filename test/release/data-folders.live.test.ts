@@ -3,7 +3,7 @@
  * crash.
  */
 import { describe, expect, test } from 'vitest';
-import { COLLECTIONS, dump, expectSame, fill, send } from './contents.js';
+import { COLLECTIONS, dump, expectSame, fill, send, withReadableStream } from './contents.js';
 import { isAtLeast, NEEDS_RELEASES, RELEASES, SUPPORTED_RELEASES } from './releases.js';
 import { ECC_OF_THREE, RAFT_OF_THREE, withRelease } from './release-scenario.js';
 
@@ -71,10 +71,7 @@ describe.each(RELEASES.filter((release) => isAtLeast(release, '0.3.0')))(
         for (const id of scenario.founders) scenario.choose(id, 'this build');
         await Promise.all(scenario.founders.map((id) => scenario.start(id, flags)));
         await scenario.untilReady(...scenario.founders);
-        // This build adds a readable form to the fields that release 0.3.0 wrote for a stream.
-        const streamJson: unknown = expect.objectContaining({ entries: [{ id: '1-1', fields: ['a', 'b'] }] });
-        const entries = new Map(before.entries).set('stream', { streamJson, ...before.entries.get('stream') });
-        expectSame(await dump(scenario), { ...before, entries });
+        expectSame(await dump(scenario), withReadableStream(before));
         expect(await send(scenario, reads)).toEqual(collections);
 
         if (!SUPPORTED_RELEASES.includes(old)) return;

@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { releaseFolder } from '../../bin/tooling/releases.mjs';
 import { decodeReply } from '../support/redis-replies.js';
 import { needs } from '../support/requirements.js';
-import { COLLECTIONS, dump, expectSame, fill, send } from './contents.js';
+import { COLLECTIONS, dump, expectSame, fill, send, withReadableStream } from './contents.js';
 import { RELAXED_TIMEOUTS } from './relaxed-timeouts.js';
 import { ECC_OF_THREE, RAFT_OF_THREE, type ReleaseScenario, withRelease } from './release-scenario.js';
 import type { Release } from './releases.js';
@@ -65,7 +65,7 @@ describe('data directories of format 8', needs('the git history (git fetch --uns
 
       await scenario.startAllUpgraded();
       if (shape.mode === 'raft') expect(scenario.node('n1').stderr).toContain('state restored from a snapshot');
-      expectSame(await dump(scenario), before);
+      expectSame(await dump(scenario), withReadableStream(before));
       expect(await send(scenario, reads)).toEqual(collections);
       await expectGrown(scenario, 1);
       await grow(scenario, 2);
