@@ -9,7 +9,7 @@ const core = [
 ];
 /** These reach the world only through injected interfaces, so that the simulator can run them. */
 const inner = [...core, 'service/reports', 'service', 'actors'];
-const platform = ['platform/system', 'platform/metrics', 'platform/threads', 'platform/disk'];
+const platform = ['platform/addons', 'platform/system', 'platform/metrics', 'platform/threads', 'platform/disk'];
 const links = ['net/security', 'net/link', 'net/protocols'];
 const outer = [...platform, ...links, 'net/grpc', 'net/http', 'redis'];
 const forClients = ['core/cluster', 'core/compression', 'platform/system', 'net/security', 'net/grpc'];
@@ -30,14 +30,16 @@ const mayImport = {
   service: [...core, 'service/reports'],
   actors: [...core, 'service/reports', 'service'],
   ...Object.fromEntries(platform.map((name) => [name, inner])),
+  'platform/system': [...inner, 'platform/addons'],
   'platform/threads': [...inner, 'platform/system'],
+  'platform/disk': [...inner, 'platform/addons'],
   'net/security': inner,
   'net/link': [...inner, 'platform/system', 'net/security'],
   'net/protocols': [...inner, 'platform/system', 'net/security', 'net/link'],
   'net/grpc': [...inner, 'platform/system', ...links],
   'net/http': [...inner, ...links],
   'redis/lua': [],
-  redis: [...inner, ...links, 'redis/lua'],
+  redis: [...inner, 'platform/addons', ...links, 'redis/lua'],
   client: [...forClients, 'protocol', 'service', 'net/link', 'net/protocols'],
   bench: [...forClients, 'service/reports', 'net/http', 'client'],
   node: [...inner, ...outer],
@@ -125,9 +127,13 @@ module.exports = {
     {
       name: 'pure-modules-import-no-packages',
       severity: 'error',
-      comment: 'base and the pure modules run anywhere, the simulator included: no node: modules and no packages.',
+      comment:
+        'base and the pure modules run anywhere, the simulator included: no node: modules, and no packages but a pure heap.',
       from: { path: within(['base', ...core]) },
-      to: { dependencyTypes: ['core', 'npm', 'npm-dev', 'npm-optional', 'npm-peer', 'npm-no-pkg', 'npm-unknown'] },
+      to: {
+        dependencyTypes: ['core', 'npm', 'npm-dev', 'npm-optional', 'npm-peer', 'npm-no-pkg', 'npm-unknown'],
+        pathNot: 'node_modules/tinyqueue/',
+      },
     },
     {
       name: 'generated-code-stays-in-grpc',

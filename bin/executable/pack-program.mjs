@@ -13,10 +13,9 @@ const USED = /\.(?:[cm]?js|json|node)$|\/(?:LICEN[CS]E|NOTICE)[^/]*$/i;
 const UNUSED = /\/(?:dependencies|src|test|tests|benchmark|bench|examples?)\/|\.config\.js$|\.min\.js$/;
 /** The entry point of koffi lies among its sources. */
 const USED_SOURCES = /^\/src\/koffi\/.*\.cjs$/;
-/** These packages also have builds for other platforms, or JavaScript that src/platform/system/zstandard.ts never loads. */
+/** This package also has builds for other platforms, and JavaScript that src/platform/system/zstandard.ts never loads. */
 const USED_OF_PACKAGE = {
   '@cloudpss/zstd': (arch) => new RegExp(`^/(?:package\\.json|LICENSE|prebuilds/linux-${arch}/.*glibc.*\\.node)$`),
-  'zstd-codec': () => /^\/(?:package\.json|index\.js|lib\/(?!zstd-codec-binding\.js|zstd-stream\.js).*)$/,
 };
 
 function isUsed(name, path, arch) {

@@ -10,7 +10,6 @@ const NEEDED = [
   '@ronomon/reed-solomon',
   'koffi',
   '@cloudpss/zstd',
-  'zstd-codec',
   'pino-pretty',
   'ioredis',
   '@node-rs/xxhash',

@@ -23,7 +23,7 @@ export async function renderExamplePlan(compiled) {
   const { shapes, rules, given, ...options } = await planRequestOf(flags);
   const { dataBytes, reads, writes } = given;
   const sample = describedSample({ dataBytes, keyBytes: USUAL_KEY_BYTES, valueBytes: options.valueBytes });
-  const result = await estimate(sample, shapes, rules, { ...options, rates: { ...NO_REQUESTS, reads, writes } });
+  const result = estimate(sample, shapes, rules, { ...options, rates: { ...NO_REQUESTS, reads, writes } });
   const command = Object.entries(EXAMPLE).map(([name, value]) => `--${name} ${value}`);
   const output = estimateLines(result, sample.leftOut).join('\n').replaceAll(/ +$/gm, '');
 

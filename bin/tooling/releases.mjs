@@ -25,6 +25,9 @@ const CACHE = join(ROOT, RELEASE_CACHE);
 
 const BUILD_TOOLS = ['typescript', 'esbuild', 'uplot'];
 
+/** Releases up to 0.11.0 load this fallback only where the native Zstandard library does not run. */
+const NEVER_LOADED = 'node_modules/zstd-codec';
+
 const readJson = (path) => JSON.parse(readFileSync(path, 'utf8'));
 
 /** @returns {{ release: string, commit: string }[]} */
@@ -73,7 +76,8 @@ function linkPackages(folder) {
   const path = join(folder, 'package-lock.json');
   if (existsSync(path)) {
     const lock = readJson(path);
-    const isNeeded = ([place, { dev }]) => dev !== true || BUILD_TOOLS.some((name) => place === `node_modules/${name}`);
+    const isNeeded = ([place, { dev }]) =>
+      place !== NEVER_LOADED && (dev !== true || BUILD_TOOLS.some((name) => place === `node_modules/${name}`));
     const packages = Object.fromEntries(Object.entries(lock.packages).filter(isNeeded));
     if (missingDependency(packages, installed) !== undefined) return;
     writeFileSync(path, JSON.stringify({ ...lock, packages }));

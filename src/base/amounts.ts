@@ -11,6 +11,26 @@ export function formatBytes(bytes: number): string {
   return `${unit === 0 ? amount : amount.toFixed(1)} ${units[unit]}`;
 }
 
+/** A pattern for digits, which may be grouped in threes, with a fraction and an exponent. */
+export const NUMBER = String.raw`((?:[1-9]\d{0,2}(?:[,_ ']\d{3})+|\d+)(?:\.\d+)?(?:e\+?\d+)?|\.\d+)`;
+/** In many countries, 20.000 is twenty thousand. */
+export const AMBIGUOUS = /^[1-9]\d{0,2}\.\d{3}$/;
+const SIZE = new RegExp(String.raw`^\s*${NUMBER} ?(?:([kmgt])(?:i?b|i)?|b|bytes?)?\s*$`, 'i');
+
+export const numberOf = (digits: string | undefined): number => Number(digits?.replaceAll(/[,_ ']/g, ''));
+export const powerOf = (prefix: string | undefined): number => (prefix ? 'kmgt'.indexOf(prefix.toLowerCase()) + 1 : 0);
+
+/**
+ * Parses a size such as 1048576, 512mb, 8GiB or 2G. Every unit is a power of 1,024. Returns undefined unless the text is
+ * clearly a size within the safe integers.
+ */
+export function parseBytes(text: string): number | undefined {
+  const [, digits, prefix] = SIZE.exec(text) ?? [];
+  if (digits === undefined || (prefix === undefined && AMBIGUOUS.test(digits))) return undefined;
+  const bytes = prefix === undefined ? numberOf(digits) : Math.floor(numberOf(digits) * 1024 ** powerOf(prefix));
+  return Number.isSafeInteger(bytes) ? bytes : undefined;
+}
+
 export function formatDuration(ms: number): string {
   const seconds = Math.floor(ms / 1000);
   if (seconds < 60) return `${seconds} s`;

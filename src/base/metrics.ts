@@ -549,7 +549,7 @@ export const METRICS = {
   compressionCodec: {
     type: 'gauge',
     name: 'dcache_compression_codec_info',
-    help: 'Always 1. The label names the Zstandard codec of this node: native, or the slower fallbacks node and wasm.',
+    help: 'Always 1. The label names the Zstandard codec of this node, which is native.',
     labels: ['codec'],
   },
   undecodableRecords: {

@@ -1,4 +1,5 @@
 /** Defines the options of the client library, and validates and converts them into requests. */
+import { parseBytes } from '../base/amounts.js';
 import { parseAddress } from '../base/address.js';
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
@@ -218,8 +219,8 @@ function invalidOption(name: string, expected: string): DcacheError {
 
 /** Parses the `nearCache` option into bytes, where 0 disables the near cache. Throws CONFIG_INVALID. */
 export function nearCacheBytes(size: number | string = 0): number {
-  const [, digits, unit = ''] = /^(\d+(?:\.\d+)?) ?(?:([kmg])i?)?b?$/.exec(String(size).toLowerCase()) ?? [];
-  if (digits !== undefined) return Math.floor(Number(digits) * 1024 ** ['', 'k', 'm', 'g'].indexOf(unit));
+  const bytes = parseBytes(String(typeof size === 'number' ? Math.floor(size) : size));
+  if (bytes !== undefined) return bytes;
   throw new DcacheError(
     'CONFIG_INVALID',
     `nearCache is "${size}"; it must be a number of bytes, or a size like '64mb'`,

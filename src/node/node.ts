@@ -73,12 +73,7 @@ export class Node {
   ): Promise<Node> {
     checkNodePorts(config);
     installKernels();
-    const zstandard = await sharedZstandard();
-    if (zstandard.nativeProblem !== undefined)
-      logger.warn(
-        { codec: zstandard.name, problem: zstandard.nativeProblem },
-        'compression is slower on this node; `dcache doctor` has details',
-      );
+    const zstandard = sharedZstandard();
     const node = new Node({ config, logger, listener, invocation, zstandard });
     try {
       node.starting = node.start();

@@ -12,7 +12,7 @@
 import { describeMachine } from '../../src/bench/run/machine.js';
 import { untilStopped } from '../../src/bench/run/stop-signals.js';
 import { plainTable } from '../../src/cli/tables/tables.js';
-import { loadFallbacks, ZSTANDARD } from '../support/compression.js';
+import { ZSTANDARD } from '../support/compression.js';
 import { type CommandPlan, measureCommands } from './compression/commands.js';
 import { measureCost } from './compression/cost.js';
 import { SyntheticValues } from './compression/synthetic-values.js';
@@ -36,18 +36,15 @@ function readPlan(): Plan {
   return { only, mode, match, pipeline: count('pipeline'), rounds: count('rounds') };
 }
 
-async function codecTable(rounds: number): Promise<string> {
-  const libraries = new Map([ZSTANDARD, ...(await loadFallbacks())].map((library) => [library.name, library]));
+function codecTable(rounds: number): string {
   const made = new SyntheticValues(2);
   const sessions = Array.from({ length: 20_000 }, () => new TextEncoder().encode(made.next('sessions')));
-  const cells = [300, 1_000].flatMap((length) => {
+  const cells = [300, 1_000].map((length) => {
     const near = sessions.filter((value) => value.length > length * 0.8 && value.length < length * 1.2);
-    return [...libraries].map(([name, library]) => {
-      const { valueBytes, set, get } = measureCost(library, near, rounds);
-      return [name, Math.round(valueBytes), set.toFixed(1), get.toFixed(1)];
-    });
+    const { valueBytes, set, get } = measureCost(ZSTANDARD, near, rounds);
+    return [Math.round(valueBytes), set.toFixed(1), get.toFixed(1)];
   });
-  return plainTable(['Library', 'Bytes', 'Compress, µs', 'Decompress, µs'], cells);
+  return plainTable(['Bytes', 'Compress, µs', 'Decompress, µs'], cells);
 }
 
 async function commandTable(plan: Plan, signal: AbortSignal): Promise<string> {
@@ -64,7 +61,7 @@ await runBenchmark(readPlan, (plan) =>
   untilStopped(async (signal) => {
     const { cpus, cpuModel, node, loadAverage } = describeMachine(true);
     const tables = [`${cpus} cores (${cpuModel}), load ${loadAverage.toFixed(1)}, Node ${node}`];
-    if (plan.only !== 'commands') tables.push(await codecTable(plan.rounds));
+    if (plan.only !== 'commands') tables.push(codecTable(plan.rounds));
     if (plan.only !== 'codec') tables.push(await commandTable(plan, signal));
     process.stdout.write(`${tables.join('\n\n')}\n`);
   }),

@@ -9,8 +9,8 @@
  *   --restart     kills n3 halfway and starts it again; the clients use the other nodes
  *   --json        one JSON object at the end instead of lines
  */
+import { parseBytes } from '../../src/base/amounts.js';
 import { isMode } from '../../src/base/ids.js';
-import { parseBytes } from '../../src/node/config/option-checks.js';
 import { PEAK_OVERHEAD_BYTES } from '../../src/node/memory/memory-limit.js';
 import { FullCacheLoad } from './full-cache/load.js';
 import { NodeSampler, type NodeSample } from './full-cache/samples.js';

@@ -19,12 +19,12 @@
  * --max-memory=32mb and the whole file.
  */
 import { resolve } from 'node:path';
+import { parseBytes } from '../../src/base/amounts.js';
 import { versionOf } from '../../src/bench/rivals/rival.js';
 import { describeMachine } from '../../src/bench/run/machine.js';
 import { untilStopped } from '../../src/bench/run/stop-signals.js';
 import type { EntrySize } from '../../src/bench/workload/entries.js';
 import { plainTable } from '../../src/cli/tables/tables.js';
-import { parseBytes } from '../../src/node/config/option-checks.js';
 import { KEY_DIGITS } from './hits/filling-client.js';
 import { measureShape, type Plan } from './hits/measure.js';
 import { readTraceFile, type TraceFile } from './hits/trace-file.js';

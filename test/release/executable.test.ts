@@ -1,7 +1,6 @@
 /** Tests the single executable from an empty directory, without Node or anything else on the PATH. */
 import { execFileSync, spawnSync, type SpawnSyncReturns } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
@@ -53,19 +52,16 @@ test('an incomplete extraction is extracted again', NEEDS_LINUX, async () => {
   expect(readdirSync(join(cache, release))).not.toContain('old');
 });
 
-test('it uses the native Zstandard library, and has no other build of it but WebAssembly', NEEDS_LINUX, async () => {
+test('it uses the native Zstandard library, and has no other build of it', NEEDS_LINUX, async () => {
   const { findings } = JSON.parse(await answer('doctor', '--json')) as { findings: unknown[] };
   for (const check of ['zstandard', 'crc32'])
     expect(findings).toContainEqual(expect.objectContaining({ check, state: 'ok' }));
   const cache = join(folder, 'home/.cache/dcache');
   const packages = join(cache, readdirSync(cache)[0] ?? '', 'node_modules');
   const files = readdirSync(packages, { recursive: true, encoding: 'utf8' });
-  expect(files.filter((path) => /^@cloudpss.*\.(js|node)$|zstd-codec-binding/.test(path)).sort()).toEqual([
+  expect(files.filter((path) => /^@cloudpss.*\.(js|node)$/.test(path)).sort()).toEqual([
     expect.stringMatching(`^@cloudpss/zstd/prebuilds/linux-${process.arch}/.*glibc`),
-    'zstd-codec/lib/zstd-codec-binding-wasm.js',
   ]);
-  const { ZstdCodec } = createRequire(packages)('zstd-codec') as { ZstdCodec: { run(onReady: () => void): void } };
-  await new Promise<void>((resolve) => ZstdCodec.run(resolve));
 });
 
 test('the notices of Node, the bundle and the native libraries lie beside it', NEEDS_LINUX, () => {

@@ -18,13 +18,11 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { withoutTypeCheck } from '../../bin/tooling/releases.mjs';
 import type { Finding } from '../../src/cli/doctor/finding.js';
-import { NEWER_COMMANDS } from '../redis-clients/scripts/newer-commands.js';
 import { Child } from '../support/child.js';
 import { freePorts } from '../support/free-ports.js';
-import { RedisSocket } from '../support/redis-socket.js';
 
 const ROOT = join(import.meta.dirname, '../..');
 const NPM = ['--no-audit', '--no-fund', '--prefer-offline', '--loglevel=error'];
@@ -200,11 +198,11 @@ describe('installed from', () => {
 describe('without addons', () => {
   const ADDONS = ['lmdb', 'reed-solomon', 'koffi', 'zstandard', 'xxhash', 'crc32'];
 
-  /** Removes optional packages, but not the binary of lmdb, which takes minutes to compile, or koffi, which a node needs. */
-  function removeOptional(folder: string, more: readonly string[] = []): void {
+  /** Removes optional packages, but not the binary of lmdb, which takes minutes to compile. */
+  function removeOptional(folder: string): void {
     const modules = join(folder, 'node_modules');
     const binaries = readdirSync(join(modules, '@node-rs')).filter((name) => !ADDONS.includes(name));
-    for (const name of ['@ronomon', '@cloudpss', ...more, ...binaries.map((each) => `@node-rs/${each}`)])
+    for (const name of ['@ronomon', 'koffi', ...binaries.map((each) => `@node-rs/${each}`)])
       rmSync(join(modules, name), { recursive: true });
   }
 
@@ -235,22 +233,8 @@ describe('without addons', () => {
     const project = new Project('global');
     const flags = ['--global', '--prefix', project.folder, '--ignore-scripts'];
     expect(await project.npm('install', packed, ...flags)).toMatchObject({ exitCode: 0 });
-    removeOptional(join(project.folder, 'lib/node_modules/dcache'), ['koffi']);
+    removeOptional(join(project.folder, 'lib/node_modules/dcache'));
     await expectRepair(project, join(project.folder, 'bin/dcache'), ADDONS.slice(1));
-  });
-
-  test('a node computes the digests of Redis', async () => {
-    const project = new Project('digests');
-    expect(await project.npm('install', packed, '--ignore-scripts')).toMatchObject({ exitCode: 0 });
-    removeOptional(project.folder);
-    const redisAddress = `127.0.0.1:${(await freePorts(1))[0]}`;
-    await startNode(project, redisAddress);
-    const socket = await RedisSocket.open(redisAddress);
-    onTestFinished(() => socket.close());
-    for (const [command, expected] of NEWER_COMMANDS['digests'] ?? expect.fail('there is no such script')) {
-      const reply = await socket.ask(...String(command).split(' '));
-      expect(reply.trimEnd().replaceAll('\r\n', ' '), String(command)).toBe(String(expected).replace('~', ''));
-    }
   });
 });
 

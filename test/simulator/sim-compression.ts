@@ -20,7 +20,7 @@ const MAX_TRIAL_MS = 40;
 /** New dictionaries stop after this time, because their entries and rewrites can keep a follower or replica behind forever. */
 const DICTIONARIES_AFTER_HEALING_MS = 2_000;
 /** These compress a value to different bytes, as different versions of the library may (I69). */
-const LIBRARIES = await Promise.all([-20, 3].map((level) => loadZstandard({ level })));
+const LIBRARIES = [-20, 3].map((level) => loadZstandard({ level }));
 
 export function simCompression(
   thread: SimThread,

@@ -1,23 +1,11 @@
 /** Provides the Zstandard library and compressors for tests. */
 import { CompressedWrites } from '../../src/actors/compression/compressed-writes.js';
 import { NULL_METRICS } from '../../src/base/metrics.js';
-import { createRequire } from 'node:module';
 import { ValueCompressor } from '../../src/core/compression/value-compressor.js';
 import { Recompression, type RecompressionDeps } from '../../src/core/store/compression/recompression.js';
-import { loadZstandard, sharedZstandard, type ZstandardLibrary } from '../../src/platform/system/zstandard.js';
+import { sharedZstandard } from '../../src/platform/system/zstandard.js';
 
-export const ZSTANDARD = await sharedZstandard();
-
-const require = createRequire(import.meta.url);
-export const withoutKoffi = (name: string): unknown => require(name === 'koffi' ? 'koffi-is-missing' : name);
-
-/** Loads what replaces the native library: the fallback that this version of Node selects, and WebAssembly. */
-export async function loadFallbacks(): Promise<[selected: ZstandardLibrary, wasm: ZstandardLibrary]> {
-  return [
-    await loadZstandard({ load: withoutKoffi }),
-    await loadZstandard({ load: (name) => (name === 'node:zlib' ? {} : withoutKoffi(name)) }),
-  ];
-}
+export const ZSTANDARD = sharedZstandard();
 
 export function newCompressor(): ValueCompressor {
   return new ValueCompressor(ZSTANDARD);

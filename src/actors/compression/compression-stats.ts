@@ -12,7 +12,6 @@ const LOG_INTERVAL_MS = 60_000;
 const SAMPLED_RECORDS = 2_048;
 
 export interface CompressionStatsDeps {
-  readonly codec: string;
   readonly exceptPrefixes: readonly Uint8Array[];
   readonly compressor: ValueCompressor;
   readonly metrics: Metrics;
@@ -28,8 +27,8 @@ export class CompressionStats {
 
   constructor(deps: CompressionStatsDeps) {
     this.deps = deps;
-    const { codec, compressor, metrics, logger, scheduler } = deps;
-    metrics.gauge('compressionCodec', { codec }, () => 1);
+    const { compressor, metrics, logger, scheduler } = deps;
+    metrics.gauge('compressionCodec', { codec: 'native' }, () => 1);
     metrics.gauge('compressionSavedBytes', {}, () => this.savedBytes);
     const counter = metrics.counter('undecodableRecords', {});
     compressor.onUndecodable = ({ message }) => {
@@ -43,7 +42,7 @@ export class CompressionStats {
 
   get report(): CompressionReport {
     const exceptPrefixes = this.deps.exceptPrefixes.map((prefix) => Buffer.from(prefix).toString());
-    return { codec: this.deps.codec, exceptPrefixes, savedBytes: this.savedBytes, undecodable: this.undecodable };
+    return { codec: 'native', exceptPrefixes, savedBytes: this.savedBytes, undecodable: this.undecodable };
   }
 
   private get savedBytes(): number {

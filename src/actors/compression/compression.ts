@@ -81,9 +81,8 @@ export class Compression {
       metrics,
     });
     metrics.gauge('compressionDictionaries', {}, () => compressor.known.length);
-    const codec = options?.zstandard.name ?? 'native';
     const { exceptPrefixes } = rules;
-    this.stats = new CompressionStats({ codec, exceptPrefixes, compressor, metrics, logger, scheduler, stores });
+    this.stats = new CompressionStats({ exceptPrefixes, compressor, metrics, logger, scheduler, stores });
     metrics.gauge('retiredDictionaries', {}, () => retiredDictionaryCount(registry.current));
     const propose = (command: DictionaryCommand): void => {
       const proposals = [{ ticket: NO_TICKET, data: encodeDictionaryCommand(command) }];

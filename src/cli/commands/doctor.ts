@@ -61,7 +61,7 @@ export default class Doctor extends BaseCommand {
     ]);
     const findings = [
       checkNode(),
-      ...(await checkAddons(findInstallation(this.config.root))),
+      ...checkAddons(findInstallation(this.config.root)),
       ...checkLimits(readMachineLimits()),
       dataDir,
       ...ports,

@@ -3,6 +3,7 @@ import { resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Args, Flags, type Interfaces } from '@oclif/core';
 import { stringify } from 'yaml';
+import { parseBytes } from '../../base/amounts.js';
 import { parseDuration } from '../../admin/connection.js';
 import { invalid } from '../../base/errors.js';
 import { quoted } from '../../base/shell-words.js';
@@ -12,7 +13,6 @@ import { BaseCommand, connectionFlags } from '../base-command.js';
 import { planFlags, type PlanRequest, planRequestOf } from '../flags/plan-flags.js';
 import { masterNameFlag, openRedis } from '../flags/redis-flags.js';
 import { scratchOf, tempDirFlag } from '../flags/temp-dir-flag.js';
-import { sizeIn } from '../flags/typed-numbers.js';
 import { startProgress } from '../output/progress.js';
 import { estimate } from '../../transfer/estimate/estimate.js';
 import { estimateLines } from '../tables/estimate-lines.js';
@@ -72,7 +72,7 @@ export default class Estimate extends BaseCommand {
       throw invalid(`the Helm chart needs at least ${MIN_HELM_MACHINES} machines; raise --nodes, or leave out --helm`);
     const sample = await this.sampleOf(argv.map(String), flags, request);
     const { rates, notes } = withGivenRates(given, sample.observed ?? UNOBSERVED);
-    const result = await estimate({ ...sample, notes: [...sample.notes, ...notes] }, shapes, rules, {
+    const result = estimate({ ...sample, notes: [...sample.notes, ...notes] }, shapes, rules, {
       ...options,
       rates,
     });
@@ -105,7 +105,7 @@ export default class Estimate extends BaseCommand {
   private async fromFiles(paths: readonly string[], flags: EstimateFlags): Promise<DataSample> {
     const inputs: Input[] = [];
     for (const [i, path] of paths.entries()) {
-      if (sizeIn(path) !== undefined && !existsSync(path))
+      if (parseBytes(path) !== undefined && !existsSync(path))
         throw invalid(
           `there is no file ${path}; to plan for that much data, give --data-size ${quoted(path)} and --value-size`,
         );

@@ -1,10 +1,10 @@
-/** Checks the native addons. Only lmdb is required; a node serves every command without the others. */
+/** Checks the native addons. A node needs all of them but the one for Reed-Solomon. */
 import { createRequire } from 'node:module';
-import { reasonOf } from '../../base/errors.js';
+import type * as Koffi from 'koffi';
+import { asDcacheError, reasonOf } from '../../base/errors.js';
 import { loadAllocator } from '../../platform/system/allocator.js';
 import { loadZstandard } from '../../platform/system/zstandard.js';
 import { chooseKernel } from '../../platform/threads/codec-pool/xor-kernels.js';
-import { describeCodec } from '../../service/reports/status/compression-status.js';
 import { type Finding, ok, problem, warning } from './finding.js';
 import { type Installation, remedyFor } from './installation.js';
 
@@ -14,17 +14,14 @@ type Load = (name: string) => unknown;
 const REED_SOLOMON = '@ronomon/reed-solomon';
 const OTHER_PLATFORM = 'run nodes on macOS or on Linux with glibc, on x64 or arm64';
 
-export async function checkAddons(
-  installation: Installation,
-  load: Load = createRequire(import.meta.url),
-): Promise<Finding[]> {
+export function checkAddons(installation: Installation, load: Load = createRequire(import.meta.url)): Finding[] {
   return [
     checkLog(installation, load),
     checkCodec(installation, load),
     checkAllocator(installation, load),
-    await checkZstandard(installation, load),
-    checkHash('xxhash', 'DIGEST and the checksums of segments', installation, load),
-    checkHash('crc32', 'the checksums of the Raft log and of links', installation, load),
+    checkZstandard(installation, load),
+    checkHash('xxhash', 'DIGEST', installation, load),
+    checkHash('crc32', 'the checksums of the Raft log', installation, load),
   ];
 }
 
@@ -57,23 +54,25 @@ function checkAllocator(installation: Installation, load: Load): Finding {
   );
 }
 
-async function checkZstandard(installation: Installation, load: Load): Promise<Finding> {
-  const { name: codec, nativeProblem } = await loadZstandard({ load });
-  if (nativeProblem === undefined) return ok('zstandard', 'the native library loads');
-  const isInstalled = ['koffi', '@cloudpss/zstd/package.json'].every((name) => loadProblem(load, name) === undefined);
-  return warning(
-    'zstandard',
-    `${describeCodec(codec)} replaces the native library, takes several times as long, and compresses less: ${nativeProblem}`,
-    isInstalled ? OTHER_PLATFORM : remedyFor(installation, '@cloudpss/zstd'),
-  );
+function checkZstandard(installation: Installation, load: Load): Finding {
+  const missing = loadProblem(load, 'koffi');
+  if (missing !== undefined)
+    return problem('zstandard', `a node cannot call the library: ${missing}`, remedyFor(installation, 'koffi'));
+  try {
+    loadZstandard({ koffi: load('koffi') as typeof Koffi });
+    return ok('zstandard', 'the native library loads');
+  } catch (error) {
+    const { cause = error } = asDcacheError(error);
+    return problem('zstandard', `a node does not start: ${firstLine(cause)}`, OTHER_PLATFORM);
+  }
 }
 
 function checkHash(check: string, purpose: string, installation: Installation, load: Load): Finding {
   const name = `@node-rs/${check}`;
   if (loadProblem(load, name) === undefined) return ok(check, 'the native addon loads');
   // The package's own error always blames a bug in npm.
-  const message = `the native addon does not load, so a slower TypeScript implementation computes ${purpose}`;
-  return warning(check, message, remedyFor(installation, name));
+  const message = `the native addon does not load, so a node cannot compute ${purpose}`;
+  return problem(check, message, remedyFor(installation, name));
 }
 
 function loadProblem(load: Load, name: string): string | undefined {

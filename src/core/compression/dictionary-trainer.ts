@@ -7,6 +7,8 @@
  * pieces are chosen greedily, each for its common content that the dictionary does not cover yet. Training takes about
  * a second for a few megabytes, so it must not run on the main thread.
  */
+import TinyQueue from 'tinyqueue';
+
 const GRAM_BYTES = 8;
 export const MIN_VALUES = 10;
 /** The maximum length of a piece, so that a long piece does not rank first because of one good part. */
@@ -215,15 +217,16 @@ function benefitOf({ value, from, end }: Piece, grams: GramTable): number {
 
 /** Chooses pieces, best first. Content that a piece shares with better ones no longer counts. */
 function choose(pieces: readonly Piece[], grams: GramTable, maxBytes: number): Piece[] {
-  const queue = new MaxHeap(pieces.map((piece) => ({ piece, benefit: benefitOf(piece, grams) })));
+  const scored = pieces.map((piece) => ({ piece, benefit: benefitOf(piece, grams) }));
+  const queue = new TinyQueue(scored, (a, b) => b.benefit - a.benefit);
   const chosen: Piece[] = [];
   let bytes = 0;
-  for (let best = queue.take(); best !== undefined && best.benefit > 0; best = queue.take()) {
+  for (let best = queue.pop(); best !== undefined && best.benefit > 0; best = queue.pop()) {
     const { piece } = best;
     const benefit = benefitOf(piece, grams);
     // Its score may have fallen, because other candidates have been chosen since.
-    if (benefit < queue.largest) {
-      queue.add({ piece, benefit });
+    if (benefit < (queue.peek()?.benefit ?? 0)) {
+      queue.push({ piece, benefit });
       continue;
     }
     const length = piece.end - piece.from;
@@ -233,49 +236,4 @@ function choose(pieces: readonly Piece[], grams: GramTable, maxBytes: number): P
     eachGram(piece.value.subarray(piece.from, piece.end), (low, high) => grams.cover(low, high));
   }
   return chosen;
-}
-
-interface ScoredPiece {
-  readonly piece: Piece;
-  readonly benefit: number;
-}
-
-/** A binary max-heap ordered by worth. */
-class MaxHeap {
-  private readonly heap: ScoredPiece[];
-
-  constructor(items: ScoredPiece[]) {
-    this.heap = items.sort((a, b) => b.benefit - a.benefit);
-  }
-
-  get largest(): number {
-    return this.heap[0]?.benefit ?? 0;
-  }
-
-  add(item: ScoredPiece): void {
-    const { heap } = this;
-    let at = heap.length;
-    for (; at > 0; at = (at - 1) >> 1) {
-      const parent = heap[(at - 1) >> 1]!;
-      if (parent.benefit >= item.benefit) break;
-      heap[at] = parent;
-    }
-    heap[at] = item;
-  }
-
-  take(): ScoredPiece | undefined {
-    const { heap } = this;
-    const top = heap[0];
-    const last = heap.pop();
-    if (last === undefined || heap.length === 0) return top;
-    let at = 0;
-    for (let child = 1; child < heap.length; child = 2 * at + 1) {
-      if (child + 1 < heap.length && heap[child + 1]!.benefit > heap[child]!.benefit) child++;
-      if (heap[child]!.benefit <= last.benefit) break;
-      heap[at] = heap[child]!;
-      at = child;
-    }
-    heap[at] = last;
-    return top;
-  }
 }

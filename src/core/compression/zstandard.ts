@@ -9,8 +9,6 @@
 
 /** The library caches prepared dictionaries by the identity of their bytes, which must never change. */
 export interface Zstandard {
-  /** The implementation: the native library, or as slower fallbacks that of Node or WebAssembly. */
-  readonly name: 'native' | 'node' | 'wasm';
   /** Returns a frame, which is borrowed until the next call, or undefined if the dictionary is invalid. */
   compress(dictionary: Uint8Array, value: Uint8Array): Uint8Array | undefined;
   /** Returns false unless `frame` is valid and fills `target` exactly. It never writes beyond `target`. */

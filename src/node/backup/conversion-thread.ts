@@ -11,10 +11,10 @@ import type { ConversionJob } from './convert-capture.js';
 
 installKernels(0);
 
-export default async function convert({ share, format, spool, channel }: ConversionJob): Promise<void> {
+export default function convert({ share, format, spool, channel }: ConversionJob): void {
   const sender = new ChunkSender(channel);
   const omissions = new OmissionReport();
-  const zstandard = await sharedZstandard();
+  const zstandard = sharedZstandard();
   try {
     const source = new SpooledKeys(share, {
       zstandard,

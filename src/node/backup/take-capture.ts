@@ -45,7 +45,7 @@ export async function takeCapture({
       random: Math.random,
       onProgress,
     });
-    return new SpooledCapture(collected, spool, await sharedZstandard());
+    return new SpooledCapture(collected, spool, sharedZstandard());
   } catch (error) {
     await spool.close();
     throw error;

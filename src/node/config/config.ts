@@ -2,6 +2,7 @@
  * Resolves a node's configuration. Options from the command line, the environment and a configuration file become one
  * validated NodeConfig, or an error that names the option, its value and the allowed values.
  */
+import { parseBytes } from '../../base/amounts.js';
 import type { CompressionRules } from '../../actors/compression/compressed-writes.js';
 import type { CompressionOptions } from '../../actors/compression/compression.js';
 import type { ControlTimings } from '../../actors/control/control-options.js';
@@ -35,7 +36,7 @@ import { defaultPortStep, type MachineConfig, planWorker, resolveWorkers } from 
 import { isUsedDataDir, resolveDataDir } from './data-dir.js';
 import { type EccConfig, minMemoryBytes, refuseEccOptions, resolveCode, resolveEcc } from './ecc-config.js';
 import type { NodeOptions } from './node-options.js';
-import { address, invalid, InvalidOption, parseBytes, whole } from './option-checks.js';
+import { address, invalid, InvalidOption, whole } from './option-checks.js';
 import { type RedisPortsConfig, resolveRedisPorts } from './redis-port-config.js';
 import { SETTING_NAMES, settingOf, SETTINGS } from './settings.js';
 import type { Zstandard } from '../../core/compression/zstandard.js';

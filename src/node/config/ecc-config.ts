@@ -1,4 +1,5 @@
 /** Validates the settings that only ecc mode has: the erasure code, the data port and the lease timings. */
+import { parseBytes } from '../../base/amounts.js';
 import type { ControlTimings } from '../../actors/control/control-options.js';
 import { checkCode, defaultCode, type Code } from '../../core/cluster/code-layout.js';
 import { checkEccTimings, type EccTimings } from '../../core/cluster/leases/ecc-timings.js';
@@ -8,7 +9,7 @@ import { minMemoryLimitBytes, partitionsHeld } from '../../core/replication/memo
 import type { MemoryRules } from '../../core/store/reclaim/memory-limiter.js';
 import { STANDARD_LAYOUT } from '../../core/store/segments/layout.js';
 import type { NodeOptions } from './node-options.js';
-import { address, durationOrOff, invalid, parseBytes, whole } from './option-checks.js';
+import { address, durationOrOff, invalid, whole } from './option-checks.js';
 import { SETTING_NAMES, settingOf, SETTINGS, type SettingName } from './settings.js';
 
 export interface EccConfig extends Code {

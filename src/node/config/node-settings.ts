@@ -2,6 +2,7 @@
  * Derives a node's live settings from its configuration and the registry entries `config:NAME`, which take precedence
  * (docs/internals/storage.md, I48). Values are validated before they are proposed, so applying them never fails.
  */
+import { parseBytes } from '../../base/amounts.js';
 import type { CompressionRules } from '../../actors/compression/compressed-writes.js';
 import { DcacheError } from '../../base/errors.js';
 import type { Code } from '../../core/cluster/code-layout.js';
@@ -29,7 +30,6 @@ import { SLOW_MS } from '../../service/reports/activity/slow-requests.js';
 import { derivedLimitBytes, BASE_OVERHEAD_BYTES } from '../memory/memory-limit.js';
 import { MAX_MAX_MEMORY_BYTES, MIN_MAX_MEMORY_BYTES, type NodeConfig, RAFT_LIMIT_REASON } from './config.js';
 import { minMemoryBytes } from './ecc-config.js';
-import { parseBytes } from './option-checks.js';
 import { planLeases } from './setting-leases.js';
 
 const PREFIX = 'config:';

@@ -50,23 +50,3 @@ export class InvalidOption extends DcacheError {
     return origin === undefined ? this : new DcacheError(this.code, `${origin} ${this.problem}`, { cause: this });
   }
 }
-
-const UNIT_BYTES = new Map([
-  ['', 1],
-  ['b', 1],
-  ['kb', 1024],
-  ['mb', 1024 ** 2],
-  ['gb', 1024 ** 3],
-]);
-
-/**
- * Parses a whole number of bytes or a number with a unit, where a kb is 1024 bytes as in Redis. Returns undefined
- * beyond the safe integers.
- */
-export function parseBytes(text: string): number | undefined {
-  const [, amount, unit = ''] = /^(\d+(?:\.\d+)?) ?([a-z]*)$/i.exec(text) ?? [];
-  const unitBytes = UNIT_BYTES.get(unit.toLowerCase());
-  if (amount === undefined || unitBytes === undefined) return undefined;
-  const bytes = Math.floor(Number(amount) * unitBytes);
-  return Number.isSafeInteger(bytes) ? bytes : undefined;
-}

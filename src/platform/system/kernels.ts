@@ -1,8 +1,6 @@
 /** Loads the kernels of base/kernels.ts. */
-import { createRequire } from 'node:module';
-import type * as Crc32 from '@node-rs/crc32';
-import type * as Xxhash from '@node-rs/xxhash';
 import { KERNELS, MIN_KERNEL_BYTES } from '../../base/kernels.js';
+import { loadAddon } from '../addons/load-addon.js';
 import { compileCrc64Kernel } from './crc64-kernel.js';
 import { compileSimdKernels } from './simd-kernels.js';
 
@@ -15,9 +13,8 @@ const WINDOW_MS = 1_000;
 
 /** Call it once in each thread that handles values. */
 export function installKernels(loadAfterBytes = LOAD_AFTER_BYTES): void {
-  const load = createRequire(import.meta.url);
-  KERNELS.xxh32 = onDemand(loadAfterBytes, () => (load('@node-rs/xxhash') as typeof Xxhash).xxh32);
-  KERNELS.crc32 = onDemand(loadAfterBytes, () => (load('@node-rs/crc32') as typeof Crc32).crc32);
+  KERNELS.xxh32 = onDemand(loadAfterBytes, () => loadAddon('@node-rs/xxhash').xxh32);
+  KERNELS.crc32 = onDemand(loadAfterBytes, () => loadAddon('@node-rs/crc32').crc32);
   KERNELS.crc64 = onDemand(loadAfterBytes, compileCrc64Kernel);
   KERNELS.simd = onDemand(loadAfterBytes, compileSimdKernels);
 }
@@ -36,8 +33,8 @@ function onDemand<Kernel>(loadAfterBytes: number, load: () => Kernel): (bytes: n
     try {
       return (kernel = load());
     } catch {
-      // The addons' binaries are optional packages, which `dcache doctor` checks, and WebAssembly may be disabled. The
-      // portable code gives the same results.
+      // The commands for a running cluster need no addon, and WebAssembly may be disabled. The code for short inputs
+      // gives the same results.
       return undefined;
     }
   };

@@ -1,19 +1,17 @@
 /**
  * Loads the Zstandard library. A node calls libzstd directly through koffi, with reused contexts and prepared
- * dictionaries, which no binding on npm offers without a download or a compiler. The binaries come from the optional
- * package @cloudpss/zstd, whose addons export the library for Linux (glibc and musl) and macOS, on x64 and arm64.
- *
- * Everywhere else it uses Node's own Zstandard if that is recent enough, and otherwise zstd-codec, a WebAssembly build
- * of libzstd from 2018. Both read and write the same format, but are much slower, and train dictionaries without
- * entropy tables.
+ * dictionaries, which no binding on npm offers without a download or a compiler. The binaries come from the package
+ * @cloudpss/zstd, whose addons export the library for Linux (glibc and musl) and macOS, on x64 and arm64.
  */
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
+import { familySync, MUSL } from 'detect-libc';
 import type * as Koffi from 'koffi';
-import { reasonOf } from '../../base/errors.js';
+import { DcacheError, reasonOf } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { MAX_BLOCK_CONTENT_BYTES, type Zstandard } from '../../core/compression/zstandard.js';
+import { loadAddon } from '../addons/load-addon.js';
 
 /** Level 5 would save 4% more, for twice the CPU time. */
 const LEVEL = 3;
@@ -21,57 +19,41 @@ const LEVEL = 3;
 const HEADROOM_BYTES = 4096;
 
 export interface ZstandardLibrary extends Zstandard {
-  /** Why a fallback replaces the native library, or undefined if it does not. */
-  readonly nativeProblem: string | undefined;
   /** Frees the library's memory, which the end of a thread does not. It is allocated again on demand. */
   freeMemory(): void;
 }
 
-export interface ZstandardOptions {
-  readonly level?: number;
-  /** Loads a package by name. */
-  readonly load?: (name: string) => unknown;
-}
-
-const require = createRequire(import.meta.url);
-
-export async function loadZstandard({
-  level = LEVEL,
-  load = require,
-}: ZstandardOptions = {}): Promise<ZstandardLibrary> {
+/** Throws CONFIG_INVALID if the library is not installed, or does not run on this platform. */
+export function loadZstandard({ level = LEVEL, koffi = loadAddon('koffi') } = {}): ZstandardLibrary {
   try {
-    return new NativeZstandard(bindLibrary(load('koffi') as typeof Koffi), level);
+    return new NativeZstandard(bindLibrary(koffi), level);
   } catch (error) {
-    const problem = reasonOf(error).split('\n')[0] ?? '';
-    const zlib = load('node:zlib') as Partial<NodeZlib>;
-    if (freesContexts(process.versions.node) && takesDictionaries(zlib)) return new NodeZstandard(zlib, level, problem);
-    const { ZstdCodec } = load('zstd-codec') as { ZstdCodec: { run(onReady: (codec: WasmCodec) => void): void } };
-    const codec = await new Promise<WasmCodec>((resolve) => ZstdCodec.run(resolve));
-    return new WasmZstandard(codec, level, problem);
+    const message = `the Zstandard library does not load (${reasonOf(error).split('\n')[0]}); \`dcache doctor\` has the remedy`;
+    throw new DcacheError('CONFIG_INVALID', message, { cause: error });
   }
 }
 
-let shared: Promise<ZstandardLibrary> | undefined;
+let shared: ZstandardLibrary | undefined;
 
 /** Returns the thread's instance of the library, whose memory is bounded and never freed. */
-export function sharedZstandard(): Promise<ZstandardLibrary> {
+export function sharedZstandard(): ZstandardLibrary {
   return (shared ??= loadZstandard());
 }
 
 /** Caches prepared dictionaries, which are outside the JavaScript heap. The oldest is freed first. */
-class PreparedDictionaries<Handle> {
-  private readonly handles = new Map<Uint8Array, Handle>();
+class PreparedDictionaries {
+  private readonly handles = new Map<Uint8Array, Pointer>();
   private readonly capacity: number;
-  private readonly prepare: (dictionary: Uint8Array) => Handle;
-  private readonly free: (handle: Handle) => void;
+  private readonly prepare: (dictionary: Uint8Array) => Pointer;
+  private readonly free: (handle: Pointer) => void;
 
-  constructor(capacity: number, prepare: (dictionary: Uint8Array) => Handle, free: (handle: Handle) => void) {
+  constructor(capacity: number, prepare: (dictionary: Uint8Array) => Pointer, free: (handle: Pointer) => void) {
     this.capacity = capacity;
     this.prepare = prepare;
     this.free = free;
   }
 
-  get(dictionary: Uint8Array): Handle {
+  get(dictionary: Uint8Array): Pointer {
     const known = this.handles.get(dictionary);
     if (known !== undefined) return known;
     this.shrinkTo(this.capacity - 1);
@@ -167,28 +149,20 @@ function bindLibrary(koffi: typeof Koffi): CLibrary {
  * musl lacks it.
  */
 function loadBinary(koffi: typeof Koffi): ReturnType<typeof Koffi.load> {
-  const root = dirname(require.resolve('@cloudpss/zstd/package.json'));
+  const root = dirname(createRequire(import.meta.url).resolve('@cloudpss/zstd/package.json'));
   const directory = join(root, 'prebuilds', `${process.platform}-${process.arch}`);
-  const libc = MUSL_LOADER.test(readProcessMaps()) ? 'musl' : 'glibc';
+  const libc = familySync() === MUSL ? 'musl' : 'glibc';
   if (libc === 'musl' && 'zstd' in process.versions)
     throw new Error("with musl, the library conflicts with Node's own copy of it, so use a Node for glibc");
   const names = readdirSync(directory);
   return koffi.load(join(directory, names.find((name) => name.includes(libc)) ?? names[0] ?? ''), { deep: true });
 }
 
-const MUSL_LOADER = /\/ld-musl-/;
-
-function readProcessMaps(): string {
-  return process.platform === 'linux' ? readFileSync('/proc/self/maps', 'latin1') : '';
-}
-
 class NativeZstandard implements ZstandardLibrary {
-  readonly name = 'native';
-  readonly nativeProblem = undefined;
   private readonly library: CLibrary;
   private readonly level: number;
-  private readonly forCompression: PreparedDictionaries<Pointer>;
-  private readonly forDecompression: PreparedDictionaries<Pointer>;
+  private readonly forCompression: PreparedDictionaries;
+  private readonly forDecompression: PreparedDictionaries;
   private readonly frame = new Uint8Array(MAX_BLOCK_CONTENT_BYTES + HEADROOM_BYTES);
   private compressionContext: Pointer = null;
   private decompressionContext: Pointer = null;
@@ -252,148 +226,5 @@ class NativeZstandard implements ZstandardLibrary {
     this.library.freeCCtx(this.compressionContext);
     this.library.freeDCtx(this.decompressionContext);
     this.compressionContext = this.decompressionContext = null;
-  }
-}
-
-interface NodeZlibOptions {
-  readonly dictionary?: Uint8Array;
-  readonly params?: Readonly<Record<number, number>>;
-  readonly chunkSize?: number;
-  readonly maxOutputLength?: number;
-}
-
-/** The part of node:zlib that is used here, which Node 20 lacks. */
-interface NodeZlib {
-  readonly zstdCompressSync: (value: Uint8Array, options: NodeZlibOptions) => Uint8Array;
-  readonly zstdDecompressSync: (frame: Uint8Array, options: NodeZlibOptions) => Uint8Array;
-}
-
-/** ZSTD_c_compressionLevel. */
-const LEVEL_PARAMETER = 100;
-/** Node takes a second step if the output fills its chunk, and allows no smaller chunk than this. */
-const SPARE_CHUNK_BYTES = 64;
-
-/**
- * Earlier releases may keep each call's context until a garbage collection, which its memory does not trigger
- * (nodejs/node#61717).
- */
-function freesContexts(release: string): boolean {
-  const [major = 0, minor = 0] = release.split('.').map(Number);
-  return major >= 26 || (major === 24 && minor >= 16);
-}
-
-/** A runtime that lacks the option ignores it. */
-function takesDictionaries(zlib: Partial<NodeZlib>): zlib is NodeZlib {
-  const dictionary = Uint8Array.from({ length: 256 }, (_, i) => i);
-  return (zlib.zstdCompressSync?.(dictionary, { dictionary }).length ?? Infinity) < dictionary.length / 2;
-}
-
-/** Node prepares the dictionary anew in each call, so there is nothing to cache or free. */
-class NodeZstandard implements ZstandardLibrary {
-  readonly name = 'node';
-  readonly nativeProblem: string;
-  readonly forget = (): void => undefined;
-  readonly freeMemory = this.forget;
-  private readonly zlib: NodeZlib;
-  private readonly params: Readonly<Record<number, number>>;
-
-  constructor(zlib: NodeZlib, level: number, nativeProblem: string) {
-    this.zlib = zlib;
-    this.params = { [LEVEL_PARAMETER]: level };
-    this.nativeProblem = nativeProblem;
-  }
-
-  compress(dictionary: Uint8Array, value: Uint8Array): Uint8Array | undefined {
-    const options = { dictionary, params: this.params, chunkSize: value.length + SPARE_CHUNK_BYTES };
-    return unlessInvalid(() => this.zlib.zstdCompressSync(value, options));
-  }
-
-  decompress(dictionary: Uint8Array, frame: Uint8Array, target: Uint8Array): boolean {
-    const options = { dictionary, chunkSize: target.length + SPARE_CHUNK_BYTES, maxOutputLength: target.length };
-    const value = unlessInvalid(() => this.zlib.zstdDecompressSync(frame, options));
-    if (value?.length !== target.length) return false;
-    target.set(value);
-    return true;
-  }
-
-  addEntropyTables(content: Uint8Array): Uint8Array {
-    return content;
-  }
-}
-
-const INVALID_INPUT_CODES = /^(ZSTD_error_|Z_BUF_ERROR|ERR_ZLIB_|ERR_BUFFER_TOO_LARGE)/;
-
-function unlessInvalid(transform: () => Uint8Array): Uint8Array | undefined {
-  try {
-    return transform();
-  } catch (error) {
-    if (INVALID_INPUT_CODES.test((error as NodeJS.ErrnoException).code ?? '')) return undefined;
-    throw error;
-  }
-}
-
-interface WasmDictionary {
-  close(): void;
-}
-
-/** The part of zstd-codec that is used here. Its functions return null on an error. */
-interface WasmCodec {
-  readonly Simple: new () => {
-    compressUsingDict(value: Uint8Array, dictionary: WasmDictionary): Uint8Array | null;
-    decompressUsingDict(frame: Uint8Array, dictionary: WasmDictionary): Uint8Array | null;
-  };
-  readonly Dict: {
-    readonly Compression: new (bytes: Uint8Array, level: number) => WasmDictionary;
-    readonly Decompression: new (bytes: Uint8Array) => WasmDictionary;
-  };
-}
-
-class WasmZstandard implements ZstandardLibrary {
-  readonly name = 'wasm';
-  readonly nativeProblem: string;
-  private readonly codec: InstanceType<WasmCodec['Simple']>;
-  private readonly forCompression: PreparedDictionaries<WasmDictionary>;
-  private readonly forDecompression: PreparedDictionaries<WasmDictionary>;
-
-  constructor({ Simple, Dict }: WasmCodec, level: number, nativeProblem: string) {
-    this.nativeProblem = nativeProblem;
-    this.codec = new Simple();
-    const close = (dictionary: WasmDictionary): void => dictionary.close();
-    this.forCompression = new PreparedDictionaries(
-      COMPRESSION_DICTIONARIES,
-      (bytes) => new Dict.Compression(bytes, level),
-      close,
-    );
-    this.forDecompression = new PreparedDictionaries(
-      DECOMPRESSION_DICTIONARIES,
-      (bytes) => new Dict.Decompression(bytes),
-      close,
-    );
-  }
-
-  compress(dictionary: Uint8Array, value: Uint8Array): Uint8Array | undefined {
-    return this.codec.compressUsingDict(value, this.forCompression.get(dictionary)) ?? undefined;
-  }
-
-  /** The package allocates the size that the frame's header states, which `frameOf` has bounded. */
-  decompress(dictionary: Uint8Array, frame: Uint8Array, target: Uint8Array): boolean {
-    const value = this.codec.decompressUsingDict(frame, this.forDecompression.get(dictionary));
-    if (value?.length !== target.length) return false;
-    target.set(value);
-    return true;
-  }
-
-  addEntropyTables(content: Uint8Array): Uint8Array {
-    return content;
-  }
-
-  forget(dictionary: Uint8Array): void {
-    this.forCompression.delete(dictionary);
-    this.forDecompression.delete(dictionary);
-  }
-
-  freeMemory(): void {
-    this.forCompression.shrinkTo(0);
-    this.forDecompression.shrinkTo(0);
   }
 }

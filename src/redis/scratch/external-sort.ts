@@ -4,6 +4,7 @@
  *
  *   run := block*      block := size(4 bytes) (length(4 bytes) item)*
  */
+import TinyQueue from 'tinyqueue';
 import { ITEMS_PER_SLICE, type Paced, sortPaced } from '../../base/paced.js';
 import { Scratch, type ScratchSpace } from './scratch.js';
 
@@ -15,7 +16,7 @@ const ITEM_OVERHEAD_BYTES = 160;
 const LENGTH_BYTES = 4;
 
 interface Head {
-  item: string;
+  readonly item: string;
   readonly rest: Iterator<string, void>;
 }
 
@@ -98,29 +99,14 @@ function* readRun(file: Scratch, from: number, to: number): Generator<string, vo
 }
 
 function* merge(runs: readonly Iterator<string, void>[]): Generator<string, void> {
-  // A sorted array is a valid binary heap.
-  const heap = runs
-    .flatMap((rest): Head[] => {
-      const first = rest.next();
-      return first.done === true ? [] : [{ item: first.value, rest }];
-    })
-    .sort((a, b) => compare(a.item, b.item));
-  for (let [top] = heap; top !== undefined; [top] = heap) {
-    yield top.item;
-    const next = top.rest.next();
-    if (next.done !== true) top.item = next.value;
-    const moved = next.done === true ? heap.pop() : top;
-    if (moved !== undefined && heap.length > 0) siftDown(heap, moved);
-  }
-}
-
-/** Replaces the top of the heap. */
-function siftDown(heap: Head[], moved: Head): void {
-  for (let at = 0; ;) {
-    const [left, right] = [heap[2 * at + 1], heap[2 * at + 2]];
-    const min = left !== undefined && right !== undefined && right.item < left.item ? right : left;
-    if (min === undefined || moved.item <= min.item) return void (heap[at] = moved);
-    heap[at] = min;
-    at = 2 * at + (min === left ? 1 : 2);
+  const heads = new TinyQueue<Head>([], (a, b) => compare(a.item, b.item));
+  const advance = (rest: Head['rest']): void => {
+    const next = rest.next();
+    if (next.done !== true) heads.push({ item: next.value, rest });
+  };
+  runs.forEach(advance);
+  for (let head = heads.pop(); head !== undefined; head = heads.pop()) {
+    yield head.item;
+    advance(head.rest);
   }
 }

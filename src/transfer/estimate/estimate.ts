@@ -117,13 +117,13 @@ export interface Estimate {
   readonly notes: readonly string[];
 }
 
-export async function estimate(
+export function estimate(
   sample: DataSample,
   shapes: readonly Shape[],
   rules: CompressionRules,
   options: PlanOptions = {},
-): Promise<Estimate> {
-  const size = await measure(sample, rules);
+): Estimate {
+  const size = measure(sample, rules);
   const { counts, redisBytes, expired } = sample;
   const { planned = shapes[0], rates, settings = {}, clients = 'cluster', prices = DEFAULT_PRICES } = options;
   const { valkeyHeadroomPercent = VALKEY_HEADROOM_PERCENT, valkeyReads = 'primary', nearHitRatio = 0 } = options;

@@ -58,11 +58,11 @@ export interface DataSize extends Stored {
 
 const sumOf = (all: readonly Stored[], what: keyof Stored): number => all.reduce((sum, one) => sum + one[what], 0);
 
-export async function measure(
+export function measure(
   { keys, unsampledBytes }: Pick<DataSample, 'keys' | 'unsampledBytes'>,
   rules: CompressionRules,
-): Promise<DataSize> {
-  const zstandard = await sharedZstandard();
+): DataSize {
+  const zstandard = sharedZstandard();
   const plain = new SampleStore(zstandard, rules);
   const uncompressed = plain.addAll(keys);
   const uncompressedBytes = sumOf(uncompressed, 'bytes') + unsampledBytes;
@@ -98,7 +98,7 @@ export async function measureAll(
   rules: CompressionRules,
   dictionary: Uint8Array | undefined,
 ): Promise<Pick<DataSize, keyof Stored | 'bySlot' | 'deadBytes' | 'largestEntryBytes'>> {
-  const store = new SampleStore(await sharedZstandard(), rules, dictionary);
+  const store = new SampleStore(sharedZstandard(), rules, dictionary);
   const bySlot = new Map<number, Stored>();
   let [heldBytes, deadBytes] = [0, 0];
   await read((item) => {
@@ -115,8 +115,8 @@ export async function measureAll(
 }
 
 /** Returns what a node that held these keys would sample for training. */
-export async function valuesToTrainOn(keys: readonly SampledKey[]): Promise<readonly SampledValue[]> {
-  const store = new SampleStore(await sharedZstandard(), NO_COMPRESSION);
+export function valuesToTrainOn(keys: readonly SampledKey[]): readonly SampledValue[] {
+  const store = new SampleStore(sharedZstandard(), NO_COMPRESSION);
   store.addAll(keys.map((item) => ({ item, weight: 1 })));
   return store.sample();
 }

@@ -103,7 +103,7 @@ export class SourceCheck {
     const mismatch = policyMismatch(sample, destination.eviction);
     if (mismatch !== undefined) (mismatch.isProblem ? problems : notes).add(mismatch.text);
     const eviction = destination.eviction ?? policyOf(sample);
-    const size = await measure(sample, { isOn: compresses, exceptPrefixes: [] });
+    const size = measure(sample, { isOn: compresses, exceptPrefixes: [] });
     const {
       dataBytes: estimatedBytes,
       maxMemoryBytes: maxMemoryBytesPerNode,

@@ -1,5 +1,6 @@
 /** Parses the rows of a CSV table. */
-import { RecordError } from './fields.js';
+import { CsvError, Parser } from 'csv-parse';
+import { malformed } from './fields.js';
 
 export interface Row {
   /** The 1-based line on which the row begins. */
@@ -9,85 +10,75 @@ export interface Row {
   readonly hasBlanks: boolean;
 }
 
+interface Parsed {
+  readonly record: string[];
+  readonly raw: string;
+}
+
+const EDGE_BLANK = /^[ \t\u00a0]|[ \t\u00a0]$/;
+const TEXT_AFTER_QUOTE = 'unexpected text after the closing quote of a field';
+
 /**
- * Parses CSV (RFC 4180) from arbitrarily split chunks of text. Fields are separated by commas or another delimiter. A
- * double-quoted field may contain delimiters, line breaks and doubled quotes. Lines end with \n, \r\n or \r.
+ * Yields the rows of CSV (RFC 4180), except empty lines. A quote within an unquoted field is literal. Throws
+ * INVALID_ARGUMENT, after yielding the rows before the bad one.
+ * @param name The file name, for messages.
+ * @param isPadded Whether to strip the blanks around a field, as in "fruit , cherry".
  */
-export class CsvReader {
-  private fields: string[] = [];
-  private field = '';
-  private hasBlanks = false;
-  /** `closed` means that a quote has either closed the field or is the first of an escaped pair. */
-  private state: 'start' | 'plain' | 'quoted' | 'closed' = 'start';
-  private line = 1;
-  private rowLine = 1;
-  private last = '';
-  private readonly delimiter: string;
-  private readonly trims: boolean;
-
-  /** @param trims Whether to strip the blanks around a field, as in "fruit , cherry". */
-  constructor(delimiter = ',', trims = false) {
-    this.delimiter = delimiter;
-    this.trims = trims;
-  }
-
-  /** Yields the rows that end in `text`. Throws RecordError. */
-  *read(text: string): Generator<Row, void, undefined> {
-    for (const char of text) {
-      const isLfOfCrlf = char === '\n' && this.last === '\r';
-      const isLineEnd = char === '\n' || char === '\r';
-      this.last = char;
-      if (isLineEnd && !isLfOfCrlf) this.line++;
-      if (this.state === 'quoted') {
-        if (char === '"') this.state = 'closed';
-        else this.field += char;
-      } else if (char === this.delimiter) this.endField();
-      else if (isLineEnd) {
-        if (isLfOfCrlf) continue;
-        const row = this.endRow();
-        if (row !== undefined) yield row;
-      } else if (char === '"' && this.state === 'start') this.state = 'quoted';
-      else if (char === '"' && this.state === 'closed') {
-        this.field += '"';
-        this.state = 'quoted';
-      } else if (this.trims && this.state !== 'plain' && isBlank(char)) continue;
-      else if (this.state === 'closed') {
-        throw new RecordError('unexpected text after the closing quote of a field', this.line);
-      } else {
-        this.field += char;
-        this.state = 'plain';
+export async function* csvRows(
+  name: string,
+  pieces: AsyncIterable<string>,
+  { delimiter, isPadded }: { readonly delimiter: string; readonly isPadded: boolean },
+): AsyncGenerator<Row, void, undefined> {
+  let line = 1;
+  try {
+    for await (const parsed of parseChunks(pieces, delimiter, isPadded)) {
+      for (const { record: fields, raw } of parsed) {
+        const isQuoted = (field: string): boolean => raw.includes(`"${field.replaceAll('"', '""')}"`);
+        // The parser takes such a field literally, although it may have ended at a delimiter within the quotes.
+        if (fields.some((field) => field.startsWith('"') && !isQuoted(field)))
+          throw malformed(name, line, TEXT_AFTER_QUOTE);
+        const hasBlanks = fields.some((field) => EDGE_BLANK.test(field) && !isQuoted(field));
+        if (fields.length > 1 || raw.trim() !== '') yield { line, fields, hasBlanks };
+        // The parser's own count takes a CRLF within quotes for two lines.
+        line += fields.reduce((sum, field) => sum + (field.match(/\r\n?|\n/g)?.length ?? 0), 1);
       }
     }
-  }
-
-  /** Returns the final unterminated row, if there is one. Throws RecordError. */
-  end(): Row | undefined {
-    if (this.state === 'quoted') throw new RecordError('a quote is opened here and never closed', this.rowLine);
-    return this.endRow();
-  }
-
-  private endField(): void {
-    if (this.state === 'plain' && (isBlank(this.field[0]) || isBlank(this.field.at(-1)))) {
-      if (this.trims) this.field = this.field.trimEnd();
-      else this.hasBlanks = true;
-    }
-    this.fields.push(this.field);
-    this.field = '';
-    this.state = 'start';
-  }
-
-  /** Returns undefined for an empty line. */
-  private endRow(): Row | undefined {
-    const empty = this.fields.length === 0 && this.state === 'start';
-    if (!empty) this.endField();
-    const row = { line: this.rowLine, fields: this.fields, hasBlanks: this.hasBlanks };
-    this.fields = [];
-    this.hasBlanks = false;
-    this.rowLine = this.line;
-    return empty ? undefined : row;
+  } catch (error) {
+    if (!(error instanceof CsvError)) throw error;
+    const isOpen = error.code === 'CSV_QUOTE_NOT_CLOSED';
+    throw malformed(name, line, isOpen ? 'a quote is opened here and never closed' : TEXT_AFTER_QUOTE);
   }
 }
 
-function isBlank(char: string | undefined): boolean {
-  return char === ' ' || char === '\t' || char === '\u00a0';
+/** Yields the records of each chunk. As a stream, the parser would drop those that precede an error. */
+async function* parseChunks(pieces: AsyncIterable<string>, delimiter: string, trim: boolean): AsyncGenerator<Parsed[]> {
+  const parsed: Parsed[] = [];
+  const parser = new Parser({
+    delimiter,
+    trim,
+    raw: true,
+    record_delimiter: ['\r\n', '\n', '\r'],
+    relax_column_count: true,
+    relax_quotes: true,
+    on_record: (record) => void parsed.push(record as unknown as Parsed),
+  }).on('error', () => undefined);
+  const write = (text: string): Promise<unknown> => new Promise((resolve) => parser.write(text, resolve));
+  const end = (): Promise<unknown> => new Promise((resolve) => parser.end(resolve));
+  let endsWithLine = false;
+  try {
+    for await (const text of pieces) {
+      if (text !== '') endsWithLine = /[\r\n]/.test(text.slice(-1));
+      await write(text);
+      yield parsed.splice(0);
+      if (parser.errored !== null) break;
+    }
+  } catch (error) {
+    // The parser looks ahead, and so holds back the last row before a line that cannot be decoded.
+    if (endsWithLine) await end();
+    yield parsed;
+    throw error;
+  }
+  if (parser.errored === null) await end();
+  yield parsed;
+  if (parser.errored !== null) throw parser.errored;
 }

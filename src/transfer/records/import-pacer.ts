@@ -157,7 +157,7 @@ export class ImportPacer implements BulkOptions {
   /** @param coveredBytes How much of the input the trial stands for. */
   private async train(keys: readonly SampledKey[] | undefined, coveredBytes: number): Promise<void> {
     this.trainAtBytes = this.isActive ? RETRAINING_FACTOR * coveredBytes : Infinity;
-    const values = keys && (await valuesToTrainOn(keys));
+    const values = keys && valuesToTrainOn(keys);
     if (values?.length === 0) return;
     await this.call((address, dialer) => trainDictionary(address, { isImport: true, values: values ?? [] }, dialer));
   }

@@ -1,4 +1,5 @@
 /** Reads records from settings files with one key and value per line: `.env` and Java's `.properties`. */
+import { parseLines } from 'dot-properties';
 import { locate, RecordError } from './fields.js';
 import { type KvRecord, recordOf } from './record.js';
 import { linesOf } from './source-text.js';
@@ -52,16 +53,7 @@ function ambiguousError(problem: string): RecordError {
   return new RecordError(`${problem}; write the key as a JSON line, like {"key": "fruit", "value": "cherry"}`);
 }
 
-const ESCAPES: Readonly<Record<string, string>> = { t: '\t', n: '\n', r: '\r', f: '\f' };
-
-/** Parses a line as java.util.Properties does. */
 function propertyOf(line: string): [string, string] {
-  const [, key = '', value = ''] = /^\s*((?:\\.|[^\\\s=:])*)\s*(?:[=:]\s*)?(.*)$/s.exec(line) ?? [];
-  return [unescape(key), unescape(value)];
-}
-
-function unescape(text: string): string {
-  return text.replace(/\\(?:u([0-9a-f]{4})|(.))/gis, (_, code: string | undefined, char = '') =>
-    code === undefined ? (ESCAPES[char as string] ?? (char as string)) : String.fromCharCode(parseInt(code, 16)),
-  );
+  const [key = '', value = ''] = parseLines(line).find((parsed) => Array.isArray(parsed)) ?? [];
+  return [key, value];
 }

@@ -1,7 +1,7 @@
 /** Reads records from the rows of a table. */
 import type { Omission } from '../../base/omission-report.js';
 import type { Field } from '../../protocol/fields.js';
-import { CsvReader, type Row } from './csv-reader.js';
+import { csvRows, type Row } from './csv-reader.js';
 import { tableRows } from './drawn-table.js';
 import { locate, RecordError, type OnNote } from './fields.js';
 import { type Fields, type KvRecord, recordOf, recordOfJson, withFields } from './record.js';
@@ -38,20 +38,11 @@ async function* rowsOf(name: string, header: Header, pieces: AsyncIterable<strin
     yield* tableRows(name, pieces, { line, isFramed, keyColumn: columns.indexOf('key') });
     return;
   }
-  const reader = new CsvReader(header.delimiter, header.isPadded);
-  const isDataRow = ({ line, fields }: Row): boolean =>
-    line > header.line && fields.some((field) => field.trim() !== '');
-  for await (const text of pieces) {
-    const rows = reader.read(text);
-    for (;;) {
-      const row = locate(name, 0, () => rows.next());
-      if (row.done === true) break;
-      if (isDataRow(row.value)) yield row.value;
-    }
+  for await (const row of csvRows(name, pieces, header)) {
+    // Old programs end a file with Ctrl-Z.
+    const isEnd = row.fields.length === 1 && row.fields[0] === '\x1a';
+    if (row.line > header.line && !isEnd && row.fields.some((field) => field.trim() !== '')) yield row;
   }
-  const last = locate(name, 0, () => reader.end());
-  // Old programs end a file with Ctrl-Z.
-  if (last !== undefined && isDataRow(last) && last.fields.join() !== '\x1a') yield last;
 }
 
 type Cells = Fields & { field?: string; json?: string };

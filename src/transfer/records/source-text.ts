@@ -1,4 +1,5 @@
 /** Decodes a record file in any encoding into chunks of text, and splits text into lines. */
+import { normalizeEncoding, TextDecoder } from '@exodus/bytes/encoding.js';
 import { DcacheError } from '../../base/errors.js';
 import { encodingOf, ChunkDecoder, UnreadableText } from '../../node/config/text-encoding.js';
 import { refuseForeignBytes } from './foreign-files.js';
@@ -6,10 +7,18 @@ import { refuseForeignBytes } from './foreign-files.js';
 /** This many bytes suffice to detect the encoding and binary formats. */
 const HEAD_BYTES = 16;
 
+/** Resolves a common encoding name such as latin1 or cp1252. Returns undefined for an unknown name. */
+export function encodingNamed(name: string): string | undefined {
+  const [, page] = /^(?:cp|windows|ansi)?[-_ ]?(125\d|874)$/i.exec(name.trim()) ?? [];
+  const encoding = normalizeEncoding(page === undefined ? name : `windows-${page}`);
+  // The standard gives this name to the encodings that it refuses to decode.
+  return encoding === null || encoding === 'replacement' ? undefined : encoding;
+}
+
 /**
  * Yields the decoded text; UTF-8 is yielded in complete lines. Throws INVALID_ARGUMENT for binary data or invalid
  * encoding, after yielding the text before that line.
- * @param encoding The encoding of a file that has no byte-order mark and is not UTF-16. Defaults to UTF-8.
+ * @param encoding The encoding of a file that has no byte-order mark. Defaults to UTF-8.
  */
 export async function* textOf(
   name: string,
@@ -18,16 +27,11 @@ export async function* textOf(
 ): AsyncGenerator<string, void, undefined> {
   const [head, rest] = await withHead(stream, HEAD_BYTES);
   refuseForeignBytes(name, head);
-  const own = encodingOf(head);
-  const known = own.bomBytes > 0 ? own.name : (encoding ?? own.name);
-  const pieces = new ChunkDecoder(known);
-  let toSkip = own.bomBytes;
+  const known = encodingOf(head, encoding);
+  const decoder = new ChunkDecoder(new TextDecoder(known, { fatal: true }));
   try {
-    for await (const bytes of known === 'utf-8' ? completeLines(rest) : rest) {
-      yield pieces.take(bytes.subarray(toSkip));
-      toSkip = 0;
-    }
-    yield pieces.end();
+    for await (const bytes of known === 'utf-8' ? completeLines(rest) : rest) yield decoder.decode(bytes);
+    yield decoder.decode();
   } catch (error) {
     if (!(error instanceof UnreadableText)) throw error;
     yield error.before;
@@ -86,7 +90,7 @@ export interface Line {
   readonly text: string;
 }
 
-/** Splits text at \n, \r\n and \r only, since JSON strings may contain U+2028. */
+/** Splits text at \n, \r\n and \r only. Since Node 24, `readline` also splits at U+2028, which JSON strings may contain. */
 export async function* linesOf(pieces: AsyncIterable<string>): AsyncGenerator<Line, void, undefined> {
   let line = 0;
   let partial: string[] = [];

@@ -67,7 +67,7 @@ export async function checkFit(
     demands(cluster, nodes, data, (node) => (mayEvict(node) ? 0 : SLACK_SHARES[usesSlack ? 'allowed' : 'denied']));
   const excepted = new Set(cluster.nodes.flatMap(({ compression }) => compression?.exceptPrefixes ?? []));
   const rules = { isOn: pacer.isActive, exceptPrefixes: [...excepted].map((prefix) => Buffer.from(prefix)) };
-  let data = await measure({ keys: keys.map(withoutHoles), unsampledBytes: 0 }, rules);
+  let data = measure({ keys: keys.map(withoutHoles), unsampledBytes: 0 }, rules);
   if (whole !== undefined) {
     // A sample has only a part of a large value, which may be smaller or more compressible than the rest.
     const factor = Math.max(data.uncompressedBytes, whole.bytes) / Math.max(1, data.bytes);

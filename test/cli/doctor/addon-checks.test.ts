@@ -8,8 +8,7 @@ import { checkAddons } from '../../../src/cli/doctor/addon-checks.js';
 import { findInstallation } from '../../../src/cli/doctor/installation.js';
 
 const require = createRequire(import.meta.url);
-const withoutAddons = (name: string): unknown =>
-  require(['zstd-codec', 'node:zlib'].includes(name) ? name : './missing');
+const withoutAddons = (): unknown => require('./missing');
 
 test.each([
   ['clone', '.', 'src/index.ts', '.'],
@@ -26,18 +25,15 @@ test.each([
   expect(findInstallation(join(top, root))).toEqual({ kind, directory: join(top, directory) });
 });
 
-test.each(['executable', 'other manager'] as const)(
-  'only lmdb and koffi are required, and npm repairs no %s',
-  async (kind) => {
-    const findings = await checkAddons({ kind, directory: '/app' }, withoutAddons);
-    expect(findings.filter(({ state }) => state === 'problem').map(({ check }) => check)).toEqual(['lmdb', 'koffi']);
-    expect(findings.filter(({ state }) => state === 'warning')).toHaveLength(4);
-    for (const { fix } of findings) expect(fix).not.toMatch(/npm (install|rebuild)/);
-  },
-);
+test.each(['executable', 'other manager'] as const)('only Reed-Solomon is optional, and npm repairs no %s', (kind) => {
+  const findings = checkAddons({ kind, directory: '/app' }, withoutAddons);
+  expect(findings.filter(({ state }) => state === 'warning').map(({ check }) => check)).toEqual(['reed-solomon']);
+  expect(findings.filter(({ state }) => state === 'problem')).toHaveLength(5);
+  for (const { fix } of findings) expect(fix).not.toMatch(/npm (install|rebuild)/);
+});
 
-test('a package that loads, but does not work on this platform, is not installed again', async () => {
-  const findings = await checkAddons({ kind: 'project', directory: '/app' }, (name) =>
+test('a package that loads, but does not work on this platform, is not installed again', () => {
+  const findings = checkAddons({ kind: 'project', directory: '/app' }, (name) =>
     name === 'koffi' ? {} : require(name),
   );
   expect(findings.filter(({ fix }) => fix?.includes('with glibc')).map(({ check }) => check)).toEqual([

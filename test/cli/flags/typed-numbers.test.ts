@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import { parsePercentage, parsePrice, parseRate, parseSize, sizeIn } from '../../../src/cli/flags/typed-numbers.js';
+import { parseBytes } from '../../../src/base/amounts.js';
+import { parsePercentage, parsePrice, parseRate, parseSize } from '../../../src/cli/flags/typed-numbers.js';
 
 test.each(['20000', '20,000', '20_000', '20 000', '20k', '20 K', '2e4', '0.02M', '20k/s', '20000 qps'])(
   'reads the rate %s',
@@ -14,8 +15,8 @@ test.each(['', 'k', '-1', '20.000', '1,5k', '20,00', '20kb', '1e99', 'many'])('r
 
 test('reads sizes with any usual unit', () => {
   for (const text of ['2gb', '2GB', '2 GiB', '2G', '2Gi', '2,048mb', '2147483648 bytes'])
-    expect(sizeIn(text), text).toBe(2 ** 31);
-  expect(['1.5tb', '300B', '300', '2 gigs', '2,5gb'].map(sizeIn)).toEqual([
+    expect(parseBytes(text), text).toBe(2 ** 31);
+  expect(['1.5tb', '300B', '300', '2 gigs', '2,5gb'].map(parseBytes)).toEqual([
     1.5 * 2 ** 40,
     300,
     300,

@@ -91,6 +91,10 @@ test.each<[NodeOptions, RegExp]>([
   );
 });
 
+test.each(['8GiB', '8gb', '8 G', '8,192Mi'])('--max-memory %s has the units of every other size', (maxMemory) => {
+  expect(resolve({ maxMemory })).toEqual(resolve({ maxMemory: `${2 ** 33}` }));
+});
+
 test('more memory is never refused where less is allowed', () => {
   const isAllowed = (mib: number): boolean => {
     try {

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { crc32c, MIN_NATIVE_BYTES } from '../../../src/platform/disk/crc32c.js';
+import { crc32c } from '../../../src/platform/disk/crc32c.js';
 
 /** One bit at a time, straight from the definition. */
 function plainCrc32c(bytes: Uint8Array): number {
@@ -29,10 +29,4 @@ test('agrees with the definition on any bytes, in one piece or in several', () =
       expect(crc32c(bytes.subarray(cut), crc32c(bytes.subarray(0, cut)))).toBe(expected);
     }),
   );
-});
-
-test('the addon and the tables continue each other, at any alignment', () => {
-  const bytes = Uint8Array.from({ length: 2 * MIN_NATIVE_BYTES }, (_, i) => (i * i) >> 3);
-  for (const cut of [0, 1, 7, MIN_NATIVE_BYTES - 1, MIN_NATIVE_BYTES, MIN_NATIVE_BYTES + 1])
-    expect(crc32c(bytes.subarray(cut), crc32c(bytes.subarray(0, cut)))).toBe(plainCrc32c(bytes));
 });

@@ -5,58 +5,39 @@ import { UndecodableValue } from '../../../src/core/compression/undecodable-valu
 import { ValueCompressor } from '../../../src/core/compression/value-compressor.js';
 import type { Zstandard } from '../../../src/core/compression/zstandard.js';
 import { loadZstandard } from '../../../src/platform/system/zstandard.js';
-import { loadFallbacks, withoutKoffi } from '../../support/compression.js';
 import { noise } from '../../support/noise.js';
 
-const NATIVE = await loadZstandard();
-const [FALLBACK, WASM] = await loadFallbacks();
-const LIBRARIES = [
-  ['the native library', NATIVE],
-  ['WebAssembly', WASM],
-  ...(FALLBACK.name === 'node' ? [["Node's library", FALLBACK] as const] : []),
-] as const;
+const library = loadZstandard();
+/** Earlier releases have stored such dictionaries where the native library did not load. */
+const withoutTables = Object.assign(loadZstandard(), { addEntropyTables: (content: Uint8Array) => content });
 
 const valueOf = (i: number): Uint8Array =>
   new TextEncoder().encode(JSON.stringify({ id: i, token: noise(i, 24).toString('hex'), roles: ['reader', 'editor'] }));
 const samples = Array.from({ length: 400 }, (_, owner) => ({ bytes: valueOf(owner), owner }));
 const JOB = { samples, present: undefined, maxBytes: 65_535 };
 
-function compressorOf(library: Zstandard, dictionary: Uint8Array): ValueCompressor {
-  const compressor = new ValueCompressor(library);
+function compressorOf(zstandard: Zstandard, dictionary: Uint8Array): ValueCompressor {
+  const compressor = new ValueCompressor(zstandard);
   compressor.take([{ number: 1, bytes: dictionary, isZstandard: true }], 1);
   return compressor;
 }
 
-test('the native library loads here, and WebAssembly names the reason why it replaces it', () => {
-  expect(NATIVE.nativeProblem).toBeUndefined();
-  expect(WASM.nativeProblem).toContain('koffi-is-missing');
-});
-
-test("Node's own library is the fallback only where it takes dictionaries and frees its contexts", async () => {
-  const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
-  const isUsable = major >= 26 || (major === 24 && minor >= 16);
-  expect(FALLBACK.name).toBe(isUsable ? 'node' : 'wasm');
-  const ignoring = { zstdCompressSync: (value: Uint8Array) => value };
-  expect((await loadZstandard({ load: (name) => (name === 'node:zlib' ? ignoring : withoutKoffi(name)) })).name).toBe(
-    'wasm',
-  );
-});
-
 test('entropy tables make a dictionary compress better', () => {
-  expect(tryDictionary(JOB, NATIVE).share).toBeLessThan(0.9 * tryDictionary(JOB, WASM).share);
+  expect(tryDictionary(JOB, library).share).toBeLessThan(0.9 * tryDictionary(JOB, withoutTables).share);
 });
 
-describe.each(LIBRARIES)('%s', (_, library) => {
-  test.each(LIBRARIES)('reads what %s has written, with a dictionary of either', (_name, writer) => {
-    for (const [, trainer] of LIBRARIES) {
-      const { dictionary } = tryDictionary(JOB, trainer);
-      const stored = compressorOf(writer, dictionary).compress(valueOf(1_000), Infinity)!;
-      expect(compressorOf(library, dictionary).decompress(stored, 0, stored.length)).toEqual(valueOf(1_000));
-    }
+describe('the library', () => {
+  test.each([
+    ['with', library],
+    ['without', withoutTables],
+  ])('reads what it has written, with a dictionary %s entropy tables', (_name, trainer) => {
+    const { dictionary } = tryDictionary(JOB, trainer);
+    const stored = compressorOf(library, dictionary).compress(valueOf(1_000), Infinity)!;
+    expect(compressorOf(library, dictionary).decompress(stored, 0, stored.length)).toEqual(valueOf(1_000));
   });
 
   test('refuses a corrupt block, or decodes it to the stated length', () => {
-    const compressor = compressorOf(library, tryDictionary(JOB, NATIVE).dictionary);
+    const compressor = compressorOf(library, tryDictionary(JOB, library).dictionary);
     const stored = compressor.compress(valueOf(1_000), Infinity)!;
     let refused = 0;
     fc.assert(

@@ -66,8 +66,8 @@ test.each([
     if (entry.type !== 'key' || typeof entry.value === 'string') expect.unreachable();
     const bytes = encodeFields([...entry.value.fields()].filter((field) => field !== undefined));
     const item = { key: entry.name, type, bytes, scale: 1, hasExpiry: false };
-    const whole = await measure({ keys: [{ item, weight: 1 }], unsampledBytes: 0 }, OFF);
-    expect((await measure(sample, OFF)).bytes / whole.bytes).toBeCloseTo(1, 1);
+    const whole = measure({ keys: [{ item, weight: 1 }], unsampledBytes: 0 }, OFF);
+    expect(measure(sample, OFF).bytes / whole.bytes).toBeCloseTo(1, 1);
   }
   expect.assertions(2);
 });
@@ -83,7 +83,7 @@ test('a huge key counts once among more keys than are sampled, and is placed in 
   const sample = await sampleOf([...times(40_000, (i) => set(`key:${i}`, value)), set('huge', random(2, 8e6))]);
   expect(sample.keys.length).toBeLessThan(30_000);
   expect(sample.counts).toEqual(new Map([['string', 40_001]]));
-  const { bytes, bySlot } = await measure(sample, OFF);
+  const { bytes, bySlot } = measure(sample, OFF);
   expect(bytes / (8e6 + 40_000 * 124)).toBeCloseTo(1, 1);
   expect(Math.max(...[...bySlot.values()].map((slot) => slot.bytes)) / 8e6).toBeCloseTo(1, 1);
 });
@@ -93,20 +93,20 @@ describe('compression', () => {
 
   test('shrinks similar values, except those with an excluded prefix', async () => {
     const sample = await sampleOf([...sessions('a:'), ...sessions('b:')]);
-    const shareWith = async (rules: Parameters<typeof measure>[1]): Promise<number> => {
-      const { bytes, uncompressedBytes } = await measure(sample, rules);
+    const shareWith = (rules: Parameters<typeof measure>[1]): number => {
+      const { bytes, uncompressedBytes } = measure(sample, rules);
       return bytes / uncompressedBytes;
     };
-    const share = await shareWith(ON);
+    const share = shareWith(ON);
     expect(share).toBeLessThan(0.3);
-    expect(await shareWith({ ...ON, exceptPrefixes: [Buffer.from('b:')] })).toBeCloseTo((1 + share) / 2, 1);
-    expect(await shareWith(OFF)).toBe(1);
+    expect(shareWith({ ...ON, exceptPrefixes: [Buffer.from('b:')] })).toBeCloseTo((1 + share) / 2, 1);
+    expect(shareWith(OFF)).toBe(1);
   });
 
   test('shrinks the compressible half of a large string', async () => {
     const half = times(3_000, session).join('');
     const sample = await sampleOf([...sessions('a:'), ...sessions('b:'), set('large', half + random(1, half.length))]);
-    const { bySlot } = await measure(sample, ON);
+    const { bySlot } = measure(sample, ON);
     const share = Math.max(...[...bySlot.values()].map(({ bytes }) => bytes)) / (2 * half.length);
     expect(share).toSatisfy((each: number) => each > 0.5 && each < 0.62);
   });
@@ -122,7 +122,7 @@ test('expiry is judged as of the save, and what dcache cannot hold is named', as
     ENTRIES.stream,
     `\xfe\x10${set('far', 'v')}`,
   ]);
-  const result = await estimate(sample, USUAL_SHAPES, ON);
+  const result = estimate(sample, USUAL_SHAPES, ON);
   expect(result).toMatchObject({ keys: 2, expiredKeys: 1, keysExpiredSinceSave: 1, sourceBytes: null });
   expect(result.shapes.map(({ verdict }) => verdict)).toEqual(['unknown', 'unknown', 'unknown', 'unknown']);
   const text = textOf(result, sample);
@@ -159,8 +159,8 @@ test('a description gives about the plan of a scaled sample of such data', async
   const real = await sampleOf(times(500, (i) => set(`key:${String(i).padStart(12, '0')}`, random(i, 1_000))));
   const described = describedSample({ dataBytes: 200 * GIB, keyBytes: 16, valueBytes: 1_000 });
   const [scaled, madeUp] = [
-    await estimate(scaledSample(real, 200 * GIB), USUAL_SHAPES, ON),
-    await estimate(described, USUAL_SHAPES, ON),
+    estimate(scaledSample(real, 200 * GIB), USUAL_SHAPES, ON),
+    estimate(described, USUAL_SHAPES, ON),
   ];
   expect(madeUp).toMatchObject({ sourceBytes: 200 * GIB, sampledKeys: 0, plan: { costlySlot: null } });
   expect(scaled).toMatchObject({ sourceBytes: 200 * GIB, sampledKeys: 500, plan: { costlySlot: null } });
@@ -173,7 +173,7 @@ describe('the recommendation', () => {
   async function textFor(entries: readonly string[], weight: number, redisBytes: number): Promise<string> {
     const few = await sampleOf(entries);
     const sample = { ...few, redisBytes, keys: few.keys.map(({ item }) => ({ item, weight })) };
-    return textOf(await estimate(sample, USUAL_SHAPES, ON, { rates: { ...NO_REQUESTS, reads: 100 } }), sample);
+    return textOf(estimate(sample, USUAL_SHAPES, ON, { rates: { ...NO_REQUESTS, reads: 100 } }), sample);
   }
   const kib = set('key', random(1, 1024));
 
@@ -221,17 +221,17 @@ describe('the recommendation', () => {
   });
 });
 
-test('warns of prices that look hourly, but not of free or cheap resources', async () => {
+test('warns of prices that look hourly, but not of free or cheap resources', () => {
   const sample = describedSample({ dataBytes: GIB, valueBytes: 300, keyBytes: 40 });
-  const warningsFor = async (memoryPrice: number, corePrice: number): Promise<readonly string[]> => {
-    const { notes } = await estimate(sample, USUAL_SHAPES, OFF, {
+  const warningsFor = (memoryPrice: number, corePrice: number): readonly string[] => {
+    const { notes } = estimate(sample, USUAL_SHAPES, OFF, {
       prices: { ...DEFAULT_PRICES, memoryPrice, corePrice },
     });
     return notes.filter((note) => note.includes('per hour'));
   };
-  expect(await warningsFor(0.003, 0.03)).toEqual([
+  expect(warningsFor(0.003, 0.03)).toEqual([
     '--memory-price 0.003 looks like a price per hour, but counts per month; 730 hours would cost 2.19',
     '--core-price 0.03 looks like a price per hour, but counts per month; 730 hours would cost 21.9',
   ]);
-  expect(await warningsFor(0.3, 0)).toEqual([]);
+  expect(warningsFor(0.3, 0)).toEqual([]);
 });

@@ -1,10 +1,11 @@
 import { Args, Flags } from '@oclif/core';
+import { parseBytes } from '../../../base/amounts.js';
 import { DcacheError } from '../../../base/errors.js';
 import { quoted } from '../../../base/shell-words.js';
 import { refuseNewMember } from '../../../core/cluster/membership/admission.js';
 import { callNode } from '../../../net/grpc/cluster-client.js';
 import { minMemoryBytes, resolveZone } from '../../../node/config/ecc-config.js';
-import { invalid, parseBytes } from '../../../node/config/option-checks.js';
+import { invalid } from '../../../node/config/option-checks.js';
 import type { ClusterReport } from '../../../service/reports/cluster-report.js';
 import { forecastAddition } from '../../../service/reports/status/layout-change.js';
 import { hostPlaceholderNote } from '../../../service/reports/status/start-command.js';

@@ -4,7 +4,7 @@ import { withClient } from '../../../admin/with-client.js';
 import { DcacheError } from '../../../base/errors.js';
 import { counted, OmissionReport } from '../../../base/omission-report.js';
 import { databaseOf, keyIn, nameOf } from '../../../protocol/databases.js';
-import { encodingNamed } from '../../../node/config/text-encoding.js';
+import { encodingNamed } from '../../../transfer/records/source-text.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { allowFlag } from '../../flags/allow-flag.js';
 import { DB_RANGE, ttlFlag, ttlOf } from '../../flags/kv-flags.js';

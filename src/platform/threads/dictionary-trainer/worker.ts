@@ -2,8 +2,8 @@
 import { type Trial, type TrialJob, tryDictionary } from '../../../core/compression/dictionary-trial.js';
 import { loadZstandard } from '../../system/zstandard.js';
 
-export default async function runTrial(job: TrialJob): Promise<Trial> {
-  const zstandard = await loadZstandard();
+export default function runTrial(job: TrialJob): Trial {
+  const zstandard = loadZstandard();
   try {
     return tryDictionary(job, zstandard);
   } finally {

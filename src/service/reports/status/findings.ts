@@ -3,7 +3,7 @@ import { formatDuration } from '../../../base/amounts.js';
 import type { RecoveringNode } from '../../../core/recovery/recovery-state.js';
 import { type ClusterEvent, downEvent } from '../activity/cluster-events.js';
 import type { ClusterReport } from '../cluster-report.js';
-import { describeFallbackCodecs, describeUndecodable } from './compression-status.js';
+import { describeUndecodable } from './compression-status.js';
 import { explain } from './explanation.js';
 import { describeInternalErrors } from './internal-errors.js';
 import { successorsOf } from './node-positions.js';
@@ -65,11 +65,6 @@ export function findingsOf(
       severity: 'hint',
       text,
       toDo: ['Delete or overwrite the keys whose requests fail.'],
-    })),
-    ...describeFallbackCodecs(report.nodes).map((text): Finding => ({
-      severity: 'hint',
-      text,
-      toDo: ['Find the cause on each of these machines: dcache doctor'],
     })),
     ...[describeAlmostFull(report.nodes) ?? []]
       .flat()

@@ -74,17 +74,14 @@ describe('an overview', () => {
     expect(downtimes({ ...report, nodes }, events, NOW_MS, () => replaceAfterMs)).toMatchObject([{ text }]);
   });
 
-  test('shows what compression saves, a fallback codec, and values that cannot be decompressed', () => {
+  test('shows what compression saves, and values that cannot be decompressed', () => {
     const report = clusterOf(MAP, {
       1: { compression: { codec: 'native', savedBytes: 5, undecodable: 2, exceptPrefixes: [] } },
-      2: { compression: { codec: 'wasm', savedBytes: 7, undecodable: 0, exceptPrefixes: [] } },
+      2: { compression: { codec: 'native', savedBytes: 7, undecodable: 0, exceptPrefixes: [] } },
     });
     const { findings, nodes, total } = overviewOf(report, ALL, NOW_MS);
     expect([...nodes, total].map(({ savedBytes }) => savedBytes)).toEqual([5, 7, null, 12]);
-    expect(findings.map(({ text }) => text)).toEqual([
-      'Some stored values could not be decompressed on n1.',
-      'Compression is slower on n2, where WebAssembly replaces the native library.',
-    ]);
+    expect(findings.map(({ text }) => text)).toEqual(['Some stored values could not be decompressed on n1.']);
   });
 
   test('names a saturated node and its command, and stays healthy', () => {
