@@ -28,7 +28,8 @@ export interface Recovery {
 
 export function recover(world: World, clients: readonly SimClient[], workloads: readonly WorkloadRun[]): Recovery {
   const { time } = world;
-  const deadlineMs = time.nowMs + TIMEOUT_MS + MS_PER_ENTRY * world.invariants.commitIndex;
+  const backlogs = world.nodes.map(({ disk }) => world.invariants.commitIndex - disk.durableLastIndex);
+  const deadlineMs = time.nowMs + TIMEOUT_MS + MS_PER_ENTRY * Math.max(0, ...backlogs);
   const state = { isFinished: false, problem: undefined as string | undefined };
   let unanswered = clients.length;
   const checked = Promise.all(workloads.map((workload) => workload.finish()));

@@ -141,8 +141,9 @@ export const DEAD_STRIPE_SCENARIOS: Record<string, Scenario> = {
       while (primaryAt(sim, 0).store.evictor.evicted < 20) await write(10);
       const received = countReceived(sim, P);
       await write(60);
+      // Without discards, 1.8 times as many bytes are sent again as are written.
       const writtenBytes = 60 * KEYS.length * value.length;
-      sim.expect('I147 h: evicted records leave without their bytes', received.released < 0.6 * writtenBytes);
+      sim.expect('I147 h: most evicted records are not sent again', received.released < writtenBytes / 2);
     },
   ],
 };

@@ -145,12 +145,12 @@ class CommandClient {
     const known = commands.map((words) => reference.run(words, generator.usedKeys));
     const expected = known.map((reply, i) => normalize(commands[i] ?? [], parse(reply)));
     const actual = replies.map((reply, i) => normalize(commands[i] ?? [], parse(reply)));
-    // Lua has one value for both kinds of null, and rounds large integers.
-    const asInLua = (text: string): string =>
-      text.replaceAll('"*-1"', () => '"$-1"').replaceAll(/":-?\d{16,}"/g, '"large"');
+    const isScript = sent[0]?.[0] === 'EVAL';
+    // Lua has one value for both kinds of null.
     const shown = (all: readonly Parsed[]): string =>
-      sent[0]?.[0] === 'EVAL' ? asInLua(JSON.stringify(all)) : JSON.stringify(all);
-    if (shown(actual) === shown(expected)) return true;
+      isScript ? JSON.stringify(all).replaceAll('"*-1"', () => '"$-1"') : JSON.stringify(all);
+    const wanted = isScript ? withDoubles(shown(expected)) : shown(expected);
+    if (shown(actual) === wanted) return true;
     this.end(space);
     if (known.includes(TOO_LARGE)) return false;
     if (space.wasDisturbed(prefix) || (generator.hasUsedTimes && !run.world.areClocksRight)) return false;
@@ -158,7 +158,7 @@ class CommandClient {
       .map((words) => words.map((word) => word.slice(0, 24)).join(' '))
       .join('; ')
       .replaceAll(/[^ -~]/g, '?');
-    run.fail('replies equal those of a single store', `${text}: ${difference(shown(actual), shown(expected))}`);
+    run.fail('replies equal those of a single store', `${text}: ${difference(shown(actual), wanted)}`);
     return false;
   }
 
@@ -204,4 +204,9 @@ function difference(actual: string, expected: string): string {
   let at = 0;
   while (actual[at] === expected[at]) at++;
   return [actual, expected].map((text) => text.slice(Math.max(0, at - 30), at + 70)).join(' instead of ');
+}
+
+/** Rounds the integers of replies to doubles, as Lua does. 2^63 is then out of range, and becomes the smallest integer. */
+function withDoubles(replies: string): string {
+  return replies.replaceAll(/":(-?\d+)"/g, (_, digits: string) => `":${BigInt.asIntN(64, BigInt(Number(digits)))}"`);
 }

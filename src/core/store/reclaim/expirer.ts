@@ -26,7 +26,7 @@ const REMOVE_COST_BYTES = 64;
  */
 const LAZY_FREE_RETRY_MS = 1_000;
 /** Overrides do not show expiring fields, so they put off the search of a segment only by this much at a time. */
-const MAX_POSTPONEMENT_MS = 60_000;
+export const MAX_POSTPONEMENT_MS = 60_000;
 /** The most segments that one call puts off. */
 const MAX_POSTPONED = 64;
 

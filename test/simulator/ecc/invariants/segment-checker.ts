@@ -4,6 +4,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { bytesEqual } from '../../../../src/base/bytes.js';
+import { MAX_POSTPONEMENT_MS } from '../../../../src/core/store/reclaim/expirer.js';
 import { lineSumsOf } from '../../../../src/core/store/segments/line-sums.js';
 import { RECORD_HEAD, RECORD_LAZY_FREE, RecordView } from '../../../../src/core/store/segments/record.js';
 import type { Segment } from '../../../../src/core/store/segments/segment.js';
@@ -30,15 +31,17 @@ export class SegmentChecker {
     for (const { name, group, position, replica, state } of proc.states()) {
       if (state.store.predecessors.size > 0 && replica.primary(position) === undefined)
         this.cluster.fail('I156 a: only a primary keeps predecessors', `${proc.host}, partition ${name}`);
+      // The store of a primary is ahead of the entries that it has applied. Its getter has side effects.
+      const timeMs = Math.max(state.header.timeMs, replica.primary(position)?.['newest']?.segments.clockMs ?? 0);
       for (const segment of state.store.table.all()) {
         if (this.flips.hasHit(proc, group, segment.number)) continue;
-        const broken = this.brokenRuleOf(name, segment);
+        const broken = this.brokenRuleOf(name, segment, timeMs);
         if (broken !== undefined) this.cluster.fail(broken, `${proc.host}, segment ${segment.number} of ${name}`);
       }
     }
   }
 
-  private brokenRuleOf(name: string, segment: Segment): string | undefined {
+  private brokenRuleOf(name: string, segment: Segment, timeMs: number): string | undefined {
     const { number, checksum, length, lineSums, isRaw, state } = segment;
     const bytes = state === 'sealed' ? this.sealed.find(name, number, checksum) : undefined;
     if (bytes !== undefined && lineSums !== undefined && this.verified.get(lineSums) !== checksum) {
@@ -54,8 +57,8 @@ export class SegmentChecker {
       if (view.expiresAtMs === 0 || !segment.isLive(offset)) continue;
       // These outlive their expiry while the rest of their value is deleted, and are looked for at intervals.
       const mayOutlive = view.kind === RECORD_LAZY_FREE || view.kind === RECORD_HEAD;
-      if (mayOutlive ? segment.soonestExpiryMs === Infinity : view.expiresAtMs < segment.soonestExpiryMs)
-        return 'I160: a due time is never too late';
+      const latestMs = mayOutlive && view.expiresAtMs <= timeMs ? timeMs + MAX_POSTPONEMENT_MS : view.expiresAtMs;
+      if (segment.soonestExpiryMs > latestMs) return 'I160: a due time is never too late';
     }
     return undefined;
   }
