@@ -132,7 +132,7 @@ export class CommandCall implements BatchedCall, Tiers<Reply> {
   }
 
   unstaged(ask: Ask, refusal: DcacheError): Promise<Reply> {
-    return retryCommandAtFullStore(this.client, this, () => this.inSteps(ask), refusal);
+    return retryCommandAtFullStore(this.command, () => this.inSteps(ask), refusal);
   }
 
   protected inSteps(ask: Ask): Promise<Reply> {

@@ -3,7 +3,8 @@ import type { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Script } from '../../protocol/requests.js';
 import type { Ask } from '../../service/ask.js';
-import type { QueuedCommand, RedisClient } from '../client/redis-client.js';
+import type { RedisClient } from '../client/redis-client.js';
+import type { Command } from '../definition/command.js';
 import { isTooLargeResult } from '../program/program.js';
 import { TooLargeForOneStep } from '../requests/command-reply.js';
 import { isStoreFull, isTooLarge } from '../requests/program-request.js';
@@ -11,7 +12,6 @@ import { NoMemoryToStage } from '../requests/staged-request.js';
 import type { Reply } from '../resp/replies.js';
 import { mayFreeMemory } from './command-in-steps.js';
 import { countFallback } from './count-fallback.js';
-import { splitsInBulkLoad } from './pipeline.js';
 import { sendWithRetries, FIRST_DELIVERY_LIMIT, type Retries } from './program-retries.js';
 
 /**
@@ -41,13 +41,11 @@ export async function retryAtFullStore(
 
 /** Works like `retryAtFullStore` for one command, which `inSteps` runs. */
 export async function retryCommandAtFullStore(
-  client: RedisClient,
-  queued: QueuedCommand,
+  command: Command,
   inSteps: () => Promise<Reply>,
   refusal: DcacheError,
 ): Promise<Reply> {
-  const isBulkLoad = refusal instanceof NoMemoryToStage && splitsInBulkLoad(client, queued);
-  if (!mayFreeMemory(queued.command) && !isBulkLoad) throw refusal;
+  if (!mayFreeMemory(command)) throw refusal;
   return inSteps().catch((error: unknown) => {
     throw error instanceof TooLargeForOneStep ? refusal : error;
   });

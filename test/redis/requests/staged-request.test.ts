@@ -124,13 +124,7 @@ describe('permissions', () => {
 describe.each(['STORE_FULL', 'VALUE_TOO_LARGE'] as const)('a transaction that is refused with %s', (code) => {
   beforeEach(() => void (refusal = code));
 
-  test('runs as a pipeline if it has only blind writes, and is counted', async () => {
-    const counter = vi.spyOn(port.cache.service.metrics, 'counter');
-    expect(await lastReply(client, 'MULTI', ...SETS, 'EXEC')).toEqual(SETS.map(() => 'OK'));
-    expect(counter).toHaveBeenCalledWith('nonAtomicFallbacks', { kind: 'transaction' });
-  });
-
-  test.each(['WATCH k; MULTI', 'MULTI; GET k', 'MULTI; SET k v GET', 'MULTI; RENAME a b'])(
+  test.each(['MULTI', 'WATCH k; MULTI', 'MULTI; GET k', 'MULTI; SET k v GET', 'MULTI; RENAME a b'])(
     'changes nothing after %s',
     async (start) => {
       await run(start);
@@ -161,10 +155,14 @@ test.each([
   expect(await run('EXISTS first')).toBe(1);
 });
 
-test('a bulk load without memory for staging splits its large commands', async () => {
-  refusal = 'STORE_FULL';
-  expect(await run('MULTI; SET k v; RPUSH l * ~ ~ ~; SADD s *; EXEC')).toEqual(['OK', 5_003, 5_000]);
-});
+test.each(['SET k v; RPUSH l * ~ ~ ~; SADD s *', 'SADD s *'])(
+  'a transaction without memory for staging splits no command of %s',
+  async (lines) => {
+    refusal = 'STORE_FULL';
+    expect(String(await run(`MULTI; ${lines}; EXEC`))).toMatch(/^-OOM/);
+    expect(await run('DBSIZE')).toBe(0);
+  },
+);
 
 test('the scripts of a transaction share one copy of the KEYS result', async () => {
   await run('MSET *');

@@ -3,7 +3,6 @@
  * moment if it says so (I47). To the history, it is a read of every key.
  */
 import { isInternalError } from '../../../src/base/errors.js';
-import { THRESHOLDS } from '../../../src/base/thresholds.js';
 import { stringsIn } from '../../support/memory-spool.js';
 import { historyKeys } from '../history-operations.js';
 import { outcomeOf, type SimRedisClient } from '../redis/redis-client.js';
@@ -33,15 +32,12 @@ async function backUp(run: WorkloadRun, client: SimRedisClient, prefix: string, 
   const wasDisturbed = world.disturbances.fromNow();
   const names = ['first', 'second', 'left', 'right'].map((name) => prefix + name);
   const [first = '', second = '', left = '', right = ''] = names;
-  // Blind writes that count as large run as a pipeline if they lack memory. A read keeps them atomic.
-  const countsAsLarge = THRESHOLDS.scriptWrittenKeys < 2 || world.parameters.workload.stagingHost !== undefined;
-  const guard = countsAsLarge ? [['GET', left]] : [];
   const state = { isTaken: false, acknowledged: 0 };
   const write = async (): Promise<void> => {
     if (outcomeOf(await client.ask('INCR', first)) !== 'done') return;
     state.acknowledged++;
     await client.ask('INCR', second);
-    await client.send([['MULTI'], ['INCR', left], ['INCR', right], ...guard, ['EXEC']]);
+    await client.send([['MULTI'], ['INCR', left], ['INCR', right], ['EXEC']]);
   };
   await write();
   const { acknowledged } = state;

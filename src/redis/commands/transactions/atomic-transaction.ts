@@ -15,8 +15,6 @@ import { requestedLists } from '../../executor/key-lists.js';
 import { type Retries, retriesFor } from '../../fallback/index.js';
 import { textOf, type WatchedKey } from '../../program/program.js';
 import { isDirectCall, runDirectTransaction } from '../../requests/direct-transaction.js';
-import { isTooLarge } from '../../requests/program-request.js';
-import { NoMemoryToStage } from '../../requests/staged-request.js';
 import { argumentBytes, estimateElements, exceeds } from '../../requests/unit-size.js';
 import { isEncoded, type Reply } from '../../resp/replies.js';
 import { ANY_KEY, routingKeys } from '../../spec/unstorable-keys.js';
@@ -25,7 +23,7 @@ import { listKeys } from '../scripting/script-execution.js';
 import { repliesOf, type Step, stepsOf } from './transaction-steps.js';
 
 /** The replies of the commands, or the reason why nothing was done. */
-type Outcome = readonly Reply[] | 'changed' | { readonly refusal: Reply; readonly isSizeLimit: boolean };
+type Outcome = readonly Reply[] | 'changed' | { readonly refusal: Reply };
 
 interface Unit {
   /** The steps that have keys. */
@@ -53,8 +51,7 @@ export async function tryAtomically(
     outcome = await client.requests.runAsBarrier((ask) => send(client, ask, unit));
   } catch (error) {
     if (!(error instanceof DcacheError)) throw error;
-    const isSizeLimit = isTooLarge(error) || error instanceof NoMemoryToStage;
-    return { refusal: failureReply(error, !unit.readsOnly), isSizeLimit };
+    return { refusal: failureReply(error, !unit.readsOnly) };
   }
   if (typeof outcome === 'string') return outcome;
   if (!('refusal' in outcome)) return repliesOf(client, steps, outcome);
@@ -121,7 +118,7 @@ async function send(client: RedisClient, ask: Ask, unit: Unit): Promise<Outcome>
   };
   const replies = await executeAtomically(client, ask, keys, list);
   if (typeof replies === 'string') return replies;
-  if ('refused' in replies) return { refusal: { type: 'encoded', bytes: replies.refused }, isSizeLimit: true };
+  if ('refused' in replies) return { refusal: { type: 'encoded', bytes: replies.refused } };
   return inSlices(
     mapPaced(replies.slice(prefix.length, prefix.length + sent.length), (bytes): Reply => ({ type: 'encoded', bytes })),
   );

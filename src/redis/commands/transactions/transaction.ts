@@ -18,7 +18,7 @@ import {
 } from '../../definition/queued-commands.js';
 import { isMultiKey } from '../../exec/plan-route.js';
 import { runQueued } from '../../exec/run-command.js';
-import { countFallback, runAsPipeline, tryBulkLoad } from '../../fallback/index.js';
+import { countFallback, runAsPipeline } from '../../fallback/index.js';
 import type { WatchedKey } from '../../program/program.js';
 import { forEachKey } from '../../requests/multi-key.js';
 import { argumentBytes, limitRefusal } from '../../requests/unit-size.js';
@@ -37,10 +37,7 @@ export async function runTransaction(
   let bytes = 0;
   await inSlices(forEachPaced(queued, ({ args }) => (bytes += argumentBytes(args))));
   const refusal = limitRefusal(queued.length, bytes);
-  if (refusal !== undefined)
-    return (
-      (watched.length === 0 ? await tryBulkLoad(client, queued, runQueued) : undefined) ?? failureReply(refusal, false)
-    );
+  if (refusal !== undefined) return failureReply(refusal, false);
   const replies: Reply[] = [];
   for (let from = 0; ;) {
     const end = indexOrEnd(queued, from, writesAllKeys);
@@ -91,11 +88,7 @@ function preambleLength(queued: readonly QueuedCommand[]): number {
 async function runUnguarded(client: RedisClient, queued: readonly QueuedCommand[]): Promise<Reply> {
   if (!hasSeveralRequests(queued) && !queued.some(isBlockingPop)) return runSequentially(client, queued);
   const outcome = await tryAtomically(client, queued, []);
-  if (typeof outcome === 'object') {
-    if (!('refusal' in outcome)) return outcome;
-    if (!outcome.isSizeLimit) return outcome.refusal;
-    return (await tryBulkLoad(client, queued, runQueued)) ?? outcome.refusal;
-  }
+  if (typeof outcome === 'object') return 'refusal' in outcome ? outcome.refusal : outcome;
   countFallback(client, 'transaction');
   return runAsPipeline(client, queued, runQueued);
 }
