@@ -156,7 +156,7 @@ async function repository(): Promise<string> {
   const manifest = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as Record<string, unknown>;
   const tools = Object.entries(manifest['devDependencies'] as Record<string, string>);
   manifest['devDependencies'] = Object.fromEntries(tools.filter(([name]) => BUILD_TOOLS.includes(name)));
-  delete manifest['optionalDependencies'];
+  delete (manifest['optionalDependencies'] as Record<string, string>)['@ronomon/reed-solomon'];
   writeFileSync(join(folder, 'package.json'), JSON.stringify(manifest));
   withoutTypeCheck(folder);
   const author = ['-c', 'user.name=test', '-c', 'user.email=test@localhost'];
