@@ -15,7 +15,8 @@ async function surfaceFrom(release: Release, shape: ClusterShape, program: Progr
   await withRelease(release, shape, async (scenario) => {
     for (const id of scenario.founders) scenario.choose(id, program);
     scenario.commandsOf = program;
-    await scenario.startAll();
+    // The last release has no memory limit by default, and then reports a capacity of null.
+    await scenario.startAll(program === 'this build' ? { 'max-memory': 'off' } : {});
     await scenario.untilReady(...scenario.founders);
     surface = await surfaceOf(scenario);
   });
