@@ -35,9 +35,13 @@ export class SegmentPasses {
   private run(segments: number): void {
     if (this.isRunning) return;
     this.isRunning = true;
-    for (let left = segments; left > 0 && this.passes.first !== undefined; left--)
-      if (this.passes.first.next().done === true) this.passes.shift();
-    this.isRunning = false;
-    this.isEmpty = this.passes.length === 0;
+    try {
+      for (let left = segments; left > 0 && this.passes.first !== undefined; left--)
+        if (this.passes.first.next().done === true) this.passes.shift();
+    } finally {
+      // The group outlives an internal error. A pass that has thrown is done, so the next step drops it.
+      this.isRunning = false;
+      this.isEmpty = this.passes.length === 0;
+    }
   }
 }
