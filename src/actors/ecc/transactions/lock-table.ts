@@ -116,12 +116,19 @@ export class LockTable {
   wake(): void {
     if (this.isWaking) return;
     this.isWaking = true;
-    while (this.released.length > 0) {
-      const waiters = this.released.sort((a, b) => a.ageMs - b.ageMs);
-      this.released = [];
-      for (const { resume } of waiters) resume();
+    let waiters: Waiter[] = [];
+    let next = 0;
+    try {
+      while (this.released.length > 0) {
+        waiters = this.released.sort((a, b) => a.ageMs - b.ageMs);
+        this.released = [];
+        for (next = 0; next < waiters.length;) waiters[next++]!.resume();
+      }
+    } finally {
+      // After an internal error, the remaining waiters resume with the next call.
+      if (next < waiters.length) this.released = waiters.slice(next).concat(this.released);
+      this.isWaking = false;
     }
-    this.isWaking = false;
   }
 
   private holderOf(name: string): Lockset | undefined {
