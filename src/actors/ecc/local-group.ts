@@ -182,8 +182,11 @@ export class LocalGroup implements GroupPort {
   step(nowMs: number): boolean {
     this.idleReport = undefined;
     this.isFlushing = true;
-    this.replica.flush(nowMs);
-    this.isFlushing = false;
+    try {
+      this.replica.flush(nowMs);
+    } finally {
+      this.isFlushing = false;
+    }
     if (!this.replica.passes.isEmpty) this.passesJob.wake();
     if (this.useReports.isSending) this.useReports.step(nowMs);
     const { rolesChanged, committed, needed } = this;
