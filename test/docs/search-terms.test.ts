@@ -7,7 +7,7 @@ const TERMS: Readonly<Record<string, readonly string[]>> = {
   'docs/guides/client-failover.md': ['failover', 'Sentinel'],
   'docs/guides/client-side-caching.md': ['client-side caching'],
   'docs/guides/concepts.md': ['erasure coding', 'Reed-Solomon', 'glossary'],
-  'docs/guides/consistency.md': ['atomic', 'consistency', 'stale', 'transaction', 'CROSSSLOT'],
+  'docs/guides/consistency.md': ['atomic', 'consistency', 'stale', 'transaction'],
   'docs/guides/data-types.md': ['blocking', 'HyperLogLog', 'bitmap', 'geospatial'],
   'docs/guides/migration.md': ['migration'],
   'docs/guides/pub-sub.md': ['pub/sub'],

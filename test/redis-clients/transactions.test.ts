@@ -50,12 +50,30 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   });
 
   if (shape.mode === 'ecc') {
-    test('the Redis Cluster port restricts a script to its hash slot', async () => {
-      const socket = await RedisSocket.open(cluster?.planOf('n1').redisCluster ?? '');
-      expect(await socket.ask('EVAL', "redis.call('GET', 'a') return redis.call('GET', 'b')", '0')).toMatch(
-        /^-CROSSSLOT /,
-      );
+    const atClusterPort = (node: string): Promise<RedisSocket> =>
+      RedisSocket.open(cluster?.planOf(node).redisCluster ?? '');
+
+    test('the Redis Cluster port runs scripts, moves and watched transactions across hash slots', async () => {
+      const socket = await atClusterPort('n1');
+      const script = "redis.call('RPUSH', 'from', 1, 2) return redis.call('RPUSH', 'to', 3)";
+      expect(await socket.ask('EVAL', script, '0')).toBe(':1\r\n');
+      expect(await socket.ask('LMOVE', 'from', 'to', 'LEFT', 'LEFT')).toBe('$1\r\n1\r\n');
+      expect(await socket.ask('WATCH', 'from', 'to')).toBe('+OK\r\n');
+      for (const words of [['MULTI'], ['LLEN', 'from'], ['DEL', 'from', 'to']]) await socket.ask(...words);
+      expect(await socket.ask('EXEC')).toBe('*2\r\n:1\r\n:2\r\n');
       socket.close();
+    });
+
+    test('of two concurrent RENAMENX of one key at the Redis Cluster port, one succeeds', async () => {
+      const sockets = await Promise.all(['n1', 'n2'].map(atClusterPort));
+      for (let round = 0; round < 20; round++) {
+        await ask(`SET job${round} x`);
+        const replies = await Promise.all(
+          sockets.map((each, i) => each.ask('RENAMENX', `job${round}`, `taken${round}:${i}`)),
+        );
+        expect(replies.toSorted()).toEqual(['-ERR no such key\r\n', ':1\r\n']);
+      }
+      for (const each of sockets) each.close();
     });
   }
 

@@ -121,15 +121,13 @@ export function commandsRequest(
   return requestFor(keys, { program: encodeCommands({ watched: [], commands, protocol: 2 }), readsOnly });
 }
 
-/** Returns undefined if the cluster version does not allow the script yet. */
-export function repliesIn(reply: KvReply): readonly unknown[] | undefined {
+export function repliesIn(reply: KvReply): readonly unknown[] {
   if (reply.type === 'get') return [reply.value && toLatin1(reply.value)];
   assert(reply.type === 'transaction' && reply.encodedReply !== undefined, 'a program is answered with replies');
   const replies = decodeReplies(encodedReplyOf(reply));
   assert(typeof replies === 'object', 'a small transaction is executed');
   const text =
     'refused' in replies ? toLatin1(replies.refused) : `*${replies.length}\r\n${replies.map(toLatin1).join('')}`;
-  if (text.startsWith('-CROSSSLOT')) return undefined;
   const decoded = decodeReply(text);
   assert(Array.isArray(decoded) && !text.includes('\n-'), text);
   return decoded as readonly unknown[];

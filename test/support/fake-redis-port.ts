@@ -100,7 +100,7 @@ export class FakeRedisPort {
     return port;
   }
 
-  /** Opens a Redis Cluster port in ecc mode that owns all slots. Its commands are atomic only within a hash slot. */
+  /** Opens a Redis Cluster port in ecc mode that owns all slots. */
   static async openClusterPort(execute: Execute, access?: Access): Promise<FakeRedisPort> {
     const self = { id: 'f'.repeat(40), host: '127.0.0.1', port: 0 };
     const port = await FakeRedisPort.open(execute, access, { self, byPartition: [self], epoch: 1 });

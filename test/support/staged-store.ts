@@ -48,7 +48,7 @@ export class StagedStore {
   /** Runs a Lua script in one step, and returns its encoded reply. */
   runInOneStep(text: string): string {
     const { engine, store } = this;
-    engine.begin((request) => store.read(request, store.timeMs), store.timeMs, undefined, true);
+    engine.begin((request) => store.read(request, store.timeMs), store.timeMs, true);
     const { encodedReply, isStopped } = engine.run(scriptOf(text), []);
     assert(!isStopped, 'the script fits one step');
     for (const write of engine.changes()) if (isWrite(write)) store.apply(write);

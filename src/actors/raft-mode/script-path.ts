@@ -284,7 +284,7 @@ export class ScriptPath {
 
   private runGroup({ keys, scripts }: Group, wallMs: number, isRestart: boolean): void {
     const { engine, beginReads, unlogged } = this.deps;
-    engine.begin(beginReads(), wallMs, undefined, this.deps.supportsCollections());
+    engine.begin(beginReads(), wallMs, this.deps.supportsCollections());
     const answers: Uint8Array[] = [];
     const events: KeyEvent[] = [];
     let mayUseReserve = true;

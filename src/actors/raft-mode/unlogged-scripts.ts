@@ -134,12 +134,7 @@ export class UnloggedScripts {
     const wallMs = timeMs - store.clockOffsetMs;
     const lone = engine.runSingle(request, this.readApplied, wallMs);
     if (lone !== undefined && lone.write === undefined) return scriptReply(lone.encodedReply);
-    engine.begin(
-      unlessLocked(beginReads(), this.locks),
-      wallMs,
-      undefined,
-      store.memoryRules.supportsCollections === true,
-    );
+    engine.begin(unlessLocked(beginReads(), this.locks), wallMs, store.memoryRules.supportsCollections === true);
     const { encodedReply, isStopped } = engine.run(request.script, request.requests);
     return isStopped || engine.changes().length === 0 ? scriptReply(encodedReply) : undefined;
   }

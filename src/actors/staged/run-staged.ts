@@ -8,7 +8,7 @@ import { fieldsIn } from '../../protocol/fields.js';
 import type { RemoteKeys } from '../../core/store/overlay/overlay-key.js';
 import { isStorableKey } from '../../protocol/request-checks.js';
 import { ALWAYS, NO_EXPIRY, type KeyRequest, type Script, replacement } from '../../protocol/requests.js';
-import type { BuiltKeys, ScriptEngine, StagedProgram, StagedResult } from '../../core/store/scripts.js';
+import type { ScriptEngine, StagedProgram, StagedResult } from '../../core/store/scripts.js';
 import type { BatchEffects, StoredKey } from '../../core/store/staged/plan-batch.js';
 import type { ExecutionClaim } from './execution-claim.js';
 import { Conflict, type KeySource } from './key-source.js';
@@ -29,7 +29,6 @@ export interface StagedRunDeps {
   readonly claim: Pick<ExecutionClaim, 'onUsage'>;
   readonly script: Script;
   readonly declared: readonly Uint8Array[];
-  readonly isHere?: BuiltKeys;
   /** Makes random choices the same in each run. */
   readonly seed: number;
   readonly wallMs: () => number;
@@ -86,7 +85,7 @@ export function withKeyOverhead(growthBytes: number): number {
  * @param waits How often it may wait for the keys of a command instead of guessing.
  */
 async function runOnce(
-  { source, seed, isHere }: StagedRunDeps,
+  { source, seed }: StagedRunDeps,
   program: StagedProgram,
   keys: MeteredKeys,
   nowMs: number,
@@ -105,7 +104,7 @@ async function runOnce(
     prefetch: (key) => waits.left > 0 && !isGuessing() && keys.prefetch(key),
     onUsage: (bytes) => (keys.runBytes = bytes),
   };
-  const slices = program.run(keys.beginRun(), nowMs, remote, isHere);
+  const slices = program.run(keys.beginRun(), nowMs, remote);
   for (let idleSlices = 0; ;) {
     const { missCount } = keys;
     const { value: result } = slices.next();

@@ -50,14 +50,6 @@ export class KeyNeeded extends Error {
 }
 
 /**
- * Called for each undeclared key that a script uses. Returns false if the key belongs elsewhere, and may throw
- * KeyNeeded.
- * @param key The key in its stored form.
- * @param isCluster Whether the client uses the Redis Cluster port.
- */
-export type BuiltKeys = (key: Uint8Array, isCluster: boolean) => boolean;
-
-/**
  * A script that processes so much that it runs in many time slices, on its own overlay (docs/internals/replication.md,
  * I27).
  */
@@ -88,9 +80,9 @@ export interface StagedProgram {
   /**
    * Runs the program on a new overlay, and yields every few milliseconds. A run may be abandoned at any pause, and
    * followed by another. Its pauses depend only on the work done, so that a simulation can be repeated.
-   * @throws KeyNeeded if `read` or `isLocal` does.
+   * @throws KeyNeeded if `read` does.
    */
-  run(read: ReadKey, nowMs: number, remote: RemoteKeys, isLocal?: BuiltKeys): Paced<StagedResult>;
+  run(read: ReadKey, nowMs: number, remote: RemoteKeys): Paced<StagedResult>;
   /** Returns the result that replaces that of any run, once the program has been killed. */
   resultIfKilled(): StagedResult | undefined;
   /** Releases the program, which can no longer be killed. Call it whatever the outcome. */
@@ -113,16 +105,9 @@ export interface ScriptEngine {
    * Starts a new private copy.
    * @param read Reads the current state of a key.
    * @param nowMs The time for all subsequent scripts.
-   * @param isLocal Checks undeclared keys. By default all keys are local.
    * @param supportsCollections The value in the store's `MemoryRules`.
    */
-  begin(
-    read: ReadKey,
-    nowMs: number,
-    isLocal: BuiltKeys | undefined,
-    supportsCollections: boolean,
-    remote?: RemoteKeys,
-  ): void;
+  begin(read: ReadKey, nowMs: number, supportsCollections: boolean, remote?: RemoteKeys): void;
   /**
    * Runs a script. Nothing in the script makes it throw, except KeyNeeded.
    * @param keys Gets of the keys that the script has declared.
@@ -136,13 +121,7 @@ export interface ScriptEngine {
    */
   runSingle(request: ScriptedTransaction, read: ReadKey, nowMs: number): SingleCommandResult | undefined;
   /** Like `begin` followed by `run`, but runs alongside other scripts. */
-  beginLong(
-    request: ScriptedTransaction,
-    read: ReadKey,
-    nowMs: number,
-    isLocal?: BuiltKeys,
-    remote?: RemoteKeys,
-  ): LongScript;
+  beginLong(request: ScriptedTransaction, read: ReadKey, nowMs: number, remote?: RemoteKeys): LongScript;
   /** @param script The program and its declared keys are the result of `splitStagedProgram`. */
   openStaged(script: Script, keys: readonly Uint8Array[], waitedMs?: number): StagedProgram;
   /** Returns the name of the program's command, which is one of a fixed set. */

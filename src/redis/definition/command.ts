@@ -6,7 +6,6 @@ import { NO_EXPIRY, type KeyRequest, type Lifetime, type LifetimeCondition } fro
 import { MAX_48_BITS } from '../../protocol/codecs/field-bytes.js';
 import type { Ask, KvAnswer } from '../../service/ask.js';
 import type { RedisClient } from '../client/redis-client.js';
-import type { SlotOwners } from '../client/slot-owners.js';
 import { textOf } from '../program/program.js';
 import type { Reply } from '../resp/replies.js';
 import type { CommandSpec, CommandFlag, CommandGroup } from '../spec/command-spec.js';
@@ -104,23 +103,6 @@ export function unlessWrongType<Result>(read: () => Result): Result | null {
     if (error instanceof DcacheError && error.code === 'WRONG_TYPE') return null;
     throw error;
   }
-}
-
-/**
- * Returns advice on how to put keys in the same hash slot.
- * @param isCluster Whether this is the Redis Cluster port, whose clients have only database 0.
- */
-export function sameSlotHint(isCluster: boolean): string {
-  const hashTagHint = 'give them a common hash tag, like {cart:7}items and {cart:7}total';
-  return isCluster
-    ? hashTagHint
-    : `${hashTagHint}, or use one of the databases 8 to 15, whose keys are all in one slot`;
-}
-
-/** @param owners The slot owners, on the Redis Cluster port. */
-export function crossSlot(owners: SlotOwners | undefined): CommandError {
-  const remedy = sameSlotHint(owners !== undefined);
-  return new CommandError(`CROSSSLOT Keys in request don't hash to the same slot: ${remedy}`);
 }
 
 const CONDITIONS: ReadonlyMap<string, LifetimeCondition> = new Map([

@@ -13,7 +13,7 @@ import { routingKeys } from '../spec/unstorable-keys.js';
 export type Tier = 'one-step' | 'staged';
 
 export type Route =
-  | { readonly type: 'connection' | 'request' | 'per-key' | 'gather' | 'cross-slot' }
+  | { readonly type: 'connection' | 'request' | 'direct' | 'keyless' }
   | { readonly type: 'single' | 'no-touch' | Tier; readonly keys: readonly Uint8Array[] };
 
 /** A `lone` command has a reply slot, a `queued` one does not, and `run` has already been called for a `handler`. */
@@ -22,12 +22,7 @@ export type Origin = 'lone' | 'queued' | 'handler';
 /** The part of a client on which routes depend. */
 export interface RouteContext {
   readonly isNoTouch: boolean;
-  readonly node: {
-    readonly alwaysStages: boolean;
-    /** Set at the Redis Cluster port. */
-    readonly owners: object | undefined;
-    readonly service: { areColocated(keys: readonly Uint8Array[]): boolean };
-  };
+  readonly node: { readonly alwaysStages: boolean };
 }
 
 interface UnitSize {
@@ -39,33 +34,27 @@ interface UnitSize {
 
 const CONNECTION: Route = { type: 'connection' };
 const REQUEST: Route = { type: 'request' };
-const PER_KEY: Route = { type: 'per-key' };
+const DIRECT: Route = { type: 'direct' };
+const KEYLESS: Route = { type: 'keyless' };
 
 export function planRoute(context: RouteContext, command: Command, args: readonly Buffer[], origin: Origin): Route {
-  const { alwaysStages, owners } = context.node;
+  const { alwaysStages } = context.node;
   if (context.isNoTouch && origin === 'lone' && isPlainRead(command)) {
     const keys = extractKeys(command, args);
-    // The Redis Cluster port splits a command by slot.
-    const isOneUnit = keys.length === 1 || (keys.length > 1 && owners === undefined);
-    if (isOneUnit && keys.every(isStorableKey)) return { type: 'no-touch', keys };
+    if (keys.length > 0 && keys.every(isStorableKey)) return { type: 'no-touch', keys };
   }
   if (command.run !== undefined && origin !== 'handler') return CONNECTION;
   const mayBeFast = origin === 'lone' && !alwaysStages && args.length <= ITEMS_PER_SLICE;
   const isDirect = command.isDirect === true;
   if (isDirect && !isMultiKey(command, args) && !hasManyFields(command, args)) {
     if (mayBeFast) return REQUEST;
-    if (!isFieldCommand(command) && !alwaysStages) return PER_KEY;
+    if (!isFieldCommand(command) && !alwaysStages) return DIRECT;
   }
   const named = extractKeys(command, args);
   if (mayBeFast && !isDirect && named.length === 1 && named.every(isStorableKey))
     return { type: 'single', keys: named };
   const keys = routingKeys(named);
-  if (isDirect && !isFieldCommand(command)) {
-    if (!canBeAtomic(context, keys)) return PER_KEY;
-  } else if (keys.length === 0 || !canBeAtomic(context, keys)) {
-    // Without keys the handler reports what is wrong with its arguments.
-    return { type: keys.length === 0 || !command.flags.includes('write') ? 'gather' : 'cross-slot' };
-  }
+  if (keys.length === 0) return KEYLESS;
   return { type: tierOf(context, command, args, keys.length), keys };
 }
 
@@ -78,15 +67,6 @@ export function firstTier({ node }: RouteContext, { items = 0, elements = 0, byt
   const isLarge =
     items > THRESHOLDS.oneStepKeys || elements > THRESHOLDS.oneStepElements || bytes > LIMITS.maxTransactionBytes;
   return isLarge || node.alwaysStages ? 'staged' : 'one-step';
-}
-
-/** Returns whether the client's commands are atomic whichever keys they use. The Redis Cluster port keeps to hash slots. */
-export function spansPartitions({ node }: RouteContext): boolean {
-  return node.owners === undefined;
-}
-
-export function canBeAtomic(context: RouteContext, keys: readonly Uint8Array[]): boolean {
-  return spansPartitions(context) || context.node.service.areColocated(keys);
 }
 
 /** Returns whether a direct command may be too large for one step. One on a string handles a value of any size. */

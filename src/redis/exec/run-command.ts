@@ -2,11 +2,10 @@
 import { requestBytes } from '../../protocol/request-sizes.js';
 import { withDescribe, isWrite } from '../../protocol/requests.js';
 import type { RedisClient, QueuedCommand } from '../client/redis-client.js';
-import { type Command, crossSlot } from '../definition/command.js';
+import type { Command } from '../definition/command.js';
 import { SingleCommand } from '../executor/single-command.js';
-import { scatterGather } from '../fallback/index.js';
 import { SMALL_WRITE_BYTES } from '../ordering/connection-order.js';
-import { requestsOf, runDirect } from '../requests/direct-command.js';
+import { requestsOf, runDirect, runKeyless } from '../requests/direct-command.js';
 import { requestFor } from '../requests/program-request.js';
 import type { Reply } from '../resp/replies.js';
 import { runBatched } from './command-batch.js';
@@ -47,22 +46,20 @@ export function runHandler(client: RedisClient, command: Command, args: Args, op
 }
 
 function follow(route: Route, client: RedisClient, command: Command, args: Args, options?: CallOptions): Running {
-  const { requests, protocol } = client;
+  const { requests } = client;
   const { activity } = client.node.service;
   switch (route.type) {
     case 'connection':
       return command.run!(client, args);
     case 'request':
-    case 'per-key':
+    case 'direct':
       return (options?.runPerKey ?? runDirect)(requests, command, args, activity);
     case 'single':
       return joinBatch(client, command, args, route.keys);
     case 'no-touch':
       return readNoTouch(client, command, args, route.keys);
-    case 'gather':
-      return requests.runAsBarrier((ask) => scatterGather(ask, command, args, protocol, activity));
-    case 'cross-slot':
-      throw crossSlot(client.node.owners);
+    case 'keyless':
+      return runKeyless(command, args);
     case 'one-step':
     case 'staged': {
       const Call = command.isDirect === true && !isFieldCommand(command) ? MultiKeyCall : CommandCall;

@@ -19,10 +19,9 @@ import type { KeyReply } from '../../protocol/replies.js';
 import { checkKey, isStorableKey } from '../../protocol/request-checks.js';
 import { requestBytes } from '../../protocol/request-sizes.js';
 import type { EventClass, KeyEvent, KeyRequest } from '../../protocol/requests.js';
-import type { BuiltKeys } from '../../core/store/scripts.js';
 import { eventsOf } from '../../core/store/watch/key-events.js';
 import { countLookup, isHit, isLookup } from '../../service/reports/activity/lookups.js';
-import { arg, type Command, CommandError, hasArity, sameSlotHint } from '../definition/command.js';
+import { arg, type Command, CommandError, hasArity } from '../definition/command.js';
 import { databaseNumber } from '../definition/database-number.js';
 import { checkElementSizes } from '../definition/element-size.js';
 import { failureReply } from '../definition/error-replies.js';
@@ -42,7 +41,6 @@ import type { ProgramLookups } from './program-lookups.js';
 interface WiderScope extends Pick<ScriptScope, 'isCluster' | 'prefixes'> {
   /** The database for subsequent commands. A script may select another one. */
   database: number;
-  readonly isHere: BuiltKeys;
   /** Returns the key lists for KEYS. */
   readonly lists: () => KeyLists;
 }
@@ -307,9 +305,8 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
   }
 
   /**
-   * Checks that a key may be used. A key that a script builds is checked against its user's permissions. At the Redis
-   * Cluster port it must also be in the hash slot of the declared keys.
-   * @throws CommandError or KeyNeeded
+   * Checks that a key may be used. A key that a script builds is checked against its user's permissions.
+   * @throws CommandError
    */
   protected requireUsable(key: Uint8Array): void {
     const {
@@ -320,7 +317,7 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
       if (command !== undefined && command.isDirect !== true && mayCreateKeys(command)) checkKey(key);
       return;
     }
-    if (scope !== undefined && mayUseKey(scope, nameOf(key)) && scope.isHere(key, scope.isCluster)) return;
+    if (scope !== undefined && mayUseKey(scope, nameOf(key))) return;
     if (this.deps.declared.has(key)) return;
     const name = Buffer.from(nameOf(key)).toString().slice(0, 200);
     if (scope === undefined) {
@@ -329,8 +326,7 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
           `${name}, and read them from KEYS`,
       );
     }
-    if (!mayUseKey(scope, nameOf(key))) throw new CommandError(`NOPERM the user may not use the key "${name}"`);
-    throw undeclaredKeyError(name, scope.isCluster);
+    throw new CommandError(`NOPERM the user may not use the key "${name}"`);
   }
 
   protected withoutKeys(name: string, args: readonly Buffer[]): Reply | Paced<Reply> {
@@ -407,9 +403,4 @@ function handledBytes(overlay: TransactionOverlay, request: KeyRequest, reply: K
   if (request.type !== 'get' || reply.type !== 'get') return 0;
   if (request.range === undefined) return reply.value?.length ?? 0;
   return overlay.costOfRange(request.key, reply.value?.length ?? 0, false);
-}
-
-function undeclaredKeyError(name: string, isCluster: boolean): CommandError {
-  const problem = `CROSSSLOT the script uses the key '${name}', which is not in the hash slot of its declared keys`;
-  return new CommandError(`${problem}: ${sameSlotHint(isCluster)}`);
 }

@@ -86,6 +86,17 @@ export function replyFrom(
   }
 }
 
+function usesKey(): never {
+  throw new DcacheError('INTERNAL', 'a command that names no key has used one');
+}
+
+const NO_KEYS = remoteContext({ ask: usesKey, open: usesKey });
+
+/** Runs a command whose arguments name no key. Its handler reports what is wrong with them, or returns its help. */
+export function runKeyless({ handler }: Command, args: readonly Buffer[]): Reply {
+  return replyOf(handler?.(NO_KEYS, args) ?? null);
+}
+
 export type RequestSender = Pick<ConnectionOrder, 'execute'>;
 
 /** Runs a direct command with any number of keys. With very many it runs in pieces, whose counts are summed. */

@@ -6,15 +6,13 @@ import { LIMITS } from '../../base/limits.js';
 import { inSlices } from '../../base/scheduling/slices.js';
 import type { ReadKey, RemoteKeys } from '../../core/store/overlay/overlay-key.js';
 import type { Script } from '../../protocol/requests.js';
-import { type BuiltKeys, KeyNeeded, type ScriptReply, type ScriptEngine } from '../../core/store/scripts.js';
+import { KeyNeeded, type ScriptReply, type ScriptEngine } from '../../core/store/scripts.js';
 import { isTooLargeResult } from '../program/program.js';
 
 /** The script's answer, or the first key that it has used. */
 export type KeylessOutcome = ScriptReply | Uint8Array;
 
-const READ_NOTHING: ReadKey = () => ({ type: 'get', value: null, version: 0 });
-
-const NONE_LOCAL: BuiltKeys = (key) => {
+const STOP_AT_KEY: ReadKey = ({ key }) => {
   throw new KeyNeeded(key);
 };
 
@@ -29,7 +27,7 @@ const NO_KEYS: RemoteKeys = {
 /** Runs the script in one step. Returns undefined if it needs `runKeylessSliced`. */
 export function tryRunKeyless(engine: ScriptEngine, script: Script): KeylessOutcome | undefined {
   if (script.program.length > LIMITS.maxTransactionBytes) return undefined;
-  engine.begin(READ_NOTHING, Date.now(), NONE_LOCAL, true);
+  engine.begin(STOP_AT_KEY, Date.now(), true);
   try {
     const answer = engine.run(script, []);
     return isTooLargeResult(answer.encodedReply) ? undefined : answer;
@@ -40,7 +38,7 @@ export function tryRunKeyless(engine: ScriptEngine, script: Script): KeylessOutc
 
 export function runKeylessSliced(engine: ScriptEngine, script: Script): Promise<KeylessOutcome> {
   const program = engine.openStaged(script, []);
-  return inSlices(program.run(READ_NOTHING, Date.now(), NO_KEYS, NONE_LOCAL))
+  return inSlices(program.run(STOP_AT_KEY, Date.now(), NO_KEYS))
     .catch(keyOf)
     .finally(() => program.release());
 }

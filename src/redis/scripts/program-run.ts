@@ -10,7 +10,7 @@ import { UndecodableValue } from '../../core/compression/undecodable-value.js';
 import { nameOf } from '../../protocol/databases.js';
 import type { TransactionOverlay } from '../../core/store/overlay/transaction-overlay.js';
 import type { KeyEvent } from '../../protocol/requests.js';
-import { type BuiltKeys, KeyNeeded, type ScriptReply } from '../../core/store/scripts.js';
+import { KeyNeeded, type ScriptReply } from '../../core/store/scripts.js';
 import type { KeyWatch } from '../../core/store/watch/key-watch.js';
 import { KeyReserved, mustWait } from '../../core/store/watch/reservations.js';
 import { type Command, CommandError } from '../definition/command.js';
@@ -52,8 +52,6 @@ export interface Access {
 
 export const TOO_LARGE: ScriptReply = { encodedReply: TOO_LARGE_FOR_STEP, isStopped: true };
 
-const ALL_LOCAL: BuiltKeys = () => true;
-
 /** Stops a batch in which a program would see what an earlier one has pushed for blocked clients. */
 class BatchMustSplit extends Error {}
 
@@ -63,7 +61,6 @@ export class ProgramRun {
   /** Undefined while there are no subscribers. */
   private readonly events: KeyEvent[] | undefined;
   private readonly engine: EngineDeps;
-  private readonly isHere: BuiltKeys;
   private readonly claim = new MemoryClaim();
   private readonly lookups = new ProgramLookups();
   /** The key lists of the running script, set once it has called KEYS. */
@@ -75,12 +72,11 @@ export class ProgramRun {
   private readonly lastPriorProgram: number;
 
   /** @param waitedMs See `ScriptEngine.run`. */
-  constructor(engine: EngineDeps, overlay: TransactionOverlay, isHere = ALL_LOCAL, waitedMs = Infinity) {
+  constructor(engine: EngineDeps, overlay: TransactionOverlay, waitedMs = Infinity) {
     this.waitedMs = waitedMs;
     this.lastPriorProgram = overlay.script;
     this.engine = engine;
     this.overlay = overlay;
-    this.isHere = isHere;
     this.events = engine.watch?.wantsEvents === true ? [] : undefined;
     overlay.onPushed = (key) => this.onPushed(key);
     overlay.beginRequest();
@@ -146,7 +142,6 @@ export class ProgramRun {
         database: scope.database,
         isCluster: scope.isCluster,
         prefixes: scope.prefixes,
-        isHere: this.isHere,
         lists: () => (this.lists ??= new KeyLists(scope, this.overlay)),
       },
       isReadOnly: readsOnly || flags?.includes('no-writes') === true,

@@ -10,7 +10,6 @@ import type { RemoteKeys } from '../../core/store/overlay/overlay-key.js';
 import { type ReadKey, TransactionOverlay } from '../../core/store/overlay/transaction-overlay.js';
 import type { KeyRequest, Script, SeenKey } from '../../protocol/requests.js';
 import type {
-  BuiltKeys,
   SingleCommandResult,
   LongScript,
   ScriptReply,
@@ -54,7 +53,6 @@ export class ScriptRunner implements ScriptEngine, EngineDeps {
   /** One-step runs share these. */
   private readonly lua = new LuaRuntime(false);
   private readonly overlay = new TransactionOverlay(() => this.isExpiryPaused());
-  private isLocal: BuiltKeys | undefined;
   private readonly branchCache = new BranchCache();
   private readonly staged = new Set<StagedRunner>();
 
@@ -73,20 +71,13 @@ export class ScriptRunner implements ScriptEngine, EngineDeps {
     return this.lua.compiled.usage;
   }
 
-  begin(
-    read: ReadKey,
-    nowMs: number,
-    isLocal: BuiltKeys | undefined,
-    supportsCollections: boolean,
-    remote?: RemoteKeys,
-  ): void {
+  begin(read: ReadKey, nowMs: number, supportsCollections: boolean, remote?: RemoteKeys): void {
     if (remote !== undefined) this.lua.seed(remote.random);
-    this.isLocal = isLocal;
     this.overlay.begin(read, nowMs, supportsCollections, remote);
   }
 
   run(script: Script, keys: readonly KeyRequest[], waitedMs?: number): ScriptReply {
-    const run = new ProgramRun(this, this.overlay, this.isLocal, waitedMs);
+    const run = new ProgramRun(this, this.overlay, waitedMs);
     return new OneStepRun(this, run, this.lua, this.bounds).answer(script, keys);
   }
 
@@ -122,17 +113,11 @@ export class ScriptRunner implements ScriptEngine, EngineDeps {
     return [...this.staged].filter((runner) => runner.tryKill(kind)).length > 0;
   }
 
-  beginLong(
-    request: ScriptedTransaction,
-    read: ReadKey,
-    nowMs: number,
-    isLocal?: BuiltKeys,
-    remote?: RemoteKeys,
-  ): LongScript {
+  beginLong(request: ScriptedTransaction, read: ReadKey, nowMs: number, remote?: RemoteKeys): LongScript {
     const [lua, overlay] = [new LuaRuntime(true), new TransactionOverlay(this.isExpiryPaused)];
     if (remote !== undefined) lua.seed(remote.random);
     overlay.begin(read, nowMs, true, remote);
-    return new UnstagedRun(this, new ProgramRun(this, overlay, isLocal), lua, this.bounds).beginLong(request);
+    return new UnstagedRun(this, new ProgramRun(this, overlay), lua, this.bounds).beginLong(request);
   }
 
   *precompile(source: string): Paced<void> {

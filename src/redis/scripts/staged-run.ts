@@ -9,7 +9,7 @@ import { seedOfCluster, SipKeyHash } from '../../core/store/index/key-hash.js';
 import type { RemoteKeys } from '../../core/store/overlay/overlay-key.js';
 import { type ReadKey, TransactionOverlay } from '../../core/store/overlay/transaction-overlay.js';
 import type { Script } from '../../protocol/requests.js';
-import type { BuiltKeys, ScriptReply, ScriptKind, StagedResult } from '../../core/store/scripts.js';
+import type { ScriptReply, ScriptKind, StagedResult } from '../../core/store/scripts.js';
 import { inBucketOrder } from '../../core/store/staged/bucket-order.js';
 import { isReservedForWaiters, isUnchanged } from '../executor/command-list.js';
 import { DeclaredKeys } from '../executor/declared-keys.js';
@@ -100,11 +100,11 @@ export class StagedRunner {
   }
 
   /** See `StagedProgram`. */
-  *run(read: ReadKey, nowMs: number, remote: RemoteKeys, isHere?: BuiltKeys): Paced<StagedResult> {
+  *run(read: ReadKey, nowMs: number, remote: RemoteKeys): Paced<StagedResult> {
     const overlay = new TransactionOverlay(this.engine.isExpiryPaused);
     overlay.begin(read, nowMs, true, remote);
     overlay.minimizeState();
-    const run = new ProgramRun(this.engine, overlay, isHere, this.waitedMs);
+    const run = new ProgramRun(this.engine, overlay, this.waitedMs);
     const budget = new StagedBudget(this.limits, overlay);
     const slices = this.resultOf({ run, budget, remote });
     try {

@@ -73,7 +73,7 @@ export interface CommandSpec {
    * go straight to the store (direct-command.ts). Its events are those that the store derives from them.
    */
   readonly isDirect?: true;
-  /** Marks a handler whose only write replaces one key with its result, so that it can run by scatter-gather. */
+  /** Marks a handler whose only write replaces one key with its result. */
   readonly storesResult?: true;
   /**
    * Marks a consumer command, whose handler uses the delivery quota. If the whole result cannot be atomic, `upToCount`

@@ -18,7 +18,7 @@ export class CommandFixture {
     const key = Buffer.from('any');
     const requests = [key, ...extractKeys(command, args)].map((each) => ({ type: 'get', key: each }) as const);
     const program = encodeCommands({ watched: [], commands: [[name as Buffer, ...args]], protocol });
-    engine.begin((read) => store.read(read, nowMs), nowMs, undefined, true);
+    engine.begin((read) => store.read(read, nowMs), nowMs, true);
     const { encodedReply } = engine.run({ program, readsOnly: false }, requests);
     const done = store.apply({ type: 'transaction', key, unchanged: engine.seen, requests: engine.changes() });
     if (done.type !== 'transaction' || done.replies === null) throw new Error('the keys are as they were seen');

@@ -37,13 +37,6 @@ async function execute(each: KvRequest): Promise<KvReply> {
   return reply;
 }
 
-/** Commands on keys of several hash slots then run in steps. */
-async function useClusterPort(): Promise<void> {
-  await port.close();
-  port = await FakeRedisPort.openClusterPort(execute);
-  client = await port.connect();
-}
-
 /** Sends all commands at once, and returns the replies with spaces for line endings. */
 async function lines(...all: readonly string[]): Promise<string[]> {
   client.send(Buffer.concat(all.map((line) => request(...line.split(' ')))));
@@ -83,26 +76,6 @@ describe.each([
     expect(await client.ask('RESTORE', 'd', '0', await dumpOf('c'))).toBe('+OK\r\n');
     expect(await lines(`${length} d`, 'TTL d', 'DBSIZE')).toEqual([':1500', ':-1', ':3']);
   });
-});
-
-test('a copy that is evicted while being built does not overwrite the destination', async () => {
-  await useClusterPort();
-  await fill('RPUSH a');
-  await lines('SET b old');
-  beforeRequest = () => {
-    if (requests.length === 7) cache.store.advanceTime((cache.nowMs += 100_000));
-  };
-  expect(await lines('COPY a b REPLACE', 'GET b', 'DBSIZE')).toEqual([expect.stringMatching(/^-OOM/), '$3 old', ':2']);
-});
-
-test('a transaction does not delete a source that it could not merge', async () => {
-  await useClusterPort();
-  cache.isHere = () => false;
-  await lines('RPUSH all 1 2', 'SET batch new');
-  beforeRequest = () =>
-    cache.run("redis.call('RPUSH', KEYS[1], ARGV[1])", { keys: ['all'], args: [`${requests.length}`] });
-  const replies = await lines('MULTI', 'SORT all BY weight* STORE all', 'DEL batch', 'EXISTS batch', 'EXEC');
-  expect(replies.at(-1)).toMatch(/^\*3 -ERR .* keeps changing.* -ERR not executed.* :1$/);
 });
 
 test('its temporary key is in the same hash slot as its own key', () => {
@@ -267,13 +240,4 @@ describe.each([0, 3])('commands for 5,000 keys of database %i', (database) => {
     expect(await client.ask('MGET', ...keys)).toBe(values);
     expect(await client.ask('DEL', ...keys, 'none')).toBe(':5000\r\n');
   });
-});
-
-test('at the Redis Cluster port, an MSET of many slots reports a partial write if a later key is refused', async () => {
-  await useClusterPort();
-  beforeRequest = () => {
-    if (requests.length > 2_048) throw new DcacheError('STORE_FULL', 'full');
-  };
-  const pairs = Array.from({ length: 15_000 }, (_, i) => [`k${i}`, 'v']).flat();
-  expect(await client.ask('MSET', ...pairs)).toContain('12952 of 15000 keys may not have been written');
 });

@@ -96,8 +96,7 @@ describe.each([
         const isUsed = await takeUse(`${found.prefix}K`);
         if (isUsed === undefined || reply.startsWith('-')) continue;
         judged++;
-        // A lone OBJECT ENCODING fetches a small value, and so counts although it would not in Redis.
-        const counts = !PROBES.test(text) || (context === 'alone' && text === 'OBJECT ENCODING K');
+        const counts = !PROBES.test(text);
         if (isUsed !== counts) wrong.push(`${name}: ${text}`);
       }
     }

@@ -5,12 +5,10 @@ import { type Origin, planRoute, type Route } from '../../../src/redis/exec/plan
 
 interface Setting {
   readonly origin?: Origin;
-  readonly owners?: object;
   readonly isNoTouch?: boolean;
 }
 
 const LARGE = 'x'.repeat(2 * 1024 ** 2);
-const CLUSTER_PORT = { owners: {} };
 
 /** The compiler requires one entry for each member of the union. */
 const CASES: Record<Route['type'], readonly (readonly [line: string, setting?: Setting])[]> = {
@@ -20,21 +18,15 @@ const CASES: Record<Route['type'], readonly (readonly [line: string, setting?: S
   'one-step': [['del a b'], ['rpush a x', { origin: 'queued' }], ['blpop a 0', { origin: 'handler' }]],
   staged: [[`hset a f ${LARGE}`], [`del${' a'.repeat(2_001)}`]],
   'no-touch': [['get a', { isNoTouch: true }]],
-  'per-key': [
-    ['get a', { origin: 'queued' }],
-    ['del a b', CLUSTER_PORT],
-  ],
-  gather: [['sunion a b', CLUSTER_PORT]],
-  'cross-slot': [['smove a b x', CLUSTER_PORT]],
+  direct: [['get a', { origin: 'queued' }]],
+  keyless: [['zunion 0 a'], ['xinfo help']],
 };
 
 function routeOf(line: string, setting: Setting = {}): string {
-  const { origin = 'lone', owners, isNoTouch = false } = setting;
+  const { origin = 'lone', isNoTouch = false } = setting;
   const [name = '', ...words] = line.split(' ');
-  const service = { areColocated: (keys: readonly unknown[]) => keys.length < 2 };
   const args = words.map((word) => Buffer.from(word));
-  return planRoute({ isNoTouch, node: { alwaysStages: false, owners, service } }, COMMANDS.get(name)!, args, origin)
-    .type;
+  return planRoute({ isNoTouch, node: { alwaysStages: false } }, COMMANDS.get(name)!, args, origin).type;
 }
 
 test.each(Object.entries(CASES))('the route %s is chosen for its commands', (type, cases) => {

@@ -83,8 +83,6 @@ export class EmptyCache {
   lacksMemoryToStage = false;
   /** The number of pauses that time-sliced scripts have made. */
   pauses = 0;
-  /** Whether keys that a script builds are in the partition of its declared keys. */
-  isHere: (key: Uint8Array) => boolean = () => true;
 
   constructor(bounds?: ScriptLimits, watch = new KeyWatch()) {
     this.store = newestStore({ keyEvents: new KeyEventBuffer(watch) });
@@ -111,7 +109,7 @@ export class EmptyCache {
     const { store, engine, nowMs } = this;
     const read: ReadKey = (part) => store.read(part, nowMs);
     if (!isLongScript(request)) {
-      engine.begin(read, nowMs, (key) => this.isHere(key), true);
+      engine.begin(read, nowMs, true);
       return { ...engine.run(request.script, request.requests), unchanged: engine.seen, requests: engine.changes() };
     }
     const long = engine.beginLong(request, read, nowMs);
@@ -143,7 +141,7 @@ export class EmptyCache {
     if (this.lacksMemoryToStage && !readsOnly) throw new DcacheError('STORE_FULL', 'no memory is free for the batch');
     const { keys, program } = finished(splitStagedProgram(bytes));
     const staged = this.engine.openStaged({ program, readsOnly }, keys);
-    const slices = staged.run((part) => store.read(part, nowMs), nowMs, LOCAL_KEYS, this.isHere);
+    const slices = staged.run((part) => store.read(part, nowMs), nowMs, LOCAL_KEYS);
     let slice = slices.next();
     for (; slice.done !== true; slice = slices.next()) this.pauses++;
     staged.release();

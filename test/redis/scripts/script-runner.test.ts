@@ -140,15 +140,11 @@ describe('a script', () => {
 describe('a key that a script builds', () => {
   const built = { ...ONE, scope: {} };
 
-  test('may be used if it is in the partition of the declared keys', () => {
+  test('may be in any hash slot, at either port', () => {
     const cache = new EmptyCache();
-    cache.isHere = (key) => !latin1(key).includes('far');
     expect(cache.run("return redis.call('INCR', KEYS[1] .. ':n')", built)).toBe(':1\r\n');
-    expect(cache.get('k:n')).toBe('1');
-    expect(cache.run("return redis.call('INCR', 'far')", built)).toMatch(/^-CROSSSLOT .*'far', .* databases 8 to 15/);
-    const caught =
-      "local told = redis.pcall('DEL', KEYS[1] .. ':n', 'far') return {told.err:sub(1, 9), redis.call('GET', 'k:n')}";
-    expect(cache.run(caught, built)).toBe('*2\r\n$9\r\nCROSSSLOT\r\n$1\r\n1\r\n');
+    expect(cache.run("return redis.call('INCR', 'k:n')", { ...ONE, scope: { isCluster: true } })).toBe(':2\r\n');
+    expect(cache.get('k:n')).toBe('2');
   });
 
   test('is checked against the prefixes of the user', () => {
@@ -230,7 +226,7 @@ test('an internal error in a command aborts the script and is recorded', () => {
   };
   const engine = new ScriptRunner(new Map([...COMMANDS, ['get', { ...get, handler }]]), NULL_LOGGER);
   const { script, requests } = scripted("return redis.pcall('GET', KEYS[1])", ONE);
-  engine.begin(() => ({ type: 'get', value: null, version: 0 }), 0, undefined, true);
+  engine.begin(() => ({ type: 'get', value: null, version: 0 }), 0, true);
   const { encodedReply, isStopped } = engine.run(script ?? { program: new Uint8Array(), readsOnly: true }, requests);
   expect([Buffer.from(encodedReply).toString(), isStopped]).toEqual([
     `-ERR ${internalFailure(false).message}\r\n`,
@@ -251,7 +247,7 @@ test('commands that copy a large value repeatedly are not run in one step', () =
   const outcomeOf = (copies: number): CommandReplies => {
     const copy = ['COPY', 'a', 'b', 'REPLACE'].map((word) => Buffer.from(word));
     const program = encodeCommands({ watched: [], commands: Array.from({ length: copies }, () => copy), protocol: 2 });
-    cache.engine.begin((read) => cache.store.read(read, cache.nowMs), cache.nowMs, undefined, true);
+    cache.engine.begin((read) => cache.store.read(read, cache.nowMs), cache.nowMs, true);
     const keys = ['a', 'b'].map((key) => ({ type: 'get', key: Buffer.from(key) }) as const);
     return decodeReplies(withoutReports(cache.engine.run({ program, readsOnly: false }, keys).encodedReply));
   };

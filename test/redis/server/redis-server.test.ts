@@ -38,13 +38,6 @@ beforeEach(async () => {
 });
 afterEach(() => port.close());
 
-/** Commands on keys of several hash slots then send a request for each key. */
-async function useClusterPort(): Promise<void> {
-  await port.close();
-  port = await FakeRedisPort.openClusterPort(execute);
-  client = await port.connect();
-}
-
 const send = (...lines: string[]): void => client.send(Buffer.concat(lines.map((line) => request(...line.split(' ')))));
 const arrived = (count: number): Promise<void> =>
   waitFor(`${count} requests have arrived`, () => received.length >= count);
@@ -144,22 +137,6 @@ describe('a pipeline', () => {
   });
 });
 
-test('an oversized MGET is refused before all of its values have been read', async () => {
-  const value = new Uint8Array(1024 * 1024);
-  const large = await FakeRedisPort.openClusterPort((one) => {
-    received.push({ request: one, place: () => undefined, answer: () => undefined, fail: () => undefined });
-    return Promise.resolve({ type: 'get', value, version: 1 });
-  });
-  try {
-    const other = await large.connect();
-    const reply = await other.ask('MGET', ...Array.from({ length: 12_000 }, (_, i) => `k${i}`));
-    expect(reply).toBe('-ERR the values exceed 268435456 bytes; request fewer keys at a time\r\n');
-    expect(received.length).toBeLessThan(5_000);
-  } finally {
-    await large.close();
-  }
-});
-
 describe('the error reply to a failure', () => {
   test.each([
     ['SET a 1', 'OUTCOME_UNKNOWN', '-ERR outcome unknown: why'],
@@ -193,23 +170,6 @@ describe('the error reply to a failure', () => {
     received[0]?.fail(new DcacheError(code, 'why'));
     for (let i = 1; i < lines.length; i++) await client.reply();
     expect(await client.reply()).toBe(`${answer}\r\n`);
-  });
-
-  test.each(['MSET a 1 b 2', 'DEL a b'])('%s where one of the keys is written and the other is not', async (line) => {
-    await useClusterPort();
-    send(line);
-    await arrived(2);
-    received[0]?.fail(new DcacheError('STORE_FULL', 'why'));
-    received[1]?.answer(line.startsWith('DEL') ? { type: 'delete', deleted: true } : DONE);
-    expect(await client.reply()).toBe('-ERR outcome unknown: 1 of 2 keys may not have been written (why)\r\n');
-  });
-
-  test('MSET where no key is written', async () => {
-    await useClusterPort();
-    send('MSET a 1 b 2');
-    await arrived(2);
-    for (const { fail } of received) fail(new DcacheError('STORE_FULL', 'why'));
-    expect(await client.reply()).toBe("-OOM command not allowed when used memory > 'maxmemory': why\r\n");
   });
 
   test('a transient failure without effect is retried before the client sees it', async () => {

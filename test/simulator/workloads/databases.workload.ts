@@ -2,16 +2,16 @@
  * Checks Redis databases. Each client has a value that it moves between databases, and thus between slots, and keys in
  * a database that all clients flush.
  *
- * The copy is written before the source is deleted, so the value always exists somewhere, whatever fails in between. A
- * flush deletes what was set before it, and nothing in other databases.
+ * A move is atomic, so the value always exists somewhere, whatever fails. A flush deletes what was set before it, and nothing in other databases.
  */
+import { toLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import type { Prng } from '../../../src/base/prng.js';
 import { keyIn } from '../../../src/protocol/databases.js';
 import { ALWAYS, NO_EXPIRY, type KvRequest } from '../../../src/protocol/requests.js';
-import { transferInSteps } from '../../../src/redis/fallback/index.js';
 import type { Ask, KvAnswer } from '../../../src/service/ask.js';
 import type { WasDisturbed } from '../disturbances.js';
+import { commandsRequest } from '../transaction-clients.js';
 import type { WorkloadRun } from './workload-run.js';
 import type { Workload } from './workload.js';
 
@@ -71,10 +71,10 @@ class DatabaseChecker {
 
   private async move(from: Buffer, to: Buffer, replaces: boolean, ask: Ask): Promise<void> {
     try {
-      const outcome = await transferInSteps(ask, { from, to, moves: true, replaces });
-      if (outcome === 'done' && !from.equals(to)) this.run.world.reach.count('keys moved between databases');
+      await ask(commandsRequest([from, to], [[replaces ? 'rename' : 'renamenx', toLatin1(from), toLatin1(to)]], false));
+      if (!from.equals(to)) this.run.world.reach.count('keys moved between databases');
     } catch (error) {
-      if (!(error instanceof DcacheError)) throw error; // it may be half done, which is the point
+      if (!(error instanceof DcacheError)) throw error; // The value is in one of the two databases either way.
     }
   }
 

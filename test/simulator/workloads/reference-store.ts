@@ -39,7 +39,7 @@ export class ReferenceStore {
     const command = [name.toLowerCase(), ...args].map(fromLatin1);
     const requests = [...keys].map((key) => ({ type: 'get', key: fromLatin1(key) }) as const);
     store.advanceTime(NOW_MS);
-    engine.begin((read) => store.read(read, NOW_MS), NOW_MS, undefined, true);
+    engine.begin((read) => store.read(read, NOW_MS), NOW_MS, true);
     const program = encodeCommands({ watched: [], commands: [command], protocol: 2 });
     const { encodedReply } = asInProduction(() => engine.run({ program, readsOnly: false }, requests));
     const replies = decodeReplies(withoutReports(encodedReply));

@@ -4,20 +4,13 @@
  */
 import { bytesEqual } from '../../../base/bytes.js';
 import { NO_ITEMS } from '../../../base/short-lists.js';
-import { slotOf } from '../../../base/slots.js';
 import { isApplied } from '../../../protocol/completions.js';
 import { ALL_DATABASES } from '../../../protocol/databases.js';
 import type { ReadKey } from '../../../core/store/overlay/transaction-overlay.js';
 import type { KvReply } from '../../../protocol/replies.js';
 import { requestBytes } from '../../../protocol/request-sizes.js';
 import { type KeyRequest, type KeyWrite, type KvRequest, mayChange } from '../../../protocol/requests.js';
-import {
-  type BuiltKeys,
-  KeyNeeded,
-  type LongScript,
-  noScripts,
-  type ScriptReply,
-} from '../../../core/store/scripts.js';
+import { KeyNeeded, type LongScript, noScripts, type ScriptReply } from '../../../core/store/scripts.js';
 import { isLongScript, isScripted, isStaged, type ScriptedTransaction } from '../../../protocol/programs.js';
 import { KeyReserved } from '../../../core/store/watch/reservations.js';
 import { LongScripts, tooManyChanges } from '../../data/long-scripts.js';
@@ -142,8 +135,6 @@ export class PartitionScripts {
     if (this.long.mustWait(request)) return this.steps.parkForRetry(pending);
     const needed = this.keysNeeded.get(pending);
     if (needed !== undefined) this.removeLost(needed, nowMs);
-    const slot = slotOf(request.key);
-    const isHere: BuiltKeys = (key, isCluster) => !isCluster || slotOf(key) === slot;
     const read: ReadKey = (part) => {
       if (!this.isOwn(part.key) || this.steps.locks.blocks(part.key, request.script.readsOnly))
         throw new KeyNeeded(part.key);
@@ -157,11 +148,9 @@ export class PartitionScripts {
     let answer: (ScriptReply & Partial<ReturnType<LongScript['effects']>>) | undefined;
     try {
       if (isLong)
-        answer = this.long.take(pending, request, clockOffsetMs, () =>
-          scripts.beginLong(request, read, wallMs, isHere),
-        );
+        answer = this.long.take(pending, request, clockOffsetMs, () => scripts.beginLong(request, read, wallMs));
       else {
-        scripts.begin(read, wallMs, isHere, true);
+        scripts.begin(read, wallMs, true);
         answer = scripts.run(request.script, request.requests, waitedMsOf(pending, this.deps.scheduler));
       }
     } catch (error) {

@@ -192,7 +192,7 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
     const { engine, scheduler } = this.deps;
     const endMs = scheduler.nowMs() + MAX_SHARED_RUN_MS;
     const answers: ScriptReply[] = [];
-    engine.begin(this.keys.read, nowMs, undefined, true, this.remoteKeys());
+    engine.begin(this.keys.read, nowMs, true, this.remoteKeys());
     this.hasSharedWrites = false;
     for (const { script, requests: declared } of requests) {
       if (answers.length > 0 && scheduler.nowMs() > endMs) throw tooLarge('read');
@@ -206,7 +206,7 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
   }
 
   private async runLong(request: ScriptedTransaction, nowMs: number): Promise<Run> {
-    const script = this.deps.engine.beginLong(request, this.keys.read, nowMs, undefined, this.remoteKeys());
+    const script = this.deps.engine.beginLong(request, this.keys.read, nowMs, this.remoteKeys());
     try {
       let answer = script.step();
       for (; answer === undefined; answer = script.step()) await this.pause();

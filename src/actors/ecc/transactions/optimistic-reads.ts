@@ -249,7 +249,7 @@ export class OptimisticReads {
     const keys = new FetchedKeys();
     for (const { key, snapshot } of reads) keys.onFound(key, snapshot);
     const nowMs = Math.floor(wallMs());
-    engine.begin(keys.read, nowMs, undefined, true, keys.asRemote(nowMs * 1024 + (++this.runs % 1024)));
+    engine.begin(keys.read, nowMs, true, keys.asRemote(nowMs * 1024 + (++this.runs % 1024)));
     const { encodedReply, isStopped } = engine.run(script, requests);
     // Even a read may remove expired fields.
     return isStopped || keys.hasMisses || engine.changes().length > 0 ? undefined : encodedReply;

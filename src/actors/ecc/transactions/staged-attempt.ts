@@ -10,7 +10,6 @@ import { groupsOf } from '../../../base/groups.js';
 import { LIMITS } from '../../../base/limits.js';
 import { forEachPaced, type Paced } from '../../../base/paced.js';
 import { inSlices } from '../../../base/scheduling/slices.js';
-import { slotOf } from '../../../base/slots.js';
 import { THRESHOLDS } from '../../../base/thresholds.js';
 import { NO_EFFECTS } from '../../../core/store/log/effects.js';
 import type { ReadReply } from '../../../protocol/replies.js';
@@ -57,13 +56,11 @@ export class StagedAttempt extends Attempt<StagedAttemptDeps> implements KeySour
     // Contenders queue at the home partition, and its lockset lets local keys be locked without messages.
     await this.requestLocks(this.home, [{ type: 'inspect', key: homeKey }]);
     const { keys: declared, program } = await inSlices(splitStagedProgram(request.script.program), this);
-    const slot = slotOf(homeKey);
     const outcome = await runStaged({
       ...this.deps,
       source: this,
       script: { ...request.script, program },
       declared,
-      isHere: (key, isCluster) => !isCluster || slotOf(key) === slot,
     });
     if (!outcome.isStopped) await inSlices(this.plan(outcome), this);
     if (this.hasWrites) await this.checkCapacity();

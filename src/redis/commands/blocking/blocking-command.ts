@@ -19,10 +19,8 @@ import {
   WRONG_TYPE,
 } from '../../definition/command.js';
 import { failureReply } from '../../definition/error-replies.js';
-import { canBeAtomic } from '../../exec/plan-route.js';
 import { runHandler } from '../../exec/run-command.js';
-import { countFallback } from '../../fallback/index.js';
-import { TooLargeForOneStep, YIELDED } from '../../requests/command-reply.js';
+import { YIELDED } from '../../requests/command-reply.js';
 import type { Reply } from '../../resp/replies.js';
 import type { Handler } from '../../spec/handler.js';
 import { extractKeys } from '../../spec/key-arguments.js';
@@ -65,31 +63,13 @@ export function blockingCommand(group: CommandGroup, row: BlockingRow): Command 
     run: async (client, args) => {
       const waitMs = parseTimeout(timeout(args));
       const keys = (sourceKeys?.(args) ?? extractKeys(command, args)).filter(isStorableKey);
-      const isAtomic = canBeAtomic(client, keys);
-      // Without staged batches, an element that is too large for two-phase commit is popped key by key.
-      const tryAll = async (yields: boolean): Promise<Reply | undefined> => {
-        try {
-          return isAtomic ? await runHandler(client, command, args, yields ? { yields: keys } : {}) : undefined;
-        } catch (error) {
-          if (!(error instanceof TooLargeForOneStep) || client.node.service.areColocated(keys)) throw error;
-          countFallback(client, 'keys');
-          return undefined;
-        }
-      };
-      const attempt = async (yields: boolean): Promise<Reply> => {
-        const firstReply = await tryAll(yields);
-        if (firstReply !== undefined) return firstReply;
-        for (const key of keys) {
-          const reply = await runHandler(client, command, argsForKey(args, key), yields ? { yields: [key] } : {});
-          if (reply === YIELDED || !isNullReply(reply)) return reply;
-        }
-        return NULL_ARRAY;
-      };
+      const attempt = async (yields: boolean): Promise<Reply> =>
+        runHandler(client, command, args, yields ? { yields: keys } : {});
       if (client.isExecuting) return attempt(false);
       // The first non-empty key is served, whichever key woke the client, unless one of them now has another type.
       const take = async (key: Buffer): Promise<Reply> => {
-        const reply = await tryAll(false);
-        return reply === undefined || isWrongType(reply) ? runHandler(client, command, argsForKey(args, key)) : reply;
+        const reply = await attempt(false);
+        return isWrongType(reply) ? runHandler(client, command, argsForKey(args, key)) : reply;
       };
       const reserves = sourceKeys ? 'move' : 'pop';
       const words = [command.name, ...argsForKey(args, NO_KEY)];

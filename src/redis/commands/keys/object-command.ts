@@ -4,10 +4,11 @@ import type { Paced } from '../../../base/paced.js';
 import type { Collection } from '../../../protocol/collection.js';
 import { FieldCursor } from '../../../protocol/fields.js';
 import { SortedSet } from '../../../core/types/sorted-set.js';
+import { countLookup } from '../../../service/reports/activity/lookups.js';
 import type { RedisClient } from '../../client/redis-client.js';
 import { arg, type Command, CommandError, MAX_INT64, toCommand, word } from '../../definition/command.js';
 import { helpOf } from '../../definition/command-rows.js';
-import { scatterGather } from '../../fallback/index.js';
+import { runHandler } from '../../exec/run-command.js';
 import type { Reply } from '../../resp/replies.js';
 import type { CommandContext } from '../../spec/handler.js';
 import { readAll } from '../set/set-commands.js';
@@ -24,8 +25,7 @@ const LISTPACK_FIELD_BYTES = 2 * MAX_LISTPACK_BYTES + 2;
 /** Like Redis's LFU counter, the frequency is logarithmic and has eight bits. */
 const frequencyOf = (requests: number): number => Math.min(255, Math.round(10 * Math.log2(1 + requests)));
 
-/** @param requests The recent requests for the key, which only the node that was asked knows. */
-function* inspect(context: CommandContext, args: readonly Buffer[], requests?: number): Paced<Reply> {
+function* inspect(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const subcommand = word(args, 0);
   if (subcommand === 'help' && args.length === 1) return helpOf(OBJECT_COMMAND);
   if (!['encoding', 'freq', 'idletime', 'refcount'].includes(subcommand)) {
@@ -41,8 +41,7 @@ function* inspect(context: CommandContext, args: readonly Buffer[], requests?: n
       if (fieldCount === undefined) return encodingOf(context, key, valueBytes);
       return yield* collectionEncodingOf(context, key, of, valueBytes, fieldCount);
     case 'freq':
-      if (requests === undefined) throw new CommandError('ERR OBJECT FREQ is not available in a transaction or script');
-      return frequencyOf(requests);
+      throw new CommandError('ERR OBJECT FREQ is not available in a transaction or script');
     case 'refcount':
       return 1;
     default:
@@ -105,11 +104,16 @@ function hashEncodingOf(context: CommandContext, key: Uint8Array, valueBytes: nu
   return 'listpack';
 }
 
-function run({ requests, protocol, node }: RedisClient, args: readonly Buffer[]): Promise<Reply> {
-  const key = args[1] ?? arg(args, 0);
-  const recent = node.service.activity.busyKeys.requestsFor(key);
-  const command: Command = { ...OBJECT_COMMAND, handler: (context) => inspect(context, args, recent) };
-  return requests.change(key, 'read', (ask) => scatterGather(ask, command, args, protocol, node.service.activity));
+async function run(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
+  const [, key] = args;
+  if (key === undefined || args.length !== 2 || word(args, 0) !== 'freq')
+    return runHandler(client, OBJECT_COMMAND, args);
+  const { activity } = client.node.service;
+  const requests = activity.busyKeys.requestsFor(key);
+  const answer = await client.requests.execute({ type: 'inspect', key });
+  const exists = answer.type === 'inspect' && answer.found;
+  countLookup(activity, exists);
+  return exists ? frequencyOf(requests) : null;
 }
 
 export const OBJECT_COMMAND: Command = toCommand('generic', {

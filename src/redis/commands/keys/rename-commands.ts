@@ -4,7 +4,6 @@ import { eachFieldIn } from '../../../protocol/fields.js';
 import { decodeAny, type AnyValue } from '../../../protocol/codecs/any-value.js';
 import { databaseOf, keyIn, nameOf } from '../../../protocol/databases.js';
 import { ALWAYS, type KeyRequest, type Lifetime, replacement } from '../../../protocol/requests.js';
-import { countLookup } from '../../../service/reports/activity/lookups.js';
 import type { RedisClient } from '../../client/redis-client.js';
 import {
   arg,
@@ -19,13 +18,20 @@ import {
 } from '../../definition/command.js';
 import { databaseNumber, requireDatabase } from '../../definition/database-number.js';
 import { executeAtomically } from '../../exec/atomic-program.js';
-import { canBeAtomic } from '../../exec/plan-route.js';
-import { countFallback, type KeyTransfer, transferInSteps, type TransferOutcome } from '../../fallback/index.js';
 import { extractReply } from '../../requests/command-reply.js';
 import { OK, type Reply } from '../../resp/replies.js';
 import type { CommandContext } from '../../spec/handler.js';
 
-interface Transfer extends KeyTransfer {
+type TransferOutcome = 'done' | 'occupied' | 'missing';
+
+interface Transfer {
+  /** The source and target keys, in the form that the store uses. */
+  readonly from: Buffer;
+  readonly to: Buffer;
+  /** Whether the source is deleted. */
+  readonly moves: boolean;
+  /** Whether an existing target is overwritten. */
+  readonly replaces: boolean;
   /** The first part of the event names. */
   readonly events: 'rename' | 'move' | 'copy';
   /**
@@ -134,28 +140,20 @@ function* writesOf(key: Uint8Array, { of, as, value }: AnyValue, lifetime: Lifet
 }
 
 function run(client: RedisClient, command: string, args: readonly Buffer[], transfer: Transfer): Promise<Reply> {
-  const { service } = client.node;
   const { from, to } = transfer;
   if (databaseOf(to) !== databaseOf(from)) {
     const refusal = command === 'move' ? 'MOVE is not allowed' : 'Copying to another database is not allowed';
     requireDatabase(client.node, databaseOf(to), refusal);
   }
-  const keys = [from, to];
-  return client.requests.runAsBarrier(async (ask) => {
-    if (canBeAtomic(client, keys)) {
-      const list = {
-        watched: [],
-        commands: [[Buffer.from(command), ...args]],
-        protocol: client.protocol,
-        readsOnly: false,
-      };
-      return extractReply(await executeAtomically(client, ask, keys, list));
-    }
-    countFallback(client, 'rename');
-    const outcome = await transferInSteps(ask, transfer);
-    if (!transfer.moves) countLookup(service.activity, outcome !== 'missing');
-    return transfer.toReply(outcome);
-  });
+  const list = {
+    watched: [],
+    commands: [[Buffer.from(command), ...args]],
+    protocol: client.protocol,
+    readsOnly: false,
+  };
+  return client.requests.runAsBarrier(async (ask) =>
+    extractReply(await executeAtomically(client, ask, [from, to], list)),
+  );
 }
 
 type Row = Omit<CommandRow, 'run' | 'handler'> & {

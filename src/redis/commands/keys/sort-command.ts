@@ -1,8 +1,4 @@
-/**
- * Implements SORT for lists, sets and sorted sets. As a standalone command its BY and GET patterns may refer to keys in
- * any slot, which are then read one after another. In scripts and transactions those keys must be declared like any
- * others.
- */
+/** Implements SORT for lists, sets and sorted sets. */
 import { compareBytes, EMPTY_BYTES, toLatin1 } from '../../../base/bytes.js';
 import { ITEMS_PER_SLICE, mapPaced, type Paced, sortPaced } from '../../../base/paced.js';
 import { databaseOf, keyIn } from '../../../protocol/databases.js';
@@ -26,12 +22,11 @@ import {
   wrongType,
 } from '../../definition/command.js';
 import { executeAtomically } from '../../exec/atomic-program.js';
-import { canBeAtomic } from '../../exec/plan-route.js';
 import { runHandler } from '../../exec/run-command.js';
-import { countFallback, scatterGather } from '../../fallback/index.js';
 import { extractReply } from '../../requests/command-reply.js';
-import { errorPrefix, isError, type Reply } from '../../resp/replies.js';
+import { type Reply } from '../../resp/replies.js';
 import { clearDestination, type CommandContext } from '../../spec/handler.js';
+import { ANY_KEY } from '../../spec/unstorable-keys.js';
 import { fieldValues } from '../hash/field-reads.js';
 import { listedKeyBuilder } from '../scripting/listed-scripts.js';
 import { readAll } from '../set/set-commands.js';
@@ -220,15 +215,8 @@ function sortCommand(
 function sortByExternalKeys(client: RedisClient, command: Command, args: readonly Buffer[]): Promise<Reply> {
   return client.requests.runAsBarrier(async (ask) => {
     const { keys, words, readsOnly } = listedKeyBuilder(client, { command, args });
-    if (canBeAtomic(client, keys) && keys.length > 0) {
-      const list = { watched: [], commands: [words], protocol: client.protocol, readsOnly };
-      const reply = extractReply(await executeAtomically(client, ask, keys, list));
-      // A failed SORT has no effect.
-      if (!isError(reply) || errorPrefix(reply) !== 'CROSSSLOT') return reply;
-    }
-    const reply = await scatterGather(ask, command, args, client.protocol, client.node.service.activity);
-    countFallback(client, 'gather');
-    return reply;
+    const list = { watched: [], commands: [words], protocol: client.protocol, readsOnly };
+    return extractReply(await executeAtomically(client, ask, keys.length > 0 ? keys : [ANY_KEY], list));
   });
 }
 

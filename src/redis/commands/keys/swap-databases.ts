@@ -22,7 +22,7 @@ import {
 import { databaseNumber } from '../../definition/database-number.js';
 import { failureText } from '../../definition/error-replies.js';
 import { executeAtomically } from '../../exec/atomic-program.js';
-import { countFallback, swapInSteps } from '../../fallback/index.js';
+import { countFallback } from '../../fallback/index.js';
 import { isTooLarge } from '../../requests/program-request.js';
 import { NoMemoryToStage } from '../../requests/staged-request.js';
 import { tempKeyInSlot } from '../../requests/temporary-key.js';
@@ -93,11 +93,7 @@ async function* swapAll(client: RedisClient, ask: Ask, swaps: readonly Swap[]): 
   } else if (swaps.length > 1) {
     yield* swapAll(client, ask, swaps.slice(0, swaps.length >> 1));
     yield* swapAll(client, ask, swaps.slice(swaps.length >> 1));
-  } else {
-    countFallback(client, 'rename');
-    for (const swap of swaps) await swapInSteps(ask, ...swap);
-    yield 1;
-  }
+  } else throw new CommandError('ERR a value is too large for the free memory, and cannot be swapped');
 }
 
 function swapDatabases(client: RedisClient, args: readonly Buffer[]): Reply | Promise<Reply> {

@@ -31,10 +31,10 @@ export interface ListedCall {
   readonly mayWriteOtherKeys?: boolean;
 }
 
-function scriptToList(call: Call, text: Buffer): Script {
+function scriptToList(call: Call, text: Buffer, scope = scopeOf(call)): Script {
   const { client, args, readsOnly } = call;
   return {
-    program: encodeProgram({ text, args, protocol: client.protocol, mayPublish: true, scope: scopeOf(call) }),
+    program: encodeProgram({ text, args, protocol: client.protocol, mayPublish: true, scope }),
     readsOnly,
   };
 }
@@ -90,10 +90,9 @@ export function listedKeyBuilder(client: RedisClient, { command, args }: QueuedC
   const keys = extractKeys(command, args).filter(isStorableKey);
   const readsOnly = !command.flags.includes('write') || !mayWrite(client);
   const words = [Buffer.from(command.name), ...args];
-  const script = scriptToList(
-    { client, database: 0, keys, unstorable: undefined, args: words, readsOnly },
-    CALL_ONE_COMMAND,
-  );
+  const call = { client, database: 0, keys, unstorable: undefined, args: words, readsOnly };
+  // The port matters only to SELECT, which this script never calls.
+  const script = scriptToList(call, CALL_ONE_COMMAND, { ...scopeOf(call), isCluster: false });
   return { words: listedScript(script, keys), keys, readsOnly };
 }
 

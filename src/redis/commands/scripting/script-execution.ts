@@ -9,10 +9,10 @@ import type { DcacheError } from '../../../base/errors.js';
 import { mayUseChannel } from '../../../net/protocols/pubsub/rights.js';
 import type { Ask } from '../../../service/ask.js';
 import type { RedisClient } from '../../client/redis-client.js';
-import { CommandError, crossSlot } from '../../definition/command.js';
+import { CommandError } from '../../definition/command.js';
 import { commandFailure } from '../../exec/command-request.js';
 import { runBatched, type BatchedCall } from '../../exec/command-batch.js';
-import { firstTier, canBeAtomic, type Tier } from '../../exec/plan-route.js';
+import { firstTier, type Tier } from '../../exec/plan-route.js';
 import { buildLists, type KeyListRequest, requestedLists } from '../../executor/key-lists.js';
 import { splitMessages, hasMessages } from '../../program/published.js';
 import { errorReply, isEncoded, type Reply } from '../../resp/replies.js';
@@ -58,7 +58,6 @@ export async function publishAndReply(client: RedisClient, encodedReply: Uint8Ar
 function execute(call: Call, text: Buffer, ask?: Ask, keys: readonly Uint8Array[] = call.keys): Promise<Reply> {
   const { client } = call;
   if (keys.length === 0) return executeKeyless(call, text, ask);
-  if (!canBeAtomic(client, keys)) throw crossSlot(client.node.owners);
   const routed = new RoutedCall(call, text, keys);
   return ask === undefined ? runBatched(client, routed) : routed.runUnbatched(ask);
 }

@@ -6,17 +6,18 @@ import { filterPaced, forEachPaced, mapPaced, type Paced } from '../../../base/p
 import { inSlices } from '../../../base/scheduling/slices.js';
 import type { Ask } from '../../../service/ask.js';
 import type { QueuedCommand, RedisClient } from '../../client/redis-client.js';
-import { failureReply } from '../../definition/error-replies.js';
-import { isBlockingPop, usesKeys, writes } from '../../definition/queued-commands.js';
+import { failureText } from '../../definition/error-replies.js';
+import { isBlockingPop, writes } from '../../definition/queued-commands.js';
 import { executeAtomically } from '../../exec/atomic-program.js';
-import { firstTier, type Tier, canBeAtomic, spansPartitions } from '../../exec/plan-route.js';
+import { firstTier, type Tier } from '../../exec/plan-route.js';
 import { isNoTouchTransaction, NO_TOUCH } from '../../exec/untouched-read.js';
 import { requestedLists } from '../../executor/key-lists.js';
 import { type Retries, retriesFor } from '../../fallback/index.js';
 import { textOf, type WatchedKey } from '../../program/program.js';
 import { isDirectCall, runDirectTransaction } from '../../requests/direct-transaction.js';
+import { isTooLarge } from '../../requests/program-request.js';
 import { argumentBytes, estimateElements, exceeds } from '../../requests/unit-size.js';
-import { isEncoded, type Reply } from '../../resp/replies.js';
+import { errorReply, isEncoded, type Reply } from '../../resp/replies.js';
 import { ANY_KEY, routingKeys } from '../../spec/unstorable-keys.js';
 import type { ListedKeys } from '../scripting/script-call.js';
 import { listKeys } from '../scripting/script-execution.js';
@@ -35,30 +36,37 @@ interface Unit {
   readonly tier: Tier;
 }
 
-/** Returns undefined, without any effect, if the commands have no keys, or if the port does not let them run atomically. */
-export async function tryAtomically(
+/** @param queued At least one of them uses keys. */
+export async function runAtomically(
   client: RedisClient,
   queued: readonly QueuedCommand[],
   watched: readonly WatchedKey[],
   keyLists?: ListedKeys,
-): Promise<Outcome | undefined> {
-  if (!queued.some(usesKeys)) return undefined;
+): Promise<Outcome> {
   const steps = await stepsOf(client, queued, keyLists, watched.length > 0);
   const unit = await inSlices(unitOf(client, steps, watched));
-  if (unit.keys.length === 0 || !canBeAtomic(client, unit.keys)) return undefined;
   let outcome: Outcome;
   try {
     outcome = await client.requests.runAsBarrier((ask) => send(client, ask, unit));
   } catch (error) {
     if (!(error instanceof DcacheError)) throw error;
-    return { refusal: failureReply(error, !unit.readsOnly) };
+    return { refusal: transactionFailure(error, !unit.readsOnly) };
   }
   if (typeof outcome === 'string') return outcome;
   if (!('refusal' in outcome)) return repliesOf(client, steps, outcome);
   const wanted = isEncoded(outcome.refusal) ? requestedLists(outcome.refusal.bytes) : undefined;
   return wanted === undefined
     ? outcome
-    : tryAtomically(client, queued, watched, await listKeys(client, wanted, keyLists));
+    : runAtomically(client, queued, watched, await listKeys(client, wanted, keyLists));
+}
+
+/** Some clients send every pipeline as a transaction, so its user may not know that it is one. */
+export const PIPELINE_HINT =
+  'If it need not be atomic, send a plain pipeline, such as pipeline(transaction=False) of redis-py';
+
+export function transactionFailure(error: DcacheError, isWrite: boolean): Reply {
+  const text = failureText(error, isWrite);
+  return errorReply(isTooLarge(error) ? `${text}. ${PIPELINE_HINT}` : text);
 }
 
 function* unitOf(client: RedisClient, steps: readonly Step[], watched: readonly WatchedKey[]): Paced<Unit> {
@@ -75,7 +83,7 @@ function* unitOf(client: RedisClient, steps: readonly Step[], watched: readonly 
     readsOnly &&= !writes(queued) && listed?.readsOnly !== false;
   });
   // Scripts that declare no keys may still find some with KEYS.
-  if (keys.length === 0 && spansPartitions(client)) keys.push(ANY_KEY);
+  if (keys.length === 0) keys.push(ANY_KEY);
   const tier = firstTier(client, { items: Math.max(keys.length, sent.length), elements, bytes });
   return {
     sent,

@@ -14,6 +14,7 @@ import { textOf, type WatchedKey } from '../../program/program.js';
 import { forEachKey } from '../../requests/multi-key.js';
 import { argumentBytes } from '../../requests/unit-size.js';
 import { errorReply, OK, type Reply } from '../../resp/replies.js';
+import { PIPELINE_HINT } from './atomic-transaction.js';
 import { runTransaction } from './transaction.js';
 import { readKeyState } from './watched-keys.js';
 
@@ -47,7 +48,9 @@ export function enqueue({ node, memory }: RedisClient, transaction: Transaction,
     transaction.isBroken = true;
     transaction.queued.length = transaction.copiedCount = 0;
     return errorReply(
-      isTooLarge ? `ERR a transaction has at most ${MAX_QUEUED_BYTES} bytes` : retainedLimitError('queued_commands'),
+      isTooLarge
+        ? `ERR a transaction has at most ${MAX_QUEUED_BYTES} bytes. ${PIPELINE_HINT}`
+        : retainedLimitError('queued_commands'),
     );
   }
   if (command.name === 'select') transaction.database = databaseAfter(node, transaction.database, args);

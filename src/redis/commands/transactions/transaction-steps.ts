@@ -8,7 +8,6 @@ import { CommandError } from '../../definition/command.js';
 import { databaseAfter } from '../../definition/database-number.js';
 import { failureReply } from '../../definition/error-replies.js';
 import { isEval, readsAllKeys, usesKeys, writes } from '../../definition/queued-commands.js';
-import { spansPartitions } from '../../exec/plan-route.js';
 import { runQueued } from '../../exec/run-command.js';
 import { textOf } from '../../program/program.js';
 import { toEncodedReply } from '../../resp/encode-reply.js';
@@ -49,8 +48,7 @@ export async function stepsOf(
   /** The KEYS and DBSIZE commands that would run after the unit. */
   const listings: { readonly queued: QueuedCommand; readonly at: number; readonly database: number }[] = [];
   // Libraries are outside the atomic unit, so a change that a later FCALL needs cannot wait for a check of watched keys.
-  const runsLibrariesFirst = !isWatched && spansPartitions(client);
-  const lastCall = runsLibrariesFirst ? all.findLastIndex(({ command }) => command.name.startsWith('fcall')) : -1;
+  const lastCall = isWatched ? -1 : all.findLastIndex(({ command }) => command.name.startsWith('fcall'));
   for (const queued of all) {
     const { command, args } = queued;
     if (steps.length % ITEMS_PER_SLICE === ITEMS_PER_SLICE - 1) await yieldIfDue();

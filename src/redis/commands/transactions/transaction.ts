@@ -5,25 +5,20 @@
 import { forEachPaced } from '../../../base/paced.js';
 import { inSlices, yieldIfDue } from '../../../base/scheduling/slices.js';
 import type { QueuedCommand, RedisClient } from '../../client/redis-client.js';
-import { crossSlot } from '../../definition/command.js';
-import { failureReply } from '../../definition/error-replies.js';
 import {
   isBlockingPop,
-  isEval,
   isSideEffectFree,
   isConnectionCommand,
   usesKeys,
-  writes,
   writesAllKeys,
 } from '../../definition/queued-commands.js';
 import { isMultiKey } from '../../exec/plan-route.js';
 import { runQueued } from '../../exec/run-command.js';
-import { countFallback, runAsPipeline } from '../../fallback/index.js';
 import type { WatchedKey } from '../../program/program.js';
 import { forEachKey } from '../../requests/multi-key.js';
 import { argumentBytes, limitRefusal } from '../../requests/unit-size.js';
 import { errorReply, isList, type Reply } from '../../resp/replies.js';
-import { tryAtomically } from './atomic-transaction.js';
+import { runAtomically, transactionFailure } from './atomic-transaction.js';
 import { matchesWatched, readKeyState } from './watched-keys.js';
 
 const ABORTED: Reply = { type: 'null-array' };
@@ -37,7 +32,7 @@ export async function runTransaction(
   let bytes = 0;
   await inSlices(forEachPaced(queued, ({ args }) => (bytes += argumentBytes(args))));
   const refusal = limitRefusal(queued.length, bytes);
-  if (refusal !== undefined) return failureReply(refusal, false);
+  if (refusal !== undefined) return transactionFailure(refusal, false);
   const replies: Reply[] = [];
   for (let from = 0; ;) {
     const end = indexOrEnd(queued, from, writesAllKeys);
@@ -71,11 +66,9 @@ async function runPart(
   watched: readonly WatchedKey[],
 ): Promise<Reply> {
   const start = watched.length > 0 ? indexOrEnd(queued, 0, (each) => !isSideEffectFree(each)) : preambleLength(queued);
-  const run = (unit: readonly QueuedCommand[]): Promise<Reply> =>
-    watched.length > 0 ? runGuarded(client, unit, watched) : runUnguarded(client, unit);
-  if (start === 0) return run(queued);
+  if (start === 0) return runUnit(client, queued, watched);
   const before = await runSequentially(client, queued.slice(0, start));
-  const rest = await run(queued.slice(start));
+  const rest = await runUnit(client, queued.slice(start), watched);
   return isList(rest) ? before.concat(rest) : rest;
 }
 
@@ -85,12 +78,18 @@ function preambleLength(queued: readonly QueuedCommand[]): number {
   return queued.slice(0, end).findLastIndex((each) => !isConnectionCommand(each)) + 1;
 }
 
-async function runUnguarded(client: RedisClient, queued: readonly QueuedCommand[]): Promise<Reply> {
-  if (!hasSeveralRequests(queued) && !queued.some(isBlockingPop)) return runSequentially(client, queued);
-  const outcome = await tryAtomically(client, queued, []);
-  if (typeof outcome === 'object') return 'refusal' in outcome ? outcome.refusal : outcome;
-  countFallback(client, 'transaction');
-  return runAsPipeline(client, queued, runQueued);
+/** Runs the commands if the watched keys are unchanged. */
+async function runUnit(
+  client: RedisClient,
+  queued: readonly QueuedCommand[],
+  watched: readonly WatchedKey[],
+): Promise<Reply> {
+  const isProgram =
+    watched.length > 0 ? queued.some(usesKeys) : hasSeveralRequests(queued) || queued.some(isBlockingPop);
+  if (!isProgram) return (await areUnchanged(client, watched)) ? runSequentially(client, queued) : ABORTED;
+  const outcome = await runAtomically(client, queued, watched);
+  if (outcome === 'changed') return ABORTED;
+  return 'refusal' in outcome ? outcome.refusal : outcome;
 }
 
 /** Returns whether the commands could take more than one request outside a transaction. */
@@ -102,20 +101,6 @@ function hasSeveralRequests(queued: readonly QueuedCommand[]): boolean {
     indexOrEnd(queued, index + 1, usesKeys) < queued.length ||
     (first.command.isDirect === true && isMultiKey(first.command, first.args))
   );
-}
-
-/** Runs the commands if the watched keys are unchanged. */
-async function runGuarded(
-  client: RedisClient,
-  queued: readonly QueuedCommand[],
-  watched: readonly WatchedKey[],
-): Promise<Reply> {
-  const outcome = await tryAtomically(client, queued, watched);
-  if (outcome === 'changed') return ABORTED;
-  if (outcome !== undefined) return 'refusal' in outcome ? outcome.refusal : outcome;
-  // A key that is unchanged now may change before the first write.
-  if (queued.some((each) => writes(each) || isEval(each))) throw crossSlot(client.node.owners);
-  return (await areUnchanged(client, watched)) ? runAsPipeline(client, queued, runQueued) : ABORTED;
 }
 
 /** Runs commands of which at most one uses keys. */
