@@ -9,7 +9,7 @@ export function testSignals(address: () => string): void {
     return socket;
   }
 
-  test('INFO counts the keys with a TTL, and the hottest key has the highest frequency', async () => {
+  test('INFO counts the keys with a TTL, and OBJECT invents no statistics', async () => {
     const client = await connect();
     await client.ask('SELECT', '5');
     await client.ask('FLUSHDB');
@@ -17,9 +17,8 @@ export function testSignals(address: () => string): void {
     await expect.poll(() => client.ask('INFO', 'keyspace'), { timeout: 60_000 }).toContain('db5:keys=30,expires=20,');
     await client.ask('CONFIG', 'RESETSTAT');
     for (let i = 0; i < 500; i++) await client.ask('STRLEN', 'key1');
-    const frequencyOf = async (key: string): Promise<number> =>
-      Number((await client.ask('OBJECT', 'FREQ', key)).slice(1));
-    expect(await frequencyOf('key1')).toBeGreaterThan(await frequencyOf('key2'));
+    expect(await client.ask('OBJECT', 'FREQ', 'key1')).toMatch(/^-ERR access frequency not tracked; dcache top/);
+    expect(await client.ask('OBJECT', 'IDLETIME', 'key1')).toMatch(/^-ERR idle time not tracked; .* GETEX/);
     expect(await client.ask('LATENCY', 'HISTOGRAM', 'strlen')).toMatch(
       /^\*2\r\n\$6\r\nstrlen\r\n.*calls\r\n:500\r\n.*:500\r\n$/s,
     );

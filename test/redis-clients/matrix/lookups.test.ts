@@ -215,20 +215,6 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     expect(await misses()).toBe(before + 1);
   });
 
-  test.each([
-    ['later in MGET', ['MGET cold HOT']],
-    ['later in a transaction', ['MULTI', 'GET cold', 'GET HOT', 'EXEC']],
-    ['behind a write in a pipeline', ['RPUSH {HOT}list a', 'LPOP {HOT}list', 'RPUSH HOT a', 'LPOP HOT']],
-    ['by a script that does not declare it', ["EVAL return(redis.call('GET',ARGV[1])) 1 cold HOT"]],
-  ])('a key that is used %s becomes hot', async (how, lines) => {
-    const [socket, hot] = [await connect('redis'), how.replaceAll(' ', '-')];
-    const pipeline = lines.map((line) => line.replaceAll('HOT', hot).split(' '));
-    await send(socket, Array.from({ length: 2_000 }, () => pipeline).flat());
-    await socket.ask('SET', hot, 'v');
-    // The frequency is ten times the binary logarithm of the sampled requests.
-    expect(Number((await socket.ask('OBJECT', 'FREQ', hot)).slice(1))).toBeGreaterThan(80);
-  });
-
   test('staged commands count like those of Valkey', valkey, async () => {
     const staged = await startStaging(shape);
     const counts = await count(staged.staging, STAGED).finally(() => staged.cluster.stop());

@@ -102,7 +102,7 @@ export const DCACHE_SPECIFIC: Scripts = {
   'HELP names what there is': [
     [
       'OBJECT HELP',
-      "*7 +OBJECT <subcommand> [<arg> [value] [opt] ...]. Subcommands are: +ENCODING key +FREQ key +IDLETIME key +REFCOUNT key +HELP +    Returns the encoding that Redis would use. FREQ grows with this node's requests for the key in the last 20 to 40 seconds, and IDLETIME is 0.",
+      '*7 +OBJECT <subcommand> [<arg> [value] [opt] ...]. Subcommands are: +ENCODING key +FREQ key +IDLETIME key +REFCOUNT key +HELP +    Returns the encoding that Redis would use. FREQ and IDLETIME fail for an existing key, because neither is tracked.',
     ],
     ['OBJECT IDLETIME none', '$-1'],
     [

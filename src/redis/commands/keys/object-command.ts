@@ -4,11 +4,8 @@ import type { Paced } from '../../../base/paced.js';
 import type { Collection } from '../../../protocol/collection.js';
 import { FieldCursor } from '../../../protocol/fields.js';
 import { SortedSet } from '../../../core/types/sorted-set.js';
-import { countLookup } from '../../../service/reports/activity/lookups.js';
-import type { RedisClient } from '../../client/redis-client.js';
 import { arg, type Command, CommandError, MAX_INT64, toCommand, word } from '../../definition/command.js';
 import { helpOf } from '../../definition/command-rows.js';
-import { runHandler } from '../../exec/run-command.js';
 import type { Reply } from '../../resp/replies.js';
 import type { CommandContext } from '../../spec/handler.js';
 import { readAll } from '../set/set-commands.js';
@@ -22,8 +19,10 @@ const MAX_INTSET_ENTRIES = 512;
 /** The maximum size of one field of a listpack-encoded hash, including its lengths. */
 const LISTPACK_FIELD_BYTES = 2 * MAX_LISTPACK_BYTES + 2;
 
-/** Like Redis's LFU counter, the frequency is logarithmic and has eight bits. */
-const frequencyOf = (requests: number): number => Math.min(255, Math.round(10 * Math.log2(1 + requests)));
+/** Redis also refuses each of these under some eviction policies. Either would cost memory for every key. */
+const NO_FREQUENCY = 'ERR access frequency not tracked; dcache top and the dashboard list the hot keys';
+const NO_IDLE_TIME =
+  'ERR idle time not tracked; to remove idle keys, renew a TTL with GETEX or EXPIRE at each use, or let eviction choose them';
 
 function* inspect(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const subcommand = word(args, 0);
@@ -41,11 +40,12 @@ function* inspect(context: CommandContext, args: readonly Buffer[]): Paced<Reply
       if (fieldCount === undefined) return encodingOf(context, key, valueBytes);
       return yield* collectionEncodingOf(context, key, of, valueBytes, fieldCount);
     case 'freq':
-      throw new CommandError('ERR OBJECT FREQ is not available in a transaction or script');
-    case 'refcount':
-      return 1;
+      throw new CommandError(NO_FREQUENCY);
+    case 'idletime':
+      throw new CommandError(NO_IDLE_TIME);
     default:
-      return 0;
+      // No two keys share a value.
+      return 1;
   }
 }
 
@@ -104,18 +104,6 @@ function hashEncodingOf(context: CommandContext, key: Uint8Array, valueBytes: nu
   return 'listpack';
 }
 
-async function run(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
-  const [, key] = args;
-  if (key === undefined || args.length !== 2 || word(args, 0) !== 'freq')
-    return runHandler(client, OBJECT_COMMAND, args);
-  const { activity } = client.node.service;
-  const requests = activity.busyKeys.requestsFor(key);
-  const answer = await client.requests.execute({ type: 'inspect', key });
-  const exists = answer.type === 'inspect' && answer.found;
-  countLookup(activity, exists);
-  return exists ? frequencyOf(requests) : null;
-}
-
 export const OBJECT_COMMAND: Command = toCommand('generic', {
   name: 'object',
   arity: -2,
@@ -124,8 +112,6 @@ export const OBJECT_COMMAND: Command = toCommand('generic', {
   since: '2.2.3',
   usage: 'ENCODING key | FREQ key | IDLETIME key | REFCOUNT key',
   summary:
-    "Returns the encoding that Redis would use. FREQ grows with this node's requests for the key in the last 20 to " +
-    '40 seconds, and IDLETIME is 0',
-  run,
+    'Returns the encoding that Redis would use. FREQ and IDLETIME fail for an existing key, because neither is tracked',
   handler: inspect,
 });

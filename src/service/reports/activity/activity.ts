@@ -1,5 +1,5 @@
 /** Records a node's client requests for monitoring: their number, their latency and their keys. */
-import { bytesEqual, EMPTY_BYTES, fromLatin1, toLatin1 } from '../../../base/bytes.js';
+import { EMPTY_BYTES, fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import { type DcacheError, type ErrorCode, ERRORS, type GrpcStatusName } from '../../../base/errors.js';
 import type { Metrics } from '../../../base/metrics.js';
 import type { KvReply } from '../../../protocol/replies.js';
@@ -232,14 +232,6 @@ export class HotKeys {
   /** The hot keys of the last complete window, hottest first. */
   get busiest(): readonly HotKey[] {
     return this.last;
-  }
-
-  /** Returns the approximate number of requests for a key in the current and the last window. */
-  requestsFor(key: Uint8Array): number {
-    const name = key.subarray(0, MAX_KEY_BYTES);
-    return (
-      (this.counters.get(toLatin1(name)) ?? 0) + (this.last.find((hot) => bytesEqual(hot.key, name))?.requests ?? 0)
-    );
   }
 
   /**
