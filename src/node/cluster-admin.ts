@@ -64,6 +64,7 @@ export class NodeAdmin implements ClusterAdmin {
   readonly registry = new NodeRegistry({
     propose: (change) => this.changeRegistry(change),
     untilReplicated: (revision, timeoutMs) => this.awaitPeerRevision(revision, timeoutMs),
+    readRevision: async () => this.deps.control()?.readRegistryRevision(),
   });
   readonly compression: ClusterCompression;
   readonly quarantines: QuarantineAdmin;
@@ -281,13 +282,21 @@ export class NodeAdmin implements ClusterAdmin {
   }
 
   /** A node that is down or slow gets the change from the log later, so its failure is not that of the change. */
-  private async awaitPeerRevision(revision: number, timeoutMs: number = LIMITS.defaultRequestTimeoutMs): Promise<void> {
-    const { dialer, isDown } = this.deps;
-    await Promise.allSettled(
+  private async awaitPeerRevision(
+    revision: number,
+    timeoutMs: number = LIMITS.defaultRequestTimeoutMs,
+  ): Promise<boolean> {
+    const { dialer, isDown, plane } = this.deps;
+    const others = (plane.currentView?.members.length ?? 0) - 1;
+    const answers = await Promise.allSettled(
       this.peerAddresses().map((address) =>
-        abandonWhen(() => isDown(address), callNode(address, 'awaitRegistry', { revision }, timeoutMs, dialer)),
+        abandonWhen(
+          () => isDown(address),
+          callNode(address, 'awaitRegistry', { revision }, timeoutMs, dialer).then(() => true),
+        ),
       ),
     );
+    return answers.filter((answer) => answer.status === 'fulfilled' && answer.value === true).length === others;
   }
 
   private peerAddresses(): readonly string[] {

@@ -11,6 +11,7 @@ import {
   type RegistryChange,
   type RegistryEntry,
 } from '../core/cluster/membership/registry.js';
+import { RegistryLease, untilLeasesEnd } from './registry-lease.js';
 
 const MAX_ATTEMPTS = 20;
 const MAX_RESENDS = 3;
@@ -22,13 +23,19 @@ export const CUT_OFF_TIMEOUT_MS = LIMITS.maxScriptMs + LIMITS.defaultRequestTime
 export interface NodeRegistryDeps {
   /** Resolves with false if another change came first. */
   readonly propose: (change: RegistryChange) => Promise<boolean>;
-  /** Resolves when the other nodes have this revision, or have not answered in time. */
-  readonly untilReplicated: (revision: number, timeoutMs?: number) => Promise<void>;
+  /** Resolves when the other nodes have this revision, or have not answered in time. True means that all have it. */
+  readonly untilReplicated: (revision: number, timeoutMs?: number) => Promise<unknown>;
+  /** Resolves with the newest committed revision, or undefined if no leader answers. Only `lease` needs it. */
+  readonly readRevision?: () => Promise<number | undefined>;
 }
 
 export class NodeRegistry {
   /** Resolves when the writes that this node is now running have ended. The node sets it. */
   untilWritesEnd = (): Promise<void> => Promise.resolve();
+  readonly lease = new RegistryLease(async () => {
+    const revision = await this.deps.readRevision?.();
+    return revision !== undefined && this.untilRevision(revision);
+  });
   private lastCutOff: Promise<void> = Promise.resolve();
   private readonly deps: NodeRegistryDeps;
   private readonly listeners = new Set<() => void>();
@@ -76,8 +83,15 @@ export class NodeRegistry {
   }
 
   /** @param plan Returns the entries to change, given the current ones. It may throw, and is called again after a conflict. */
-  update(plan: () => readonly RegistryEntry[]): Promise<void> {
-    return this.commit(plan).then(this.deps.untilReplicated);
+  async update(plan: () => readonly RegistryEntry[]): Promise<void> {
+    await this.deps.untilReplicated(await this.commit(plan));
+  }
+
+  /** Works like `update`, for entries that are read under `lease`. Afterwards no node uses their earlier values (I181). */
+  async updateLeased(plan: () => readonly RegistryEntry[]): Promise<void> {
+    const revision = await this.commit(plan);
+    const leasesEnd = untilLeasesEnd();
+    if ((await this.deps.untilReplicated(revision)) !== true) await leasesEnd;
   }
 
   /**

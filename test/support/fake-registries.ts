@@ -10,7 +10,8 @@ export function fakeRegistries(): readonly [NodeRegistry, NodeRegistry] {
       setImmediate(() => nodes.forEach((node) => node.onApplied(atLeader)));
       return Promise.resolve(atLeader.changeId === change.changeId);
     },
-    untilReplicated: () => Promise.resolve(),
+    untilReplicated: () => Promise.resolve(true),
+    readRevision: () => Promise.resolve(atLeader.revision),
   };
   const nodes = [new NodeRegistry(deps), new NodeRegistry(deps)] as const;
   return nodes;

@@ -279,6 +279,11 @@ export class ControlActor implements PeerHandler {
     return this.placed().leading().membership.changeRegistry(change);
   }
 
+  /** See `RegistryReads.read`. */
+  async readRegistryRevision(): Promise<number | undefined> {
+    return this.participant?.registryReads.read();
+  }
+
   async setPersist(persist: Persist): Promise<void> {
     await this.placed().leading().membership.setPersist(persist);
   }

@@ -24,6 +24,7 @@ import type { Entry, Snapshot } from '../../core/raft/types.js';
 import { RaftStateMachine } from '../raft-state-machine.js';
 import { MIN_TRANSFER_BYTES, handOver } from '../runtime/hand-over.js';
 import { CatchUp } from './catch-up.js';
+import { RegistryReads } from './registry-reads.js';
 import type { ClusterState } from './cluster-state.js';
 import { type ControlMessage, isHealthMessage, isHeartbeatMessage } from './control-message.js';
 import { type ControlOptions, type ControlDeps, type ControlRequests, DEFAULT_FLOW } from './control-options.js';
@@ -74,6 +75,7 @@ export class Participant {
   private readonly membership: Membership;
   private readonly userAdmin: UserAdmin;
   private readonly catchUp: CatchUp;
+  readonly registryReads: RegistryReads;
   private readonly ecc: EccControl | undefined;
   /** The soft state that Raft last reported. `status` returns the current state. */
   private softState: SoftState = { leader: 0, role: 'follower' };
@@ -121,6 +123,8 @@ export class Participant {
       { raft, users, members, versionUpgradeState, hasEarlierLeader, onHeldBack, incarnation, emit },
       raft.status().applied,
     );
+    const revision = (): number => members.registry?.revision ?? 0;
+    this.registryReads = new RegistryReads({ raft, revision, incarnation }, raft.status().applied);
     const nodeIdentity = identity.nodeIdentity();
     this.membership.onPeerIdentity(nodeIdentity);
     const { ecc } = options;
@@ -196,6 +200,7 @@ export class Participant {
     const isDue = this.raft.ticksUntilDue === 1;
     this.raft.tick();
     this.catchUp.onTick();
+    this.registryReads.onTick();
     if (isDue) this.ecc?.onRaftDue();
   }
 
@@ -360,6 +365,7 @@ export class Participant {
       this.membership.proposeFounding(this.deps.newClusterId() as ClusterId, this.deps.options.founders);
     }
     if (this.leader !== 0) this.catchUp.onLeader();
+    this.registryReads.onLeader();
     this.health.onRole(this.isLeader);
     this.ecc?.onSoftState(softState);
     this.deps.onSoftState();
@@ -374,6 +380,7 @@ export class Participant {
     if (isAwaited || payloadBytes(entries) >= MIN_TRANSFER_BYTES) this.deps.emit(committedEvent(entries));
     else this.deps.emitLater(committedEvent(entries));
     if (last !== undefined) this.catchUp.onApplied(last.index);
+    if (last !== undefined) this.registryReads.onApplied(last.index);
     this.ecc?.onCommitted(entries);
     if (this.deps.snapshots.onCommitted(entries)) this.deps.emit({ type: 'snapshot-due' });
     this.membership.onApplied();
@@ -385,12 +392,13 @@ export class Participant {
     if (ticket !== undefined) {
       this.awaitedIndex = Math.max(this.awaitedIndex, state.index);
       this.deps.emit({ type: 'read-ready', ticket, index: state.index });
-    } else if (!this.catchUp.onReadState(state)) this.ecc?.onReadState(state);
+    } else if (!this.catchUp.onReadState(state) && !this.registryReads.onReadState(state)) this.ecc?.onReadState(state);
   }
 
   private onSnapshot(snapshot: Snapshot): void {
     this.deps.state.onSnapshot(snapshot);
     this.catchUp.onApplied(snapshot.metadata.index);
+    this.registryReads.onApplied(snapshot.metadata.index);
     this.ecc?.onRestored(snapshot.metadata);
   }
 }

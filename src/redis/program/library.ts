@@ -24,6 +24,8 @@ export interface Libraries {
   readonly all: readonly Library[];
   /** Parses new libraries in time slices, which `all` and `find` would do in one. Returns undefined if there are none. */
   parsing(): Promise<void> | undefined;
+  /** Works like `parsing`, and first waits until the node has every change that has been answered (I181). */
+  untilCurrent(): Promise<void> | undefined;
   /** Finds a function by its name, in any case. */
   find(name: string): LibraryFunction | undefined;
   /** Adds all libraries, or none. Resolves with their names. */

@@ -71,10 +71,14 @@ export class FunctionLibraries implements Libraries {
     return (this.pending ??= inSlices(this.refresh()).finally(() => (this.pending = undefined)));
   }
 
+  untilCurrent(): Promise<void> | undefined {
+    return this.registry.lease.untilCurrent()?.then(() => this.parsing()) ?? this.parsing();
+  }
+
   async load(codes: readonly string[], policy: LoadPolicy): Promise<readonly string[]> {
     const added = await inSlices(parseAll(codes));
     const names = added.map(({ name }) => name);
-    await this.registry.update(() => {
+    await this.registry.updateLeased(() => {
       const others = this.all.filter(({ name }) => !names.includes(name));
       const isRepeat = added.every(({ name, code }) => this.repeatable.get(name) === code);
       const result = [...(policy === 'flush' ? [] : policy === 'replace' || isRepeat ? others : this.all), ...added];
@@ -89,7 +93,7 @@ export class FunctionLibraries implements Libraries {
   }
 
   async delete(name: string): Promise<void> {
-    await this.registry.update(() => {
+    await this.registry.updateLeased(() => {
       if (!this.registry.entries.has(LIBRARY_PREFIX + name) && !this.repeatable.has(name))
         throw new CommandError('ERR Library not found');
       return [[LIBRARY_PREFIX + name, '']];

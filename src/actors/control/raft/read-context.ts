@@ -52,3 +52,15 @@ export function isCatchUpContext(context: Uint8Array, incarnation: number): bool
   if (context.length !== Float64Array.BYTES_PER_ELEMENT) return false;
   return new Float64Array(copyBytes(context).buffer)[0] === incarnation;
 }
+
+/** Encodes the context of a read of the registry. It is padded to be longer than the other contexts. */
+export function encodeRegistryContext(incarnation: number, sequence: number): Uint8Array {
+  return new Uint8Array(Float64Array.of(incarnation, sequence, 0, 0).buffer);
+}
+
+/** Returns the sequence number, or undefined if this is another kind of context or is from another incarnation. */
+export function sequenceOfRegistryContext(context: Uint8Array, incarnation: number): number | undefined {
+  if (context.length !== 4 * Float64Array.BYTES_PER_ELEMENT) return undefined;
+  const [requester, sequence] = new Float64Array(copyBytes(context).buffer);
+  return requester === incarnation ? sequence : undefined;
+}

@@ -121,7 +121,8 @@ export const FUNCTION_COMMAND: Command = {
   summary: 'Manages the Lua function libraries of the cluster',
   isBarrier: true,
   async run(client, args) {
-    await client.node.functions.parsing();
+    const { functions } = client.node;
+    await (word(args, 0) === 'kill' ? functions.parsing() : functions.untilCurrent());
     const [min = 0, max = 0, run] = SUBCOMMANDS.get(word(args, 0)) ?? [];
     if (run !== undefined && args.length > min && args.length <= max + 1) return run(client, args.slice(1));
     const problem = run === undefined ? '' : ' or wrong number of arguments for';

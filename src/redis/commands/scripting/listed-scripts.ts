@@ -68,7 +68,7 @@ export async function listedEval(
   listed: ListedKeys | undefined,
 ): Promise<ListedCall> {
   if (command.name.startsWith('fcall')) {
-    await client.node.functions.parsing();
+    await client.node.functions.untilCurrent();
     const { call, text } = functionCall(client, args, command.name.endsWith('_ro'));
     return listedCall({ ...call, database, listed }, text);
   }

@@ -74,8 +74,11 @@ function callFunction(isReadOnly: boolean) {
       const { call, text } = functionCall(client, args, isReadOnly);
       return runCall(call.database === database ? call : { ...call, database }, text, ask);
     };
-    const parsing = client.node.functions.parsing();
-    return parsing === undefined ? start() : client.requests.runAsBarrier((ask) => parsing.then(() => start(ask)));
+    const current = client.node.functions.untilCurrent();
+    if (current === undefined) return start();
+    // It may fail before the barrier's turn.
+    current.catch(() => undefined);
+    return client.requests.runAsBarrier((ask) => current.then(() => start(ask)));
   };
 }
 
