@@ -119,6 +119,7 @@ export const LONG = [
   'redis-clients/sentinel-clients',
   'redis-clients/sentinel-spreading',
   'redis-clients/transactions',
+  'redis-clients/watched-misses',
   'redis-clients/woken-clients',
   'redis-clients/write-order',
   'redis/commands/backlog',

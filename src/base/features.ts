@@ -16,6 +16,10 @@ export const MIN_CLUSTER_VERSION = 16;
 export const FEATURE_VERSIONS = {
   /** With `everysec`, entries are written before they are acknowledged, and members report their disks (I31, I171, I172). */
   writtenJournals: 17,
+  /** WATCH notices that a missing key was created and deleted again (I180). */
+  watchedMisses: 17,
+  /** A program reports the state in which it found the keys that it did not declare, for CLIENT TRACKING. */
+  reportedReads: 17,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

@@ -215,6 +215,8 @@ export const LIMITS = {
    * one client.
    */
   maxTrackedKeys: 100_000,
+  /** The missing keys that one connection may watch. A node remembers at least this many, and at most twice as many. */
+  maxWatchedMisses: 100_000,
   maxTrackedPrefixes: 256,
   /** Limits the estimated size of one node's table of tracked keys and, separately, of those that it watches as a primary. */
   maxTrackedBytes: 64 * MIB,

@@ -10,6 +10,7 @@ import { FieldSweeper } from '../actors/data/field-sweeper.js';
 import { WorkingMemory } from '../service/working-memory.js';
 import { RpcServer } from '../actors/rpc-server.js';
 import type { ThreadActor } from '../actors/runtime/thread-actor.js';
+import { featuresOf } from '../base/features.js';
 import type { Logger } from '../base/log.js';
 import { whileTrue } from '../base/scheduling/polling.js';
 import { eventLoopScheduler } from '../base/scheduling/scheduler.js';
@@ -139,6 +140,7 @@ export class NodeParts implements ControlEventsDeps {
     const watch = new KeyWatch();
     this.scripts = new NodeScripts(logger.child('scripts'), watch);
     this.scripts.engine.clusterId = () => this.topology.current.clusterId;
+    this.scripts.engine.features = () => featuresOf(this.rpcServer.appliedVersion);
     this.scripts.engine.isExpiryPaused = () => this.settings.pausedSinceMs !== undefined;
     const settings = new NodeSettings(
       config,

@@ -158,6 +158,8 @@ export type ReadReply =
       readonly reader?: FieldReader;
       /** With `opens`, `fieldCount` includes this many expired fields, which an overlay has to know about. */
       readonly expiredCount?: number;
+      /** With `opens`, the absence of a missing key that is watched (I180). It is never encoded. */
+      readonly absence?: number;
     }
   /** `cursor` is empty after the last page. */
   /** `visits` is the number of index entries examined, if the request has `maxVisits`. */

@@ -101,6 +101,8 @@ export interface SeenKey {
   readonly version: number;
   /** The expiry time in ms since 1970, or null if there was none. */
   readonly expiresAtMs: number | null;
+  /** The absence of a missing key that is watched (I180). Only an overlay sets it, and it is never encoded. */
+  readonly absence?: number;
 }
 
 /**
@@ -267,6 +269,8 @@ export type ReadRequest =
       readonly hash?: FieldQuery;
       /** Requests that the reply for a missing key include a `miss`, on which a set can depend. */
       readonly notesMiss?: true;
+      /** Makes that `miss` the key's absence, for WATCH (I180). It needs `notesMiss`. */
+      readonly watchesMiss?: true;
       /** See service/claims.ts. The store ignores it, and only sessions carry it. It needs `notesMiss`. */
       readonly claim?: { readonly durationMs: number; readonly version: number };
       /** Keeps the read from counting as a use. Only an overlay sets it, on the node that has the key. */

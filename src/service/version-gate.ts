@@ -20,7 +20,13 @@ export interface GateRule {
 }
 
 /** A request type or field has a rule until its feature is at or below the minimum cluster version. */
-export const GATE_RULES: readonly GateRule[] = [];
+export const GATE_RULES: readonly GateRule[] = [
+  {
+    feature: 'watchedMisses',
+    what: 'watches of missing keys',
+    matches: (request) => request.type === 'get' && request.watchesMiss === true,
+  },
+];
 
 export class VersionGate {
   private readonly features: () => Features;

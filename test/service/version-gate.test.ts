@@ -86,6 +86,7 @@ const FIELDS: Record<
   withValues: 'known to all nodes',
   partition: 'known to all nodes',
   notesMiss: 'known to all nodes',
+  watchesMiss: ['watchedMisses', { type: 'get', key: Uint8Array.of(1), notesMiss: true, watchesMiss: true }],
   claim: 'known to all nodes',
   fromTag: 'known to all nodes',
   withFieldExpiry: 'known to all nodes',

@@ -10,6 +10,7 @@ import type { ControlEvent } from '../../src/actors/control/events.js';
 import { FieldSweeper } from '../../src/actors/data/field-sweeper.js';
 import { WorkingMemory } from '../../src/service/working-memory.js';
 import { RpcServer, type KvPlane } from '../../src/actors/rpc-server.js';
+import { appliedVersion, featuresOf } from '../../src/base/features.js';
 import { toLatin1 } from '../../src/base/bytes.js';
 import { asDcacheError } from '../../src/base/errors.js';
 import type { Mode } from '../../src/base/ids.js';
@@ -246,6 +247,7 @@ export class SimProcess implements PeerListener {
     const { dataThread } = this;
     const { engine } = this.scripts;
     engine.clusterId = () => this.view?.clusterId ?? '';
+    engine.features = () => featuresOf(appliedVersion(this.view));
     const run = engine.run.bind(engine);
     engine.run = (...all) => {
       if (dataThread.programMs > 0) dataThread.compute(dataThread.programMs);

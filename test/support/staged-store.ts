@@ -125,6 +125,7 @@ export class StagedStore {
       areColocated: () => true,
       skewOf: () => 0,
       isLocal: () => false,
+      absenceOf: () => undefined,
       tryLock: () => undefined,
       tryRead: () => undefined,
       pause: () => Promise.resolve(),

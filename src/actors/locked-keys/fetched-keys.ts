@@ -22,7 +22,7 @@ import { isMemberField } from '../../core/types/sorted-set.js';
 import { GROUPS_FIELD } from '../../core/types/stream.js';
 import { type KeySnapshot, fullRead } from './key-snapshots.js';
 
-const MISSING_KEY: ReadReply = {
+const MISSING_KEY: Extract<ReadReply, { readonly type: 'inspect' }> = {
   type: 'inspect',
   found: false,
   version: 0,
@@ -197,6 +197,8 @@ export abstract class GuessedKeys<Key extends FetchedKey> {
   isRunInvalid = false;
   protected keysToFetch: Uint8Array[] = [];
   protected incomplete = new Set<Key>();
+  /** The absences of the missing keys that are watched, by name in Latin-1. */
+  private absences: LargeMap<number> | undefined;
 
   get hasMisses(): boolean {
     return this.keysToFetch.length + this.incomplete.size > 0;
@@ -216,9 +218,18 @@ export abstract class GuessedKeys<Key extends FetchedKey> {
     }
   }
 
+  /** @param wasGuessed Whether a run may have taken the key for missing without its absence. */
+  onAbsence(key: Uint8Array, absence: number, wasGuessed = true): void {
+    (this.absences ??= new LargeMap()).set(toLatin1(key), absence);
+    this.isRunInvalid ||= wasGuessed;
+  }
+
   /** @param known Undefined for a key that is missing, or is guessed to be. */
   protected answer(known: Key | undefined, request: Parameters<ReadKey>[0]): ReadReply {
-    if (known === undefined) return MISSING_KEY;
+    if (known === undefined) {
+      const absence = this.absences?.get(toLatin1(request.key));
+      return absence === undefined ? MISSING_KEY : { absence, ...MISSING_KEY };
+    }
     if (request.type === 'inspect') return known.inspect();
     const value = known.answer(request);
     if (known.hasMisses) this.incomplete.add(known);

@@ -131,13 +131,22 @@ function endPagesOf(reader: FieldReader, of: Collection | undefined, valueBytes:
 
 /** Stands for a missing key on which clients are blocked. */
 const AWAITED_KIND = 255;
+/** Precedes the absence of a missing key that is watched, and then its kind. */
+const WATCHED_KIND = 254;
 /** The flags of a snapshot. */
 const FULL_VALUE = 1;
 const RESERVED = 2;
 /** The number of a document's kind follows the flags in their byte. */
 const DOCUMENT_SHIFT = 2;
 
-export function writeSnapshot(writer: ByteWriter, snapshot: KeySnapshot | undefined, isAwaited = false): void {
+/** @param absence See watched-misses.ts. */
+export function writeSnapshot(
+  writer: ByteWriter,
+  snapshot: KeySnapshot | undefined,
+  isAwaited = false,
+  absence?: number,
+): void {
+  if (snapshot === undefined && absence !== undefined) writer.uint8(WATCHED_KIND).varint(absence);
   if (snapshot === undefined) return void writer.uint8(isAwaited ? AWAITED_KIND : 0);
   const { version, expiresAtMs, valueBytes, of, fieldCount, consumers, reservedMs, content, isWhole } = snapshot;
   writer.uint8(of === undefined ? 1 : 2 + collectionNumber(of)).varint(version);
@@ -148,8 +157,17 @@ export function writeSnapshot(writer: ByteWriter, snapshot: KeySnapshot | undefi
   if (reservedMs !== undefined) writer.varint(Math.ceil(reservedMs));
 }
 
-export function readSnapshot(reader: ByteReader, onAwaited?: () => void): KeySnapshot | undefined {
-  const kind = reader.uint8();
+export function readSnapshot(
+  reader: ByteReader,
+  onAwaited?: () => void,
+  onAbsence?: (absence: number) => void,
+): KeySnapshot | undefined {
+  let kind = reader.uint8();
+  if (kind === WATCHED_KIND) {
+    const absence = reader.varint();
+    onAbsence?.(absence);
+    kind = reader.uint8();
+  }
   if (kind === AWAITED_KIND) return void onAwaited?.();
   if (kind === 0) return undefined;
   const [version, end, valueBytes] = [reader.varint(), reader.varint(), reader.varint()];

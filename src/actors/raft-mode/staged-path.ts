@@ -362,6 +362,7 @@ export class StagedPath {
       areColocated: () => true,
       skewOf: () => 0,
       isLocal: () => true,
+      absenceOf: (key) => watch?.misses.absenceOf(key),
       tryLock: (key) => (locks.tryLock(running.holder, key) ? describe(key) : undefined),
       tryRead: (read) => store.read(read, nowMs),
       pause: () => this.pause(running),

@@ -149,10 +149,14 @@ export class UnloggedScripts {
     this.locks,
   );
 
-  private holds({ key, version, expiresAtMs }: SeenKey): boolean {
-    if (this.deps.store.batches.isLocked(key)) return false;
-    const now = this.deps.store.read({ type: 'inspect', key }, this.deps.store.timeMs);
-    if (now.type !== 'inspect') return false;
+  private holds({ key, version, expiresAtMs, absence }: SeenKey): boolean {
+    const { store } = this.deps;
+    if (store.batches.isLocked(key)) return false;
+    const now = store.read(
+      absence === undefined ? { type: 'inspect', key } : { type: 'inspect', key, opens: true },
+      store.timeMs,
+    );
+    if (now.type !== 'inspect' || now.absence !== absence) return false;
     return now.found ? now.version === version && now.expiresAtMs === expiresAtMs : version === 0;
   }
 }

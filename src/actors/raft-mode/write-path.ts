@@ -16,11 +16,13 @@ import type { LoggedWrite } from '../../core/store/log/logged-writes.js';
 import { encodeWriteBatch, WRITE_OVERHEAD_BYTES, type WriteBatch } from '../../core/store/log/write-batch.js';
 import { ALL_DATABASES } from '../../protocol/databases.js';
 import { NotedMisses } from '../../core/store/noted-misses.js';
+import { isWatchOfMiss, WatchedMisses } from '../../core/store/watch/watched-misses.js';
 import type { ReadReply, WriteReply } from '../../protocol/replies.js';
 import { requestBytes } from '../../protocol/request-sizes.js';
 import type { KeyWrite, ReadRequest, WriteRequest } from '../../protocol/requests.js';
 import type { PendingRequest } from '../data/pending-request.js';
 import { PIECE_SIZES, type PieceSizes } from '../data/piece-sizes.js';
+import { deletesInTransaction, hasNoAbsence, namesAnyOf, withFailingCondition } from './absence-checks.js';
 import type { RequestErrors } from './request-errors.js';
 import { type PackPiece, UploadQueue, type UploadStep } from './upload-queue.js';
 import { isContained, NOT_APPLIED, VOID_ENTRY } from './verdicts.js';
@@ -76,6 +78,7 @@ export class WritePath {
   /** The misses noted during this node's leadership. */
   private noted = new NotedMisses(0);
   private lastMissEra: number | undefined;
+  private readonly watched: WatchedMisses;
 
   /** @param compress Compresses values. By default they are left unchanged. */
   constructor(
@@ -85,7 +88,9 @@ export class WritePath {
     compress = (write: KeyWrite): KeyWrite => write,
     onDone?: WritePath['onDone'],
     packPiece?: PackPiece,
+    watched = new WatchedMisses(),
   ) {
+    this.watched = watched;
     this.errors = errors;
     this.onDone = onDone;
     this.compress = compress;
@@ -99,6 +104,12 @@ export class WritePath {
 
   /** Returns `reply`, adding the miss if `request` asked for one to be noted. */
   noteMiss(request: ReadRequest, reply: ReadReply): ReadReply {
+    if (isWatchOfMiss(request)) {
+      const { key } = request;
+      // A script that has run before this watch has left out that it created the key (I180 b).
+      const isInDoubt = this.hasUnapplied((write) => deletesInTransaction(write, key), this.queue);
+      return isInDoubt ? reply : this.watched.answer(key, reply, String(this.noted.generation));
+    }
     const answer = this.noted.answer(request, reply);
     if (answer.type === 'get' && answer.miss !== undefined) this.lastMissEra = this.noted.generation;
     return answer;
@@ -116,7 +127,9 @@ export class WritePath {
 
   /** Discards the misses noted in an earlier term, because another leader may have written those keys since. */
   onTerm(term: number): void {
-    if (term !== this.noted.generation) this.noted = new NotedMisses(term);
+    if (term === this.noted.generation) return;
+    this.noted = new NotedMisses(term);
+    this.watched.clear();
   }
 
   /** Whether large values are queued or being uploaded. */
@@ -205,7 +218,7 @@ export class WritePath {
     let batchBytes = 0;
     const cut = (): void => {
       if (batch.length === 0) return;
-      const writes = batch.map((write) => this.tryPrepare(write));
+      const writes = batch.map((write) => this.tryPrepare(write, batch));
       this.proposeBatch(proposals, batch, writes, header());
       batch = [];
       batchBytes = 0;
@@ -229,15 +242,35 @@ export class WritePath {
   }
 
   /** Returns the write as it is logged, or undefined if it is refused. Its key may have been quarantined while it waited. */
-  private tryPrepare(write: PendingWrite): WriteRequest | undefined {
+  private tryPrepare(write: PendingWrite, batch: readonly PendingWrite[]): WriteRequest | undefined {
     let refusal = this.errors.refusalOf(write.request);
     try {
-      if (refusal === undefined) return this.asLogged(this.noted.settle(write.request));
+      if (refusal === undefined) return this.asLogged(this.noted.settle(this.withAbsencesSettled(write, batch)));
     } catch (error) {
       refusal = this.errors.failureOf(error);
     }
     this.refused.push([write, refusal]);
     return undefined;
+  }
+
+  /**
+   * Replicas know no absences, so the leader makes a program's transaction fail if a write that precedes it in the log
+   * may end one (I180 c). The program then runs again.
+   */
+  private withAbsencesSettled(write: PendingWrite, batch: readonly PendingWrite[]): WriteRequest {
+    const { request } = write;
+    if (request.type !== 'transaction' || request.unchanged.every(hasNoAbsence)) return request;
+    const absent = request.unchanged.filter((seen) => !hasNoAbsence(seen));
+    const holds =
+      absent.every(({ key, absence }) => this.watched.absenceOf(key) === absence) &&
+      !this.hasUnapplied(namesAnyOf(absent), batch.slice(0, batch.indexOf(write)));
+    return holds ? request : withFailingCondition(request);
+  }
+
+  /** Returns whether a write matches that is proposed and not applied, or is among the `others`. */
+  private hasUnapplied(matches: (request: WriteRequest) => boolean, others: readonly PendingWrite[]): boolean {
+    const hasMatch = ({ writes }: Proposed): boolean => writes.some(({ request }) => matches(request));
+    return [{ writes: others }, ...this.proposed.values(), ...[...this.awaited.values()].flat()].some(hasMatch);
   }
 
   /**

@@ -13,6 +13,8 @@ export type StagedRead = Parameters<ReadKey>[0];
 export interface ReadReceiver {
   /** @param snapshot Null for a missing key. */
   onLocked(key: Uint8Array, snapshot: KeySnapshot | null): void;
+  /** Precedes `onLocked` for a missing key of another partition that is watched (I180). */
+  onAbsence(key: Uint8Array, absence: number): void;
   /** @throws Conflict if the key has expired, or has been evicted or changed. */
   onValue(read: GetRequest, reply: GetReply): void;
   onTooLarge(read: GetRequest): void;
@@ -23,6 +25,8 @@ export interface KeySource extends Pick<RemoteKeys, 'areColocated' | 'skewOf'> {
   isLocal(key: Uint8Array): boolean;
   /** Locks a local key, and returns it as `onLocked` would get it. Returns undefined if that needs `fetch`. */
   tryLock(key: Uint8Array): KeySnapshot | null | undefined;
+  /** Returns the absence of a locked local key that is missing and watched (I180). */
+  absenceOf(key: Uint8Array): number | undefined;
   /** Reads a locked key in place. Returns undefined if that needs `fetch`. */
   tryRead(read: GetRequest): ReadReply | undefined;
   /** Answers each read once. It and `pause` reject with a Conflict once the attempt cannot succeed. */

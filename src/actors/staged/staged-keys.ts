@@ -75,6 +75,7 @@ export class StagedKeys extends GuessedKeys<StagedKey> implements ReadReceiver {
     const snapshot = this.source.tryLock(key);
     known = snapshot === undefined ? state : snapshot && new StagedKey(key, snapshot);
     this.keys.set(name, known);
+    if (snapshot === null) this.noteAbsence(key, false);
     if (snapshot !== undefined) return known;
     this.keysToFetch.push(key);
     this.missCount++;
@@ -116,6 +117,12 @@ export class StagedKeys extends GuessedKeys<StagedKey> implements ReadReceiver {
     if (known !== null && this.keys.get(name) === 'eager') this.maybePrefetch(known);
     this.keys.set(name, known);
     this.isRunInvalid ||= this.hasGuessed && known !== null;
+    if (known === null) this.noteAbsence(key, this.hasGuessed);
+  }
+
+  private noteAbsence(key: Uint8Array, wasGuessed: boolean): void {
+    const absence = this.source.absenceOf(key);
+    if (absence !== undefined) this.onAbsence(key, absence, wasGuessed);
   }
 
   onValue(read: GetRequest, { value, version }: GetReply): void {

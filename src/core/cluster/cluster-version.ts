@@ -125,7 +125,8 @@ export const CLUSTER_VERSIONS = [
   {
     version: 17,
     release: '0.12.0',
-    enables: 'in ecc mode, journals by default, which survive any number of crashes, and the disk as a limit',
+    enables:
+      'in ecc mode, journals by default, which survive any number of crashes, and the disk as a limit; WATCH of missing keys, and tracking of computed keys',
   },
 ] as const satisfies readonly ClusterVersion[];
 

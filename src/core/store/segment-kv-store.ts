@@ -385,6 +385,7 @@ export class SegmentKvStore implements KvStore {
     this.batches.replace(state.batches);
     this.completions = state.completions;
     store.limiter.reservedBytes = this.batches.reservedBytes;
+    this.options.keyEvents?.watch.misses.clear();
     this.options.keyEvents?.watch.onAllChanged();
   }
 

@@ -59,6 +59,8 @@ const BULK_SET_SHARING_REPLY = 35;
  */
 const NOTING_MISS = 19;
 const AFTER_MISS = 20;
+/** Replaces `NOTING_MISS` for a get with `watchesMiss`. */
+const WATCHING_MISS = 48;
 /** A prefix that carries the deciding script before a transaction, and the script's result before its reply. */
 export const SCRIPTED = 30;
 /** A prefix that carries the ID of a write. */
@@ -93,7 +95,8 @@ export function writeRequest(writer: ByteWriter, request: KvRequest): void {
     const keepsType = request.type === 'set' && request.keepsType === true;
     writer.uint8(OF_DOCUMENT).uint8(documentNumber(request.as) + (keepsType ? KEEPS_TYPE : 0));
   }
-  if (request.type === 'get' && request.notesMiss === true) writer.uint8(NOTING_MISS);
+  if (request.type === 'get' && request.notesMiss === true)
+    writer.uint8(request.watchesMiss === true ? WATCHING_MISS : NOTING_MISS);
   if (request.type === 'set' && request.condition.type === 'absent' && request.condition.miss !== undefined) {
     writer.uint8(AFTER_MISS).lengthAndBytes(Buffer.from(request.condition.miss));
   }
@@ -221,11 +224,12 @@ function readFields(reader: ByteReader): KvRequest {
     }
     case OF_DOCUMENT:
       return readDocumentRequest(reader);
-    case NOTING_MISS: {
+    case NOTING_MISS:
+    case WATCHING_MISS: {
       const next = reader.peek();
       const get = next === REQUEST.get || next === GET_PART ? readFields(reader) : undefined;
       if (get?.type !== 'get') throw new MalformedBytes('only a get notes a miss');
-      return { ...get, notesMiss: true };
+      return kind === NOTING_MISS ? { ...get, notesMiss: true } : { ...get, notesMiss: true, watchesMiss: true };
     }
     case AFTER_MISS: {
       const miss = readText(reader);

@@ -23,7 +23,7 @@ import type { Wait } from '../../service/waiting/blocked-wait.js';
 import type { Backups } from '../backup/backups.js';
 import { ConnectionOrder } from '../ordering/connection-order.js';
 import type { Libraries } from '../program/library.js';
-import { splitLookups } from '../program/lookup-report.js';
+import { type DecodedReport, splitLookups } from '../program/lookup-report.js';
 import type { WatchedKey } from '../program/program.js';
 import type { ScriptTexts } from '../program/script-texts.js';
 import { splitWokenKeys } from '../program/woken-keys.js';
@@ -200,13 +200,15 @@ export class RedisClient {
   askedAtMs = performance.now();
   transaction: Transaction | undefined;
   /** The watched keys. EXEC does nothing if any of them has changed. */
-  watched: { readonly keys: WatchedKey[]; readonly names: LargeMap<true>; isIncomplete: boolean } | undefined;
+  watched:
+    | { readonly keys: WatchedKey[]; readonly names: LargeMap<true>; missingCount: number; isIncomplete: boolean }
+    | undefined;
   /** Undefined until the client first subscribes. */
   private subscriptions: Subscriptions | undefined;
   readonly logger: Logger;
   readonly connection: ClientConnection;
   /** Set while CLIENT TRACKING is on (tracking/). */
-  tracking: Tracker | undefined;
+  tracking: (Tracker & { onUndeclaredReads(report: DecodedReport): Promise<void> | undefined }) | undefined;
   /** The number of upcoming commands whose replies CLIENT REPLY has suppressed. */
   suppressedReplies = 0;
   /** Set while a command is blocked on a key. */
@@ -246,20 +248,21 @@ export class RedisClient {
   }
 
   /**
-   * Counts the lookups of a program, and waits until the blocked clients that it has woken are served. Returns undefined
-   * if it has woken none.
+   * Counts and tracks the lookups of a program, and waits until the blocked clients that it has woken are served.
+   * Returns undefined if there is nothing to wait for.
    */
   onResult(answer: KvAnswer): Promise<unknown> | undefined {
     if (answer.type !== 'transaction' || answer.encodedReply === undefined) return undefined;
     const woken = splitWokenKeys(answer.encodedReply);
     // A blocked command has counted when it began, however often it checks its keys.
     const report = this.wait === undefined ? splitLookups(woken?.result ?? answer.encodedReply) : undefined;
-    if (report !== undefined) {
-      const { activity } = this.node.service;
-      activity.onLookups(report.hits, report.misses);
-      if (report.undeclaredKeys.length > 0) activity.busyKeys.onKeys(report.undeclaredKeys);
-    }
-    return woken && this.node.pubSub.waits.untilServed(woken.keys, this.wait);
+    const { activity } = this.node.service;
+    if (report !== undefined) activity.onLookups(report.hits, report.misses);
+    const served = woken && this.node.pubSub.waits.untilServed(woken.keys, this.wait);
+    if (report === undefined || report.undeclaredKeys.length === 0) return served;
+    activity.busyKeys.onKeys(report.undeclaredKeys);
+    const tracked = this.tracking?.onUndeclaredReads(report);
+    return tracked === undefined ? served : Promise.all([tracked, served]);
   }
 
   /**

@@ -158,7 +158,7 @@ class ValuesProgram extends LazyProgram {
 
   replyToValues(values: readonly (Uint8Array | null)[], hits: number): Uint8Array {
     const result = encodeReplies([toEncodedReply(values, this.decoded.protocol)]);
-    return withLookups(result, { hits, misses: values.length - hits, undeclaredKeys: NO_ITEMS });
+    return withLookups(result, { hits, misses: values.length - hits, undeclared: NO_ITEMS });
   }
 }
 

@@ -1,5 +1,5 @@
 /** Runs the commands of a transaction in sequence on an overlay of their keys. */
-import { bytesEqual } from '../../base/bytes.js';
+import { bytesEqual, toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { decodeValues } from '../../core/store/collections/hash-answers.js';
@@ -58,6 +58,8 @@ export function isOutdated(run: ListRun, { watched, yields }: CommandList): bool
 export function isUnchanged({ overlay }: Executor, watched: WatchedKey): boolean {
   if (watched.stamp === undefined) return overlay.isUnchanged(watched);
   const { key } = watched;
+  if (watched.version === 0)
+    return overlay.isUnchanged(watched) && String(overlay.seenOf(key).absence) === toLatin1(watched.stamp);
   const found = overlay.execute({ type: 'inspect', key });
   const state = overlay.execute({ type: 'get', key, hash: { type: 'fields', names: [STATE_NAME], of: 'stream' } });
   if (found.type !== 'inspect' || state.type !== 'get') return false;

@@ -226,7 +226,8 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
   private count(key: Uint8Array, reply: KeyReply): void {
     const { lookups, scope, declared } = this.deps;
     countLookup(lookups, isHit(reply));
-    if (scope !== undefined && isStorableKey(key) && !declared.has(key)) lookups.onUndeclaredKey(key);
+    if (scope !== undefined && isStorableKey(key) && !declared.has(key))
+      lookups.onUndeclaredKey(this.overlay.seenOf(key));
   }
 
   private begin(words: readonly Buffer[]): Reply | Paced<Reply> {

@@ -323,6 +323,8 @@ class SingleKeyContext implements CommandContext, Keyspace, CollectionFields {
     const { key } = this;
     const found = this.read({ type: 'inspect', key, opens: true });
     if (found.type !== 'inspect' || (found.found && found.of !== of)) throw NEEDS_OVERLAY;
+    // Only an overlay shows WATCH that a batch has created the key and emptied it again (I180 b).
+    if (found.absence !== undefined) throw NEEDS_OVERLAY;
     this.of = of;
     this.reader = found.reader;
     if (found.valueBytes > BRANCHING_BYTES) this.branches = this.branchCache?.memoFor(this.read, key, found.version);

@@ -126,7 +126,10 @@ function writeKeyLists(writer: ByteWriter, lists: readonly KeyList[]): void {
 }
 
 export interface WatchedKey extends SeenKey {
-  /** The content stamp of a stream (types/stream.ts), which is compared instead of the version. */
+  /**
+   * The content stamp of a stream (types/stream.ts), which is compared instead of the version. For a missing key, it is
+   * the absence in decimal digits (I180).
+   */
   readonly stamp?: Uint8Array;
 }
 

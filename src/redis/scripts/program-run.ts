@@ -5,6 +5,7 @@
 import { NO_ITEMS } from '../../base/short-lists.js';
 import { MalformedBytes } from '../../base/byte-reader.js';
 import { internalFailure } from '../../base/errors.js';
+import type { Features } from '../../base/features.js';
 import type { Paced } from '../../base/paced.js';
 import { UndecodableValue } from '../../core/compression/undecodable-value.js';
 import { nameOf } from '../../protocol/databases.js';
@@ -40,6 +41,7 @@ export interface EngineDeps {
   /** Returns the ID from which the stores derive their hash. A wrong one only makes large writes slower. */
   readonly clusterId: () => string;
   readonly isExpiryPaused: () => boolean;
+  readonly features: () => Features;
   /** Compiles a long script for later runs in one step, if it fits their cache. */
   precompile(source: string): Paced<void>;
 }
@@ -131,6 +133,7 @@ export class ProgramRun {
     meter: Meter,
     published: PublishedMessage[],
   ): ExecutorDeps {
+    if (scope !== undefined) this.lookups.mayReportStates = this.engine.features().reportedReads;
     // The first script of a transaction carries the key lists of all.
     if (scope?.lists !== undefined) this.lists ??= new KeyLists(scope, this.overlay);
     return {

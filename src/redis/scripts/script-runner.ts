@@ -3,6 +3,7 @@
  * requests that apply the program's effects; nothing is changed here. A script that raises an error keeps its earlier
  * effects, and one that is stopped has none.
  */
+import { type Features, featuresOf, MIN_CLUSTER_VERSION } from '../../base/features.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Paced } from '../../base/paced.js';
 import type { Usage } from '../../base/retained-memory.js';
@@ -43,6 +44,7 @@ export class ScriptRunner implements ScriptEngine, EngineDeps {
   watch: KeyWatch | undefined;
   subscribers: KnownSubscribers | undefined;
   clusterId: () => string = () => '';
+  features: () => Features = () => featuresOf(MIN_CLUSTER_VERSION);
   isExpiryPaused: () => boolean = () => false;
   stagedLimits: StagedLimits = STAGED_LIMITS;
   readonly table: ReadonlyMap<string, Command>;

@@ -14,6 +14,19 @@ export function lookupRuleOf(command: CommandSpec, args: readonly Buffer[]): Loo
   return keys[0] === keys[1] && (command.findKeys ?? command.buildsKeys) === undefined ? 'first' : 'each';
 }
 
+/**
+ * Returns whether CLIENT TRACKING follows what a command looks up. As in Valkey, it does not for a command that writes,
+ * whose reply no client caches.
+ */
+export function isTrackedRead({ flags, group }: CommandSpec): boolean {
+  return flags.includes('readonly') || group === 'scripting';
+}
+
+/** Returns whether a command may look up keys that are not among its arguments, which only its report then names. */
+export function mayComputeKeys({ group, buildsKeys }: CommandSpec): boolean {
+  return group === 'scripting' || buildsKeys !== undefined;
+}
+
 /** The totals of one attempt to run a command or a program. Only the attempt that answers the client is reported. */
 export class CommandLookups implements LookupCounter {
   hits = 0;

@@ -4,16 +4,23 @@
  * A reply and an invalidation arrive from other nodes by different paths. While a command on a key is unanswered, that
  * key's invalidation therefore waits for the reply; otherwise the client would have nothing to drop, and would then
  * keep the stale value forever. All other invalidations overtake unsent replies.
+ *
+ * The keys among a command's arguments are tracked before it runs. Those that it computes are known only from the report
+ * of its lookups. They are tracked then, and invalidated if they have changed since the command found them.
  */
 import { fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import { mayUseKey } from '../../core/cluster/users/users.js';
 import { nameOf, nameTextOf } from '../../protocol/databases.js';
+import type { SeenKey } from '../../protocol/requests.js';
 import type { Tracker } from '../../service/tracking/tracked-keys.js';
 import type { RedisClient } from '../client/redis-client.js';
-import type { Command } from '../definition/command.js';
+import { type Command, word } from '../definition/command.js';
+import { type DecodedReport, undeclaredReadsOf } from '../program/lookup-report.js';
+import { forEachKey } from '../requests/multi-key.js';
 import { toEncodedReply } from '../resp/encode-reply.js';
 import { isError, type Reply } from '../resp/replies.js';
+import { isTrackedRead, mayComputeKeys } from '../spec/command-lookups.js';
 import { extractKeys } from '../spec/key-arguments.js';
 
 export interface TrackingOptions {
@@ -40,6 +47,10 @@ class PendingCommand {
   readonly skipped: string[] = [];
   /** The keys to invalidate after the reply; undefined means all keys. */
   invalid: string[] | undefined = [];
+  /** Whether the keys that it computes are to be tracked. */
+  computesKeys = false;
+  /** Whether its reply may never come. Invalidations then do not wait for it, but are repeated after it. */
+  mayBlock = false;
 }
 
 /**
@@ -96,13 +107,14 @@ export class Tracking implements Tracker {
     if (name === 'client') return undefined;
     const isQueued = this.client.transaction !== undefined;
     const unsent = (isQueued ? this.queued : undefined) ?? new PendingCommand();
-    // Nothing may wait for a reply that may never come.
-    if (!flags.includes('blocking')) this.note(unsent, command, args);
+    const isBlocking = flags.includes('blocking');
+    if (!isBlocking || isTrackedRead(command)) this.note(unsent, command, args);
+    unsent.mayBlock = isBlocking && !isQueued && args.some((_, at) => word(args, at) === 'block');
     this.queued = unsent;
     if (name === 'multi' || (isQueued && name !== 'exec' && name !== 'discard')) return undefined;
     this.queued = undefined;
     this.hasCachingOverride = false;
-    if (unsent.named.size === 0 || name === 'discard') return undefined;
+    if ((unsent.named.size === 0 && !unsent.computesKeys) || name === 'discard') return undefined;
     this.unsent.push(unsent);
     this.track(unsent);
     return (reply) => {
@@ -112,10 +124,30 @@ export class Tracking implements Tracker {
     };
   }
 
+  /**
+   * Tracks the keys that a program has computed. The reply must wait for the promise, which never rejects. A report does
+   * not name its command, so the invalidations follow the last one from which it may have come.
+   */
+  onUndeclaredReads(report: DecodedReport): Promise<void> | undefined {
+    const command = this.unsent.findLast(({ computesKeys }) => computesKeys);
+    if (command === undefined) return undefined;
+    const reads = undeclaredReadsOf(report);
+    if (reads === undefined) return void (command.invalid = undefined);
+    const byName = new Map(reads.map((seen) => [toLatin1(seen.key), seen]));
+    const tracked = forEachKey([...byName], async ([text, seen]) => {
+      this.noteNamed(command, text);
+      await this.client.node.pubSub.tracked.track(this, text);
+      if (!(await this.isUnchanged({ ...seen, key: fromLatin1(text) }))) command.invalid?.push(text);
+    });
+    return tracked.then(() => undefined);
+  }
+
   onInvalidated(keys: readonly string[] | undefined): void {
-    const last = this.unsent.at(-1);
-    if (keys === undefined && last !== undefined) last.invalid = undefined;
-    if (keys === undefined) for (const own of this.ownWriteSets) own.clear();
+    if (keys === undefined) {
+      const last = this.unsent.findLast(({ mayBlock }) => !mayBlock);
+      for (const each of this.unsent) if (each === last || each.mayBlock) each.invalid = undefined;
+      for (const own of this.ownWriteSets) own.clear();
+    }
     this.invalidate(keys?.filter((key) => !this.pendingOwnWrites.delete(key) && !this.shouldDefer(key)));
   }
 
@@ -129,7 +161,8 @@ export class Tracking implements Tracker {
   }
 
   private shouldDefer(key: string): boolean {
-    const last = this.unsent.findLast(({ named }) => named.has(key));
+    for (const { mayBlock, named, invalid } of this.unsent) if (mayBlock && named.has(key)) invalid?.push(key);
+    const last = this.unsent.findLast(({ named, mayBlock }) => !mayBlock && named.has(key));
     if (last?.own.delete(key) === true) last.skipped.push(key);
     else last?.invalid?.push(key);
     return last !== undefined;
@@ -137,21 +170,32 @@ export class Tracking implements Tracker {
 
   private note(unsent: PendingCommand, command: Command, args: readonly Buffer[]): void {
     const { mode, noLoop } = this.options;
-    const { name, flags, group } = command;
+    const { name } = command;
     const isTracked = mode !== 'bcast' && (mode === 'optin') === this.hasCachingOverride;
-    const reads = isTracked && (flags.includes('readonly') || group === 'scripting');
+    const reads = isTracked && isTrackedRead(command);
+    unsent.computesKeys ||= reads && mayComputeKeys(command);
     const hasCondition =
       name === 'set' && args.slice(2).some((word) => /^(?:[nx]x|[ep]xat)$/i.test(word.toString('latin1')));
     const isOwn = noLoop && UNCONDITIONAL_WRITES.has(name) && !hasCondition && this.client.transaction === undefined;
     for (const key of extractKeys(command, args)) {
       if (key.length > LIMITS.maxKeyBytes || !this.mayAccess(key)) continue;
       const text = toLatin1(key);
-      unsent.named.add(text);
-      // From now on its cache may hold a value that is newer than its own write.
-      if (noLoop) for (const own of this.ownWriteSets) own.delete(text);
+      this.noteNamed(unsent, text);
       if (reads) unsent.read.add(text);
       if (isOwn) unsent.own.add(text);
     }
+  }
+
+  private noteNamed(unsent: PendingCommand, key: string): void {
+    unsent.named.add(key);
+    // From now on its cache may hold a value that is newer than its own write.
+    if (this.options.noLoop) for (const own of this.ownWriteSets) own.delete(key);
+  }
+
+  /** Returns false in doubt. It bypasses the connection's order, in which the command that has read the key is running. */
+  private async isUnchanged({ key, version, expiresAtMs }: SeenKey): Promise<boolean> {
+    const now = await this.client.requests.sendImmediately({ type: 'inspect', key }).catch(() => undefined);
+    return now?.type === 'inspect' && now.version === version && now.expiresAtMs === expiresAtMs;
   }
 
   /** Delays the command, in connection order, until the primaries of its keys are watching them. */

@@ -469,7 +469,7 @@ describe('after an outage', () => {
     [
       'a read-only script',
       scripted(GET, { ...K, readsOnly: true }),
-      { encodedReply: withLookups(Buffer.from(NIL), { hits: 0, misses: 1, undeclaredKeys: [] }) },
+      { encodedReply: withLookups(Buffer.from(NIL), { hits: 0, misses: 1, undeclared: [] }) },
     ],
   ])('%s waits until the log time has advanced', async (_name, request, expected) => {
     ask(request);

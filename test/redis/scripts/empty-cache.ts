@@ -1,5 +1,7 @@
 /** Runs scripts on an initially empty cache that the test owns. */
 import { DcacheError } from '../../../src/base/errors.js';
+import { featuresOf } from '../../../src/base/features.js';
+import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import { finished } from '../../../src/base/paced.js';
 import type { RemoteKeys } from '../../../src/core/store/overlay/overlay-key.js';
@@ -18,6 +20,7 @@ import type { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js
 import { splitStagedProgram } from '../../../src/protocol/staged-program.js';
 import { KeyEventBuffer } from '../../../src/core/store/watch/key-event-buffer.js';
 import { KeyWatch } from '../../../src/core/store/watch/key-watch.js';
+import { isWatchOfMiss } from '../../../src/core/store/watch/watched-misses.js';
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
 import type { ScriptLimits } from '../../../src/redis/lua/machine.js';
 import { encodeProgram, type ScriptScope } from '../../../src/redis/program/program.js';
@@ -83,13 +86,16 @@ export class EmptyCache {
   lacksMemoryToStage = false;
   /** The number of pauses that time-sliced scripts have made. */
   pauses = 0;
+  private readonly watch: KeyWatch;
 
   constructor(bounds?: ScriptLimits, watch = new KeyWatch()) {
+    this.watch = watch;
     this.store = newestStore({ keyEvents: new KeyEventBuffer(watch) });
     this.engine =
       bounds === undefined
         ? new NodeScripts(NULL_LOGGER, watch).engine
         : new ScriptRunner(COMMANDS, NULL_LOGGER, bounds);
+    this.engine.features = () => featuresOf(NEWEST_CLUSTER_VERSION);
   }
 
   /** Runs a script, applies its effects, and returns its reply. */
@@ -102,7 +108,9 @@ export class EmptyCache {
   answer(request: KvRequest): KvReply {
     if (isScripted(request))
       return { type: 'transaction', replies: [], encodedReply: this.executeScripted(request).encodedReply };
-    return isWrite(request) ? this.store.apply(request) : this.store.read(request, this.nowMs);
+    if (isWrite(request)) return this.store.apply(request);
+    const reply = this.store.read(request, this.nowMs);
+    return isWatchOfMiss(request) ? this.watch.misses.answer(request.key, reply, '') : reply;
   }
 
   private runOnOverlay(request: ScriptedTransaction): ScriptReply & ReturnType<LongScript['effects']> {

@@ -99,7 +99,7 @@ describe('a pipeline', () => {
       send('WATCH a', 'PING', 'INFO commandstats');
       await arrived(1);
       laterMs = 3_600_000;
-      received[0]?.answer({ type: 'inspect', found: false, version: 0, valueBytes: 0, ttlMs: null, expiresAtMs: null });
+      received[0]?.answer({ type: 'inspect', found: true, version: 1, valueBytes: 1, ttlMs: null, expiresAtMs: null });
       expect(await client.reply()).toBe('+OK\r\n');
       expect(await client.reply()).toBe('+PONG\r\n');
       const usecOf = (info: string, name: string): number =>

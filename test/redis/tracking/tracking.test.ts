@@ -14,12 +14,15 @@ let reader: RedisSocket;
 let writer: RedisSocket;
 /** Runs while the reply to a get is in flight. */
 let duringGet: (() => Promise<unknown>) | undefined;
+/** Runs while the reply to a script is in flight. */
+let duringScript: typeof duringGet;
 
 beforeEach(async () => {
-  [access, duringGet] = [new Access(), undefined];
+  [access, duringGet, duringScript] = [new Access(), undefined, undefined];
   port = await FakeRedisPort.open(async (request): Promise<KvReply> => {
     const reply = cache.answer(request);
     if (request.type === 'get') await duringGet?.();
+    if (request.type === 'transaction' && request.script !== undefined) await duringScript?.();
     return reply;
   }, access);
   const cache = new EmptyCache(undefined, port.watch);
@@ -128,4 +131,34 @@ test.each([false, true])('an invalidation without a turn precedes later replies 
   void port.node.pubSub.tracked.onChanged([Buffer.from('a')]);
   add.mockRestore();
   expect(await send(reader, 'ECHO later')).toBe('invalidate a later');
+});
+
+const READ_COMPUTED = `EVAL_RO "return redis.call('GET', ARGV[1])" 0 a`;
+
+test('a computed key that changes before it is tracked is invalidated after the reply', async () => {
+  await send(reader, 'CLIENT TRACKING ON', 'SET a old');
+  duringScript = () => send(writer, 'SET a new');
+  expect(await send(reader, READ_COMPUTED)).toBe('old invalidate a');
+});
+
+test('a script that computes more keys than its report holds invalidates everything', async () => {
+  await send(reader, 'CLIENT TRACKING ON');
+  const script = `EVAL_RO "for i = 1, 2000 do redis.call('GET', 'key' .. i) end return 'done'" 0`;
+  expect(await send(reader, script)).toBe('done invalidate _');
+});
+
+test('with OPTIN, computed keys are tracked only on request', async () => {
+  await send(reader, 'CLIENT TRACKING ON OPTIN', 'SET a 1', READ_COMPUTED);
+  await send(writer, 'SET a 2');
+  expect(await send(reader, 'CLIENT CACHING YES', READ_COMPUTED)).toBe('2');
+  await send(writer, 'SET a 3');
+  expect(await send(reader)).toBe('invalidate a');
+});
+
+test('an invalidation does not wait for a blocked XREAD of its key', async () => {
+  await send(reader, 'CLIENT TRACKING ON', 'XADD s 1-1 a 1', 'XLEN s');
+  reader.send('XREAD BLOCK 0 STREAMS s 1-1\r\n');
+  await expect.poll(() => send(writer, 'INFO clients')).toContain('blocked_clients:1');
+  await send(writer, 'XDEL s 1-1');
+  expect(await reader.reply()).toContain('invalidate');
 });

@@ -31,6 +31,7 @@ import { RESHAPE_MUTATIONS } from './reshape-mutations.mjs';
 import { SETTING_MUTATIONS } from './setting-mutations.mjs';
 import { STAGED_MUTATIONS } from './staged-mutations.mjs';
 import { VOTER_MUTATIONS } from './voter-mutations.mjs';
+import { WATCH_MUTATIONS } from './watch-mutations.mjs';
 
 /** @type {readonly import('./mutations.mjs').Mutation[]} */
 export const ECC_MUTATIONS = [
@@ -619,6 +620,7 @@ export const ECC_MUTATIONS = [
   ...FOLD_MUTATIONS,
   ...GRANT_MUTATIONS,
   ...NOTICE_MUTATIONS,
+  ...WATCH_MUTATIONS,
   ...CONTAINMENT_MUTATIONS,
   ...DAMAGE_MUTATIONS,
   ...MAP_MUTATIONS,

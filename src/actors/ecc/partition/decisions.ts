@@ -18,6 +18,7 @@ import type {
   WriteRequest,
 } from '../../../protocol/requests.js';
 import type { FragmentRun } from '../../../core/store/segments/values.js';
+import { isWatchOfMiss } from '../../../core/store/watch/watched-misses.js';
 
 /** Requests that name a key. */
 export type KeyedRequest = Exclude<ReadRequest | WriteRequest, { type: 'scan' | 'count' | 'flush' }>;
@@ -25,14 +26,17 @@ export type KeyedRequest = Exclude<ReadRequest | WriteRequest, { type: 'scan' | 
 export class Decisions {
   private readonly primary: PrimaryPartition;
   readonly misses: NotedMisses;
+  private readonly partition: number;
   private readonly decisions: KvDecisions;
   private readonly timeMs: (() => number) | undefined;
 
   /**
    * @param epoch The epoch in which the primary took over.
    * @param timeMs Returns the log time.
+   * @param partition Distinguishes the partition from others that have had its keys.
    */
-  constructor(primary: PrimaryPartition, epoch: number, timeMs?: () => number) {
+  constructor(primary: PrimaryPartition, epoch: number, timeMs?: () => number, partition = 0) {
+    this.partition = partition;
     this.timeMs = timeMs;
     this.primary = primary;
     this.misses = new NotedMisses(epoch);
@@ -95,7 +99,10 @@ export class Decisions {
 
   read(request: ReadRequest, nowMs: number): ReadReply {
     if (request.type === 'scan' && request.invalidates === true) this.misses.invalidatePrefix(request.prefix);
-    return this.misses.answer(request, this.decisions.read(request, nowMs));
+    const reply = this.decisions.read(request, nowMs);
+    if (!isWatchOfMiss(request)) return this.misses.answer(request, reply);
+    const tenure = `${this.partition}.${this.misses.generation}`;
+    return this.primary.store.values.keyEvents?.watch.misses.answer(request.key, reply, tenure) ?? reply;
   }
 
   /** Returns whether the request refers to lost data, which, like expired data, must be removed before the reply. */

@@ -271,7 +271,11 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
         this.keys.onReply(read, replyForCoordinator(read, body.lengthAndBytes(), part.skewMs));
         continue;
       }
-      const found = readSnapshot(body, () => this.keys.onAwaited(read.key));
+      const found = readSnapshot(
+        body,
+        () => this.keys.onAwaited(read.key),
+        (absence) => this.keys.onAbsence(read.key, absence),
+      );
       if (found !== undefined) this.keys.onFound(read.key, snapshotForCoordinator(found, part.skewMs));
     }
     this.isContended ||= body.remaining > 0;

@@ -46,6 +46,11 @@ export class BatchReads {
   }
 
   /** See `KeySource`. */
+  absenceOf(key: Uint8Array): number | undefined {
+    return this.deps.partition.watch?.misses.absenceOf(key);
+  }
+
+  /** See `KeySource`. */
   tryLock(id: string, key: Uint8Array, horizonMs: number): KeySnapshot | null | undefined {
     const { locks, partition } = this.deps;
     const lockset = locks.table.locksets.get(id);
@@ -100,7 +105,7 @@ export class BatchReads {
       // The owner's clock decides what has expired, and the removal is logged (I2).
       if (this.isOver(read, nowMs)) service.change(() => decisions.removeIfExpired(read, nowMs));
       if (read.type !== 'get') {
-        writeSnapshot(response, this.lock(lockset, read.key, terms));
+        writeSnapshot(response, this.lock(lockset, read.key, terms), false, this.absenceOf(read.key));
         continue;
       }
       const answer = decisions.read(read, batch.readTimeMs);

@@ -159,7 +159,7 @@ export class Participant {
       const snapshot =
         trySnapshotOfString(store, key, maxBytes, consumers) ??
         snapshotOf(decisions, key, { nowMs, maxBytes, consumers, reservedMs: watch?.reservedMs(key) });
-      writeSnapshot(response, snapshot, consumers > 0);
+      writeSnapshot(response, snapshot, consumers > 0, watch?.misses.absenceOf(key));
       const { version = 0, expiresAtMs = null } = snapshot ?? {};
       locks.table.add(lockset, { key, version, expiresAtMs, changeIndex: this.lastChangeOf(key) });
       if (lockset.mode === 'write') holds?.onChanged(key);
@@ -183,7 +183,9 @@ export class Participant {
     const reads = findsKeys ? writes.map(({ key }) => ({ type: 'inspect', key }) as const) : [];
     if (findsKeys && !steps.hasRecords(pending, { ...request, requests: reads })) return;
     const keys = [request, ...writes].map(({ key }) => key);
-    const isBusy = (key: Uint8Array): boolean => !locks.isFree(key) || watch?.reservedMs(key) !== undefined;
+    // Blind effects would not show that a watched key is created and deleted again (I180 b).
+    const isBusy = (key: Uint8Array): boolean =>
+      !locks.isFree(key) || (watch?.reservedMs(key) ?? watch?.misses.absenceOf(key)) !== undefined;
     if (keys.some(isBusy) || reads.some((read) => this.needsRemoval(read, nowMs))) return refuse(pending);
     const vote = beginResponse('yes');
     for (const read of reads) {

@@ -108,6 +108,10 @@ export class StagedAttempt extends Attempt<StagedAttemptDeps> implements KeySour
     return this.isHome(key) ? local.tryLock(id, key, horizonMs) : undefined;
   }
 
+  absenceOf(key: Uint8Array): number | undefined {
+    return this.isHome(key) ? this.deps.local.absenceOf(key) : undefined;
+  }
+
   tryRead(read: GetRequest): ReadReply | undefined {
     return this.isHome(read.key) ? this.deps.local.tryRead(this.deps.id, read) : undefined;
   }
@@ -137,7 +141,7 @@ export class StagedAttempt extends Attempt<StagedAttemptDeps> implements KeySour
           answered++;
           if (read.type === 'get') await this.receiveValue(part, read, body, receiver);
           else {
-            const found = readSnapshot(body);
+            const found = readSnapshot(body, undefined, (absence) => receiver.onAbsence(read.key, absence));
             receiver.onLocked(read.key, found === undefined ? null : snapshotForCoordinator(found, part.skewMs));
           }
         }

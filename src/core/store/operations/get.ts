@@ -20,7 +20,7 @@ const KIND = { get: 15, inspect: 16, 'get-hash': 20, 'inspect-as-use': 40 } as c
 /** This flag shares a byte with the number of a document's kind. */
 const HAS_RANGE = 1;
 const DOCUMENT_SHIFT = 1;
-const NOT_FOUND: ReadReply = {
+const NOT_FOUND: Extract<ReadReply, { readonly type: 'inspect' }> = {
   type: 'inspect',
   found: false,
   version: 0,
@@ -109,7 +109,10 @@ export const inspect = {
   replyBytes: () => 0,
   decide(keys, { key, opens, isUse, isNoTouch }, nowMs) {
     const present = keys.find(key);
-    if (present === undefined) return NOT_FOUND;
+    if (present === undefined) {
+      const absence = opens === true ? keys.segments.values.keyEvents?.watch.misses.absenceOf(key) : undefined;
+      return absence === undefined ? NOT_FOUND : { absence, ...NOT_FOUND };
+    }
     if ((opens ?? isUse) === true && isNoTouch !== true) keys.onHit();
     const { version } = present;
     const ttlMs = timeLeftMs(present.expiresAtMs, nowMs);

@@ -83,6 +83,8 @@ function writeOnce(keys: StoreKeys, run: Run): readonly KeyReply[] {
         }),
       run[0].change.of,
     );
+    // The hash has existed until the last change, even if it was never stored (I180 b).
+    if (version === 0) keys.segments.values.keyEvents?.watch.misses.onWritten(run[0].key);
     return result.map((each): KeyReply => ('type' in each ? each : { type: 'change-hash', ...each, version }));
   });
   // Some of the requests may succeed alone.

@@ -171,7 +171,11 @@ export class OverlayKey implements ValueKeys {
       found.found &&
       (found.expiresAtMs ?? Infinity) <= this.timeMs;
     if (found.type !== 'inspect' || !found.found || this.isExpired) {
-      this.seen = { key, version: 0, expiresAtMs: null };
+      const absence = found.type === 'inspect' ? found.absence : undefined;
+      this.seen =
+        absence === undefined
+          ? { key, version: 0, expiresAtMs: null }
+          : { key, version: 0, expiresAtMs: null, absence };
       return;
     }
     const { version, valueBytes, fieldCount, of = 'hash', reader, expiredCount = 0 } = found;
@@ -480,7 +484,11 @@ export class OverlayKey implements ValueKeys {
     const deletion = { type: 'delete', key, condition: ALWAYS } as const;
     // The delete is logged even for a missing key, because a client that computes its value must notice every write
     // (kv-decisions.ts).
-    if (content === undefined) return [deletion];
+    if (content === undefined) {
+      // WATCH must notice that the key has existed in between (I180 b).
+      const wasWatched = seen.absence !== undefined && this.isReplaced;
+      return wasWatched ? [replacement(key, EMPTY_BYTES, NO_EXPIRY, undefined), deletion] : [deletion];
+    }
     const { lifetime } = this;
     const expiry = (before: number): KeyRequest[] =>
       before === expiresAtMs ? [] : [{ type: 'expire', key, lifetime }];

@@ -193,6 +193,11 @@ export class TransactionOverlay implements CollectionHost {
     return !hasChanged && seen.version === version && ownersExpiry === expiresAtMs;
   }
 
+  /** Returns the state in which the overlay has found a key. */
+  seenOf(key: Uint8Array): SeenKey {
+    return this.keyOf(key).seen;
+  }
+
   /**
    * Returns all changes as requests. Stored collections are changed under their original keys, where the needs and cost
    * of the change can be determined in advance.

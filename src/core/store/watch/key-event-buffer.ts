@@ -70,6 +70,7 @@ export class KeyEventBuffer {
 
   /** Reports that the key has a new value or expiry time. Here and below, keys are borrowed for the call. */
   onPut(key: Uint8Array, isNew: boolean): void {
+    this.watch.misses.onWritten(key);
     if (!this.isWanted) return;
     this.onChanged(key, 'present');
     this.observe(key, !isNew);

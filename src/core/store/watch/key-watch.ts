@@ -9,6 +9,7 @@ import { toLatin1 } from '../../../base/bytes.js';
 import { fnv1a } from '../../../base/fnv.js';
 import type { EventClass, KeyEvent } from '../../../protocol/requests.js';
 import { NO_INVALIDATIONS, type Invalidation } from './invalidations.js';
+import { WatchedMisses } from './watched-misses.js';
 
 /** What a change has left of a key. */
 export type KeyState = 'present' | 'absent' | 'unknown';
@@ -29,6 +30,8 @@ export interface KeyWatcher {
 }
 
 export class KeyWatch {
+  /** The missing keys of WATCH. They do not count for `isEmpty`, because they need no events. */
+  readonly misses = new WatchedMisses();
   /** The estimated memory of the watches for client-side caches, which service/tracking/interest.ts counts. */
   trackedBytes = 0;
   /** Receives, in the middle of a change, the borrowed key of a hash with expired fields (collections/field-expiry.ts). */

@@ -39,7 +39,7 @@ export function readRequest(wire: WireRequest | undefined): KvRequest {
     throw new DcacheError('INVALID_ARGUMENT', 'the request is missing or of a kind that this version does not know');
   switch (wire.$case) {
     case 'get': {
-      const { key, range, notesMiss, hash, claim } = wire.value;
+      const { key, range, notesMiss, watchesMiss, hash, claim } = wire.value;
       if (claim !== undefined && (hash !== undefined || claim.durationMs > LIMITS.maxRequestTimeoutMs))
         throw invalid(`a claim lasts up to ${LIMITS.maxRequestTimeoutMs} ms, and excludes hash`);
       if ((range ?? hash ?? claim) === undefined && notesMiss !== true) return { type: 'get', key };
@@ -49,6 +49,7 @@ export function readRequest(wire: WireRequest | undefined): KvRequest {
         key,
         ...(range === undefined ? {} : { range }),
         ...(notesMiss === true ? { notesMiss } : {}),
+        ...(notesMiss === true && watchesMiss === true ? { watchesMiss } : {}),
         ...(claim === undefined ? {} : { claim, notesMiss: true }),
         ...(hash === undefined ? {} : { hash: decodeAll(hash, decodeFieldQuery) }),
       };
@@ -256,8 +257,11 @@ export function writeRequest(request: KvRequest): WireRequest {
 function writeFields(request: KvRequest): WireRequest {
   switch (request.type) {
     case 'get': {
-      const { key, range, notesMiss, hash, claim } = request;
-      return { $case: 'get', value: { key, range, notesMiss, claim, hash: hash && encodedFieldQuery(hash) } };
+      const { key, range, notesMiss, watchesMiss, hash, claim } = request;
+      return {
+        $case: 'get',
+        value: { key, range, notesMiss, watchesMiss, claim, hash: hash && encodedFieldQuery(hash) },
+      };
     }
     case 'set': {
       const { key, value, lifetime, returnOld } = request;

@@ -22,6 +22,7 @@ import { ANY_KEY, routingKeys } from '../../spec/unstorable-keys.js';
 import type { ListedKeys } from '../scripting/script-call.js';
 import { listKeys } from '../scripting/script-execution.js';
 import { repliesOf, type Step, stepsOf } from './transaction-steps.js';
+import { areUnchanged, hasAbsence } from './watched-keys.js';
 
 /** The replies of the commands, or the reason why nothing was done. */
 type Outcome = readonly Reply[] | 'changed' | { readonly refusal: Reply };
@@ -48,6 +49,9 @@ export async function runAtomically(
   let outcome: Outcome;
   try {
     outcome = await client.requests.runAsBarrier((ask) => send(client, ask, unit));
+    // Any node may run a unit that only reads, but only one knows an absence. Nothing is lost by checking late (I180 d).
+    if (unit.readsOnly && isDone(outcome) && !(await areUnchanged(client, watched.filter(hasAbsence))))
+      return 'changed';
   } catch (error) {
     if (!(error instanceof DcacheError)) throw error;
     return { refusal: transactionFailure(error, !unit.readsOnly) };
@@ -87,12 +91,20 @@ function* unitOf(client: RedisClient, steps: readonly Step[], watched: readonly 
   const tier = firstTier(client, { items: Math.max(keys.length, sent.length), elements, bytes });
   return {
     sent,
-    watched,
+    watched: readsOnly ? watched.map(withoutAbsence) : watched,
     keys: routingKeys(tier === 'staged' ? yield* distinctKeys(keys) : keys),
     bytes,
     readsOnly,
     tier,
   };
+}
+
+function isDone(outcome: Outcome): boolean {
+  return typeof outcome !== 'string' && !('refusal' in outcome);
+}
+
+function withoutAbsence(seen: WatchedKey): WatchedKey {
+  return hasAbsence(seen) ? { key: seen.key, version: 0, expiresAtMs: null } : seen;
 }
 
 function distinctKeys(keys: readonly Uint8Array[]): Paced<readonly Uint8Array[]> {

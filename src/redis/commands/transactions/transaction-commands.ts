@@ -16,7 +16,7 @@ import { argumentBytes } from '../../requests/unit-size.js';
 import { errorReply, OK, type Reply } from '../../resp/replies.js';
 import { PIPELINE_HINT } from './atomic-transaction.js';
 import { runTransaction } from './transaction.js';
-import { readKeyState } from './watched-keys.js';
+import { hasAbsence, readKeyState } from './watched-keys.js';
 
 const FLAGS: readonly CommandFlag[] = ['fast', 'loading', 'stale'];
 const QUEUED: Reply = { type: 'status', text: 'QUEUED' };
@@ -89,14 +89,21 @@ function execute(client: RedisClient): Promise<Reply> {
 
 async function watch(client: RedisClient, keys: readonly Buffer[]): Promise<Reply> {
   if (client.transaction !== undefined) throw new CommandError('ERR WATCH inside MULTI is not allowed');
-  const watched = (client.watched ??= { keys: [], names: new LargeMap(), isIncomplete: false });
+  const watched = (client.watched ??= { keys: [], names: new LargeMap(), missingCount: 0, isIncomplete: false });
   const added = await inSlices(filterPaced(keys, (key) => isStorableKey(key) && !watched.names.has(textOf(key))));
   const bytes = client.memory.retainedBytes('watched_keys') + added.length * WATCH_BYTES + 2 * argumentBytes(added);
   if (!client.memory.tryRetain('watched_keys', bytes)) {
     watched.isIncomplete = true;
     throw new CommandError(retainedLimitError('watched_keys'));
   }
-  const states = await forEachKey(added, (key) => readKeyState(client.requests, copyBytes(key)));
+  const states = await forEachKey(added, (key) => readKeyState(client, copyBytes(key)));
+  watched.missingCount += states.filter(hasAbsence).length;
+  if (watched.missingCount > LIMITS.maxWatchedMisses) {
+    watched.isIncomplete = true;
+    throw new CommandError(
+      `ERR a connection can watch at most ${LIMITS.maxWatchedMisses} missing keys; send UNWATCH, and use a script instead`,
+    );
+  }
   await inSlices(
     forEachPaced(states, (state) => {
       watched.names.set(textOf(state.key), true);

@@ -15,11 +15,10 @@ import {
 import { isMultiKey } from '../../exec/plan-route.js';
 import { runQueued } from '../../exec/run-command.js';
 import type { WatchedKey } from '../../program/program.js';
-import { forEachKey } from '../../requests/multi-key.js';
 import { argumentBytes, limitRefusal } from '../../requests/unit-size.js';
 import { errorReply, isList, type Reply } from '../../resp/replies.js';
 import { runAtomically, transactionFailure } from './atomic-transaction.js';
-import { matchesWatched, readKeyState } from './watched-keys.js';
+import { areUnchanged } from './watched-keys.js';
 
 const ABORTED: Reply = { type: 'null-array' };
 const NOT_EXECUTED = errorReply('ERR not executed, because an earlier part of the transaction failed');
@@ -111,11 +110,4 @@ async function runSequentially(client: RedisClient, queued: readonly QueuedComma
     replies.push(await runQueued(client, each));
   }
   return replies;
-}
-
-async function areUnchanged({ requests }: RedisClient, watched: readonly WatchedKey[]): Promise<boolean> {
-  const verdicts = await forEachKey(watched, async (seen) =>
-    matchesWatched(seen, await readKeyState(requests, seen.key)),
-  );
-  return verdicts.every(Boolean);
 }

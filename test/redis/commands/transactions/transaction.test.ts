@@ -145,7 +145,7 @@ test('WATCH does not visit the keys that are already watched', async () => {
   requests = [];
   await ask('WATCH key7 other');
   expect(indexed.mock.calls.map(([name]) => name)).toEqual(['other']);
-  expect(requests).toHaveLength(1);
+  expect(requests).toMatchObject([{ type: 'inspect' }, { type: 'get', watchesMiss: true }]);
 });
 
 test.each(['watched_keys', 'queued_commands'] as const)(

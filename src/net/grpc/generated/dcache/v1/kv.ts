@@ -86,7 +86,11 @@ export interface GetRequest {
     | Uint8Array
     | undefined;
   /** Asks to be the only client that computes the key's next value. It needs permission to write the key. */
-  claim?: Claim | undefined;
+  claim?:
+    | Claim
+    | undefined;
+  /** Nodes set it with notes_miss for the Redis command WATCH. A set cannot depend on the token. */
+  watchesMiss?: boolean | undefined;
 }
 
 /** A claim is advisory. It ends with a set or delete of its key, when its time is up, or with a failover. */
@@ -767,7 +771,14 @@ export const Condition: MessageFns<Condition> = {
 };
 
 function createBaseGetRequest(): GetRequest {
-  return { key: NO_BYTES, range: undefined, notesMiss: undefined, hash: undefined, claim: undefined };
+  return {
+    key: NO_BYTES,
+    range: undefined,
+    notesMiss: undefined,
+    hash: undefined,
+    claim: undefined,
+    watchesMiss: undefined,
+  };
 }
 
 export const GetRequest: MessageFns<GetRequest> = {
@@ -786,6 +797,9 @@ export const GetRequest: MessageFns<GetRequest> = {
     }
     if (message.claim !== undefined) {
       Claim.encode(message.claim, writer.uint32(42).fork()).join();
+    }
+    if (message.watchesMiss !== undefined) {
+      writer.uint32(48).bool(message.watchesMiss);
     }
     return writer;
   },
@@ -841,6 +855,14 @@ export const GetRequest: MessageFns<GetRequest> = {
             }
 
             message.claim = Claim.decode(reader, reader.uint32());
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.watchesMiss = reader.bool();
             continue;
           }
         }
