@@ -173,8 +173,8 @@ export const MUTATIONS = [
     scenario: 'a miss is used after its leader has missed a delete, and leads again',
     breaks: 'I14: a leader knows no misses of earlier terms',
     file: 'src/actors/raft-mode/write-path.ts',
-    find: 'if (term !== this.noted.generation) this.noted = new NotedMisses(term);',
-    put: 'void term;',
+    find: 'if (term === this.noted.generation) return;',
+    put: 'if (term >= 0) return;',
   },
   {
     name: 'answer-by-index-alone',
